@@ -32,15 +32,18 @@ say  := $(if $(VERBOSE),@:,@printf '  %-4s %s\n')
 
 obj = $(patsubst %.c,$(B)/%.o,$(1))
 
-SHARED := $(call obj,$(wildcard libtx/shared/*.c))
+# The objects of all C files below these folders.
+tree = $(call obj,$(sort $(shell find $(1) -name '*.c')))
+
 # What is a whole process's business is none of a library's.
-DAEMON := $(call obj,$(wildcard libtx/shared/daemon/*.c))
+DAEMON := $(call tree,libtx/shared/daemon)
+SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
 # A program that embeds a participant has the agent inside, without the drivers.
-EMBED  := $(call obj,$(filter-out participant/main.c participant/rm%.c,$(wildcard participant/*.c)))
-LIBTX  := $(call obj,$(wildcard libtx/*.c)) $(EMBED) $(SHARED)
-COORD  := $(call obj,$(filter-out coordinator/main.c,$(wildcard coordinator/*.c)))
-AGENT  := $(call obj,$(filter-out participant/main.c,$(wildcard participant/*.c)))
-ADMIN  := $(call obj,$(wildcard coordinator/txadmin/*.c))
+EMBED  := $(call tree,$(addprefix participant/,embedded agent branches access line))
+LIBTX  := $(filter-out $(DAEMON),$(call tree,libtx)) $(EMBED)
+ADMIN  := $(call tree,coordinator/txadmin)
+COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
+AGENT  := $(filter-out %/main.o $(call tree,participant/embedded),$(call tree,participant))
 BENCH  := $(call obj,$(wildcard tests/bench/*.c))
 TLIB   := $(call obj,$(wildcard tests/lib/*.c))
 FUZZ   := $(call obj,$(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c)))
@@ -177,9 +180,9 @@ run-thread-tests:
 
 # What of the protocol's own code the unit tests and the simulator's short run reach, in branches (tests/COVERAGE.md says
 # why not all). An assert's other side is a bug of ours, and what the macros of uthash and utlist do inside is theirs.
-PURE := coordinator/commit.c $(wildcard coordinator/ledger*.c) coordinator/record.c participant/branch.c libtx/txn_branch.c \
-        $(wildcard libtx/shared/wire*.c libtx/shared/secure*.c) \
-        $(patsubst %,libtx/shared/%.c,txid ranges pg_proof pg_backend context)
+PURE := coordinator/leader/base/commit.c participant/branches/branch.c libtx/branch/txn_branch.c \
+        $(filter-out %/restore.c %/backup.c,$(wildcard coordinator/ledger/*.c)) \
+        $(wildcard libtx/shared/wire/*.c libtx/shared/secure/secure*.c libtx/shared/databases/pg_*.c)
 coverage:
 	@tests/lib/install-deps && tests/lib/install-deps coverage
 	@$(MAKE) --no-print-directory -j$(JOBS) V=cov run-coverage
@@ -191,8 +194,7 @@ run-coverage: $(UNITS) $(B)/tests/sim/sim
 
 # What readers of C, of shell scripts and of man pages find without running them; tests/lint/exceptions answers what is no
 # bug. (The flags come from packages that may have been installed just now.)
-LINTED := $(foreach d,coordinator coordinator/txadmin participant libtx libtx/shared libtx/shared/daemon examples \
-            $(patsubst %/,%,$(wildcard tests/*/)),$(wildcard $(d)/*.c))
+LINTED := $(sort $(shell find coordinator participant libtx examples tests -name '*.c'))
 lint:
 	@tests/lib/install-deps && tests/lib/install-deps lint
 	@$(MAKE) --no-print-directory run-lint

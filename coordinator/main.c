@@ -14,18 +14,18 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "coordinator/admin.h"
-#include "coordinator/driver.h"
-#include "coordinator/gate.h"
-#include "coordinator/group.h"
-#include "coordinator/replog.h"
-#include "coordinator/restore.h"
+#include "coordinator/admin/admin.h"
+#include "coordinator/leader/base/driver.h"
+#include "coordinator/group/gate.h"
+#include "coordinator/group/group.h"
+#include "coordinator/raft/replog.h"
+#include "coordinator/group/restore.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/notify.h"
-#include "libtx/shared/log.h"
+#include "libtx/shared/log/log.h"
 
 enum {
     TRANSFER_MS = 1000, /* for another node to take the lead, at the end of this one */

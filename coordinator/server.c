@@ -6,8 +6,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/shared/log.h"
-#include "libtx/shared/wire_many.h"
+#include "libtx/shared/log/log.h"
+#include "libtx/shared/wire/wire_many.h"
 
 enum {
     SERVER_BATCH = 512,      /* messages, and parts of many, read in one loop turn; the rest wakes it again */

@@ -10,12 +10,12 @@
 
 #include <uv.h>
 
-#include "coordinator/admin.h"
-#include "coordinator/audit.h"
-#include "coordinator/driver.h"
-#include "libtx/shared/channel.h"
-#include "libtx/shared/err.h"
-#include "libtx/shared/wire.h"
+#include "coordinator/admin/admin.h"
+#include "coordinator/access/audit.h"
+#include "coordinator/leader/base/driver.h"
+#include "libtx/shared/line/channel.h"
+#include "libtx/shared/util/err.h"
+#include "libtx/shared/wire/wire.h"
 
 struct server;
 

@@ -3,11 +3,11 @@
 
 #include <string.h>
 
-#include "libtx/shared/address.h"
-#include "libtx/shared/conf.h"
-#include "libtx/shared/log.h"
-#include "libtx/shared/security.h"
-#include "libtx/shared/words.h"
+#include "libtx/shared/line/address.h"
+#include "libtx/shared/conf/conf.h"
+#include "libtx/shared/log/log.h"
+#include "libtx/shared/secure/security.h"
+#include "libtx/shared/util/words.h"
 
 static struct settings settings;
 

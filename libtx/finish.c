@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "libtx/finish_inside.h"
-#include "libtx/shared/crash.h"
+#include "libtx/shared/log/crash.h"
 
 enum {
     BUSY_PAUSE_MS = 10,

@@ -8,7 +8,7 @@
 #ifndef LIBTX_FINISH_H
 #define LIBTX_FINISH_H
 
-#include "libtx/txn.h"
+#include "libtx/branch/txn.h"
 
 /* The phases of the end, in the order in which a commit passes them. Every phase but the first is entered when
  * all that the one before has begun is over; a phase has one deadline. */

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "libtx/finish_inside.h"
-#include "libtx/shared/crash.h"
+#include "libtx/shared/log/crash.h"
 
 enum {
     DECIDED_MS = 1000, /* kept back from waiting for completion, to ask at least for the decision */

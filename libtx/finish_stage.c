@@ -8,7 +8,7 @@
  * and nobody can find that it is; so the others are rolled back at once.
  */
 #include "libtx/finish_inside.h"
-#include "libtx/shared/crash.h"
+#include "libtx/shared/log/crash.h"
 
 /* As long as a call waits before it is sent again: what is asked then is the decision itself. */
 enum { CONFIRM_MS = 250 };

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "libtx/finish_inside.h"
-#include "libtx/shared/crash.h"
+#include "libtx/shared/log/crash.h"
 
 /* PHASE_VOTE */
 

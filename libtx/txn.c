@@ -1,5 +1,5 @@
 /* txn: see txn.h, and libtx.h for the public functions. */
-#include "libtx/txn.h"
+#include "libtx/branch/txn.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -5,13 +5,13 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/address.h"
-#include "libtx/shared/conf.h"
+#include "libtx/shared/line/address.h"
+#include "libtx/shared/conf/conf.h"
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/notify.h"
-#include "libtx/shared/log.h"
-#include "participant/agent.h"
+#include "libtx/shared/log/log.h"
+#include "participant/agent/agent.h"
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;

@@ -1,11 +1,11 @@
 /* rm: the kinds of resource managers there are, and what they share; see rm.h. */
-#include "participant/rm.h"
+#include "participant/rm/rm.h"
 
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/rm_mariadb.h"
-#include "participant/rm_pg.h"
+#include "participant/mariadb/rm_mariadb.h"
+#include "participant/postgresql/connection/rm_pg.h"
 
 static const struct rm_ops *const rm_table[] = {
     &rm_pg_ops,

@@ -4,7 +4,7 @@
 #ifndef ASSENT_STATEMENTS_INSIDE_H
 #define ASSENT_STATEMENTS_INSIDE_H
 
-#include "participant/agent.h"
+#include "participant/agent/agent.h"
 
 /* statements.c */
 

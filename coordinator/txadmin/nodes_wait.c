@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 enum {
     WAIT_MS = 120000,

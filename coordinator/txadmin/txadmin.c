@@ -1,14 +1,14 @@
 /* txadmin: the operator's command line: reads the arguments and runs a verb from the table. See txadmin.h. */
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/conf_value.h"
-#include "libtx/shared/security.h"
-#include "libtx/shared/txid.h"
+#include "libtx/shared/conf/conf_value.h"
+#include "libtx/shared/secure/security.h"
+#include "libtx/shared/util/txid.h"
 
 struct verb {
     const char *name, *operands; /* as usage shows them */

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 enum { ROUNDS = 1 << 16 /* pieces at most */ };
 

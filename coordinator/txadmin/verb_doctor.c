@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 static void print_finding(const cJSON *f)
 {

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/txadmin/act.h"
-#include "coordinator/txadmin/table.h"
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/act.h"
+#include "coordinator/txadmin/tools/table.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 enum { CHANGE_MS = 120000 /* a new node has to catch up before it is a member */ };
 

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 /* A question about the transaction that was named. */
 static cJSON *question_on(const char *verb, const struct arguments *a)

@@ -1,8 +1,8 @@
 /* verb_sessions: see txadmin.h. */
 #include <string.h>
 
-#include "coordinator/txadmin/list.h"
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/list.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 static void add_row(struct table *table, const cJSON *s)
 {

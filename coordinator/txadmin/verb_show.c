@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/table.h"
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/table.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 static const cJSON *member(const cJSON *o, const char *name)
 {

@@ -1,7 +1,7 @@
 /* verb_status: see txadmin.h. */
 #include <stdio.h>
 
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 static const cJSON *member(const cJSON *o, const char *name)
 {

@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/txadmin/list.h"
-#include "coordinator/txadmin/txadmin.h"
+#include "coordinator/txadmin/tools/list.h"
+#include "coordinator/txadmin/tools/txadmin.h"
 
 static cJSON *question(const struct arguments *a)
 {

@@ -6,7 +6,7 @@
 
 #include "libtx/finish.h"
 #include "libtx/libtx_pg.h"
-#include "libtx/shared/pg_proof.h"
+#include "libtx/shared/databases/pg_proof.h"
 #include "tests/bench/bench.h"
 #include "tests/bench/bench_journal.h"
 

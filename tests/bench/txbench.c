@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/shared/conf.h"
+#include "libtx/shared/conf/conf.h"
 #include "tests/bench/bench_books.h"
 #include "tests/bench/bench_journal.h"
 #include "tests/bench/bench_peer.h"

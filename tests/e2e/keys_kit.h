@@ -16,9 +16,9 @@
 #include <cjson/cJSON.h>
 #include <cmocka.h>
 
-#include "libtx/shared/channel.h"
-#include "libtx/shared/security.h"
-#include "libtx/shared/wire.h"
+#include "libtx/shared/line/channel.h"
+#include "libtx/shared/secure/security.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/lib/world.h"
 
 /* txadmin's exit codes, as its manual page has them. */

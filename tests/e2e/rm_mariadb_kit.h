@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/xa_xid.h"
-#include "participant/rm_mariadb.h"
+#include "libtx/shared/databases/xa_xid.h"
+#include "participant/mariadb/rm_mariadb.h"
 #include "tests/lib/kit.h"
 
 enum { CONNECTIONS = 4, TURNS_MS = 30000, RETRIES = 400 };

@@ -8,8 +8,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "libtx/shared/channel.h"
-#include "libtx/shared/wire.h"
+#include "libtx/shared/line/channel.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/lib/kit.h"
 
 static struct kit kit;

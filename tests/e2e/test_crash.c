@@ -1,4 +1,4 @@
-/* test_crash: every crash point of libtx/shared/crash.h. The process that the point is in dies there, during
+/* test_crash: every crash point of libtx/shared/log/crash.h. The process that the point is in dies there, during
  * transfers, and is started again; then the four properties of docs/protocol must hold: both branches or
  * neither, what the client was told is what happened, nothing stays prepared, and asking again gives the same
  * answer.
@@ -10,7 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "libtx/shared/crash.h"
+#include "libtx/shared/log/crash.h"
 #include "tests/lib/kit.h"
 
 static struct kit kit;

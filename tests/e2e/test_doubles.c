@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "libtx/libtx_participant.h"
-#include "libtx/shared/context.h"
-#include "libtx/shared/wire.h"
+#include "libtx/shared/wire/context.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/lib/kit.h"
 
 enum { SCAN_MS = 300, TRANSACTION_MS = 3000, COMMIT_MS = 15000, DOUBLE_MS = 5000 };

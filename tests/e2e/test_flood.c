@@ -12,7 +12,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/secure_inside.h"
+#include "libtx/shared/secure/secure_inside.h"
 #include "tests/e2e/strangers_kit.h"
 
 enum {

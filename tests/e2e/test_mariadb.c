@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/xa_xid.h"
+#include "libtx/shared/databases/xa_xid.h"
 #include "tests/lib/kit.h"
 
 static struct kit kit;

@@ -2,7 +2,7 @@
  * Connections and servers that are lost stand in test_mariadb_direct_lost, the crash points of the client in
  * test_crash.
  */
-#include "libtx/shared/xa_xid.h"
+#include "libtx/shared/databases/xa_xid.h"
 #include "tests/e2e/mariadb_direct_kit.h"
 
 /* commit and rollback */

@@ -2,11 +2,11 @@
  * prepared together with its last statement; and what becomes of one whose statement ends the transaction
  * although its text did not look so. No such text is known, so here the text is not looked at.
  */
-#include "participant/rm_pg.h"
+#include "participant/postgresql/connection/rm_pg.h"
 
 enum pg_statement rm_pg_statement_read(const char *sql);
 #define rm_pg_statement rm_pg_statement_read
-#include "participant/rm_pg_statement.c"
+#include "participant/postgresql/rm_pg_statement.c"
 #undef rm_pg_statement
 
 #include "tests/lib/kit.h"

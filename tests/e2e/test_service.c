@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "libtx/shared/txid.h"
+#include "libtx/shared/util/txid.h"
 #include "tests/lib/kit.h"
 
 enum { PIECES = STOCK_PIECES, ORDERS = 40, LINE = STOCK_LINE };

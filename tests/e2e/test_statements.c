@@ -2,7 +2,7 @@
  * client's branch, a key that comes and one that goes. */
 #include "tests/e2e/keys_kit.h"
 
-#include "libtx/client.h"
+#include "libtx/calls/client.h"
 #include "libtx/libtx_pg.h"
 
 enum { SETTLE_MS = 30000, ACCOUNTS = 10, BALANCE = 1000 };

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/conf.h"
+#include "libtx/shared/conf/conf.h"
 #include "tests/failover/failover.h"
 
 enum { ACCOUNTS = 100, BALANCE = 1000000 };

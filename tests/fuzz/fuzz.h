@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libtx/shared/buf.h"
+#include "libtx/shared/util/buf.h"
 
 /* Where seeds go. */
 struct fuzz_sink {

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/admin.h"
+#include "coordinator/admin/admin.h"
 #include "tests/fuzz/fuzz_admin_group.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/targets.h"

@@ -3,8 +3,8 @@
 #ifndef ASSENT_TESTS_FUZZ_ADMIN_GROUP_H
 #define ASSENT_TESTS_FUZZ_ADMIN_GROUP_H
 
-#include "coordinator/group.h"
-#include "coordinator/replog.h"
+#include "coordinator/group/group.h"
+#include "coordinator/raft/replog.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Three nodes, of which one is silent and one has no vote; or, outside, none. */

@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/agent.h"
+#include "participant/agent/agent.h"
 #include "tests/fuzz/fuzz_agent.h"
 #include "tests/fuzz/fuzz_net.h"
 #include "tests/fuzz/fuzz_wire.h"

@@ -3,9 +3,9 @@
 #ifndef ASSENT_TESTS_FUZZ_AGENT_H
 #define ASSENT_TESTS_FUZZ_AGENT_H
 
-#include "libtx/shared/txid.h"
-#include "libtx/shared/words.h"
-#include "participant/rm.h"
+#include "libtx/shared/util/txid.h"
+#include "libtx/shared/util/words.h"
+#include "participant/rm/rm.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { FUZZ_AGENT_GROUP = 7, FUZZ_AGENT_SEQUENCES = 4, FUZZ_AGENT_BRANCHES = 2, FUZZ_AGENT_NONCE = 5 };

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/audit.h"
-#include "libtx/shared/log.h"
+#include "coordinator/access/audit.h"
+#include "libtx/shared/log/log.h"
 #include "tests/fuzz/targets.h"
 
 enum { VALUES = 4 };

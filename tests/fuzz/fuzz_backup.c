@@ -6,8 +6,8 @@
  */
 #include <stdlib.h>
 
-#include "coordinator/backup.h"
-#include "coordinator/snapshot.h"
+#include "coordinator/ledger/backup.h"
+#include "coordinator/wal/files/snapshot.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/targets.h"
 

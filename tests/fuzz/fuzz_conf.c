@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/conf.h"
+#include "libtx/shared/conf/conf.h"
 #include "tests/fuzz/targets.h"
 
 static struct {

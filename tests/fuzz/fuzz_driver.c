@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/access.h"
-#include "coordinator/driver.h"
+#include "coordinator/access/access.h"
+#include "coordinator/leader/base/driver.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/keys.h"
-#include "libtx/shared/wire.h"
+#include "libtx/shared/secure/keys.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/fuzz/targets.h"
 
 enum { LINE = 1024 };

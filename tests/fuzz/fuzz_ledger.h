@@ -2,7 +2,7 @@
 #ifndef ASSENT_TESTS_FUZZ_LEDGER_H
 #define ASSENT_TESTS_FUZZ_LEDGER_H
 
-#include "coordinator/ledger.h"
+#include "coordinator/ledger/ledger.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { FUZZ_GROUP = 7 };

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/wire.h"
-#include "participant/named.h"
+#include "libtx/shared/wire/wire.h"
+#include "participant/access/named.h"
 #include "tests/fuzz/targets.h"
 
 /* In one line, behind its name and an equals sign, to the line's end but for blanks. */

@@ -10,13 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/wal_dir.h"
-#include "coordinator/wal_segment.h"
-#include "libtx/shared/context.h"
-#include "libtx/shared/pg_backend.h"
-#include "libtx/shared/pg_proof.h"
-#include "libtx/shared/xa_xid.h"
-#include "participant/rm_pg.h"
+#include "coordinator/wal/files/wal_dir.h"
+#include "coordinator/wal/files/wal_segment.h"
+#include "libtx/shared/wire/context.h"
+#include "libtx/shared/databases/pg_backend.h"
+#include "libtx/shared/databases/pg_proof.h"
+#include "libtx/shared/databases/xa_xid.h"
+#include "participant/postgresql/connection/rm_pg.h"
 #include "tests/fuzz/fuzz_names.h"
 #include "tests/fuzz/targets.h"
 

@@ -8,7 +8,7 @@
 #ifndef ASSENT_TESTS_FUZZ_NET_H
 #define ASSENT_TESTS_FUZZ_NET_H
 
-#include "libtx/shared/channel.h"
+#include "libtx/shared/line/channel.h"
 #include "tests/fuzz/fuzz.h"
 
 enum { FUZZ_LINES = 16, FUZZ_LETTERS = 8 /* that wait in one line; further ones are lost */ };

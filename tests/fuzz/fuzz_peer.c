@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/peer.h"
-#include "libtx/shared/buf.h"
-#include "libtx/shared/words.h"
+#include "coordinator/raft/line/peer.h"
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/words.h"
 #include "tests/fuzz/targets.h"
 
 #define PEER_HERE "inproc://assent-fuzz-here"

@@ -8,8 +8,8 @@
 
 #include <libpq-fe.h>
 
-#include "libtx/shared/secret.h"
-#include "participant/rm_mariadb_impl.h"
+#include "libtx/shared/conf/secret.h"
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "tests/fuzz/targets.h"
 
 static void try_mariadb(const char *text)

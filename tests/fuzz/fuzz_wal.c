@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/wal_recover.h"
+#include "coordinator/wal/wal_recover.h"
 #include "tests/fuzz/targets.h"
 
 #define XXH_INLINE_ALL

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/rows.h"
-#include "libtx/shared/wire_many.h"
+#include "libtx/remote/rows.h"
+#include "libtx/shared/wire/wire_many.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"
 

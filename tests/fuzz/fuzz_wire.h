@@ -2,7 +2,7 @@
 #ifndef ASSENT_TESTS_FUZZ_WIRE_H
 #define ASSENT_TESTS_FUZZ_WIRE_H
 
-#include "libtx/shared/wire.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/fuzz/fuzz.h"
 
 /* Header and body, to be freed; type 0: the body is a whole message. */

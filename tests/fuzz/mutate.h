@@ -3,7 +3,7 @@
 #ifndef ASSENT_TESTS_MUTATE_H
 #define ASSENT_TESTS_MUTATE_H
 
-#include "libtx/shared/buf.h"
+#include "libtx/shared/util/buf.h"
 
 /* Puts a changed copy of `from` into `to`; `other` may give pieces. At most `limit` bytes. */
 void mutate(struct buf *to, const struct buf *from, const struct buf *other, uint64_t number, size_t limit);

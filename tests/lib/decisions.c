@@ -7,9 +7,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "libtx/client.h"
+#include "libtx/calls/client.h"
 #include "libtx/libtx.h"
-#include "libtx/settings.h"
+#include "libtx/calls/settings.h"
 
 enum { THREADS = 16, DEADLINE_MS = 60000, PULL_MS = 500 };
 

@@ -9,7 +9,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/shared/err.h"
+#include "libtx/shared/util/err.h"
 #include "tests/lib/world.h"
 
 struct decisions_options {

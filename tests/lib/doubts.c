@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/channel.h"
-#include "libtx/shared/wire.h"
+#include "libtx/shared/line/channel.h"
+#include "libtx/shared/wire/wire.h"
 
 enum {
     CONNECTIONS = 16,

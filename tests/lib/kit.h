@@ -15,7 +15,7 @@
 
 #include "libtx/libtx_mariadb.h"
 #include "libtx/libtx_pg.h"
-#include "libtx/shared/channel.h"
+#include "libtx/shared/line/channel.h"
 #include "tests/lib/stock.h"
 #include "tests/lib/world.h"
 

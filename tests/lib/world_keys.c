@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/channel.h"
-#include "libtx/shared/security.h"
+#include "libtx/shared/line/channel.h"
+#include "libtx/shared/secure/security.h"
 #include "tests/lib/world_impl.h"
 
 struct world_security {

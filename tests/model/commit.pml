@@ -38,7 +38,7 @@ mtype = { NONE, COMMIT, ABORT, STAGED,                                         /
           VOTING, ASKING, CARRYING_OUT, ROLLING_BACK, OVER, IN_DOUBT, TOO_LATE, DEAD,    /* the client */
           VOTES, DECIDING, RESOLVING };                                        /* the leader's flight */
 
-/* The ledger: what the applied log amounts to (coordinator/ledger.c). `known`: the session is there and its retention
+/* The ledger: what the applied log amounts to (coordinator/ledger/ledger.c). `known`: the session is there and its retention
  * time is not over (ledger_known_session). */
 mtype log_record = NONE;
 mtype log_session = OPEN;
@@ -64,7 +64,7 @@ bool propose_timeout; /* an ABORT of the leader's own: the transaction's timeout
 #define propose_timeout propose_abort
 #endif
 
-/* The leader's memory, lost by failover (coordinator/flights.c, commit.c). */
+/* The leader's memory, lost by failover (coordinator/leader/flights/flights.c, commit.c). */
 mtype flight = NONE;
 bool asked_votes;
 

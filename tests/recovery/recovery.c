@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/conf.h"
+#include "libtx/shared/conf/conf.h"
 #include "tests/bench/bench.h"
 #include "tests/lib/doubts.h"
 

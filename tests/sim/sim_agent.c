@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/agent.h"
+#include "participant/agent/agent.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 

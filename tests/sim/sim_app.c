@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/txn.h"
+#include "libtx/branch/txn.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 

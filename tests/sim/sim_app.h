@@ -5,7 +5,7 @@
 #include <stdbool.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/txid.h"
+#include "libtx/shared/util/txid.h"
 
 /* What txn_commit() or txn_rollback() returned, or tx_client_outcome(): TX_OK everywhere, TX_ETIMEOUT
  * committed, TX_EROLLBACK, TX_EINDOUBT, … */

@@ -5,8 +5,8 @@
 #ifndef ASSENT_SIM_CHECK_H
 #define ASSENT_SIM_CHECK_H
 
-#include "coordinator/ledger.h"
-#include "libtx/shared/wire.h"
+#include "coordinator/ledger/ledger.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/sim/sim.h"
 
 struct work_item;

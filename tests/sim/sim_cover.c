@@ -1,4 +1,4 @@
-/* sim_cover: rows of coordinator/commit.c's table. */
+/* sim_cover: rows of coordinator/leader/base/commit.c's table. */
 #include "tests/sim/sim_cover.h"
 
 #include "tests/sim/sim_cover_judge.h"

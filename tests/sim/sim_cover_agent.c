@@ -1,5 +1,5 @@
-/* sim_cover_agent: rows of participant/branch.c's table. */
-#include "participant/branch.h"
+/* sim_cover_agent: rows of participant/branches/branch.c's table. */
+#include "participant/branches/branch.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
 

@@ -1,5 +1,5 @@
-/* sim_cover_client: rows of libtx/txn_branch.c's table. */
-#include "libtx/txn_branch.h"
+/* sim_cover_client: rows of libtx/branch/txn_branch.c's table. */
+#include "libtx/branch/txn_branch.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
 

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/driver.h"
-#include "coordinator/group.h"
-#include "coordinator/replog.h"
+#include "coordinator/leader/base/driver.h"
+#include "coordinator/group/group.h"
+#include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_server.h"

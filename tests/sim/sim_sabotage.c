@@ -3,11 +3,11 @@
  */
 #include <string.h>
 
-#include "coordinator/commit.h"
-#include "coordinator/ledger_table.h"
-#include "coordinator/wal.h"
-#include "coordinator/wal_recover.h"
-#include "participant/branches.h"
+#include "coordinator/leader/base/commit.h"
+#include "coordinator/ledger/ledger_table.h"
+#include "coordinator/wal/wal.h"
+#include "coordinator/wal/wal_recover.h"
+#include "participant/branches/branches.h"
 #include "tests/sim/sim_check.h"
 #include "tests/sim/sim_cover.h"
 #include "tests/sim/sim_world.h"

@@ -8,8 +8,8 @@
 #ifndef ASSENT_SIM_SERVER_H
 #define ASSENT_SIM_SERVER_H
 
-#include "libtx/shared/txid.h"
-#include "participant/rm.h"
+#include "libtx/shared/util/txid.h"
+#include "participant/rm/rm.h"
 #include "tests/sim/sim.h"
 
 /* An application's session. */

@@ -12,8 +12,8 @@
 #include <string.h>
 
 #include "libtx/libtx.h"
-#include "libtx/shared/channel.h"
-#include "libtx/shared/wire.h"
+#include "libtx/shared/line/channel.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/soak/soak.h"
 
 enum {

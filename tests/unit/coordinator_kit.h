@@ -13,10 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/channel.h"
-#include "libtx/shared/ranges.h"
-#include "libtx/shared/wire.h"
-#include "libtx/shared/wire_many.h"
+#include "libtx/shared/line/channel.h"
+#include "libtx/shared/wire/ranges.h"
+#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/wire/wire_many.h"
 
 enum { KIT_GROUP = 7, KIT_SESSION = 11 };
 

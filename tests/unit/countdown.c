@@ -20,7 +20,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/shared/memory.h"
+#include "libtx/shared/util/memory.h"
 
 enum {
     PASSED = 0,

@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/driver.h"
+#include "coordinator/leader/base/driver.h"
 
 enum { KIT_REPLIES = 4096, KIT_ENTRIES = 256 };
 #define KIT_GROUP 0xabcdULL

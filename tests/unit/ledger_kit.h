@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/ledger.h"
+#include "coordinator/ledger/ledger.h"
 
 enum { GROUP = 0x6001 };
 

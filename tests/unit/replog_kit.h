@@ -13,8 +13,8 @@
 #include <inttypes.h>
 #include <time.h>
 
-#include "coordinator/replog.h"
-#include "libtx/shared/log.h"
+#include "coordinator/raft/replog.h"
+#include "libtx/shared/log/log.h"
 #include "tests/unit/countdown.h"
 
 enum {

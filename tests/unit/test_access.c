@@ -1,7 +1,7 @@
 /* test_access: who may do what: each role and each message, sessions of one's own and of others, grants, keys
  * that are revoked or only in a file.
  */
-#include "coordinator/access.h"
+#include "coordinator/access/access.h"
 #include "tests/unit/ledger_kit.h"
 
 enum { SHOP = 1, SHOP_TOO, WEB, AGENT, ALL, OPS, EYE, NODE, BOTH, GONE, IN_FILE, STRANGER };

@@ -9,7 +9,7 @@
 #include <cmocka.h>
 #include <sodium.h>
 
-#include "libtx/call.h"
+#include "libtx/calls/call.h"
 #include "libtx/libtx_participant.h"
 #include "tests/unit/coordinator_kit.h"
 

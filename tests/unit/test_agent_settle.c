@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "participant/agent.h"
+#include "participant/agent/agent.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { WAIT_MS = 10000, RESEND_MS = 50, QUIET_MS = 1500, ANSWERS = 4, REPORTS = 16 };

@@ -11,8 +11,8 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "libtx/shared/wire.h"
-#include "participant/branch.h"
+#include "libtx/shared/wire/wire.h"
+#include "participant/branches/branch.h"
 
 /* rows */
 

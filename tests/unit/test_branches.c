@@ -10,8 +10,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/agent.h"
-#include "participant/branches.h"
+#include "participant/agent/agent.h"
+#include "participant/branches/branches.h"
 
 static struct agent agent;
 

@@ -16,7 +16,7 @@
 #include <nanomsg/nn.h>
 #include <nanomsg/reqrep.h>
 
-#include "libtx/call.h"
+#include "libtx/calls/call.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { THREADS = 12, CALLS = 150, MANY = 3 * OUTSTANDING_LIMIT };

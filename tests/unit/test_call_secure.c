@@ -9,7 +9,7 @@
 #include <cmocka.h>
 #include <sodium.h>
 
-#include "libtx/call.h"
+#include "libtx/calls/call.h"
 #include "tests/unit/coordinator_kit.h"
 
 /* Two coordinators, one that is in nobody's file, and an agent before and after it got another key. */

@@ -15,7 +15,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "libtx/shared/channel.h"
+#include "libtx/shared/line/channel.h"
 
 enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5 };
 

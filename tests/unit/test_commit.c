@@ -1,5 +1,5 @@
 /* test_commit: every row of commit's table, and every pair that it does not list. */
-#include "coordinator/commit.h"
+#include "coordinator/leader/base/commit.h"
 
 #include <setjmp.h>
 #include <signal.h>

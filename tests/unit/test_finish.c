@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/txn.h"
+#include "libtx/branch/txn.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { SCRIPTS = 2500, STAGED_LEAST = 300, BRANCHES = 3, OPS = OP_ROLLBACK_PREPARED + 1 };

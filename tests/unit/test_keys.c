@@ -13,7 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "libtx/shared/security.h"
+#include "libtx/shared/secure/security.h"
 
 static char directory[128];
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "coordinator/backup.h"
+#include "coordinator/ledger/backup.h"
 #include "tests/unit/ledger_kit.h"
 
 enum { PIECE = 100 };

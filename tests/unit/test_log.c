@@ -8,7 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/log.h"
+#include "libtx/shared/log/log.h"
 
 static char last[2048];
 

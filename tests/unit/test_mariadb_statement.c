@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "participant/rm_mariadb_impl.h"
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 static void assert_all(const char *const *sql, size_t n, bool want)
 {

@@ -15,7 +15,7 @@
 #include <nanomsg/reqrep.h>
 #include <sodium.h>
 
-#include "coordinator/peer.h"
+#include "coordinator/raft/line/peer.h"
 
 enum { PATIENCE_MS = 5000 };
 

@@ -10,7 +10,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/pg_reply.h"
+#include "libtx/postgresql/connection/pg_reply.h"
 
 static struct pg_reply tag(const char *text)
 {

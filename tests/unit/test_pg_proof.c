@@ -10,9 +10,9 @@
 
 #include <cmocka.h>
 
-#include "libtx/pg_system.h"
-#include "libtx/shared/pg_backend.h"
-#include "participant/rm_pg.h"
+#include "libtx/postgresql/connection/pg_system.h"
+#include "libtx/shared/databases/pg_backend.h"
+#include "participant/postgresql/connection/rm_pg.h"
 
 static void same(const struct pg_proof *a, const struct pg_proof *b)
 {

@@ -8,7 +8,7 @@
 
 #include <cmocka.h>
 
-#include "participant/rm_pg.h"
+#include "participant/postgresql/connection/rm_pg.h"
 
 static void assert_all(const char *const *sql, size_t n, enum pg_statement want)
 {

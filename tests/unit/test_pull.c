@@ -16,9 +16,9 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include "libtx/shared/log.h"
-#include "participant/outbox.h"
-#include "participant/pull.h"
+#include "libtx/shared/log/log.h"
+#include "participant/line/outbox.h"
+#include "participant/line/pull.h"
 
 enum { REPORTS = 700, LIMIT_MS = 20000, GROUP = 7 };
 

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/record.h"
+#include "coordinator/ledger/record.h"
 #include "tests/unit/countdown.h"
 
 static const char name63[] = "123456789012345678901234567890123456789012345678901234567890123";

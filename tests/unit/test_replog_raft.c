@@ -1,7 +1,7 @@
 /* Tests of single rules of Raft: one real node, and two that the test plays, message by message. */
 #include "tests/unit/replog_kit.h"
 
-#include "coordinator/replog_message.h"
+#include "coordinator/raft/line/replog_message.h"
 
 /* The test elects: by itself the node stands only after so long, which must be more than a machine may take over
  * one test, and which become_leader() waits for. */

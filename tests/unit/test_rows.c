@@ -9,7 +9,7 @@
 #include <limits.h>
 #include <stdlib.h>
 
-#include "libtx/rows.h"
+#include "libtx/remote/rows.h"
 
 static txn_rows *take(const struct wire_rows *w)
 {

@@ -12,8 +12,8 @@
 #include <string.h>
 #include <uv.h>
 
-#include "libtx/shared/log.h"
-#include "participant/agent.h"
+#include "libtx/shared/log/log.h"
+#include "participant/agent/agent.h"
 
 enum { GROUP = 7, LONG_MS = 60000 };
 

@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "libtx/shared/secret.h"
+#include "libtx/shared/conf/secret.h"
 
 static void test_passwords(void **state)
 {

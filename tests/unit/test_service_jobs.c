@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/service.h"
+#include "participant/embedded/service.h"
 
 enum { LISTED = 7 };
 

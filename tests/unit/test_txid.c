@@ -10,9 +10,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/buf.h"
-#include "libtx/shared/err.h"
-#include "libtx/shared/txid.h"
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/err.h"
+#include "libtx/shared/util/txid.h"
 
 /* txid */
 

@@ -7,7 +7,7 @@
 
 #include <signal.h>
 
-#include "coordinator/wal_store.h"
+#include "coordinator/wal/wal_store.h"
 
 /* Format */
 

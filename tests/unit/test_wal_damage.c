@@ -3,8 +3,8 @@
  * last frame. */
 #include "tests/unit/wal_kit.h"
 
-#include "coordinator/wal_recover.h"
-#include "libtx/shared/log.h"
+#include "coordinator/wal/wal_recover.h"
+#include "libtx/shared/log/log.h"
 
 enum { MAX_FRAMES = 64 };
 

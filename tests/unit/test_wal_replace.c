@@ -2,7 +2,7 @@
  * place of the whole log; cut off at any moment. */
 #include "tests/unit/wal_kit.h"
 
-#include "libtx/shared/log.h"
+#include "libtx/shared/log/log.h"
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>

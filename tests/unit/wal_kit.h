@@ -21,7 +21,7 @@
 #include <dirent.h>
 #include <uv.h>
 
-#include "coordinator/wal.h"
+#include "coordinator/wal/wal.h"
 
 /* Directories */
 

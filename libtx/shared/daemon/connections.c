@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/daemon/silence.h"
-#include "libtx/shared/log.h"
+#include "libtx/shared/log/log.h"
 
 enum {
     WATCH_MS = 1000,

@@ -8,7 +8,7 @@
 
 #include <uv.h>
 
-#include "libtx/shared/err.h"
+#include "libtx/shared/util/err.h"
 
 /* Raises the limit of open files as far as may be, and takes so many connections, or as many fewer as that
  * limit leaves room for. Where all are taken, silent ones are ended for those to come. Once, before the first

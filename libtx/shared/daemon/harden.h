@@ -8,7 +8,7 @@
 
 #include <stdbool.h>
 
-#include "libtx/shared/err.h"
+#include "libtx/shared/util/err.h"
 
 /* Once the settings are read, and before the first thread, since capabilities are a thread's own
  * (capabilities(7)): no core dumps and no reading of its memory by others, for there are keys in it; nothing

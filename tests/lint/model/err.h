@@ -1,6 +1,6 @@
 /* err_set() and err_wrap() as an analyzer shall see them, which reads one file at a time: who returns what they
  * return does not return TX_OK. Included before everything else. */
-#include "libtx/shared/err.h"
+#include "libtx/shared/util/err.h"
 
 static inline int lint_error(int code)
 {

@@ -1,0 +1,155 @@
+/* flight: see flight.h. */
+#include "coordinator/leader/flights/flight.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/agents/agents.h"
+
+static char *copy_text(const char *text)
+{
+    char *copy = driver_alloc(1, strlen(text) + 1);
+
+    return strcpy(copy, text);
+}
+
+void flight_set_text(char **to, const char *text)
+{
+    free(*to);
+    *to = text != NULL ? copy_text(text) : NULL;
+}
+
+/* Branches */
+
+static void release_errands(struct flight *f)
+{
+    for (size_t i = 0; f->errands != NULL && i < f->commit.n; i++) {
+        agents_cancel(&f->errands[i].work);
+        free(f->errands[i].problem);
+        free((void *)(uintptr_t)f->errands[i].work.who);
+        free(f->errands[i].proof);
+    }
+    free(f->errands);
+    f->errands = NULL;
+}
+
+static size_t text_size(const char *text)
+{
+    return text != NULL ? strlen(text) + 1 : 0;
+}
+
+static const char *put_text(char **at, const char *text)
+{
+    char *copy = *at;
+
+    if (text == NULL)
+        return NULL;
+    strcpy(copy, text);
+    *at += strlen(text) + 1;
+    return copy;
+}
+
+/* The branches and their strings in one piece of memory. */
+static struct commit_branch *copy_branches(const struct branch_ref *branches, size_t n)
+{
+    size_t size = n * sizeof(struct commit_branch);
+    struct commit_branch *copies;
+    char *at;
+
+    for (size_t i = 0; i < n; i++)
+        size += text_size(branches[i].resource) + text_size(branches[i].proof);
+    if (size == 0)
+        return NULL;
+    copies = driver_alloc(1, size);
+    at = (char *)(copies + n);
+    for (size_t i = 0; i < n; i++) {
+        struct branch_ref ref = branches[i];
+
+        ref.resource = put_text(&at, ref.resource);
+        ref.proof = put_text(&at, ref.proof);
+        commit_branch_init(&copies[i], &ref, ref.kind == BRANCH_REMOTE ? BRANCH_PREPARING : BRANCH_PREPARED);
+    }
+    return copies;
+}
+
+void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n)
+{
+    struct commit_branch *copies = copy_branches(branches, n);
+
+    release_errands(f);
+    free(f->commit.branches);
+    f->commit.branches = copies;
+    f->commit.n = n;
+    for (size_t i = 0; i < n; i++)
+        if (branches[i].kind == BRANCH_REMOTE && branches[i].agent != NULL)
+            flight_errand(f, &f->commit.branches[i])->work.who = copy_text(branches[i].agent);
+}
+
+struct errand *flight_errand(struct flight *f, const struct commit_branch *b)
+{
+    if (f->errands == NULL) {
+        f->errands = driver_alloc(f->commit.n, sizeof *f->errands);
+        for (size_t i = 0; i < f->commit.n; i++)
+            f->errands[i].flight = f;
+    }
+    return &f->errands[b - f->commit.branches];
+}
+
+const struct errand *flight_has_errand(const struct flight *f, const struct commit_branch *b)
+{
+    return f->errands != NULL ? &f->errands[b - f->commit.branches] : NULL;
+}
+
+void flight_cancel(struct flight *f, const struct commit_branch *b)
+{
+    if (f->errands != NULL)
+        agents_cancel(&flight_errand(f, b)->work);
+}
+
+const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, const char *proof)
+{
+    struct errand *errand;
+
+    if (proof == NULL)
+        return NULL;
+    errand = flight_errand(f, b);
+    if (errand->proof == NULL)
+        flight_set_text(&errand->proof, proof);
+    return errand->proof;
+}
+
+/* Who waits */
+
+void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait)
+{
+    struct waiter *grown;
+
+    if (f->n_waiters == WAITER_LIMIT) {
+        memmove(&f->waiters[0], &f->waiters[1], (WAITER_LIMIT - 1) * sizeof f->waiters[0]);
+        f->n_waiters--;
+    } else {
+        grown = driver_alloc(f->n_waiters + 1, sizeof *grown);
+        if (f->n_waiters > 0)
+            memcpy(grown, f->waiters, f->n_waiters * sizeof *grown);
+        free(f->waiters);
+        f->waiters = grown;
+    }
+    f->waiters[f->n_waiters++] = (struct waiter){.to = *to, .wait = wait};
+}
+
+void flight_keep_waiters(struct flight *f, size_t n)
+{
+    f->n_waiters = n;
+    if (n > 0)
+        return;
+    free(f->waiters);
+    f->waiters = NULL;
+}
+
+void flight_release(struct flight *f)
+{
+    release_errands(f);
+    free(f->commit.branches);
+    free(f->waiters);
+    free(f->reason);
+}

@@ -1,0 +1,135 @@
+/* staged: see staged.h. */
+#include "coordinator/leader/flights/staged.h"
+
+#include "coordinator/leader/flights/flight.h"
+#include "coordinator/leader/flights/flights.h"
+#include "libtx/shared/log/crash.h"
+
+static void step(struct driver *d, struct flight *f, enum commit_event event)
+{
+    flights_do(d, f, commit_step(&f->commit, event));
+}
+
+/* The log */
+
+/* The record has no proofs of outcomes, but what staged_settle() needs. */
+static void take_over(struct driver *d, struct flight *f, const struct decision *decision)
+{
+    struct branch_ref branches[BRANCH_LIMIT];
+
+    for (size_t i = 0; i < decision->n_branches; i++)
+        branches[i] = (struct branch_ref){.number = decision->branches[i].number,
+                                          .kind = decision->branches[i].kind,
+                                          .resource = decision->branches[i].resource};
+    flight_set_branches(f, branches, decision->n_branches);
+    for (size_t i = 0; i < f->commit.n; i++)
+        f->commit.branches[i].state = BRANCH_PREPARING;
+    f->commit.verdict = VERDICT_STAGED;
+    f->commit.agents_finish = decision->agents_finish;
+    f->origin = decision->origin;
+    f->since_ms = d->now;
+}
+
+void staged_hold(struct driver *d, struct flight *f)
+{
+    take_over(d, f, ledger_decision(d->ledger, f->id.session, f->id.sequence));
+    flight_set_text(&f->reason, NULL); /* of an abort that came to nothing */
+    step(d, f, COMMIT_HELD);
+    if (f->lease == NULL)
+        step(d, f, COMMIT_DOUBTED);
+}
+
+/* Where its verdict is proposed it goes by that one. But an abort that was refused is over: it was proposed
+ * before this leader knew of the stage. */
+void staged_applied(struct driver *d, struct flight *f, const struct record *r)
+{
+    bool refused = r->decide.verdict == VERDICT_ABORT && f->commit.verdict == VERDICT_ABORT;
+
+    if (commit_staged(&f->commit) || (f->commit.state == COMMIT_DECIDING && !refused))
+        return;
+    if (f->commit.state == COMMIT_STAGING)
+        crash_point(CRASH_COORD_STAGED);
+    else
+        flights_ask_again(d, f); /* they did not ask for this */
+    staged_hold(d, f);
+}
+
+/* Who decides */
+
+/* Each is one of those that were staged, and none is there twice. */
+static bool were_staged(const struct flight *f, const struct wire_decide *m)
+{
+    for (size_t i = 0; i < m->n_branches; i++) {
+        const struct branch_ref *b = &m->branches[i];
+
+        if (b->kind != BRANCH_DIRECT || commit_find(&f->commit, b->number, b->resource) == NULL)
+            return false;
+        for (size_t k = 0; k < i; k++) {
+            if (m->branches[k].number == b->number)
+                return false;
+        }
+    }
+    return true;
+}
+
+int staged_decide(struct driver *d, struct flight *f, const struct wire_decide *m, struct tx_error *e)
+{
+    if (!were_staged(f, m))
+        return err_set(e, TX_EINVAL, "a branch was not staged, or is named twice");
+    flight_set_branches(f, m->branches, m->n_branches);
+    f->origin = ORIGIN_CLIENT;
+    f->commit.agents_finish = m->agents_finish != 0;
+    if (m->verdict == VERDICT_ABORT)
+        flights_reason(f, "rolled back by the application");
+    step(d, f, m->verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
+    return TX_OK;
+}
+
+void staged_resolve(struct driver *d, struct flight *f, enum verdict verdict)
+{
+    f->origin = ORIGIN_OPERATOR;
+    f->commit.agents_finish = true;
+    flights_reason(f, "decided by the operator");
+    step(d, f, verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
+}
+
+/* A client that is gone finishes nothing, and one that is there asked for its answer with the decision. */
+void staged_vote(struct driver *d, struct flight *f, struct commit_branch *b, const struct wire_report *r)
+{
+    bool refused = r->kind == REPORT_REFUSED;
+
+    if (b->state != BRANCH_PREPARING)
+        return;
+    f->origin = ORIGIN_INSPECTION;
+    f->commit.agents_finish = true;
+    if (refused)
+        flights_reason(f, "branch %u on %s is not prepared, and cannot become so any more: %s",
+                       (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
+    flights_do(d, f,
+               commit_vote(&f->commit, b, refused ? BRANCH_REFUSED : BRANCH_PREPARED,
+                           flight_keep_proof(f, b, r->proof)));
+}
+
+/* Inspection */
+
+/* No answer is no vote: it is asked for again, for ever. */
+void staged_settle(struct driver *d, struct flight *f)
+{
+    for (size_t i = 0; i < f->commit.n; i++) {
+        struct commit_branch *b = &f->commit.branches[i];
+
+        if (b->state == BRANCH_PREPARING)
+            flights_queue(d, f, b, WORK_SETTLE);
+    }
+    crash_point(CRASH_COORD_INSPECTING);
+}
+
+void staged_look(struct driver *d, struct flight *f)
+{
+    const struct session *s = ledger_session(d->ledger, f->id.session);
+
+    if (f->commit.state == COMMIT_INSPECTING)
+        staged_settle(d, f);
+    else if (s != NULL && d->now - f->since_ms > s->transaction_timeout_ms)
+        step(d, f, COMMIT_DOUBTED);
+}

@@ -1,0 +1,194 @@
+/* view_next: see view_next.h. */
+#include "coordinator/leader/view_next.h"
+
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/leader/agents/seats.h"
+
+static void say(struct view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static void say(struct view *v, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(v->next, sizeof v->next, format, args);
+    va_end(args);
+}
+
+static uint64_t seconds_left(uint64_t limit_ms, uint64_t gone_ms)
+{
+    return gone_ms >= limit_ms ? 0 : (limit_ms - gone_ms + 999) / 1000;
+}
+
+static void next_vote(struct view *v)
+{
+    uint64_t left = seconds_left(v->d->options.vote_timeout_ms, v->now - v->flight->since_ms);
+
+    for (size_t i = 0; i < v->t.n_branches; i++) {
+        const char *resource = v->branches[i].resource;
+        const struct seat *seat = seats_first(v->d, resource);
+
+        if (strcmp(v->branches[i].state, "preparing") != 0)
+            continue;
+        if (seat == NULL)
+            say(v, "waits for an agent of %s to vote; in %llu s it is rolled back", resource,
+                (unsigned long long)left);
+        else
+            say(v, "%s votes on %s's branch; without a vote it is rolled back in %llu s", seat->agent->name,
+                resource, (unsigned long long)left);
+        return;
+    }
+}
+
+static const char *kind_of(const struct driver *d, const char *resource)
+{
+    const struct ledger_resource *r = ledger_resource(d->ledger, resource);
+
+    return r == NULL ? NULL : r->kind;
+}
+
+static void next_in_branch(struct view *v, const struct driver_branch *b)
+{
+    bool commit = v->t.verdict == VERDICT_COMMIT;
+    const struct seat *seat = seats_first(v->d, b->resource);
+    uint64_t grace = v->d->options.grace_ms;
+    bool with_client = v->flight != NULL && v->flight->lease != NULL && b->kind == BRANCH_DIRECT &&
+                       !v->flight->commit.agents_finish && v->now - v->flight->since_ms < grace;
+
+    if (with_client)
+        say(v, "the client (session %llu) %s %s's branch; from %llu s on its agent does",
+            (unsigned long long)v->t.id.session, commit ? "commits" : "rolls back", b->resource,
+            (unsigned long long)seconds_left(grace, v->now - v->flight->since_ms));
+    else if (seat == NULL)
+        say(v, "waits for an agent of %s to %s its branch: start %s", b->resource,
+            commit ? "commit" : "roll back", driver_server_of(kind_of(v->d, b->resource)));
+    else if (b->problem != NULL)
+        say(v, "%s tries again to %s %s's branch: %s", seat->agent->name, commit ? "commit" : "roll back",
+            b->resource, b->problem);
+    else
+        say(v, "%s %s %s's branch", seat->agent->name, commit ? "commits" : "rolls back", b->resource);
+}
+
+/* False: no branch is left to finish. */
+static bool next_finish(struct view *v)
+{
+    for (size_t i = 0; i < v->t.n_branches; i++) {
+        const char *state = v->branches[i].state;
+
+        if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0) {
+            next_in_branch(v, &v->branches[i]);
+            return true;
+        }
+    }
+    return false;
+}
+
+static void next_in_doubt(struct view *v)
+{
+    uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;
+    uint64_t left = seconds_left(timeout, v->t.age_ms);
+    uint64_t silence = driver_session_silence(v->d, v->now, v->t.id.session);
+    char id[TXID_TEXT_SIZE];
+
+    if (v->standing == STANDING_LOST) {
+        txid_format(&v->t.id, id);
+        say(v,
+            "its decision, if there was one, is not in the backup: look whether another branch is committed, "
+            "then "
+            "txadmin resolve %s",
+            id);
+    } else if (left == 0)
+        say(v, "its timeout of %llu s is over: it is rolled back at the next scan of an agent",
+            (unsigned long long)(timeout / 1000));
+    else
+        say(v,
+            "waits for the client (session %llu, silent for %llu s) until its timeout in %llu s, or the "
+            "session's "
+            "at %llu s of silence; then it is rolled back",
+            (unsigned long long)v->t.id.session, (unsigned long long)(silence / 1000), (unsigned long long)left,
+            (unsigned long long)(v->session != NULL ? v->session->session_timeout_ms / 1000 : 0));
+}
+
+/* Its client has its answer with the stage, and tells the coordinator; should that be lost, the rest goes by
+ * itself. */
+static void next_staged(struct view *v)
+{
+    uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;
+
+    say(v,
+        "waits for the client (session %llu, silent for %llu s) to say that every branch is prepared, which "
+        "commits it; in %llu s, or at the session's end, agents find out",
+        (unsigned long long)v->t.id.session,
+        (unsigned long long)(driver_session_silence(v->d, v->now, v->t.id.session) / 1000),
+        (unsigned long long)seconds_left(timeout, v->now - v->flight->since_ms));
+}
+
+/* The first branch of which nothing is known. */
+static void next_inspected(struct view *v)
+{
+    for (size_t i = 0; i < v->t.n_branches; i++) {
+        const struct driver_branch *b = &v->branches[i];
+        const struct seat *seat = seats_first(v->d, b->resource);
+
+        if (strcmp(b->state, "preparing") != 0)
+            continue;
+        if (seat == NULL)
+            say(v,
+                "waits for an agent of %s to find out whether its branch is prepared, and commits it if all "
+                "are: "
+                "start %s",
+                b->resource, driver_server_of(kind_of(v->d, b->resource)));
+        else if (b->problem != NULL)
+            say(v, "%s tries again to find out whether %s's branch is prepared: %s", seat->agent->name,
+                b->resource, b->problem);
+        else
+            say(v,
+                "%s ends what still works in %s's branch and finds out whether it is prepared; it is committed "
+                "if all are",
+                seat->agent->name, b->resource);
+        return;
+    }
+}
+
+static void next_of_record(struct view *v)
+{
+    char id[TXID_TEXT_SIZE];
+
+    if (next_finish(v))
+        return;
+    txid_format(&v->t.id, id);
+    if (v->t.heuristic != HEURISTIC_NONE)
+        say(v, "waits for an operator: see to the data, then txadmin forget %s", id);
+    else if (v->decision != NULL && !v->decision->ended)
+        say(v, "the coordinator writes down that it is finished");
+    else if (v->session != NULL && v->session->state == SESSION_OPEN)
+        say(v, "waits for the client (session %llu) to acknowledge it; then its record goes",
+            (unsigned long long)v->t.id.session);
+    else
+        say(v, "its record goes when its session's retention time is over");
+}
+
+void view_next(struct view *v)
+{
+    enum commit_state state = v->flight != NULL ? v->flight->commit.state : COMMIT_NEW;
+
+    if (state == COMMIT_PREPARING)
+        next_vote(v);
+    else if (state == COMMIT_STAGING)
+        say(v, "a majority of the coordinators writes down that it is staged");
+    else if (state == COMMIT_STAGED)
+        next_staged(v);
+    else if (state == COMMIT_INSPECTING)
+        next_inspected(v);
+    else if (state == COMMIT_DECIDING)
+        say(v, "a majority of the coordinators writes the decision down");
+    else if (v->standing == STANDING_STAGED)
+        say(v, "its client says what becomes of it, or agents do; the group's leader knows more");
+    else if (v->standing != STANDING_LOST && (v->decision != NULL || v->standing == STANDING_ABORT))
+        next_of_record(v);
+    else
+        next_in_doubt(v);
+    v->t.next = v->next;
+}

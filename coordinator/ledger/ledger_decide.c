@@ -1,0 +1,118 @@
+/* ledger_decide: the write-once register: what a proposal is answered, and whether it makes the record or, of
+ * what is staged, takes its place. One function of ledger_table.h.
+ */
+#include "coordinator/ledger/ledger.h"
+
+#include <assert.h>
+
+#include "coordinator/ledger/ledger_table.h"
+
+/* Borrows from the record, and its branches are put where the caller says. */
+static struct decision decision_of(uint64_t index, const struct record *r,
+                                   struct decision_branch branches[BRANCH_LIMIT])
+{
+    struct decision d = {.id = {.sequence = r->sequence},
+                         .verdict = (enum verdict)r->decide.verdict,
+                         .origin = (enum origin)r->decide.origin,
+                         .agents_finish = r->decide.agents_finish != 0,
+                         .at_ms = r->at_ms,
+                         .index = index,
+                         .reason = r->decide.reason,
+                         .n_branches = r->decide.n_branches,
+                         .branches = branches};
+
+    assert(d.n_branches <= BRANCH_LIMIT);
+    for (size_t i = 0; i < d.n_branches; i++) {
+        const struct branch_ref *from = &r->decide.branches[i];
+
+        branches[i] = (struct decision_branch){
+            .number = from->number, .kind = from->kind, .resource = from->resource, .proof = from->proof};
+    }
+    return d;
+}
+
+static int decision_make(struct ledger *l, uint64_t index, const struct record *r)
+{
+    struct decision_branch branches[BRANCH_LIMIT];
+    struct session_entry *s = ledger_session_home(l, r);
+    struct decision d = decision_of(index, r, branches);
+
+    return s == NULL ? TX_ENOMEM : ledger_make_record(l, s, &d, false);
+}
+
+/* ◆ All its branches may be prepared, and its application may have been told that it is committed. So it is not
+ * aborted by who has not looked: a leader that proposed it before it knew of the stage, or for the branches'
+ * age. The client asks only if it has told nobody; inspection has seen a branch that never can be prepared. */
+static bool decides_staged(const struct record *r)
+{
+    switch ((enum origin)r->decide.origin) {
+    case ORIGIN_CLIENT:
+    case ORIGIN_INSPECTION:
+    case ORIGIN_OPERATOR:
+        return r->decide.verdict != VERDICT_STAGED;
+    case ORIGIN_COORDINATOR:
+    case ORIGIN_RECOVERY:
+        break;
+    }
+    return r->decide.verdict == VERDICT_COMMIT;
+}
+
+/* The decision takes the stage's place, with its own branches and their proofs. */
+static int decide_staged(struct ledger *l, uint64_t index, const struct record *r, struct decision_entry *e,
+                         struct ledger_result *result)
+{
+    struct decision_branch branches[BRANCH_LIMIT];
+    struct decision d = decision_of(index, r, branches);
+
+    if (ledger_staged_lost(l, e) && r->decide.origin != ORIGIN_OPERATOR)
+        return 0;
+    result->first = decides_staged(r);
+    result->verdict = result->first ? d.verdict : VERDICT_STAGED;
+    return result->first && ledger_replace_decision(l, e, &d) == NULL ? TX_ENOMEM : 0;
+}
+
+/* The fence: nothing of an ended session that has no record can become committed, not by an operator either, so
+ * an absent record may be called ABORT by every node, and may have been. An ABORT is written down only as work
+ * for agents. */
+static bool decide_makes_record(const struct ledger *l, const struct record *r)
+{
+    const struct session_entry *s = ledger_known_session(l, r->session);
+
+    if (s != NULL && s->s.state == SESSION_OPEN)
+        return true;
+    return s != NULL && r->decide.verdict == VERDICT_ABORT && r->decide.n_branches > 0;
+}
+
+/* Answers NONE for what was acknowledged, and for a session whose retention is over: a COMMIT of it may have
+ * stood and gone, so ABORT could be untrue. */
+int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
+{
+    const struct session_entry *s = ledger_known_session(l, r->session);
+    struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);
+
+    if (e != NULL && e->d.verdict == VERDICT_STAGED)
+        return decide_staged(l, index, r, e, result);
+    if (e != NULL) {
+        result->verdict = e->presumed ? VERDICT_NONE : e->d.verdict;
+        return 0;
+    }
+    if (s != NULL && ranges_contains(&s->acknowledged, r->sequence))
+        return 0;
+    if (ledger_is_lost(l, r->session, r->sequence)) {
+        if (r->decide.origin != ORIGIN_OPERATOR)
+            return 0;
+        result->verdict = (enum verdict)r->decide.verdict;
+        result->first = true;
+        return decision_make(l, index, r);
+    }
+    if (decide_makes_record(l, r)) {
+        result->verdict = (enum verdict)r->decide.verdict;
+        result->first = true;
+        return decision_make(l, index, r);
+    }
+    if (s != NULL || ledger_never_opened(l, r->session)) {
+        result->verdict = VERDICT_ABORT;
+        result->fenced = r->decide.verdict != VERDICT_ABORT;
+    }
+    return 0;
+}

@@ -1,0 +1,49 @@
+/* settings: see settings.h. */
+#include "libtx/calls/settings.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum { DEFAULT_PARALLEL = false };
+
+#define DEFAULT_COORDINATORS "tcp://127.0.0.1:7401"
+
+const char *settings_coordinators(const char *option)
+{
+    const char *known = option != NULL && *option != '\0' ? option : secure_getenv("ASSENT_COORDINATORS");
+
+    return known != NULL && *known != '\0' ? known : DEFAULT_COORDINATORS;
+}
+
+int settings_security(const struct settings *s, struct security *out, struct tx_error *e)
+{
+    struct security_options o = {
+        .identity = s->identity, .keys = s->keys, .insecure = s->insecure != 0, .purpose = "this program"};
+    int rc = security_environment(&o, e);
+
+    if (rc == TX_OK && o.identity == NULL && !o.insecure)
+        rc = err_set(e, TX_EINVAL,
+                     "identity: this program needs a key of its own: txadmin keygen FILE makes one, and the "
+                     "option, or ASSENT_IDENTITY, names it; on a laptop ASSENT_INSECURE=1 will do");
+    if (rc == TX_OK)
+        rc = security_open(out, &o, e);
+    if (rc == TX_OK)
+        rc = security_check_address(out, "coordinators", settings_coordinators(s->coordinators), e);
+    return rc;
+}
+
+int settings_parallel(int option, bool *out, struct tx_error *e)
+{
+    const char *value = secure_getenv("ASSENT_PARALLEL_COMMIT");
+
+    if (option < -1 || option > 1)
+        return err_set(e, TX_EINVAL, "parallel_commit: %d; write 1 for on, -1 for off, 0 for the default",
+                       option);
+    *out = option != 0 ? option > 0 : DEFAULT_PARALLEL;
+    if (option != 0 || value == NULL || *value == '\0')
+        return TX_OK;
+    *out = strcmp(value, "on") == 0;
+    if (!*out && strcmp(value, "off") != 0)
+        return err_set(e, TX_EINVAL, "ASSENT_PARALLEL_COMMIT «%.40s»; write on or off", value);
+    return TX_OK;
+}

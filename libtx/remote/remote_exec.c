@@ -1,0 +1,314 @@
+/* remote_exec: txn_exec() and txn_exec_all() of libtx.h: statements for agents, several under way at the same
+ * time.
+ *
+ *   exec_place ──▶ under way ──▶ answered
+ *       ▲              │
+ *       └──────────────┘ the first of a branch, as long as it has not left this process
+ *
+ * A statement with which its branch is to be prepared carries a mark of its agent. Should the answer be lost
+ * because the agent was restarted, the next process refuses the statement: it may have been executed and
+ * prepared, and what a second execution answers would not be what is committed.
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/libtx.h"
+#include "libtx/remote/remote_inside.h"
+#include "libtx/remote/rows.h"
+#include "libtx/shared/util/err.h"
+
+enum { EXEC_LOCATE_MS = 1000 /* an agent not reachable for so long may have moved: ask where it is */ };
+
+struct execution {
+    const struct txn_statement *statement;
+    struct txn_branch *branch;
+    bool begun; /* the branch was, for this */
+    bool first; /* no agent has heard of the branch yet */
+    bool last, denied;
+    uint64_t deadline_ms, look_ms; /* look_ms: when to look for another agent, should it not have left */
+    struct waiter *waiter;
+    struct wire_message request;
+    struct buf cells;
+    struct call call;
+    const struct wire_message *reply; /* NULL: not answered yet */
+    int rc;
+    struct tx_error error; /* where rc is not 0 */
+};
+
+static struct remote_link *exec_link(const struct execution *x)
+{
+    return x->branch->link;
+}
+
+static int exec_check(const struct txn_statement *s, size_t n, struct tx_error *e)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (s[i].resource == NULL || s[i].text == NULL || s[i].n_values < 0 || s[i].n_values > VALUE_LIMIT)
+            return err_set(e, TX_EINVAL, "no resource, no statement, or not 0 to %d values", VALUE_LIMIT);
+        for (size_t j = 0; j < i; j++) {
+            if (strcmp(s[i].resource, s[j].resource) == 0)
+                return err_set(e, TX_EINVAL, "%s is named twice; one statement at a time in each resource",
+                               s[i].resource);
+        }
+    }
+    return TX_OK;
+}
+
+/* Finds or begins the branches. An error leaves the transaction as it was. */
+static int exec_enlist(struct txn *t, struct execution *x, size_t n, struct tx_error *e)
+{
+    int rc = TX_OK;
+    size_t i;
+
+    for (i = 0; i < n && rc == TX_OK; i++) {
+        size_t before = t->n_branches;
+
+        rc = remote_branch(t, x[i].statement->resource, &x[i].branch, e);
+        x[i].begun = t->n_branches > before;
+    }
+    while (rc != TX_OK && i-- > 0) {
+        if (!x[i].begun)
+            continue;
+        remote_release(x[i].branch);
+        txn_drop_branch(t, x[i].branch);
+    }
+    return rc;
+}
+
+static void exec_encode(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    const struct txn_statement *s = x->statement;
+
+    buf_init(&x->cells);
+    for (int i = 0; i < s->n_values; i++)
+        buf_put_str(&x->cells, s->values[i]);
+    x->request = (struct wire_message){.type = WIRE_EXEC};
+    x->request.exec = (struct wire_exec){.id = b->txn->id,
+                                         .branch = b->number,
+                                         .number = remote_count(b),
+                                         .timeout_ms = b->txn->client->transaction_timeout_ms,
+                                         .resource = b->resource,
+                                         .statement = s->text,
+                                         .n_values = (uint16_t)s->n_values,
+                                         .values = x->cells.data,
+                                         .values_len = x->cells.len};
+    x->rc = x->cells.failed ? err_set(&x->error, TX_ENOMEM, "out of memory") : TX_OK;
+}
+
+/* under way */
+
+/* With others in the transaction the branch will have to be prepared, and its agent may do that at once. */
+static void exec_mark(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+    uint64_t mark = 0;
+
+    if (x->last && (b->txn->n_branches > 1 || b->txn->logged))
+        mark = x->request.exec.number > 1 ? l->mark : client_agent_mark(b->txn->client, b->resource, l->agent);
+    x->request.exec.mark = mark;
+    l->prepares = mark != 0;
+    b->txn->logged = b->txn->logged || l->prepares; /* it cannot be committed in one phase any more */
+}
+
+static void exec_send(struct execution *x)
+{
+    x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
+                       WIRE_ROWS, x->deadline_ms, &x->error);
+}
+
+static void exec_place(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+
+    x->first = x->first || l->agent == NULL;
+    if (l->agent == NULL)
+        x->rc = client_locate(b->txn->client, b->resource, x->deadline_ms, &l->agent, &x->error);
+    if (x->rc != TX_OK) {
+        l->agent = NULL;
+        return;
+    }
+    b->agent = peer_address(l->agent);
+    x->look_ms = x->first ? call_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
+    exec_mark(x);
+    exec_send(x);
+}
+
+/* It has reached no agent, so another one may be looked for. Where one does not let this program in, or is not
+ * believed, that is done once, for it may have been started with another key. */
+static void exec_place_elsewhere(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+    struct remote_link *l = b->link;
+    bool again = call_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
+
+    client_forget_agent(b->txn->client, b->resource);
+    l->agent = NULL;
+    l->prepares = false;
+    b->agent = NULL;
+    x->denied = x->rc == TX_EDENIED;
+    if (!again)
+        return;
+    x->rc = TX_OK;
+    exec_place(x);
+}
+
+static void exec_answered(struct execution *x)
+{
+    const struct wire_rows *rows = &x->reply->rows;
+    struct txn_branch *b = x->branch;
+
+    if (rows->mark != 0) {
+        remote_marked(b, rows->mark);
+        client_note_mark(b->txn->client, b->resource, exec_link(x)->agent, x->call.line, rows->mark);
+    }
+    if (rows->code != TX_OK)
+        x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
+                        rows->text != NULL ? rows->text : tx_strerror(rows->code));
+}
+
+/* True when it is answered, or has failed. */
+static bool exec_step(struct execution *x)
+{
+    bool late;
+
+    if (x->rc != TX_OK || x->reply != NULL)
+        return true;
+    late = call_now_ms() >= x->look_ms && !call_has_left(&x->call);
+    if (!late && !call_step(&x->call))
+        return false;
+    x->rc = late ? err_set(&x->error, TX_EUNREACHABLE, "%s: its agent cannot be reached", x->branch->resource)
+                 : call_result(&x->call, &x->reply, &x->error);
+    if (x->rc == TX_OK) {
+        exec_answered(x);
+        return true;
+    }
+    call_end(&x->call);
+    if (late && x->call.sent) { /* it has left just now, and so stays with this agent */
+        x->look_ms = UINT64_MAX;
+        exec_send(x);
+    } else if (x->first && !x->call.sent && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
+        exec_place_elsewhere(x);
+    return x->rc != TX_OK;
+}
+
+static uint64_t exec_due_ms(const struct execution *x)
+{
+    uint64_t due = call_due_ms(&x->call);
+
+    return x->look_ms < due && !call_has_left(&x->call) ? x->look_ms : due;
+}
+
+static void exec_run(struct calls *calls, struct waiter *w, struct execution *x, size_t n)
+{
+    size_t under_way;
+
+    for (size_t i = 0; i < n; i++) {
+        if (x[i].rc == TX_OK)
+            exec_place(&x[i]);
+    }
+    do {
+        uint64_t until_ms = UINT64_MAX;
+
+        under_way = 0;
+        for (size_t i = 0; i < n; i++) {
+            uint64_t due;
+
+            if (exec_step(&x[i]))
+                continue;
+            under_way++;
+            due = exec_due_ms(&x[i]); /* never, where another thread has just read the answer */
+            until_ms = due < until_ms ? due : until_ms;
+        }
+        if (under_way > 0)
+            calls_wait(calls, w, NULL, 0, until_ms);
+    } while (under_way > 0);
+}
+
+/* the end */
+
+/* Gives the rows away, all or none. */
+static int exec_result(struct execution *x, size_t n, struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    for (size_t i = 0; i < n; i++) {
+        txn_rows **rows = x[i].statement->rows;
+
+        if (x[i].rc == TX_OK && rows != NULL) {
+            *rows = rows_take(&x[i].reply->rows, &x[i].call.message);
+            if (*rows == NULL)
+                x[i].rc = err_set(&x[i].error, TX_ENOMEM, "out of memory for the rows of a statement");
+        }
+        if (x[i].rc == TX_OK)
+            continue;
+        txn_poison(x[i].branch, &x[i].error);
+        if (rc == TX_OK && e != NULL)
+            *e = x[i].error;
+        rc = rc == TX_OK ? x[i].rc : rc;
+    }
+    for (size_t i = 0; i < n && rc != TX_OK; i++) {
+        if (x[i].statement->rows == NULL)
+            continue;
+        txn_rows_free(*x[i].statement->rows);
+        *x[i].statement->rows = NULL;
+    }
+    return rc;
+}
+
+static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, struct tx_error *error)
+{
+    uint64_t deadline_ms = call_now_ms() + t->client->transaction_timeout_ms;
+    struct waiter *w = calls_waiter_take(t->client->calls);
+    int rc = w == NULL ? err_set(error, TX_ENOMEM, "out of memory or file descriptors")
+                       : exec_enlist(t, x, n, error);
+
+    if (rc == TX_OK) {
+        for (size_t i = 0; i < n; i++) {
+            x[i].waiter = w;
+            x[i].deadline_ms = deadline_ms;
+            x[i].last = exec_link(&x[i])->last = last;
+            exec_encode(&x[i]);
+        }
+        exec_run(t->client->calls, w, x, n);
+        rc = exec_result(x, n, error);
+        for (size_t i = 0; i < n; i++) {
+            call_end(&x[i].call);
+            buf_release(&x[i].cells);
+        }
+    }
+    calls_waiter_give(t->client->calls, w);
+    return rc;
+}
+
+int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last, struct tx_error *error)
+{
+    struct execution *x;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        if (statements[i].rows != NULL)
+            *statements[i].rows = NULL;
+    }
+    rc = exec_check(statements, n, error);
+    if (rc != TX_OK || n == 0)
+        return rc;
+    x = calloc(n, sizeof *x);
+    if (x == NULL)
+        return err_set(error, TX_ENOMEM, "out of memory");
+    for (size_t i = 0; i < n; i++)
+        x[i].statement = &statements[i];
+    rc = exec_all(t, x, n, last != 0, error);
+    free(x);
+    return rc;
+}
+
+int txn_exec(txn *t, const char *resource, const char *statement, int n_values, const char *const *values,
+             txn_rows **rows, struct tx_error *error)
+{
+    const struct txn_statement s = {resource, statement, n_values, values, rows};
+
+    return txn_exec_all(t, &s, 1, 0, error);
+}

@@ -1,0 +1,339 @@
+/* rm_pg_settle: whether a branch of a staged transaction is prepared, for good; see rm_pg.h and pg_backend.h.
+ *
+ * It is prepared: that is all. It is not, and the application's session is in no transaction: it has left the
+ * branch, and is left alone. Else it may prepare it yet, so that session is ended, and the answer waits until
+ * it is gone, for it may have been inside PREPARE TRANSACTION, which can no longer be stopped from some point
+ * on and then succeeds. What a session that is gone has not left prepared never will be.
+ *
+ *     look ─▶ prepared: RM_DONE
+ *      ▲ └──▶ session gone: RM_NOT_FOUND
+ *      │ └──▶ session idle: RM_NOT_FOUND
+ *      │ └──▶ told to end ──▶ pause ─┐     a few rounds, then RM_UNKNOWN: asked again by the branch's rules
+ *      └─────────────────────────────┘
+ *
+ * Which session it is, is what a client said. So none is ended but a client's in this database, and none of the
+ * agent's own role, its own connections among them. And since pids are shown to everybody, a client might try
+ * starts: who names many sessions that are not what they are said to be is not listened to for a while.
+ *
+ * Seeing and ending the session of another role takes the rights of pg_read_all_stats and pg_signal_backend, or
+ * of that role. Where the agent's own role lacks them it speaks as the other, if it may (PostgreSQL 15 manual,
+ * «Server Signaling Functions», «Viewing Statistics»). Otherwise RM_FAILED, with what to do.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/log/log.h"
+#include "libtx/shared/databases/pg_backend.h"
+#include "participant/postgresql/connection/rm_pg.h"
+
+/* In each round, once it is told to end, in the server. A session that works is gone after the first, and one
+ * that does not end shall not keep a connection of the agent's for long. */
+static const char *const settle_pauses[] = {
+    NULL,
+    "SELECT pg_sleep(0.005)",
+    "SELECT pg_sleep(0.05)",
+    "SELECT pg_sleep(0.2)",
+};
+
+enum { SETTLE_ROUNDS = sizeof settle_pauses / sizeof *settle_pauses };
+
+/* A pid that was given out again names a wrong session, too, but rarely, and few at a time. */
+enum { WRONG_NAMES_A_MINUTE = 20, MINUTE_MS = 60000 };
+
+enum settle_column {
+    SETTLE_ITS,
+    SETTLE_MAY_END,
+    SETTLE_IDLE,
+    SETTLE_ROLE,
+    SETTLE_SUPERUSER,
+    SETTLE_MAY_BECOME,
+};
+
+/* SQL: this row of pg_stat_get_activity() is one to be ended at all. Speaking as another, the agent is still
+ * session_user. */
+#define SETTLE_IS_CLIENT                                                            \
+    "(backend_type = 'client backend'"                                              \
+    " AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())" \
+    " AND usesysid <> (SELECT oid FROM pg_roles WHERE rolname = session_user))"
+
+/* SQL: it is in no transaction, and so cannot prepare any more what it worked in when it was named. Where it
+ * does not track what it does («disabled») that is not known. */
+#define SETTLE_IS_IDLE "state IS NOT DISTINCT FROM 'idle'"
+
+struct pg_settle {
+    struct pg_job job; /* first */
+    struct rm *rm;
+    struct pg_conn *conn; /* since start() */
+    bool named;           /* `backend` holds */
+    struct pg_backend backend;
+    unsigned round;
+    unsigned facts;          /* where in the reply they are, and what is prepared behind them */
+    char role[PG_USER_SIZE]; /* the session's, to speak as; "": the agent's own */
+    rm_answer_cb done;
+    void *arg;
+    char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
+};
+
+static struct pg_settle *settle_of(struct pg_job *job)
+{
+    return (struct pg_settle *)job;
+}
+
+static void settle_end(struct pg_settle *s, enum rm_outcome outcome, const char *text)
+{
+    struct rm_answer a = {outcome, text, s->proof[0] == '\0' ? NULL : s->proof};
+
+    if (s->conn != NULL)
+        rm_pg_conn_release(s->conn, true);
+    s->done(s->arg, &a);
+    free(s);
+}
+
+static void settle_dropped(struct pg_job *job, int code, const char *text)
+{
+    struct pg_settle *s = settle_of(job);
+
+    (void)code;
+    s->conn = NULL;
+    settle_end(s, RM_UNKNOWN, text);
+}
+
+/* names that are guessed */
+
+static void settle_count_wrong(struct rm *rm)
+{
+    uint64_t now = uv_now(rm->options.loop);
+
+    if (now - rm->wrong_names.minute_ms >= MINUTE_MS)
+        rm->wrong_names = (struct pg_wrong_names){.minute_ms = now};
+    rm->wrong_names.n++;
+}
+
+static bool settle_is_guessed_at(const struct pg_settle *s)
+{
+    struct pg_wrong_names *w = &s->rm->wrong_names;
+
+    if (w->n < WRONG_NAMES_A_MINUTE || uv_now(s->rm->options.loop) - w->minute_ms >= MINUTE_MS)
+        return false;
+    if (!w->told)
+        log_line(
+            LOG_WARN, "audit",
+            "resource=%s branch=%s error=\"%u sessions named within a minute were not what they were said to "
+            "be: nothing is settled until it is over\"",
+            s->rm->options.name, s->gid, w->n);
+    w->told = true;
+    return true;
+}
+
+/* sending */
+
+static void settle_format_role(const struct pg_settle *s, char *out, size_t size)
+{
+    char *quoted = PQescapeIdentifier(s->conn->pg, s->role, strlen(s->role));
+
+    if (quoted == NULL)
+        abort();
+    snprintf(out, size, "SET ROLE %s", quoted);
+    PQfreemem(quoted);
+}
+
+/* Whose session has this pid now; no row: nobody's. It cannot be seen whether it is the one that is named where
+ * SETTLE_ITS is null. */
+static void settle_format_facts(const struct pg_settle *s, char *out, size_t size)
+{
+    snprintf(out, size,
+             "SELECT " PG_BACKEND_START " = %" PRId64 ", " SETTLE_IS_CLIENT ", " SETTLE_IS_IDLE
+             ", rolname, rolsuper, pg_has_role(r.oid, " PG_MAY_BECOME ") FROM pg_stat_get_activity(%" PRId32
+             ") LEFT JOIN pg_roles r ON r.oid = usesysid",
+             s->backend.start, s->backend.pid);
+}
+
+/* Not where it is prepared: then nothing more is to be feared of it. */
+static void settle_format_end(const struct pg_settle *s, char *out, size_t size)
+{
+    snprintf(out, size,
+             "SELECT pg_terminate_backend(pid) FROM pg_stat_get_activity(%" PRId32 ") WHERE " PG_BACKEND_START
+             " = %" PRId64 " AND " SETTLE_IS_CLIENT " AND NOT (" SETTLE_IS_IDLE ")"
+             " AND NOT EXISTS (SELECT FROM pg_prepared_xacts WHERE gid = '%s')",
+             s->backend.pid, s->backend.start, s->gid);
+}
+
+/* First what the session does, then what it left. Each is a transaction of its own, and so sees the newest
+ * state. It is ended only once it was seen at work. */
+static void settle_send(struct pg_settle *s)
+{
+    char set[2 * PG_USER_SIZE + 16], facts[1024], end[1024], prepared[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
+    const char *batch[PG_RESULTS];
+    unsigned n = 0;
+
+    if (s->role[0] != '\0') {
+        settle_format_role(s, set, sizeof set);
+        batch[n++] = set;
+    }
+    if (s->round > 0) {
+        settle_format_end(s, end, sizeof end);
+        batch[n++] = end;
+        batch[n++] = settle_pauses[s->round];
+    }
+    s->facts = n;
+    if (s->named) {
+        settle_format_facts(s, facts, sizeof facts);
+        batch[n++] = facts;
+    }
+    snprintf(prepared, sizeof prepared, PG_PREPARED_ROW "'%s'", s->gid);
+    batch[n++] = prepared;
+    if (s->role[0] != '\0')
+        batch[n++] = "RESET ROLE";
+    rm_pg_send_batch(s->conn, batch, n);
+}
+
+static void settle_start(struct pg_job *job, struct pg_conn *c)
+{
+    struct pg_settle *s = settle_of(job);
+
+    s->conn = c;
+    s->job.deadline_ms = uv_now(s->rm->options.loop) + PG_FINISH_TIMEOUT_MS;
+    if (settle_is_guessed_at(s))
+        settle_end(s, RM_UNKNOWN, "too many sessions were named that are not what they are said to be");
+    else
+        settle_send(s);
+}
+
+/* answers */
+
+/* Rights are missing: once more as the role whose session it is, or it is told which. */
+static void settle_denied(struct pg_settle *s, const PGresult *facts)
+{
+    const char *role = rm_pg_value(facts, SETTLE_ROLE), *super = rm_pg_value(facts, SETTLE_SUPERUSER);
+    const char *may = rm_pg_value(facts, SETTLE_MAY_BECOME);
+
+    if (super != NULL && strcmp(super, "t") == 0) {
+        snprintf(s->text, sizeof s->text,
+                 "not prepared, and the session that may still prepare it (pid %" PRId32
+                 ") is a superuser's, which only superusers may end: SELECT pg_terminate_backend(%" PRId32 ")",
+                 s->backend.pid, s->backend.pid);
+        settle_end(s, RM_FAILED, s->text);
+    } else if (s->role[0] == '\0' && role != NULL && may != NULL && strcmp(may, "t") == 0) {
+        snprintf(s->role, sizeof s->role, "%s", role);
+        settle_send(s);
+    } else {
+        snprintf(
+            s->text, sizeof s->text,
+            "not prepared, and the session that may still prepare it (pid %" PRId32
+            ") cannot be ended: GRANT pg_signal_backend, pg_read_all_stats TO \"%.63s\", or end it by hand",
+            s->backend.pid, s->rm->user);
+        settle_end(s, RM_FAILED, s->text);
+    }
+}
+
+/* The session is at work: it is told to end. */
+static void settle_again(struct pg_settle *s)
+{
+    if (++s->round < SETTLE_ROUNDS) {
+        settle_send(s);
+        return;
+    }
+    snprintf(s->text, sizeof s->text,
+             "not prepared, and the session that may still prepare it (pid %" PRId32
+             ") was told to end, and has not yet",
+             s->backend.pid);
+    settle_end(s, RM_UNKNOWN, s->text);
+}
+
+static void settle_error(struct pg_settle *s, const PGresult *r)
+{
+    rm_pg_error_text(r, s->text, sizeof s->text);
+    settle_end(s, RM_UNKNOWN, s->text);
+}
+
+static void settle_spared(struct pg_settle *s)
+{
+    snprintf(s->text, sizeof s->text,
+             "not prepared, and the session named as the one that may still prepare it (pid %" PRId32
+             ") is not ended: it is no client's in this database, or one of \"%.63s\", the agent's own role",
+             s->backend.pid, s->rm->user);
+    settle_end(s, RM_FAILED, s->text);
+}
+
+static bool settle_is(const PGresult *facts, enum settle_column column, const char *what)
+{
+    const char *value = rm_pg_value(facts, column);
+
+    return value != NULL && strcmp(value, what) == 0;
+}
+
+/* Nobody has the pid, or another session has. */
+static void settle_gone(struct pg_settle *s, const PGresult *facts)
+{
+    if (PQntuples(facts) > 0)
+        settle_count_wrong(s->rm);
+    settle_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has ended");
+}
+
+/* end: NULL, it was not told to end yet. */
+static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, const PGresult *end)
+{
+    if (PQresultStatus(facts) != PGRES_TUPLES_OK)
+        settle_error(s, facts);
+    else if (PQntuples(facts) == 0 || settle_is(facts, SETTLE_ITS, "f"))
+        settle_gone(s, facts);
+    else if (settle_is(facts, SETTLE_MAY_END, "f"))
+        settle_spared(s);
+    else if (settle_is(facts, SETTLE_IDLE, "t"))
+        settle_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has left it");
+    else if (!settle_is(facts, SETTLE_ITS, "t") || (end != NULL && rm_pg_is_sqlstate(end, "42501")))
+        settle_denied(s, facts);
+    else if (end != NULL && PQresultStatus(end) != PGRES_TUPLES_OK)
+        settle_error(s, end);
+    else
+        settle_again(s);
+}
+
+/* One that may speak as somebody else than it seems is not used again. */
+static bool settle_spoke_as_meant(const struct pg_settle *s, const struct pg_reply *reply)
+{
+    return s->role[0] == '\0' ||
+           (rm_pg_is_tag(reply->results[0], "SET") && rm_pg_is_tag(reply->results[reply->n - 1], "RESET"));
+}
+
+static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_settle *s = settle_of(job);
+    int prepared = (int)s->facts + (s->named ? 1 : 0);
+    bool complete = reply->n == prepared + (s->role[0] == '\0' ? 1 : 2);
+
+    if (!complete || !settle_spoke_as_meant(s, reply)) {
+        c->broken = true;
+        settle_end(s, RM_UNKNOWN, "cannot be looked up");
+    } else if (PQresultStatus(reply->results[prepared]) != PGRES_TUPLES_OK) {
+        settle_error(s, reply->results[prepared]);
+    } else if (PQntuples(reply->results[prepared]) > 0) {
+        rm_pg_proof_of_prepared(c, rm_pg_value(reply->results[prepared], 1),
+                                rm_pg_value(reply->results[prepared], 2), s->proof);
+        settle_end(s, RM_DONE, NULL);
+    } else if (!s->named) {
+        settle_end(s, RM_FAILED, "not prepared, and no session is named that may still prepare it");
+    } else {
+        settle_not_prepared(s, reply->results[s->facts], s->round > 0 ? reply->results[s->facts - 2] : NULL);
+    }
+}
+
+/* Out of memory ends the agent: nothing has been voted, and it is asked again. */
+void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+{
+    struct pg_settle *s = calloc(1, sizeof *s);
+
+    if (s == NULL)
+        abort();
+    s->rm = rm;
+    s->named = pg_backend_parse(l->backend, &s->backend);
+    s->done = done;
+    s->arg = arg;
+    s->job.start = settle_start;
+    s->job.replied = settle_replied;
+    s->job.dropped = settle_dropped;
+    snprintf(s->gid, sizeof s->gid, "%s", l->gid);
+    rm_pg_pool_submit(rm, &s->job);
+}
