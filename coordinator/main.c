@@ -1,7 +1,8 @@
-/* txcoordd: the coordinator daemon. Read from the bottom up it is the order of starting and stopping.
+/* txcoordd: the coordinator daemon. This file shows the order in which its parts start (node_start()) and stop
+ * (on_signal(), node_close()).
  *
- * Owns the loop and wires the parts together: the replicated log calls the driver back with what is committed,
- * the driver proposes to the log, the server feeds both driver and admin.
+ * It owns the event loop and connects the parts: the driver proposes entries to the replicated log, the log
+ * calls the driver with committed entries, and the server passes requests to the driver and to admin.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -10,16 +11,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 #include <uv.h>
 
 #include "coordinator/admin/admin.h"
-#include "coordinator/leader/base/driver.h"
 #include "coordinator/group/gate.h"
 #include "coordinator/group/group.h"
-#include "coordinator/raft/replog.h"
 #include "coordinator/group/restore.h"
+#include "coordinator/leader/base/driver.h"
+#include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
 #include "libtx/shared/daemon/connections.h"
@@ -28,38 +28,38 @@
 #include "libtx/shared/log/log.h"
 
 enum {
-    TRANSFER_MS = 1000, /* for another node to take the lead, at the end of this one */
-    FAREWELL_MS = 50,   /* behind it, to tell those who ask who that is */
-    IN_LOOP_US = 500,   /* a forced write of an SSD takes less, of a disk more */
+    TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */
+    FAREWELL_MS = 50,   /* then it still answers for this long, to name the new leader */
+    IN_LOOP_US = 500,   /* a forced write to an SSD takes less, to a hard disk more */
 };
 
 static const struct settings *settings;
 
 /* The node */
 
-/* The process is one node, and this is all of it. */
-static struct node {
+/* Everything that this process owns. A process is exactly one node. */
+static struct this_node {
     uv_loop_t loop;
     uv_signal_t terminate, interrupt, hangup;
-    uv_prepare_t look;   /* whether a key was revoked */
-    uv_timer_t farewell; /* while the lead is handed over, before it stops */
+    uv_prepare_t look;   /* checks after each loop turn whether a key was revoked */
+    uv_timer_t farewell; /* limits how long a stopping leader still runs */
     bool stopping, closing, ready;
     struct audit *audit;
     struct gate gate;
     struct server *server;
     struct group *group;
-    struct restore *restore; /* NULL: none */
+    struct restore *restore; /* NULL: this start restores no backup */
     struct replog *replog;
     struct driver *driver;
     struct admin *admin;
-    struct buf snapshot; /* recovered by replog_open(), until there is a driver to restore */
+    struct buf snapshot; /* replog_open() delivers it before the driver exists; driver_open() restores it */
     bool has_snapshot;
 } node;
 
 /* What the log calls */
 
-/* A node that waits learns its group's name with the first that a leader sends, or when it is told to begin
- * one. */
+/* A node that waits to join a group learns the group's number from the first message of a leader, or when an
+ * operator has it begin a group. */
 static void learn_group(void)
 {
     uint64_t group = replog_group(node.replog);
@@ -74,11 +74,12 @@ static void drop_key(const uint8_t key[KEY_SIZE])
         group_drop(node.group, key);
 }
 
-/* At the end of the turn in which it was applied, before anything more is read: who has revoked his own key
- * gets the answer. */
+/* Runs at the end of the loop turn that applied a revocation, before the next request is read. So an operator
+ * who revokes their own key still gets the answer. */
 static void on_look(uv_prepare_t *prepare)
 {
     (void)prepare;
+    gate_caught_up(&node.gate, node.replog);
     gate_look(&node.gate, drop_key);
 }
 
@@ -89,8 +90,8 @@ static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, str
     return driver_apply(node.driver, uv_now(&node.loop), index, data, len, e);
 }
 
-/* The first time comes from inside replog_open(), when the group's name, which the driver needs, is not known
- * to us yet: the bytes wait. */
+/* replog_open() calls this for the first time, when the driver does not exist yet: the driver needs the group's
+ * number, which is known only after replog_open(). So that snapshot is kept until driver_open(). */
 static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *e)
 {
     (void)ctx;
@@ -124,7 +125,7 @@ static void log_ready(uint64_t leader_id)
     notify("READY=1");
 }
 
-/* What `systemctl status` shows. */
+/* Sets the text that `systemctl status` shows. */
 static void tell_status(bool leading, uint64_t leader_id)
 {
     if (leading)
@@ -141,7 +142,7 @@ static void node_serve(void)
     server_start(node.server, node.driver, node.admin);
 }
 
-/* The node serves from the moment at which all of the backup stands. */
+/* The node serves requests only after the whole backup is applied. */
 static void on_restored(void *arg, int rc, const struct tx_error *e)
 {
     (void)arg;
@@ -162,15 +163,18 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     (void)term;
     learn_group();
     gate_settle(&node.gate, leading, leader_id != 0);
-    driver_role(node.driver, uv_now(&node.loop), leading, leader_id);
+    if (!leading && leader_id == 0)
+        gate_look_ahead(&node.gate, node.replog);
+    driver_role(node.driver, uv_now(&node.loop), server_wall_ms(), leading, leader_id);
     tell_status(leading, leader_id);
     if (node.restore != NULL && leading)
-        restore_run(node.restore, node.replog, (uint64_t)time(NULL) * 1000, on_restored, NULL);
+        restore_run(node.restore, node.replog, server_wall_ms(), on_restored, NULL);
     else if (leader_id != 0 && (leading || leader_id != settings->node_id))
         log_ready(leader_id);
 }
 
-/* Nothing may be answered after this, not even what is in memory already: no orderly stop. */
+/* Exits without an orderly stop: after an error of the log the node must not answer anything, not even from
+ * what is already in memory. */
 static void on_fatal(void *ctx, const struct tx_error *e)
 {
     (void)ctx;
@@ -211,7 +215,7 @@ static void on_log_closed(void *arg)
     node.server = NULL;
 }
 
-/* No new request is read, but what the last write decides is still answered. */
+/* Stops reading requests. Requests whose entry is in the last write still get their answer. */
 static void node_close(void)
 {
     if (node.closing)
@@ -234,7 +238,7 @@ static void on_farewell(uv_timer_t *timer)
     node_close();
 }
 
-/* Whoever asks in the next moments is told who leads now. */
+/* Keeps the node running for a moment, so that it can name the new leader to clients. */
 static void on_transferred(void *arg, int rc, const char *why)
 {
     (void)arg;
@@ -245,7 +249,7 @@ static void on_transferred(void *arg, int rc, const char *why)
     uv_timer_start(&node.farewell, on_farewell, rc == TX_OK ? FAREWELL_MS : 0, 0);
 }
 
-/* A leader hands the lead over before it stops, so that nobody has to wait for an election. */
+/* A leader hands over its leadership before it stops, so that clients need not wait for an election. */
 static void on_signal(uv_signal_t *handle, int number)
 {
     (void)handle;
@@ -345,6 +349,7 @@ static int driver_open(struct tx_error *e)
         rc = driver_restore(node.driver, node.snapshot.data, node.snapshot.len, e);
     buf_release(&node.snapshot);
     node.gate.driver = node.driver;
+    gate_look_ahead(&node.gate, node.replog);
     if (replog_group(node.replog) != 0)
         gate_settle(&node.gate, false, false);
     if (rc == TX_OK)
@@ -389,7 +394,8 @@ static int line_open(struct tx_error *e)
                                     .peer_listen = settings->peer_listen,
                                     .peer_address = settings->peer_address,
                                     .clients = settings->client_address,
-                                    .security = gate_nodes(&node.gate)};
+                                    .security = gate_nodes(&node.gate),
+                                    .gate = &node.gate};
     int rc = group_open(&node.group, &node.loop, &options, e);
 
     return rc == TX_OK ? rc : err_wrap(e, rc, "peer_listen");
@@ -438,7 +444,8 @@ static int server_open(struct tx_error *e)
     return rc == TX_OK ? rc : err_wrap(e, rc, "listen");
 }
 
-/* Whoever started it is to go on, for what it waits for is a command. */
+/* Reports READY to systemd although the node can't serve yet: it waits for an operator's command, and a start
+ * that blocked until then would never end. */
 static void log_waiting(void)
 {
     log_line(
@@ -451,7 +458,7 @@ static void log_waiting(void)
            settings->peer_address);
 }
 
-/* Takes the addresses before the log is touched, and answers only when all is there. */
+/* Binds all addresses before it touches the log, and serves only when every part is open. */
 static int node_start(struct tx_error *e)
 {
     int rc = audit_open(&node.audit, settings->audit_log, e);
@@ -508,14 +515,14 @@ int main(int argc, char **argv)
         goto out;
     buf_init(&node.snapshot);
     uv_loop_init(&node.loop);
-    /* A broken connection is an error of a send, a file over the limit one of a write; neither is a signal's
-     * business. */
+    /* A broken connection and a file beyond the size limit are reported as errors by send and write. Without
+     * this, their signals would end the process. */
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN);
     rc = node_start(&e);
     if (rc == TX_OK)
         harden_warn("txcoordd");
-    /* Until everything is closed: by a signal, or by node_start() where it failed. */
+    /* Runs until every handle is closed: after a signal, or after node_start() has failed. */
     uv_run(&node.loop, UV_RUN_DEFAULT);
     node_release();
     if (rc == TX_OK)

@@ -10,8 +10,9 @@
 #include "libtx/shared/wire/wire_many.h"
 
 enum {
-    SERVER_BATCH = 512,      /* messages, and parts of many, read in one loop turn; the rest wakes it again */
-    SERVER_TICK_MS = 50,     /* between two driver_tick() */
+    SERVER_BATCH = 512,  /* messages read in one loop turn, counting each part of a combined message; the loop
+                            then wakes at once for the rest */
+    SERVER_TICK_MS = 50, /* between two calls of driver_tick() */
     SERVER_REPORT_MS = 1000, /* between two log lines about malformed messages */
 };
 
@@ -25,15 +26,16 @@ struct server {
     uv_timer_t timer;
     uv_prepare_t prepare;
     uv_check_t check;
-    int open_handles; /* those above that uv_close() has not finished with */
-    struct buf out;   /* reused by every reply */
-    struct buf many;  /* answers to the parts of one message; empty: there are none */
+    int open_handles; /* of the four handles above, those that uv_close() has not closed yet */
+    struct buf out;   /* buffer that every reply reuses */
+    struct buf many;  /* collected answers to the parts of one combined message; empty: none */
     struct reply_to many_to;
     struct wire_scratch scratch;
-    uint64_t malformed, reported_at; /* not logged yet; when the last log line was written */
+    uint64_t malformed, reported_at; /* malformed messages since the last log line, and when that was written */
+    uint64_t busy_at;                /* when the last log line about an exceeded limit was written */
 };
 
-static uint64_t wall_ms(void)
+uint64_t server_wall_ms(void)
 {
     struct timespec t;
 
@@ -48,7 +50,7 @@ static bool same_message(const struct reply_to *a, const struct reply_to *b)
     return a->session == b->session && a->len == b->len && memcmp(a->header, b->header, a->len) == 0;
 }
 
-/* A reply that finds no room is dropped: whoever asked asks again. */
+/* If there is no room for the answer, it is dropped: the sender repeats its request. */
 static void server_send_many(struct server *s)
 {
     if (s->many.len > 0 && !s->many.failed)
@@ -56,7 +58,8 @@ static void server_send_many(struct server *s)
     buf_reset(&s->many);
 }
 
-/* Those to the parts of one message go together: at the end of the turn, or when one to another comes. */
+/* Collects the answers to the parts of one combined message. They are sent together at the end of the loop
+ * turn, or when an answer to another message comes. */
 static void server_add_part(struct server *s, const struct reply_to *to)
 {
     if (s->many.len > 0 && (!same_message(to, &s->many_to) || s->many.len + s->out.len > MANY_BYTES_LIMIT))
@@ -65,6 +68,16 @@ static void server_add_part(struct server *s, const struct reply_to *to)
         many_begin(&s->many);
     s->many_to = *to;
     many_add(&s->many, to->part, s->out.data, s->out.len);
+}
+
+static void server_report_limit(struct server *s, const char *text)
+{
+    uint64_t now = uv_now(s->loop);
+
+    if (s->busy_at != 0 && now - s->busy_at < SERVER_REPORT_MS)
+        return;
+    log_line(LOG_WARN, "busy", "refused=\"%s\"", text);
+    s->busy_at = now;
 }
 
 void server_reply(void *server, const struct reply_to *to, const struct wire_message *m)
@@ -76,12 +89,14 @@ void server_reply(void *server, const struct reply_to *to, const struct wire_mes
     struct server *s = server;
     int rc;
 
+    if (m->type == WIRE_ERROR && m->error.code == TX_EBUSY)
+        server_report_limit(s, m->error.text);
     buf_reset(&s->out);
-    rc = wire_encode(m, &s->out);
+    rc = wire_encode_in(to->version, m, &s->out);
     if (rc == TX_ETOOBIG || (rc == TX_OK && s->out.len > MESSAGE_LIMIT)) {
         log_line(LOG_WARN, "answer-too-big", "type=%s bytes=%zu", wire_type_name(m->type), s->out.len);
         buf_reset(&s->out);
-        rc = wire_encode(&too_big, &s->out);
+        rc = wire_encode_in(to->version, &too_big, &s->out);
     }
     if (rc != TX_OK)
         return;
@@ -109,8 +124,13 @@ static void server_refuse(struct server *s, const struct reply_to *to, const cha
 {
     struct wire_message m = {.type = WIRE_ERROR, .error = {.code = TX_EPROTO, .text = why}};
 
-    server_report_malformed(s, why);
     server_reply(s, to, &m);
+}
+
+static void server_malformed(struct server *s, const struct reply_to *to, const char *why)
+{
+    server_report_malformed(s, why);
+    server_refuse(s, to, why);
 }
 
 static void server_dispatch(struct server *s, const struct caller *caller, const struct reply_to *from,
@@ -123,14 +143,15 @@ static void server_dispatch(struct server *s, const struct caller *caller, const
     case WIRE_CLOSE_SESSION:
     case WIRE_OUTCOME:
     case WIRE_LOCATE:
+    case WIRE_IDENTIFY:
     case WIRE_PULL:
-        driver_request(s->driver, uv_now(s->loop), wall_ms(), caller, from, m);
+        driver_request(s->driver, uv_now(s->loop), server_wall_ms(), caller, from, m);
         return;
     case WIRE_ADMIN:
-        admin_request(s->admin, uv_now(s->loop), wall_ms(), caller, from, &m->admin);
+        admin_request(s->admin, uv_now(s->loop), server_wall_ms(), caller, from, &m->admin);
         return;
     default:
-        server_refuse(s, from, "not a request that a coordinator serves");
+        server_malformed(s, from, "not a request that a coordinator serves");
     }
 }
 
@@ -142,14 +163,16 @@ static void server_deny(struct server *s, const struct caller *caller, const str
                                       .key = caller->key,
                                       .act = wire_type_name(m->type),
                                       .outcome = AUDIT_DENIED,
+                                      .locked_out = true,
                                       .error = why};
 
     audit_write(s->options.audit, uv_now(s->loop), &entry);
     server_reply(s, to, &denied);
 }
 
-/* Whose key it is, and what he may, is looked up each time: what was revoked has no effect from then on. Its
- * lines stay, and are told so at each request: were they cut, whoever was revoked would wait for answers.
+/* Looks up the key and its rights for every request, so a revocation counts from the next request on.
+ * Connections of a revoked key stay open and every request gets a refusal: if they were cut, the client would
+ * wait for its answers in vain.
  */
 static void server_request(struct server *s, const struct channel_message *in, const struct reply_to *from,
                            const struct wire_message *m)
@@ -161,25 +184,29 @@ static void server_request(struct server *s, const struct channel_message *in, c
     if (in->key != NULL && !access_caller(l, s->options.file, in->key, &caller)) {
         caller.name = access_name(l, in->key);
         server_deny(s, &caller, from, m, "this key is not known, or was revoked");
-    } else if (m->type != WIRE_ADMIN && access_check(l, &caller, m, &e) != TX_OK) /* admin audits its verbs */
+    } else if (m->type != WIRE_ADMIN &&
+               access_check(l, &caller, m, &e) != TX_OK) /* admin audits its own verbs */
         server_deny(s, &caller, from, m, e.msg);
     else
         server_dispatch(s, &caller, from, m);
 }
 
-static void server_message(struct server *s, const struct channel_message *in, const struct reply_to *from,
+static void server_message(struct server *s, const struct channel_message *in, struct reply_to *from,
                            const void *data, size_t len)
 {
     struct wire_message m;
     struct tx_error e;
 
+    from->version = wire_answer_version(data, len);
     if (wire_decode(&m, data, len, &s->scratch, &e) == TX_OK)
         server_request(s, in, from, &m);
-    else
+    else if (wire_is_newer(data, len))
         server_refuse(s, from, e.msg);
+    else
+        server_malformed(s, from, e.msg);
 }
 
-/* Gives the number of its parts. */
+/* Handles each part of a combined message. Returns the number of parts. */
 static size_t server_parts(struct server *s, const struct channel_message *in)
 {
     struct reply_to from = in->origin;
@@ -193,7 +220,7 @@ static size_t server_parts(struct server *s, const struct channel_message *in)
         server_message(s, in, &from, part.data, part.len);
     }
     if (rc != 0)
-        server_refuse(s, &in->origin, "a message of many is cut short");
+        server_malformed(s, &in->origin, "a message with several requests is truncated");
     return many.n;
 }
 
@@ -213,18 +240,38 @@ static void on_readable(uv_poll_t *poll, int status, int events)
     }
 }
 
-/* The beat */
+/* Timers and the end of a loop turn */
+
+/* An agent that offers a resource which its key may not serve repeats the offer all the time. The driver
+ * reports each such denial once. */
+static void server_audit_denials(struct server *s)
+{
+    struct driver_denial n;
+
+    while (driver_take_denial(s->driver, &n)) {
+        const struct audit_entry entry = {.name = n.key_name,
+                                          .key = n.key,
+                                          .act = wire_type_name(WIRE_PULL),
+                                          .what = n.resource,
+                                          .outcome = AUDIT_DENIED,
+                                          .error = n.text};
+
+        audit_write(s->options.audit, uv_now(s->loop), &entry);
+    }
+}
 
 static void on_tick(uv_timer_t *timer)
 {
     struct server *s = timer->data;
 
-    driver_tick(s->driver, uv_now(s->loop), wall_ms());
+    driver_tick(s->driver, uv_now(s->loop), server_wall_ms());
+    server_audit_denials(s);
     audit_tick(s->options.audit, uv_now(s->loop));
 }
 
-/* A turn runs timers, prepare, poll (messages, and what the log's threads finished), check. Flushing in both
- * leaves nothing lying while the loop sleeps, and gathers all that one poll brought. */
+/* One loop turn runs timers, prepare, poll (incoming messages, and results of the log's threads) and check, in
+ * this order. Flushing in prepare leaves nothing unsent while the loop sleeps; flushing in check combines
+ * everything that one poll brought. */
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct server *s = prepare->data;
@@ -241,7 +288,7 @@ static void on_check(uv_check_t *check)
     server_send_many(s);
 }
 
-/* Life */
+/* Opening and closing */
 
 int server_new(struct server **out, uv_loop_t *loop, const struct server_options *options, struct tx_error *e)
 {

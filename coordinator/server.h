@@ -1,17 +1,18 @@
-/* server: the coordinator's endpoint. Bytes <-> messages, and the beat of the loop.
+/* server: the socket on which the coordinator serves clients, agents and operators, and the clock that drives
+ * it.
  *
- * main creates it. It reads requests in batches, finds out by whose key each has come and whether he may send
- * it (access.h), hands WIRE_ADMIN to admin and everything else to driver, sends what they answer, calls
- * driver_tick() at regular intervals and driver_flush() at the end of each loop turn, so that all that gathered
- * in the turn becomes one log entry.
+ * It reads requests in batches, determines whose key each came with and whether that key may send it
+ * (access.h), and passes it on: WIRE_ADMIN to admin, everything else to driver. It sends their answers. It
+ * calls driver_tick() at regular intervals, and driver_flush() in each loop turn, so that everything that
+ * gathered in the turn becomes one log entry.
  */
 #ifndef ASSENT_SERVER_H
 #define ASSENT_SERVER_H
 
 #include <uv.h>
 
-#include "coordinator/admin/admin.h"
 #include "coordinator/access/audit.h"
+#include "coordinator/admin/admin.h"
 #include "coordinator/leader/base/driver.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/util/err.h"
@@ -19,29 +20,33 @@
 
 struct server;
 
-/* All borrowed until server_close(). */
+/* All pointers are borrowed until server_close(). */
 struct server_options {
     const char *address;
     const struct channel_security *security; /* NULL: clear text, and everybody may do everything */
-    const struct keyring *file; /* this node's keys, for those that the ledger has never heard of */
+    const struct keyring *file; /* this node's keys file; it counts for keys that the ledger does not know */
     struct audit *audit;
 };
 
-/* Binds the address; nothing is read before server_start(). End it with server_close(). TX_EINVAL (not an
- * address), TX_EIO (taken, or not this machine's), TX_ENOMEM. */
+/* Binds the address, but reads nothing before server_start(). The caller ends it with server_close(). Errors:
+ * TX_EINVAL (not an address), TX_EIO (the address is in use, or not of this machine), TX_ENOMEM. */
 int server_new(struct server **out, uv_loop_t *loop, const struct server_options *options, struct tx_error *e);
 
-/* Serves from now on. Driver and admin are borrowed until server_stop(). */
+/* Starts to serve. Borrows `driver` and `admin` until server_stop(). */
 void server_start(struct server *s, struct driver *driver, struct admin *admin);
 
-/* Sends an answer, now or never (struct driver_ops, struct admin_options). `server` is a struct server. */
+/* Sends an answer without waiting; drops it if there is no room. `server` is a struct server, so that this fits
+ * the `reply` callbacks of struct driver_ops and struct admin_options. */
 void server_reply(void *server, const struct reply_to *to, const struct wire_message *m);
 
-/* Reads no more requests and drives nothing on; answers can still be sent. */
+/* The wall clock, in milliseconds since 1970. */
+uint64_t server_wall_ms(void);
+
+/* Stops reading requests and calling the driver. Answers can still be sent. */
 void server_stop(struct server *s);
 
-/* Stops it if it runs and closes the socket; frees `s` in a later turn of the loop. Nothing may be sent any
- * more. */
+/* Stops the server if it runs, closes the socket, and frees `s` in a later turn of the loop. Send nothing after
+ * this call. */
 void server_close(struct server *s);
 
 #endif

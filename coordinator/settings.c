@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "libtx/shared/line/address.h"
 #include "libtx/shared/conf/conf.h"
+#include "libtx/shared/line/address.h"
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/util/words.h"
@@ -17,12 +17,12 @@ static const struct conf_key keys[] = {
     {"listen", CONF_STRING, &settings.listen, "tcp://127.0.0.1:7401", "URL",
      "address for applications, agents and txadmin", 0, 0, NULL},
     {"advertise", CONF_STRING, &settings.advertise, NULL, "URL",
-     "what applications and agents are told to reach this node by [listen]", 0, 0, NULL},
+     "address at which applications and agents reach this node [listen]", 0, 0, NULL},
     {"node_id", CONF_UINT, &settings.node_id, "1", "N", "this node's number in its group", 1, 65535, NULL},
     {"peer_listen", CONF_STRING, &settings.peer_listen, NULL, "URL",
      "address for the other nodes of its group; none: a group of one that nobody can join", 0, 0, NULL},
     {"peer_advertise", CONF_STRING, &settings.peer_advertise, NULL, "URL",
-     "what the other nodes reach this one by [peer_listen]", 0, 0, NULL},
+     "address at which the other nodes reach this one [peer_listen]", 0, 0, NULL},
     {"identity", CONF_STRING, &settings.identity, NULL, "FILE",
      "this node's key pair, which txadmin keygen makes", 0, 0, NULL},
     {"keys", CONF_STRING, &settings.keys, SECURITY_KEYS_FILE, "FILE",
@@ -44,7 +44,7 @@ static const struct conf_key keys[] = {
     {"vote_timeout", CONF_DURATION, &settings.vote_timeout_ms, "10s", "TIME",
      "wait for an agent's vote before the transaction is rolled back", 100, 600000, NULL},
     {"retention", CONF_DURATION, &settings.retention_ms, "1d", "TIME",
-     "how long commits that nobody acknowledged are remembered", 1000, 30 * 86400000UL, NULL},
+     "how long unacknowledged commits are kept", 1000, 30 * 86400000UL, NULL},
     {"max_sessions", CONF_UINT, &settings.max_sessions, "10000", "N", "sessions open at once", 1, 1000000,
      NULL},
     {"max_sessions_per_key", CONF_UINT, &settings.max_sessions_per_key, "1000", "N",
@@ -53,7 +53,7 @@ static const struct conf_key keys[] = {
      "transactions preparing, or decided and not finished", 1, 10000000, NULL},
     {"max_agents", CONF_UINT, &settings.max_agents, "1000", "N", "agents connected at once", 1, 100000, NULL},
     {"max_connections", CONF_UINT, &settings.max_connections, "10000", "N",
-     "connections taken at once, as far as the limit of open files allows", 16, 1000000, NULL},
+     "connections accepted at once, if the limit of open files allows", 16, 1000000, NULL},
     {"max_lines", CONF_UINT, &settings.max_lines, "20000", "N",
      "encrypted lines open at once; the one silent for longest makes room", 1, 1000000, NULL},
     {"max_lines_per_key", CONF_UINT, &settings.max_lines_per_key, "1000", "N", "likewise, with one key", 1,

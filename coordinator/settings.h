@@ -1,5 +1,5 @@
-/* settings: what txcoordd is told, by its file and its flags. Read by main.c alone, which hands on what its
- * parts need. txcoordd(8) describes each.
+/* settings: txcoordd's configuration, from its file and its command line. Only main.c reads it, and gives each
+ * part what it needs. txcoordd(8) describes each setting.
  */
 #ifndef ASSENT_SETTINGS_H
 #define ASSENT_SETTINGS_H
@@ -19,13 +19,13 @@ struct settings {
     unsigned vote_timeout_ms, retention_ms;
     unsigned max_sessions, max_sessions_per_key, max_transactions, max_agents;
     unsigned max_connections, max_lines, max_lines_per_key, handshake_rate;
-    /* Made of the others. */
-    const char *client_address; /* what applications and agents reach this node by */
-    const char *peer_address;   /* and the other nodes; NULL: none is spoken to */
+    /* Derived from the settings above: */
+    const char *client_address; /* the address that applications and agents use to reach this node */
+    const char *peer_address;   /* the address that other nodes use; NULL: no connections to other nodes */
 };
 
-/* Reads them, and begins to log as they say. Good until settings_release(). NULL, with a message that names
- * what is wrong. */
+/* Reads the configuration and starts logging at its log level. The result is valid until settings_release().
+ * Returns NULL if a setting is wrong; the message in `e` names it. */
 const struct settings *settings_load(int argc, char **argv, struct tx_error *e);
 void settings_release(void);
 

@@ -3,21 +3,22 @@
  *
  *   mariadb 'host=… dbname=…' HOST PORT USER PASSWORD DATABASE [AMOUNT]
  *
- * Needed: a key (ASSENT_IDENTITY, with the role client; or ASSENT_INSECURE=1, on a laptop), a coordinator
- * (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401), an agent that serves both
- * databases as the resources bank_a and bank_b, sql/setup-mariadb.sql run with USER among its @applications,
- * and in each
+ * Compile it with:
+ *   cc mariadb.c $(pkg-config --cflags --libs libtx libmariadb)
  *
- *   CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
- *   INSERT INTO accounts VALUES (1, 1000);
+ * It needs:
+ * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1, on a laptop
+ * - a coordinator (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401)
+ * - an agent that serves the two databases as the resources bank_a and bank_b
+ * - sql/setup-mariadb.sql, run with USER among its @applications
+ * - in each database:
+ *     CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
+ *     INSERT INTO accounts VALUES (1, 1000);
  *
- * Expected output of the first run, and of a run with more than there is:
- *
+ * Expected output of the first run, and of a run that asks for more money than there is:
  *   committed: moved 10
  *
  *   not committed: bank_a: ERROR:  new row for relation "accounts" violates check constraint …
- *
- *   cc mariadb.c $(pkg-config --cflags --libs libtx libmariadb)
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -68,9 +69,9 @@ static int transfer(tx_client *client, PGconn *a, MYSQL *b, long amount)
         if (rc == 0)
             printf("committed: moved %ld\n", amount);
         else
-            printf("%s\n", e.msg); /* rolled back, or in doubt, or committed and not finished everywhere */
+            printf("%s\n", e.msg); /* rolled back, or in doubt, or committed but not finished everywhere */
     }
-    txn_free(t); /* rolls back what was not committed */
+    txn_free(t); /* rolls back if the transaction has not ended */
     return rc;
 }
 

@@ -1,15 +1,19 @@
-/* order: sells a piece from the store-room of examples/service.c, and writes the order down in a PostgreSQL
- * database: both, or neither.
+/* order: takes pieces out of the store-room of examples/service.c, and records the order in a PostgreSQL
+ * database. Both happen, or neither does.
  *
  *   order 'host=… dbname=…' PORT ITEM [N]
  *
- * Needed: a key (ASSENT_IDENTITY, role client; or ASSENT_INSECURE=1), a coordinator (ASSENT_COORDINATORS), an
- * agent that serves the database as the resource bank_a, in it the table
- *   CREATE TABLE orders (transaction text, item text, n int);  and
- *   service stock.journal 7500 &
- *   bash -c 'echo put bolt 100 > /dev/tcp/127.0.0.1/7500'
+ * It needs:
+ * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1, on a laptop
+ * - a coordinator (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401)
+ * - an agent that serves the database as the resource bank_a
+ * - in that database:
+ *     CREATE TABLE orders (transaction text, item text, n int);
+ * - the service, with something in its store-room:
+ *     service stock.journal 7500 &
+ *     bash -c 'echo put bolt 100 > /dev/tcp/127.0.0.1/7500'
  *
- * Expected output, of this and of an order for more than there is:
+ * Expected output of an order, and of an order for more than there is:
  *   committed: 3 of bolt
  *   not committed: no there are not 1000 of bolt
  */
@@ -23,7 +27,8 @@
 
 enum { LINE = 512 };
 
-/* One request to the service, with the transaction's context in it. 0: it has put the pieces by. */
+/* Sends one request to the service, together with the transaction's context. Returns 0 if the service has
+ * reserved the pieces. */
 static int take(const char *port, const char *context, const char *item, int n, char answer[LINE])
 {
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_port = htons((uint16_t)atoi(port))};
@@ -74,8 +79,8 @@ static int order(tx_client *client, PGconn *bank, const char *port, const char *
     else if ((rc = txn_commit(t, TXN_COMPLETED, &e)) == 0)
         printf("committed: %d of %s\n", n, item);
     else
-        printf("%s\n", e.msg); /* rolled back, or in doubt, or committed and not finished everywhere */
-    txn_free(t);               /* rolls back what was not committed, in the service, too */
+        printf("%s\n", e.msg); /* rolled back, or in doubt, or committed but not finished everywhere */
+    txn_free(t);               /* rolls back if the transaction has not ended, in the service too */
     return rc;
 }
 

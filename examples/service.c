@@ -1,29 +1,30 @@
-/* service: a store-room that takes part in transactions. It keeps how many pieces there are of each item in a
- * file of its own, and gives some away only if the transaction of whoever asks commits.
+/* service: a store-room that takes part in transactions. It keeps the number of pieces of each item in its own
+ * file. An application can take pieces, and they are gone only if its transaction commits.
  *
  *   service FILE PORT
  *
- * It is the resource «stock». ASSENT_COORDINATORS says where the coordinators are, and ASSENT_IDENTITY names
- * its key, with the role agent for «stock»; or ASSENT_INSECURE=1, on a laptop.
+ * It serves the resource "stock". ASSENT_COORDINATORS says where the coordinators are. ASSENT_IDENTITY names
+ * its key, which needs the role agent for "stock"; or set ASSENT_INSECURE=1, on a laptop.
  *
- * What it understands, a line each, over TCP on the loopback address:
+ * It accepts requests over TCP on the loopback address, one a line:
  *
- *   take CONTEXT ITEM N         CONTEXT from txn_export(); answers «ok» or «no REASON»
- *   put ITEM N                  at once, without a transaction
- *   count ITEM                  answers «ok N»
+ *   take CONTEXT ITEM N         CONTEXT from txn_export(); answers "ok" or "no REASON"
+ *   put ITEM N                  adds pieces at once, without a transaction
+ *   count ITEM                  answers "ok N"
  *
- * The file is a journal, and every line is forced to disk before anybody hears of it:
+ * The file is a journal. The service forces every line to disk before it answers:
  *
  *   put ITEM N                  N pieces more, or fewer
- *   prepared BRANCH ITEM N …    are put by for this branch
- *   committed BRANCH            are given away
- *   rolledback BRANCH           are there again
+ *   prepared BRANCH ITEM N …    these pieces are reserved for this branch
+ *   committed BRANCH            they are gone
+ *   rolledback BRANCH           they are available again
  *
- * An unfinished last line is what a crash leaves, and is cut off: nobody has heard of it. The journal is the
- * memory of which branches were committed, too: commit is answered the same when it comes again. (A service
- * that runs for years would write its state out anew from time to time.)
+ * After a crash the last line may be incomplete. The service cuts it off, because nobody had an answer to it
+ * yet. The journal also records which branches have committed, so that a repeated commit gets the same answer.
+ * (A service that runs for years would write its state to a new file from time to time.)
  *
- * examples/order.c is an application that calls it. docs/participant.md says what each callback has to do.
+ * examples/order.c is an application that calls this service. docs/participant.md says what each callback must
+ * do.
  */
 #include <arpa/inet.h>
 #include <fcntl.h>
@@ -53,22 +54,23 @@ static struct branch {
     enum state state;
     char name[TX_BRANCH_SIZE];
     time_t since;
-    unsigned long number; /* counts branches */
+    unsigned long number; /* the oldest branch has the lowest one */
     int n_takes;
     struct take takes[TAKES];
 } branches[BRANCHES];
 
 static struct item {
     char name[NAME];
-    long n; /* there, and promised to nobody */
+    long n; /* pieces that are available and not reserved */
 } items[ITEMS];
 
 static FILE *journal;
 static volatile sig_atomic_t stopping;
 
-/* What is there */
+/* The stock */
 
-/* Entered anew where it is not there; NULL: there are too many. */
+/* Returns the item, or an unused one if nobody has put any piece of it there. NULL: there are too many items.
+ */
 static struct item *find_item(const char *name)
 {
     struct item *unused = NULL;
@@ -79,9 +81,13 @@ static struct item *find_item(const char *name)
         if (unused == NULL && items[i].name[0] == '\0')
             unused = &items[i];
     }
-    if (unused != NULL)
-        snprintf(unused->name, NAME, "%s", name);
     return unused;
+}
+
+static void put(struct item *item, const char *name, long n)
+{
+    snprintf(item->name, NAME, "%.*s", NAME - 1, name);
+    item->n += n;
 }
 
 static struct branch *find_branch(const char *name)
@@ -93,9 +99,9 @@ static struct branch *find_branch(const char *name)
     return NULL;
 }
 
-/* Takes the place of the oldest committed branch if need be. What is forgotten is not known for a double any
- * more: a service that takes thousands of requests a day has a larger table, and forgets by age, as
- * docs/participant.md says. */
+/* Returns a free entry; if there is none, reuses that of the oldest committed branch. After that, the service
+ * no longer recognizes a duplicate request of the old branch. A service with thousands of requests a day needs
+ * a larger table and must forget by age, as docs/participant.md says. */
 static struct branch *new_branch(const char *name)
 {
     static unsigned long count;
@@ -113,7 +119,7 @@ static struct branch *new_branch(const char *name)
     return b;
 }
 
-/* Promised pieces go from the shelf at once, so that nobody else is promised them. */
+/* Takes reserved pieces out of the stock at once, so that nobody else can reserve them. */
 static int take(struct branch *b, const char *name, long n)
 {
     struct item *item = find_item(name);
@@ -135,7 +141,8 @@ static void give_back(struct branch *b)
 
 /* The journal */
 
-/* After an error what is on the disk is not known, so the service ends, and begins again with what it finds. */
+/* After an error nobody knows what is on the disk. So the service exits; its next start reads what is really
+ * there. */
 static void die(const char *what)
 {
     perror(what);
@@ -163,8 +170,8 @@ static int replay_prepared(char *rest)
     return 0;
 }
 
-/* -1: that is no line of this service's. A branch that is not there any more was forgotten as in new_branch().
- */
+/* Returns -1 if the line is not one of this service's. A missing branch is no error: new_branch() has reused
+ * its entry. */
 static int replay_line(char *line)
 {
     char name[TX_BRANCH_SIZE];
@@ -181,14 +188,14 @@ static int replay_line(char *line)
         if ((b = find_branch(name)) != NULL)
             give_back(b);
     } else if (sscanf(line, "put %23s %ld", name, &n) == 2 && (item = find_item(name)) != NULL) {
-        item->n += n;
+        put(item, name, n);
     } else {
         return -1;
     }
     return 0;
 }
 
-/* A file just made is there after a crash only if its directory says so. */
+/* A new file survives a crash only if its directory was forced to disk too. */
 static int force_directory(const char *path)
 {
     char copy[4096];
@@ -207,7 +214,7 @@ static void replay(const char *path)
     long whole = 0;
 
     journal = fopen(path, "a+e");
-    /* Two services with one journal would each believe in a shelf of their own. */
+    /* Two services with one journal would each keep their own idea of the stock. */
     if (journal == NULL || flock(fileno(journal), LOCK_EX | LOCK_NB) != 0 || force_directory(path) != 0)
         die(path);
     rewind(journal);
@@ -223,17 +230,18 @@ static void replay(const char *path)
         die(path);
 }
 
-/* What the coordinator asks for (libtx_participant.h says what each has to do) */
+/* What the coordinator asks for (libtx_participant.h says what each callback must do) */
 
+/* `arg` points to main()'s variable `p`. */
 static int on_prepare(void *arg, const char *name)
 {
+    tx_participant **p = arg;
     struct branch *b = find_branch(name);
     char line[LINE];
     int n;
 
-    (void)arg;
     if (b == NULL)
-        return TX_EROLLBACK;
+        return tx_participant_fail(*p, TX_EROLLBACK, "the store-room knows nothing of this request");
     if (b->state != WORKING)
         return TX_OK;
     if (b->n_takes == 0) {
@@ -309,7 +317,7 @@ static void on_take(tx_participant *p, const char *context, const char *item, lo
     }
     b = find_branch(name);
     if (b != NULL && b->state != WORKING) {
-        snprintf(answer, LINE, "no this request was taken before\n"); /* and this service restarted since */
+        snprintf(answer, LINE, "no this request was taken before\n"); /* before a restart of this service */
         return;
     }
     if (b == NULL)
@@ -332,14 +340,14 @@ static void on_request(tx_participant *p, const char *line, char answer[LINE])
     } else if (sscanf(line, "put %23s %ld", item, &n) == 2 && (i = find_item(item)) != NULL && i->n + n >= 0) {
         snprintf(record, sizeof record, "put %s %ld", item, n);
         force(record);
-        i->n += n;
+        put(i, item, n);
         snprintf(answer, LINE, "ok\n");
     } else if (sscanf(line, "count %23s", item) == 1 && (i = find_item(item)) != NULL) {
         snprintf(answer, LINE, "ok %ld\n", i->n);
     }
 }
 
-/* The loop: the participant's descriptor is one more beside the service's own */
+/* The loop: it polls the participant's descriptor together with the service's own */
 
 static int listen_on(const char *port)
 {
@@ -354,11 +362,11 @@ static int listen_on(const char *port)
 }
 
 static struct client {
-    char line[LINE]; /* what has come of a request so far */
+    char line[LINE]; /* the part of a request that has arrived so far */
     size_t n;
 } clients[CLIENTS];
 
-/* False: the client is gone, or sends nonsense, or does not read its answers. */
+/* Returns false if the client is gone, sends nonsense, or does not read its answers. */
 static int serve_client(tx_participant *p, struct client *c, int fd)
 {
     ssize_t n = read(fd, c->line + c->n, sizeof c->line - 1 - c->n);
@@ -424,11 +432,14 @@ int main(int argc, char **argv)
 {
     const struct tx_participant_options options = {
         .resource = "stock", .scan_interval_ms = 1000, .log = on_log};
-    const struct tx_participant_callbacks callbacks = {
-        .prepare = on_prepare, .commit = on_commit, .rollback = on_rollback, .list_in_doubt = on_list_in_doubt};
+    tx_participant *p = NULL;
+    const struct tx_participant_callbacks callbacks = {.arg = &p,
+                                                       .prepare = on_prepare,
+                                                       .commit = on_commit,
+                                                       .rollback = on_rollback,
+                                                       .list_in_doubt = on_list_in_doubt};
     struct sigaction action = {.sa_handler = on_signal};
     struct tx_error e = {0};
-    tx_participant *p;
     int listener;
 
     if (argc != 3) {

@@ -3,12 +3,15 @@
  *
  *   transfer 'host=… dbname=…' 'host=… dbname=…' [AMOUNT]
  *
- * Needed: a key (ASSENT_IDENTITY, with the role client; or ASSENT_INSECURE=1, on a laptop), a coordinator
- * (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401), an agent that serves both
- * databases as the resources bank_a and bank_b, and in each of them
- *   CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
- *   INSERT INTO accounts VALUES (1, 1000);
- * Expected output of the first run, and of a run with more than there is:
+ * It needs:
+ * - a key with the role client, named by ASSENT_IDENTITY; or ASSENT_INSECURE=1, on a laptop
+ * - a coordinator (ASSENT_COORDINATORS, default tcp://127.0.0.1:7401)
+ * - an agent that serves the two databases as the resources bank_a and bank_b
+ * - in each database:
+ *     CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL CHECK (balance >= 0));
+ *     INSERT INTO accounts VALUES (1, 1000);
+ *
+ * Expected output of the first run, and of a run that asks for more money than there is:
  *   committed: moved 10
  *   bank_a: 990
  *   bank_b: 1010
@@ -22,7 +25,7 @@
 
 #include <libtx_pg.h>
 
-/* Adds `amount` to the balance of account 1. 0, or -1 with a message. */
+/* Adds `amount` to the balance of account 1. Returns 0, or -1 after printing the error. */
 static int add(const char *resource, PGconn *conn, long amount)
 {
     char text[32];
@@ -40,7 +43,7 @@ static int add(const char *resource, PGconn *conn, long amount)
     return rc;
 }
 
-/* The transaction: both databases are enlisted, both are changed, and one commit ends it. */
+/* The transaction: enlists both databases, changes both, and ends with one commit. */
 static int transfer(tx_client *client, PGconn *a, PGconn *b, long amount)
 {
     struct tx_error e = {0};
@@ -58,9 +61,9 @@ static int transfer(tx_client *client, PGconn *a, PGconn *b, long amount)
         if (rc == 0)
             printf("committed: moved %ld\n", amount);
         else
-            printf("%s\n", e.msg); /* rolled back, or in doubt, or committed and not finished everywhere */
+            printf("%s\n", e.msg); /* rolled back, or in doubt, or committed but not finished everywhere */
     }
-    txn_free(t); /* rolls back what was not committed */
+    txn_free(t); /* rolls back if the transaction has not ended */
     return rc;
 }
 

@@ -1,4 +1,4 @@
-/* finish: see finish.h. The machine itself, what branches do in it, and rolling back. */
+/* finish: see finish.h. This file has the state machine itself, the operations on branches, and rollback. */
 #include <stdio.h>
 #include <string.h>
 
@@ -7,11 +7,35 @@
 
 enum {
     BUSY_PAUSE_MS = 10,
-    BUSY_MS = 1000,      /* then a busy branch is left to its agents */
-    HAND_OVER_MS = 5000, /* agents find what could not be handed over by themselves, only later */
+    BUSY_MS = 1000, /* after so long a busy branch is left to its agents */
+    EXPLAIN_MS = 500,
+    HAND_OVER_MS = 5000, /* if the time is over, agents find the branches by themselves, only later */
 };
 
 /* branches */
+
+/* Returns the time limit of a phase. */
+static uint32_t finish_patience_ms(const struct finish *f, enum finish_phase phase)
+{
+    const struct tx_client *client = f->txn->client;
+
+    switch (phase) {
+    case PHASE_CONFIRM:
+        return finish_confirm_ms(f);
+    case PHASE_VOTE:
+    case PHASE_STAGE:
+        return client->transaction_timeout_ms;
+    case PHASE_CARRY_OUT:
+    case PHASE_AWAIT:
+        return client->commit_timeout_ms / 2; /* the two phases follow each other */
+    case PHASE_EXPLAIN:
+        return EXPLAIN_MS;
+    case PHASE_HAND_OVER:
+        return client->commit_timeout_ms < HAND_OVER_MS ? client->commit_timeout_ms : HAND_OVER_MS;
+    default:
+        return client->commit_timeout_ms;
+    }
+}
 
 struct txn_branch *finish_branch(const struct finish *f, size_t i)
 {
@@ -49,15 +73,26 @@ void finish_fail(struct finish *f, int code, const char *why)
     err_set(&f->error, code, "%s", why);
 }
 
+/* Keeps the first certain heuristic outcome, or else the first possible one. */
+static void finish_note_ended(struct finish *f, const struct txn_branch *b)
+{
+    int code = b->cause.code;
+
+    if ((code == TX_EHEURISTIC && f->ended.code != code) || (code == TX_EHAZARD && f->ended.code == TX_OK))
+        f->ended = b->cause;
+}
+
 void finish_fail_branch(struct finish *f, const struct txn_branch *b)
 {
     char why[sizeof b->cause.msg + 32];
 
+    finish_note_ended(f, b);
     snprintf(why, sizeof why, "rolled back: %s", b->cause.msg);
     finish_fail(f, TX_EROLLBACK, why);
 }
 
-/* Busy: another session, as a rule an agent, holds the prepared branch this very moment. */
+/* The prepared branch is busy: another session, usually an agent's, works on it at this moment. Tries again
+ * soon, and leaves the branch to the agents after BUSY_MS. */
 static void finish_busy(struct txn_branch *b, enum branch_op op)
 {
     uint64_t now = call_now_ms();
@@ -72,16 +107,17 @@ static void finish_busy(struct txn_branch *b, enum branch_op op)
     b->again_ms = now + BUSY_PAUSE_MS + (now - b->busy_ms);
 }
 
-/* An operation is over: the branch's new state, and what follows from it at once. */
+/* An operation is over: sets the branch's new state, and starts what must follow at once. */
 static void finish_settle(struct finish *f, struct txn_branch *b)
 {
     enum branch_op op = b->op;
 
     b->op = OP_NONE;
     b->state = branch_next(op, b->answer);
+    finish_note_ended(f, b);
     if (b->answer == ANSWER_BUSY)
         finish_busy(b, op);
-    /* At once, for it is a vote: its COMMIT can still be refused (40001). */
+    /* At once, because this COMMIT is part of the vote: the server can still refuse it (40001). */
     if (op == OP_ASK && b->answer == ANSWER_READ_ONLY)
         finish_start(f, b, OP_COMMIT_READ_ONLY);
     if ((op == OP_ASK || op == OP_PREPARE) && (b->answer == ANSWER_YES || b->answer == ANSWER_READ_ONLY))
@@ -90,6 +126,24 @@ static void finish_settle(struct finish *f, struct txn_branch *b)
         crash_point(CRASH_CLIENT_ONE_PREPARED);
     if (op == OP_COMMIT_PREPARED && b->state == BRANCH_COMMITTED && f->n_committed++ == 0)
         crash_point(CRASH_CLIENT_ONE_COMMITTED);
+}
+
+/* The deadline is over. The driver may have closed the connection because of it, so its error text is no cause:
+ * the timeout is. Only for a COMMIT in doubt does the driver's text stay, because it says what to do. */
+static void finish_abandon(struct finish *f, struct txn_branch *b)
+{
+    bool votes = f->phase == PHASE_VOTE || f->phase == PHASE_STAGE;
+    const char *setting = votes ? "transaction_timeout_ms" : "commit_timeout_ms";
+    uint32_t ms = finish_patience_ms(f, f->phase);
+    enum branch_op op = b->op;
+
+    b->driver->abandon(b);
+    if (b->answer == ANSWER_LOST && op != OP_STATUS && op != OP_COMMIT)
+        err_set(&b->cause, TX_EROLLBACK, "%s: %s: no answer within %u ms, see %s", b->resource,
+                branch_op_name(op), ms, setting);
+    else if (b->answer == ANSWER_LOST && op == OP_COMMIT)
+        err_wrap(&b->cause, b->cause.code, "no answer within %u ms, see %s", ms, setting);
+    finish_settle(f, b);
 }
 
 static void finish_run_branch(struct finish *f, struct txn_branch *b, uint64_t now)
@@ -105,13 +159,11 @@ static void finish_run_branch(struct finish *f, struct txn_branch *b, uint64_t n
     if (b->again_ms != 0)
         b->state = BRANCH_LEFT;
     b->again_ms = 0;
-    while (b->op != OP_NONE) {
-        b->driver->abandon(b);
-        finish_settle(f, b);
-    }
+    while (b->op != OP_NONE)
+        finish_abandon(f, b);
 }
 
-/* True while an operation of any branch is in progress. */
+/* Returns true while an operation of any branch is in progress. */
 static bool finish_run_branches(struct finish *f)
 {
     uint64_t now = call_now_ms();
@@ -149,8 +201,8 @@ static size_t finish_untold(const struct finish *f)
     return n;
 }
 
-/* A branch that had voted yes is not rolled back at its server's word, which as a rule is «not found»: an agent
- * was faster, or somebody has committed it by hand. */
+/* Returns whether a server has refused to roll back a branch that had voted yes. The usual reason is that the
+ * server does not find the branch: an agent was faster, or somebody has committed it by hand. */
 static bool finish_refused(const struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {
@@ -160,8 +212,8 @@ static bool finish_refused(const struct finish *f)
     return false;
 }
 
-/* Where something was asked and no abort stands, it was to be staged: the record is there, or on its way, and
- * an abort is to take its place. */
+/* If a request may have been taken and no abort is logged, the request was to stage the transaction. The staged
+ * record exists or is on its way, so an abort must replace it. */
 static bool finish_step_rollback(struct finish *f)
 {
     size_t lost = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) + finish_count(f, BRANCH_DIRECT, BRANCH_UNKNOWN) +
@@ -172,7 +224,8 @@ static bool finish_step_rollback(struct finish *f)
     return true;
 }
 
-/* What a server that is there has refused its agents can soon tell of; that is waited for. */
+/* If a server has refused a rollback, it is up, and its agents can soon report what became of the branch. So
+ * waits for their report. */
 static void finish_enter_hand_over(struct finish *f)
 {
     enum wire_wait wait = finish_refused(f) ? WAIT_COMPLETED : WAIT_DECIDED;
@@ -181,9 +234,31 @@ static void finish_enter_hand_over(struct finish *f)
         finish_enter(f, PHASE_OVER);
 }
 
-/* Whether it was answered or not: commit was never asked for, or ABORT stands, or it was staged and a branch is
- * not prepared and never will be; so what stands, or is presumed, is an abort. But an operator may have
- * committed it by force meanwhile. */
+/* Returns whether any branch is certain never to commit. */
+static bool finish_rolled_back(const struct finish *f)
+{
+    for (size_t i = 0; i < f->txn->n_branches; i++) {
+        const struct txn_branch *b = finish_branch(f, i);
+
+        if (!b->untold && (b->state == BRANCH_ROLLED_BACK || b->state == BRANCH_REFUSED))
+            return true;
+    }
+    return false;
+}
+
+/* ◆ For a session from before a restore, a group restored from a backup does not presume an abort. If a branch
+ * is missing, nobody commits the others. But if all may still be prepared, an operator may commit them. */
+static void finish_not_handed_over(struct finish *f, const struct tx_error *e)
+{
+    if (f->code == TX_EROLLBACK && !finish_rolled_back(f))
+        f->code = err_set(&f->error, TX_EINDOUBT,
+                          "no branch of %s could be rolled back, so an operator decides it: %s", f->txn->text,
+                          e->msg);
+}
+
+/* The outcome is an abort, whether a coordinator answered or not. Either nobody ever asked for a commit, or the
+ * ABORT is logged, or the transaction was staged and one branch will never be prepared. The one exception: an
+ * operator may have forced a commit in the meantime. */
 static bool finish_step_hand_over(struct finish *f)
 {
     char reason[TEXT_LIMIT + 1];
@@ -195,6 +270,8 @@ static bool finish_step_hand_over(struct finish *f)
     rc = finish_answer(f, reason, &e);
     if (finish_unanswered(rc))
         finish_owe(f, VERDICT_ABORT);
+    if (rc == TX_ESESSION)
+        finish_not_handed_over(f, &e);
     if (rc == TX_OK && f->verdict == VERDICT_COMMIT)
         f->code = err_set(&f->error, TX_EHEURISTIC,
                           "%s was committed by force while it was rolled back here; see txadmin", f->txn->text);
@@ -218,13 +295,17 @@ static void finish_enter_over(struct finish *f)
         f->code = err_set(&f->error, TX_EHEURISTIC,
                           "decided: %s; a branch was finished otherwise, see txadmin show %s",
                           commit ? "commit" : "rollback", f->txn->text);
+    else if (f->ended.code != TX_OK)
+        f->code = err_set(&f->error, f->ended.code, "rolled back, but not all of it: %s", f->ended.msg);
 }
 
-/* What a phase begins with, and what it does when no branch is busy any more; false: it waits for an answer. */
+/* `enter` begins a phase. `step` runs when no branch is busy; it returns false if the phase waits for an
+ * answer. */
 static const struct {
     void (*enter)(struct finish *f);
     bool (*step)(struct finish *f);
 } phases[] = {
+    [PHASE_LOOK] = {finish_enter_look, finish_step_look},
     [PHASE_VOTE] = {finish_enter_vote, finish_step_vote},
     [PHASE_STAGE] = {finish_enter_stage, finish_step_stage},
     [PHASE_CONFIRM] = {finish_enter_confirm, finish_step_confirm},
@@ -235,29 +316,9 @@ static const struct {
     [PHASE_AWAIT] = {finish_enter_await, finish_step_await},
     [PHASE_ROLLBACK] = {finish_enter_rollback, finish_step_rollback},
     [PHASE_HAND_OVER] = {finish_enter_hand_over, finish_step_hand_over},
+    [PHASE_EXPLAIN] = {finish_enter_explain, finish_step_explain},
     [PHASE_OVER] = {finish_enter_over, NULL},
 };
-
-/* How long a phase may take. */
-static uint32_t finish_patience_ms(const struct finish *f, enum finish_phase phase)
-{
-    const struct tx_client *client = f->txn->client;
-
-    switch (phase) {
-    case PHASE_CONFIRM:
-        return finish_confirm_ms(f);
-    case PHASE_VOTE:
-    case PHASE_STAGE:
-        return client->transaction_timeout_ms;
-    case PHASE_CARRY_OUT:
-    case PHASE_AWAIT:
-        return client->commit_timeout_ms / 2; /* one after the other */
-    case PHASE_HAND_OVER:
-        return client->commit_timeout_ms < HAND_OVER_MS ? client->commit_timeout_ms : HAND_OVER_MS;
-    default:
-        return client->commit_timeout_ms;
-    }
-}
 
 static void (*finish_observer)(enum finish_phase phase);
 
@@ -279,7 +340,7 @@ bool finish_step(struct finish *f)
 {
     for (;;) {
         if (f->calling)
-            (void)call_step(&f->call); /* sends again what is due, also while branches are busy */
+            (void)call_step(&f->call); /* resends what is due, also while branches are busy */
         if (finish_run_branches(f))
             return false;
         if (f->phase == PHASE_OVER)
@@ -299,13 +360,14 @@ void finish_commit(struct finish *f, struct txn *t, enum txn_return when)
 {
     finish_init(f, t);
     f->when = when;
-    finish_enter(f, PHASE_VOTE);
+    f->commits = true;
+    finish_begin(f);
 }
 
 void finish_rollback(struct finish *f, struct txn *t)
 {
     finish_init(f, t);
-    finish_enter(f, PHASE_ROLLBACK);
+    finish_begin(f);
 }
 
 size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bool *calling)
@@ -331,7 +393,8 @@ size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bo
     return n;
 }
 
-/* Agents can do nothing for a branch whose session has to finish it, as long as that is there. */
+/* Ends the sessions of prepared branches that only their own session can finish, so that agents can take over.
+ */
 static void finish_leave(struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {
@@ -342,9 +405,17 @@ static void finish_leave(struct finish *f)
     }
 }
 
-/* Acknowledged is whatever the caller knows the outcome of; and a commit in one phase, known or not: the ledger
- * has nothing on it, and had better say so than presume an abort. Resolved is what the coordinator knows of and
- * this client has finished. */
+static void finish_let_go(struct finish *f)
+{
+    for (size_t i = 0; i < f->txn->n_branches; i++) {
+        if (finish_branch(f, i)->driver->let_go != NULL)
+            finish_branch(f, i)->driver->let_go(finish_branch(f, i));
+    }
+}
+
+/* Acknowledges every transaction whose outcome the caller knows. A commit in one phase is acknowledged even if
+ * its outcome is unknown: the ledger has no record of it, and must not presume an abort. Reports a transaction
+ * as resolved if the coordinator knows it and this client has finished all its direct branches. */
 void finish_release(struct finish *f)
 {
     bool prepared = f->asked && f->n_prepared > 0;
@@ -352,6 +423,7 @@ void finish_release(struct finish *f)
                   finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED);
 
     finish_leave(f);
+    finish_let_go(f);
     if (f->calling)
         finish_asked(f, TX_ETIMEOUT);
     f->txn->unlogged = !f->asked && f->code != TX_EROLLBACK;

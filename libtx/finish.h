@@ -1,70 +1,72 @@
-/* finish: how a transaction ends: commit and rollback as one state machine.
+/* finish: how a transaction ends. One state machine does both commit and rollback.
  *
- * It never blocks: finish_step() does what can be done now, finish_wants() says what to poll for. txn_commit()
- * is a loop around the two.
- *
- * Used by txn; uses the branches' drivers, session (news) and call (the decision).
+ * It never blocks: finish_step() does what it can do now, and finish_wants() says what to poll for.
+ * txn_commit() is a loop around the two.
  */
 #ifndef LIBTX_FINISH_H
 #define LIBTX_FINISH_H
 
 #include "libtx/branch/txn.h"
 
-/* The phases of the end, in the order in which a commit passes them. Every phase but the first is entered when
- * all that the one before has begun is over; a phase has one deadline. */
+/* The phases, in the order in which a commit passes them. A phase (except the first) begins only when
+ * everything that the previous phase started has ended. Each phase has one deadline. */
 enum finish_phase {
-    PHASE_VOTE,      /* direct branches say whether they wrote, and prepare; readers are committed */
-    PHASE_STAGE,     /* parallel commit: all prepare, while the coordinator logs that they do */
-    PHASE_CONFIRM,   /* staged? All are prepared: if so it is committed */
-    PHASE_UNSTAGE,   /* a vote is lost: an abort has to stand before anything is rolled back */
-    PHASE_SINGLE,    /* one writer: it commits in one phase, no decision is logged */
-    PHASE_DECIDE,    /* the coordinator is asked to log the decision */
-    PHASE_CARRY_OUT, /* committed: COMMIT PREPARED on the direct branches */
-    PHASE_AWAIT,     /* committed: agents finish the rest */
-    PHASE_ROLLBACK,  /* rolled back: every branch is told */
-    PHASE_HAND_OVER, /* rolled back: a branch cannot be reached, or is not found; agents are to see to it */
+    PHASE_LOOK,      /* ask each connection that may have lost its branch, before anything else */
+    PHASE_VOTE,      /* direct branches report whether they wrote, and prepare; those that only read commit */
+    PHASE_STAGE,     /* parallel commit: branches prepare while the coordinator logs "staged" */
+    PHASE_CONFIRM,   /* all prepared: if the coordinator has logged "staged", this is a commit */
+    PHASE_UNSTAGE,   /* a vote was lost: the coordinator must log an abort before any branch is rolled back */
+    PHASE_SINGLE,    /* only one branch wrote: it commits in one phase, without a logged decision */
+    PHASE_DECIDE,    /* ask the coordinator to log the decision */
+    PHASE_CARRY_OUT, /* committed: run COMMIT PREPARED on the direct branches */
+    PHASE_AWAIT,     /* committed: wait until the agents have finished the rest */
+    PHASE_ROLLBACK,  /* rolled back: roll back every branch */
+    PHASE_HAND_OVER, /* rolled back, but a branch is unreachable or missing: ask the agents to finish it */
+    PHASE_EXPLAIN,   /* in doubt: find out whether the coordinators or an agent failed to answer */
     PHASE_OVER,
 };
 
-/* Called in the thread that ends a transaction, at each change of phase: what measures the phases is no part of
- * the library. NULL: nobody is (the default). Set it before the first transaction. */
+/* Sets a function that is called at each change of phase, in the thread that ends the transaction. Benchmarks
+ * use it to measure the phases. Set it before the first transaction. NULL: none (the default). */
 void finish_observe(void (*observer)(enum finish_phase phase));
 
 struct finish {
     struct txn *txn;
     enum finish_phase phase;
     enum txn_return when;
+    bool commits; /* false: it rolls back */
     uint64_t deadline_ms;
     int code; /* what txn_commit() returns */
     struct tx_error error;
-    enum verdict verdict;     /* that stands, or is presumed; NONE: not known */
-    enum verdict proposed;    /* as last asked */
-    enum heuristic heuristic; /* the worst that the coordinator told of */
-    bool probed;              /* PHASE_SINGLE: what became of the commit has been asked */
-    bool asked;               /* a request to decide, or to stage, has left this process */
-    bool completed;           /* the coordinator said so */
-    bool agents_finish;       /* as last asked */
+    enum verdict verdict;     /* the logged or presumed decision; NONE: unknown */
+    enum verdict proposed;    /* the verdict of the last request */
+    enum heuristic heuristic; /* the worst heuristic outcome that the coordinator has reported */
+    struct tx_error ended;    /* worst heuristic outcome that a driver found (txn_branch.h); code 0: none */
+    bool probed;              /* PHASE_SINGLE: the branch was already asked for the outcome of its commit */
+    bool asked;               /* a coordinator may have taken a request to decide or to stage */
+    bool completed;           /* the coordinator has reported that all branches are finished */
+    bool agents_finish;       /* value in the last request */
     bool calling;
-    enum wire_wait wait; /* of the open call */
-    uint64_t again_ms;   /* PHASE_AWAIT: asks again then; 0: nothing */
+    enum wire_wait wait; /* what the open call waits for */
+    uint64_t again_ms;   /* PHASE_AWAIT: when to ask again; 0: never */
     size_t n_prepared, n_committed;
     struct call call;
     struct news news;
 };
 
-/* Begins to commit, or to roll back. t->waiter is set. */
+/* Begins to commit, or to roll back. The caller must have set t->waiter. */
 void finish_commit(struct finish *f, struct txn *t, enum txn_return when);
 void finish_rollback(struct finish *f, struct txn *t);
 
-/* Does what can be done without waiting. True: it is over; f->code and f->error are set, the connections are
- * free, and finish_release() is due. */
+/* Does what can be done without waiting. Returns true when the transaction is over: then f->code and f->error
+ * are set, the connections are free, and the caller must call finish_release(). */
 bool finish_step(struct finish *f);
 
-/* What finish_step() waits for besides its waiter: descriptors (at most BRANCH_LIMIT) and a time. Gives their
- * number. *calling: answers of coordinator or agents are awaited too. */
+/* Says what finish_step() waits for besides its waiter: fills in descriptors (at most BRANCH_LIMIT, returns
+ * their number) and a time. Sets *calling if it also waits for a coordinator or an agent. */
 size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bool *calling);
 
-/* Tells the session what it owes the group, and ends the calls. */
+/* Passes the acknowledgements for this transaction to the session, and ends the open call. */
 void finish_release(struct finish *f);
 
 #endif

@@ -1,32 +1,34 @@
-/* finish_decide: the decision of the coordinator, and phase two of a commit. See finish.h. */
+/* finish_decide: asks the coordinator for the decision, and does phase two of a commit. See finish.h. */
 #include <stdio.h>
 
 #include "libtx/finish_inside.h"
 #include "libtx/shared/log/crash.h"
 
 enum {
-    DECIDED_MS = 1000, /* kept back from waiting for completion, to ask at least for the decision */
+    DECIDED_MS = 1000, /* reserve for a last question about the decision, if completion takes too long */
     AWAIT_PAUSE_MS = 100,
 };
 
 /* asking the coordinator */
 
-/* A direct branch that has, or may have, been prepared. */
+/* Returns whether a direct branch is or was prepared, or may be. */
 static bool finish_was_prepared(const struct txn_branch *b)
 {
     return b->kind == BRANCH_DIRECT && (b->state == BRANCH_PREPARED || b->state == BRANCH_UNKNOWN ||
                                         b->state == BRANCH_COMMITTED || b->state == BRANCH_LEFT);
 }
 
-/* Believed only with a vote: the transaction id of an unknown one may be another's after a crash. */
+/* A proof is valid only together with a vote. After a crash, the transaction id of an unknown branch may belong
+ * to another transaction. */
 static const char *finish_proof(const struct txn_branch *b)
 {
     return b->state == BRANCH_UNKNOWN || *b->proof == '\0' ? NULL : b->proof;
 }
 
-/* To be staged: all branches, which are going to be prepared, and the sessions that work in them. To an abort
- * go the direct ones that may be prepared, and the remote ones whose agent nobody knows here: another remote
- * one has been told by itself, and its agent rolls back what it hears nothing of. */
+/* A request to stage lists all branches, which are about to be prepared, and the sessions that work in them. A
+ * request to abort lists the direct branches that may be prepared, and the remote ones with `untold` set. The
+ * client has already asked the agents of the other remote branches, and an agent rolls back a branch that it
+ * hears nothing about. */
 static size_t finish_refs(const struct finish *f, enum verdict verdict, struct branch_ref *refs)
 {
     bool stage = verdict == VERDICT_STAGED;
@@ -76,17 +78,26 @@ int finish_ask(struct finish *f, enum verdict verdict, enum wire_wait wait, bool
     return rc;
 }
 
+/* ◆ A group that does not know the session has not taken the request. But it may have been restored from a
+ * backup. So if the request had been sent earlier too, the lost group may have taken it. */
+static bool finish_was_taken(const struct finish *f, int rc)
+{
+    return rc == TX_ESESSION ? f->call.sent_before : f->call.sent;
+}
+
 void finish_asked(struct finish *f, int rc)
 {
     struct app_session *s = &f->txn->client->session;
 
     call_end(&f->call);
-    f->asked |= f->call.sent;
+    f->asked |= finish_was_taken(f, rc);
     f->calling = false;
     if (rc == TX_OK)
         session_news_told(s, &f->news);
     else
         session_news_missed(s, &f->news);
+    if (rc == TX_ESESSION)
+        session_lost(s, f->txn->id.session);
 }
 
 int finish_answer(struct finish *f, char *reason, struct tx_error *e)
@@ -124,8 +135,8 @@ bool finish_unanswered(int rc)
 
 /* PHASE_DECIDE */
 
-/* With direct branches the decision is waited for and no more, for they are committed here; without any, one
- * request brings decision and completion. */
+/* With direct branches it waits only for the decision, because this client commits them. Without any, one
+ * request returns both decision and completion. */
 void finish_enter_decide(struct finish *f)
 {
     bool direct = finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED) > 0;
@@ -145,30 +156,28 @@ void finish_enter_decide(struct finish *f)
         finish_obey(f, rc, NULL, &e);
 }
 
-/* A session that expired is answered with the abort that its end decided. One that this group never knew is
- * another group's, or the coordinator has lost its data: whether it was committed there nobody here can tell.
+/* For an expired session the coordinator answers with the abort that the session's end decided. An unknown
+ * session belongs to a lost group, and nobody here can tell whether that group had committed the transaction.
  */
-static void finish_session_gone(struct finish *f)
+static void finish_session_gone(struct finish *f, const struct tx_error *e)
 {
-    session_lost(&f->txn->client->session, f->txn->id.session);
-    f->code =
-        err_set(&f->error, TX_EINDOUBT,
-                "the coordinator does not know this session: it is another group's, or has lost its data; the "
-                "prepared branches of %s are left as they are",
-                f->txn->text);
+    f->code = err_set(&f->error, TX_EINDOUBT,
+                      "an operator has to find out the outcome of %s, whose branches stay prepared: %s",
+                      f->txn->text, e->msg);
     finish_enter(f, PHASE_OVER);
 }
 
-/* No decision came back. Never sent: nobody can have decided to commit. Not in time for completion: asks for
- * the decision alone. Else the outcome is in doubt, and asked for behind the application's back: it may be that
- * no coordinator has heard of this transaction, and then nobody else would ever decide it. */
+/* No decision arrived. If no coordinator can have taken the request, nobody can have decided to commit, so the
+ * transaction is rolled back. If only completion took too long, asks for the decision alone. Otherwise the
+ * outcome is in doubt, and the client keeps asking in the background: perhaps no coordinator has heard of this
+ * transaction, and then nobody else would ever decide it. */
 static void finish_undecided(struct finish *f, int rc, const struct tx_error *e)
 {
-    if (rc == TX_ESESSION) {
-        finish_session_gone(f);
-    } else if (!f->asked) {
+    if (!f->asked) {
         f->code = err_set(&f->error, TX_EROLLBACK, "rolled back: %s", e->msg);
         finish_enter(f, PHASE_ROLLBACK);
+    } else if (rc == TX_ESESSION) {
+        finish_session_gone(f, e);
     } else if (rc != TX_ETIMEOUT || f->wait != WAIT_COMPLETED || call_now_ms() >= f->deadline_ms ||
                finish_ask(f, VERDICT_COMMIT, WAIT_DECIDED, f->agents_finish, f->deadline_ms, NULL) != TX_OK) {
         if (f->proposed == VERDICT_COMMIT)
@@ -176,11 +185,56 @@ static void finish_undecided(struct finish *f, int rc, const struct tx_error *e)
         f->code =
             err_set(&f->error, TX_EINDOUBT, "the outcome of %s is not known yet, ask tx_client_outcome(): %s",
                     f->txn->text, e->msg);
-        finish_enter(f, PHASE_OVER);
+        finish_enter(f, rc == TX_ETIMEOUT && finish_remote(f) > 0 ? PHASE_EXPLAIN : PHASE_OVER);
     }
 }
 
-/* The reason may be that another agent of the resource is in charge by now: the next transaction asks anew. */
+/* PHASE_EXPLAIN */
+
+/* A coordinator answers a commit only after the agents have prepared their branches, but it answers a question
+ * for the outcome at once. So an answer now means that an agent is late. */
+void finish_enter_explain(struct finish *f)
+{
+    struct wire_message m = {.type = WIRE_OUTCOME, .outcome = {f->txn->id}};
+
+    f->calling = call_start(&f->call, f->txn->client->calls, f->txn->waiter, &m, NULL, WIRE_OUTCOME_IS,
+                            f->deadline_ms, NULL) == TX_OK;
+}
+
+static void finish_blame_agents(struct finish *f)
+{
+    char names[128] = "";
+    size_t n = 0;
+
+    for (size_t i = 0; i < f->txn->n_branches && n < sizeof names; i++) {
+        const struct txn_branch *b = finish_branch(f, i);
+
+        if (b->kind == BRANCH_REMOTE)
+            n += (size_t)snprintf(names + n, sizeof names - n, "%s%s", n > 0 ? " or " : "", b->resource);
+    }
+    err_set(
+        &f->error, TX_EINDOUBT,
+        "the outcome of %s is not known yet, ask tx_client_outcome(): no answer from the agent of %s within "
+        "%u ms, see commit_timeout_ms",
+        f->txn->text, names, (unsigned)f->txn->client->commit_timeout_ms);
+}
+
+bool finish_step_explain(struct finish *f)
+{
+    const struct wire_message *reply;
+
+    if (f->calling && !call_step(&f->call))
+        return false;
+    if (f->calling && call_result(&f->call, &reply, NULL) == TX_OK)
+        finish_blame_agents(f);
+    if (f->calling)
+        call_end(&f->call);
+    f->calling = false;
+    finish_enter(f, PHASE_OVER);
+    return true;
+}
+
+/* The resource may have a different agent by now. The next transaction asks the coordinator for it. */
 static void finish_forget_agents(struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {
@@ -222,7 +276,8 @@ bool finish_step_decide(struct finish *f)
 
 /* PHASE_CARRY_OUT and PHASE_AWAIT */
 
-/* A session that must finish its branch itself does so, whatever the caller waits for. */
+/* Commits a prepared branch, or leaves it to the agents if the caller does not wait for it. A session that must
+ * finish its branch itself does so in any case. */
 static void finish_carry_out(struct finish *f, struct txn_branch *b)
 {
     if (f->when == TXN_DECISION_LOGGED && b->driver->leave == NULL)
@@ -260,7 +315,7 @@ bool finish_step_carry_out(struct finish *f)
     return true;
 }
 
-/* A call that CARRY_OUT began goes on, unless agents now have direct branches to finish, too. */
+/* Keeps the call that PHASE_CARRY_OUT began, unless agents must now finish direct branches too. */
 void finish_enter_await(struct finish *f)
 {
     bool left = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) > 0;
@@ -273,8 +328,8 @@ void finish_enter_await(struct finish *f)
     (void)finish_ask(f, VERDICT_COMMIT, WAIT_COMPLETED, left, f->deadline_ms, NULL);
 }
 
-/* The decision is certain, the time is up. */
-static void finish_unfinished(struct finish *f)
+/* The commit is certain, but the time is up, or a restored group has lost the decision. */
+static void finish_unfinished(struct finish *f, int rc)
 {
     const char *resource = "another resource";
 
@@ -284,8 +339,11 @@ static void finish_unfinished(struct finish *f)
         if (b->state == BRANCH_LEFT || b->kind == BRANCH_REMOTE)
             resource = b->resource;
     }
-    f->code = err_set(&f->error, TX_ETIMEOUT,
-                      "committed; the branch on %s is not finished yet, its agent will finish it", resource);
+    f->code =
+        err_set(&f->error, TX_ETIMEOUT, "committed; the branch on %s is not finished yet, %s", resource,
+                rc == TX_ESESSION ? "and the coordinators' data was restored from before that: an operator "
+                                    "finishes it, see txadmin resolve"
+                                  : "its agent will finish it");
     finish_enter(f, PHASE_OVER);
 }
 
@@ -300,7 +358,7 @@ static void finish_answered(struct finish *f)
     else if (call_now_ms() < f->deadline_ms && (rc == TX_OK || finish_unanswered(rc)))
         f->again_ms = call_now_ms() + AWAIT_PAUSE_MS;
     else
-        finish_unfinished(f);
+        finish_unfinished(f, rc);
 }
 
 bool finish_step_await(struct finish *f)
@@ -308,7 +366,7 @@ bool finish_step_await(struct finish *f)
     if (f->calling && call_step(&f->call))
         finish_answered(f);
     else if (!f->calling && f->again_ms == 0)
-        finish_unfinished(f); /* the question could not even be asked */
+        finish_unfinished(f, TX_ETIMEOUT); /* the request could not even be sent */
     else if (!f->calling && call_now_ms() >= f->again_ms)
         finish_enter_await(f);
     else

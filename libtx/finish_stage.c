@@ -1,16 +1,19 @@
-/* finish_stage: parallel commit: the coordinator logs that the transaction is staged while its branches
- * prepare. Staged and all prepared is committed, one forced write after another earlier than by a decision;
- * whoever looks later finds the same in the log and the databases, and decides so (docs/architecture.md,
- * «Parallel commit»). See finish.h.
+/* finish_stage: parallel commit. The coordinator logs the transaction as staged while its branches prepare. A
+ * transaction that is staged and has all branches prepared is committed. This saves one forced write in
+ * sequence compared to a logged decision. Recovery can draw the same conclusion later from the log and the
+ * databases (docs/architecture.md, "Parallel commit"). See finish.h.
  *
- * Two things follow. A lost vote is no «no»: others may find the branch prepared, and decide to commit; so an
- * abort has to stand before anything is rolled back. And a «no» is one for all: that branch is not prepared,
- * and nobody can find that it is; so the others are rolled back at once.
+ * Two rules follow:
+ * - A lost vote does not mean "no". Recovery may find the branch prepared and decide to commit. So the
+ *   coordinator must log an abort before anything is rolled back.
+ * - A "no" is final for the whole transaction. That branch is not prepared, and nobody can find it prepared
+ *   later. So the other branches are rolled back at once.
  */
 #include "libtx/finish_inside.h"
+#include "libtx/postgresql/identify.h"
 #include "libtx/shared/log/crash.h"
 
-/* As long as a call waits before it is sent again: what is asked then is the decision itself. */
+/* A call is resent after the same time. After this limit the client asks for the decision itself instead. */
 enum { CONFIRM_MS = 250 };
 
 uint32_t finish_confirm_ms(const struct finish *f)
@@ -20,8 +23,8 @@ uint32_t finish_confirm_ms(const struct finish *f)
     return ms < CONFIRM_MS ? ms : CONFIRM_MS;
 }
 
-/* All branches are certain to be prepared, and could be settled by agents. One that turned out to have read
- * alone would be found missing. */
+/* Parallel commit needs branches that are certain to be prepared, and that agents can settle. A branch that
+ * turned out to have only read would look missing to recovery. */
 bool finish_can_stage(struct finish *f)
 {
     struct txn *t = f->txn;
@@ -31,7 +34,9 @@ bool finish_can_stage(struct finish *f)
         struct txn_branch *b = t->branches[i];
 
         b->session = b->kind == BRANCH_DIRECT && b->driver->session != NULL ? b->driver->session(b) : "";
-        can = *b->session != '\0' && client_expects_write(t->client, b->resource);
+        can = *b->session != '\0' &&
+              (b->state == BRANCH_WRITER || (b->state == BRANCH_ACTIVE && finish_writes(f, b))) &&
+              !identify_mistaken(b);
     }
     return can;
 }
@@ -55,7 +60,7 @@ static struct txn_branch *finish_find(const struct finish *f, enum branch_state 
     return NULL;
 }
 
-/* Takes the answer if it is there, and waits for it no longer. */
+/* Takes the answer if it has arrived, and stops waiting for it. */
 static void finish_stop_staging(struct finish *f)
 {
     char reason[TEXT_LIMIT + 1];
@@ -89,15 +94,15 @@ bool finish_step_stage(struct finish *f)
 
 /* PHASE_CONFIRM */
 
-/* A request that could not even be begun. */
+/* If the request could not even be sent, asks for the decision. */
 void finish_enter_confirm(struct finish *f)
 {
     if (!f->calling)
         finish_enter(f, PHASE_DECIDE);
 }
 
-/* It is committed. Agents are to know, and will find out by themselves should this client die before it gets
- * through. */
+/* The transaction is committed. Reports this to the coordinators in the background, so that agents commit the
+ * branches. If this client dies first, recovery finds the outcome by itself. */
 static void finish_tell(struct finish *f)
 {
     crash_point(CRASH_CLIENT_STAGED);
@@ -106,7 +111,7 @@ static void finish_tell(struct finish *f)
     f->verdict = VERDICT_COMMIT;
 }
 
-/* Without an answer that helps, the decision is asked for, as if nothing had been staged. */
+/* Without a useful answer, asks for the decision as if nothing had been staged. */
 bool finish_step_confirm(struct finish *f)
 {
     char reason[TEXT_LIMIT + 1];
@@ -151,7 +156,7 @@ bool finish_step_unstage(struct finish *f)
     if (finish_unanswered(rc) && f->asked)
         finish_owe(f, VERDICT_ABORT);
     if (rc == TX_OK && f->verdict == VERDICT_ABORT)
-        finish_fail_branch(f, finish_find(f, BRANCH_UNKNOWN)); /* says more than the reason that was logged */
+        finish_fail_branch(f, finish_find(f, BRANCH_UNKNOWN)); /* clearer than the logged reason */
     finish_obey(f, rc, reason, &e);
     return true;
 }

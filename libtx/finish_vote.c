@@ -1,14 +1,16 @@
-/* finish_vote: phase one of the end: who has written, who votes what, and the shorter way for a single writer.
- * See finish.h.
+/* finish_vote: phase one. It finds out which branches wrote, collects their votes, and commits a single writer
+ * in one phase. See finish.h.
  */
 #include <stdio.h>
 
 #include "libtx/finish_inside.h"
+#include "libtx/postgresql/identify.h"
 #include "libtx/shared/log/crash.h"
 
 /* PHASE_VOTE */
 
-/* A branch that cannot take part ends it before anything is sent. */
+/* Checks everything that can be checked without a message. If a branch cannot take part, the transaction is
+ * rolled back. */
 static bool finish_ready(struct finish *f)
 {
     struct txn *t = f->txn;
@@ -21,30 +23,36 @@ static bool finish_ready(struct finish *f)
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
-        if (!b->poisoned && b->driver->ready(b))
+        if (!b->poisoned && b->state == BRANCH_ACTIVE && b->driver->ready(b))
             continue;
         finish_fail_branch(f, b);
     }
     return f->code == TX_OK;
 }
 
-/* Branches that are expected to write are prepared without being asked first, which saves a round trip, unless
- * the transaction may well end in one phase. */
+bool finish_writes(const struct finish *f, struct txn_branch *b)
+{
+    if (b->kind != BRANCH_DIRECT)
+        return false;
+    return b->driver->writes != NULL ? b->driver->writes(b) : client_expects_write(f->txn->client, b->resource);
+}
+
+/* Prepares branches that have written without asking them first, which saves a round trip. But if only one
+ * branch may have written, it asks first, because that branch can commit in one phase. */
 static void finish_begin_vote(struct finish *f)
 {
     struct txn *t = f->txn;
-    size_t expected = 0;
+    size_t writers = 0;
     bool predict;
 
     for (size_t i = 0; i < t->n_branches; i++)
-        expected +=
-            t->branches[i]->kind == BRANCH_DIRECT && client_expects_write(t->client, t->branches[i]->resource);
-    predict = expected > 1 || t->logged || finish_remote(f) > 0;
+        writers += finish_writes(f, t->branches[i]);
+    predict = writers > 1 || t->logged || finish_remote(f) > 0;
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 
         if (b->kind == BRANCH_DIRECT)
-            finish_start(f, b, predict && client_expects_write(t->client, b->resource) ? OP_PREPARE : OP_ASK);
+            finish_start(f, b, predict && finish_writes(f, b) ? OP_PREPARE : OP_ASK);
     }
 }
 
@@ -61,7 +69,7 @@ void finish_enter_vote(struct finish *f)
         finish_begin_vote(f);
 }
 
-/* The first branch that voted no, or whose vote is lost; NULL: all yes. */
+/* Returns the first branch that voted no or whose vote was lost; NULL: all voted yes. */
 static struct txn_branch *finish_no(const struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {
@@ -73,21 +81,35 @@ static struct txn_branch *finish_no(const struct finish *f)
     return NULL;
 }
 
+/* Returns a branch whose agent would look for it in another database; NULL: none. */
+static struct txn_branch *finish_mistaken(const struct finish *f)
+{
+    for (size_t i = 0; i < f->txn->n_branches; i++) {
+        if (finish_branch(f, i)->state == BRANCH_PREPARED && identify_mistaken(finish_branch(f, i)))
+            return finish_branch(f, i);
+    }
+    return NULL;
+}
+
 bool finish_step_vote(struct finish *f)
 {
     size_t writers = finish_count(f, BRANCH_DIRECT, BRANCH_WRITER);
     size_t prepared = finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED), remote = finish_remote(f);
     struct txn_branch *no = finish_no(f);
 
+    if (no == NULL && writers == 0)
+        no = finish_mistaken(f);
     if (no != NULL) {
         finish_fail_branch(f, no);
         finish_enter(f, PHASE_ROLLBACK);
     } else if (writers + prepared + remote == 0) {
-        finish_enter(f, PHASE_OVER); /* nobody wrote, and all are committed */
+        finish_enter(f, PHASE_OVER); /* nobody wrote, and every branch has committed */
     } else if (writers + remote == 1 && prepared == 0 && !f->txn->logged) {
         finish_enter(f, PHASE_SINGLE);
     } else if (writers == 0) {
         finish_enter(f, PHASE_DECIDE);
+    } else if (finish_can_stage(f)) {
+        finish_enter(f, PHASE_STAGE);
     } else {
         for (size_t i = 0; i < f->txn->n_branches; i++) {
             if (finish_branch(f, i)->state == BRANCH_WRITER)

@@ -1,14 +1,21 @@
 /* libtx: atomic commit across databases.
  *
- * A program opens one client, begins transactions on it, enlists the database connections it already has
- * (libtx_pg.h) or executes statements through an agent, and commits: all branches or none.
+ * A program opens one client and begins transactions on it. In each transaction it enlists the database
+ * connections that it already has (libtx_pg.h, libtx_mariadb.h), or executes statements through an agent. Then
+ * it commits: all branches commit, or none does.
  *
- * The names of X/Open's TX interface (tx_open, tx_begin, tx_commit, …) are left free on purpose; the words
- * are X/Open's all the same (X/Open CAE Specification C504, «The TX Specification»; C193, «The XA
- * Specification»).
+ * The terms are those of X/Open (X/Open CAE Specification C504, "The TX Specification"; C193, "The XA
+ * Specification"). The function names are not: a program may use the TX interface itself (tx_open, tx_begin,
+ * tx_commit, …) next to this library.
  *
- * Threads: a tx_client may be shared by any number of threads. A txn and the connections enlisted in it belong
- * to one thread at a time. Not fork-safe: open the client after fork().
+ * Threads: any number of threads may share a tx_client. A txn and the connections enlisted in it belong to one
+ * thread at a time. The library's own threads block all signals except those that the kernel sends to a thread
+ * for its own fault, such as SIGSEGV.
+ *
+ * fork(): a child process opens its own client, even if its parent has one open. The parent's client and
+ * transactions remain the parent's. In the child, every call on them returns TX_EINVAL at once, and the
+ * functions that free them do nothing. (The child must not use the parent's database connections either; see
+ * libpq's manual.)
  */
 #ifndef LIBTX_H
 #define LIBTX_H
@@ -28,9 +35,9 @@ extern "C" {
 #define TX_MUST_USE
 #endif
 
-#define TX_VERSION "0.1.0"
+#define TX_VERSION "0.2.0"
 
-/* Every error this library returns: X(name, code, text). Codes are stable. */
+/* Every error that this library returns: X(name, code, text). Codes are stable. */
 #define TX_ERROR_LIST(X)                                                                          \
     X(TX_OK, 0, "success")                                                                        \
     X(TX_EINVAL, -1, "invalid argument or state")                                                 \
@@ -60,119 +67,136 @@ enum tx_err {
 #undef TX_ERROR_ENUM
 };
 
-/* What went wrong, for people: code is an enum tx_err, msg names the cause and the remedy. Filled whenever a
- * function returns non-zero; may be NULL in every call below. */
+/* Describes an error for people: `code` is an enum tx_err, `msg` names the cause and the remedy. A function
+ * fills it whenever it returns non-zero. Every function below also accepts NULL instead. */
 struct tx_error {
     int code;
     char msg[256];
 };
 
-/* Text of a code; never NULL. */
+/* Returns the text of a code; never NULL. */
 TX_API const char *tx_strerror(int code);
 
 /* Client */
 
 typedef struct tx_client tx_client;
 
-/* Zero or NULL in a field means the default in brackets. */
+/* A field that is zero or NULL means the default, given in [brackets]. */
 struct tx_client_options {
-    const char *coordinators;        /* "tcp://host:port[,…]"; [environment ASSENT_COORDINATORS, else
-                                        tcp://127.0.0.1:7401] */
-    const char *application_name;    /* shown by txadmin; at most 63 bytes [the program's name] */
-    unsigned connect_timeout_ms;     /* opening a session [5000] */
-    unsigned session_timeout_ms;     /* silence after which the group takes this client for dead [30000] */
-    unsigned transaction_timeout_ms; /* age at which an undecided transaction is rolled back [60000] */
-    unsigned commit_timeout_ms;      /* how long a commit asks for its outcome before TX_EINDOUBT [30000] */
-    const char *identity;            /* file of this program's own key (txadmin keygen) [environment
-                                        ASSENT_IDENTITY]; needed, or insecure */
-    const char *keys; /* file of the keys of the coordinators to be believed [environment ASSENT_KEYS,
-                         else /etc/assent/keys] */
-    int insecure;     /* 1: clear text, on this machine alone [environment ASSENT_INSECURE, where no
-                         identity is given here] */
-    /* 1: parallel commit; -1: none [environment ASSENT_PARALLEL_COMMIT, «on» or «off»; else none]. Where every
-     * branch is on a connection that was enlisted by txn_enlist_pg() and is expected to write, and txn_commit()
-     * is asked for TXN_DECISION_LOGGED, the group logs the transaction while its branches prepare, and the
-     * commit returns one round to the group earlier. What it returns is as certain as ever; other transactions
-     * go their way. In return
-     * - a program that dies in the middle leaves work to agents: they end its sessions in the databases before
-     *   they say whether a branch is prepared, for which their role needs pg_signal_backend and
-     *   pg_read_all_stats; without these its branches stay prepared, and hold their locks;
-     * - for a moment after the commit tx_client_outcome() may not tell it from one that is not decided yet;
-     * - a branch that somebody rolls back by hand in that moment, or whose database loses it, is not reported
-     *   as a heuristic outcome: the others are rolled back too, though the program was told that all are
-     *   committed. */
+    const char
+        *coordinators; /* "tcp://host:port[,…]" [environment ASSENT_COORDINATORS, else tcp://127.0.0.1:7401] */
+    const char *application_name;    /* txadmin shows it; at most 63 bytes [the program's name] */
+    unsigned connect_timeout_ms;     /* time limit for opening a session [5000] */
+    unsigned session_timeout_ms;     /* the group declares this client dead after so long a silence [30000] */
+    unsigned transaction_timeout_ms; /* an undecided transaction is rolled back at this age [60000] */
+    unsigned commit_timeout_ms;      /* a commit returns TX_EINDOUBT if it has no outcome by then [30000] */
+    const char *identity; /* file with this program's own key (txadmin keygen); required unless `insecure`
+                             [environment ASSENT_IDENTITY] */
+    const char *keys;     /* file with the keys of the trusted coordinators [environment ASSENT_KEYS, else
+                             /etc/assent/keys] */
+    int insecure; /* 1: no encryption, for coordinators on this machine only [environment ASSENT_INSECURE, if no
+                     identity is given here] */
+    /* 1: parallel commit; -1: no parallel commit [environment ASSENT_PARALLEL_COMMIT, "on" or "off"; else off].
+     *
+     * With parallel commit, the group logs the transaction while its branches prepare, so txn_commit() returns
+     * one round trip to the group earlier. The result is as certain as without it. The library uses it only if
+     * the caller asks for TXN_DECISION_LOGGED and every branch was enlisted by txn_enlist_pg() and is expected
+     * to write. All other transactions commit as usual. The costs:
+     * - If the program dies during such a commit, agents must end its database sessions before they can say
+     *   whether a branch is prepared. Their role needs pg_signal_backend and pg_read_all_stats for this.
+     *   Without these rights the branches stay prepared and hold their locks.
+     * - For a moment after the commit, tx_client_outcome() may report the transaction as not decided yet.
+     * - If somebody rolls back a branch by hand in that moment, or its database loses it, the other branches
+     *   are rolled back too, although txn_commit() had reported that all are committed. Nobody reports this as
+     * a heuristic outcome. */
     int parallel_commit;
 };
 
-/* Opens a session with the coordinator group. On success *out is owned by the caller: tx_client_close() it.
- * TX_EINVAL (options, or no identity), TX_EIO, TX_EREFUSED (a file that others may read; insecure, and a
- * coordinator on another machine), TX_EDENIED (no coordinator lets this program in, or is believed),
- * TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM. */
+/* Opens a session with the coordinator group. On success the caller owns *out and frees it with
+ * tx_client_close(). Errors: TX_EINVAL (wrong options, or no identity), TX_EIO, TX_EREFUSED (other users may
+ * read the key file; or `insecure` with a coordinator on another machine), TX_EDENIED (no coordinator accepts
+ * this program's key, or this program trusts none of them), TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM.
+ */
 TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_options *options,
                                       struct tx_error *error);
 
-/* Ends the session and frees the client. Every txn of it must have been freed before. Waits up to two seconds
- * for coordinators that do not answer. NULL is allowed. */
+/* Ends the session and frees the client. The caller must have freed all its transactions before. Waits up to
+ * two seconds if coordinators do not answer. `client` may be NULL. */
 TX_API void tx_client_close(tx_client *client);
 
 /* Transaction */
 
 typedef struct txn txn;
 
-/* When txn_commit() returns (X/Open TX, commit_return characteristic). */
+/* Says when txn_commit() returns (X/Open TX, commit_return characteristic). */
 enum txn_return {
-    TXN_COMPLETED,       /* every branch is committed: the caller reads its own writes */
-    TXN_DECISION_LOGGED, /* the outcome is certain; agents commit the branches behind the caller's back. See
-                            also parallel_commit */
+    TXN_COMPLETED,       /* after every branch has committed: the caller can read its own writes */
+    TXN_DECISION_LOGGED, /* as soon as the outcome is certain; agents commit the branches afterwards. See also
+                            parallel_commit */
 };
 
-/* Begins a transaction; costs no message. Free it with txn_free(). TX_ESESSION is healed by itself (a new
- * session is opened), so: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EDENIED, TX_EBUSY, TX_ENOMEM. */
+/* Begins a transaction without sending a message. The caller frees it with txn_free(). If the session has
+ * expired, the library opens a new one by itself, so TX_ESESSION never appears here. Errors: TX_EUNREACHABLE,
+ * TX_ETIMEOUT, TX_EDENIED, TX_EBUSY, TX_ENOMEM. */
 TX_API TX_MUST_USE int txn_begin(tx_client *client, txn **out, struct tx_error *error);
 
-/* The transaction's id, as txadmin and tx_client_outcome() take it; valid until txn_free().
- * Whoever asks before the commit intends to look the outcome up later: the transaction is then logged even
- * where it writes to one resource only and could do without. "" after a commit that was not logged: nothing of
- * it could be looked up. */
+/* Returns the transaction's id, for txadmin and tx_client_outcome(); valid until txn_free().
+ *
+ * Call it before the commit if you may want to look up the outcome later. The coordinator then logs the outcome
+ * even if the transaction writes to one resource only, which otherwise needs no log entry. After a commit that
+ * was not logged it returns "", because there is no outcome to look up. */
 TX_API const char *txn_id(txn *t);
 
-/* Commits all branches or none.
- * 0            committed, as far as `when` says
- * TX_EROLLBACK rolled back everywhere; msg says why
- * TX_EINDOUBT  no answer within commit_timeout_ms: it is or will be one of the two. The library goes on asking
- *              as long as the client is open; tx_client_outcome() tells. Or, where txn_id() is "" as one
- *              resource alone was written, ask that resource, as msg says
- * TX_ETIMEOUT  committed for certain, but not every branch within commit_timeout_ms: agents finish the rest
- * TX_EHEURISTIC, TX_EHAZARD  decided, but a branch was, or may have been, finished otherwise
- * TX_EINVAL    the transaction is over already
- * TX_ENOMEM    nothing was done; the transaction is still open
- * The enlisted connections are free for other use afterwards, whatever is returned. */
+/* Commits all branches or none. Returns:
+ * 0              committed, as far as `when` says
+ * TX_EROLLBACK   rolled back everywhere; msg says why
+ * TX_EINDOUBT    no answer within commit_timeout_ms: the transaction has committed or rolled back, or will
+ *                do so. The library keeps asking while the client is open, and tx_client_outcome() returns
+ *                the outcome. If txn_id() returns "", the transaction wrote to one resource only: ask that
+ *                one, as msg says
+ * TX_ETIMEOUT    committed for certain, but not every branch within commit_timeout_ms: agents finish the
+ *                rest
+ * TX_EHEURISTIC  a branch was finished against the decision
+ * TX_EHAZARD     a branch may have been finished against the decision
+ * TX_EINVAL      the transaction was already over
+ * TX_ENOMEM      nothing was done; the transaction is still open
+ * After every result but TX_ENOMEM the caller may use the enlisted connections for other work. */
 TX_API TX_MUST_USE int txn_commit(txn *t, enum txn_return when, struct tx_error *error);
 
-/* Rolls all branches back. A branch that cannot be reached is rolled back by its server or its agent; that is
- * no error. TX_EINVAL: the transaction is over already; TX_ENOMEM: nothing was done. */
+/* Rolls back all branches. An unreachable branch is no error: its server or its agent rolls it back.
+ * TX_EHEURISTIC, TX_EHAZARD: somebody else has committed a branch, or may have. TX_EINVAL: the transaction was
+ * already over. TX_ENOMEM: nothing was done. */
 TX_API int txn_rollback(txn *t, struct tx_error *error);
 
-/* Frees the handle; rolls back first if the transaction is not over. NULL is allowed. */
+/* Frees the handle. If the transaction is not over, rolls it back first. `t` may be NULL. */
 TX_API void txn_free(txn *t);
 
-/* Remote branches: statements through the resource's agent */
+/* Remote branches: statements that the resource's agent executes */
 
-/* A statement's rows, all values as text (as libpq's text format). */
+/* The rows that a statement returned. All values are text, in libpq's text format; binary values of MariaDB are
+ * unchanged. */
 typedef struct txn_rows txn_rows;
 
-/* Executes one statement on a resource, in this transaction's branch there, which the first statement begins.
- * `values` are the parameters $1…$n as text, NULL for null. `rows` may be NULL; else the caller frees *rows.
- * TX_ESTATEMENT: the server refused it, msg has SQLSTATE and text, and the transaction can only be rolled back.
- * TX_EREFUSED: it would end the transaction. TX_EHEURISTIC: it did, though its text did not look so; what the
- * branch did before is then committed, rolled back or prepared by that statement, whatever becomes of the
- * transaction. TX_ENOTFOUND: no agent serves the resource. TX_EDENIED: its agent takes named statements alone
- * («@name»), or none, or does not know this program's key. TX_ETIMEOUT, TX_EUNREACHABLE. After each of these,
- * too, only rollback is left. */
+/* Executes one statement on a resource, in this transaction's branch there. The first statement begins the
+ * branch. `values` are the parameters $1…$n as text, NULL for an SQL null. A value ends at its first zero byte,
+ * so pass binary data as hexadecimal digits: UNHEX(?) in MariaDB, decode($1, 'hex') in PostgreSQL. `rows` may
+ * be NULL; otherwise the caller frees *rows.
+ *
+ * After any of these errors the transaction can only be rolled back:
+ * TX_ESTATEMENT    the server refused the statement; msg has SQLSTATE and text
+ * TX_EREFUSED      the statement would end the transaction, so the agent did not execute it
+ * TX_EHEURISTIC    the statement did end the transaction, although its text did not show that. What the
+ *                  branch did before is now committed, rolled back or prepared, whatever becomes of the
+ *                  transaction
+ * TX_ENOTFOUND     no agent serves the resource
+ * TX_EDENIED       the agent executes only named statements ("@name"), or none, or does not know this
+ *                  program's key
+ * TX_ETIMEOUT      no answer in time
+ * TX_EUNREACHABLE  no coordinator or agent can be reached */
 TX_API TX_MUST_USE int txn_exec(txn *t, const char *resource, const char *statement, int n_values,
                                 const char *const *values, txn_rows **rows, struct tx_error *error);
 
-/* One statement on one resource; the fields are txn_exec()'s. */
+/* One statement on one resource, for txn_exec_all(). The fields mean the same as txn_exec()'s arguments. */
 struct txn_statement {
     const char *resource, *text;
     int n_values;
@@ -180,35 +204,49 @@ struct txn_statement {
     txn_rows **rows;
 };
 
-/* Executes a statement on each of several resources, all at the same time, and returns when all have ended: so
- * it takes as long as the slowest. Errors are txn_exec()'s, the first in order; then there are no rows at all.
- * TX_EINVAL: a resource is named twice, or had its last statement; nothing was done.
- * last: 1 where nothing but txn_commit() or txn_rollback() follows on these resources. Then each branch is
- * prepared together with its statement, where it can be, which spares a commit over several resources a round
- * trip to each. 0 where more may follow. */
+/* Executes one statement on each of several resources, all at the same time, and returns when all have ended.
+ * So it takes as long as the slowest one.
+ *
+ * Set `last` to 1 if only txn_commit() or txn_rollback() follows on these resources. Then each agent prepares
+ * its branch together with the statement if it can, which saves the commit a round trip to each resource. Set
+ * it to 0 if more statements may follow.
+ *
+ * Returns the first error in the order of `statements`, with the same meaning as in txn_exec(), and then no
+ * rows at all. TX_EINVAL: a resource is named twice, or has already had its last statement; nothing was done.
+ */
 TX_API TX_MUST_USE int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last,
                                     struct tx_error *error);
 
 TX_API int txn_rows_count(const txn_rows *rows);
 TX_API int txn_rows_columns(const txn_rows *rows);
-/* Borrowed until txn_rows_free(); NULL where out of range. */
+/* Returns NULL if `column` is out of range. The text belongs to `rows`. */
 TX_API const char *txn_rows_name(const txn_rows *rows, int column);
-/* Borrowed until txn_rows_free(); NULL for null and where out of range. */
+/* Returns the value, NUL-terminated; NULL for an SQL null and if an index is out of range. The text belongs to
+ * `rows`. */
 TX_API const char *txn_rows_value(const txn_rows *rows, int row, int column);
-/* Rows affected by INSERT, UPDATE, DELETE or MERGE; 0 for others. */
+/* Returns the value's length in bytes; 0 for an SQL null and if an index is out of range. A BINARY, VARBINARY,
+ * BLOB or BIT value of MariaDB can contain zero bytes; txn_rows_value() then points to the whole value. (An
+ * agent older than this function sends only the part before the first zero byte. PostgreSQL's bytea arrives as
+ * text: \x and hexadecimal digits.) */
+TX_API size_t txn_rows_length(const txn_rows *rows, int row, int column);
+/* Returns the number of rows that an INSERT, UPDATE, DELETE or MERGE affected; 0 for other statements. */
 TX_API long long txn_rows_affected(const txn_rows *rows);
 TX_API void txn_rows_free(txn_rows *rows);
 
-/* Services that take part themselves (libtx_participant.h) */
+/* Services that take part in transactions (libtx_participant.h) */
 
-/* Bytes of a context, with the terminating NUL. */
+/* Size of a context in bytes, including the terminating NUL. */
 #define TXN_CONTEXT_SIZE 256
 
-/* Writes the transaction's context for one request to a service that takes part as `resource`: a short
- * printable text without blanks, to be sent along in whatever protocol the two speak. The first one begins the
- * branch. Every request has a context of its own, one request after the other, and each must reach the service:
- * where one is lost the service does not vote yes, and the transaction is rolled back. The outcome is always
- * logged. TX_EINVAL: over, no name, or enlisted with a connection; or the reason why only rollback is left. */
+/* Writes the transaction's context for one request to a service that takes part as `resource`. The context is a
+ * short printable text without blanks; the application sends it along in whatever protocol it speaks with the
+ * service. The first context begins the branch.
+ *
+ * Get a new context for every request, and send one request after the other. Every request must reach the
+ * service: if one is lost, the service does not vote yes, and the transaction is rolled back. The coordinator
+ * always logs the outcome of a transaction with such a branch. TX_EINVAL: the transaction is over, `resource`
+ * is no valid name, or a connection is enlisted under it. If the transaction can only be rolled back, returns
+ * the error that caused this. */
 TX_API TX_MUST_USE int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE],
                                   struct tx_error *error);
 
@@ -217,13 +255,14 @@ TX_API TX_MUST_USE int txn_export(txn *t, const char *resource, char context[TXN
 enum tx_outcome {
     TX_OUTCOME_COMMITTED,
     TX_OUTCOME_ABORTED,
-    TX_OUTCOME_PENDING,   /* not decided yet; it can still become either */
-    TX_OUTCOME_FORGOTTEN, /* no longer known: finished and acknowledged, or older than the retention time; also
-                             of what is over and left no record: rolled back by its own client, or read-only */
+    TX_OUTCOME_PENDING,   /* not decided yet; the transaction can still commit or roll back */
+    TX_OUTCOME_FORGOTTEN, /* no record: the transaction is finished and acknowledged, or older than the
+                             retention time. Transactions that never had a record are also reported so: those
+                             that their own client rolled back, and read-only ones */
 };
 
-/* What became of the transaction with this id, whoever ran it. TX_EINVAL: not an id. TX_ENOTFOUND: an id of
- * another group, or never issued. TX_EUNREACHABLE, TX_ETIMEOUT. */
+/* Looks up the outcome of any client's transaction by its id. TX_EINVAL: not an id. TX_ENOTFOUND: the id
+ * belongs to another group, or was never issued. TX_EUNREACHABLE, TX_ETIMEOUT. */
 TX_API TX_MUST_USE int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcome,
                                          struct tx_error *error);
 

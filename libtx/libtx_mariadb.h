@@ -1,6 +1,6 @@
 /* libtx for MariaDB: direct branches on the application's own libmariadb connections.
  *
- * MariaDB manual: «XA Transactions». The program links libmariadb itself (-ltx -lmariadb).
+ * See the MariaDB manual: "XA Transactions". The program links libmariadb itself (-ltx -lmariadb).
  */
 #ifndef LIBTX_MARIADB_H
 #define LIBTX_MARIADB_H
@@ -13,24 +13,39 @@
 extern "C" {
 #endif
 
-/* Makes `conn` the transaction's branch on `resource` (a name that an agent serves, for recovery). The
- * connection is idle and outside of a transaction, and gets an XA START. It stays the caller's: it works on it
- * as always, but leaves XA, COMMIT and ROLLBACK to txn_commit() and txn_rollback(), and must not close it
- * before. Borrowed until the transaction is over. A statement that the storage engine had to undo (duplicate
- * key, lock wait, deadlock, …) makes the branch vote no, also where MariaDB would go on. One that the server
- * refused before it began (syntax, a table that is not there, a missing right) does not: look at what
- * statements answer. What was written into a table without transactions (MyISAM, Aria) stays, whatever the
- * outcome. A connection or a resource can be enlisted once in a transaction.
+/* Makes `conn` the transaction's branch on `resource`. An agent must serve a resource of this name, for
+ * recovery. The connection must be idle and outside of a transaction; the library sends XA START.
  *
- * The session that prepared a branch has to finish it, or to end. So TXN_DECISION_LOGGED waits for that, too;
- * and a connection on which that cannot be done (TX_EINDOUBT, an error at the end, results that were not read
- * before it) is ended by the library: the next call on it fails, and a new one has to be opened.
+ * The caller keeps the connection and works on it as always, with two exceptions: it leaves XA, COMMIT and
+ * ROLLBACK to txn_commit() and txn_rollback(), and does not close the connection before one of them has
+ * returned. A transaction can enlist a connection only once, and a resource only once.
+ *
+ * Check what your statements return. If the storage engine had to undo a statement (duplicate key, lock wait,
+ * deadlock, …), the branch votes no, even where MariaDB itself would continue. But if the server refused a
+ * statement before it began (syntax error, missing table, missing right), the branch can still commit. Writes
+ * to a table without transactions (MyISAM, Aria) stay, whatever the outcome.
+ *
+ * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
+ * and the branch continues. SAVEPOINT and ROLLBACK TO are allowed. mysql_reset_connection(),
+ * mysql_change_user() and a reconnect (a connection pool may do these) end the branch: the server rolls it
+ * back, and the whole transaction is rolled back with it. But what the application writes on the connection
+ * afterwards is, or may be, committed. In this case txn_commit() and txn_rollback() return TX_EHEURISTIC or
+ * TX_EHAZARD, and leave the connection alone.
+ *
+ * If the server writes a binary log, the library prepares even a transaction's only branch before it commits
+ * it, because such a server could otherwise lose the branch in a crash. That costs two more forced writes. It
+ * is not needed if innodb_flush_log_at_trx_commit is 3.
+ *
+ * The session that prepared a branch must finish it, or end. So txn_commit() waits for that even with
+ * TXN_DECISION_LOGGED. If the session cannot finish the branch (TX_EINDOUBT, an error at the end, results that
+ * the application had not read), the library ends the connection: the next call on it fails, and the
+ * application must open a new one.
  *
  * The user needs INSERT and SELECT on assent.receipt (sql/setup-mariadb.sql).
  *
- * TX_EINVAL: connection closed, busy, in a transaction, with MYSQL_OPT_RECONNECT, or enlisted twice; not
- * MariaDB 10.6 or later; a server that may lose prepared branches (innodb_flush_log_at_trx_commit,
- * sync_binlog). */
+ * TX_EINVAL: the connection is closed, busy, in a transaction, uses MYSQL_OPT_RECONNECT, or is enlisted twice;
+ * the server is not MariaDB 10.6 or later, or its settings may lose prepared branches
+ * (innodb_flush_log_at_trx_commit, sync_binlog). */
 TX_API TX_MUST_USE int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error);
 
 #ifdef __cplusplus

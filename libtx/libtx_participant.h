@@ -1,26 +1,30 @@
-/* libtx for services: a C program of your own as a resource that takes part in transactions.
+/* libtx for services: your own C program takes part in transactions as a resource.
  *
- * The service keeps something durable (a file, an embedded database) and offers it to applications over
- * whatever protocol the two speak. It opens one participant, which stays in touch with the coordinator group,
- * and gives it four callbacks. An application that calls the service inside a transaction sends the
- * transaction's context along (txn_export(), libtx.h); the service joins with it (tx_participant_join()), does
- * its work under the branch's name without making it durable or visible, and answers. Whatever comes then comes
- * by callbacks:
+ * The service stores something durable (a file, an embedded database) and offers it to applications over any
+ * protocol. It opens one participant, which keeps in touch with the coordinator group, and gives it four
+ * callbacks. An application that calls the service inside a transaction sends the transaction's context along
+ * (txn_export(), libtx.h). The service joins the transaction with it (tx_participant_join()), does its work
+ * under the branch's name without making it durable or visible, and answers. Everything after that arrives as
+ * callbacks:
  *
  *      join ──▶ work ──▶ prepare ──▶ commit          rollback may come instead of prepare, or after it
  *
- * What must be durable when (X/Open CAE Specification C193, chapter 2; Gray & Reuter, «Transaction Processing»,
- * chapter 10; docs/participant.md tells more):
- *   before prepare returns TX_OK    all that commit and rollback need, under the branch's name
- *   before commit returns TX_OK     the effect, and that this branch is committed
- *   before rollback returns TX_OK   that nothing of it is left
- * After a restart the service still knows its prepared branches (list_in_doubt), and is told what became of
- * them. It never decides by itself.
+ * What must be durable when (X/Open CAE Specification C193, chapter 2; Gray & Reuter, "Transaction Processing",
+ * chapter 10; more in docs/participant.md):
+ *   before prepare returns TX_OK     all that commit and rollback need, under the branch's name
+ *   before commit returns TX_OK      the effect, and the fact that this branch is committed
+ *   before rollback returns TX_OK    the removal of everything that the branch did
+ * After a restart the service must still know its prepared branches (list_in_doubt). libtx then reports their
+ * outcome to it. The service never decides by itself.
  *
- * Threads: tx_participant_join() and tx_participant_answer() may be called from any thread, with locks of the
- * program's held. Callbacks come one at a time, from inside tx_participant_dispatch() or on libtx's thread,
- * never two at once for one branch (an answer that is to come LATER counts), and may call anything here but
- * tx_participant_close(). Not fork-safe: open after fork().
+ * Threads: any thread may call tx_participant_join() and tx_participant_answer(), even while it holds the
+ * program's own locks. libtx makes one callback at a time, from inside tx_participant_dispatch() or on its own
+ * thread. It never has two callbacks open for one branch; a callback that will be answered LATER counts as
+ * open. A callback may call every function here except tx_participant_close().
+ *
+ * fork(): a participant belongs to the process that opened it. In a child process every call on it returns at
+ * once, with TX_EINVAL, -1 or nothing. A child may open its own participant, but it can set options.listen only
+ * if its parent has not opened one with that option before.
  */
 #ifndef LIBTX_PARTICIPANT_H
 #define LIBTX_PARTICIPANT_H
@@ -33,116 +37,144 @@ extern "C" {
 
 typedef struct tx_participant tx_participant;
 
-/* The name of a branch: printable, without blanks, never used twice. Bytes with the terminating NUL. */
+/* Size of a branch's name in bytes, including the terminating NUL. A name is printable, has no blanks, and is
+ * never used twice. */
 #define TX_BRANCH_SIZE 100
 
-/* What a callback returns beside TX_OK. */
+/* What a callback can return besides TX_OK and errors. */
 enum {
-    TX_PARTICIPANT_READ_ONLY = 1, /* prepare: the branch has changed nothing; it is over, and forgotten */
-    TX_PARTICIPANT_LATER = 2,     /* tx_participant_answer() will bring the answer; not of list_in_doubt */
+    TX_PARTICIPANT_READ_ONLY = 1, /* prepare: the branch changed nothing and is over */
+    TX_PARTICIPANT_LATER = 2, /* tx_participant_answer() will bring the answer; not allowed for list_in_doubt */
 };
 
-/* commit and rollback may come again for one branch, also after a restart, and must give the same answer then;
- * prepare may where a request came again. Borrowed arguments are valid during the call. */
+/* libtx may call commit and rollback several times for one branch, also after a restart; they must then give
+ * the same answer again. It may call prepare again if a request arrived twice. Arguments are valid only during
+ * the call. */
 struct tx_participant_callbacks {
-    void *arg; /* handed to each */
-    /* Votes. TX_OK: yes, prepared durably (or it is so already, or committed); from here on only commit or
-     * rollback end it, whatever happens to this process. TX_PARTICIPANT_READ_ONLY. TX_EROLLBACK, and whatever
-     * else it may be: no; nothing is left of it. */
+    void *arg; /* passed to every callback */
+    /* Votes.
+     * TX_OK                     yes: the branch is durably prepared, or was before, or is already committed.
+     *                           From now on only commit or rollback may end it, whatever happens to this
+     *                           process
+     * TX_PARTICIPANT_READ_ONLY  the branch has changed nothing
+     * TX_EROLLBACK              no, and so is every other value: the service has undone the branch */
     int (*prepare)(void *arg, const char *branch);
-    /* TX_OK: is committed, now or by an earlier call. TX_ENOTFOUND: nothing is known of such a branch, neither
-     * that it is prepared nor that it was committed (one at work is not prepared): reported to the operator as
-     * a hazard, never taken for success. TX_EHEURISTIC: somebody has rolled it back by hand; reported. Anything
-     * else: could not be done now, and is asked again. */
+    /* Commits a prepared branch.
+     * TX_OK          the branch is committed, by this call or an earlier one
+     * TX_ENOTFOUND   the service does not know the branch as prepared or as committed; a branch at work is
+     *                not prepared. libtx reports a hazard to the operator, and never takes this for success
+     * TX_EHEURISTIC  somebody has rolled the branch back by hand; libtx reports it
+     * other values   not possible now; libtx calls again */
     int (*commit)(void *arg, const char *branch);
-    /* Of a branch that is prepared, that is still at work (its application is gone), or of which nothing is
-     * known. TX_OK: nothing of it is left. TX_EHEURISTIC: is committed: by hand, or long ago, and only a
-     * request of it came again; an end, and reported where the coordinator has asked. Anything else: is asked
-     * again. The first comes when the application rolls back, or is silent for its transaction_timeout_ms. */
+    /* Rolls a branch back. It may be prepared, still at work (its application has gone), or unknown to the
+     * service. The first call comes when the application rolls back, or is silent for its
+     * transaction_timeout_ms.
+     * TX_OK          nothing of the branch is left
+     * TX_EHEURISTIC  the branch is committed: somebody committed it by hand, or it ended long ago and only
+     *                an old request arrived again. libtx does not call again, and reports it if the
+     *                coordinator had asked
+     * other values   not possible now; libtx calls again */
     int (*rollback)(void *arg, const char *branch);
-    /* Names every prepared branch that is neither committed nor rolled back: found(list, branch, age_ms), from
-     * inside the callback. TX_OK, or why not. First of all, every few seconds, and before a branch at work is
-     * rolled back.
-     * age_ms: for how long it has been prepared. The coordinator is asked about one that is older than a
-     * second, and operators are shown it. 0 is allowed where it is not known: libtx then counts from when it
-     * heard of the branch first. */
+    /* Calls found(list, branch, age_ms) for every prepared branch that is neither committed nor rolled back,
+     * before it returns. Returns TX_OK, or an error. libtx calls this first of all, then every few seconds, and
+     * before it rolls back a branch at work.
+     *
+     * `age_ms` says how long ago the branch was prepared. libtx asks the coordinator about branches older than
+     * a second, and operators see the age. If the service does not know it, it may pass 0; libtx then counts
+     * from the moment it first heard of the branch. */
     int (*list_in_doubt)(void *arg, void (*found)(void *list, const char *branch, uint64_t age_ms), void *list);
-    /* May be NULL: this service takes no statements by txn_exec(). One statement of a branch at work, which has
-     * joined by it; `result` (a buffer of `size` bytes) takes a text that the application reads as one row of
-     * one column, "" none. TX_OK; TX_ESTATEMENT with the reason in `result`: refused, and the transaction can
-     * only be rolled back. */
+    /* Executes one statement of txn_exec(), for a branch at work; the branch joined with this statement. NULL:
+     * this service takes no statements. `result` is a buffer of `size` bytes for a text that the application
+     * reads as one row with one column; "" means no row. TX_OK; TX_ESTATEMENT: refused, with the reason in
+     * `result`, and the transaction can only be rolled back. */
     int (*exec)(void *arg, const char *branch, const char *statement, int n_values, const char *const *values,
                 char *result, size_t size);
 };
 
-/* Zero or NULL in a field means the default in brackets. */
+/* A field that is zero or NULL means the default, given in [brackets]. */
 struct tx_participant_options {
-    const char *resource;     /* the name that applications use, required */
+    const char *resource;     /* the name that applications use; required */
     const char *coordinators; /* as in struct tx_client_options */
-    const char *name;         /* of this process, shown by txadmin; at most 63 bytes [the resource's name] */
-    const char *listen;    /* "tcp://host:port" where txn_exec() and roll-backs of applications arrive; [none:
-                              they come through the coordinator] */
-    const char *advertise; /* how others reach that, where they see another address (it listens everywhere; NAT)
-                              [listen] */
-    unsigned scan_interval_ms; /* between two calls of list_in_doubt [5000] */
-    /* Takes what libtx has to tell the operator: a line without its newline, key=value, on the thread that is
-     * inside libtx, with libtx's lock held: it calls nothing here, and waits for no thread that may. [nothing
-     * is written] */
+    const char *name;         /* name of this process, for txadmin; at most 63 bytes [the resource's name] */
+    const char *listen; /* "tcp://host:port" for txn_exec() and rollbacks that applications send directly [none:
+                           they come through the coordinator] */
+    const char *advertise; /* the address that others must use to reach `listen`, if it differs (it listens on
+                              all addresses, or behind NAT) [listen] */
+    unsigned scan_interval_ms; /* time between two calls of list_in_doubt [5000] */
+    /* Receives log messages for the operator, each a line of key=value pairs without a newline. libtx calls it
+     * on whatever thread is inside libtx, and holds its lock meanwhile. So this function must not call anything
+     * here, nor wait for a thread that may do so. [no log] */
     void (*log)(void *arg, const char *line);
     void *log_arg;
-    /* As in struct tx_client_options; the key needs the role agent, for this resource. */
+    /* As in struct tx_client_options; the key needs the role "agent" for this resource. */
     const char *identity, *keys;
     int insecure;
 };
 
-/* Begins to serve; reaches the coordinators when it is dispatched, and goes on trying for ever. Options are
- * copied. On success *out is owned by the caller: tx_participant_close() it. TX_EINVAL (options, no identity, a
- * callback is missing), TX_EREFUSED (a file that others may read; insecure, and an address of another machine),
- * TX_EIO (cannot listen, or read a file), TX_ENOMEM. */
+/* Opens a participant. It connects to the coordinators once it is dispatched, and keeps trying forever. Options
+ * are copied. On success the caller owns *out and frees it with tx_participant_close(). Errors: TX_EINVAL
+ * (wrong options, no identity, or a missing callback), TX_EREFUSED (other users may read the key file; or
+ * `insecure` with an address on another machine), TX_EIO (cannot listen, or cannot read a file), TX_ENOMEM. */
 TX_API TX_MUST_USE int tx_participant_open(tx_participant **out, const struct tx_participant_options *options,
                                            const struct tx_participant_callbacks *callbacks,
                                            struct tx_error *error);
 
-/* Ends libtx's thread; no callback comes any more, and no join succeeds. Answers are still taken, so that the
- * program can wait for threads of its own that owe some. Not from a callback. */
+/* Ends libtx's thread. After this no callback comes and no join succeeds. tx_participant_answer() still works,
+ * so the program can wait for its own threads that owe an answer. Do not call it from a callback. */
 TX_API void tx_participant_stop(tx_participant *p);
 
-/* Stops, where that was not done, and frees. Branches at work are rolled back: rollback is called for them,
- * here, once, whatever it answers (not at all, if list_in_doubt fails or names them). Prepared ones stay, and
- * so do those whose prepare, commit or rollback has not been answered: they are found by list_in_doubt when the
- * program opens the next participant. Nobody calls anything for `p` any more: whoever has threads that do stops
- * first, then waits for them. NULL is allowed. */
+/* Stops the participant, if tx_participant_stop() has not done so, and frees it.
+ *
+ * It calls rollback once for each branch at work and ignores the answer. It does not do so if list_in_doubt
+ * fails or names the branch. Prepared branches stay, as do those whose prepare, commit or rollback has no
+ * answer yet: list_in_doubt must report them when the program opens the next participant.
+ *
+ * No thread may use `p` after this call. A program whose threads do so calls tx_participant_stop() first, and
+ * then waits for them. `p` may be NULL. */
 TX_API void tx_participant_close(tx_participant *p);
 
-/* Either: a thread of libtx's calls the callbacks, until tx_participant_close(). TX_ENOMEM. */
+/* Either: starts a thread that makes the callbacks, until tx_participant_close(). TX_ENOMEM. */
 TX_API TX_MUST_USE int tx_participant_start(tx_participant *p, struct tx_error *error);
 
-/* Or: the service's own event loop does. The descriptor to poll for reading, the same for ever; how long to
- * wait at most, in milliseconds as poll() takes it; and what to call then, or earlier. Callbacks come from
- * inside it; called from one of them, or while another thread is in one, it does nothing. */
+/* Or: the service's own event loop makes the callbacks. It polls the descriptor of tx_participant_fd() for
+ * reading; the descriptor never changes. It waits at most tx_participant_timeout_ms(), a timeout for poll().
+ * Then, or earlier, it calls tx_participant_dispatch(), which makes the callbacks. Called from a callback, or
+ * while another thread is in one, tx_participant_dispatch() does nothing. */
 TX_API int tx_participant_fd(const tx_participant *p);
 TX_API int tx_participant_timeout_ms(tx_participant *p);
 TX_API void tx_participant_dispatch(tx_participant *p);
 
-/* Takes the context that came with an application's request, before its work is done: the branch's name is the
- * same for all requests of one transaction.
+/* Takes the context that arrived with an application's request. Call it before you do the request's work. It
+ * writes the branch's name to `branch`; all requests of one transaction get the same name.
  *
- * A request that comes twice is refused: as long as this participant is open (and for ten minutes after the
- * branch's end), and after a restart while the branch is prepared. That a branch is committed only the service
- * knows. So the work is done only where the service knows nothing of the branch, or has it at work; one that it
- * has prepared or committed makes the request a double, which it refuses itself. It has to remember committed
- * branches for a day (as long as the coordinators' --retention): docs/participant.md says why.
+ * libtx refuses a duplicate request while this participant is open (until ten minutes after the branch's end),
+ * and after a restart while the branch is prepared. But only the service knows whether a branch is committed.
+ * So do the work only if the service does not know the branch, or has it at work. If it has prepared or
+ * committed the branch, the request is a duplicate, and the service must refuse it. For this it must remember
+ * committed branches for a day (as long as the coordinators' --retention); docs/participant.md explains why.
  *
- * TX_EINVAL: not a context, or for another resource. TX_EREFUSED: taken before. TX_EROLLBACK: the branch is
- * over, or an earlier request of it was lost (this service was restarted): the work must not be done.
- * TX_EUNREACHABLE: not yet: no coordinator has told which group this is, or list_in_doubt was not answered. */
+ * Errors: TX_EINVAL: not a context, or one for another resource. TX_EREFUSED: this context was taken before.
+ * TX_EROLLBACK: the branch is over, or the service has lost an earlier request of it in a restart; do not do
+ * the work. TX_EUNREACHABLE: not ready yet, because libtx has not reached a coordinator, or list_in_doubt has
+ * not succeeded. */
 TX_API TX_MUST_USE int tx_participant_join(tx_participant *p, const char *context, char branch[TX_BRANCH_SIZE],
                                            struct tx_error *error);
 
-/* The answer to a callback that returned TX_PARTICIPANT_LATER, from any thread, also before it has returned:
- * what it would have returned. Every such callback needs one; nothing else comes for its branch before.
- * `result` is the text of exec, or the reason of a prepare that is refused; may be NULL. */
+/* Answers a callback that returned TX_PARTICIPANT_LATER, with the value that the callback would have returned.
+ * Any thread may call it, even before the callback has returned. Every such callback needs an answer; until
+ * then libtx makes no other callback for the branch. `result` is the text of exec, or the reason why another
+ * callback fails; it may be NULL. */
 TX_API void tx_participant_answer(tx_participant *p, const char *branch, int answer, const char *result);
+
+/* Stores the reason why a callback fails, and returns `answer`, so that the callback can return it at once.
+ * Only a callback may call it:
+ *
+ *      return tx_participant_fail(p, TX_EROLLBACK, "only 3 nails are left");
+ *
+ * If prepare fails, the application reads the reason in its tx_error, and operators see it (txadmin show).
+ * Reasons of commit, rollback and list_in_doubt stay in the agent's reports until the callback succeeds. libtx
+ * keeps up to 255 bytes. */
+TX_API int tx_participant_fail(tx_participant *p, int answer, const char *reason);
 
 #ifdef __cplusplus
 }

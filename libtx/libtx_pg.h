@@ -1,6 +1,7 @@
 /* libtx for PostgreSQL: direct branches on the application's own libpq connections.
  *
- * PostgreSQL 15 manual: «PREPARE TRANSACTION», «COMMIT PREPARED»; libpq, «Asynchronous Command Processing».
+ * See the PostgreSQL 15 manual: "PREPARE TRANSACTION", "COMMIT PREPARED"; libpq, "Asynchronous Command
+ * Processing".
  */
 #ifndef LIBTX_PG_H
 #define LIBTX_PG_H
@@ -13,12 +14,22 @@
 extern "C" {
 #endif
 
-/* Makes `conn` the transaction's branch on `resource` (a name that an agent serves, for recovery). An idle
- * connection gets a BEGIN; one inside a transaction block is taken as it is, so that several can begin at once
- * or with options of their own. The connection stays the caller's: it works on it as always, but leaves COMMIT
- * and ROLLBACK to txn_commit() and txn_rollback(), and must not close it before. Borrowed until the transaction
- * is over. A connection or a resource can be enlisted once in a transaction. TX_EINVAL: connection closed,
- * failed, busy, in pipeline mode, in the middle of a COPY, or enlisted twice. */
+/* Makes `conn` the transaction's branch on `resource`. An agent must serve a resource of this name, for
+ * recovery. If the connection is idle, the library sends BEGIN. A connection that is already in a transaction
+ * block stays in it, so the application can begin several at the same time, or with its own options. This costs
+ * a round trip if the connection has used savepoints.
+ *
+ * The caller keeps the connection and works on it as always, with two exceptions: it leaves COMMIT and ROLLBACK
+ * to txn_commit() and txn_rollback(), and does not close the connection before one of them has returned.
+ * ROLLBACK TO a savepoint is allowed.
+ *
+ * If the application or a connection pool ends the branch anyway, txn_commit() and txn_rollback() notice this.
+ * They leave alone whatever the connection is used for by then, and return TX_EROLLBACK if the branch was
+ * rolled back (txn_rollback(): TX_OK), TX_EHEURISTIC if it was committed, or TX_EHAZARD if they cannot find
+ * out.
+ *
+ * A transaction can enlist a connection only once, and a resource only once. TX_EINVAL: the connection is
+ * closed, failed, busy, in pipeline mode, in the middle of a COPY, or enlisted twice. */
 TX_API TX_MUST_USE int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error);
 
 #ifdef __cplusplus

@@ -1,19 +1,21 @@
 /* txn: see txn.h, and libtx.h for the public functions. */
 #include "libtx/branch/txn.h"
 
-#include <assert.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "libtx/finish.h"
+#include "libtx/postgresql/identify.h"
 
 /* begin */
 
 int txn_begin(tx_client *client, txn **out, struct tx_error *error)
 {
-    struct txn *t = calloc(1, sizeof *t);
-    int rc;
+    int rc = client_check_process(client, error);
+    struct txn *t;
 
+    if (rc != TX_OK)
+        return rc;
+    t = calloc(1, sizeof *t);
     if (t == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");
     rc = session_begin(&client->session, &t->id, error);
@@ -34,72 +36,10 @@ const char *txn_id(txn *t)
     return t->unlogged ? "" : t->text;
 }
 
-/* branches */
-
-struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
-{
-    for (size_t i = 0; i < t->n_branches; i++) {
-        if (strcmp(t->branches[i]->resource, resource) == 0)
-            return t->branches[i];
-    }
-    return NULL;
-}
-
-static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
-{
-    if (t->over)
-        return err_set(e, TX_EINVAL, "the transaction is over already");
-    if (resource == NULL || !wire_name_valid(resource))
-        return err_set(e, TX_EINVAL, "resource «%.80s»: write 1 to %d of a-z A-Z 0-9 _ . -",
-                       resource != NULL ? resource : "", NAME_LIMIT);
-    if (txn_find_branch(t, resource) != NULL)
-        return err_set(e, TX_EINVAL, "%s has a branch in this transaction already", resource);
-    if (t->n_branches == BRANCH_LIMIT)
-        return err_set(e, TX_EBUSY, "a transaction has at most %d branches", BRANCH_LIMIT);
-    return TX_OK;
-}
-
-int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
-                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
-{
-    int rc = txn_check_branch(t, resource, e);
-    struct txn_branch *b;
-
-    if (rc != TX_OK)
-        return rc;
-    b = calloc(1, sizeof *b);
-    if (b == NULL)
-        return err_set(e, TX_ENOMEM, "out of memory");
-    strcpy(b->resource, resource);
-    b->txn = t;
-    b->kind = (uint8_t)kind;
-    b->driver = driver;
-    b->link = link;
-    t->branches[t->n_branches++] = b;
-    b->number = (uint16_t)t->n_branches;
-    *out = b;
-    return TX_OK;
-}
-
-void txn_drop_branch(struct txn *t, struct txn_branch *b)
-{
-    assert(t->branches[t->n_branches - 1] == b);
-    t->n_branches--;
-    free(b);
-}
-
-void txn_poison(struct txn_branch *b, const struct tx_error *e)
-{
-    if (b->poisoned)
-        return;
-    b->poisoned = true;
-    b->cause = *e;
-}
-
 /* end */
 
-/* Sleeps until finish_step() has something to do. Who awaits no answer from coordinator or agent leaves the
- * channels alone. */
+/* Sleeps until finish_step() has something to do. Polls the channels only while the transaction waits for an
+ * answer from a coordinator or an agent. */
 static void txn_wait(struct txn *t, struct finish *f)
 {
     struct pollfd fds[BRANCH_LIMIT];
@@ -126,9 +66,11 @@ static int txn_run(struct txn *t, struct finish *f, struct tx_error *error)
     return f->code;
 }
 
-/* What a transaction needs for its end, ready before anything irrevocable is done. */
+/* Prepares everything that the end of a transaction needs, before anything irrevocable happens. */
 static int txn_arm(struct txn *t, struct finish **f, struct tx_error *error)
 {
+    if (client_check_process(t->client, error) != TX_OK)
+        return TX_EINVAL;
     if (t->over)
         return err_set(error, TX_EINVAL, "the transaction is over already");
     t->waiter = calls_waiter_take(t->client->calls);
@@ -150,6 +92,7 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
     rc = txn_arm(t, &f, error);
     if (rc != TX_OK)
         return rc;
+    identify_resources(t);
     finish_commit(f, t, when);
     rc = txn_run(t, f, error);
     free(f);
@@ -171,7 +114,7 @@ int txn_rollback(txn *t, struct tx_error *error)
 
 void txn_free(txn *t)
 {
-    if (t == NULL)
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK)
         return;
     if (!t->over)
         (void)txn_rollback(t, NULL);

@@ -1,16 +1,17 @@
-/* txagentd: the participant agent. Reads its settings, opens the agent, runs the loop until SIGTERM or SIGINT.
- */
+/* txagentd: the participant agent. Reads its settings, opens the agent, and runs the loop until SIGTERM or
+ * SIGINT. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "libtx/shared/line/address.h"
 #include "libtx/shared/conf/conf.h"
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/notify.h"
+#include "libtx/shared/line/address.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/memory.h"
 #include "participant/agent/agent.h"
 
 static struct {
@@ -31,14 +32,14 @@ static void resource_release(struct agent_resource *r)
     *r = (struct agent_resource){0};
 }
 
-/* "KIND SETTINGS" */
+/* Parses "KIND SETTINGS". */
 static int resource_parse(struct agent_resource *r, const char *name, const char *value, struct tx_error *e)
 {
     size_t n = strcspn(value, " ");
     char kind[NAME_LIMIT + 1];
 
     snprintf(kind, sizeof kind, "%.*s", (int)n, value);
-    /* It may be anything, a password too, where the kind was forgotten. */
+    /* If the kind is missing, this word may be anything, even a password. So the message doesn't show it. */
     if (!wire_name_valid(kind))
         return err_set(e, TX_EINVAL, "resource %s: its kind comes first; write KIND SETTINGS, with KIND %s",
                        name, rm_kinds());
@@ -52,7 +53,8 @@ static int resource_parse(struct agent_resource *r, const char *name, const char
     return r->name != NULL && r->settings != NULL ? TX_OK : err_set(e, TX_ENOMEM, "no memory for settings");
 }
 
-/* The place for a resource of this name; NULL with the error. A name that is there already: its place. */
+/* Returns the entry of this name, or a new one. NULL, with the error: the name is invalid, or the list is
+ * full. */
 static struct agent_resource *resource_place(const char *name, struct tx_error *e)
 {
     size_t i = 0;
@@ -72,7 +74,7 @@ static struct agent_resource *resource_place(const char *name, struct tx_error *
     return &resources.list[i];
 }
 
-/* --resource.NAME="KIND SETTINGS"; a later one of the same name wins, so that a flag beats the file. */
+/* Takes --resource.NAME="KIND SETTINGS". The last one of a name counts, so that a flag overrides the file. */
 static int resource_add(void *target, const char *name, const char *value, struct tx_error *e)
 {
     struct agent_resource *r = resource_place(name, e);
@@ -99,10 +101,10 @@ static int resource_serve(const char *name, struct tx_error *e)
     return r->name != NULL ? TX_OK : err_set(e, TX_ENOMEM, "no memory for settings");
 }
 
-/* --serve NAME[,NAME] */
+/* Takes --serve NAME[,NAME]. */
 static int resources_serve(const char *list, struct tx_error *e)
 {
-    char name[NAME_LIMIT + 2]; /* one that is too long stays so */
+    char name[NAME_LIMIT + 2]; /* one byte more than allowed, so that a name that is too long stays too long */
     int rc = *list != '\0' ? TX_OK : err_set(e, TX_EINVAL, "serve: names no resource");
     size_t n;
 
@@ -147,7 +149,7 @@ static const struct conf_key keys[] = {
      .target = &conf.keys,
      .initial = SECURITY_KEYS_FILE,
      .argument = "FILE",
-     .help = "keys of the coordinators to be believed"},
+     .help = "public keys of the coordinators to trust"},
     {.name = "insecure",
      .type = CONF_BOOL,
      .target = &conf.insecure,
@@ -184,7 +186,7 @@ static const struct conf_key keys[] = {
      .target = &conf.max_connections,
      .initial = "10000",
      .argument = "N",
-     .help = "connections taken at once, as far as the limit of open files allows",
+     .help = "connections accepted at once, if the limit of open files allows",
      .min = 16,
      .max = 1000000},
     {.name = "scan_interval",
@@ -194,7 +196,7 @@ static const struct conf_key keys[] = {
      .argument = "TIME",
      .help = "between two looks for branches in doubt",
      .min = 100,
-     .max = 10000}, /* the coordinator forgets after 30 s what no scan sees */
+     .max = 10000}, /* the coordinator forgets a branch that no scan has seen for 30 s */
     {.name = "log_level",
      .type = CONF_STRING,
      .target = &conf.log_level,
@@ -242,8 +244,8 @@ static void run_ready(void *arg)
     notify("READY=1\nSTATUS=Serves %zu resources", resources.n);
 }
 
-/* A name that no other agent on this host has by default: by the port it listens at, which is its own, or by
- * the first resource. */
+/* Makes up the agent's default name. It ends with the port where the agent listens, or else with its first
+ * resource, so that two agents on the same host get different names. */
 static int run_name(char name[NAME_LIMIT + 1], struct tx_error *e)
 {
     const char *colon = strrchr(conf.listen, ':');
@@ -296,7 +298,7 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     return TX_OK;
 }
 
-/* As whom it speaks, and what it lets be executed. */
+/* Loads the agent's key, and the statements that applications may execute. */
 static int run_load(struct run *run, struct agent_options *o, struct tx_error *e)
 {
     const struct security_options security = {
@@ -363,6 +365,7 @@ int main(int argc, char **argv)
 
     log_init("txagentd", LOG_INFO);
     signal(SIGPIPE, SIG_IGN);
+    memory_reuse();
     rc = conf_load(keys, "txagentd", "finishes transactions' branches in the resources it serves",
                    "/etc/assent/txagentd.conf", argc, argv, &e);
     if (rc == TX_OK)

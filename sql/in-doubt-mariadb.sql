@@ -1,25 +1,26 @@
--- Branches in doubt in MariaDB, to be looked at by hand; changes nothing. Run it as root.
+-- Shows the branches in doubt in a MariaDB server, for an operator. It changes nothing. Run it as root.
 --
 --   mariadb -t < in-doubt-mariadb.sql
 --
--- A branch is a row of XA RECOVER with formatID 1095979860. Its gtrid holds group, session, sequence and nonce of the
--- transaction, 8 bytes each; its bqual the branch's number. txadmin takes the transaction as
+-- A branch is a row of XA RECOVER with formatID 1095979860. Its gtrid contains the transaction's group, session,
+-- sequence and nonce, 8 bytes each. Its bqual is the branch's number. txadmin takes the transaction as
 --
 --   <group, 16 hex digits>-<session>-<sequence>-<nonce, 16 hex digits>
 --
--- which the second query prints. First ask the coordinator what it knows:
+-- The second query prints it in this form. First ask the coordinator what it knows:
 --
 --   txadmin show <transaction>
 --
--- and leave the branch to the agent wherever it can do its work. By hand, as the last resort, and only with the verdict
--- that txadmin shows (the branch in another database may have got it already):
+-- Leave the branch to the agent if the agent can do its work. Finish a branch by hand only as the last resort, and only
+-- with the verdict that txadmin shows, because the branch in another database may already have got it:
 --
 --   XA COMMIT X'…',X'…',1095979860      or      XA ROLLBACK X'…',X'…',1095979860
 --
--- as the first query prints it, and not before the session that prepared it (column thread) has been gone from the
--- process list for a moment: XA COMMIT that races with its end can answer OK and commit nothing. Then see that the
--- receipt is there (last query): that, and not OK, says that the branch is committed. A branch that is in no list and
--- keeps its locks comes back with a restart of the server.
+-- Copy the branch's name from the first query. Wait until the session that prepared the branch (column thread) has been
+-- gone from the process list for a moment: an XA COMMIT that races with the end of this session can answer OK and
+-- commit nothing. Then check with the last query that the receipt is there. Only the receipt proves that the branch is
+-- committed, not the OK. If a branch is in no list but its locks remain, it appears again after a restart of the
+-- server.
 
 SELECT 'Prepared in the whole server' AS '';
 XA RECOVER FORMAT = 'SQL';

@@ -1,18 +1,24 @@
--- Branches in doubt in PostgreSQL, to be looked at by hand; changes nothing. Run it in the database in question.
+-- Shows the branches in doubt in a PostgreSQL database, for an operator. It changes nothing. Run it in the database in
+-- question.
 --
 --   psql -d bank -f in-doubt-postgresql.sql
 --
--- A branch is called assent-<group>-<session>-<sequence>-<nonce>-<branch>; everything between «assent-» and the last
--- «-» is the transaction, as txadmin takes it. First ask the coordinator what it knows:
+-- A branch is called assent-<group>-<session>-<sequence>-<nonce>-<branch>. The part between "assent-" and the last "-"
+-- is the transaction, as txadmin takes it. First ask the coordinator what it knows:
 --
 --   txadmin show <transaction>
 --
--- and leave the branch to the agent wherever it can do its work. By hand, as the last resort, and only with the
--- verdict that txadmin shows (the branch in another database may have got it already):
+-- Leave the branch to the agent if the agent can do its work. Finish a branch by hand only as the last resort, and only
+-- with the verdict that txadmin shows, because the branch in another database may already have got it:
 --
 --   COMMIT PREPARED 'assent-…'      or      ROLLBACK PREPARED 'assent-…'
 --
--- The agent then reports what it finds, and a deviation from the decision as a heuristic outcome.
+-- The agent then reports what it finds. If that differs from the decision, it reports a heuristic outcome.
+
+-- Makes every name below refer to PostgreSQL's own objects, whatever somebody has created in the schema public.
+SELECT pg_catalog.current_setting('search_path') AS assent_search_path
+\gset
+SET search_path = pg_catalog, pg_temp;
 
 \echo 'Prepared here, oldest first'
 SELECT gid, owner, date_trunc('second', clock_timestamp() - prepared) AS age, transaction AS xid
@@ -30,7 +36,7 @@ GROUP BY 1, 2
 ORDER BY 1, 2;
 
 \echo 'What they lock'
--- The locks of a prepared transaction have no pid; its transactionid lock leads to the others.
+-- The locks of a prepared transaction have no pid. Its lock on its own transaction id leads to the others.
 SELECT p.gid, l.locktype, l.relation::regclass AS relation, l.mode, count(*)
 FROM pg_prepared_xacts p
 JOIN pg_locks x ON x.locktype = 'transactionid' AND x.transactionid = p.transaction AND x.pid IS NULL
@@ -49,3 +55,6 @@ LIMIT 100;
 
 \echo 'Slots'
 SELECT (SELECT count(*) FROM pg_prepared_xacts) AS used, current_setting('max_prepared_transactions') AS of;
+
+SELECT set_config('search_path', :'assent_search_path', false) AS assent_search_path
+\gset

@@ -1,24 +1,25 @@
--- Sets a MariaDB server up for Assent: the table of receipts, the agent's user and the rights. Run it as root, once a
--- server; running it again changes nothing.
+-- Prepares a MariaDB server for Assent: creates the table of receipts and the agent's user, and grants rights. Run it
+-- as root, once for each server. It is safe to run it again.
 --
 --   mariadb --init-command="SET @applications = 'app, billing', @databases = 'bank'" < setup-mariadb.sql
 --
 -- Variables, all of them text:
 --   agent         the agent's user, as in GRANT                              [assent_agent@localhost]
 --   applications  users that prepare branches on their own connections,
---                 as in GRANT, with commas                                   [none]
---   databases     databases in which applications send statements through
---                 the agent, with commas                                     [none]
+--                 as in GRANT, separated by commas                           [none]
+--   databases     databases in which applications execute statements
+--                 through the agent, separated by commas                     [none]
 --
--- The agent's user is made without a password: ALTER USER … IDENTIFIED BY, or unix_socket, gives it one.
+-- The agent's user is created without a password. Give it one with ALTER USER … IDENTIFIED BY, or use unix_socket.
 --
--- Receipts. A branch writes a row as its last statement before XA PREPARE, so everybody sees the row if and only if the
--- branch is committed: it is the proof of its outcome. Never delete rows by hand; the agent does, when they are old
--- (its setting receipts). The row with the empty gid tells how far it has come. Their age is the server's own time:
--- the server must not run with sysdate-is-now, or an application's SET timestamp makes a receipt old.
+-- Receipts: each branch writes a row as its last statement before XA PREPARE. So everybody can see the row if and only
+-- if the branch is committed, which makes it the proof of the branch's outcome. Never delete rows by hand. The agent
+-- deletes old ones (its setting receipts), and records its progress in the row with the empty gid. The age of a receipt
+-- is measured by the server's own clock. So the server must not run with sysdate-is-now: an application's SET timestamp
+-- could then make a receipt look old.
 --
--- PROCESS lets the agent see whether the session that prepared a branch is gone. XA RECOVER, XA COMMIT and XA ROLLBACK
--- need no right in MariaDB: whoever can log in can list and finish any branch.
+-- The agent needs PROCESS to see whether the session that prepared a branch is gone. XA RECOVER, XA COMMIT and XA
+-- ROLLBACK need no right in MariaDB: every user who can log in can list and finish any branch.
 
 SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');
@@ -49,7 +50,7 @@ BEGIN NOT ATOMIC
 END //
 DELIMITER ;
 
--- Prepared branches survive a crash only if every commit is forced to the disk.
+-- Prepared branches survive a crash only if every commit is forced to disk.
 SELECT CASE
            WHEN @@innodb_flush_log_at_trx_commit <> 1 THEN 'set innodb_flush_log_at_trx_commit = 1'
            WHEN @@log_bin AND @@sync_binlog <> 1 THEN 'set sync_binlog = 1'

@@ -1,22 +1,27 @@
--- Sets a PostgreSQL server up for Assent: the agent's role and its rights, and in the database that psql is
--- connected to a function for the agent. Run it as a superuser, once in each database that is a resource; running
--- it again changes nothing but what its variables say.
+-- Prepares PostgreSQL for Assent: creates the agent's role and grants its rights, and creates a function for the agent
+-- in the present database. Run it once in each database that is a resource. If you run it again, it changes only what
+-- its variables say.
 --
 --   psql -d bank -v applications=app,billing -f setup-postgresql.sql
 --
+-- Run it as a superuser. If a managed service does not give you one, run it as your administrator role, which needs
+-- CREATEROLE. It then does everything that this role may do, and shows the server's errors for the rest. The last table
+-- explains what each of them means for you.
+--
 -- Variables:
 --   agent         name of the agent's role                              [assent_agent]
---   applications  roles that prepare transactions, with commas          [none]
+--   applications  roles that prepare transactions, separated by commas  [none]
 --   inherit       on: statements that applications send through the agent run with the applications' rights;
 --                 off: the agent only finishes what is prepared
---                                                                        [on for a new role, else as it is]
+--                                                                       [on for a new role, else unchanged]
 --
--- Who may finish a prepared transaction: the role that prepared it, or a superuser; a member of that role must
--- first become it by SET ROLE (PostgreSQL manual, «COMMIT PREPARED»). So the agent's role is made a member of every
--- application's role, and needs to be no superuser. What the agent prepares itself, for remote branches, is its own.
+-- Only the role that prepared a transaction, or a superuser, may finish it. A member of that role must first become it
+-- by SET ROLE (PostgreSQL manual, "COMMIT PREPARED"). So this script makes the agent's role a member of every
+-- application's role, and the agent does not need to be a superuser. The agent itself owns what it prepares for remote
+-- branches.
 --
--- The role gets no password here. Give it one with \password, and put it into ~/.pgpass of the agent's user, or
--- allow the role by another method in pg_hba.conf (peer, cert, scram-sha-256).
+-- The role gets no password here. Set one with \password and put it into ~/.pgpass of the agent's user, or allow the
+-- role by another method in pg_hba.conf (peer, cert, scram-sha-256).
 
 \set ON_ERROR_STOP on
 \if :{?agent}
@@ -27,9 +32,19 @@
 \else
     \set applications ''
 \endif
--- What a role had before stays as it is, unless it is said here.
+
+-- Makes every name below refer to PostgreSQL's own objects. Otherwise a function or operator that somebody has created
+-- in the schema public could match its arguments better, and would run with your rights.
+SELECT pg_catalog.current_setting('search_path') AS assent_search_path
+\gset
+SET search_path = pg_catalog, pg_temp;
+SET client_min_messages = warning;
+
+-- An existing role keeps its attributes, unless a variable says otherwise.
 SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit,
-       current_setting('server_version_num')::int >= 160000 AS membership_options
+       current_setting('server_version_num')::int >= 160000 AS membership_options,
+       current_setting('is_superuser') AS superuser,
+       has_function_privilege('pg_read_file(text)', 'EXECUTE') AS reads_files
 \gset
 \if :{?inherit}
     \set set_inherit on
@@ -37,59 +52,109 @@ SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit
     \set inherit on
 \endif
 
--- The role. LOGIN and nothing else.
+-- The role. It may log in, and nothing else.
 SELECT format('CREATE ROLE %I LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION', :'agent')
 WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')
 \gexec
+
+-- The rest does not depend on this. So if you are not a superuser, the script continues after an error.
+\set ON_ERROR_STOP :superuser
 SELECT format('ALTER ROLE %I %s', :'agent', CASE WHEN :'inherit'::boolean THEN 'INHERIT' ELSE 'NOINHERIT' END)
-WHERE :'set_inherit'::boolean
+FROM pg_roles
+WHERE rolname = :'agent' AND rolinherit <> :'inherit'::boolean AND :'set_inherit'::boolean
 \gexec
 
--- To finish what these roles prepare.
+-- Allows the agent to finish what these roles prepare.
 SELECT format('GRANT %I TO %I', trim(a), :'agent')
 FROM unnest(string_to_array(:'applications', ',')) AS a
 WHERE trim(a) <> ''
 \gexec
 
--- From PostgreSQL 16 on each membership has its own options, and that of the role only says what new ones get.
+-- Since PostgreSQL 16 each membership has its own options; the role's attribute only sets the default for new ones. Two
+-- grantors create two memberships.
 \if :membership_options
-    SELECT format('GRANT %I TO %I WITH INHERIT %s, SET TRUE', r.rolname, :'agent', (:'inherit'::boolean)::text)
+    SELECT format('GRANT %I TO %I WITH INHERIT %s, SET TRUE GRANTED BY %I', r.rolname, :'agent',
+                  (:'inherit'::boolean)::text, g.rolname)
     FROM pg_auth_members m JOIN pg_roles r ON r.oid = m.roleid JOIN pg_roles a ON a.oid = m.member
+         JOIN pg_roles g ON g.oid = m.grantor
     WHERE a.rolname = :'agent' AND NOT starts_with(r.rolname, 'pg_') AND :'set_inherit'::boolean
+      AND pg_has_role(g.oid, 'USAGE')
     \gexec
 \endif
 
--- To show an operator who waits for a branch in doubt, with the query; and to settle what an application has staged
--- and left behind: the session that may still prepare it is found by its pid and its start, and ended. So the agent
--- may end any session but a superuser's; it ends those alone that were named so. Without these two it can only end
--- sessions of the roles above, by becoming them. (A role that inherits nothing, before PostgreSQL 16, can no more.)
+-- The agent needs these two roles for two tasks. It shows operators which sessions wait for a branch in doubt, and
+-- their queries. And it settles branches that an application staged and abandoned: the session that may still prepare
+-- such a branch is identified by its pid and start time, and the agent ends it. With these roles it may end any session
+-- except a superuser's, but it ends only sessions that were identified in this way. Without them it can only end
+-- sessions of the roles above, by becoming these roles. (Before PostgreSQL 16, a role that inherits nothing cannot do
+-- even that.)
 SELECT format('GRANT %I TO %I%s', r, :'agent',
               CASE WHEN :'membership_options'::boolean THEN ' WITH INHERIT TRUE' ELSE '' END)
 FROM unnest(ARRAY['pg_read_all_stats', 'pg_signal_backend']) AS r
+WHERE NOT pg_has_role(:'agent', r, CASE WHEN :'membership_options'::boolean THEN 'USAGE' ELSE 'MEMBER' END)
 \gexec
+\set ON_ERROR_STOP on
 
--- After a failover: where the timeline of the server that answers now left the one before it. So the agent can tell a
--- branch that is lost from one that was finished. The file itself needs rights that the agent should not have.
-SET client_min_messages = warning;
-CREATE SCHEMA IF NOT EXISTS assent;
-CREATE OR REPLACE FUNCTION assent.timeline_history() RETURNS text
-    LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
-    AS $$
-        SELECT pg_read_file('pg_wal/' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8) || '.history')
-    $$;
-RESET client_min_messages;
-REVOKE ALL ON FUNCTION assent.timeline_history() FROM PUBLIC;
-SELECT format('GRANT USAGE ON SCHEMA assent TO %I', :'agent')
-\gexec
-SELECT format('GRANT EXECUTE ON FUNCTION assent.timeline_history() TO %I', :'agent')
-\gexec
+-- After a failover, this function shows where the server's new timeline left the previous one. From this the agent can
+-- distinguish a lost branch from a finished one. Reading the file directly needs rights that the agent should not have,
+-- and that a managed service gives to nobody.
+\if :reads_files
+    CREATE SCHEMA IF NOT EXISTS assent;
+    -- Otherwise the owner of one of these objects could make the agent run another function.
+    ALTER SCHEMA assent OWNER TO CURRENT_USER;
+    CREATE OR REPLACE FUNCTION assent.timeline_history() RETURNS text
+        LANGUAGE sql STABLE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+        AS $$
+            SELECT pg_read_file('pg_wal/' || substr(pg_walfile_name(pg_current_wal_insert_lsn()), 1, 8) || '.history')
+        $$;
+    ALTER FUNCTION assent.timeline_history() OWNER TO CURRENT_USER;
+    REVOKE ALL ON FUNCTION assent.timeline_history() FROM PUBLIC;
+    SELECT format('GRANT USAGE ON SCHEMA assent TO %I', :'agent')
+    \gexec
+    SELECT format('GRANT EXECUTE ON FUNCTION assent.timeline_history() TO %I', :'agent')
+    \gexec
+\else
+    -- If the schema exists without the function, the agent knows that the function will not come.
+    \set ON_ERROR_STOP :superuser
+    SELECT 'CREATE SCHEMA assent' WHERE to_regnamespace('assent') IS NULL
+    \gexec
+    \set ON_ERROR_STOP on
+\endif
 
--- Transactions can be prepared only where there are slots for them: at least as many as connections commit at the
--- same time. Changing it takes a restart; a standby needs at least as many as its primary.
+-- Transactions can be prepared only if there are enough slots: at least as many as connections that commit at the same
+-- time. A change needs a restart. A standby needs at least as many slots as its primary.
 SELECT CASE
            WHEN setting::int = 0 THEN
-               'max_prepared_transactions is 0: ALTER SYSTEM SET max_prepared_transactions = 200, then restart'
+               'max_prepared_transactions is 0: set it to 200 (ALTER SYSTEM; on a managed server where its parameters '
+               'are set), then restart'
            ELSE 'max_prepared_transactions is ' || setting
        END AS "next"
 FROM pg_settings
-WHERE name = 'max_prepared_transactions';
+WHERE name = 'max_prepared_transactions'
+UNION ALL
+SELECT format('%s may not become %s: what %2$s prepares and leaves behind stays locked. As a superuser, or as a role '
+              'with ADMIN OPTION on it: GRANT %2$I TO %1$I', :'agent', rolname)
+FROM pg_roles
+WHERE rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS a)
+  AND NOT pg_has_role(:'agent', oid, CASE WHEN :'membership_options'::boolean THEN 'SET' ELSE 'MEMBER' END)
+UNION ALL
+SELECT format('%s still has the rights of %s, which another role has granted: run this again as that role, or as a '
+              'superuser', :'agent', rolname)
+FROM pg_roles
+WHERE rolname IN (SELECT trim(a) FROM unnest(string_to_array(:'applications', ',')) AS a)
+  AND :'set_inherit'::boolean AND NOT :'inherit'::boolean AND pg_has_role(:'agent', oid, 'USAGE')
+UNION ALL
+SELECT format('%s lacks %s: it sees and ends sessions of the applications above, and of nobody else. That is enough '
+              'for branches of these. Otherwise, as a role with ADMIN OPTION on it: GRANT %2$I TO %1$I', :'agent', r)
+FROM unnest(ARRAY['pg_read_all_stats', 'pg_signal_backend']) AS r
+WHERE NOT pg_has_role(:'agent', r, 'MEMBER')
+UNION ALL
+SELECT 'Only a superuser can let the agent read where a failover cut the log. Without it the agent reports a branch as '
+       'a hazard when a standby takes over between its commit and the answer: check the data then'
+WHERE NOT :'reads_files'::boolean
+  AND NOT EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = pronamespace
+                  WHERE nspname = 'assent' AND proname = 'timeline_history');
+
+RESET client_min_messages;
+SELECT set_config('search_path', :'assent_search_path', false) AS assent_search_path
+\gset

@@ -4,8 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Requests, and the roles of which one is needed. What is not here is nobody's to ask. */
-static const struct rule {
+/* The roles that may send each request; one of them is enough. A request that is not in this table is refused
+ * for everybody. */
+static const struct access_rule {
     unsigned roles;
     const char *act;
 } rules[] = {
@@ -15,6 +16,7 @@ static const struct rule {
     [WIRE_CLOSE_SESSION] = {ROLE_CLIENT, "close a session"},
     [WIRE_OUTCOME] = {ROLE_CLIENT, "ask for an outcome"},
     [WIRE_LOCATE] = {ROLE_CLIENT | ROLE_AGENT, "look for an agent"},
+    [WIRE_IDENTIFY] = {ROLE_CLIENT, "ask which database a resource is"},
     [WIRE_PULL] = {ROLE_AGENT, "pull work"},
     [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "ask what operators ask"},
 };
@@ -46,7 +48,7 @@ static const char *with_article(const char *role)
     return strchr("aeiou", *role) != NULL ? "an" : "a";
 }
 
-/* «an operator's or an observer's» */
+/* Writes, for example, "an operator's or an observer's". */
 static void say_roles(unsigned roles, char *out, size_t size)
 {
     size_t at = 0;
@@ -84,7 +86,7 @@ bool access_owns(const struct ledger *l, const struct caller *c, const struct se
     return owner != NULL && strcmp(owner->name, c->name) == 0;
 }
 
-/* One that the ledger does not know passes: there is nothing that it could reveal or change. */
+/* Allows a session that the ledger does not know: it has nothing that the request could reveal or change. */
 static int check_session(const struct ledger *l, const struct caller *c, uint64_t session, const char *act,
                          struct tx_error *e)
 {
@@ -98,32 +100,16 @@ static int check_session(const struct ledger *l, const struct caller *c, uint64_
                    c->name, act, (unsigned long long)session);
 }
 
-static int check_resource(const struct caller *c, const char *resource, struct tx_error *e)
+bool access_serves(const struct caller *c, const char *resource)
 {
-    if (grant_has(c->grant, resource))
-        return TX_OK;
-    return err_set(e, TX_EDENIED,
-                   "agent \"%s\" may not serve resource %s; an operator grants it with a key that names it: "
-                   "txadmin key add",
-                   c->name, resource);
-}
-
-static int check_pull(const struct caller *c, const struct wire_pull *m, struct tx_error *e)
-{
-    int rc = TX_OK;
-
-    for (size_t i = 0; i < m->n_resources && rc == TX_OK; i++)
-        rc = check_resource(c, m->resources[i].name, e);
-    for (size_t i = 0; i < m->n_reports && rc == TX_OK; i++)
-        rc = check_resource(c, m->reports[i].resource, e);
-    return rc;
+    return c->key == NULL || grant_has(c->grant, resource);
 }
 
 int access_check(const struct ledger *l, const struct caller *c, const struct wire_message *m,
                  struct tx_error *e)
 {
-    static const struct rule none = {0, NULL};
-    const struct rule *rule = (size_t)m->type < sizeof rules / sizeof *rules ? &rules[m->type] : &none;
+    static const struct access_rule none = {0, NULL};
+    const struct access_rule *rule = (size_t)m->type < sizeof rules / sizeof *rules ? &rules[m->type] : &none;
     int rc;
 
     if (c->key == NULL)
@@ -141,8 +127,6 @@ int access_check(const struct ledger *l, const struct caller *c, const struct wi
         return check_session(l, c, m->heartbeat.session, rule->act, e);
     case WIRE_OUTCOME:
         return check_session(l, c, m->outcome.id.session, rule->act, e);
-    case WIRE_PULL:
-        return check_pull(c, &m->pull, e);
     default:
         return TX_OK;
     }

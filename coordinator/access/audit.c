@@ -12,47 +12,29 @@
 #include <unistd.h>
 
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/utf8.h"
 
 enum {
-    VALUE_LIMIT_BYTES = 512,             /* of a value as it is written; what is longer ends in an ellipsis */
-    KEY_PREFIX = 8,                      /* characters of a key */
-    UNKNOWN_REPEATS = AUDIT_REPEATS / 2, /* keys that nobody knows leave room for those with a name */
+    VALUE_LIMIT_BYTES = 512, /* of a value as written; a longer one is cut and ends in an ellipsis */
+    KEY_PREFIX = 8,          /* characters of a key that a line shows */
+    UNKNOWN_REPEATS =
+        AUDIT_REPEATS / 2, /* counters that unknown keys may use, so that some remain for known ones */
 };
 
 /* Lines */
 
-struct line {
+struct audit_line {
     char *out;
     size_t len;
 };
 
-static void put(struct line *l, const char *text, size_t n)
+static void put(struct audit_line *l, const char *text, size_t n)
 {
     if (n > AUDIT_LINE - 1 - l->len)
         n = AUDIT_LINE - 1 - l->len;
     memcpy(l->out + l->len, text, n);
     l->len += n;
     l->out[l->len] = '\0';
-}
-
-/* Bytes of the UTF-8 character at p, where it is one that shows and steers nothing; else 0. */
-static size_t visible_length(const unsigned char *p)
-{
-    size_t n = p[0] < 0x80 ? 1 : p[0] < 0xc2 ? 0 : p[0] < 0xe0 ? 2 : p[0] < 0xf0 ? 3 : p[0] < 0xf5 ? 4 : 0;
-    unsigned code = n == 1 ? p[0] : n > 0 ? p[0] & (0x7fU >> n) : 0;
-
-    for (size_t i = 1; i < n; i++) {
-        if ((p[i] & 0xc0) != 0x80)
-            return 0;
-        code = code << 6 | (p[i] & 0x3f);
-    }
-    if (code < 0x20 || (code >= 0x7f && code < 0xa0) || (n == 3 && code < 0x800) || (n == 4 && code < 0x10000))
-        return 0;
-    /* Surrogates, and what changes the direction or the line: zero width, separators, marks. */
-    if ((code >= 0xd800 && code < 0xe000) || (code >= 0x200b && code < 0x2010) ||
-        (code >= 0x2028 && code < 0x2030) || (code >= 0x2060 && code < 0x2070) || code == 0xfeff)
-        return 0;
-    return code > 0x10ffff ? 0 : n;
 }
 
 static bool is_plain(const char *value)
@@ -62,10 +44,10 @@ static bool is_plain(const char *value)
     return *value != '\0' && value[strspn(value, plain)] == '\0' && strlen(value) < VALUE_LIMIT_BYTES;
 }
 
-/* One character as it stands between quotes; bytes taken. */
-static size_t put_character(struct line *l, const char *p)
+/* Writes one character of a quoted value. Returns how many bytes of `p` it took. */
+static size_t put_character(struct audit_line *l, const char *p)
 {
-    size_t n = visible_length((const unsigned char *)p);
+    size_t n = utf8_visible_length(p);
     char hex[8];
 
     if (n == 0) {
@@ -79,7 +61,7 @@ static size_t put_character(struct line *l, const char *p)
     return n;
 }
 
-static void put_value(struct line *l, const char *value)
+static void put_value(struct audit_line *l, const char *value)
 {
     size_t limit = l->len + VALUE_LIMIT_BYTES;
 
@@ -95,8 +77,8 @@ static void put_value(struct line *l, const char *value)
     put(l, "\"", 1);
 }
 
-/* Nothing where there is no value. */
-static void put_pair(struct line *l, const char *name, const char *value)
+/* Writes nothing if `value` is NULL. */
+static void put_pair(struct audit_line *l, const char *name, const char *value)
 {
     if (value == NULL)
         return;
@@ -110,7 +92,7 @@ static void put_pair(struct line *l, const char *name, const char *value)
 void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE])
 {
     static const char *const outcomes[] = {"begun", "ok", "unknown", "refused", "denied"};
-    struct line l = {.out = out};
+    struct audit_line l = {.out = out};
     char key[KEY_TEXT_SIZE] = "", count[24];
 
     *out = '\0';
@@ -131,24 +113,25 @@ void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE])
 
 /* Files */
 
-/* The same that is denied, by one key, within a second. */
+/* Counts repetitions of one denial: the same act, tried with the same key. */
 struct repeat {
     bool used, known, has_key;
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1], act[32], error[TEXT_LIMIT + 1];
-    uint64_t since, count; /* the line about it; not told yet */
+    uint64_t since, count; /* since: time of the last line about it; count: denials since that line */
 };
 
 struct audit {
     char *path; /* owned; NULL: the daemon's log */
     int fd;
-    bool torn;                        /* the last line was not written whole */
-    struct repeat firsts[AUDIT_KEYS]; /* of each known key that which it was denied first */
+    bool torn;                        /* the last line was written only in part */
+    struct repeat firsts[AUDIT_KEYS]; /* for each known key, the first act that it was denied */
     struct repeat repeats[AUDIT_REPEATS];
-    struct repeat others; /* all that find no room there */
+    struct repeat others; /* all denials for which there is no room above */
+    struct lockouts lockouts;
 };
 
-/* Without waiting for a reader, should it be a pipe. */
+/* O_NONBLOCK: if the path is a pipe, open() must not wait for a reader. */
 static int open_file(const char *path, struct tx_error *e)
 {
     int fd = open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NONBLOCK, 0600);
@@ -191,8 +174,7 @@ void audit_reopen(struct audit *a)
         return;
     fd = open_file(a->path, &e);
     if (fd < 0) {
-        log_line(LOG_ERROR, "audit-failed", "error=\"%s\" text=\"the file that was open is written on\"",
-                 e.msg);
+        log_line(LOG_ERROR, "audit-failed", "error=\"%s\" text=\"still writing to the old file\"", e.msg);
         return;
     }
     close(a->fd);
@@ -214,7 +196,7 @@ static size_t put_time(char *out, size_t size)
     return n + (size_t)snprintf(out + n, size - n, ".%03ldZ ", now.tv_nsec / 1000000);
 }
 
-/* A line that follows a torn one begins where it can be told from it. */
+/* After a line that was written only in part, a newline comes first, so that the two can be distinguished. */
 static bool write_line(struct audit *a, const char *text)
 {
     char line[AUDIT_LINE + 64];
@@ -276,7 +258,7 @@ static struct repeat *room_in(struct repeat *repeats, size_t n)
     return NULL;
 }
 
-/* Room among the firsts, where that is one: of a key with a name, which has nothing there yet. */
+/* Returns a free place in `firsts` if the key is known and has none there yet. */
 static struct repeat *first_room(struct audit *a, const struct audit_entry *entry)
 {
     if (entry->name == NULL || entry->key == NULL)
@@ -297,7 +279,7 @@ static bool leaves_room(const struct audit *a, const struct audit_entry *entry)
     return entry->name != NULL || unknown < UNKNOWN_REPEATS;
 }
 
-/* Where such an entry is counted; NULL: among the others. */
+/* Returns the counter for this denial. NULL: count it among the others. */
 static struct repeat *repeat_find(struct audit *a, const struct audit_entry *entry)
 {
     struct repeat *r = same_in(a->firsts, AUDIT_KEYS, entry);
@@ -327,7 +309,7 @@ static void repeat_count(struct repeat *r, const struct audit_entry *entry)
     snprintf(r->error, sizeof r->error, "%s", entry->error != NULL ? entry->error : "");
 }
 
-/* Tells what is counted. What comes on goes on being counted; what has ended makes room. */
+/* Reports the denials counted since the last line. If there were none, frees the counter. */
 static void repeat_tell(struct audit *a, struct repeat *r, uint64_t now)
 {
     struct audit_entry entry = {.act = r->act, .outcome = AUDIT_DENIED, .count = r->count};
@@ -361,8 +343,15 @@ static void denied(struct audit *a, uint64_t now, const struct audit_entry *entr
     }
 }
 
+const struct lockouts *audit_lockouts(const struct audit *a)
+{
+    return &a->lockouts;
+}
+
 void audit_write(struct audit *a, uint64_t now, const struct audit_entry *entry)
 {
+    if (entry->locked_out && entry->key != NULL)
+        lockouts_note(&a->lockouts, now, entry->key, entry->name, entry->error);
     if (entry->outcome == AUDIT_DENIED)
         denied(a, now, entry);
     else

@@ -1,5 +1,5 @@
-/* admin_backup: the verb backup: the ledger as a file, in pieces. The node keeps one backup until the next is
- * begun. */
+/* admin_backup: the verb backup, which sends the ledger as a file, in pieces. The node keeps one backup until
+ * the next one begins. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,11 +10,11 @@
 #include "coordinator/ledger/backup.h"
 
 enum {
-    PIECE = 192 << 10,  /* bytes; twice as long in the answer, in hexadecimal */
-    LAG_ENTRIES = 1000, /* so far may a follower be behind under load */
+    BACKUP_PIECE = 192 << 10, /* in bytes; the answer has them in hexadecimal, twice as long */
+    LAG_ENTRIES = 1000,       /* a follower may be this far behind under load without a warning */
 };
 
-/* Taken now: this node's applied state. */
+/* Makes a backup of the state that this node has applied. */
 static int begin(struct admin_task *t, struct admin_backup *b, struct tx_error *e)
 {
     struct replog_status log;
@@ -25,7 +25,9 @@ static int begin(struct admin_task *t, struct admin_backup *b, struct tx_error *
     replog_status(t->with->replog, &log);
     buf_release(&b->file);
     buf_init(&b->file);
-    b->number = number >> 12; /* a double in JSON takes it; no other node's is the same */
+    b->number =
+        number >>
+        12; /* fits exactly into a JSON number (a double); random, so that no other node's backup has it */
     b->index = log.applied_index;
     backup_make(driver_ledger(t->with->driver), b->index, &b->file);
     return b->file.failed ? err_set(e, TX_ENOMEM, "no memory for a backup") : TX_OK;
@@ -34,7 +36,7 @@ static int begin(struct admin_task *t, struct admin_backup *b, struct tx_error *
 static int add_piece(struct admin_task *t, const struct admin_backup *b, size_t at, struct tx_error *e)
 {
     static const char digits[] = "0123456789abcdef";
-    size_t n = b->file.len - at < PIECE ? b->file.len - at : PIECE;
+    size_t n = b->file.len - at < BACKUP_PIECE ? b->file.len - at : BACKUP_PIECE;
     char *text = malloc(2 * n + 1);
 
     if (text == NULL)
@@ -64,7 +66,8 @@ static void warn_of_lag(struct admin_task *t)
     cJSON_AddStringToObject(t->answer, "warning", text);
 }
 
-/* Without a leader nobody tells how much of the log is committed, so some of that may be missing. */
+/* Without a leader, this node does not know how much of its log is committed, so the backup may lack committed
+ * entries. */
 static void add_warning(struct admin_task *t)
 {
     struct replog_status log;
@@ -82,8 +85,8 @@ static void add_warning(struct admin_task *t)
     cJSON_AddStringToObject(t->answer, "warning", text);
 }
 
-/* {at, number} -> number, index, size, data (hexadecimal), warning. at 0 begins a new one; number as answered
- * to that. */
+/* backup: {at, number} -> number, index, size, data (hexadecimal), warning. `at` 0 begins a new backup; its
+ * answer has the `number` that fetches the other pieces. */
 int admin_backup(struct admin_task *t, struct tx_error *e)
 {
     struct admin_backup *b = admin_task_backup(t);
@@ -103,9 +106,9 @@ int admin_backup(struct admin_task *t, struct tx_error *e)
         rc = add_piece(t, b, (size_t)at, e);
     if (rc != TX_OK)
         return rc;
-    admin_add_number(t->answer, "number", b->number);
-    admin_add_number(t->answer, "index", b->index);
-    admin_add_number(t->answer, "size", b->file.len);
+    json_add_number(t->answer, "number", b->number);
+    json_add_number(t->answer, "index", b->index);
+    json_add_number(t->answer, "size", b->file.len);
     add_warning(t);
     return TX_OK;
 }

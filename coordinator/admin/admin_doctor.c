@@ -1,8 +1,8 @@
-/* admin_doctor: the verb doctor: what is wrong, and what to do about it. The coordinator's own findings come
- * from what it knows; those on a resource from its agent, which looks at the resource's settings.
+/* admin_doctor: the verb doctor, which reports what is wrong and what to do about it. The coordinator checks
+ * its own state; each resource's agent checks the resource and its settings.
  *
- * {} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text, remedy}]}], errors,
- * warnings. The first subject is the coordinator, the others are resources.
+ * doctor: {} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text, remedy}]}],
+ * errors, warnings. The first subject is the coordinator, the others are resources.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -13,12 +13,14 @@
 #include <sys/statvfs.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "libtx/shared/util/utf8.h"
 
 enum {
-    STALE_MS = 60000,        /* an unfinished transaction older than this is worth telling */
-    DISK_FREE_PERCENT = 5,   /* less than this free is a warning … */
-    DISK_FREE_LOGS = 2,      /* … and so is less than this many times the log */
-    DOCTOR_RESOURCES = 1000, /* asked at most */
+    STALE_MS = 60000,        /* reports unfinished transactions that are older than this */
+    DISK_FREE_PERCENT = 5,   /* warns if less than this is free … */
+    DISK_FREE_LOGS = 2,      /* … or less than this many times the size of the log */
+    DOCTOR_RESOURCES = 1000, /* examined at most */
+    LIMIT_RECENT_MS = 600000,
 };
 
 /* Findings */
@@ -37,7 +39,7 @@ static void add_finding(cJSON *findings, struct finding f, const char *format, .
     va_list args;
 
     va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
+    utf8_vformat(text, sizeof text, format, args);
     va_end(args);
     cJSON_AddStringToObject(o, "level", f.level);
     cJSON_AddStringToObject(o, "check", f.check);
@@ -46,7 +48,7 @@ static void add_finding(cJSON *findings, struct finding f, const char *format, .
     cJSON_AddItemToArray(findings, o);
 }
 
-/* Returns the subject's findings; *subject may be NULL. */
+/* Adds a subject and returns its array of findings. `subject` may be NULL. */
 static cJSON *add_subject(cJSON *subjects, const char *name, cJSON **subject)
 {
     cJSON *o = cJSON_CreateObject();
@@ -73,23 +75,33 @@ static void check_leader(struct admin_task *t, cJSON *findings)
         add_finding(findings, (struct finding){"ok", "leader", "ask the leader for its findings on resources"},
                     "this node follows %s", leader);
     else
-        add_finding(findings,
-                    (struct finding){"error", "leader",
-                                     "bring a majority of the group's nodes up, and look at "
-                                     "their logs"},
+        add_finding(findings, (struct finding){"error", "leader", group_remedy(t->with->group)},
                     "this group has no leader: nothing can be decided");
+}
+
+static size_t count_voters_up(const struct group *g)
+{
+    size_t n, up = 0;
+    const struct group_node *nodes = group_nodes(g, &n);
+
+    for (size_t i = 0; i < n; i++)
+        up += nodes[i].voter && group_alive(g, &nodes[i]);
+    return up;
 }
 
 static void check_group(struct admin_task *t, cJSON *findings)
 {
     const char *warning = admin_group_warning(t->with->group);
-    size_t voters = group_voters(t->with->group);
+    size_t voters = group_voters(t->with->group), up = count_voters_up(t->with->group);
 
     if (warning != NULL)
         add_finding(findings, (struct finding){"warning", "group", "see txadmin node list"}, "%s", warning);
     else if (voters == 1)
         add_finding(findings, (struct finding){"ok", "group", NULL},
                     "one node: commits wait while it is down; a group of three goes on without one");
+    else if (up < voters)
+        add_finding(findings, (struct finding){"warning", "group", "see txadmin node list"},
+                    "%zu of %zu nodes are up", up, voters);
     else
         add_finding(findings, (struct finding){"ok", "group", NULL}, "%zu nodes, all of them up", voters);
 }
@@ -124,28 +136,32 @@ static void check_ledger(struct admin_task *t, cJSON *findings)
     else
         add_finding(findings, (struct finding){"ok", "resources", NULL}, "%zu registered", n.resources);
     if (n.heuristic > 0)
-        add_finding(findings,
-                    (struct finding){
-                        "error", "heuristic",
-                        "see txadmin transactions and show ID, repair the data by hand where they need it, "
-                        "then txadmin forget ID"},
-                    "transactions that an operator decided by force, or with a branch that was, or may have "
-                    "been, finished "
-                    "against the decision: %zu",
-                    n.heuristic);
+        add_finding(
+            findings,
+            (struct finding){
+                "error", "heuristic",
+                "see txadmin transactions and show ID, repair the data by hand where they need it, "
+                "then txadmin forget ID; or forget --all for those that ended as operators have decided"},
+            "transactions that an operator decided by force, or with a branch that was, or may have "
+            "been, finished "
+            "against the decision: %zu",
+            n.heuristic);
     else
         add_finding(findings, (struct finding){"ok", "heuristic", NULL}, "no heuristic outcome");
 }
 
 struct stale {
     uint64_t decided, in_doubt, oldest_ms;
+    uint64_t left; /* only an operator can decide them; counted at any age */
 };
 
 static bool count_stale(void *arg, const struct driver_transaction *t)
 {
     struct stale *s = arg;
 
-    if (t->age_ms < STALE_MS || strcmp(t->state, "finished") == 0 || strcmp(t->state, "heuristic") == 0)
+    s->left += t->left_to_operator;
+    if (t->left_to_operator || t->age_ms < STALE_MS || strcmp(t->state, "finished") == 0 ||
+        strcmp(t->state, "heuristic") == 0)
         return true;
     if (t->verdict != VERDICT_NONE)
         s->decided++;
@@ -164,6 +180,13 @@ static void check_transactions(struct admin_task *t, cJSON *findings)
     struct stale s = {0};
 
     driver_each_transaction(t->with->driver, t->now, t->wall, NULL, count_stale, &s);
+    if (s.left > 0)
+        add_finding(
+            findings,
+            (struct finding){"error", "left by a restore",
+                             "txadmin resolve --all says what follows from their databases, and does it"},
+            "transactions whose decision is not in the backup, and which wait for an operator: %" PRIu64,
+            s.left);
     if (s.decided > 0)
         add_finding(findings, warning,
                     "%" PRIu64 " decided transactions have been unfinished for over a minute (oldest %" PRIu64
@@ -231,9 +254,21 @@ static void check_sessions(struct admin_task *t, cJSON *findings)
         add_finding(findings, (struct finding){"ok", "sessions", NULL}, "none is about to expire");
 }
 
-/* Who may do what */
+static void check_limits(struct admin_task *t, cJSON *findings)
+{
+    const char *limit = driver_limit_reached(t->with->driver, t->now, LIMIT_RECENT_MS);
 
-/* Who may write it makes himself an operator, with the next node that leads. */
+    if (limit != NULL)
+        add_finding(findings,
+                    (struct finding){"warning", "limits",
+                                     "txadmin sessions shows who has many; txcoordd --help has the settings"},
+                    "requests were refused in the last 10 minutes: %s", limit);
+}
+
+/* Keys */
+
+/* Whoever can write to the keys file can make themselves an operator: the next leader adds the operators of its
+ * file to the ledger. */
 static void check_keys_file(const char *path, cJSON *findings)
 {
     struct keyring ring;
@@ -271,10 +306,11 @@ static void check_keys(struct admin_task *t, cJSON *findings)
     size_t voters = group_voters(t->with->group);
 
     if (t->with->keys == NULL) {
-        add_finding(findings,
-                    (struct finding){"warning", "keys",
-                                     "give every program a key (txadmin keygen) and leave insecure out"},
-                    "insecure: who reaches this machine's sockets reads everything, and may do everything");
+        add_finding(
+            findings,
+            (struct finding){"warning", "keys",
+                             "give every program a key (txadmin keygen) and leave insecure out"},
+            "insecure: anybody who can connect to this machine's sockets can read and change everything");
         return;
     }
     check_keys_file(t->with->keys, findings);
@@ -284,20 +320,41 @@ static void check_keys(struct admin_task *t, cJSON *findings)
             findings,
             (struct finding){"warning", "keys",
                              "make another one, keep it elsewhere, and txadmin key add NAME operator KEY"},
-            "operators have %zu keys: who loses the last one can change nothing any more", n.operators);
+            "operators have %zu keys: if the last one is lost, nobody can change anything any more",
+            n.operators);
     if (n.coordinators < voters)
         add_finding(
             findings,
             (struct finding){"warning", "keys", "txadmin key add NAME coordinator KEY, for each node's"},
-            "coordinators have %zu keys, and the group has %zu nodes: programs do not believe the others",
+            "coordinators have %zu keys, and the group has %zu nodes: programs trust only the nodes whose keys "
+            "are there",
             n.coordinators, voters);
     if (n.operators >= 2 && n.coordinators >= voters)
         add_finding(findings, (struct finding){"ok", "keys", NULL}, "%zu are active", n.active);
 }
 
+/* Reports each program that was refused within the last minutes. */
+static void check_lockouts(struct admin_task *t, cJSON *findings)
+{
+    const struct lockout *o;
+    char key[KEY_TEXT_SIZE];
+
+    for (size_t i = 0; (o = lockouts_get(audit_lockouts(t->with->audit), t->now, i)) != NULL; i++) {
+        key_format(o->key, key);
+        add_finding(
+            findings,
+            (struct finding){"warning", "locked out",
+                             "txadmin key list says what became of the key. If the program is to work here, "
+                             "txadmin key add gives it rights; a revoked key takes a new one (txadmin keygen), "
+                             "and a restart"},
+            "%s with the key %s was refused %llu s ago: %s", *o->name != '\0' ? o->name : "a program", key,
+            (unsigned long long)((t->now - o->seen_ms) / 1000), o->why);
+    }
+}
+
 /* The resources */
 
-struct resource_walk {
+struct doctor_walk {
     struct admin_task *task;
     cJSON *subjects;
     struct tx_error *error;
@@ -311,12 +368,21 @@ static void check_agent(const struct driver_resource *r, cJSON *findings)
 
     snprintf(start, sizeof start, "start %s; where the resource is gone for good: txadmin resource remove NAME",
              driver_server_of(r->kind));
+    if (r->denied != NULL)
+        add_finding(findings,
+                    (struct finding){
+                        r->up ? "warning" : "error", "key",
+                        "add it to the agent's key (txadmin key add NAME agent KEY RESOURCE, with NAME and "
+                        "KEY as txadmin key list has them); or take it out of the agent's settings"},
+                    "%s", r->denied);
+    if (r->denied != NULL && r->agent == NULL)
+        return;
     if (!r->listed)
         add_finding(findings, (struct finding){"error", "registry", "txadmin resource add NAME KIND SETTINGS"},
-                    "agent %s is to serve it, and nobody has declared it", r->agent);
+                    "agent %s should serve it, but nobody has declared it", r->agent);
     else if (r->agent == NULL)
         add_finding(findings, (struct finding){"error", "agent", start},
-                    "no agent has told of it since this node leads");
+                    "no agent has reported it since this node became the leader");
     else if (!r->alive)
         add_finding(findings, (struct finding){"error", "agent", start},
                     "its agent %s has been silent for %" PRIu64 " s", r->agent, r->heard_ms / 1000);
@@ -332,15 +398,40 @@ static void check_agent(const struct driver_resource *r, cJSON *findings)
         add_finding(findings, (struct finding){"ok", "agent", NULL}, "served by %s", r->agent);
 }
 
-/* Where several agents serve one resource, one of them is asked. */
+/* Reports the progress of a recovery after an outage. */
+static void check_recovery(const struct driver_resource *r, cJSON *findings)
+{
+    const struct finding ok = {"ok", "recovery", NULL};
+    struct admin_recovery v = {0};
+
+    admin_sum_recovery(&v, r);
+    if (v.remaining == 0)
+        return;
+    if (v.left_ms == NO_END)
+        add_finding(findings, ok,
+                    "%" PRIu64 " of %" PRIu64
+                    " branches in doubt are resolved, and none was in the last seconds: "
+                    "txadmin transactions and show ID tell what each waits for",
+                    v.resolved, v.found);
+    else
+        add_finding(findings, ok,
+                    "%" PRIu64 " of %" PRIu64 " branches in doubt are resolved, %" PRIu64
+                    " in a second; the remaining ones take about %" PRIu64 " s",
+                    v.resolved, v.found, v.rate, v.left_ms / 1000 + 1);
+}
+
+/* If several agents serve the resource, only one of them is asked. */
 static bool check_resource(void *arg, const struct driver_resource *r)
 {
-    struct resource_walk *w = arg;
+    struct doctor_walk *w = arg;
     struct admin_inquiry q = {.resource = r->name, .name = "answer"};
+    cJSON *findings;
 
     if (w->n++ >= DOCTOR_RESOURCES)
         return false;
-    check_agent(r, add_subject(w->subjects, r->name, &q.into));
+    findings = add_subject(w->subjects, r->name, &q.into);
+    check_agent(r, findings);
+    check_recovery(r, findings);
     if (!r->alive || !r->up)
         return true;
     q.question = cJSON_CreateObject();
@@ -361,9 +452,9 @@ static void check_names(struct admin_task *t, cJSON *findings)
                     "two agents use the name %s; the one that was started first gets no work", name);
 }
 
-/* All together */
+/* The answer */
 
-/* What the agent told becomes findings beside ours. */
+/* Moves the agent's findings into the list of the coordinator's own. */
 static void take_answer(cJSON *subject)
 {
     cJSON *findings = cJSON_GetObjectItemCaseSensitive(subject, "findings");
@@ -403,13 +494,13 @@ static void doctor_finish(struct admin_task *t)
         take_answer(subject);
         count_levels(subject, &errors, &warnings);
     }
-    admin_add_number(t->answer, "errors", errors);
-    admin_add_number(t->answer, "warnings", warnings);
+    json_add_number(t->answer, "errors", errors);
+    json_add_number(t->answer, "warnings", warnings);
 }
 
 int admin_doctor(struct admin_task *t, struct tx_error *e)
 {
-    struct resource_walk walk = {.task = t, .error = e};
+    struct doctor_walk walk = {.task = t, .error = e};
     cJSON *findings;
 
     t->finish = doctor_finish;
@@ -421,9 +512,11 @@ int admin_doctor(struct admin_task *t, struct tx_error *e)
     check_ledger(t, findings);
     check_transactions(t, findings);
     check_sessions(t, findings);
+    check_limits(t, findings);
     check_disk(t, findings);
     check_keys(t, findings);
-    /* Agents speak to the leader. */
+    check_lockouts(t, findings);
+    /* Agents report only to the leader. */
     if (driver_leading(t->with->driver)) {
         check_names(t, findings);
         driver_each_resource(t->with->driver, t->now, check_resource, &walk);

@@ -1,15 +1,15 @@
-/* admin_key: the verbs on keys: the list, add and revoke. What is public is all that is here of a key. */
+/* admin_key: the verbs on keys: list, add and revoke. The coordinator has only the public half of a key. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
 
-/* keys: {limit, after} -> keys, a page, in the order in which they were added */
+/* keys: {limit, after} -> one page of keys, in the order in which they were added */
 
 struct key_walk {
     struct admin_list list;
-    const char *after; /* the key as text; NULL: it has been passed */
+    const char *after; /* skip all keys up to this one; NULL: no key left to skip */
     uint64_t wall;
 };
 
@@ -17,6 +17,11 @@ static uint64_t age(uint64_t wall, uint64_t then)
 {
     return wall > then ? wall - then : 0;
 }
+
+/* Version 0.1.0 stored the time since the machine's start for a key from a keys file. The age of such a key is
+ * unknown.
+ */
+static const uint64_t first_wall_ms = 1000000000000; /* in the year 2001 */
 
 static cJSON *key_json(const struct ledger_key *k, const char *text, uint64_t wall)
 {
@@ -29,10 +34,10 @@ static cJSON *key_json(const struct ledger_key *k, const char *text, uint64_t wa
     cJSON_AddStringToObject(o, "key", text);
     cJSON_AddStringToObject(o, "resources", k->grant);
     cJSON_AddBoolToObject(o, "revoked", k->revoked);
-    if (k->added_ms != 0)
-        admin_add_number(o, "added_ms", age(wall, k->added_ms));
+    if (k->added_ms >= first_wall_ms)
+        json_add_number(o, "added_ms", age(wall, k->added_ms));
     if (k->revoked_ms != 0)
-        admin_add_number(o, "revoked_ms", age(wall, k->revoked_ms));
+        json_add_number(o, "revoked_ms", age(wall, k->revoked_ms));
     return o;
 }
 
@@ -59,9 +64,10 @@ int admin_keys(struct admin_task *t, struct tx_error *e)
     return admin_list_end(&w.list, t->answer, "keys", e);
 }
 
-/* key_add: {name, roles, key, resources} -> the same */
+/* key_add: {name, roles, key, resources} -> the same, with all resources that the key now has. For a
+ * coordinator's key also "keys_version", which the verb key_untold takes. */
 
-/* Has the answer say it. */
+/* Adds a text to the answer. */
 static int note(struct admin_task *t, const char *name, const char *value, struct tx_error *e)
 {
     if (cJSON_AddStringToObject(t->answer, name, value) == NULL)
@@ -69,7 +75,7 @@ static int note(struct admin_task *t, const char *name, const char *value, struc
     return TX_OK;
 }
 
-/* The question as a line of a keys file, whose rules are the same. */
+/* Writes the question as a line of a keys file and parses that, so that the same rules apply. */
 static int read_entry(const struct admin_task *t, struct key_entry *entry, struct tx_error *e)
 {
     const cJSON *resources = cJSON_GetObjectItemCaseSensitive(t->question, "resources");
@@ -92,7 +98,14 @@ static int read_entry(const struct admin_task *t, struct key_entry *entry, struc
     return key_entry_parse(line, entry, e);
 }
 
-/* What it asked for stands, or somebody else was faster. */
+static void tell_added(struct admin_task *t, const struct ledger_key *k)
+{
+    cJSON_ReplaceItemInObjectCaseSensitive(t->answer, "resources", cJSON_CreateString(k->grant));
+    if ((k->roles & ROLE_COORDINATOR) != 0)
+        json_add_number(t->answer, "keys_version", ledger_keys_version(driver_ledger(t->with->driver)));
+}
+
+/* Checks in the ledger whether this operator's change took effect, or somebody else was faster. */
 static void on_added(void *arg, int rc, enum verdict stands)
 {
     struct admin_task *t = arg;
@@ -106,6 +119,8 @@ static void on_added(void *arg, int rc, enum verdict stands)
         k = ledger_key(driver_ledger(t->with->driver), key);
     if (rc == TX_OK && (k == NULL || k->revoked || strcmp(k->name, name) != 0))
         err_set(&t->error, TX_EREFUSED, "somebody else changed the keys meanwhile; see txadmin key list");
+    else if (rc == TX_OK)
+        tell_added(t, k);
     admin_act_end(t, rc);
 }
 
@@ -135,7 +150,42 @@ int admin_key_add(struct admin_task *t, struct tx_error *e)
     return admin_act_begin(t, rc);
 }
 
-/* key_revoke: {key, name (of one that was never added), force} -> key, name */
+/* key_untold: {version} -> untold: how many sessions and agents have not received the keys of this version;
+ * some: a few of them, as {session, name} or {agent} */
+
+enum { UNTOLD_NAMED = 10 };
+
+struct untold {
+    cJSON *some;
+    uint64_t n;
+};
+
+static void add_untold(void *arg, const struct driver_untold *u)
+{
+    struct untold *untold = arg;
+    cJSON *o;
+
+    if (untold->n++ >= UNTOLD_NAMED)
+        return;
+    o = cJSON_CreateObject();
+    if (u->session != 0)
+        json_add_number(o, "session", u->session);
+    cJSON_AddStringToObject(o, u->session != 0 ? "name" : "agent", u->name);
+    cJSON_AddItemToArray(untold->some, o);
+}
+
+int admin_key_untold(struct admin_task *t, struct tx_error *e)
+{
+    struct untold untold = {.some = cJSON_AddArrayToObject(t->answer, "some")};
+
+    if (untold.some == NULL)
+        return err_set(e, TX_ENOMEM, "no memory for the answer");
+    driver_each_untold(t->with->driver, t->now, admin_task_number(t, "version", 0), add_untold, &untold);
+    json_add_number(t->answer, "untold", untold.n);
+    return TX_OK;
+}
+
+/* key_revoke: {key, name (if the key was never added), force} -> key, name */
 
 static void on_revoked(void *arg, int rc, enum verdict stands)
 {
@@ -168,7 +218,10 @@ static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
 
 int admin_key_revoke(struct admin_task *t, struct tx_error *e)
 {
-    struct driver_revocation revocation = {0};
+    struct driver_speaker speakers[PEER_NODES];
+    struct driver_revocation revocation = {.asker = t->asker.known ? t->asker.key : NULL,
+                                           .speakers = speakers,
+                                           .n_speakers = group_speakers(t->with->group, speakers)};
     uint8_t key[KEY_SIZE];
     char text[KEY_TEXT_SIZE];
     int rc = read_revocation(t, key, &revocation, e);

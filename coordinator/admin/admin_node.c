@@ -1,5 +1,5 @@
-/* admin_node: the verbs about the group's nodes: nodes, node_init, node_add, node_remove, node_transfer. A
- * change is refused where it would end in a group that cannot work, and the refusal says what to do instead. */
+/* admin_node: the verbs on the group's nodes: nodes, node_init, node_add, node_remove, node_transfer. A change
+ * that would leave a group without a working majority is refused, and the refusal says what to do instead. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -24,51 +24,21 @@ static cJSON *node_object(const struct admin_task *t, const struct group_node *n
     const struct ledger_node *known = ledger_node(driver_ledger(t->with->driver), n->id);
     cJSON *o = cJSON_CreateObject();
 
-    admin_add_number(o, "node", n->id);
+    json_add_number(o, "node", n->id);
     cJSON_AddStringToObject(o, "role", role_of(t, n));
     cJSON_AddBoolToObject(o, "alive", group_alive(t->with->group, n));
     cJSON_AddStringToObject(o, "state", group_state(t->with->group, n));
     cJSON_AddStringToObject(o, "peer_address", n->address);
     admin_add_text(o, "address", known != NULL ? known->address : NULL);
     if (n->id == log->node_id || n->greeted) {
-        admin_add_number(o, "last_index", n->id == log->node_id ? log->last_index : n->last_index);
-        admin_add_number(
+        json_add_number(o, "last_index", n->id == log->node_id ? log->last_index : n->last_index);
+        json_add_number(
             o, "lag",
             n->id != log->node_id && log->last_index > n->last_index ? log->last_index - n->last_index : 0);
     }
     if (n->id != log->node_id && n->heard_ms != 0)
-        admin_add_number(o, "heard_ms", t->now - n->heard_ms);
+        json_add_number(o, "heard_ms", t->now - n->heard_ms);
     return o;
-}
-
-const char *admin_outside(const struct replog *r, const char **remedy)
-{
-    struct replog_status log;
-
-    replog_status(r, &log);
-    if (replog_group(r) == 0) {
-        *remedy = "begin a group with it (txadmin node init), or have a group take it in (txadmin node add, "
-                  "there)";
-        return "this node belongs to no group yet";
-    }
-    *remedy = "stop it; ask the other nodes";
-    return log.removed ? "this node is no member of its group any more" : NULL;
-}
-
-const char *admin_group_warning(const struct group *g)
-{
-    size_t n, alive = 0, voters = group_voters(g);
-    const struct group_node *nodes = group_nodes(g, &n);
-
-    for (size_t i = 0; i < n; i++)
-        alive += nodes[i].voter && group_alive(g, &nodes[i]);
-    if (alive <= voters / 2 && voters > 0)
-        return "no majority: nothing can be committed until more of its nodes are up";
-    if (voters > 1 && alive == voters / 2 + 1 && alive < voters)
-        return "no node more may fail: bring back or replace the one that is down";
-    if (voters % 2 == 0 && voters > 0)
-        return "an even number of nodes survives no more failures than one node less: add or remove one";
-    return NULL;
 }
 
 void admin_add_nodes(struct admin_task *t)
@@ -107,7 +77,7 @@ int admin_node_init(struct admin_task *t, struct tx_error *e)
         return rc;
     replog_status(t->with->replog, &log);
     snprintf(group, sizeof group, "%016" PRIx64, replog_group(t->with->replog));
-    admin_add_number(t->answer, "node", log.node_id);
+    json_add_number(t->answer, "node", log.node_id);
     cJSON_AddStringToObject(t->answer, "group", group);
     admin_act_tell(t, "group", group);
     return TX_OK;
@@ -126,11 +96,11 @@ static void on_changed(void *arg, int rc, const char *why)
     admin_task_release(t);
 }
 
-/* Notes what is asked for, and holds the task until on_changed(). */
+/* Notes the change in the answer, and holds the task until on_changed(). */
 static void change_begin(struct admin_task *t, const char *verb, uint64_t id)
 {
     cJSON_AddStringToObject(t->answer, "verb", verb);
-    admin_add_number(t->answer, "node", id);
+    json_add_number(t->answer, "node", id);
     admin_task_hold(t);
 }
 
@@ -142,7 +112,7 @@ static int get_id(const struct admin_task *t, uint64_t *id, struct tx_error *e)
     return TX_OK;
 }
 
-/* Those that stay must be able to go on. (replog looks more closely.) */
+/* The remaining nodes must still have a majority that is up. (replog checks this more closely.) */
 static int may_remove(const struct admin_task *t, uint64_t id, struct tx_error *e)
 {
     const struct group *g = t->with->group;
@@ -168,13 +138,33 @@ static int may_remove(const struct admin_task *t, uint64_t id, struct tx_error *
 
 /* node_add: {node, address, replaces: a member whose place it takes} -> node, warning */
 
-/* Asked for once more, after it was done. */
+/* Whether an earlier request has already made this change. txadmin repeats a request whose answer was lost. */
 static bool is_done(const struct group *g, const struct replog_newcomer *new)
 {
     const struct group_node *n = group_find(g, new->id);
 
     return n != NULL && n->voter && strcmp(n->address, new->address) == 0 &&
            (new->replaces == 0 || group_find(g, new->replaces) == NULL);
+}
+
+/* The log only sees that the new node stays silent. If the cause is an unknown key, only the failed handshake
+ * shows it. */
+static void on_added(void *arg, int rc, const char *why)
+{
+    struct admin_task *t = arg;
+    uint64_t id = json_number(cJSON_GetObjectItemCaseSensitive(t->answer, "node"), 0);
+    const char *refusal = rc == TX_ETIMEOUT ? group_refusal(t->with->group, id) : "";
+    struct tx_error e;
+
+    if (*refusal != '\0') {
+        err_set(&e, rc,
+                "node %" PRIu64
+                " did not join: %s. Each needs the other's key: txadmin key add NAME coordinator "
+                "KEY, and the new node's keys file",
+                id, refusal);
+        why = e.msg;
+    }
+    on_changed(t, rc, why);
 }
 
 static int check_address(const struct admin_task *t, const char *address, struct tx_error *e)
@@ -202,7 +192,7 @@ static int may_add(const struct admin_task *t, const struct replog_newcomer *new
         return rc;
     if (is_done(g, new))
         return TX_OK;
-    /* One without a vote is taken in anew: its addition was broken off. */
+    /* A member without a vote is added again: its first addition was interrupted. */
     if (n != NULL && n->voter)
         return err_set(e, TX_EREFUSED,
                        "node %" PRIu64 " is a member already, at %s; if it has lost its data, remove it first",
@@ -242,7 +232,7 @@ int admin_node_add(struct admin_task *t, struct tx_error *e)
         on_changed(t, TX_OK, NULL);
         return TX_OK;
     }
-    replog_add(t->with->replog, &new, on_changed, t);
+    replog_add(t->with->replog, &new, on_added, t);
     return TX_OK;
 }
 
@@ -262,7 +252,7 @@ int admin_node_remove(struct admin_task *t, struct tx_error *e)
     return TX_OK;
 }
 
-/* node_transfer: {node: number, or 0 for the best} -> node */
+/* node_transfer: {node: a number, or 0 for the most up-to-date node} -> node */
 
 static int may_transfer(const struct admin_task *t, uint64_t id, struct tx_error *e)
 {

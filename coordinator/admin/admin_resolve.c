@@ -1,7 +1,4 @@
-/* admin_act: the verbs by which an operator decides: resolve and forget; and what they share with the other
- * acts (admin_resource.c, admin_key.c, admin_node.c): their beginning, their end, and their lines in the audit.
- */
-#include <stdlib.h>
+/* admin_resolve: the verbs with which an operator decides a transaction: resolve and forget. */
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
@@ -11,49 +8,7 @@ static const char *asked_string(const struct admin_task *t, const char *name)
     return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, name));
 }
 
-/* Begins an act that driver has accepted. */
-int admin_act_begin(struct admin_task *t, int rc)
-{
-    if (rc == TX_OK)
-        admin_task_hold(t);
-    return rc;
-}
-
-void admin_act_end(struct admin_task *t, int rc)
-{
-    if (rc != TX_OK && t->error.code == TX_OK)
-        err_set(&t->error, rc, "%s: leadership changed meanwhile; look, and ask again", tx_strerror(rc));
-    admin_task_release(t);
-}
-
-/* The audit */
-
-void admin_act_tell(struct admin_task *t, const char *name, const char *value)
-{
-    cJSON_AddStringToObject(t->noted, name, value);
-}
-
-void admin_act_audit(const struct admin_task *t, enum audit_outcome outcome)
-{
-    struct audit_entry entry = {.name = t->asker.known ? t->asker.name : NULL,
-                                .key = t->asker.known ? t->asker.key : NULL,
-                                .act = t->verb->name,
-                                .outcome = outcome,
-                                .error = t->error.code != TX_OK ? t->error.msg : NULL};
-    const cJSON *note;
-    size_t n = 0;
-
-    cJSON_ArrayForEach(note, t->noted)
-    {
-        if (strcmp(note->string, "what") == 0)
-            entry.what = note->valuestring;
-        else if (n < AUDIT_MORE)
-            entry.more[n++] = (struct audit_pair){note->string, note->valuestring};
-    }
-    audit_write(t->with->audit, t->now, &entry);
-}
-
-/* resolve: {id, verdict: "commit" | "abort"} -> id, asked, verdict (what stands) */
+/* resolve: {id, verdict: "commit" | "abort"} -> id, asked, verdict (the decision that stands now) */
 
 static void on_resolved(void *arg, int rc, enum verdict stands)
 {
@@ -76,16 +31,6 @@ static int parse_verdict(const char *text, enum verdict *out, struct tx_error *e
     else
         return err_set(e, TX_EINVAL, "a verdict is commit or abort, not «%s»", text);
     return TX_OK;
-}
-
-/* Notes in the answer what is asked for. */
-int admin_act_note(struct admin_task *t, const char *verb, const char *name, const char *value,
-                   struct tx_error *e)
-{
-    return cJSON_AddStringToObject(t->answer, "verb", verb) != NULL &&
-                   cJSON_AddStringToObject(t->answer, name, value) != NULL
-               ? TX_OK
-               : err_set(e, TX_ENOMEM, "no memory for the answer");
 }
 
 int admin_resolve(struct admin_task *t, struct tx_error *e)

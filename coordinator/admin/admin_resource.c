@@ -1,4 +1,4 @@
-/* admin_resource: the verbs on resources: the list, and the registry: add, alter, remove, test. */
+/* admin_resource: the verbs on resources: the list, and the registry (add, alter, remove, test). */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -7,13 +7,14 @@
 #include "coordinator/admin/admin_task.h"
 #include "libtx/shared/conf/secret.h"
 
-/* resources: {limit, after} -> resources, a page */
+/* resources: {limit, after} -> one page of resources */
 
-/* Those behind `after`, as they come; the ledger has them in the order of registration. */
+/* Collects the resources whose name follows `after`, to sort them by name: the ledger has them in the order of
+ * registration. */
 struct resource_items {
     const char *after;
     uint64_t wall;
-    cJSON **items; /* owned */
+    cJSON **items; /* owned until they are added to the list */
     size_t n, cap;
     bool failed;
 };
@@ -25,29 +26,31 @@ static void add_definition(cJSON *o, const struct driver_resource *r, uint64_t w
     admin_add_text(o, "settings", r->declared ? r->settings : NULL);
     cJSON_AddBoolToObject(o, "by_registry", r->by_registry);
     if (r->listed)
-        admin_add_number(o, "added_ms", wall > r->added_ms ? wall - r->added_ms : 0);
+        json_add_number(o, "added_ms", wall > r->added_ms ? wall - r->added_ms : 0);
     if (r->altered_ms != 0)
-        admin_add_number(o, "altered_ms", wall > r->altered_ms ? wall - r->altered_ms : 0);
+        json_add_number(o, "altered_ms", wall > r->altered_ms ? wall - r->altered_ms : 0);
 }
 
 static cJSON *resource_json(const struct driver_resource *r, uint64_t wall)
 {
     cJSON *o = cJSON_CreateObject();
+    struct admin_recovery recovery = {0};
 
+    admin_sum_recovery(&recovery, r);
     admin_add_text(o, "resource", r->name);
     admin_add_text(o, "kind", r->kind);
     add_definition(o, r, wall);
     admin_add_text(o, "agent", r->agent);
-    admin_add_number(o, "agents", r->agents);
+    json_add_number(o, "agents", r->agents);
     admin_add_text(o, "address", r->address);
     cJSON_AddBoolToObject(o, "alive", r->alive);
     cJSON_AddBoolToObject(o, "up", r->up);
     admin_add_text(o, "error", r->error);
-    admin_add_number(o, "in_doubt", r->in_doubt);
-    admin_add_number(o, "oldest_ms", r->oldest_ms);
-    admin_add_recovery(o, &(struct admin_recovery){r->found, r->resolved, r->rate});
-    admin_add_number(o, "heard_ms", r->heard_ms);
-    admin_add_number(o, "unfinished", r->unfinished);
+    json_add_number(o, "in_doubt", r->in_doubt);
+    json_add_number(o, "oldest_ms", r->oldest_ms);
+    admin_add_recovery(o, &recovery);
+    json_add_number(o, "heard_ms", r->heard_ms);
+    json_add_number(o, "unfinished", r->unfinished);
     return o;
 }
 
@@ -103,7 +106,7 @@ int admin_resources(struct admin_task *t, struct tx_error *e)
     return TX_OK;
 }
 
-/* What an operator declares */
+/* Declaring a resource */
 
 static int check_name(const char *name, const char *what, struct tx_error *e)
 {
@@ -129,23 +132,27 @@ static int check_settings(const char *settings, struct tx_error *e)
     return TX_OK;
 }
 
-/* What it asked for stands, or another operator was faster. */
+/* Checks in the ledger whether this operator's change took effect, or another operator was faster. */
 static void on_declared(void *arg, int rc, enum verdict stands)
 {
     struct admin_task *t = arg;
     const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "resource"));
     const char *settings = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "settings"));
+    const char *kind =
+        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "kind")); /* to add only */
     const struct ledger_resource *r = ledger_resource(driver_ledger(t->with->driver), name);
 
     (void)stands;
-    if (rc == TX_OK && (r == NULL || strcmp(r->settings, settings) != 0))
+    if (rc == TX_OK &&
+        (r == NULL || strcmp(r->settings, settings) != 0 || (kind != NULL && strcmp(r->kind, kind) != 0)))
         err_set(&t->error, TX_EREFUSED, "somebody else changed it meanwhile; see txadmin resource list");
-    else if (r != NULL)
+    else if (r != NULL && kind == NULL)
         admin_add_text(t->answer, "kind", r->kind);
     admin_act_end(t, rc);
 }
 
-/* An agent's own configuration counts, also against the registry; the operator should know. */
+/* An agent's own configuration takes precedence over the registry, so the operator must learn that the change
+ * has no effect yet. */
 static void warn_local(struct admin_task *t, const char *name)
 {
     const char *agent = driver_local_agent(t->with->driver, t->now, name);
@@ -189,7 +196,7 @@ static bool is_service(const char *kind)
     return strcmp(kind, KIND_SERVICE) == 0;
 }
 
-/* The kinds of what is up, with commas. */
+/* Kinds of the resources that are up, separated by commas. */
 struct kind_list {
     const char *wanted;
     bool known;
@@ -209,7 +216,8 @@ static bool add_kind(void *arg, const struct driver_resource *r)
     return true;
 }
 
-/* Only agents know which kinds there are; one that nothing here has may be mistyped. */
+/* The coordinator does not know which kinds exist; only agents do. A kind that no running resource has may be a
+ * typing error. */
 static void warn_kind(struct admin_task *t, const char *kind)
 {
     struct kind_list l = {.wanted = kind};
@@ -226,7 +234,7 @@ static void warn_kind(struct admin_task *t, const char *kind)
     cJSON_AddStringToObject(t->answer, "note", text);
 }
 
-/* add_resource: {name, kind, settings} -> resource, settings, kind, maybe a note */
+/* add_resource: {name, kind, settings} -> resource, settings, kind, possibly a note */
 
 int admin_add_resource(struct admin_task *t, struct tx_error *e)
 {
@@ -241,12 +249,14 @@ int admin_add_resource(struct admin_task *t, struct tx_error *e)
         rc = err_set(e, TX_EINVAL, "a service serves itself, and has no settings");
     if (rc == TX_OK)
         rc = driver_add_resource(t->with->driver, t->now, t->wall, &d, on_declared, t, e);
-    if (rc == TX_OK)
+    if (rc == TX_OK) {
+        admin_add_text(t->answer, "kind", d.kind);
         warn_kind(t, d.kind);
+    }
     return admin_act_begin(t, rc);
 }
 
-/* alter_resource: {name, settings} -> the same */
+/* alter_resource: {name, settings} -> as add_resource */
 
 int admin_alter_resource(struct admin_task *t, struct tx_error *e)
 {
@@ -286,10 +296,10 @@ int admin_remove_resource(struct admin_task *t, struct tx_error *e)
     return admin_act_begin(t, driver_remove_resource(t->with->driver, t->now, t->wall, name, on_removed, t, e));
 }
 
-/* test_resource: {name} -> resource, agents [{agent, tested: {checks: [{check, ok, text, remedy}]} or
- * unanswered}], failed: how many checks, or agents without an answer */
+/* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |
+ * unanswered}], failed: the number of failed checks and of agents without an answer */
 
-enum { TEST_MS = 9000 /* an agent's test takes less */ };
+enum { TEST_MS = 9000 /* longer than an agent's test takes */ };
 
 struct test_walk {
     struct admin_task *task;
@@ -330,7 +340,7 @@ static void test_finish(struct admin_task *t)
             failed += !cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(check, "ok"));
         }
     }
-    admin_add_number(t->answer, "failed", failed);
+    json_add_number(t->answer, "failed", failed);
 }
 
 static int test_nobody(const struct admin_task *t, const char *name, struct tx_error *e)

@@ -1,4 +1,4 @@
-/* admin_status: the verbs status and sessions: what the coordinator knows by itself. */
+/* admin_status: the verbs status and sessions, which need no agent. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,40 +16,40 @@ static void add_node(struct admin_task *t, const struct replog_status *log)
     snprintf(group, sizeof group, "%016" PRIx64, replog_group(with->replog));
     cJSON_AddStringToObject(t->answer, "version", TX_VERSION);
     cJSON_AddStringToObject(t->answer, "group", group);
-    admin_add_number(t->answer, "node", log->node_id);
+    json_add_number(t->answer, "node", log->node_id);
     cJSON_AddStringToObject(t->answer, "role", driver_leading(with->driver) ? "leader" : "follower");
     cJSON_AddStringToObject(t->answer, "leader", driver_leader(with->driver));
     cJSON_AddStringToObject(t->answer, "listen", with->listen);
     cJSON_AddStringToObject(t->answer, "data_dir", with->data_dir);
-    admin_add_number(t->answer, "uptime_ms", t->now - with->started);
+    json_add_number(t->answer, "uptime_ms", t->now - with->started);
 }
 
 static void add_log(cJSON *answer, const struct replog_status *log)
 {
     cJSON *o = cJSON_AddObjectToObject(answer, "log");
 
-    admin_add_number(o, "term", log->term);
-    admin_add_number(o, "last_index", log->last_index);
-    admin_add_number(o, "commit_index", log->commit_index);
-    admin_add_number(o, "applied_index", log->applied_index);
-    admin_add_number(o, "snapshot_index", log->snapshot_index);
-    admin_add_number(o, "appends", log->appends);
-    admin_add_number(o, "forced_writes", log->forced_writes);
-    admin_add_number(o, "forced_us", log->forced_ns / 1000);
-    admin_add_number(o, "snapshots", log->snapshots);
-    admin_add_number(o, "bytes", log->log_bytes);
+    json_add_number(o, "term", log->term);
+    json_add_number(o, "last_index", log->last_index);
+    json_add_number(o, "commit_index", log->commit_index);
+    json_add_number(o, "applied_index", log->applied_index);
+    json_add_number(o, "snapshot_index", log->snapshot_index);
+    json_add_number(o, "appends", log->appends);
+    json_add_number(o, "forced_writes", log->forced_writes);
+    json_add_number(o, "forced_us", log->forced_ns / 1000);
+    json_add_number(o, "snapshots", log->snapshots);
+    json_add_number(o, "bytes", log->log_bytes);
 }
 
-/* Between the nodes. */
+/* Traffic between the nodes. */
 static void add_traffic(struct admin_task *t)
 {
     cJSON *o = cJSON_AddObjectToObject(t->answer, "peers");
     struct peer_traffic n = group_traffic(t->with->group);
 
-    admin_add_number(o, "sent_messages", n.sent_messages);
-    admin_add_number(o, "received_messages", n.received_messages);
-    admin_add_number(o, "sent_bytes", n.sent);
-    admin_add_number(o, "received_bytes", n.received);
+    json_add_number(o, "sent_messages", n.sent_messages);
+    json_add_number(o, "received_messages", n.received_messages);
+    json_add_number(o, "sent_bytes", n.sent);
+    json_add_number(o, "received_bytes", n.received);
 }
 
 static void add_ledger(struct admin_task *t)
@@ -58,11 +58,11 @@ static void add_ledger(struct admin_task *t)
     struct ledger_counts n;
 
     ledger_count(driver_ledger(t->with->driver), &n);
-    admin_add_number(o, "sessions", n.sessions);
-    admin_add_number(o, "open_sessions", n.open_sessions);
-    admin_add_number(o, "decisions", n.decisions);
-    admin_add_number(o, "resources", n.resources);
-    admin_add_number(o, "heuristic", n.heuristic);
+    json_add_number(o, "sessions", n.sessions);
+    json_add_number(o, "open_sessions", n.open_sessions);
+    json_add_number(o, "decisions", n.decisions);
+    json_add_number(o, "resources", n.resources);
+    json_add_number(o, "heuristic", n.heuristic);
 }
 
 static void add_counters(struct admin_task *t)
@@ -71,26 +71,27 @@ static void add_counters(struct admin_task *t)
     struct driver_counters n;
 
     driver_count(t->with->driver, &n);
-    admin_add_number(o, "requests", n.requests);
-    admin_add_number(o, "agent_requests", n.agent_requests);
-    admin_add_number(o, "answers", n.answers);
-    admin_add_number(o, "agent_answers", n.agent_answers);
-    admin_add_number(o, "lookups", n.lookups);
-    admin_add_number(o, "staged", n.staged);
-    admin_add_number(o, "committed", n.committed);
-    admin_add_number(o, "aborted", n.aborted);
-    admin_add_number(o, "entries", n.entries);
-    admin_add_number(o, "records", n.records);
-    admin_add_number(o, "sessions_opened", n.sessions_opened);
-    admin_add_number(o, "sessions_expired", n.sessions_expired);
-    admin_add_number(o, "recovered", n.recovered);
-    admin_add_number(o, "heuristic", n.heuristic);
-    admin_add_number(o, "in_flight", n.in_flight);
-    admin_add_number(o, "agents", n.agents);
+    json_add_number(o, "requests", n.requests);
+    json_add_number(o, "agent_requests", n.agent_requests);
+    json_add_number(o, "answers", n.answers);
+    json_add_number(o, "agent_answers", n.agent_answers);
+    json_add_number(o, "lookups", n.lookups);
+    json_add_number(o, "staged", n.staged);
+    json_add_number(o, "committed", n.committed);
+    json_add_number(o, "aborted", n.aborted);
+    json_add_number(o, "entries", n.entries);
+    json_add_number(o, "records", n.records);
+    json_add_number(o, "sessions_opened", n.sessions_opened);
+    json_add_number(o, "sessions_expired", n.sessions_expired);
+    json_add_number(o, "recovered", n.recovered);
+    json_add_number(o, "heuristic", n.heuristic);
+    json_add_number(o, "in_flight", n.in_flight);
+    json_add_number(o, "agents", n.agents);
 }
 
 struct resource_sum {
-    uint64_t total, up, in_doubt, oldest_ms, found, resolved, rate;
+    uint64_t total, up, in_doubt, oldest_ms;
+    struct admin_recovery recovery;
 };
 
 static bool sum_resource(void *arg, const struct driver_resource *r)
@@ -100,12 +101,22 @@ static bool sum_resource(void *arg, const struct driver_resource *r)
     sum->total++;
     sum->up += r->alive && r->up;
     sum->in_doubt += r->in_doubt;
-    sum->found += r->found;
-    sum->resolved += r->resolved;
-    sum->rate += r->rate;
+    admin_sum_recovery(&sum->recovery, r);
     if (r->in_doubt > 0 && r->oldest_ms > sum->oldest_ms)
         sum->oldest_ms = r->oldest_ms;
     return true;
+}
+
+void admin_sum_recovery(struct admin_recovery *sum, const struct driver_resource *r)
+{
+    uint64_t remaining = r->found > r->resolved ? r->found - r->resolved : 0;
+    uint64_t left_ms = remaining == 0 ? 0 : r->rate == 0 ? NO_END : remaining * 1000 / r->rate;
+
+    sum->found += r->found;
+    sum->resolved += r->resolved;
+    sum->remaining += remaining;
+    sum->rate += r->rate;
+    sum->left_ms = left_ms > sum->left_ms ? left_ms : sum->left_ms;
 }
 
 void admin_add_recovery(cJSON *to, const struct admin_recovery *r)
@@ -117,10 +128,12 @@ void admin_add_recovery(cJSON *to, const struct admin_recovery *r)
         return;
     }
     o = cJSON_AddObjectToObject(to, "recovery");
-    admin_add_number(o, "found", r->found);
-    admin_add_number(o, "resolved", r->resolved);
-    admin_add_number(o, "remaining", r->found > r->resolved ? r->found - r->resolved : 0);
-    admin_add_number(o, "rate", r->rate);
+    json_add_number(o, "found", r->found);
+    json_add_number(o, "resolved", r->resolved);
+    json_add_number(o, "remaining", r->remaining);
+    json_add_number(o, "rate", r->rate);
+    if (r->left_ms != NO_END)
+        json_add_number(o, "left_ms", r->left_ms);
 }
 
 static void add_resources(struct admin_task *t)
@@ -129,11 +142,11 @@ static void add_resources(struct admin_task *t)
     struct resource_sum sum = {0};
 
     driver_each_resource(t->with->driver, t->now, sum_resource, &sum);
-    admin_add_number(o, "total", sum.total);
-    admin_add_number(o, "up", sum.up);
-    admin_add_number(o, "in_doubt", sum.in_doubt);
-    admin_add_number(o, "oldest_ms", sum.oldest_ms);
-    admin_add_recovery(o, &(struct admin_recovery){sum.found, sum.resolved, sum.rate});
+    json_add_number(o, "total", sum.total);
+    json_add_number(o, "up", sum.up);
+    json_add_number(o, "in_doubt", sum.in_doubt);
+    json_add_number(o, "oldest_ms", sum.oldest_ms);
+    admin_add_recovery(o, &sum.recovery);
 }
 
 int admin_status(struct admin_task *t, struct tx_error *e)
@@ -152,7 +165,7 @@ int admin_status(struct admin_task *t, struct tx_error *e)
     return TX_OK;
 }
 
-/* sessions: {limit, after} -> sessions, a page */
+/* sessions: {limit, after} -> one page of sessions */
 
 const char *admin_session_state(enum session_state s)
 {
@@ -178,17 +191,17 @@ static bool add_session(void *arg, const struct session *s)
         return true;
     o = cJSON_CreateObject();
     snprintf(key, sizeof key, "%" PRIu64, s->id);
-    admin_add_number(o, "session", s->id);
+    json_add_number(o, "session", s->id);
     cJSON_AddStringToObject(o, "state", admin_session_state(s->state));
     admin_add_text(o, "application", s->name);
-    admin_add_number(o, "age_ms", t->wall > s->opened_ms ? t->wall - s->opened_ms : 0);
+    json_add_number(o, "age_ms", t->wall > s->opened_ms ? t->wall - s->opened_ms : 0);
     if (s->state == SESSION_OPEN)
-        admin_add_number(o, "silence_ms", driver_session_silence(t->with->driver, t->now, s->id));
+        json_add_number(o, "silence_ms", driver_session_silence(t->with->driver, t->now, s->id));
     else
-        admin_add_number(o, "ended_ms", t->wall > s->ended_ms ? t->wall - s->ended_ms : 0);
-    admin_add_number(o, "session_timeout_ms", s->session_timeout_ms);
-    admin_add_number(o, "transaction_timeout_ms", s->transaction_timeout_ms);
-    admin_add_number(o, "decisions", s->n_decisions);
+        json_add_number(o, "ended_ms", t->wall > s->ended_ms ? t->wall - s->ended_ms : 0);
+    json_add_number(o, "session_timeout_ms", s->session_timeout_ms);
+    json_add_number(o, "transaction_timeout_ms", s->transaction_timeout_ms);
+    json_add_number(o, "decisions", s->n_decisions);
     return admin_list_add(&walk->list, o, key);
 }
 

@@ -1,8 +1,8 @@
-/* admin_task: one question of an operator while it is being answered. Shared by admin.c and the files of its
- * verbs (admin_*.c); nobody else uses it.
+/* admin_task: one operator's question while it is being answered. Only admin.c and the files of its verbs
+ * (admin_*.c) use it.
  *
- * A verb adds to the answer; where it has to wait for the log or for agents it holds the task, and releases it
- * when the last of that is there, which sends the answer.
+ * A verb adds its results to the answer. If it must wait for the log or for agents, it holds the task and
+ * releases it when the last result has arrived. The last release sends the answer.
  */
 #ifndef ASSENT_ADMIN_TASK_H
 #define ASSENT_ADMIN_TASK_H
@@ -10,103 +10,130 @@
 #include <cjson/cJSON.h>
 #include <stdbool.h>
 
-#include "coordinator/admin/admin.h"
 #include "coordinator/access/audit.h"
+#include "coordinator/admin/admin.h"
+#include "libtx/shared/util/json.h"
 
-/* An answer has room for MESSAGE_LIMIT / 2 bytes; this much of it for a list, or for what agents tell. */
+/* An answer has room for MESSAGE_LIMIT / 2 bytes. A list, or the answers of agents, may take this much of it.
+ */
 enum { ADMIN_LIST_BYTES = MESSAGE_LIMIT / 2 - 32768 };
 
-struct admin_awaited;
 struct admin_task;
 
-/* TX_OK, or the error that is the answer. */
+/* A question to an agent that is not answered yet. The task owns it. */
+struct admin_awaited {
+    struct admin_awaited *next;
+    struct admin_task *task;
+    cJSON *into;
+    char name[NAME_LIMIT + 1];
+};
+
+/* Returns TX_OK, or an error that becomes the answer. */
 typedef int (*admin_run)(struct admin_task *t, struct tx_error *e);
 
 struct admin_verb {
     const char *name;
     admin_run run;
     bool by_leader;  /* only the leader can answer */
-    unsigned roles;  /* of which the asker needs one; without the observer's it is an act, and audited */
-    const char *act; /* in words: «may not …» */
-    const char
-        *subject; /* of an act: the question's field that names what it is done to; NULL: there is none */
+    unsigned roles;  /* the caller needs one of them; a verb that an observer may not use is a change, and is
+                        audited */
+    const char *act; /* completes the sentence "may not …" */
+    const char *subject; /* field of the question that names what a change acts on; NULL: none */
 };
 
-/* Who asks, as it was then: an answer may come when his key is revoked. */
+/* The caller as of the question. It is a copy, because the key may be revoked before the answer is sent. */
 struct admin_asker {
-    bool known; /* else nobody is asked who he is (insecure) */
+    bool known; /* false: the node runs with `insecure` and authenticates nobody */
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1];
 };
 
 struct admin_task {
     struct admin *admin;
-    const struct admin_options *with; /* the parts that are read and driven */
+    const struct admin_options *with; /* the parts that verbs read and control */
     const struct admin_verb *verb;
     struct admin_asker asker;
-    cJSON *noted; /* for the audit: "what", and what else the verb has noted */
-    bool quiet;   /* goes on with an act whose beginning was audited */
+    cJSON *noted; /* pairs for the audit: "what", and whatever the verb adds */
+    bool quiet;   /* continues a change that is audited already; only an error gets another audit line */
     struct reply_to from;
     uint64_t now, wall;
-    const cJSON *question; /* while the verb runs; NULL later */
-    cJSON *answer;         /* an object, with "ok" in it */
-    struct tx_error error; /* code other than TX_OK: the answer is this error */
+    const cJSON *question; /* valid only while the verb runs, then NULL */
+    cJSON *answer;         /* an object that contains "ok" */
+    struct tx_error error; /* if the code is not TX_OK, the answer is this error */
     unsigned holds;
-    void (*finish)(struct admin_task *t); /* just before the answer goes; may be NULL */
-    struct admin_awaited *awaited;        /* of agents */
-    size_t inquired_bytes;                /* that agents have told */
+    void (*finish)(struct admin_task *t); /* called just before the answer is sent; may be NULL */
+    struct admin_awaited *awaited;        /* answers of agents that the task waits for */
+    size_t inquired_bytes;                /* size of the answers that agents have sent so far */
     struct admin_task *prev, *next;
 };
 
-/* A backup that is being fetched; belongs to admin. */
+/* A backup that txadmin fetches in pieces. It belongs to struct admin. */
 struct admin_backup {
     struct buf file;
     uint64_t number, index;
 };
 
+struct admin {
+    struct admin_options with;
+    struct admin_task *tasks;
+    size_t n_tasks;
+    struct admin_backup backup;
+};
+
 struct admin_backup *admin_task_backup(const struct admin_task *t);
 
+/* Adds a question to admin's list, with one hold on it. NULL: out of memory. */
+struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from);
+/* Frees the task without an answer. */
+void admin_task_free(struct admin_task *t);
+/* Whether the verb changes something, so that it must be audited. */
+bool admin_task_is_act(const struct admin_task *t);
+/* Sends an error without a task. `leader` may be NULL. */
+void admin_reply_error(struct admin *a, const struct reply_to *to, int code, const char *text,
+                       const char *leader);
 void admin_task_hold(struct admin_task *t);
-/* The last one sends the answer and frees the task. */
+/* Removes one hold. The last release sends the answer and frees the task. */
 void admin_task_release(struct admin_task *t);
 
-/* A string of the question; TX_EINVAL where it is missing or no string. Borrowed while the verb runs. */
+/* Reads a string of the question, borrowed while the verb runs. TX_EINVAL if it is missing or not a string. */
 int admin_task_string(const struct admin_task *t, const char *name, const char **out, struct tx_error *e);
-/* A number of the question that is not negative, UINT64_MAX where it is larger; `missing` where it isn't there.
+/* Reads a non-negative number of the question. Returns UINT64_MAX if it is too large, and `missing` if there is
+ * none.
  */
 uint64_t admin_task_number(const struct admin_task *t, const char *name, uint64_t missing);
-/* A transaction's id under "id"; TX_EINVAL. */
+/* Reads the transaction's id under "id". TX_EINVAL. */
 int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *e);
 
-/* A list in an answer, or a page of one. Items are printed as they come, so that the answer's size is known and
- * bounded. Question: {limit, after}; `after` is the "next" of the page before. Answer: the items, "truncated",
- * "next" where it is, and on the first page "total", what would have been taken without a bound. */
+/* A list in an answer, or one page of it. Each item is printed when it is added, so the size of the answer is
+ * known and limited. The question has {limit, after}, where `after` is "next" of the page before. The answer
+ * has the items, "truncated", "next" if more items follow, and on the first page "total": the number of items
+ * without any limit. */
 struct admin_list {
     struct buf text;
     uint64_t limit, taken, total;
-    bool first;                /* the first page, for which everything is counted */
-    char next[TXID_TEXT_SIZE]; /* key of the last item taken */
+    bool first;                /* the first page, which counts all items */
+    char next[TXID_TEXT_SIZE]; /* key of the last item in the list */
 };
 
 void admin_list_init(struct admin_list *list, const struct admin_task *t);
-/* The list takes no more items, and admin_list_add() only counts. */
+/* Whether the list is full, so that admin_list_add() only counts. */
 bool admin_list_full(const struct admin_list *list);
-/* Takes the item (which may be NULL: out of memory, or the list is full) with its key, in the order of keys.
- * False: no more are wanted, nor to be counted. */
+/* Adds an item with its key; the caller adds them in the order of their keys. Always frees `item`, which may be
+ * NULL (out of memory, or the list is full). Returns false if the caller can stop: no further item is needed,
+ * not even for the total. */
 bool admin_list_add(struct admin_list *list, cJSON *item, const char *key);
-/* Puts the list into the answer under `name`, and releases it. TX_ENOMEM. */
+/* Puts the list into the answer under `name` and releases it. TX_ENOMEM. */
 int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, struct tx_error *e);
 
-/* Adds a string, or null. */
+/* Adds a string, or null if `text` is NULL. */
 void admin_add_text(cJSON *object, const char *name, const char *text);
-void admin_add_number(cJSON *object, const char *name, uint64_t v);
 
-/* Asks an agent of the resource. Its answer, an object, is added to `into` (which lives as long as the task)
- * under `name`; where none comes, the reason under "unanswered". Holds the task meanwhile. The question is
- * taken in any case. TX_ENOMEM. */
+/* Asks an agent of the resource, and holds the task until it answers. The agent's answer, an object, is added
+ * to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must live as long as
+ * the task. Always frees `question`. TX_ENOMEM. */
 struct admin_inquiry {
     const char *resource, *name;
-    const char *agent;   /* NULL: the first one of the resource */
+    const char *agent;   /* NULL: the first agent of the resource */
     unsigned timeout_ms; /* 0: 3 s */
     cJSON *question, *into;
 };
@@ -117,27 +144,38 @@ int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx
 int admin_status(struct admin_task *t, struct tx_error *e);
 const char *admin_session_state(enum session_state s);
 int admin_sessions(struct admin_task *t, struct tx_error *e);
-/* A recovery's figures under "recovery", or null where none is under way. */
+/* Progress of a running recovery, of one resource or of several. */
 struct admin_recovery {
-    uint64_t found, resolved, rate;
+    uint64_t found, resolved, remaining;
+    uint64_t rate;    /* branches per second, measured recently */
+    uint64_t left_ms; /* until the slowest resource is done; NO_END: a resource makes no progress, or has just
+                         begun */
 };
+#define NO_END UINT64_MAX
+/* Adds the figures of one resource to `sum`, which starts zeroed. */
+void admin_sum_recovery(struct admin_recovery *sum, const struct driver_resource *r);
+/* Adds "recovery"; null if no recovery is running. */
 void admin_add_recovery(cJSON *to, const struct admin_recovery *r);
 
 int admin_transactions(struct admin_task *t, struct tx_error *e);
 int admin_show(struct admin_task *t, struct tx_error *e);
+/* Adds advice for the operator to a transaction that is part of the answer. Holds the task while agents are
+ * asked. */
+int admin_advise(struct admin_task *t, cJSON *transaction, struct tx_error *e);
+int admin_look(struct admin_task *t, struct tx_error *e);
 
 int admin_resolve(struct admin_task *t, struct tx_error *e);
 int admin_forget(struct admin_task *t, struct tx_error *e);
-/* What an act's answer says first: the verb, and what it is done to. TX_ENOMEM. */
+/* Begins the answer to a change: its verb, and what it acts on. TX_ENOMEM. */
 int admin_act_note(struct admin_task *t, const char *verb, const char *name, const char *value,
                    struct tx_error *e);
-/* Holds the task where driver has begun the act; returns rc. */
+/* Holds the task if `rc` says that driver has accepted the change. Returns `rc`. */
 int admin_act_begin(struct admin_task *t, int rc);
-/* Notes how it ended, and releases the task. */
+/* Records how the change ended, and releases the task. */
 void admin_act_end(struct admin_task *t, int rc);
-/* Has the audit's lines on this act say so; what is secret is not for them. */
+/* Adds a pair to the audit lines of this change. Never pass a secret. */
 void admin_act_tell(struct admin_task *t, const char *name, const char *value);
-/* Writes a line on it. */
+/* Writes an audit line about this change. */
 void admin_act_audit(const struct admin_task *t, enum audit_outcome outcome);
 
 int admin_resources(struct admin_task *t, struct tx_error *e);
@@ -148,6 +186,7 @@ int admin_test_resource(struct admin_task *t, struct tx_error *e);
 
 int admin_keys(struct admin_task *t, struct tx_error *e);
 int admin_key_add(struct admin_task *t, struct tx_error *e);
+int admin_key_untold(struct admin_task *t, struct tx_error *e);
 int admin_key_revoke(struct admin_task *t, struct tx_error *e);
 
 int admin_doctor(struct admin_task *t, struct tx_error *e);
@@ -158,11 +197,12 @@ int admin_node_add(struct admin_task *t, struct tx_error *e);
 int admin_node_remove(struct admin_task *t, struct tx_error *e);
 int admin_node_transfer(struct admin_task *t, struct tx_error *e);
 
-/* Adds the members to the answer, and what is to be mended about them. */
+/* Adds the group's members to the answer, and a warning if something is wrong with the group. */
 void admin_add_nodes(struct admin_task *t);
-/* What is to be mended about the group as a whole; NULL: nothing. */
-/* Why this node takes no part in any group, and what to do; NULL: it does. */
+
+/* Why this node is not part of any group, and in `remedy` what to do about it. NULL: it is a member. */
 const char *admin_outside(const struct replog *r, const char **remedy);
+/* A warning about the group as a whole. NULL: all is well. */
 const char *admin_group_warning(const struct group *g);
 
 #endif

@@ -7,12 +7,12 @@ static cJSON *branch_json(const struct driver_branch *b)
 {
     cJSON *o = cJSON_CreateObject();
 
-    admin_add_number(o, "branch", b->number);
+    json_add_number(o, "branch", b->number);
     cJSON_AddStringToObject(o, "kind", branch_kind_name((enum branch_kind)b->kind));
     cJSON_AddStringToObject(o, "resource", b->resource);
     cJSON_AddStringToObject(o, "state", b->state);
     cJSON_AddStringToObject(o, "heuristic", heuristic_name((enum heuristic)b->heuristic));
-    admin_add_number(o, "prepared_ms", b->prepared_ms);
+    json_add_number(o, "prepared_ms", b->prepared_ms);
     admin_add_text(o, "problem", b->problem);
     return o;
 }
@@ -28,30 +28,33 @@ static cJSON *transaction_json(const struct driver_transaction *t)
     cJSON_AddStringToObject(o, "verdict", verdict_name(t->verdict));
     admin_add_text(o, "origin", t->verdict == VERDICT_NONE ? NULL : origin_name(t->origin));
     cJSON_AddStringToObject(o, "heuristic", heuristic_name(t->heuristic));
-    admin_add_number(o, "age_ms", t->age_ms);
+    json_add_number(o, "age_ms", t->age_ms);
     admin_add_text(o, "reason", t->reason);
-    admin_add_number(o, "session", t->id.session);
+    json_add_number(o, "session", t->id.session);
     admin_add_text(o, "session_state", t->session_known ? admin_session_state(t->session_state) : NULL);
     admin_add_text(o, "application", t->application);
     admin_add_text(o, "next", t->next);
+    cJSON_AddBoolToObject(o, "left_to_operator", t->left_to_operator);
     branches = cJSON_AddArrayToObject(o, "branches");
     for (size_t i = 0; i < t->n_branches; i++)
         cJSON_AddItemToArray(branches, branch_json(&t->branches[i]));
     return o;
 }
 
-/* transactions: {all, in_doubt, older_ms, resource, limit, after} -> transactions, a page */
+/* transactions: {all, in_doubt, left_to_operator, older_ms, resource, limit, after} -> one page of transactions
+ */
 
 struct walk {
     struct admin_list list;
-    bool all; /* with those that are finished and kept for a client to acknowledge */
+    bool all; /* also those that are finished and kept until their client acknowledges the outcome */
     bool in_doubt;
+    bool left_to_operator;
     uint64_t older_ms;
     const char *resource; /* NULL: any */
 };
 
-/* X/Open: a branch is in doubt from its prepare until it is finished. Where nobody can look now, because its
- * agent or its resource is away, one that is yet to be finished counts. */
+/* In X/Open's terms a branch is in doubt from its prepare until it is finished. If its agent or resource is
+ * down, nobody can see whether it is prepared; then every unfinished branch counts. */
 static bool is_in_doubt(const struct driver_transaction *t)
 {
     if (strcmp(t->state, "in doubt") == 0 || strcmp(t->state, "inspecting") == 0)
@@ -81,7 +84,8 @@ static bool add_transaction(void *arg, const struct driver_transaction *t)
     char id[TXID_TEXT_SIZE];
 
     if ((!w->all && strcmp(t->state, "finished") == 0) || (w->in_doubt && !is_in_doubt(t)) ||
-        t->age_ms < w->older_ms || (w->resource != NULL && !has_resource(t, w->resource)))
+        (w->left_to_operator && !t->left_to_operator) || t->age_ms < w->older_ms ||
+        (w->resource != NULL && !has_resource(t, w->resource)))
         return true;
     txid_format(&t->id, id);
     return admin_list_add(&w->list, admin_list_full(&w->list) ? NULL : transaction_json(t), id);
@@ -92,6 +96,7 @@ int admin_transactions(struct admin_task *t, struct tx_error *e)
     struct walk w = {
         .all = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "all")),
         .in_doubt = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "in_doubt")),
+        .left_to_operator = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "left_to_operator")),
         .older_ms = admin_task_number(t, "older_ms", 0),
         .resource = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "resource")),
     };
@@ -107,7 +112,8 @@ int admin_transactions(struct admin_task *t, struct tx_error *e)
     return admin_list_end(&w.list, t->answer, "transactions", e);
 }
 
-/* show: {id} -> transaction, each branch with "inspection" (its agent's answer) or "unanswered" */
+/* show: {id, brief} -> transaction, with advice (admin_advise.c). Unless `brief` is true, each branch also has
+ * "inspection" (its agent's answer) or "unanswered". */
 
 static void take_transaction(void *arg, const struct driver_transaction *t)
 {
@@ -116,7 +122,7 @@ static void take_transaction(void *arg, const struct driver_transaction *t)
     *out = transaction_json(t);
 }
 
-/* What the ledger says of a transaction that is nowhere on its way. */
+/* Explains what the ledger knows about a transaction that the driver does not have. */
 static int nothing_known(enum standing standing, struct tx_error *e)
 {
     switch (standing) {
@@ -152,8 +158,7 @@ static int inspect(struct admin_task *t, const struct txid *id, cJSON *branch, s
 
     txid_format(id, text);
     cJSON_AddStringToObject(q.question, "inspect", text);
-    cJSON_AddNumberToObject(q.question, "branch",
-                            cJSON_GetNumberValue(cJSON_GetObjectItemCaseSensitive(branch, "branch")));
+    json_add_number(q.question, "branch", json_number(cJSON_GetObjectItemCaseSensitive(branch, "branch"), 0));
     admin_add_text(q.question, "resource", q.resource);
     return admin_inquire(t, &q, e);
 }
@@ -170,11 +175,13 @@ int admin_show(struct admin_task *t, struct tx_error *e)
     if (!driver_show(driver, t->now, t->wall, &id, take_transaction, &transaction))
         return nothing_known(ledger_outcome(driver_ledger(driver), &id), e);
     cJSON_AddItemToObject(t->answer, "transaction", transaction);
+    rc = admin_advise(t, transaction, e);
+    if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "brief")))
+        return rc;
     cJSON_ArrayForEach(branch, cJSON_GetObjectItemCaseSensitive(transaction, "branches"))
     {
-        rc = inspect(t, &id, branch, e);
-        if (rc != TX_OK)
-            return rc;
+        if (rc == TX_OK)
+            rc = inspect(t, &id, branch, e);
     }
-    return TX_OK;
+    return rc;
 }

@@ -1,10 +1,19 @@
 /* gate: see gate.h. */
 #include "coordinator/group/gate.h"
 
+#include <string.h>
+#include <time.h>
+
 #include "coordinator/access/access.h"
+#include "coordinator/group/keys_ahead.h"
 
-enum { SETTLE_MS = 1000 /* in which a follower hears what is committed */ };
+enum {
+    SETTLE_MS = 1000, /* within this time, a follower learns what is committed */
+    YOUNG_S = 86400,  /* a group younger than this may have replaced an older one that the refused program is
+                         looking for */
+};
 
+/* Looks up the key in the applied ledger, as server does for each request. */
 static bool find(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
 {
     const struct key_entry *entry;
@@ -24,20 +33,71 @@ static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
     return find(ctx, key, &caller);
 }
 
-static bool accept_nodes(void *ctx, const uint8_t key[KEY_SIZE])
+/* Returns the ledger that decides about a node's key. An applied revocation is final, whatever the log
+ * contained before it. */
+static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t key[KEY_SIZE])
+{
+    const struct ledger *applied = driver_ledger(g->driver);
+    const struct ledger_key *k = ledger_key(applied, key);
+
+    return g->ahead == NULL || (k != NULL && k->revoked) ? applied : g->ahead;
+}
+
+static bool find_node(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
+{
+    if (g->driver == NULL)
+        return find(g, key, out);
+    return access_caller(keys_of_nodes(g, key), &g->security.ring, key, out);
+}
+
+bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE])
 {
     struct caller caller;
 
-    return find(ctx, key, &caller) && (caller.roles & ROLE_COORDINATOR) != 0;
+    return find_node(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) != 0;
 }
 
+/* Returns the key's name from another node's list. The list counts only as long as this node trusts its sender
+ * without any list. */
+static const char *told_name(const struct gate *g, const uint8_t key[KEY_SIZE])
+{
+    if (g->driver == NULL || ledger_key(keys_of_nodes(g, key), key) != NULL ||
+        !gate_is_coordinator(g, g->told.by))
+        return NULL;
+    return told_keys_name(&g->told, key);
+}
+
+/* Returns the name of a trusted coordinator's key, NULL for any other key. */
+static const char *node_name(const struct gate *g, const uint8_t key[KEY_SIZE])
+{
+    struct caller caller;
+
+    if (find_node(g, key, &caller))
+        return (caller.roles & ROLE_COORDINATOR) != 0 ? caller.name : NULL;
+    return told_name(g, key);
+}
+
+static bool accept_nodes(void *ctx, const uint8_t key[KEY_SIZE])
+{
+    return node_name(ctx, key) != NULL;
+}
+
+bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE])
+{
+    const char *name_a = node_name(g, a), *name_b = node_name(g, b);
+
+    return name_a != NULL && name_b != NULL && strcmp(name_a, name_b) == 0;
+}
+
+/* Audits a refused handshake. Returns false to leave the refused program without an answer.
+ * If the applied ledger has this key as a coordinator's, it was refused only because of a revocation in the log
+ * that is not applied yet. That one may never be committed, so the key is treated as unknown here. */
 static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct gate *g = ctx;
     struct caller caller = {.name = NULL};
-    struct audit_entry entry = {.key = key, .act = "handshake", .outcome = AUDIT_DENIED};
-
-    bool found = find(g, key, &caller);
+    struct audit_entry entry = {.key = key, .act = "handshake", .outcome = AUDIT_DENIED, .locked_out = true};
+    bool found = find(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) == 0;
 
     if (!found && uv_now(g->loop) < g->settled_ms)
         return false;
@@ -47,6 +107,39 @@ static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
     entry.name = caller.name;
     audit_write(g->audit, uv_now(g->loop), &entry);
     return true;
+}
+
+/* Finds the time when the oldest key was added. */
+static bool find_oldest(void *arg, const struct ledger_key *k)
+{
+    uint64_t *oldest = arg;
+
+    if (k->added_ms != 0 && k->added_ms < *oldest)
+        *oldest = k->added_ms;
+    return true;
+}
+
+/* Sent to a program that is refused. It may have worked with another group before: a coordinator that has lost
+ * its data directory begins a new one. */
+static struct secure_group on_group(void *ctx)
+{
+    const struct gate *g = ctx;
+    uint64_t oldest = UINT64_MAX;
+
+    if (g->driver == NULL)
+        return (struct secure_group){0};
+    ledger_each_key(driver_ledger(g->driver), find_oldest, &oldest);
+    return (struct secure_group){ledger_group(driver_ledger(g->driver)),
+                                 oldest / 1000 + YOUNG_S > (uint64_t)time(NULL) && oldest != UINT64_MAX};
+}
+
+bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list, size_t len)
+{
+    if (!gate_is_coordinator(g, by))
+        return true;
+    if (!gate_is_coordinator(g, g->told.by))
+        g->told = (struct told_keys){.n = 0};
+    return told_keys_read(&g->told, by, list, len);
 }
 
 void gate_settle(struct gate *g, bool leading, bool knows_leader)
@@ -61,14 +154,18 @@ int gate_open(struct gate *g, const struct gate_options *options, struct tx_erro
                                              .accept = accept_everybody,
                                              .refused = on_refused,
                                              .ctx = g,
+                                             .group = on_group,
                                              .limits = options->limits};
     g->nodes = g->everybody;
     g->nodes.accept = accept_nodes;
+    g->nodes.group = NULL;
     return security_open(&g->security, &options->security, e);
 }
 
 void gate_release(struct gate *g)
 {
+    ledger_free(g->ahead);
+    g->ahead = NULL;
     security_release(&g->security);
 }
 
@@ -85,6 +182,33 @@ const struct channel_security *gate_nodes(const struct gate *g)
 const struct keyring *gate_file(const struct gate *g)
 {
     return g->security.insecure ? NULL : &g->security.ring;
+}
+
+void gate_look_ahead(struct gate *g, const struct replog *log)
+{
+    struct replog_status status;
+
+    if (g->security.insecure || g->driver == NULL)
+        return;
+    replog_status(log, &status);
+    ledger_free(g->ahead);
+    g->ahead = keys_ahead(driver_ledger(g->driver), log);
+    g->ahead_last = status.last_index;
+}
+
+/* A new leader may have replaced the end of the log by fewer entries. Then `ahead_last` is never reached, and
+ * it is enough that the whole log is applied. */
+void gate_caught_up(struct gate *g, const struct replog *log)
+{
+    struct replog_status status;
+
+    if (g->ahead == NULL)
+        return;
+    replog_status(log, &status);
+    if (status.applied_index < g->ahead_last && status.applied_index < status.last_index)
+        return;
+    ledger_free(g->ahead);
+    g->ahead = NULL;
 }
 
 static bool drop_revoked(void *arg, const struct ledger_key *k)

@@ -1,8 +1,9 @@
-/* gate: as whom this node speaks, and who is let in: the keys of the ledger, and, of what that has never
- * heard of, those of the node's keys file.
+/* gate: this node's own key, and the decision whose connections it accepts. The ledger's keys decide; the
+ * node's keys file counts only for keys that the ledger does not know.
  *
- * main opens it, gives its channels what it says, and has it look after every applied entry whose lines between
- * nodes are to end, as its key was revoked; server refuses each request. Who is refused is audited.
+ * The node's channels call it for every handshake. It audits the programs that it refuses. After each change of
+ * the ledger's keys it closes the connections of other nodes whose key was revoked. Connections of revoked
+ * clients stay open, and server refuses their requests.
  */
 #ifndef ASSENT_GATE_H
 #define ASSENT_GATE_H
@@ -11,42 +12,70 @@
 #include <uv.h>
 
 #include "coordinator/access/audit.h"
+#include "coordinator/group/told_keys.h"
 #include "coordinator/leader/base/driver.h"
+#include "coordinator/raft/replog.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/secure/security.h"
 
 struct gate {
     struct security security;
-    struct channel_security everybody; /* who may call: whoever has a key */
-    struct channel_security nodes;     /* coordinators alone */
-    const struct driver *driver;       /* NULL: not there yet, and the file alone counts */
+    struct channel_security everybody; /* for the clients' socket: accepts every known key */
+    struct channel_security nodes;     /* for the nodes' socket: accepts only coordinators */
+    const struct driver *driver;       /* NULL: not opened yet, so only the keys file counts */
     struct audit *audit;
     uv_loop_t *loop;
-    uint64_t version;    /* of the ledger's keys when they were looked at last */
-    uint64_t settled_ms; /* uv_now() from which on who is not known is no more than that */
+    struct told_keys told; /* the newest list of coordinators' keys that another node has sent */
+    struct ledger *ahead;  /* decides about nodes' keys instead of the driver's ledger; NULL: not in use */
+    uint64_t ahead_last;   /* last log entry that `ahead` contains */
+    uint64_t version;      /* version of the ledger's keys when gate_look() last checked them */
+    uint64_t settled_ms; /* uv_now() from which on an unknown key is refused with a reason; before that it gets
+                            no answer */
 };
 
 struct gate_options {
     struct security_options security;
     struct secure_limits limits;
-    struct audit *audit; /* borrowed, as the loop */
+    struct audit *audit; /* borrowed, as is the loop */
     uv_loop_t *loop;
 };
 
-/* As security_open(). `g` stays where it is until gate_release(). */
+/* Reads this node's key and keys file. Errors are those of security_open(). `g` must not move until
+ * gate_release(). */
 int gate_open(struct gate *g, const struct gate_options *options, struct tx_error *e);
 void gate_release(struct gate *g);
 
-/* For channels and admin; NULL: insecure. */
+/* For channels and admin. All return NULL if the node runs with `insecure`. */
 const struct channel_security *gate_everybody(const struct gate *g);
 const struct channel_security *gate_nodes(const struct gate *g);
 const struct keyring *gate_file(const struct gate *g);
 
-/* A node that has just started, or has no leader, may have heard nothing yet of the newest keys; so it says
- * nothing to whom it does not know, rather than that. */
+/* Sets from when on unknown keys are refused with a reason. A node that has just started, or has no leader, may
+ * not have received the newest keys yet. Until it has, it stays silent instead of wrongly reporting a key as
+ * unknown. */
 void gate_settle(struct gate *g, bool leading, bool knows_leader);
 
-/* Calls drop() for each key that is revoked, where the ledger's keys have changed. */
+/* Whether this is a trusted coordinator's key by this node's own ledger and keys file. A list that another node
+ * has sent does not count here. */
+bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE]);
+
+/* Stores the coordinators' keys that another node has sent. Ignores the list if this node trusts the sender
+ * only because of such a list: otherwise a revoked key could leave another one behind. Returns false if the
+ * list is malformed. */
+bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list, size_t len);
+
+/* Whether both are trusted coordinators' keys with the same name. Then they are the old and the new key of one
+ * node. */
+bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
+
+/* Call this while there is no leader. From then on the gate also trusts coordinators' keys from log entries
+ * that are not applied yet, so that a leader can be elected. */
+void gate_look_ahead(struct gate *g, const struct replog *log);
+/* Call this after log entries were applied. Once all entries that gate_look_ahead() has read are applied, the
+ * driver's ledger alone decides again. */
+void gate_caught_up(struct gate *g, const struct replog *log);
+
+/* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */
 void gate_look(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]));
 
 #endif

@@ -6,12 +6,23 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/group/file_operators.h"
+#include "coordinator/group/told_keys.h"
+#include "coordinator/ledger/record.h"
 #include "libtx/shared/log/log.h"
 
 enum {
     GROUP_GREET_MS = 250,
-    GROUP_SILENCE_MS = 2000, /* after which a node is taken for gone, by operators alone */
+    GROUP_GREETINGS = 4,     /* the keys are sent with every fourth greeting */
+    GROUP_SILENCE_MS = 2000, /* after this silence a node is shown as down; nothing else depends on it */
     GROUP_COMPLAIN_MS = 60000,
+    GROUP_LOST_MS = 5000, /* without a message from any node at a new address, until it warns */
+};
+
+/* What a note contains: a byte that follows the sender's group number and log number. */
+enum note {
+    NOTE_LEDGER = 1, /* the coordinators' keys of the sender's ledger */
+    NOTE_FILE = 2,   /* operators of the sender's keys file */
 };
 
 struct group {
@@ -23,8 +34,10 @@ struct group {
     struct driver *driver;
     struct group_node nodes[PEER_NODES];
     size_t n;
-    uint64_t impersonated_ms;          /* when that was logged last */
-    uint64_t strangers, complained_ms; /* when those of another group were told of last, and how many */
+    unsigned greetings;                /* sent since the keys were last sent */
+    uint64_t impersonated_ms;          /* time of the last log line about an impersonated node */
+    uint64_t lost_ms;                  /* when to log that no other node is heard; 0: one is */
+    uint64_t strangers, complained_ms; /* requests of another group that are logged already, and when */
 };
 
 static struct group_node *node_of(struct group *g, uint64_t id)
@@ -36,7 +49,7 @@ static struct group_node *node_of(struct group *g, uint64_t id)
     return NULL;
 }
 
-/* What the others say */
+/* Messages from other nodes */
 
 static bool on_receive(void *ctx, uint64_t from, const void *data, size_t len)
 {
@@ -64,7 +77,52 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     n->last_index = p->last_index;
     snprintf(n->address, sizeof n->address, "%s", p->address);
     driver_node_told(g->driver, n->heard_ms, p->id, p->clients);
+    if (p->reads != 0)
+        driver_node_reads(g->driver, p->id, p->reads);
     return true;
+}
+
+struct operators {
+    struct group *group;
+    uint64_t from;
+};
+
+static void add_operator(void *arg, const struct key_entry *entry)
+{
+    const struct operators *o = arg;
+    char text[KEY_TEXT_SIZE];
+
+    if (!driver_add_operator(o->group->driver, uv_now(o->group->loop), entry))
+        return;
+    key_format(entry->key, text);
+    log_line(LOG_WARN, "operator_added", "name=%s key=%s node=%" PRIu64 " text=\"from that node's keys file\"",
+             entry->name, text, o->from);
+}
+
+static bool on_noted(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len)
+{
+    struct group *g = ctx;
+    struct cur c;
+    uint8_t note;
+
+    cur_init(&c, data, len);
+    if (key == NULL || g->replog == NULL || node_of(g, from) == NULL ||
+        cur_u64(&c) != replog_group(g->replog) || cur_u64(&c) != replog_log_id(g->replog))
+        return false;
+    note = cur_u8(&c);
+    if (note == NOTE_LEDGER)
+        return gate_take_keys(g->options.gate, key, c.p, (size_t)(c.end - c.p));
+    if (note != NOTE_FILE)
+        return false;
+    return !gate_is_coordinator(g->options.gate, key) ||
+           file_operators_read(c.p, (size_t)(c.end - c.p), add_operator, &(struct operators){g, from});
+}
+
+static bool on_one_node(void *ctx, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE])
+{
+    const struct group *g = ctx;
+
+    return gate_one_node(g->options.gate, a, b);
 }
 
 static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
@@ -77,12 +135,14 @@ static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
     g->impersonated_ms = uv_now(g->loop);
     key_format(key, text);
     log_line(LOG_WARN, "impersonated",
-             "node=%" PRIu64 " key=%s text=\"another key speaks as this node; where the node has a new key, "
-             "revoke its old one: txadmin key revoke\"",
+             "node=%" PRIu64
+             " key=%s text=\"a key of another name speaks as this node; where the node has a new "
+             "key, give that the old one's name, or revoke the old one: txadmin key revoke\"",
              id, text);
 }
 
-/* A coordinator whose data are gone begins a new group where it is alone, and nothing else may tell of it. */
+/* A single coordinator that has lost its data directory begins a new group. That agents and clients still refer
+ * to the old group may be the only sign of it. */
 static void complain_of_strangers(struct group *g)
 {
     struct driver_counters n;
@@ -111,12 +171,80 @@ static void complain_of_namesakes(struct group *g)
                  n.name, n.address);
 }
 
+static void note_begin(const struct group *g, struct buf *out, enum note note)
+{
+    buf_init(out);
+    buf_put_u64(out, replog_group(g->replog));
+    buf_put_u64(out, replog_log_id(g->replog));
+    buf_put_u8(out, (uint8_t)note);
+}
+
+static void note_end(struct group *g, struct buf *out)
+{
+    for (size_t i = 0; i < g->n && !out->failed; i++) {
+        if (g->nodes[i].id != g->options.node_id)
+            peer_note(g->peers, g->nodes[i].id, g->nodes[i].address, out->data, out->len);
+    }
+    buf_release(out);
+}
+
+static void tell_keys(struct group *g)
+{
+    const struct ledger *l = driver_ledger(g->driver);
+    struct buf out;
+
+    if (g->options.security == NULL)
+        return;
+    note_begin(g, &out, NOTE_FILE);
+    if (!driver_leading(g->driver) && file_operators_write(gate_file(g->options.gate), l, &out) > 0)
+        note_end(g, &out);
+    else
+        buf_release(&out);
+    if (++g->greetings < GROUP_GREETINGS)
+        return;
+    g->greetings = 0;
+    note_begin(g, &out, NOTE_LEDGER);
+    told_keys_write(l, &out);
+    note_end(g, &out);
+}
+
+/* Whether this node has a new address and hears from no other node. Perhaps the others have moved at the same
+ * time. */
+static bool is_lost(const struct group *g)
+{
+    bool moved = false;
+
+    for (size_t i = 0; i < g->n; i++) {
+        if (g->nodes[i].id != g->options.node_id && group_alive(g, &g->nodes[i]))
+            return false;
+        moved = moved || g->nodes[i].moved;
+    }
+    return moved && g->n > 1;
+}
+
+static void complain_of_move(struct group *g)
+{
+    uint64_t now = uv_now(g->loop);
+
+    if (!is_lost(g))
+        g->lost_ms = 0;
+    else if (g->lost_ms == 0)
+        g->lost_ms = now + GROUP_LOST_MS;
+    if (g->lost_ms == 0 || now < g->lost_ms)
+        return;
+    g->lost_ms = now + GROUP_COMPLAIN_MS;
+    log_line(LOG_ERROR, "moved", "peer_address=%s text=\"no other node is heard: %s\"", g->options.peer_address,
+             group_remedy(g));
+}
+
 static void on_timer(uv_timer_t *timer)
 {
     struct group *g = timer->data;
     struct replog_status status;
-    struct peer_greeting p = {
-        .group = replog_group(g->replog), .log = replog_log_id(g->replog), .clients = g->options.clients};
+    struct peer_greeting p = {.group = replog_group(g->replog),
+                              .log = replog_log_id(g->replog),
+                              .reads = RECORD_VERSION,
+                              .clients = g->options.clients};
 
     replog_status(g->replog, &status);
     p.last_index = status.last_index;
@@ -126,11 +254,13 @@ static void on_timer(uv_timer_t *timer)
         else
             g->nodes[i].last_index = status.last_index;
     }
+    tell_keys(g);
     complain_of_strangers(g);
     complain_of_namesakes(g);
+    complain_of_move(g);
 }
 
-/* What the log says */
+/* replog's callbacks */
 
 void group_send(void *group, uint64_t to, const char *address, const void *data, size_t len)
 {
@@ -146,6 +276,7 @@ static struct group_node node_make(struct group *g, const struct replog_member *
     bool self = m->id == g->options.node_id && g->options.peer_address != NULL;
 
     snprintf(n.address, sizeof n.address, "%s", self ? g->options.peer_address : m->address);
+    n.moved = strcmp(n.address, m->address) != 0;
     if (old != NULL) {
         n.heard_ms = old->heard_ms;
         n.greeted = old->greeted;
@@ -154,23 +285,29 @@ static struct group_node node_make(struct group *g, const struct replog_member *
     return n;
 }
 
+static void tell_members(struct group *g)
+{
+    uint64_t ids[PEER_NODES];
+
+    for (size_t i = 0; i < g->n; i++)
+        ids[i] = g->nodes[i].id;
+    peers_keep(g->peers, ids, g->n);
+    if (g->driver != NULL)
+        driver_members(g->driver, uv_now(g->loop), ids, g->n);
+}
+
 void group_members(void *group, const struct replog_member *members, size_t n)
 {
     struct group *g = group;
     struct group_node nodes[PEER_NODES];
-    uint64_t ids[PEER_NODES];
 
     n = n < PEER_NODES ? n : PEER_NODES;
-    for (size_t i = 0; i < n; i++) {
+    for (size_t i = 0; i < n; i++)
         nodes[i] = node_make(g, &members[i]);
-        ids[i] = members[i].id;
-    }
     if (n > 0)
         memcpy(g->nodes, nodes, n * sizeof *nodes);
     g->n = n;
-    peers_keep(g->peers, ids, n);
-    if (g->driver != NULL)
-        driver_members(g->driver, uv_now(g->loop), ids, n);
+    tell_members(g);
 }
 
 /* For admin */
@@ -178,6 +315,11 @@ void group_members(void *group, const struct replog_member *members, size_t n)
 bool group_has_line(const struct group *g)
 {
     return g->options.peer_listen != NULL;
+}
+
+const char *group_refusal(const struct group *g, uint64_t id)
+{
+    return peers_refusal(g->peers, id);
 }
 
 struct peer_traffic group_traffic(const struct group *g)
@@ -215,11 +357,37 @@ bool group_alive(const struct group *g, const struct group_node *n)
            (n->heard_ms != 0 && uv_now(g->loop) - n->heard_ms <= GROUP_SILENCE_MS);
 }
 
+size_t group_speakers(const struct group *g, struct driver_speaker out[PEER_NODES])
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < g->n && g->options.security != NULL; i++) {
+        const struct group_node *node = &g->nodes[i];
+        const uint8_t *key = node->id == g->options.node_id ? g->options.security->self->public_key
+                             : group_alive(g, node)         ? peers_key(g->peers, node->id)
+                                                            : NULL;
+
+        if (key == NULL)
+            continue;
+        out[n].node = node->id;
+        memcpy(out[n++].key, key, KEY_SIZE);
+    }
+    return n;
+}
+
 const char *group_state(const struct group *g, const struct group_node *n)
 {
     if (!group_alive(g, n))
         return "down";
     return n->id == g->options.node_id || uv_now(g->loop) - n->heard_ms <= 3 * GROUP_GREET_MS ? "up" : "silent";
+}
+
+const char *group_remedy(const struct group *g)
+{
+    return is_lost(g)
+               ? "this node has a new address. If the others have one, too, they can't find each other: start "
+                 "them at their old addresses again, and move one at a time"
+               : "bring a majority of the group's nodes up, and look at their logs";
 }
 
 void group_describe(const struct group *g, char *text, size_t size)
@@ -241,7 +409,7 @@ void group_describe(const struct group *g, char *text, size_t size)
         snprintf(text + at, size - at, "%zu of %zu reachable, %zu needed", reachable, voters, voters / 2 + 1);
 }
 
-/* Life */
+/* Opening and closing */
 
 int group_open(struct group **out, uv_loop_t *loop, const struct group_options *options, struct tx_error *e)
 {
@@ -251,6 +419,8 @@ int group_open(struct group **out, uv_loop_t *loop, const struct group_options *
                                 .address = options->peer_address,
                                 .receive = on_receive,
                                 .greeted = on_greeted,
+                                .noted = on_noted,
+                                .one_node = on_one_node,
                                 .impersonated = on_impersonated,
                                 .ctx = g,
                                 .security = options->security};
@@ -275,6 +445,8 @@ void group_start(struct group *g, struct replog *replog, struct driver *driver)
 {
     g->replog = replog;
     g->driver = driver;
+    if (g->n > 0)
+        tell_members(g); /* a restore begins the group before this node starts to serve it */
     uv_timer_start(&g->timer, on_timer, GROUP_GREET_MS, GROUP_GREET_MS);
 }
 

@@ -1,11 +1,13 @@
-/* group: what this node knows of the others of its group, and the line to them.
+/* group: the other nodes of this node's group, and the connections to them.
  *
- * main opens it before the log. It is replog's way to its peers (send, members), greets every member again and
- * again, tells the driver where the others listen for clients, and tells admin who is there and how far behind.
+ * It carries replog's messages (group_send()) and learns from replog who is a member (group_members()). It
+ * greets every member several times a second. Greetings tell driver where each node listens for clients, and
+ * admin which nodes are up and how far behind they are.
  */
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
+#include "coordinator/group/gate.h"
 #include "coordinator/leader/base/driver.h"
 #include "coordinator/raft/line/peer.h"
 #include "coordinator/raft/replog.h"
@@ -14,47 +16,58 @@ struct group;
 
 struct group_options {
     uint64_t node_id;
-    const char *peer_listen, *peer_address;  /* NULL: no line to other nodes; borrowed, as the next */
-    const char *clients;                     /* this node's address for clients */
-    const struct channel_security *security; /* borrowed; NULL: clear text */
+    const char *peer_listen,
+        *peer_address;   /* NULL: no connections to other nodes; borrowed, as are the following pointers */
+    const char *clients; /* this node's address for clients */
+    const struct channel_security *security; /* NULL: clear text */
+    struct gate *gate; /* receives the keys that other nodes send; may be NULL in clear text */
 };
 
 struct group_node {
     uint64_t id;
-    char address[ADDRESS_LIMIT + 1]; /* for peers */
+    char address[ADDRESS_LIMIT + 1]; /* for other nodes */
     bool voter;
-    uint64_t heard_ms;   /* uv_now() when it last said anything; 0: never */
-    bool greeted;        /* has said where its log ends: */
-    uint64_t last_index; /* as it said last */
+    bool moved;          /* this node has a new address, and the group's configuration still has the old one */
+    uint64_t heard_ms;   /* uv_now() when it last sent anything; 0: never */
+    bool greeted;        /* has sent a greeting, so `last_index` is known: */
+    uint64_t last_index; /* end of its log, from its last greeting */
 };
 
-/* TX_EINVAL, TX_EIO (peer_listen), TX_ENOMEM. */
+/* Opens the socket for other nodes. TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
 int group_open(struct group **out, uv_loop_t *loop, const struct group_options *options, struct tx_error *e);
-/* From now on it speaks and hears. Both are borrowed until group_stop(). */
+/* Starts to send and receive. Borrows `replog` and `driver` until group_stop(). */
 void group_start(struct group *g, struct replog *replog, struct driver *driver);
 void group_stop(struct group *g);
-/* Nobody is heard by this key any more. */
+/* Ignores everything that arrives under this key from now on. */
 void group_drop(struct group *g, const uint8_t key[KEY_SIZE]);
-/* Frees it in a later turn of the loop. */
+/* Frees `g` in a later turn of the loop. */
 void group_close(struct group *g);
 
 /* replog's callbacks; `group` is a struct group. */
 void group_send(void *group, uint64_t to, const char *address, const void *data, size_t len);
 void group_members(void *group, const struct replog_member *members, size_t n);
 
-/* False: no peer_listen is set, so nobody can join. */
+/* Returns false if no peer_listen is set, so that no node can join. */
 bool group_has_line(const struct group *g);
+/* See peers_refusal(). */
+const char *group_refusal(const struct group *g, uint64_t id);
 struct peer_traffic group_traffic(const struct group *g);
-/* The members, this node among them. Borrowed until the loop's next turn. */
+/* The members, including this node. Borrowed until the next turn of the loop. */
 const struct group_node *group_nodes(const struct group *g, size_t *n);
-/* NULL: no member. */
+/* Returns NULL if the node is not a member. */
 const struct group_node *group_find(const struct group *g, uint64_t id);
 size_t group_voters(const struct group *g);
-/* It is this node, or has said something a moment ago. */
+/* Writes the members that are up, including this node, with their keys, and returns their number. In clear text
+ * it returns 0. */
+size_t group_speakers(const struct group *g, struct driver_speaker out[PEER_NODES]);
+/* Whether the node is this one, or has sent something within the last 2 seconds. */
 bool group_alive(const struct group *g, const struct group_node *n);
-/* «up», «silent» (for some greetings' time, and most likely gone), or «down», which is not alive. */
+/* "up", "silent" (it has missed some greetings and is probably down), or "down" (group_alive() is false). */
 const char *group_state(const struct group *g, const struct group_node *n);
-/* Why nobody may lead, for an operator: «node 2 (tcp://…) is unreachable, 1 of 3 reachable, 2 needed». */
+/* What an operator can do if the group has no leader. */
+const char *group_remedy(const struct group *g);
+/* Explains to an operator why there is no leader: "node 2 (tcp://…) is unreachable, 1 of 3 reachable, 2
+ * needed". */
 void group_describe(const struct group *g, char *text, size_t size);
 
 #endif

@@ -12,13 +12,13 @@
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/util/memory.h"
 
-enum { PIECE = 256 << 10 /* bytes of a record; a few of them fit into the smallest segment */ };
+enum { RESTORE_PIECE = 256 << 10 /* bytes in one log record; even the smallest segment holds a few of them */ };
 
 struct restore {
     struct backup backup;
     char mark[4096];
     struct replog *replog;
-    uint64_t wall, at; /* at: what stands in the log */
+    uint64_t wall, at; /* at: bytes proposed so far */
     bool running;
     void (*done)(void *arg, int rc, const struct tx_error *e);
     void *arg;
@@ -118,13 +118,13 @@ static void propose_next(struct restore *r)
 
     record.restore.at = r->at;
     record.restore.total = r->backup.len;
-    record.restore.len = (uint32_t)(left < PIECE ? left : PIECE);
+    record.restore.len = (uint32_t)(left < RESTORE_PIECE ? left : RESTORE_PIECE);
     record.restore.data = r->backup.ledger + r->at;
     buf_init(&entry);
     record_begin(&entry);
     record_append(&entry, &record);
     if (entry.failed)
-        memory_gone("an entry of the log");
+        memory_exhausted("an entry of the log");
     r->at += record.restore.len;
     data = buf_detach(&entry, &len);
     replog_propose(r->replog, data, len, on_proposed, r);

@@ -3,23 +3,31 @@
 
 #include <string.h>
 
+#include "coordinator/leader/agents/seats.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/lookups.h"
-#include "coordinator/leader/base/owners.h"
-#include "coordinator/leader/agents/seats.h"
-#include "coordinator/leader/sessions.h"
+#include "coordinator/leader/flights/moments.h"
+#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
-#include "libtx/shared/log/crash.h"
+#include "coordinator/leader/sessions.h"
 #include "libtx/shared/databases/pg_backend.h"
+#include "libtx/shared/log/crash.h"
 
-static void no_longer_known(struct driver *d, const struct reply_to *to)
+/* ◆ If the session is from before a restore, this group has not accepted the request. The lost group may have
+ * accepted it, and only the client knows whether it had sent it there. So the client is told that its session
+ * is over, and not an outcome. */
+static void no_longer_known(struct driver *d, const struct reply_to *to, const struct txid *id)
 {
-    driver_reply_error(d, to, TX_ENOTFOUND,
-                       "the outcome is no longer known: finished and acknowledged, or past the retention time");
+    if (ledger_session_lost(d->ledger, id->session))
+        sessions_not_open(d, to, id->session);
+    else
+        driver_reply_error(
+            d, to, TX_ENOTFOUND,
+            "the outcome is no longer known: finished and acknowledged, or past the retention time");
 }
 
-/* True: answered, as the ledger has it. */
+/* Returns true if the ledger had the answer and it was sent. */
 static bool answer_from_ledger(struct driver *d, const struct reply_to *from, const struct txid *id)
 {
     switch (ledger_outcome(d->ledger, id)) {
@@ -29,7 +37,7 @@ static bool answer_from_ledger(struct driver *d, const struct reply_to *from, co
         return true;
     case STANDING_LOST:
     case STANDING_FORGOTTEN:
-        no_longer_known(d, from);
+        no_longer_known(d, from, id);
         return true;
     case STANDING_FOREIGN:
         driver_reply_error(d, from, TX_ESESSION, "session %llu is not known to this group",
@@ -49,13 +57,13 @@ static enum commit_event event_of(const struct wire_decide *m)
     return m->verdict == VERDICT_ABORT ? COMMIT_CHOSEN : COMMIT_ASKED;
 }
 
-/* A stage has nothing to complete. */
+/* A stage has no branches to finish, so there is no completion to wait for. */
 static uint8_t wait_of(const struct wire_decide *m)
 {
     return m->verdict == VERDICT_STAGED ? WAIT_DECIDED : m->wait;
 }
 
-/* Once more for one that is staged, or on its way there. */
+/* Handles a repeated or a further request for a transaction that is staged or being staged. */
 static void join_staged(struct driver *d, struct flight *f, const struct reply_to *from,
                         const struct wire_decide *m)
 {
@@ -74,7 +82,7 @@ static void join_staged(struct driver *d, struct flight *f, const struct reply_t
     }
 }
 
-/* Once more for one that is being decided or finished. */
+/* Handles a repeated or a further request for a transaction that is being decided or finished. */
 static void join(struct driver *d, struct flight *f, const struct reply_to *from, const struct wire_decide *m)
 {
     bool decided = f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING;
@@ -94,8 +102,9 @@ static void join(struct driver *d, struct flight *f, const struct reply_to *from
     flights_do(d, f, commit_step(&f->commit, event_of(m)));
 }
 
-/* Remote branches are prepared by their agents, when COMMIT is asked for. A branch of which no agent could ever
- * tell whether it is prepared would keep its record for ever: each names the session that works in it. */
+/* Returns whether all branches can be staged. Remote ones cannot: their agents prepare them only when COMMIT
+ * is requested. A direct one must name the database session that works in it. Without that, no agent could
+ * ever find out whether the branch is prepared, and the record would stay forever. */
 static bool may_be_staged(const struct wire_decide *m)
 {
     struct pg_backend session;
@@ -106,36 +115,42 @@ static bool may_be_staged(const struct wire_decide *m)
     return m->n_branches > 0;
 }
 
-/* No two branches have one number, nor, to be staged, one resource. */
+/* Returns whether two branches have the same number. In a staged transaction they must not share a resource
+ * either. */
 static bool same_branch(const struct wire_decide *m, size_t i, size_t k)
 {
     return m->branches[i].number == m->branches[k].number ||
            (m->verdict == VERDICT_STAGED && strcmp(m->branches[i].resource, m->branches[k].resource) == 0);
 }
 
-static bool well_formed(const struct wire_decide *m)
+/* Returns why the request makes no sense; NULL: it does. */
+static const char *why_malformed(const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches; i++)
         for (size_t k = 0; k < i; k++)
             if (same_branch(m, i, k))
-                return false;
-    return m->id.sequence > 0 && m->id.sequence != TXID_TRIAL &&
-           (m->verdict != VERDICT_STAGED || may_be_staged(m));
+                return "two branches have the same number, or two staged ones the same resource";
+    if (m->id.sequence == 0 || m->id.sequence == TXID_TRIAL)
+        return "the transaction has no number";
+    if (m->verdict == VERDICT_STAGED && !may_be_staged(m))
+        return "only a transaction whose branches are all direct can be staged";
+    return NULL;
 }
 
-/* Directly after a change of leaders agents may not have found this one yet; they have as long as a vote. */
+/* Right after a change of leaders, living agents may not have found the new one yet. They get as long as an
+ * agent may be silent. */
 static bool agents_known(const struct driver *d)
 {
     return d->now - d->leading_since >= d->options.agent_timeout_ms;
 }
 
-/* Whose agents end no session of an application's. */
+/* Agents of these kinds never end an application's session, so they cannot settle a staged branch. */
 static bool never_settles(const char *kind)
 {
     return strcmp(kind, "mariadb") == 0 || strcmp(kind, KIND_SERVICE) == 0;
 }
 
-/* Sets the reason where the commit cannot be granted. */
+/* Sets a reason if the commit cannot be granted. */
 static void check(struct driver *d, struct flight *f, const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches && f->reason == NULL; i++) {
@@ -155,7 +170,8 @@ static void check(struct driver *d, struct flight *f, const struct wire_decide *
     }
 }
 
-/* What its branches brought to be staged is no proof of an outcome. */
+/* The proofs that come with a stage only name database sessions. They prove no outcome, so the record of the
+ * abort must not have them. */
 static void refuse(struct flight *f)
 {
     for (size_t i = 0; f->commit.verdict == VERDICT_STAGED && i < f->commit.n; i++)
@@ -188,6 +204,7 @@ void decide_request(struct driver *d, const struct reply_to *from, const struct 
 {
     struct lease *lease = sessions_touch(d, m->id.session, m->id.nonce);
     struct flight *f;
+    struct tx_error e;
 
     crash_point(CRASH_COORD_COMMIT_RECEIVED);
     if (!driver_ours(d, &m->id)) {
@@ -201,20 +218,13 @@ void decide_request(struct driver *d, const struct reply_to *from, const struct 
         join(d, f, from, m);
     else if (answer_from_ledger(d, from, &m->id))
         return;
-    else if (!well_formed(m))
-        driver_reply_error(
-            d, from, TX_EINVAL,
-            "a branch's number is used twice, or the transaction has none, or one is to be staged "
-            "that has other branches than direct ones");
+    else if (why_malformed(m) != NULL)
+        driver_reply_error(d, from, TX_EINVAL, "%s", why_malformed(m));
     else if (flights_full(d))
         driver_reply_error(d, from, TX_EBUSY, "%zu transactions are under way, and that is the limit",
                            d->options.max_transactions);
-    else if (lease != NULL && owners_full(d, lease->owner))
-        driver_reply_error(
-            d, from, TX_EBUSY,
-            "%zu transactions of client %s are under way, and it may have no more than it leaves to "
-            "all others",
-            lease->owner->flights, lease->owner->name);
+    else if (shares_check(d, lease != NULL ? lease->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
+        driver_reply_error(d, from, e.code, "%s", e.msg);
     else
         start(d, from, m);
 }
@@ -229,6 +239,8 @@ void decide_answer_outcome(struct driver *d, const struct reply_to *to, const st
     struct wire_message answer = {.type = WIRE_OUTCOME_IS};
     enum standing standing = ledger_outcome(d->ledger, id);
 
+    if (standing == STANDING_FORGOTTEN && moments_knows(d, id))
+        standing = STANDING_ABORT;
     if (!driver_ours(d, id) || standing == STANDING_FOREIGN) {
         driver_reply_error(d, to, TX_ENOTFOUND, "no such transaction was ever begun in this group");
         return;
@@ -251,7 +263,7 @@ bool decide_outcome_for_ever(struct driver *d, const struct reply_to *from, cons
 void decide_outcome(struct driver *d, const struct reply_to *from, const struct wire_outcome *m)
 {
     if (d->n_members < 2)
-        decide_answer_outcome(d, from, &m->id); /* nobody else could have decided */
+        decide_answer_outcome(d, from, &m->id); /* there is no other node that could have decided */
     else if (!decide_outcome_for_ever(d, from, m))
         lookups_add(d, from, &m->id);
 }

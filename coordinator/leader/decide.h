@@ -1,13 +1,14 @@
-/* decide: requests about a transaction: DECIDE and OUTCOME. Called by driver; calls flights and sessions. */
+/* decide: requests about one transaction: DECIDE and OUTCOME. */
 #ifndef ASSENT_DECIDE_H
 #define ASSENT_DECIDE_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
 void decide_request(struct driver *d, const struct reply_to *from, const struct wire_decide *m);
-/* Where the applied log has the verdict, whoever leads: answers it. False: it has not, and nothing is sent. */
+/* Answers if the applied log contains the decision, which never changes; any node may do so. Otherwise it
+ * sends nothing and returns false. */
 bool decide_outcome_for_ever(struct driver *d, const struct reply_to *from, const struct wire_outcome *m);
-/* As the ledger has it now. */
+/* Answers with the outcome that the ledger has now. */
 void decide_answer_outcome(struct driver *d, const struct reply_to *to, const struct txid *id);
 void decide_outcome(struct driver *d, const struct reply_to *from, const struct wire_outcome *m);
 

@@ -1,112 +1,24 @@
-/* driver: see driver.h. What it is made of: driver_internal.h. */
+/* driver: see driver.h; driver_internal.h lists its parts. */
 #include "coordinator/leader/base/driver.h"
 
-#include <stdarg.h>
-#include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "coordinator/leader/agents/agents.h"
 #include "coordinator/leader/agents/asks.h"
-#include "coordinator/leader/decide.h"
+#include "coordinator/leader/agents/seats.h"
 #include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/nodes.h"
+#include "coordinator/leader/base/trust.h"
+#include "coordinator/leader/decide.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
 #include "coordinator/leader/flights/lookups.h"
-#include "coordinator/leader/base/nodes.h"
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/flights/moments.h"
+#include "coordinator/leader/identities.h"
+#include "coordinator/leader/reports.h"
 #include "coordinator/leader/sessions.h"
-#include "coordinator/leader/base/trust.h"
 
-/* What all parts use */
-
-bool driver_ours(struct driver *d, const struct txid *id)
-{
-    if (id->group == d->group)
-        return true;
-    d->counters.strangers++;
-    d->counters.stranger_group = id->group;
-    return false;
-}
-
-void *driver_alloc(size_t n, size_t size)
-{
-    void *p = calloc(n, size);
-
-    if (p == NULL)
-        memory_gone("what the leader keeps");
-    return p;
-}
-
-uint64_t driver_wall(const struct driver *d)
-{
-    return d->wall + (d->now - d->wall_seen);
-}
-
-static void send_entry(struct driver *d)
-{
-    size_t len;
-    uint8_t *data;
-
-    if (d->entry.failed)
-        memory_gone("an entry of the log");
-    data = buf_detach(&d->entry, &len);
-    d->n_records = 0;
-    d->ops.propose(d->ops.ctx, data, len, d->ticket++);
-}
-
-uint64_t driver_log(struct driver *d, struct record *r)
-{
-    r->at_ms = driver_wall(d);
-    if (d->n_records > 0 && d->entry.len > ENTRY_LIMIT)
-        send_entry(d);
-    if (d->n_records++ == 0)
-        record_begin(&d->entry);
-    record_append(&d->entry, r);
-    return d->ticket;
-}
-
-uint64_t driver_barrier(struct driver *d)
-{
-    if (d->n_records++ == 0)
-        record_begin(&d->entry);
-    return d->ticket;
-}
-
-void driver_lazily(struct driver *d)
-{
-    if (d->lazy_since == 0)
-        d->lazy_since = d->now + 1; /* 0 says that nothing waits */
-}
-
-void driver_reply(struct driver *d, const struct reply_to *to, const struct wire_message *m)
-{
-    d->counters.answers++;
-    d->counters.agent_answers += m->type == WIRE_WORK || m->type == WIRE_LOCATED;
-    d->ops.reply(d->ops.ctx, to, m);
-}
-
-void driver_reply_error(struct driver *d, const struct reply_to *to, int code, const char *format, ...)
-{
-    struct wire_message m = {.type = WIRE_ERROR};
-    char text[TEXT_LIMIT + 1];
-    va_list args;
-
-    va_start(args, format);
-    vsnprintf(text, sizeof text, format, args);
-    va_end(args);
-    m.error = (struct wire_error){.code = code, .text = text};
-    if (code == TX_ENOTLEADER && !d->leading && *driver_leader(d) != '\0')
-        m.error.leader = driver_leader(d);
-    driver_reply(d, to, &m);
-}
-
-void driver_reply_unknown(struct driver *d, const struct reply_to *to)
-{
-    driver_reply_error(d, to, TX_EUNKNOWN, "it is not known whether the log has taken it; ask again");
-}
-
-/* Begin and end */
+/* Creation and end */
 
 static void set_defaults(struct driver_options *o)
 {
@@ -150,12 +62,13 @@ int driver_new(struct driver **out, uint64_t group, const struct driver_options 
     return 0;
 }
 
-/* Everything but the ledger. */
+/* Clears everything but the ledger. */
 static void clear(struct driver *d, bool tell)
 {
     flights_clear(d, tell);
     sessions_clear(d, tell);
     found_clear(d);
+    moments_clear(d);
     asks_clear(d, tell);
     lookups_clear(d, tell);
     agents_clear(d, tell);
@@ -199,6 +112,17 @@ static void not_leading(struct driver *d, const struct reply_to *from)
                            (unsigned long long)d->options.node_id);
 }
 
+static void take_pull(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                      const struct wire_pull *m)
+{
+    struct known_agent *a = agents_heard(d, caller, from, m);
+
+    if (a == NULL)
+        return;
+    reports_take(d, a, caller, m);
+    agents_wait(d, a, from, m);
+}
+
 void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m)
 {
@@ -229,8 +153,11 @@ void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct 
     case WIRE_LOCATE:
         agents_locate(d, from, &m->locate);
         break;
+    case WIRE_IDENTIFY:
+        identities_ask(d, from, m->locate.resource);
+        break;
     case WIRE_PULL:
-        agents_pull(d, caller, from, &m->pull);
+        take_pull(d, caller, from, &m->pull);
         break;
     default:
         driver_reply_error(d, from, TX_EPROTO, "a coordinator takes no %s", wire_type_name(m->type));
@@ -251,6 +178,7 @@ void driver_tick(struct driver *d, uint64_t now, uint64_t wall)
     sessions_tick(d);
     flights_tick(d);
     found_tick(d);
+    moments_tick(d);
     asks_tick(d);
     agents_tick(d);
     trust_tick(d);
@@ -267,7 +195,9 @@ void driver_flush(struct driver *d, uint64_t now)
         flights_flush(d);
     }
     if (d->n_records > 0)
-        send_entry(d);
+        driver_propose(d);
+    if (d->nodes_changed)
+        sessions_list_nodes(d);
     agents_flush(d);
 }
 
@@ -304,7 +234,7 @@ static void count(struct driver *d, const struct record *r, const struct ledger_
     }
 }
 
-/* What the leader does about a record that is applied now. */
+/* Does what the leader must do about a record that was just applied. */
 static void follow_up(struct driver *d, const struct record *r, const struct ledger_result *result)
 {
     switch (r->type) {
@@ -319,6 +249,7 @@ static void follow_up(struct driver *d, const struct record *r, const struct led
         flights_decided(d, r, result);
         break;
     case RECORD_END:
+        found_ended(d, r);
         flights_ended(d, r);
         break;
     case RECORD_HEURISTIC:
@@ -337,13 +268,20 @@ static void follow_up(struct driver *d, const struct record *r, const struct led
     case RECORD_DROP_SESSION:
     case RECORD_ACKNOWLEDGE:
     case RECORD_FORGET:
+        break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:
+        d->nodes_changed = true;
         break;
     case RECORD_ADD_KEY:
+        d->nodes_changed = d->nodes_changed || (r->key.roles & ROLE_COORDINATOR) != 0;
         agents_keys_changed(d);
         break;
+    case RECORD_GRANT_KEY:
+        agents_granted(d, r->key.name);
+        break;
     case RECORD_REVOKE_KEY:
+        d->nodes_changed = true;
         sessions_revoked(d);
         agents_revoked(d, r->key.key);
         break;
@@ -389,7 +327,7 @@ void driver_proposed(struct driver *d, uint64_t now, uint64_t ticket, bool commi
     }
     trust_proposed(d, ticket, committed);
     asks_proposed(d, ticket, committed);
-    lookups_proposed(d, ticket, committed);
+    lookups_proposed(d, ticket, committed, decide_answer_outcome);
 }
 
 void driver_snapshot(const struct driver *d, struct buf *out)
@@ -411,9 +349,9 @@ static bool adopt_one(void *arg, const struct decision *decision)
     return true;
 }
 
-void driver_role(struct driver *d, uint64_t now, bool leading, uint64_t leader_id)
+void driver_role(struct driver *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id)
 {
-    d->now = now;
+    set_time(d, now, wall);
     d->leader_id = leader_id;
     if (leading == d->leading)
         return;
@@ -429,7 +367,7 @@ void driver_role(struct driver *d, uint64_t now, bool leading, uint64_t leader_i
     trust_begin(d);
 }
 
-/* For admin */
+/* For operators */
 
 const struct ledger *driver_ledger(const struct driver *d)
 {
@@ -444,15 +382,6 @@ bool driver_leading(const struct driver *d)
 uint64_t driver_leader_id(const struct driver *d)
 {
     return d->leader_id;
-}
-
-const char *driver_leader(const struct driver *d)
-{
-    const struct ledger_node *n = ledger_node(d->ledger, d->leader_id);
-
-    if (d->leader_id != 0 && d->leader_id == d->options.node_id && d->options.address != NULL)
-        return d->options.address;
-    return n != NULL ? n->address : "";
 }
 
 void driver_count(const struct driver *d, struct driver_counters *out)

@@ -1,17 +1,17 @@
-/* driver_operator: what an operator asks the leader to do: resolve, forget, add, alter and remove resources,
- * add and revoke keys, inquire at an agent (driver.h). Called by admin; calls flights, found, agents; asks
- * knows who waits for what.
- */
+/* driver_operator: what operators ask of the leader: resolve and forget transactions; add, alter and remove
+ * resources; add and revoke keys; put a question to an agent. driver.h describes the functions. */
 #include <string.h>
 
 #include "coordinator/leader/agents/agents.h"
 #include "coordinator/leader/agents/asks.h"
+#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/base/key_guard.h"
+#include "coordinator/leader/base/readers.h"
+#include "coordinator/leader/base/trust.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
-#include "coordinator/leader/agents/seats.h"
-#include "coordinator/leader/sessions.h"
 #include "coordinator/leader/flights/staged.h"
-#include "coordinator/leader/base/trust.h"
+#include "coordinator/leader/sessions.h"
 
 static int not_leader(const struct driver *d, struct tx_error *e)
 {
@@ -26,7 +26,7 @@ static int too_many(struct tx_error *e)
     return err_set(e, TX_EBUSY, "%d requests of operators are under way, and that is the limit", ASK_LIMIT);
 }
 
-/* May an operator start another one? */
+/* Returns 0 if an operator may start another request now. */
 static int admit(struct driver *d, uint64_t now, uint64_t wall, struct tx_error *e)
 {
     d->now = d->wall_seen = now;
@@ -38,8 +38,8 @@ static int admit(struct driver *d, uint64_t now, uint64_t wall, struct tx_error 
 
 /* Resolve */
 
-/* Its client may have told the application already; and where it is gone agents find out what it would have
- * said. Only where they cannot, it is an operator's. */
+/* The client may already have told the application that the transaction is committed. If the client is gone,
+ * agents find out what it would have said. An operator may decide only while they have not managed that. */
 static int may_resolve_staged(const struct driver *d, const struct txid *id, struct tx_error *e)
 {
     const struct flight *f = flights_find(d, id->session, id->sequence);
@@ -53,7 +53,8 @@ static int may_resolve_staged(const struct driver *d, const struct txid *id, str
     return TX_OK;
 }
 
-/* What an operator may decide is in doubt: prepared somewhere, undecided, and not being worked on. */
+/* An operator may decide a transaction that is in doubt: it is prepared somewhere, has no decision, and
+ * nobody is working on it. */
 static int may_resolve(const struct driver *d, const struct txid *id, size_t n_found, struct tx_error *e)
 {
     const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
@@ -111,6 +112,29 @@ int driver_resolve(struct driver *d, uint64_t now, uint64_t wall, const struct t
 
 /* Forget */
 
+/* Returns whether the transaction was staged in the backup and has no prepared branch any more. Then it was
+ * finished in the part of the log that is lost. */
+static bool is_leftover(const struct driver *d, const struct txid *id, const struct decision *decision)
+{
+    return decision->verdict == VERDICT_STAGED && ledger_branch_standing(d->ledger, id) == STANDING_LOST &&
+           flights_find(d, id->session, id->sequence) == NULL && found_of(d, id) == NULL;
+}
+
+/* Removes the record by logging an abort and its end: in an ended session, the record of an abort goes as
+ * soon as it has ended. Both records must be in one log entry, so that nobody can be told that the
+ * transaction was aborted. */
+static uint64_t drop_leftover(struct driver *d, const struct txid *id)
+{
+    struct record decide = {.type = RECORD_DECIDE, .session = id->session, .sequence = id->sequence};
+    struct record end = {.type = RECORD_END, .session = id->session, .sequence = id->sequence};
+
+    decide.decide.verdict = VERDICT_ABORT;
+    decide.decide.origin = ORIGIN_OPERATOR;
+    driver_keep_together(d);
+    (void)driver_log(d, &decide);
+    return driver_log(d, &end);
+}
+
 int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, driver_done_cb done,
                   void *arg, struct tx_error *e)
 {
@@ -122,13 +146,17 @@ int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct tx
         return rc;
     if (decision == NULL || ledger_branch_standing(d->ledger, id) == STANDING_FOREIGN)
         return err_set(e, TX_ENOTFOUND, "no decision of this transaction stands");
+    if (is_leftover(d, id, decision)) {
+        (void)asks_add(d, drop_leftover(d, id), done, arg);
+        return 0;
+    }
     if (decision->heuristic == HEURISTIC_NONE)
         return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record goes by itself");
     asks_add(d, driver_log(d, &r), done, arg)->stands = decision->verdict;
     return 0;
 }
 
-/* What is not finished */
+/* Unfinished branches of a resource */
 
 static bool has_branch_in(const struct decision *decision, const char *resource)
 {
@@ -139,15 +167,19 @@ static bool has_branch_in(const struct decision *decision, const char *resource)
 }
 
 struct unfinished_search {
+    const struct ledger *ledger;
     const char *resource;
     const struct decision *seen;
 };
 
+/* Skips transactions that were staged before a restore. Nobody waits for them, and the operator says that the
+ * resource is gone. */
 static bool search_unfinished(void *arg, const struct decision *decision)
 {
     struct unfinished_search *s = arg;
 
-    if (!decision->ended && has_branch_in(decision, s->resource))
+    if (!decision->ended && ledger_branch_standing(s->ledger, &decision->id) != STANDING_LOST &&
+        has_branch_in(decision, s->resource))
         s->seen = decision;
     return s->seen == NULL;
 }
@@ -161,11 +193,11 @@ static const struct flight *flight_in(const struct driver *d, const char *resour
     return NULL;
 }
 
-/* A living agent's that serves it by its own configuration, or (`prepared`) has seen branches prepared in it.
- */
+/* Finds a living agent that speaks against removing the resource: it serves it by its own configuration or,
+ * if `prepared`, has seen prepared branches in it. */
 static const struct seat *seat_in_way(const struct driver *d, const char *resource, bool prepared)
 {
-    const struct served *s;
+    const struct served_resource *s;
     const struct seat *seat;
 
     HASH_FIND_STR(d->served, resource, s);
@@ -173,14 +205,14 @@ static const struct seat *seat_in_way(const struct driver *d, const char *resour
         return NULL;
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        if (agents_alive(d, seat->agent) && (prepared ? seat->in_doubt > 0 : !seat->by_registry))
+        if (driver_hears(d, seat->agent) && (prepared ? seat->in_doubt > 0 : !seat->by_registry))
             return seat;
     }
     return NULL;
 }
 
-/* The one that was seen last: what is finished is forgotten only after a while. Where an agent is there and
- * sees nothing, nothing is. */
+/* Returns the branch that a scan has seen last, because finished branches are forgotten only after a while.
+ * If an agent serves the resource and sees no prepared branches, there are none. */
 static const struct found *found_in(const struct driver *d, const char *resource)
 {
     const struct found *last = NULL;
@@ -194,11 +226,11 @@ static const struct found *found_in(const struct driver *d, const char *resource
     return last;
 }
 
-/* A transaction with a branch in the resource that is not finished: decided, being decided, or only seen
- * prepared. NULL: there is none. */
+/* Returns a transaction with an unfinished branch in the resource: one that is decided, being decided, or
+ * only seen prepared. NULL if there is none. */
 static const struct txid *unfinished_in(const struct driver *d, const char *resource)
 {
-    struct unfinished_search search = {.resource = resource};
+    struct unfinished_search search = {.ledger = d->ledger, .resource = resource};
     const struct flight *flight = flight_in(d, resource);
     const struct found *found = found_in(d, resource);
 
@@ -257,7 +289,7 @@ int driver_alter_resource(struct driver *d, uint64_t now, uint64_t wall,
     return 0;
 }
 
-/* Why it must stay, or 0. */
+/* Returns 0 if the resource can be removed. */
 static int may_remove(const struct driver *d, const char *name, struct tx_error *e)
 {
     const struct seat *seat = seat_in_way(d, name, false);
@@ -316,29 +348,7 @@ static int admit_key_change(struct driver *d, uint64_t now, uint64_t wall, struc
     return rc;
 }
 
-struct key_count {
-    unsigned role;
-    const uint8_t *but; /* not counted; NULL: none */
-    size_t n;
-};
-
-static bool count_key(void *arg, const struct ledger_key *k)
-{
-    struct key_count *c = arg;
-
-    c->n += !k->revoked && (k->roles & c->role) != 0 && (c->but == NULL || !key_equal(k->key, c->but));
-    return true;
-}
-
-static size_t active_keys(const struct driver *d, unsigned role, const uint8_t *but)
-{
-    struct key_count c = {.role = role, .but = but};
-
-    ledger_each_key(d->ledger, count_key, &c);
-    return c.n;
-}
-
-/* How many a ledger holds has a bound, and revoked ones stay in it. */
+/* The ledger holds a limited number of keys, and revoked ones stay in it. */
 static int room_for_key(const struct driver *d, struct tx_error *e)
 {
     struct ledger_counts c;
@@ -367,12 +377,32 @@ static int may_add_key(const struct driver *d, const struct key_entry *entry, st
                        "the name %s has a key with other roles or resources: choose another name, or revoke "
                        "that key first",
                        entry->name);
-    if ((entry->roles & ROLE_COORDINATOR) != 0 && active_keys(d, ROLE_COORDINATOR, NULL) >= NODE_KEY_LIMIT)
+    if ((entry->roles & ROLE_COORDINATOR) != 0 && key_guard_count(d, ROLE_COORDINATOR, NULL) >= NODE_KEY_LIMIT)
         return err_set(e, TX_EBUSY,
                        "%d keys of coordinators are in use, and that is the limit; revoke those of nodes that "
                        "are gone",
                        NODE_KEY_LIMIT);
     return room_for_key(d, e);
+}
+
+/* Returns whether the agent's key exists and may not serve all of these resources yet. */
+static bool lacks_resources(const struct driver *d, const struct key_entry *entry)
+{
+    const struct ledger_key *known = ledger_key(d->ledger, entry->key);
+    char grant[KEY_GRANT_LIMIT + 1];
+
+    return known != NULL && !known->revoked && strcmp(known->name, entry->name) == 0 &&
+           known->roles == entry->roles && (known->roles & ROLE_AGENT) != 0 &&
+           (grant_join(known->grant, entry->grant, grant, NULL) != TX_OK || strcmp(known->grant, grant) != 0);
+}
+
+static int may_grant_key(const struct driver *d, const struct record *r, const struct key_entry *entry,
+                         struct tx_error *e)
+{
+    char grant[KEY_GRANT_LIMIT + 1];
+    int rc = grant_join(ledger_key(d->ledger, entry->key)->grant, entry->grant, grant, e);
+
+    return rc == TX_OK ? readers_check(d, record_version(r), e) : rc;
 }
 
 static void log_key_change(struct driver *d, struct record *r, const uint8_t key[KEY_SIZE], driver_done_cb done,
@@ -389,64 +419,27 @@ int driver_add_key(struct driver *d, uint64_t now, uint64_t wall, const struct k
                        .key = {.name = entry->name, .roles = (uint8_t)entry->roles, .grant = entry->grant}};
     int rc = admit_key_change(d, now, wall, e);
 
-    if (rc == 0)
+    if (rc == 0 && lacks_resources(d, entry)) {
+        r.type = RECORD_GRANT_KEY;
+        rc = may_grant_key(d, &r, entry, e);
+    } else if (rc == 0) {
         rc = may_add_key(d, entry, e);
+    }
     if (rc == 0)
         log_key_change(d, &r, entry->key, done, arg);
     return rc;
-}
-
-/* Nobody could add another one without an operator; and who has lost the last key must be able to say so. */
-static int leaves_operators(const struct driver *d, const struct driver_revocation *revocation,
-                            const char *name, struct tx_error *e)
-{
-    if (revocation->force || active_keys(d, ROLE_OPERATOR, revocation->key) > 0)
-        return TX_OK;
-    return err_set(e, TX_EREFUSED,
-                   "this key, of %s, is the last one of an operator: add another first, or force it, and every "
-                   "node will need a new key in its keys file",
-                   name);
-}
-
-/* Which node has which key nobody knows here. But nodes without one cannot speak to the others; and where a
- * majority cannot, nothing is ever committed again, a new key neither. */
-static int leaves_coordinators(const struct driver *d, const struct driver_revocation *revocation,
-                               const char *name, struct tx_error *e)
-{
-    size_t left = active_keys(d, ROLE_COORDINATOR, revocation->key);
-
-    if (left >= d->n_members)
-        return TX_OK;
-    if (left < d->n_members / 2 + 1)
-        return err_set(
-            e, TX_EREFUSED,
-            "without this key, of %s, the group's %zu nodes would have %zu keys, and no majority that "
-            "could commit anything, for good: first add the node's new key",
-            name, d->n_members, left);
-    if (revocation->force)
-        return TX_OK;
-    return err_set(
-        e, TX_EREFUSED,
-        "without this key, of %s, the group's %zu nodes would have %zu keys: first add the node's new "
-        "key, or remove the node (txadmin node remove), or force it",
-        name, d->n_members, left);
 }
 
 static int may_revoke_key(const struct driver *d, const struct driver_revocation *revocation,
                           struct tx_error *e)
 {
     const struct ledger_key *known = ledger_key(d->ledger, revocation->key);
-    int rc = TX_OK;
 
     if (known == NULL)
         return room_for_key(d, e);
     if (known->revoked)
         return err_set(e, TX_EREFUSED, "this key, of %s, is revoked already", known->name);
-    if ((known->roles & ROLE_COORDINATOR) != 0)
-        rc = leaves_coordinators(d, revocation, known->name, e);
-    if (rc == TX_OK && (known->roles & ROLE_OPERATOR) != 0)
-        rc = leaves_operators(d, revocation, known->name, e);
-    return rc;
+    return key_guard(d, known, revocation, e);
 }
 
 int driver_revoke_key(struct driver *d, uint64_t now, uint64_t wall, const struct driver_revocation *revocation,
@@ -467,16 +460,16 @@ int driver_revoke_key(struct driver *d, uint64_t now, uint64_t wall, const struc
     return 0;
 }
 
-/* Inquire */
+/* Questions to agents */
 
 static bool can_answer(const struct driver *d, const struct driver_inquiry *q)
 {
-    const struct agent *a;
+    const struct known_agent *a;
 
     if (q->agent == NULL)
         return seats_first(d, q->resource) != NULL;
     HASH_FIND_STR(d->agents, q->agent, a);
-    return a != NULL && agents_alive(d, a);
+    return a != NULL && driver_hears(d, a);
 }
 
 int driver_inquire(struct driver *d, uint64_t now, const struct driver_inquiry *q, driver_answer_cb answer,
@@ -510,7 +503,7 @@ const char *driver_local_agent(struct driver *d, uint64_t now, const char *resou
 void driver_each_agent(struct driver *d, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg)
 {
-    const struct served *s;
+    const struct served_resource *s;
     const struct seat *seat;
 
     d->now = now;
@@ -519,7 +512,7 @@ void driver_each_agent(struct driver *d, uint64_t now, const char *resource,
         return;
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        if (agents_alive(d, seat->agent))
+        if (driver_hears(d, seat->agent))
             f(arg, seat->agent->name);
     }
 }

@@ -1,20 +1,21 @@
-/* driver_view: what the leader knows, for admin's lists: transactions, resources, sessions' silence (driver.h).
- * Reads driver's tables and the ledger; changes nothing but counts that are made for a view. */
+/* driver_view: lists for operators what the leader knows: transactions, resources, silent sessions. driver.h
+ * describes the functions. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/leader/agents/agents.h"
+#include "coordinator/leader/agents/denials.h"
+#include "coordinator/leader/agents/namesakes.h"
+#include "coordinator/leader/agents/seats.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
-#include "coordinator/leader/agents/namesakes.h"
-#include "coordinator/leader/agents/seats.h"
 #include "coordinator/leader/view_next.h"
 
 /* Branches */
 
-/* As the ledger knows the branch; NULL: it does not. */
+/* Returns the branch as it is in the ledger, or NULL. */
 static const struct decision_branch *recorded(const struct view *v, uint16_t number)
 {
     for (size_t i = 0; v->decision != NULL && i < v->decision->n_branches; i++)
@@ -42,13 +43,13 @@ static const char *branch_state(const struct view *v, const struct commit_branch
     bool commit = v->flight->commit.verdict == VERDICT_COMMIT;
 
     switch ((enum commit_branch_state)b->state) {
-    case BRANCH_PREPARING:
+    case BRANCH_VOTING:
         return "preparing";
-    case BRANCH_PREPARED:
+    case BRANCH_VOTED_YES:
         return b->kind == BRANCH_REMOTE ? "voted yes" : "prepared";
-    case BRANCH_READ_ONLY:
+    case BRANCH_VOTED_READ_ONLY:
         return "read-only";
-    case BRANCH_REFUSED:
+    case BRANCH_VOTED_NO:
         return "rolled back";
     case BRANCH_FINISHING:
         if (heuristic != HEURISTIC_NONE)
@@ -121,8 +122,8 @@ static const char *found_state(const struct view *v)
     return v->standing == STANDING_COMMIT ? "committing" : "rolling back";
 }
 
-/* What scans saw: the age of a branch that is known, or a branch that is not. A sighting from before it was
- * finished tells nothing. */
+/* Adds what agents' scans saw: the age of a branch that is listed already, or a branch that is not. Skips
+ * finished branches, because the scan saw them before they were finished. */
 static void add_found_branches(struct view *v)
 {
     for (const struct found *f = found_of(v->d, &v->t.id); f != NULL; f = f->next) {
@@ -171,7 +172,7 @@ static void set_decided(struct view *v)
         v->t.state = decision->verdict == VERDICT_COMMIT ? "committing" : "aborting";
 }
 
-/* A node that does not lead knows no more. */
+/* Only the leader has a flight; other nodes know no more than "staged". */
 static void set_staged(struct view *v)
 {
     v->t.state = v->flight != NULL ? commit_state_name(v->flight->commit.state) : "staged";
@@ -198,7 +199,7 @@ static void set_undecided(struct view *v)
             v->t.age_ms = v->branches[i].prepared_ms;
 }
 
-/* False: nothing is known of it. */
+/* Returns false if nothing is known of the transaction. */
 static bool view_make(struct view *v, const struct txid *id)
 {
     v->t = (struct driver_transaction){.id = *id, .branches = v->branches};
@@ -227,6 +228,7 @@ static bool view_make(struct view *v, const struct txid *id)
         set_decided(v);
     else
         set_undecided(v);
+    v->t.left_to_operator = v->standing == STANDING_LOST && v->flight == NULL;
     view_next(v);
     return v->flight != NULL || v->decision != NULL || v->t.n_branches > 0;
 }
@@ -318,7 +320,7 @@ void driver_each_transaction(struct driver *d, uint64_t now, uint64_t wall, cons
 
 static void count_unfinished(struct driver *d)
 {
-    struct served *s, *next;
+    struct served_resource *s, *next;
     struct flight *f, *next_flight;
 
     HASH_ITER(hh, d->served, s, next)
@@ -330,7 +332,7 @@ static void count_unfinished(struct driver *d)
         for (size_t i = 0; i < f->commit.n; i++) {
             const struct commit_branch *b = &f->commit.branches[i];
 
-            if (b->state != BRANCH_PREPARING && b->state != BRANCH_FINISHING)
+            if (b->state != BRANCH_VOTING && b->state != BRANCH_FINISHING)
                 continue;
             HASH_FIND_STR(d->served, b->resource, s);
             if (s != NULL)
@@ -346,28 +348,30 @@ struct resource_walk {
     void *arg;
 };
 
-/* What its agent says of it; where all is well there, what is wrong with it at another one. */
-static void tell_error(const struct driver *d, const struct served *s, const struct seat *seat,
+/* Sets the error that this agent reports. If it reports none, takes the error of another agent that could not
+ * open the resource. */
+static void tell_error(const struct driver *d, const struct served_resource *s, const struct seat *seat,
                        struct driver_resource *r)
 {
     const struct seat *other;
 
-    r->error = seat->error[0] != '\0' ? seat->error : NULL;
+    if (seat->error[0] != '\0')
+        r->error = seat->error;
     DL_FOREACH2(s->seats, other, mate_next)
     {
-        if (r->error == NULL && !other->fit && agents_alive(d, other->agent) && other->error[0] != '\0')
+        if (r->error == NULL && !other->fit && driver_hears(d, other->agent) && other->error[0] != '\0')
             r->error = other->error;
     }
 }
 
-static uint32_t count_agents(const struct driver *d, const struct served *s)
+static uint32_t count_agents(const struct driver *d, const struct served_resource *s)
 {
     const struct seat *seat;
     uint32_t n = 0;
 
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        n += agents_alive(d, seat->agent) && seat->fit;
+        n += driver_hears(d, seat->agent) && seat->fit;
     }
     return n;
 }
@@ -375,15 +379,16 @@ static uint32_t count_agents(const struct driver *d, const struct served *s)
 static bool tell_resource(const struct resource_walk *w, struct driver_resource *r)
 {
     const struct seat *seat;
-    const struct served *s;
+    const struct served_resource *s;
 
+    r->denied = r->error = denials_why(w->d, r->name);
     HASH_FIND_STR(w->d->served, r->name, s);
     if (s == NULL)
         return w->f(w->arg, r);
     r->unfinished = s->unfinished;
     seat = seats_first_of(w->d, s);
     if (seat == NULL)
-        seat = s->seats; /* none is alive, or fit: the one that was first */
+        seat = s->seats; /* no agent is alive and fit, so this shows the one that came first */
     if (seat != NULL) {
         r->agent = seat->agent->name;
         r->address = seat->agent->address[0] != '\0' ? seat->agent->address : NULL;
@@ -415,16 +420,35 @@ static bool walk_resource(void *arg, const struct ledger_resource *resource)
     return tell_resource(arg, &r);
 }
 
-/* Names that agents are to serve and nobody has declared. */
+/* Lists names that agents want to serve by the registry, and that nobody has declared. */
 static void walk_undeclared(struct resource_walk *w)
 {
-    const struct served *s, *next;
+    const struct served_resource *s, *next;
 
     HASH_ITER(hh, w->d->served, s, next)
     {
         struct driver_resource r = {.name = s->name};
 
         if (s->seats == NULL || !s->seats->by_registry || ledger_resource(w->d->ledger, s->name) != NULL)
+            continue;
+        if (!tell_resource(w, &r))
+            return;
+    }
+}
+
+/* Lists names that agents offer and may not serve, if no other list has them. */
+static void walk_denied(struct resource_walk *w)
+{
+    const struct denial *n, *next;
+    const struct served_resource *s;
+
+    HASH_ITER(hh, w->d->denials, n, next)
+    {
+        struct driver_resource r = {.name = n->resource};
+
+        HASH_FIND_STR(w->d->served, n->resource, s);
+        if ((s != NULL && s->seats != NULL) || ledger_resource(w->d->ledger, n->resource) != NULL ||
+            denials_why(w->d, n->resource) == NULL)
             continue;
         if (!tell_resource(w, &r))
             return;
@@ -439,13 +463,15 @@ void driver_each_resource(struct driver *d, uint64_t now, bool (*f)(void *arg, c
     d->now = now;
     count_unfinished(d);
     ledger_each_resource(d->ledger, walk_resource, &w);
-    if (d->leading)
+    if (d->leading) {
         walk_undeclared(&w);
+        walk_denied(&w);
+    }
 }
 
 const char *driver_namesake(struct driver *d, uint64_t now)
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
     d->now = now;
     HASH_ITER(hh, d->agents, a, next)
@@ -462,4 +488,9 @@ uint64_t driver_session_silence(const struct driver *d, uint64_t now, uint64_t s
 
     HASH_FIND(hh, d->leases, &session, sizeof session, lease);
     return lease == NULL ? 0 : now - lease->heard_ms;
+}
+
+const char *driver_limit_reached(const struct driver *d, uint64_t now, uint64_t within_ms)
+{
+    return *d->limit != '\0' && now - d->limit_ms < within_ms ? d->limit : NULL;
 }

@@ -4,10 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/access/access.h"
 #include "coordinator/leader/agents/asks.h"
+#include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
+#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 
 static void take_vote(struct driver *d, const struct wire_report *r, enum commit_branch_state vote)
@@ -18,13 +21,13 @@ static void take_vote(struct driver *d, const struct wire_report *r, enum commit
     if (b == NULL || !txid_equal(&f->id, &r->id))
         return;
     if (commit_staged(&f->commit)) {
-        if (vote != BRANCH_READ_ONLY)
+        if (vote != BRANCH_VOTED_READ_ONLY)
             staged_vote(d, f, b, r);
         return;
     }
     if (b->kind != BRANCH_REMOTE)
         return;
-    if (vote == BRANCH_REFUSED && f->commit.state == COMMIT_PREPARING) {
+    if (vote == BRANCH_VOTED_NO && f->commit.state == COMMIT_PREPARING) {
         flights_reason(f, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
                        r->text != NULL ? r->text : "no reason given");
         f->origin = ORIGIN_COORDINATOR;
@@ -32,27 +35,24 @@ static void take_vote(struct driver *d, const struct wire_report *r, enum commit
     flights_do(d, f, commit_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
 }
 
-/* An abort was presumed where the ledger has forgotten: the branch had been seen prepared, and the transaction
- * was committed, acknowledged and dropped before its agent was told to roll it back. */
+/* Returns whether the leader asked for a rollback only because the ledger had forgotten the transaction. That
+ * happens if a scan saw the branch prepared, and the transaction was then committed, acknowledged and dropped
+ * before the agent was asked. */
 static bool was_forgotten(const struct driver *d, const struct wire_report *r, enum heuristic kind)
 {
     return kind == HEURISTIC_COMMIT && ledger_outcome(d->ledger, &r->id) == STANDING_FORGOTTEN;
 }
 
-/* Of a branch that no flight takes care of. An outcome of a transaction that may still become either is
- * nobody's to report. What an operator must look at has a bound: agents can name transactions of sessions that
- * are gone without end. */
+/* Logs the heuristic outcome of a branch that no flight handles. A transaction without a decision has no
+ * heuristic outcome yet. The number of these records is limited, because an agent could name transactions of
+ * ended sessions without end. */
 static void log_heuristic(struct driver *d, const struct wire_report *r, enum heuristic kind)
 {
     enum standing standing = ledger_branch_standing(d->ledger, &r->id);
     struct record record = {.type = RECORD_HEURISTIC, .session = r->id.session, .sequence = r->id.sequence};
-    struct ledger_counts c;
 
-    ledger_count(d->ledger, &c);
-    if (c.heuristic >= d->options.max_transactions)
-        return;
-    if (standing == STANDING_FOREIGN || standing == STANDING_OPEN || standing == STANDING_LOST ||
-        was_forgotten(d, r, kind))
+    if (!shares_keep_heuristic(d, r->resource) || standing == STANDING_FOREIGN || standing == STANDING_OPEN ||
+        standing == STANDING_LOST || was_forgotten(d, r, kind))
         return;
     record.heuristic.branch = r->branch;
     record.heuristic.kind = (uint8_t)kind;
@@ -61,7 +61,7 @@ static void log_heuristic(struct driver *d, const struct wire_report *r, enum he
     (void)driver_log(d, &record);
 }
 
-/* The flight in this state whose branch, in that one, the report is about. */
+/* Finds the flight and the branch that the report is about; NULL if either is in another state. */
 static struct flight *flight_in(const struct driver *d, const struct wire_report *r, enum commit_state state,
                                 enum commit_branch_state branch, struct commit_branch **b)
 {
@@ -90,8 +90,33 @@ static void take_heuristic(struct driver *d, const struct wire_report *r, enum h
     (void)found_done(d, &r->id, r->branch, r->resource);
 }
 
-/* As asked, or, though nobody asked for it, against the decision: then it is heuristic. What an operator
- * decided is heuristic in any case, and stays visible (docs/architecture.md, «Recovery»). */
+static bool is_hazard(const struct driver *d, const struct wire_report *r)
+{
+    const struct decision *decision = ledger_decision(d->ledger, r->id.session, r->id.sequence);
+
+    for (size_t i = 0; decision != NULL && txid_equal(&decision->id, &r->id) && i < decision->n_branches; i++) {
+        const struct decision_branch *b = &decision->branches[i];
+
+        if (b->number == r->branch && strcmp(b->resource, r->resource) == 0)
+            return b->heuristic == HEURISTIC_HAZARD;
+    }
+    return false;
+}
+
+/* Handles the end of a hazard. Another server had answered in place of the branch's own, so the branch was
+ * reported as a hazard. Now the right server is back and has finished it. The operator still gets a record,
+ * because the application was told of a hazard. */
+static void end_hazard(struct driver *d, const struct wire_report *r, enum heuristic kind)
+{
+    struct wire_report end = *r;
+
+    end.text = kind == HEURISTIC_COMMIT ? "committed in the end" : "rolled back in the end";
+    if (is_hazard(d, r))
+        log_heuristic(d, &end, kind);
+}
+
+/* Handles a finished branch. If it ended against the decision, the outcome is heuristic. If an operator made
+ * the decision, the outcome always counts as heuristic and stays visible (docs/architecture.md, "Recovery"). */
 static void take_finished(struct driver *d, const struct wire_report *r, enum verdict as)
 {
     enum heuristic kind = as == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
@@ -101,13 +126,15 @@ static void take_finished(struct driver *d, const struct wire_report *r, enum ve
     if (found_done(d, &r->id, r->branch, r->resource) && f == NULL)
         d->counters.recovered++;
     if (f == NULL)
-        return;
-    if (f->commit.verdict != as)
+        end_hazard(d, r, kind);
+    else if (f->commit.verdict != as)
         flights_note_heuristic(d, f, b, kind, "finished against the decision");
     else if (f->origin == ORIGIN_OPERATOR)
         flights_note_heuristic(d, f, b, kind, "decided by the operator");
-    else
+    else {
+        flight_cancel(f, b);
         flights_do(d, f, commit_report(&f->commit, b));
+    }
 }
 
 static void take_stuck(struct driver *d, const struct wire_report *r)
@@ -116,12 +143,15 @@ static void take_stuck(struct driver *d, const struct wire_report *r)
     struct flight *f = finishing(d, r, &b);
     struct found *seen = found_get(d, &r->id, r->branch, r->resource);
 
-    if (f == NULL)
-        f = flight_in(d, r, COMMIT_INSPECTING, BRANCH_PREPARING, &b);
+    if (f != NULL)
+        queues_stuck(&flight_errand(f, b)->work);
+    else
+        f = flight_in(d, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
     if (f != NULL)
         flights_problem(f, b, r->text);
     if (seen == NULL)
         return;
+    queues_stuck(&seen->work);
     free(seen->problem);
     seen->problem = NULL;
     if (r->text != NULL) {
@@ -130,19 +160,19 @@ static void take_stuck(struct driver *d, const struct wire_report *r)
     }
 }
 
-void reports_take(struct driver *d, const struct agent *a, const struct wire_report *r)
+static void take(struct driver *d, const struct known_agent *a, const struct wire_report *r)
 {
     if (r->kind != REPORT_ANSWER && !driver_ours(d, &r->id))
         return;
     switch ((enum report_kind)r->kind) {
     case REPORT_PREPARED:
-        take_vote(d, r, BRANCH_PREPARED);
+        take_vote(d, r, BRANCH_VOTED_YES);
         break;
     case REPORT_READ_ONLY:
-        take_vote(d, r, BRANCH_READ_ONLY);
+        take_vote(d, r, BRANCH_VOTED_READ_ONLY);
         break;
     case REPORT_REFUSED:
-        take_vote(d, r, BRANCH_REFUSED);
+        take_vote(d, r, BRANCH_VOTED_NO);
         break;
     case REPORT_COMMITTED:
         take_finished(d, r, VERDICT_COMMIT);
@@ -168,5 +198,14 @@ void reports_take(struct driver *d, const struct agent *a, const struct wire_rep
     case REPORT_ANSWER:
         asks_answered(d, a, r);
         break;
+    }
+}
+
+void reports_take(struct driver *d, const struct known_agent *a, const struct caller *caller,
+                  const struct wire_pull *m)
+{
+    for (size_t i = 0; i < m->n_reports; i++) {
+        if (access_serves(caller, m->reports[i].resource))
+            take(d, a, &m->reports[i]);
     }
 }

@@ -1,10 +1,12 @@
-/* reports: what an agent's PULL carries, one by one, to those whom it concerns: flights, found, inquiries.
- * Called by agents. What is late, double or about something unknown is absorbed. */
+/* reports: passes each report in an agent's PULL to the part that it concerns: flights, found or asks. Late
+ * and duplicate reports, and reports about something unknown, are ignored. */
 #ifndef ASSENT_REPORTS_H
 #define ASSENT_REPORTS_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-void reports_take(struct driver *d, const struct agent *a, const struct wire_report *r);
+/* Skips reports on resources that the caller may not serve. */
+void reports_take(struct driver *d, const struct known_agent *a, const struct caller *caller,
+                  const struct wire_pull *m);
 
 #endif

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/owners.h"
+#include "coordinator/leader/flights/flights.h"
 #include "libtx/shared/log/crash.h"
 
 static struct lease *lease_find(const struct driver *d, uint64_t session)
@@ -18,7 +18,7 @@ static struct lease *lease_find(const struct driver *d, uint64_t session)
     return lease;
 }
 
-/* NULL is allowed. */
+/* `o` may be NULL. */
 static void owner_leave(struct driver *d, struct owner *o)
 {
     if (o == NULL)
@@ -116,12 +116,57 @@ struct lease *sessions_touch(struct driver *d, uint64_t session, uint64_t nonce)
     return lease;
 }
 
+static struct wire_message opened_message(struct driver *d, uint64_t session)
+{
+    return (struct wire_message){.type = WIRE_SESSION, .session = {d->group, session, nodes_list(d)}};
+}
+
+static struct wire_message alive_message(struct driver *d)
+{
+    return (struct wire_message){.type = WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes_list(d)}};
+}
+
+/* Notes that this answer brings the client the list of coordinators. */
+static void note_listed(const struct driver *d, struct lease *lease, const struct reply_to *to, bool opening)
+{
+    lease->nodes_told = d->node_keys_version;
+    lease->listed = *to;
+    lease->listed_at_opening = opening;
+}
+
 static void reply_session(struct driver *d, const struct reply_to *to, uint64_t session)
 {
-    struct wire_message m = {.type = WIRE_SESSION};
+    struct wire_message m = opened_message(d, session);
+    struct lease *lease = lease_find(d, session);
 
-    m.session = (struct wire_session){.group = d->group, .session = session, .nodes = nodes_list(d)};
+    if (lease != NULL)
+        note_listed(d, lease, to, true);
     driver_reply(d, to, &m);
+}
+
+static void reply_heartbeat(struct driver *d, const struct reply_to *to, struct lease *lease)
+{
+    struct wire_message ok = alive_message(d);
+
+    note_listed(d, lease, to, false);
+    driver_reply(d, to, &ok);
+}
+
+/* Answers the last request of each client once more. A client that does not expect this takes it for a
+ * duplicate. Nobody knows whether the answer arrives, so the client counts as informed only after its next
+ * request. */
+void sessions_list_nodes(struct driver *d)
+{
+    struct lease *lease, *next;
+
+    d->nodes_changed = false;
+    HASH_ITER(hh, d->leases, lease, next)
+    {
+        struct wire_message m = lease->listed_at_opening ? opened_message(d, lease->id) : alive_message(d);
+
+        if (lease->listed.len > 0)
+            driver_reply(d, &lease->listed, &m);
+    }
 }
 
 static struct lease *lease_of_nonce(struct driver *d, uint64_t nonce)
@@ -165,7 +210,7 @@ static void opening_free(struct driver *d, struct opening *o)
     free(o);
 }
 
-/* Why no other session may be opened, told to who asked; false: one may. */
+/* Returns whether a limit forbids another session, and then answers so. */
 static bool no_room(struct driver *d, const struct caller *caller, const struct reply_to *from)
 {
     const struct owner *o = caller->key != NULL ? owners_find(d, caller->key) : NULL;
@@ -182,7 +227,7 @@ static bool no_room(struct driver *d, const struct caller *caller, const struct 
     return true;
 }
 
-/* The nonce is that of a session, or of one being opened, which is not the caller's. */
+/* Returns whether the nonce belongs to another client's session, or to one that is being opened. */
 static bool is_anothers(const struct driver *d, const struct caller *caller, const struct lease *lease,
                         const struct opening *o)
 {
@@ -212,7 +257,7 @@ void sessions_open(struct driver *d, const struct caller *caller, const struct r
         lease->heard_ms = d->now;
         reply_session(d, from, lease->id);
     } else if (o != NULL) {
-        o->to = *from; /* the answer to the first request will be this one's */
+        o->to = *from; /* the answer to the first request goes to this one */
     } else if (m->session_timeout_ms == 0 || m->transaction_timeout_ms == 0) {
         driver_reply_error(d, from, TX_EINVAL, "a session's timeouts must not be 0");
     } else if (!no_room(d, caller, from)) {
@@ -220,9 +265,12 @@ void sessions_open(struct driver *d, const struct caller *caller, const struct r
     }
 }
 
-static void reply_not_open(struct driver *d, const struct reply_to *to, uint64_t session)
+void sessions_not_open(struct driver *d, const struct reply_to *to, uint64_t session)
 {
-    driver_reply_error(d, to, TX_ESESSION, "session %llu has expired or is not known",
+    driver_reply_error(d, to, TX_ESESSION,
+                       ledger_session_lost(d->ledger, session)
+                           ? "session %llu is over: it is from before the group was restored from a backup"
+                           : "session %llu has expired or is not known",
                        (unsigned long long)session);
 }
 
@@ -233,18 +281,18 @@ static void stop_heartbeat(struct driver *d, struct lease *lease)
     lease->heartbeat_waits = lease->heartbeat_sent = false;
 }
 
-/* Answered when what it tells is logged: the client then forgets it. */
+/* The answer waits until the acknowledgements are in the log, because the client forgets them when it gets
+ * the answer. */
 void sessions_heartbeat(struct driver *d, const struct reply_to *from, const struct wire_heartbeat *m)
 {
     struct lease *lease = sessions_touch(d, m->session, m->nonce);
-    struct wire_message ok = {.type = WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes_list(d)}};
 
     if (lease == NULL) {
-        reply_not_open(d, from, m->session);
+        sessions_not_open(d, from, m->session);
         return;
     }
     if (!sessions_news(d, lease, &m->news)) {
-        driver_reply(d, from, &ok);
+        reply_heartbeat(d, from, lease);
         return;
     }
     if (!lease->heartbeat_waits)
@@ -263,7 +311,7 @@ void sessions_close(struct driver *d, const struct reply_to *from, const struct 
 
     if (lease == NULL) {
         if (s != NULL && s->state == SESSION_OPEN)
-            reply_not_open(d, from, m->session); /* another's */
+            sessions_not_open(d, from, m->session); /* the session belongs to somebody else */
         else
             driver_reply(d, from, &closed);
         return;
@@ -337,7 +385,7 @@ void sessions_ended(struct driver *d, uint64_t session)
     if (lease->closing)
         driver_reply(d, &lease->closer, &closed);
     if (lease->heartbeat_waits)
-        reply_not_open(d, &lease->heartbeat, session);
+        sessions_not_open(d, &lease->heartbeat, session);
     lease_free(d, lease);
 }
 
@@ -356,19 +404,18 @@ void sessions_revoked(struct driver *d)
 
 void sessions_proposed(struct driver *d, uint64_t ticket)
 {
-    struct wire_message ok = {.type = WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes_list(d)}};
     struct lease *lease, *next;
 
     DL_FOREACH_SAFE2(d->heartbeats, lease, next, beat_next)
     {
         if (!lease->heartbeat_sent || lease->heartbeat_ticket != ticket)
             continue;
-        driver_reply(d, &lease->heartbeat, &ok);
+        reply_heartbeat(d, &lease->heartbeat, lease);
         stop_heartbeat(d, lease);
     }
 }
 
-/* Whoever asked asks again; what was told is told again with it. */
+/* The callers ask again, and send their acknowledgements with that again. */
 void sessions_lost(struct driver *d, uint64_t ticket)
 {
     struct lease *lease, *next;
@@ -396,8 +443,9 @@ void sessions_lost(struct driver *d, uint64_t ticket)
 
 /* Time */
 
-/* Those whose time is over; and the oldest that left nothing behind, where more have ended than may be open: a
- * client that dies and comes back all day must not fill the ledger. */
+/* Drops a session whose retention time is over. If more sessions have ended than may be open, it also drops
+ * the oldest ones that left no decisions. Otherwise a client that keeps dying and coming back would fill the
+ * ledger. */
 static bool drop_one(void *arg, const struct session *s)
 {
     struct driver *d = arg;
@@ -426,7 +474,8 @@ static void look_at_ended(struct driver *d)
     ledger_each_session(d->ledger, drop_one, d);
 }
 
-/* This process stood still, and what it has not heard says nothing about its clients. */
+/* This process was stopped for a while. So it has heard from no client, which does not mean that they are
+ * gone. */
 void sessions_refresh(struct driver *d)
 {
     struct lease *lease, *next;

@@ -1,7 +1,8 @@
-/* sessions: which clients live, by what this leader hears of them; opening, closing, expiry, retention; and the
- * news that clients tell by the way.
+/* sessions: which clients are alive, judged by when this leader last heard from them. It opens, closes and
+ * expires sessions, and drops them after the retention time.
  *
- * Called by driver (requests, applied records, time) and decide; calls flights.
+ * Clients attach news to their requests: the transactions whose direct branches they have finished, and those
+ * that they will not ask about again (acknowledged). That is handled here, too.
  */
 #ifndef ASSENT_SESSIONS_H
 #define ASSENT_SESSIONS_H
@@ -12,25 +13,30 @@ void sessions_open(struct driver *d, const struct caller *caller, const struct r
                    const struct wire_open_session *m);
 void sessions_heartbeat(struct driver *d, const struct reply_to *from, const struct wire_heartbeat *m);
 void sessions_close(struct driver *d, const struct reply_to *from, const struct wire_heartbeat *m);
+/* Answers that the session is over, and why. The client then opens another one. */
+void sessions_not_open(struct driver *d, const struct reply_to *to, uint64_t session);
 
-/* The session's lease, with its timeout begun anew; NULL where it is not open or the nonce is wrong. */
+/* Returns the session's lease and restarts its timeout. Returns NULL if the session is not open or the nonce
+ * is wrong. */
 struct lease *sessions_touch(struct driver *d, uint64_t session, uint64_t nonce);
-/* Takes in what it tells. True: some of it is new and waits to be proposed. */
+/* Handles the client's news. Returns true if acknowledgements of this session wait for the log. */
 bool sessions_news(struct driver *d, struct lease *lease, const struct wire_news *news);
 
-/* A lease for every open session of the ledger. */
+/* Gives every open session of the ledger a lease. */
 void sessions_begin(struct driver *d);
-/* session 0: it was not opened (struct ledger_result). */
+/* session is 0 if it was not opened (struct ledger_result). */
 void sessions_opened(struct driver *d, const struct record *r, uint64_t session);
 void sessions_ended(struct driver *d, uint64_t session);
-/* A key is revoked: ends those that the ledger has just let expire. */
+/* A key was revoked, and the ledger has expired its sessions. This ends their leases. */
 void sessions_revoked(struct driver *d);
-/* Its end is proposed: what is proposed now comes behind it. */
+/* Returns whether the session's end is proposed. Whatever is proposed from now on comes after it in the log. */
 bool sessions_ending(const struct driver *d, uint64_t session);
-/* Every lease begins anew. */
+/* Sends every client the list of the group's coordinators, because these or their keys have changed. */
+void sessions_list_nodes(struct driver *d);
+/* Restarts the timeout of every lease. */
 void sessions_refresh(struct driver *d);
 void sessions_tick(struct driver *d);
-/* Appends the acknowledgements that wait. */
+/* Adds the waiting acknowledgements to the log entry. */
 void sessions_flush(struct driver *d);
 void sessions_proposed(struct driver *d, uint64_t ticket);
 void sessions_lost(struct driver *d, uint64_t ticket);

@@ -71,7 +71,7 @@ static void next_in_branch(struct view *v, const struct driver_branch *b)
         say(v, "%s %s %s's branch", seat->agent->name, commit ? "commits" : "rolls back", b->resource);
 }
 
-/* False: no branch is left to finish. */
+/* Returns false if no branch is left to finish. */
 static bool next_finish(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
@@ -95,9 +95,8 @@ static void next_in_doubt(struct view *v)
     if (v->standing == STANDING_LOST) {
         txid_format(&v->t.id, id);
         say(v,
-            "its decision, if there was one, is not in the backup: look whether another branch is committed, "
-            "then "
-            "txadmin resolve %s",
+            "waits for an operator: its decision, if there was one, is not in the backup; txadmin resolve %s "
+            "does what follows from its databases",
             id);
     } else if (left == 0)
         say(v, "its timeout of %llu s is over: it is rolled back at the next scan of an agent",
@@ -111,8 +110,8 @@ static void next_in_doubt(struct view *v)
             (unsigned long long)(v->session != NULL ? v->session->session_timeout_ms / 1000 : 0));
 }
 
-/* Its client has its answer with the stage, and tells the coordinator; should that be lost, the rest goes by
- * itself. */
+/* The client got its answer when the transaction was staged, and reports to the coordinator what became of
+ * it. If that report is lost, agents find out. */
 static void next_staged(struct view *v)
 {
     uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;
@@ -125,7 +124,7 @@ static void next_staged(struct view *v)
         (unsigned long long)seconds_left(timeout, v->now - v->flight->since_ms));
 }
 
-/* The first branch of which nothing is known. */
+/* Speaks of the first branch that nothing is known about. */
 static void next_inspected(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
@@ -160,9 +159,9 @@ static void next_of_record(struct view *v)
         return;
     txid_format(&v->t.id, id);
     if (v->t.heuristic != HEURISTIC_NONE)
-        say(v, "waits for an operator: see to the data, then txadmin forget %s", id);
+        say(v, "waits for an operator: repair the data, then run txadmin forget %s", id);
     else if (v->decision != NULL && !v->decision->ended)
-        say(v, "the coordinator writes down that it is finished");
+        say(v, "the coordinator logs that it is finished");
     else if (v->session != NULL && v->session->state == SESSION_OPEN)
         say(v, "waits for the client (session %llu) to acknowledge it; then its record goes",
             (unsigned long long)v->t.id.session);
@@ -177,15 +176,15 @@ void view_next(struct view *v)
     if (state == COMMIT_PREPARING)
         next_vote(v);
     else if (state == COMMIT_STAGING)
-        say(v, "a majority of the coordinators writes down that it is staged");
+        say(v, "a majority of the coordinators logs that it is staged");
     else if (state == COMMIT_STAGED)
         next_staged(v);
     else if (state == COMMIT_INSPECTING)
         next_inspected(v);
     else if (state == COMMIT_DECIDING)
-        say(v, "a majority of the coordinators writes the decision down");
+        say(v, "a majority of the coordinators logs the decision");
     else if (v->standing == STANDING_STAGED)
-        say(v, "its client says what becomes of it, or agents do; the group's leader knows more");
+        say(v, "its client or agents decide it; ask the group's leader for more");
     else if (v->standing != STANDING_LOST && (v->decision != NULL || v->standing == STANDING_ABORT))
         next_of_record(v);
     else

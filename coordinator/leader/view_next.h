@@ -1,12 +1,10 @@
-/* view_next: what will happen next to a transaction, and who does it, in a sentence for its view. Called by
- * driver_view; reads what it has put together, driver's tables and the ledger.
- */
+/* view_next: says in one sentence what will happen next to a transaction, and who does it. */
 #ifndef ASSENT_VIEW_NEXT_H
 #define ASSENT_VIEW_NEXT_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* One transaction as it is put together. */
+/* One transaction, as driver_view puts it together for an operator. */
 struct view {
     struct driver *d;
     uint64_t now, wall;
@@ -19,7 +17,7 @@ struct view {
     char next[512];
 };
 
-/* Sets t.next, from everything else. */
+/* Sets t.next. Everything else must be filled in. */
 void view_next(struct view *v);
 
 #endif

@@ -57,7 +57,7 @@ static int parse(struct backup *b, const char *path, struct tx_error *e)
     magic = cur_u32(&c);
     version = cur_u32(&c);
     if (c.bad || magic != BACKUP_MAGIC)
-        return err_set(e, TX_ECORRUPT, "%s is no backup of txadmin's", path);
+        return err_set(e, TX_ECORRUPT, "%s is not a backup made by txadmin", path);
     if (version > BACKUP_VERSION)
         return err_set(e, TX_EPROTO, "%s has version %u and this program knows up to %d: upgrade it", path,
                        version, BACKUP_VERSION);
@@ -72,14 +72,14 @@ static int parse(struct backup *b, const char *path, struct tx_error *e)
     return TX_OK;
 }
 
-/* What cannot be restored is to be known before the log is begun. */
+/* A backup that cannot be restored must be refused now, before the new group's log begins. */
 static int try_restore(const struct backup *b, const char *path, struct tx_error *e)
 {
     struct ledger *l = ledger_new(b->group);
     int rc = l == NULL ? err_set(e, TX_ENOMEM, "out of memory") : ledger_restore(l, b->ledger, b->len, e);
 
     if (rc == TX_OK && !ledger_may_begin(l))
-        rc = err_set(e, TX_ECORRUPT, "its numbers are none that a group can have come to");
+        rc = err_set(e, TX_ECORRUPT, "its numbers are impossible for any group");
     ledger_free(l);
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", path);
 }

@@ -1,7 +1,7 @@
-/* backup: the ledger in a file. admin makes it for txadmin; restore reads it. Pure but for backup_load().
+/* backup: the ledger in a file. Pure, except for backup_load().
  *
- * Magic, version (u32 each), group, index, length (u64 each), a snapshot of the ledger as of that index of the
- * log, and a checksum (u64) of all before it.
+ * The file has a magic number and a version (u32 each), the group, a log index and a length (u64 each), a
+ * snapshot of the ledger at that index, and a checksum (u64) of everything before it.
  */
 #ifndef ASSENT_BACKUP_H
 #define ASSENT_BACKUP_H
@@ -21,8 +21,8 @@ struct backup {
 
 void backup_make(const struct ledger *l, uint64_t index, struct buf *out);
 
-/* Reads and checks the whole file; the snapshot in it can be restored. TX_EIO, TX_ECORRUPT, TX_EPROTO,
- * TX_ENOMEM; backup_release() in any case. */
+/* Reads and checks the whole file, including whether its snapshot can be restored. TX_EIO, TX_ECORRUPT,
+ * TX_EPROTO, TX_ENOMEM. Call backup_release() in any case. */
 int backup_load(struct backup *b, const char *path, struct tx_error *e);
 void backup_release(struct backup *b);
 

@@ -1,13 +1,15 @@
-/* ledger: see ledger.h. The rules are here; who asks is answered in ledger_read.c, the tables are in
- * ledger_table.c, decisions are made in ledger_decide.c, the keys are in ledger_keys.c, the snapshot is in
- * ledger_snapshot.c.
+/* ledger: see ledger.h. This file applies the records. ledger_decide.c makes decisions, ledger_keys.c handles
+ * keys, ledger_table.c has the tables, ledger_read.c answers questions, and ledger_snapshot.c writes and
+ * reads the whole state.
  *
- * A session's life, and what an absent record of it means:
+ * The life of a session:
  *
  *   (never opened) --open--> OPEN --close--> CLOSED --+-- drop, or no record left --> gone
  *                                \--expire-> EXPIRED -+-- drop, and no record left --> gone
  *
- *                      for a branch   for who asks the outcome
+ * What it means if a transaction has no record:
+ *
+ *                      for a branch   for a question about the outcome
  *   OPEN               open           open
  *   CLOSED, EXPIRED    abort          abort
  *   retention over     abort          forgotten
@@ -15,11 +17,11 @@
  *   acknowledged       abort          forgotten      (in every state above)
  *   never opened       foreign        foreign
  *
- * A record of STAGED is no decision, and stands through all of this until it becomes one.
+ * A staged record is no decision. It stays through all of this until a decision replaces it.
  *
- * An absent record may mean ABORT to a branch, since a record of COMMIT goes only when every branch is
- * resolved; to somebody who asks for the outcome it may mean so only as long as no COMMIT of that session can
- * have gone.
+ * For a branch, a missing record can mean ABORT, because the record of a COMMIT stays until every branch is
+ * finished. For a question about the outcome it means ABORT only as long as no record of a COMMIT in that
+ * session can have been removed.
  */
 #include "coordinator/ledger/ledger.h"
 
@@ -61,7 +63,7 @@ void ledger_free(struct ledger *l)
     free(l);
 }
 
-/* Applying */
+/* Applying records */
 
 static void session_settle(struct ledger *l, struct session_entry *s)
 {
@@ -69,7 +71,8 @@ static void session_settle(struct ledger *l, struct session_entry *s)
         ledger_remove_session(l, s);
 }
 
-/* To be called whenever a decision may have become one that goes. Either may be gone afterwards. */
+/* Removes the decision and its session if they may go. Call it after every change that may permit that; both
+ * can be gone afterwards. */
 static void decision_settle(struct ledger *l, struct decision_entry *e)
 {
     struct session_entry *s = e->session;
@@ -80,8 +83,8 @@ static void decision_settle(struct ledger *l, struct decision_entry *e)
     session_settle(l, s);
 }
 
-/* Repeated while the session is open: the same number, so that a client that lost the answer gets it. It may
- * have been proposed before its owner's key was revoked: none is opened then. */
+/* If the same client repeats the request while the session is open, it gets the same number, because it may
+ * have lost the answer. If its key was revoked after the leader proposed this record, no session is opened. */
 static int apply_open_session(struct ledger *l, uint64_t index, const struct record *r,
                               struct ledger_result *result)
 {
@@ -110,7 +113,7 @@ static int apply_open_session(struct ledger *l, uint64_t index, const struct rec
     return 0;
 }
 
-/* CLOSE and EXPIRE. Unknown or ended already: too late, nothing. */
+/* Applies CLOSE and EXPIRE. Does nothing if the session is unknown or has ended. */
 static int apply_end_session(struct ledger *l, uint64_t index, const struct record *r,
                              struct ledger_result *result)
 {
@@ -125,7 +128,7 @@ static int apply_end_session(struct ledger *l, uint64_t index, const struct reco
     return 0;
 }
 
-/* Unknown, open or dropped already: nothing. */
+/* Does nothing if the session is unknown, open, or dropped already. */
 static int apply_drop_session(struct ledger *l, uint64_t index, const struct record *r,
                               struct ledger_result *result)
 {
@@ -147,7 +150,7 @@ static void acknowledge_one(struct ledger *l, struct decision_entry *e)
         ledger_remove_decision(l, e);
 }
 
-/* Finds the records of a range by whichever is shorter, the range or the session's list. */
+/* Walks through the range or the session's records, whichever is shorter. */
 static void acknowledge_range(struct ledger *l, struct session_entry *s, const struct range *range)
 {
     uint64_t width = range->to - range->from;
@@ -168,7 +171,7 @@ static void acknowledge_range(struct ledger *l, struct session_entry *s, const s
     }
 }
 
-/* Session no longer known: nothing; its numbers cannot be decided anew. */
+/* Does nothing if the session is not known any more: its numbers cannot be decided again anyway. */
 static int apply_acknowledge(struct ledger *l, uint64_t index, const struct record *r,
                              struct ledger_result *result)
 {
@@ -191,7 +194,7 @@ static int apply_acknowledge(struct ledger *l, uint64_t index, const struct reco
     return 0;
 }
 
-/* No record, or one of what is only staged: nothing. */
+/* Does nothing if there is no record, or if the transaction is only staged. */
 static int apply_end(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
 {
     struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);
@@ -214,8 +217,9 @@ static struct decision_branch heuristic_branch(const struct record *r)
                                     .heuristic_text = r->heuristic.text};
 }
 
-/* The transaction has no record: it is ABORT to its branches, so that is what this branch differs from. In an
- * open session this decides it. Where the outcome is no longer known, the record must not claim to know it. */
+/* Makes a record for a transaction that has none. A missing record means ABORT for its branches, so this
+ * branch ended against an ABORT. In an open session, this decides the transaction. If the outcome is no
+ * longer known, the record must not claim to know it. */
 static int heuristic_make(struct ledger *l, uint64_t index, const struct record *r)
 {
     struct session_entry *s = ledger_session_home(l, r);
@@ -242,8 +246,8 @@ static bool is_branch(const struct decision_branch *b, const struct record *r)
     return b->number == r->heuristic.branch && strcmp(b->resource, r->heuristic.resource) == 0;
 }
 
-/* What is known for certain stands; a hazard gives way to it. A branch that is not in the record is added,
- * unless the record is full: no transaction has so many, so the report is not of one of its branches. */
+/* A known outcome stays; it replaces a hazard. A branch that is missing in the record is added. If the record
+ * is full, the report is ignored: no transaction has more branches, so it is not about one of them. */
 static int heuristic_note(struct ledger *l, struct decision_entry *e, const struct record *r)
 {
     struct decision_branch branches[BRANCH_LIMIT];
@@ -268,8 +272,9 @@ static int heuristic_note(struct ledger *l, struct decision_entry *e, const stru
     return ledger_replace_decision(l, e, &d) == NULL ? TX_ENOMEM : 0;
 }
 
-/* Of a session never opened, or one that the restored ledger knows too little of: nothing. Of what is staged,
- * too: there is no verdict that it could differ from. */
+/* Does nothing if the session was never opened, or if the transaction's decision may be in a log that was
+ * lost before a restore. Does nothing either if the transaction is staged: there is no verdict that the
+ * branch could contradict. */
 static int apply_heuristic(struct ledger *l, uint64_t index, const struct record *r,
                            struct ledger_result *result)
 {
@@ -292,10 +297,14 @@ static bool all_heuristic(const struct decision *d)
     return true;
 }
 
-/* No record, or none with a heuristic outcome: nothing. A branch with a heuristic outcome is resolved, so the
- * record has ended if all have one; if another branch may still be prepared, it needs the record and END is
- * awaited. Where the session is over nobody else will acknowledge, so the operator does; the number joins the
- * set, or a COMMIT would now pass for an ABORT. */
+/* Does nothing if there is no record, or if it has no heuristic outcome.
+ *
+ * A branch with a heuristic outcome is finished. So if all branches have one, the transaction has ended. If
+ * not, another branch may still be prepared and needs the record, which then stays until END.
+ *
+ * If the session is over, no client will acknowledge the transaction, so the operator does. The number must
+ * be added to the acknowledged ones. Otherwise a missing record would now turn a COMMIT into an ABORT.
+ */
 static int apply_forget(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
 {
     struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);
@@ -321,7 +330,7 @@ static int put_resource(struct ledger *l, const struct ledger_resource *r)
     return ledger_put_resource(l, r) == NULL ? TX_ENOMEM : 0;
 }
 
-/* There already: its kind is replaced; but what an operator declared stays as it is. */
+/* If the resource exists, replaces its kind. A resource that an operator declared stays as it is. */
 static int apply_add_resource(struct ledger *l, uint64_t index, const struct record *r,
                               struct ledger_result *result)
 {
@@ -338,7 +347,7 @@ static int apply_add_resource(struct ledger *l, uint64_t index, const struct rec
     return put_resource(l, &resource);
 }
 
-/* There already: nothing; the first one stands. */
+/* Does nothing if the resource exists: the first declaration wins. */
 static int apply_declare_resource(struct ledger *l, uint64_t index, const struct record *r,
                                   struct ledger_result *result)
 {
@@ -353,7 +362,7 @@ static int apply_declare_resource(struct ledger *l, uint64_t index, const struct
     return ledger_resource(l, resource.name) != NULL ? 0 : put_resource(l, &resource);
 }
 
-/* Not there: nothing. */
+/* Does nothing if the resource does not exist. */
 static int apply_alter_resource(struct ledger *l, uint64_t index, const struct record *r,
                                 struct ledger_result *result)
 {
@@ -371,7 +380,6 @@ static int apply_alter_resource(struct ledger *l, uint64_t index, const struct r
     return put_resource(l, &resource);
 }
 
-/* Not there: nothing. */
 static int apply_remove_resource(struct ledger *l, uint64_t index, const struct record *r,
                                  struct ledger_result *result)
 {
@@ -384,7 +392,8 @@ static int apply_remove_resource(struct ledger *l, uint64_t index, const struct 
     return 0;
 }
 
-/* There already: its address is replaced. More than a ledger names: nothing; a group is bounded elsewhere. */
+/* If the node is known, replaces its address. Does nothing if the ledger has NODE_LIMIT nodes; the group's
+ * size is limited elsewhere. */
 static int apply_add_node(struct ledger *l, uint64_t index, const struct record *r,
                           struct ledger_result *result)
 {
@@ -397,7 +406,6 @@ static int apply_add_node(struct ledger *l, uint64_t index, const struct record 
     return ledger_put_node(l, &node) == NULL ? TX_ENOMEM : 0;
 }
 
-/* Not there: nothing. */
 static int apply_remove_node(struct ledger *l, uint64_t index, const struct record *r,
                              struct ledger_result *result)
 {
@@ -416,7 +424,7 @@ static int apply_add_key(struct ledger *l, uint64_t index, const struct record *
     return ledger_add_key(l, index, r);
 }
 
-/* The fence: what was opened with the key commits nothing behind this record. */
+/* The fence: after this record, sessions that were opened with the key commit nothing more. */
 static int apply_revoke_key(struct ledger *l, uint64_t index, const struct record *r,
                             struct ledger_result *result)
 {
@@ -433,7 +441,15 @@ static int apply_revoke_key(struct ledger *l, uint64_t index, const struct recor
     return ledger_revoke_key(l, index, r);
 }
 
-/* Out of order or twice: nothing. */
+static int apply_grant_key(struct ledger *l, uint64_t index, const struct record *r,
+                           struct ledger_result *result)
+{
+    (void)result;
+    ledger_grant_key(l, index, r);
+    return 0;
+}
+
+/* Ignores a piece that is out of order or a duplicate. */
 static int apply_restore(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
 {
     int rc;
@@ -452,7 +468,7 @@ static int apply_restore(struct ledger *l, uint64_t index, const struct record *
     rc = ledger_adopt(l, l->incoming.data, l->incoming.len, r->at_ms);
     buf_release(&l->incoming);
     buf_init(&l->incoming);
-    return rc == TX_ENOMEM ? rc : 0; /* what is no backup changes nothing; it was looked at before */
+    return rc == TX_ENOMEM ? rc : 0; /* a bad backup changes nothing; it was refused earlier */
 }
 
 int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
@@ -476,6 +492,7 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
         [RECORD_ALTER_RESOURCE] = apply_alter_resource,
         [RECORD_ADD_KEY] = apply_add_key,
         [RECORD_REVOKE_KEY] = apply_revoke_key,
+        [RECORD_GRANT_KEY] = apply_grant_key,
     };
 
     assert((size_t)r->type < sizeof apply / sizeof apply[0] && apply[r->type] != NULL);

@@ -1,13 +1,12 @@
-/* ledger_decide: the write-once register: what a proposal is answered, and whether it makes the record or, of
- * what is staged, takes its place. One function of ledger_table.h.
- */
+/* ledger_decide: the write-once register. It says what a proposal is answered, and whether it makes a record
+ * or replaces a staged one. */
 #include "coordinator/ledger/ledger.h"
 
 #include <assert.h>
 
 #include "coordinator/ledger/ledger_table.h"
 
-/* Borrows from the record, and its branches are put where the caller says. */
+/* The result borrows from the record and from `branches`. */
 static struct decision decision_of(uint64_t index, const struct record *r,
                                    struct decision_branch branches[BRANCH_LIMIT])
 {
@@ -40,9 +39,13 @@ static int decision_make(struct ledger *l, uint64_t index, const struct record *
     return s == NULL ? TX_ENOMEM : ledger_make_record(l, s, &d, false);
 }
 
-/* ◆ All its branches may be prepared, and its application may have been told that it is committed. So it is not
- * aborted by who has not looked: a leader that proposed it before it knew of the stage, or for the branches'
- * age. The client asks only if it has told nobody; inspection has seen a branch that never can be prepared. */
+/* ◆ Returns whether the record may decide a staged transaction.
+ *
+ * All its branches may be prepared, and its application may have been told that it is committed. So nobody
+ * may abort it without having looked: not a leader that proposed the abort before it knew of the stage, and
+ * not one that did so because of the branches' age. The client requests an abort only if it has told nobody
+ * of a commit. An inspection does so if it has seen a branch that never can be prepared.
+ */
 static bool decides_staged(const struct record *r)
 {
     switch ((enum origin)r->decide.origin) {
@@ -57,7 +60,7 @@ static bool decides_staged(const struct record *r)
     return r->decide.verdict == VERDICT_COMMIT;
 }
 
-/* The decision takes the stage's place, with its own branches and their proofs. */
+/* The decision replaces the stage, and brings its own branches and their proofs. */
 static int decide_staged(struct ledger *l, uint64_t index, const struct record *r, struct decision_entry *e,
                          struct ledger_result *result)
 {
@@ -71,9 +74,12 @@ static int decide_staged(struct ledger *l, uint64_t index, const struct record *
     return result->first && ledger_replace_decision(l, e, &d) == NULL ? TX_ENOMEM : 0;
 }
 
-/* The fence: nothing of an ended session that has no record can become committed, not by an operator either, so
- * an absent record may be called ABORT by every node, and may have been. An ABORT is written down only as work
- * for agents. */
+/* Returns whether the proposal makes a record.
+ *
+ * This is the fence: if a transaction has no record when its session ends, it cannot become committed any
+ * more, not even by an operator. Every node may call it aborted from then on, and may have done so already.
+ * An ABORT is recorded only if agents must roll back branches.
+ */
 static bool decide_makes_record(const struct ledger *l, const struct record *r)
 {
     const struct session_entry *s = ledger_known_session(l, r->session);
@@ -83,8 +89,17 @@ static bool decide_makes_record(const struct ledger *l, const struct record *r)
     return s != NULL && r->decide.verdict == VERDICT_ABORT && r->decide.n_branches > 0;
 }
 
-/* Answers NONE for what was acknowledged, and for a session whose retention is over: a COMMIT of it may have
- * stood and gone, so ABORT could be untrue. */
+/* ◆ The lost log may have a decision that somebody was told of. So only an operator may decide by what is
+ * left, or an inspection that has seen that the transaction began after the restore: then there is no such
+ * decision. */
+static bool decides_lost(const struct record *r)
+{
+    return r->decide.origin == ORIGIN_OPERATOR ||
+           (r->decide.origin == ORIGIN_INSPECTION && r->decide.verdict == VERDICT_ABORT);
+}
+
+/* Returns NONE if the transaction was acknowledged or its session's retention time is over. A record of
+ * COMMIT may have existed and been removed, so ABORT could be wrong. */
 int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
 {
     const struct session_entry *s = ledger_known_session(l, r->session);
@@ -99,7 +114,7 @@ int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, stru
     if (s != NULL && ranges_contains(&s->acknowledged, r->sequence))
         return 0;
     if (ledger_is_lost(l, r->session, r->sequence)) {
-        if (r->decide.origin != ORIGIN_OPERATOR)
+        if (!decides_lost(r))
             return 0;
         result->verdict = (enum verdict)r->decide.verdict;
         result->first = true;

@@ -1,7 +1,7 @@
-/* ledger_keys: the keys of the group as the ledger has them: table, rules, and answers to those who ask.
+/* ledger_keys: the group's keys in the ledger.
  *
- * A key is added once and revoked once. A revoked one stays, so that no keys file can bring it back. What its
- * sessions come to is ledger.c's.
+ * A key is added once and revoked once. In between, an agent's key may get more resources. A revoked key
+ * stays in the ledger, so that no keys file can bring it back. ledger.c ends the sessions of a revoked key.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -21,7 +21,8 @@ struct known_key *ledger_find_key(const struct ledger *l, const uint8_t key[KEY_
 struct known_key *ledger_put_key(struct ledger *l, const struct ledger_key *k)
 {
     size_t name_size = strlen(k->name) + 1, grant_size = strlen(k->grant) + 1;
-    struct known_key *e = calloc(1, sizeof *e + name_size + grant_size);
+    size_t room = (k->roles & ROLE_AGENT) != 0 ? KEY_GRANT_LIMIT + 1 : grant_size;
+    struct known_key *e = calloc(1, sizeof *e + name_size + room);
 
     if (e == NULL)
         return NULL;
@@ -44,7 +45,8 @@ void ledger_remove_key(struct ledger *l, struct known_key *e)
 
 /* The rules */
 
-/* Rises with every change; after a restore, too, whose log begins anew (see ledger_adopt()). */
+/* The version rises with every change. That must also be true after a restore, when the log begins at index 1
+ * again (see ledger_adopt()). */
 static void keys_changed(struct ledger *l, uint64_t index)
 {
     l->keys_version = l->keys_version < index ? index : l->keys_version + 1;
@@ -63,6 +65,33 @@ int ledger_add_key(struct ledger *l, uint64_t index, const struct record *r)
         return TX_ENOMEM;
     keys_changed(l, index);
     return 0;
+}
+
+/* Returns false if nothing changes: the key has all these resources already, or the list would be too long. */
+static bool grant_more(struct known_key *e, const char *more)
+{
+    char grant[KEY_GRANT_LIMIT + 1];
+
+    if (e->k.revoked || (e->k.roles & ROLE_AGENT) == 0 || grant_join(e->k.grant, more, grant, NULL) != TX_OK ||
+        strcmp(e->k.grant, grant) == 0)
+        return false;
+    strcpy(e->text + strlen(e->k.name) + 1, grant);
+    return true;
+}
+
+void ledger_grant_key(struct ledger *l, uint64_t index, const struct record *r)
+{
+    const struct known_key *known = ledger_find_key(l, r->key.key);
+    bool changed = false;
+
+    if (known == NULL || known->k.revoked)
+        return;
+    for (struct known_key *e = l->keys; e != NULL; e = e->hh.next) {
+        if (strcmp(e->k.name, known->k.name) == 0)
+            changed = grant_more(e, r->key.grant) || changed;
+    }
+    if (changed)
+        keys_changed(l, index);
 }
 
 int ledger_revoke_key(struct ledger *l, uint64_t index, const struct record *r)
@@ -84,7 +113,7 @@ int ledger_revoke_key(struct ledger *l, uint64_t index, const struct record *r)
     return 0;
 }
 
-/* Who asks */
+/* Questions */
 
 const struct ledger_key *ledger_key(const struct ledger *l, const uint8_t key[KEY_SIZE])
 {

@@ -1,6 +1,5 @@
-/* ledger_read: what the ledger says to those who ask; the other half of ledger.h. The table at the top of
- * ledger.c says what an absent record means.
- */
+/* ledger_read: answers questions about the ledger's state. The table at the top of ledger.c says what a
+ * missing record means. */
 #include "coordinator/ledger/ledger.h"
 
 #include "coordinator/ledger/ledger_table.h"
@@ -12,7 +11,7 @@ static enum standing verdict_standing(enum verdict v)
     return v == VERDICT_COMMIT ? STANDING_COMMIT : STANDING_ABORT;
 }
 
-/* The nonce of a session that is gone is no longer known; any is right. */
+/* The nonce of a session that is gone is not known any more, so every nonce is accepted. */
 static bool foreign(const struct ledger *l, const struct txid *id)
 {
     const struct session_entry *s = ledger_find_session(l, id->session);
@@ -48,9 +47,19 @@ enum standing ledger_outcome(const struct ledger *l, const struct txid *id)
         return STANDING_FOREIGN;
     if (e != NULL && !e->presumed)
         return ledger_staged_lost(l, e) ? STANDING_FORGOTTEN : verdict_standing(e->d.verdict);
-    if (s == NULL || ranges_contains(&s->acknowledged, id->sequence) || ranges_contains(&l->lost, id->session))
+    if (s == NULL || ranges_contains(&s->acknowledged, id->sequence) || ledger_session_lost(l, id->session))
         return STANDING_FORGOTTEN;
     return s->s.state == SESSION_OPEN ? STANDING_OPEN : STANDING_ABORT;
+}
+
+bool ledger_was_restored(const struct ledger *l)
+{
+    return l->lost.n > 0;
+}
+
+bool ledger_session_lost(const struct ledger *l, uint64_t session)
+{
+    return ranges_contains(&l->lost, session);
 }
 
 uint64_t ledger_group(const struct ledger *l)
@@ -128,4 +137,11 @@ void ledger_count(const struct ledger *l, struct ledger_counts *out)
                                   .heuristic = l->n_heuristic,
                                   .keys = HASH_COUNT(l->keys),
                                   .next_session = l->next_session};
+}
+
+size_t ledger_heuristic_in(const struct ledger *l, const char *resource)
+{
+    const struct resource_entry *r = ledger_find_resource(l, resource);
+
+    return r != NULL ? r->n_heuristic : 0;
 }

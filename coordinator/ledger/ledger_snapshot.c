@@ -1,11 +1,15 @@
-/* ledger_snapshot: the ledger as bytes and back; two functions of ledger.h.
+/* ledger_snapshot: writes the whole ledger as bytes and reads it back.
  *
- * Magic, version, group, next session; then, each with its count in front and in the order of its table, the
- * sessions, the decisions, the resources, the nodes, and which sessions are lost; the keys' version and the
- * keys. What follows from the rest is left out and worked out again (acknowledged, the worst heuristic outcome,
- * counts), so that no bytes can say two things. Version 3 knew nothing that is staged; version 2 knew no keys
- * and no owners of sessions; version 1 had of a resource only its name, its kind and when it was added. Both
- * are read, too. Everything read is checked: a snapshot comes from the disk or from another node.
+ * The format is: magic number, version, group, next session; then the sessions, decisions, resources and
+ * nodes, each table with its count in front and in its own order; then which sessions are lost, the keys'
+ * version, and the keys. Fields that follow from others are left out and computed again (acknowledged, the
+ * worst heuristic outcome, counts), so that a snapshot cannot contradict itself. Everything is checked when
+ * it is read, because a snapshot comes from the disk or from another node.
+ *
+ * Versions 1 to 3 can still be read. Version 1 had only the name, kind and time of a resource. Version 2 had
+ * no keys and no owners of sessions. Version 3 had no staged transactions. If a new version of the records
+ * (record.h) needs a new version here, it must be written only if the ledger has something that the old one
+ * cannot express, because nodes of the previous release must read all other snapshots.
  */
 #include "coordinator/ledger/ledger.h"
 
@@ -17,14 +21,15 @@
 
 #include "coordinator/ledger/ledger_table.h"
 
-/* Far more sessions than can have been opened since a backup, and changes of the keys. */
+/* Far more than the sessions that can be opened, or the changes of keys that can be made, after a backup. */
 #define RESTORE_GAP (1ULL << 32)
-/* No group comes to have so many sessions, whatever it was restored from and how often. */
+/* No group ever reaches this number of sessions, whatever it was restored from and how often. */
 #define RESTORE_LIMIT (1ULL << 62)
-/* Nor to so many, whatever happens after that. */
-#define NUMBER_LIMIT (1ULL << 63)
+/* Nor this one, whatever happens after a restore. */
+#define LEDGER_NUMBER_LIMIT (1ULL << 63)
 
-/* And far more than can be opened in a millisecond. (So a number fits a double, as in JSON, until 2039.) */
+/* Far more sessions than can be opened in a millisecond. (So until 2039 a session's number fits into a
+ * double, as in JSON.) */
 enum { RESTORE_PER_MS_BITS = 12 };
 
 enum { SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, SNAPSHOT_VERSION = 4 };
@@ -135,7 +140,7 @@ void ledger_snapshot(const struct ledger *l, struct buf *out)
         put_key(out, e);
 }
 
-/* Reading: each returns TX_ECORRUPT or TX_ENOMEM */
+/* Reading. These functions return TX_ECORRUPT or TX_ENOMEM. */
 
 static bool get_flag(struct cur *c)
 {
@@ -146,7 +151,7 @@ static bool get_flag(struct cur *c)
     return v == 1;
 }
 
-/* Sorted, and never touching. */
+/* The ranges must be sorted, with gaps between them. */
 static int get_ranges(struct ranges *r, struct cur *c)
 {
     uint64_t n = cur_u64(c);
@@ -229,7 +234,7 @@ static bool get_branches(struct cur *c, struct decision *d, struct decision_bran
     return !c->bad;
 }
 
-/* As record.c has it; and it has neither ended nor a heuristic outcome. */
+/* Checks the same as record.c. A staged transaction also has not ended, and has no heuristic outcome. */
 static bool staged_plausible(const struct decision *d)
 {
     for (size_t i = 0; i < d->n_branches; i++) {
@@ -324,7 +329,7 @@ static int get_key(struct ledger *l, struct cur *c, uint32_t version)
     return ledger_put_key(l, &k) == NULL ? TX_ENOMEM : 0;
 }
 
-/* A count may lie: the items end where the input does. */
+/* The count may be wrong, so reading also stops where the input ends. */
 static int get_table(struct ledger *l, struct cur *c, uint32_t version,
                      int (*get)(struct ledger *, struct cur *, uint32_t))
 {
@@ -339,7 +344,7 @@ static int get_table(struct ledger *l, struct cur *c, uint32_t version,
 static int get_keys(struct ledger *l, struct cur *c, uint32_t version)
 {
     l->keys_version = cur_u64(c);
-    if (l->keys_version == 0 || l->keys_version >= NUMBER_LIMIT)
+    if (l->keys_version == 0 || l->keys_version >= LEDGER_NUMBER_LIMIT)
         return TX_ECORRUPT;
     return get_table(l, c, version, get_key);
 }
@@ -351,7 +356,7 @@ static bool owner_revoked(const struct ledger *l, const struct session *s)
     return k != NULL && k->revoked;
 }
 
-/* What goes by the rules is never left standing. */
+/* Returns whether nothing is left that the rules would have removed. */
 static bool settled(const struct ledger *l)
 {
     for (const struct decision_entry *e = l->decisions; e != NULL; e = e->hh.next) {
@@ -370,7 +375,7 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
     int rc;
 
     l->next_session = cur_u64(c);
-    if (c->bad || l->next_session == 0 || l->next_session >= NUMBER_LIMIT)
+    if (c->bad || l->next_session == 0 || l->next_session >= LEDGER_NUMBER_LIMIT)
         return TX_ECORRUPT;
     rc = get_table(l, c, version, get_session);
     if (rc == 0)
@@ -386,7 +391,7 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
     return rc == 0 && (!cur_done(c) || !settled(l)) ? TX_ECORRUPT : rc;
 }
 
-/* Whose snapshot it is, and whether this program can read it. */
+/* Checks whose snapshot this is, and whether this program can read it. */
 static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, struct tx_error *e)
 {
     uint32_t magic = cur_u32(c), version = cur_u32(c);
@@ -439,9 +444,12 @@ bool ledger_may_begin(const struct ledger *l)
     return l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT;
 }
 
-/* The first number given out behind a restore, where the backup's next one was `next`, below RESTORE_LIMIT. It
- * goes by the time of the restore, as the same backup may have been restored before: then numbers were given
- * out behind that gap, too, and their log is lost as well. (A clock that is off by millennia is not believed.)
+/* Returns the first number to use after a restore. `next` is the next number according to the backup, below
+ * RESTORE_LIMIT.
+ *
+ * The result depends on the time of the restore, because the same backup may have been restored before. Then
+ * numbers behind the fixed gap were used, too, and their log is lost as well. If the clock is off by
+ * millennia, only the gap counts.
  */
 static uint64_t behind_restore(uint64_t next, uint64_t at_ms)
 {
@@ -463,9 +471,9 @@ static bool has_staged(const struct session_entry *s)
     return false;
 }
 
-/* Sessions that were open when the backup was made lived on; so did what was staged, whatever became of its
- * session; and so did sessions opened later, whose numbers are in the gap. What stands of them in the log that
- * is lost is not known here, and may have been COMMIT. */
+/* Marks the sessions that may have decisions in the lost log. These are sessions that were open when the
+ * backup was made, sessions with staged transactions, and sessions that were opened later, whose numbers are
+ * in the gap. Any of their transactions may have been committed. */
 static int lose_later_sessions(struct ledger *l, uint64_t at_ms)
 {
     uint64_t first = behind_restore(l->next_session, at_ms);
@@ -519,7 +527,7 @@ int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms)
         old = *l;
         *l = *fresh;
         *fresh = old;
-        /* The caller still reads what has come in, and releases it. */
+        /* The caller still reads the incoming bytes, and releases them. */
         l->incoming = old.incoming;
         buf_init(&fresh->incoming);
     }

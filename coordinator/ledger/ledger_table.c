@@ -7,7 +7,7 @@
 
 #include <utlist.h>
 
-/* Two neighbours of struct txid are the key of a decision. */
+/* Two neighbouring fields of struct txid are a decision's key. */
 enum { DECISION_KEY = 2 * sizeof(uint64_t) };
 static_assert(offsetof(struct txid, sequence) == offsetof(struct txid, session) + sizeof(uint64_t),
               "session and sequence number are one key");
@@ -143,7 +143,7 @@ static size_t text_size(const char *s)
     return s == NULL ? 0 : strlen(s) + 1;
 }
 
-/* Copies a string to *at and moves on. */
+/* Copies a string to *at and moves *at behind it. */
 static const char *text_put(char **at, const char *s)
 {
     size_t n = text_size(s);
@@ -155,7 +155,8 @@ static const char *text_put(char **at, const char *s)
     return memcpy(copy, s, n);
 }
 
-/* A branch known to differ is worse than one that may; between two of them the first one names it. */
+/* An outcome that is known to differ from the decision is worse than one that may differ. If both are known,
+ * the first one counts. */
 static enum heuristic worse(enum heuristic a, enum heuristic b)
 {
     if (a == HEURISTIC_NONE)
@@ -199,6 +200,22 @@ static struct decision_entry *decision_new(const struct decision *d)
     return e;
 }
 
+/* Adds the entry's heuristic outcomes to the counts (n = 1), or subtracts them (n = -1). */
+static void count_heuristic(struct ledger *l, const struct decision_entry *e, int n)
+{
+    if (e->d.heuristic == HEURISTIC_NONE)
+        return;
+    l->n_heuristic += (size_t)n;
+    for (size_t i = 0; i < e->d.n_branches; i++) {
+        struct resource_entry *r = e->branches[i].heuristic != HEURISTIC_NONE
+                                       ? ledger_find_resource(l, e->branches[i].resource)
+                                       : NULL;
+
+        if (r != NULL)
+            r->n_heuristic += (size_t)n;
+    }
+}
+
 struct decision_entry *ledger_add_decision(struct ledger *l, struct session_entry *s, const struct decision *d,
                                            bool presumed)
 {
@@ -217,14 +234,14 @@ struct decision_entry *ledger_add_decision(struct ledger *l, struct session_entr
     }
     DL_APPEND(s->decisions, e);
     s->s.n_decisions++;
-    l->n_heuristic += e->d.heuristic != HEURISTIC_NONE;
+    count_heuristic(l, e, 1);
     return e;
 }
 
-/* Takes it out of the tables; the memory stays. */
+/* Removes the decision from the tables, but does not free it. */
 static void decision_unlink(struct ledger *l, struct decision_entry *e)
 {
-    l->n_heuristic -= e->d.heuristic != HEURISTIC_NONE;
+    count_heuristic(l, e, -1);
     e->session->s.n_decisions--;
     DL_DELETE(e->session->decisions, e);
     HASH_DELETE(hh, l->decisions, e);
@@ -252,7 +269,7 @@ struct decision_entry *ledger_replace_decision(struct ledger *l, struct decision
 
 void ledger_clear_heuristic(struct ledger *l, struct decision_entry *e)
 {
-    l->n_heuristic -= e->d.heuristic != HEURISTIC_NONE;
+    count_heuristic(l, e, -1);
     e->d.heuristic = HEURISTIC_NONE;
     for (size_t i = 0; i < e->d.n_branches; i++) {
         e->branches[i].heuristic = HEURISTIC_NONE;
@@ -272,8 +289,7 @@ bool ledger_decision_may_go(const struct decision_entry *e)
 
     if (!e->d.ended || e->d.heuristic != HEURISTIC_NONE)
         return false;
-    /* Once the session is over, no record means ABORT: the record of an abort then says nothing that is not
-     * said without it. */
+    /* In an ended session, a missing record means ABORT. So an abort does not need its record any more. */
     return e->d.acknowledged || s->retention_over ||
            (e->d.verdict == VERDICT_ABORT && s->state != SESSION_OPEN);
 }
@@ -309,6 +325,19 @@ static void text_copy(char *to, const char *from, size_t limit)
     memmove(to, from, n + 1);
 }
 
+/* Counts the heuristic outcomes in a resource that is new, or was removed and is added again. */
+static size_t heuristic_outcomes_in(const struct ledger *l, const char *resource)
+{
+    size_t n = 0;
+
+    if (l->n_heuristic == 0)
+        return 0;
+    for (const struct decision_entry *e = l->decisions; e != NULL; e = e->hh.next)
+        for (size_t i = 0; e->d.heuristic != HEURISTIC_NONE && i < e->d.n_branches; i++)
+            n += e->branches[i].heuristic != HEURISTIC_NONE && strcmp(e->branches[i].resource, resource) == 0;
+    return n;
+}
+
 static struct resource_entry *resource_new(struct ledger *l, const char *name)
 {
     struct resource_entry *e = calloc(1, sizeof *e);
@@ -316,6 +345,7 @@ static struct resource_entry *resource_new(struct ledger *l, const char *name)
     if (e == NULL)
         return NULL;
     text_copy(e->name, name, NAME_LIMIT);
+    e->n_heuristic = heuristic_outcomes_in(l, name);
     HASH_ADD_STR(l->resources, name, e);
     if (e->hh.tbl == NULL) {
         free(e);
@@ -386,7 +416,7 @@ void ledger_remove_node(struct ledger *l, struct node_entry *n)
     free(n);
 }
 
-/* What absence means */
+/* What missing records mean */
 
 bool ledger_never_opened(const struct ledger *l, uint64_t session)
 {
@@ -402,12 +432,12 @@ struct session_entry *ledger_known_session(const struct ledger *l, uint64_t id)
 
 bool ledger_staged_lost(const struct ledger *l, const struct decision_entry *e)
 {
-    return e->d.verdict == VERDICT_STAGED && ranges_contains(&l->lost, e->d.id.session);
+    return e->d.verdict == VERDICT_STAGED && ledger_session_lost(l, e->d.id.session);
 }
 
 bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence)
 {
     const struct session_entry *s = ledger_find_session(l, session);
 
-    return ranges_contains(&l->lost, session) && (s == NULL || !ranges_contains(&s->acknowledged, sequence));
+    return ledger_session_lost(l, session) && (s == NULL || !ranges_contains(&s->acknowledged, sequence));
 }

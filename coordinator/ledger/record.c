@@ -1,8 +1,8 @@
 /* record: see record.h.
  *
- * An entry is the version (u8) and its records one after the other. A record is type (u8), session, sequence,
- * at_ms (u64 each), then its body. Both directions share one test, valid(): what could not be read back is not
- * written either, since an entry that a node cannot read stops that node.
+ * An entry is a version (u8) followed by its records. A record is a type (u8), session, sequence and at_ms
+ * (u64 each), and a body that depends on the type. Writing and reading use the same check, valid(), because
+ * an entry that a node cannot read stops that node.
  */
 #include "coordinator/ledger/record.h"
 
@@ -35,6 +35,8 @@ static bool key_valid(const struct record *r)
 
     if (memcmp(r->key.key, nobody, KEY_SIZE) == 0 || !name_valid(r->key.name) || *r->key.name == '\0')
         return false;
+    if (r->type == RECORD_GRANT_KEY)
+        return r->key.grant != NULL && *r->key.grant != '\0' && grant_check(r->key.grant, NULL) == TX_OK;
     return r->type == RECORD_REVOKE_KEY || (r->key.roles != 0 && r->key.roles <= ROLES_ALL &&
                                             r->key.grant != NULL && strlen(r->key.grant) <= KEY_GRANT_LIMIT);
 }
@@ -62,7 +64,8 @@ static bool ranges_valid(const struct range *ranges, size_t n)
     return true;
 }
 
-/* Of no branches all would be prepared, and of a remote one nobody here would know whether it is. */
+/* Without branches, "all are prepared" would always be true. Whether a remote branch is prepared, nobody
+ * could find out. */
 static bool staged_valid(const struct record *r)
 {
     for (size_t i = 0; i < r->decide.n_branches; i++) {
@@ -122,6 +125,7 @@ static bool valid(const struct record *r)
                r->restore.len <= r->restore.total - r->restore.at;
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
+    case RECORD_GRANT_KEY:
         return key_valid(r);
     }
     return false;
@@ -157,7 +161,8 @@ static void put_key(struct buf *b, const struct record *r)
     buf_put_str(b, r->key.name);
     if (r->type == RECORD_REVOKE_KEY)
         return;
-    buf_put_u8(b, r->key.roles);
+    if (r->type == RECORD_ADD_KEY)
+        buf_put_u8(b, r->key.roles);
     buf_put_str(b, r->key.grant);
 }
 
@@ -220,14 +225,35 @@ static void put_body(struct buf *b, const struct record *r)
         break;
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
+    case RECORD_GRANT_KEY:
         put_key(b, r);
         break;
     }
 }
 
+enum { SNAPSHOT_HEAD = 8 /* bytes: magic, version */ };
+
+/* The version of a record with a backup follows from the version of the snapshot in it, which is that of the
+ * records it was made from (ledger_snapshot.c). An older node would skip a backup that it cannot read, and
+ * its ledger would then differ from the others'. */
+static unsigned restore_version(const struct record *r)
+{
+    uint64_t version =
+        r->restore.at == 0 && r->restore.len >= SNAPSHOT_HEAD ? le_get(r->restore.data + 4, 4) : 0;
+
+    return version <= RECORD_COMMON ? RECORD_COMMON : RECORD_VERSION;
+}
+
+unsigned record_version(const struct record *r)
+{
+    if (r->type == RECORD_RESTORE)
+        return restore_version(r);
+    return r->type == RECORD_GRANT_KEY ? 5 : RECORD_COMMON;
+}
+
 void record_begin(struct buf *entry)
 {
-    buf_put_u8(entry, RECORD_VERSION);
+    buf_put_u8(entry, RECORD_COMMON);
 }
 
 void record_append(struct buf *entry, const struct record *r)
@@ -236,6 +262,8 @@ void record_append(struct buf *entry, const struct record *r)
         entry->failed = true;
         return;
     }
+    if (entry->len > 0 && entry->data[0] < record_version(r))
+        entry->data[0] = (uint8_t)record_version(r);
     buf_put_u8(entry, (uint8_t)r->type);
     buf_put_u64(entry, r->session);
     buf_put_u64(entry, r->sequence);
@@ -272,7 +300,8 @@ static void get_key(struct cur *c, struct record *r)
     r->key.name = cur_str_required(c, NAME_LIMIT);
     if (r->type == RECORD_REVOKE_KEY)
         return;
-    r->key.roles = cur_u8(c);
+    if (r->type == RECORD_ADD_KEY)
+        r->key.roles = cur_u8(c);
     r->key.grant = cur_str_required(c, KEY_GRANT_LIMIT);
 }
 
@@ -375,6 +404,7 @@ static void get_body(struct record_reader *reader, struct record *r)
         break;
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
+    case RECORD_GRANT_KEY:
         get_key(c, r);
         break;
     }
@@ -423,6 +453,7 @@ const char *record_type_name(enum record_type t)
         [RECORD_ALTER_RESOURCE] = "alter resource",
         [RECORD_ADD_KEY] = "add key",
         [RECORD_REVOKE_KEY] = "revoke key",
+        [RECORD_GRANT_KEY] = "grant key",
     };
 
     if ((size_t)t >= sizeof names / sizeof names[0] || names[t] == NULL)

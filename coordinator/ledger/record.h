@@ -1,59 +1,73 @@
-/* record: what stands in the log. The codec of log entries, versioned; pure.
+/* record: encodes and decodes log entries. The format has versions. Pure.
  *
- * One log entry carries many records, so that everything that gathered in a loop turn is one write. Written by
- * driver, read by ledger_apply()'s callers. Times are facts noted by the leader that proposed (wall clock, ms
- * since 1970); nothing is decided by them.
+ * One log entry carries many records, so that everything that gathered in one turn of the event loop needs
+ * one write. Each record has the wall-clock time of the leader that proposed it, in milliseconds since 1970.
+ * No decision depends on it; only a restore derives the next session number from it.
  */
 #ifndef ASSENT_RECORD_H
 #define ASSENT_RECORD_H
 
 #include <stdint.h>
 
+#include "libtx/shared/secure/keys.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/secure/keys.h"
 #include "libtx/shared/util/words.h"
 
-/* 2: DECLARE_RESOURCE, ALTER_RESOURCE. 3: ADD_KEY, REVOKE_KEY, a session's owner. 4: DECIDE with STAGED, and of
- * INSPECTION. */
-enum { RECORD_VERSION = 4 };
+/* Version 2 added DECLARE_RESOURCE and ALTER_RESOURCE. Version 3 added ADD_KEY, REVOKE_KEY and a session's
+ * owner. Version 4 added the verdict STAGED and the origin INSPECTION to DECIDE. Version 5 added GRANT_KEY.
+ *
+ * A node stops at an entry that is newer than itself. So an entry has the lowest version that knows all its
+ * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If
+ * an older node would read or apply something differently, make it a new type of record, never a new field of
+ * an old one.
+ */
+enum {
+    RECORD_COMMON = 4, /* the previous release can read it */
+    RECORD_VERSION = 5,
+};
 
 enum record_type {
     RECORD_OPEN_SESSION = 1,
-    RECORD_CLOSE_SESSION,  /* by its client */
-    RECORD_EXPIRE_SESSION, /* by the leader: the fence */
-    RECORD_DROP_SESSION,   /* by the leader: its retention time is over */
+    RECORD_CLOSE_SESSION, /* by its client */
+    /* By the leader. After this record the session commits nothing more (the fence). */
+    RECORD_EXPIRE_SESSION,
+    RECORD_DROP_SESSION, /* by the leader: its retention time is over */
     RECORD_DECIDE,
     RECORD_ACKNOWLEDGE,
-    RECORD_END,          /* every branch of a decided transaction is resolved */
-    RECORD_HEURISTIC,    /* a branch was, or may have been, finished otherwise */
+    RECORD_END,          /* every branch of a decided transaction is finished */
+    RECORD_HEURISTIC,    /* a branch ended against the decision, or may have */
     RECORD_FORGET,       /* an operator has seen the heuristic outcome */
     RECORD_ADD_RESOURCE, /* an agent serves it by its own configuration */
     RECORD_REMOVE_RESOURCE,
-    RECORD_ADD_NODE,         /* where a coordinator of the group listens for clients */
-    RECORD_REMOVE_NODE,      /* it is no member any more */
-    RECORD_RESTORE,          /* a piece of a backup, into a group that has just begun */
-    RECORD_DECLARE_RESOURCE, /* by an operator, for agents that serve it by name */
-    RECORD_ALTER_RESOURCE,   /* its settings; what an agent brought becomes declared */
+    RECORD_ADD_NODE,    /* where a coordinator of the group listens for clients */
+    RECORD_REMOVE_NODE, /* it is not a member any more */
+    RECORD_RESTORE,     /* a piece of a backup, for a group that has just begun */
+    /* By an operator, for agents that take their settings from the registry. */
+    RECORD_DECLARE_RESOURCE,
+    /* New settings. A resource that an agent registered counts as declared from then on. */
+    RECORD_ALTER_RESOURCE,
     RECORD_ADD_KEY,
-    RECORD_REVOKE_KEY, /* for good; its open sessions expire */
+    RECORD_REVOKE_KEY, /* for good; the sessions opened with it expire */
+    RECORD_GRANT_KEY,  /* more resources for an agent, for all keys of its name */
 };
 
 struct record {
     enum record_type type;
-    uint64_t session, sequence; /* all but OPEN_SESSION, the resources', the nodes', the keys', RESTORE */
+    /* Unused in OPEN_SESSION, RESTORE, and the records about resources, nodes and keys. */
+    uint64_t session, sequence;
     uint64_t at_ms;
     union {
         struct {
             uint64_t nonce;
             uint32_t session_timeout_ms, transaction_timeout_ms;
             const char *name;
-            uint8_t owner[KEY_SIZE]; /* its client's key; zeros: nobody was asked for one */
+            uint8_t owner[KEY_SIZE]; /* its client's key; zeros: opened without a key */
         } open_session;
         struct {
-            uint8_t verdict;       /* enum verdict: COMMIT or ABORT; STAGED: by its client, and every
-                                      branch is direct, with what ends the session that works in it as
-                                      proof */
+            /* enum verdict: COMMIT, ABORT or STAGED. Only a client can stage, and only direct branches. Their
+             * `proof` then names the database session that works in the branch, so that an agent can end it. */
+            uint8_t verdict;
             uint8_t origin;        /* enum origin */
             uint8_t agents_finish; /* agents finish direct branches too */
             const char *reason;    /* may be NULL */
@@ -72,33 +86,36 @@ struct record {
         } heuristic;
         struct {
             const char *name, *kind;
-            const char *settings; /* DECLARE, ALTER: without secrets, may be empty */
+            const char *settings; /* DECLARE, ALTER: without secrets; may be empty */
         } resource;
         struct {
             uint64_t id;
             const char *address;
         } node;
         struct {
-            uint64_t at, total; /* offset of the piece, and length of the whole */
+            uint64_t at, total; /* the offset of this piece, and the length of the whole backup */
             uint32_t len;
             const uint8_t *data;
         } restore;
         struct {
             uint8_t key[KEY_SIZE]; /* not zeros */
-            const char *name;      /* REVOKE: of a key that the ledger has never heard of */
+            const char *name;      /* REVOKE: only used if the ledger does not know the key */
             uint8_t roles;         /* ADD */
-            const char *grant;     /* ADD: as grant_has() takes it; may be empty */
+            /* ADD, GRANT: the resources, for grant_has(). ADD: may be empty. */
+            const char *grant;
         } key;
     };
 };
 
-/* Starts an entry in an empty buffer; appends records to it. */
+/* Returns the lowest version of an entry that can contain this record. */
+unsigned record_version(const struct record *r);
+/* record_begin() starts an entry in an empty buffer, record_append() adds a record to it. */
 void record_begin(struct buf *entry);
 void record_append(struct buf *entry, const struct record *r);
 
-/* Reads an entry record by record: record_open() once, then record_next() until it gives 0 (end); 1 = a record;
- * TX_ECORRUPT. Strings are borrowed from the entry, arrays from the reader. A version newer than this program's
- * is TX_EPROTO. */
+/* Reads an entry record by record. Call record_open() once, then record_next() until it returns 0; it returns
+ * 1 for each record. Strings are borrowed from the entry, arrays from the reader. TX_ECORRUPT: damaged.
+ * TX_EPROTO: the entry's version is newer than this program's. */
 struct record_reader {
     struct cur cur;
     uint8_t version; /* the entry's */

@@ -1,4 +1,5 @@
-/* replog: see replog.h. Opening, closing, proposing; what happens in between is in replog_core.c. */
+/* replog: see replog.h. This file opens and closes the log and takes proposals; replog_core.c runs it in
+ * between. */
 #include "coordinator/raft/replog.h"
 
 #include <assert.h>
@@ -14,7 +15,7 @@
 enum {
     INSTALL_ELECTIONS = 4,
     CATCH_UP_ROUNDS = 50,
-    HEARTBEAT_MS = 50,
+    RAFT_HEARTBEAT_MS = 50,
     ELECTION_MS = 500,
 };
 
@@ -26,7 +27,7 @@ static void refuse(struct replog_proposal *p)
     p->cb(p->arg, REPLOG_REFUSED, 0);
 }
 
-/* What was gathered becomes `submitted`, in libraft's form. */
+/* Moves the gathered proposals to `submitted`, and writes them to `batch` in libraft's format. */
 static int prepare_batch(struct replog *r)
 {
     struct replog_proposals empty = r->submitted;
@@ -69,7 +70,7 @@ static void submit_gathered(struct replog *r)
         refuse(&r->submitted.items[i]);
 }
 
-/* After the callbacks of this turn, and before the loop waits for the next events. */
+/* Runs after the callbacks of a loop turn, before the loop waits for new events. */
 static void on_turn(uv_idle_t *turn)
 {
     struct replog *r = turn->data;
@@ -113,7 +114,7 @@ void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_
         return;
     }
     g->items[g->n++] = (struct replog_proposal){.data = data, .len = len, .cb = cb, .arg = arg};
-    /* An idle handle runs before the loop waits, after all else of the turn that could propose. */
+    /* An idle handle runs after everything else in this turn that could propose an entry. */
     uv_idle_start(&r->turn, on_turn);
 }
 
@@ -137,7 +138,7 @@ static int on_recovered(void *ctx, uint64_t index, const struct wal_entry *entry
     return replog_log_add(&r->log, &e);
 }
 
-/* The first entry of a group: it has this node alone. */
+/* Writes the first entry of a group: a configuration with only this node. */
 static int begin_log(struct replog *r, struct tx_error *e)
 {
     struct replog_entry entry = {.term = 1, .type = RAFT_CHANGE};
@@ -171,7 +172,7 @@ static int begin_group(struct replog *r, struct tx_error *e)
     return rc == 0 ? begin_log(r, e) : rc;
 }
 
-/* By itself, which nobody may have meant. */
+/* Warns that the node has begun a group without being asked to, since this may be a mistake. */
 static void tell_founded(const struct replog *r, const char *data_dir)
 {
     log_line(
@@ -201,7 +202,7 @@ int replog_found(struct replog *r, struct tx_error *e)
     return rc;
 }
 
-/* As the recovered snapshot and log stand. */
+/* Describes the recovered snapshot and log for libraft's first event. */
 static int fill_start(struct replog *r, struct raft_event *event, struct raft_snapshot_metadata *m)
 {
     int rv;
@@ -240,8 +241,8 @@ void replog_core_start(struct replog *r)
         replog_core_die_raft(r, rv, "start");
         return;
     }
-    /* On an error libraft may have freed the entries, or not: they are left to the end of the process, which is
-     * near. */
+    /* After an error libraft may have freed the entries, or not. They are not freed here, since the process
+     * ends soon. */
     if (replog_core_step(r, &event) == 0)
         free(event.start.entries);
     else
@@ -303,7 +304,8 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
         if (rc == 0 && options->group == 0)
             tell_founded(r, options->data_dir);
     } else if (rc == 0 && r->identity.group != 0 && !r->guest && r->log.n == 0 && r->snapshot_index == 0) {
-        /* It crashed when the directory was made, and the first entry not written. */
+        /* The last run died after it had created the directory's files and before it had written the first
+         * entry. */
         rc = begin_log(r, e);
     }
     if (rc == 0)
@@ -325,10 +327,11 @@ static int open_raft(struct replog *r, const struct replog_options *options, str
     raft_set_max_catch_up_rounds(&r->raft, CATCH_UP_ROUNDS);
     r->election_ms = options->election_ms != 0 ? options->election_ms : ELECTION_MS;
     raft_set_election_timeout(&r->raft, r->election_ms);
-    /* When it has passed libraft asks whether the follower still needs one: what is on its way goes on, what
-     * was lost when the follower crashed is sent again. */
+    /* After this time libraft asks whether the follower still needs a snapshot. A running transfer continues;
+     * one that the follower lost in a crash starts again. */
     raft_set_install_snapshot_timeout(&r->raft, INSTALL_ELECTIONS * r->election_ms);
-    raft_set_heartbeat_timeout(&r->raft, options->heartbeat_ms != 0 ? options->heartbeat_ms : HEARTBEAT_MS);
+    raft_set_heartbeat_timeout(&r->raft,
+                               options->heartbeat_ms != 0 ? options->heartbeat_ms : RAFT_HEARTBEAT_MS);
     return 0;
 }
 
@@ -374,7 +377,7 @@ int replog_open(struct replog **out, uv_loop_t *loop, const struct replog_option
     }
     rc = open_wal(r, options, e);
     if (rc != 0) {
-        /* The caller learns it from the return value. */
+        /* Prevents a call of the `fatal` callback: the caller gets the error from this function. */
         r->fatal = true;
         if (r->wal != NULL)
             wal_close(r->wal, ignore_closed, NULL);
@@ -390,7 +393,7 @@ int replog_open(struct replog **out, uv_loop_t *loop, const struct replog_option
     return 0;
 }
 
-/* Status and end */
+/* Status and closing */
 
 uint64_t replog_group(const struct replog *r)
 {
@@ -425,6 +428,17 @@ void replog_status(const struct replog *r, struct replog_status *out)
                                   .log_bytes = c.disk_bytes};
 }
 
+void replog_each_ahead(const struct replog *r,
+                       void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg)
+{
+    for (uint64_t i = replog_core_unapplied(r); i <= replog_log_last(&r->log); i++) {
+        const struct replog_entry *e = replog_log_at(&r->log, i);
+
+        if (e->type == RAFT_COMMAND)
+            f(arg, i, e->data, e->len);
+    }
+}
+
 size_t replog_members(const struct replog *r, struct replog_member *out, size_t cap)
 {
     const struct raft_configuration *c = &r->raft.configuration;
@@ -446,7 +460,8 @@ bool replog_receive(struct replog *r, const void *data, size_t len)
     return replog_net_receive(r, data, len);
 }
 
-/* Every proposal has its end, but after an error: then nobody may be told anything. */
+/* Ends every proposal that still waits. After a fatal error nobody may get an answer, so the callbacks are not
+ * called. */
 static void on_wal_closed(void *arg)
 {
     struct replog *r = arg;
@@ -464,7 +479,7 @@ static void on_wal_closed(void *arg)
     closed(closed_arg);
 }
 
-/* From the loop: no function of replog or wal is on the stack, however close was called. */
+/* The loop calls this, so no function of replog or wal is on the stack, wherever replog_close() was called. */
 static void on_handle_closed(uv_handle_t *handle)
 {
     struct replog *r = handle->data;

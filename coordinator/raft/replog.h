@@ -1,7 +1,8 @@
-/* replog: the replicated log. It alone, with its inner half replog_core, knows libraft.
+/* replog: the replicated log, a Raft group of one, three or five nodes. Only replog and its inner half
+ * replog_core use libraft.
  *
- * Called by driver (propose) and main (open, close); calls wal (disk) and libraft's core, raft_step(). A group
- * of one works as a group of five does: everything is proposed, written, committed, applied.
+ * driver proposes entries; wal writes them to disk; libraft's raft_step() decides what is committed. A group of
+ * one node takes the same path as a group of five: every entry is proposed, written, committed and applied.
  */
 #ifndef ASSENT_REPLOG_H
 #define ASSENT_REPLOG_H
@@ -17,130 +18,146 @@
 struct replog;
 
 enum replog_role {
-    REPLOG_FOLLOWER, /* also while a new leader's first entry is not committed yet */
-    REPLOG_LEADER,   /* the no-op of this term is committed and applied: may act */
+    REPLOG_FOLLOWER, /* also a new leader whose first entry is not committed yet */
+    REPLOG_LEADER,   /* the first entry of this term is committed and applied, so this node may decide
+                        transactions */
 };
 
 /* How a proposal ended. */
 enum replog_result {
-    REPLOG_COMMITTED, /* applied at `index`; the apply callback has run for it just before */
-    REPLOG_REFUSED,   /* never appended: not leader */
-    REPLOG_UNKNOWN,   /* leadership lost meanwhile: ask the ledger */
+    REPLOG_COMMITTED, /* applied at `index`; the apply callback has just run for it */
+    REPLOG_REFUSED,   /* never appended: this node does not lead */
+    REPLOG_UNKNOWN, /* this node lost its leadership meanwhile: look in the ledger whether the entry was applied
+                     */
 };
 
 typedef void (*replog_propose_cb)(void *arg, enum replog_result result, uint64_t index);
 
 /* A node of the group. */
 struct replog_member {
-    uint64_t id;          /* from 1 */
-    const char *address;  /* where it listens for its peers; borrowed */
-    bool voter;           /* false: still catching up */
-    uint64_t match_index; /* what this leader knows to be on its disk; 0 where it does not lead */
+    uint64_t id;          /* 1 or higher */
+    const char *address;  /* where it listens for other nodes; borrowed */
+    bool voter;           /* false: it is still catching up */
+    uint64_t match_index; /* last entry that the leader knows to be on this node's disk; 0 if this node does not
+                             lead */
 };
 
 enum {
-    REPLOG_VOTERS = 5,              /* at most */
-    REPLOG_ENTRY_BYTES = 768 << 10, /* of an entry at most; a message to a peer stays below 1 MiB */
+    REPLOG_VOTERS = 5,              /* largest number of voters in a group */
+    REPLOG_ENTRY_BYTES = 768 << 10, /* largest entry; so a message to another node stays below 1 MiB */
 };
 
 struct replog_callbacks {
     void *ctx;
-    /* Sends Raft messages' bytes to a peer; they may be lost, doubled, reordered. Never blocks. */
+    /* Sends Raft messages to another node. They may be lost, duplicated or reordered. Must not block. */
     void (*send)(void *ctx, uint64_t to, const char *address, const void *data, size_t len);
-    /* The membership that is in force has changed (also at start). */
+    /* The group's members have changed. Also called at start. */
     void (*members)(void *ctx, const struct replog_member *members, size_t n);
-    /* A committed entry, in log order, each once since the last restore. Data is borrowed. An entry that cannot
-     * be applied is damage or a bug: return an error and the node stops. */
+    /* Applies a committed entry. Called in log order, once for each entry since the last restore. `data` is
+     * borrowed. An entry that cannot be applied means damage or a bug: return an error, and the node stops. */
     int (*apply)(void *ctx, uint64_t index, const void *data, size_t len, struct tx_error *e);
-    /* Replaces the state by the snapshot's (at start, or from the leader). Data is borrowed. */
+    /* Replaces the whole state with a snapshot, at start or when the leader sends one. `data` is borrowed. */
     int (*restore)(void *ctx, const void *data, size_t len, struct tx_error *e);
-    /* Writes the state as of the last applied entry. */
+    /* Writes the state as of the last applied entry to `out`. */
     void (*snapshot)(void *ctx, struct buf *out);
-    /* The role, or who leads, has changed. leader_id is 0 where that is not known, and while
-     * this node leads but may not act yet. */
+    /* This node's role, or the leader, has changed. `leader_id` is 0 if the leader is unknown, and while this
+     * node leads but may not act yet. */
     void (*role)(void *ctx, enum replog_role role, uint64_t term, uint64_t leader_id);
-    /* The log cannot go on (disk full, I/O error, damage): nothing more will be acknowledged; the program must
-     * exit. */
+    /* The log cannot continue (disk full, I/O error, damage). It acknowledges nothing after this; the program
+     * must exit. */
     void (*fatal)(void *ctx, const struct tx_error *e);
 };
 
 struct replog_options {
-    const char *data_dir; /* exists and is locked by this process until replog_close() */
-    uint64_t node_id;     /* from 1 */
-    const char *address;  /* this node's, for its peers */
-    bool found;     /* an empty data_dir: begins a group, of this node alone; else waits to be added to one */
-    uint64_t group; /* the id of a group that is begun; 0: a random one */
-    unsigned heartbeat_ms, election_ms; /* [50, 500] */
-    size_t segment_bytes;               /* of a log file [8 MiB] */
-    unsigned in_loop_us;                /* as wal_options has it [0] */
-    size_t snapshot_bytes; /* log written since the last snapshot that makes the next one due [16 MiB] */
+    const char *data_dir; /* must exist; this process locks it until replog_close() */
+    uint64_t node_id;     /* 1 or higher */
+    const char *address;  /* where other nodes reach this one */
+    bool found; /* if data_dir is empty: true begins a group of this node alone, false waits to be added to a
+                   group */
+    uint64_t group;                     /* number of the group that `found` begins; 0: a random one */
+    unsigned heartbeat_ms, election_ms; /* 0: 50 and 500 */
+    size_t segment_bytes;               /* size of a log file, see struct wal_options */
+    unsigned in_loop_us;                /* see struct wal_options */
+    size_t snapshot_bytes; /* write the next snapshot when the log has grown by this much since the last */
 };
 
 struct replog_status {
     enum replog_role role;
-    bool removed; /* a leader has said that this node is no member any more */
+    bool removed; /* a leader has reported that this node is no longer a member */
     uint64_t term, leader_id, node_id;
     uint64_t last_index, commit_index, applied_index, snapshot_index;
     uint64_t appends, forced_writes, snapshots; /* since start */
-    uint64_t forced_ns;                         /* what the forced writes took */
-    uint64_t installs;                          /* snapshots that came from a leader, since start */
-    uint64_t strangers;                         /* messages of other logs that were refused, since start */
-    uint64_t log_bytes;                         /* on disk, segments in use and spare */
+    uint64_t forced_ns;                         /* total time of the forced writes */
+    uint64_t installs;                          /* snapshots received from a leader since start */
+    uint64_t strangers;                         /* refused messages that belong to another log, since start */
+    uint64_t log_bytes;                         /* on disk, both used and spare segments */
 };
 
-/* Opens data_dir: where it is empty begins a group, or waits to be added to one; else recovers snapshot and log
- * (a torn tail is cut, with a log line; anything else that is not as written: TX_ECORRUPT, and msg says what to
- * do). Callbacks run from the loop only, restore alone already from here. `callbacks` is copied. TX_EINVAL:
- * another node's directory. TX_EIO, TX_ECORRUPT, TX_EBUSY (locked by another process), TX_ENOMEM. */
+/* Opens the log in data_dir. If the directory is empty, begins a group or waits to be added to one; otherwise
+ * recovers the last snapshot and the log behind it. A torn last write is cut off and reported in the daemon's
+ * log. Any other damage is TX_ECORRUPT, and the message says what to do. Callbacks run only from the loop,
+ * except `restore`, which this function may already call. `callbacks` is copied. Errors: TX_EINVAL (the
+ * directory belongs to another node), TX_EIO, TX_ECORRUPT, TX_EBUSY (another process has locked it), TX_ENOMEM.
+ */
 int replog_open(struct replog **out, uv_loop_t *loop, const struct replog_options *options,
                 const struct replog_callbacks *callbacks, struct tx_error *e);
 
-/* Made when the group was founded; the same on every node for ever. 0: this node waits to be added to a group;
- * once it is, and before anything is applied or restored, it is the group's. */
+/* The group's random number, the same on every node for ever. It is 0 while this node waits to be added to a
+ * group, and set before the first entry is applied or restored. */
 uint64_t replog_group(const struct replog *r);
-/* Where this node waits to be added: begins a group of this node alone, as `found` does. TX_EREFUSED: it has a
- * group, or has just heard from a node that takes it for a member. After another error the log is fatal. */
+/* Begins a group of this node alone, as `found` does, on a node that waits to be added. TX_EREFUSED: the node
+ * already has a group, or has just heard from a node that counts it as a member. After any other error the log
+ * calls `fatal`. */
 int replog_found(struct replog *r, struct tx_error *e);
-/* Made when the group was founded, and again when it began anew from a backup; the same on every node, or 0 as
- * above. Nodes of different logs have nothing to say to each other. */
+/* The log's random number, the same on every node. A group gets a new one when it begins anew from a backup;
+ * replog_group() stays. It is 0 while this node waits to be added. Nodes ignore messages that belong to another
+ * log. */
 uint64_t replog_log_id(const struct replog *r);
 
-/* Proposes one entry. Takes `data` (malloc'd) in any case; it must fit into a segment (len < segment_bytes - 8
- * KiB) and into a message (len <= REPLOG_ENTRY_BYTES). Proposals made in one loop turn share a write. cb is
- * called exactly once, never from inside this call, unless the log turned fatal or was being closed before. */
+/* Proposes one entry. Always takes ownership of `data`, which must come from malloc(). The entry must fit into
+ * a segment (len < segment_bytes - 8 KiB) and into a message (len <= REPLOG_ENTRY_BYTES). Proposals of one loop
+ * turn share a write. Calls `cb` exactly once and never from inside this function, unless the log was already
+ * fatal or closing. */
 void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_cb cb, void *arg);
 
-/* Bytes that a peer's send callback gave. False: garbage, for another node, or of another log; then dropped.
- * Not from inside a callback of replog. */
+/* Takes the bytes that another node's `send` callback sent. Returns false, and drops them, if they are
+ * malformed, for another node, or of another log. Must not be called from inside a callback of replog. */
 bool replog_receive(struct replog *r, const void *data, size_t len);
 
-/* Membership, one change at a time, by the leader. `done`: TX_OK; TX_EREFUSED (with the reason), TX_EBUSY
- * (another change is under way), TX_ENOTLEADER, TX_ETIMEOUT (the new node did not catch up), TX_EUNKNOWN
- * (leadership lost meanwhile). */
+/* Changes of the group's members. The leader makes them, one at a time. `done` gets the result: TX_OK;
+ * TX_EREFUSED, with the reason in `why`; TX_EBUSY (another change is under way); TX_ENOTLEADER; TX_ETIMEOUT
+ * (the new node did not catch up); TX_EUNKNOWN (this node lost its leadership meanwhile). */
 typedef void (*replog_change_cb)(void *arg, int rc, const char *why);
 struct replog_newcomer {
     uint64_t id;
     const char *address;
-    uint64_t replaces; /* 0: nobody */
+    uint64_t replaces; /* the voter whose place it takes; 0: none */
 };
-/* Adds a node that has an empty data directory: it catches up first (by snapshot and log), then votes. One that
- * is a member without a vote already, left by an addition that was broken off, begins anew; so does one that
- * loses its data on the way. A voter whose place it takes, and who is not the leader, is removed when it has
- * caught up, as by replog_remove(); where that is refused it is no member. */
+/* Adds a node with an empty data directory. The node first catches up from a snapshot and the log, then it gets
+ * a vote. It starts again from the beginning if an earlier addition was interrupted and left it as a member
+ * without a vote, or if it loses its data while it catches up. With `replaces`, removes that voter, which must
+ * not be the leader, when the new node has caught up, as replog_remove() does; if that removal is refused, the
+ * new node is no member either. */
 void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change_cb done, void *arg);
-/* TX_EREFUSED, and nothing has changed, where no majority of those that stay has answered since the request.
- * The removed node is told, and stays a follower that asks for no votes. The leader may remove itself where
- * more than one stays (TX_EREFUSED), and leads no more then. */
+/* Removes a node. TX_EREFUSED, and nothing has changed, if no majority of the remaining nodes has answered
+ * since the request. The removed node is notified and stays a follower that never starts an election. The
+ * leader may remove itself if more than one node remains (otherwise TX_EREFUSED), and then stops leading. */
 void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *arg);
-/* Hands leadership over, to `id`, or to the best follower for 0; until done, or failed, new proposals are
- * refused. */
+/* Hands the leadership over to node `id`, or with 0 to the follower that is most up to date. Refuses new
+ * proposals until the transfer has ended or failed. */
 void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void *arg);
 
 void replog_status(const struct replog *r, struct replog_status *out);
-/* The members now, `cap` at most; addresses are borrowed until the loop's next turn. Returns how many. */
+/* Calls `f` for each entry on this node that is not applied yet, in order. Such an entry may be committed, or
+ * may never be. `data` is borrowed. */
+void replog_each_ahead(const struct replog *r,
+                       void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg);
+/* Writes at most `cap` of the present members to `out` and returns how many. Their addresses are borrowed until
+ * the next turn of the loop. */
 size_t replog_members(const struct replog *r, struct replog_member *out, size_t cap);
 
-/* Finishes the write in flight, seals the log as cleanly ended, and calls `closed` when all memory is gone. */
+/* Finishes the write in flight, marks the log as cleanly closed, and calls `closed` when all memory is freed.
+ */
 void replog_close(struct replog *r, void (*closed)(void *arg), void *arg);
 
 #endif

@@ -7,7 +7,7 @@
 #include "coordinator/raft/replog_net.h"
 #include "libtx/shared/log/log.h"
 
-enum { CLAIM_MS = 10000 /* after which another node's claim is forgotten */ };
+enum { CLAIM_MS = 10000 /* another node's claim expires after this time */ };
 
 static void die_emptied(struct replog *r, const struct replog_message *m)
 {
@@ -33,7 +33,8 @@ int replog_admit_founding(const struct replog *r, struct tx_error *e)
                    c->by, c->group);
 }
 
-/* Nothing of the group is known here but what the leader says. */
+/* Decides about a message to a node without data. All that it knows of its group comes from the leader's
+ * messages. */
 static bool admit_to_empty(struct replog *r, const struct replog_message *m)
 {
     struct tx_error e;
@@ -61,7 +62,7 @@ static bool admit_to_empty(struct replog *r, const struct replog_message *m)
     return !r->fatal;
 }
 
-/* Which of the two logs is the one to go on with only people know. */
+/* Reports both logs. Only an operator can know which one to keep. */
 static void complain(const struct replog *r, const struct replog_message *m)
 {
     bool restored = m->group == r->identity.group;

@@ -1,16 +1,15 @@
-/* replog_admit: which messages may be acted on; how a node joins, and how one whose directory was emptied is
- * found out. Internal to replog.
+/* replog_admit: decides which messages a node acts on. It lets a node without data join a group, and detects a
+ * member that has lost its data. Internal to replog.
  *
- * Called by replog_net; calls wal, and replog_net to answer.
+ * If a voter forgets what it has acknowledged and for whom it has voted, a majority no longer protects
+ * committed entries: they can be outvoted. So a group begins with one node, and any other node starts without
+ * entries, group and vote. It takes the group from a leader that adds it; that leader's message says that the
+ * receiver has no vote yet. If the message says that the receiver already has a vote, the node has lost its
+ * data after it had joined, and it stops.
  *
- * A voter that forgot what it had acknowledged and voted breaks what a majority stands for: entries that were
- * committed with its help can be outvoted. So a group begins with one node, and an empty directory has neither
- * an entry nor a group nor a vote. It takes the group from a leader that adds it (the message says that the
- * receiver does not vote). If it is said to vote already, it was emptied after it had joined, and stops.
- *
- * A group that begins anew from a backup has the old group's name and another log. What is left of the old
- * group may reach it, and would bring it entries that it never decided, so nodes of different logs refuse each
- * other, and both say so. */
+ * A group that begins anew from a backup has the old group's number but another log. Nodes that are left of the
+ * old group may still send it entries, which it has never decided. So nodes with different logs refuse each
+ * other's messages, and both report it. */
 #ifndef ASSENT_REPLOG_ADMIT_H
 #define ASSENT_REPLOG_ADMIT_H
 
@@ -21,20 +20,20 @@
 
 struct replog;
 
-/* An empty node hears from one that takes it for a member. */
+/* A node that counts this one, which has no data, as a voting member. */
 struct replog_claim {
     uint64_t by, group, heard_ms; /* heard_ms 0: never */
 };
 
-/* May an empty node begin a group? TX_EREFUSED. */
+/* Whether a node without data may begin a group. TX_EREFUSED: another node counts it as a member. */
 int replog_admit_founding(const struct replog *r, struct tx_error *e);
 
-/* The message is of this node's log, or this node has none yet. */
+/* Whether the message belongs to this node's log. Always true if this node has no log yet. */
 bool replog_admit_same_log(const struct replog *r, const struct replog_message *m);
-/* It is not: says so to people and to the sender. */
+/* Handles a message of another log: logs it, and tells the sender. */
 void replog_admit_stranger(struct replog *r, const struct replog_message *m);
-/* Whether a message of this node's log may be acted on, or of any log where it has none; it may have turned the
- * log fatal, or given it its identity. */
+/* Whether this node may act on the message. Call it only after replog_admit_same_log(). This may give a node
+ * without data its group, or make the log fatal. */
 bool replog_admit(struct replog *r, const struct replog_message *m);
 
 #endif

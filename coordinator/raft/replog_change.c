@@ -11,11 +11,13 @@
 #include "libtx/shared/log/log.h"
 
 enum {
-    SILENCE = 20,          /* election timeouts that a node may be silent while it catches up */
-    ROUND_MS = 3600000,    /* a round of catching up, as long as it says something */
-    MIN_SILENCE_MS = 2000, /* it may be restoring a large snapshot */
-    ANSWER_MS = 2000,      /* those that are to stay have so long to show that they are there */
+    SILENCE = 20,            /* number of election timeouts that a node may stay silent while it catches up */
+    ROUND_MS = 3600000,      /* longest round of catching up, while the node still answers */
+    MIN_SILENCE_MS = 2000,   /* shortest allowed silence: the node may be restoring a large snapshot */
+    CHANGE_ANSWER_MS = 2000, /* time for the remaining nodes to answer */
     PROBE_BYTES = 8,
+    MOVE_MS = 5000, /* between two changes of a node's address, so that two processes with one number cannot
+                       fill the log */
 };
 
 static void finish(struct replog *r, int rc, const char *why)
@@ -53,23 +55,30 @@ static unsigned count_voters(const struct raft_configuration *c)
 
 /* Configurations */
 
-/* The present one, in which this node has the role, or is not there for -1. */
+/* Copies the present configuration, but gives node `id` this role and the address r->change.address. Role -1
+ * leaves the node out. */
 static int make_configuration(struct replog *r, uint64_t id, int role, struct raft_configuration *out)
 {
     const struct raft_configuration *c = &r->raft.configuration;
+    bool placed = role < 0;
     int rv = 0;
 
     raft_configuration_init(out);
     for (unsigned i = 0; i < c->n && rv == 0; i++) {
-        if (c->servers[i].id != id)
+        if (c->servers[i].id != id) {
             rv = raft_configuration_add(out, c->servers[i].id, c->servers[i].address, c->servers[i].role);
+        } else if (!placed) {
+            rv = raft_configuration_add(out, id, r->change.address, role);
+            placed = true;
+        }
     }
-    if (rv == 0 && role >= 0)
+    if (rv == 0 && !placed)
         rv = raft_configuration_add(out, id, r->change.address, role);
     return rv;
 }
 
-/* Appends it; replog_change_committed() goes on. A raft error code. */
+/* Appends the new configuration to the log. replog_change_committed() continues when it is committed. Returns a
+ * raft error code. */
 static int propose(struct replog *r, int role, enum replog_change_stage stage)
 {
     uint64_t id = stage == REPLOG_CHANGE_REMOVING ? r->change.leaving : r->change.id;
@@ -105,7 +114,7 @@ static void catch_up(struct replog *r)
     replog_core_step(r, &event);
 }
 
-/* On the way */
+/* Steps of a change */
 
 static void tell_removed(struct replog *r)
 {
@@ -117,7 +126,7 @@ static void tell_removed(struct replog *r)
     replog_net_send(r, &m, r->change.leaving_address);
 }
 
-/* The newcomer is to be no member: so the change ends. */
+/* Removes the new node again, and then ends the change with this result. */
 static void withdraw(struct replog *r, int rc, const char *why)
 {
     r->change.rc = rc;
@@ -139,6 +148,7 @@ void replog_change_committed(struct replog *r, uint64_t index)
         propose_or_finish(r, RAFT_SPARE, REPLOG_CHANGE_JOINING);
         break;
     case REPLOG_CHANGE_PROMOTING:
+    case REPLOG_CHANGE_MOVING:
         finish(r, TX_OK, NULL);
         break;
     case REPLOG_CHANGE_REMOVING:
@@ -156,13 +166,29 @@ void replog_change_committed(struct replog *r, uint64_t index)
     }
 }
 
-void replog_change_heard(struct replog *r, uint64_t from)
+/* Notes the address that a node gives in its messages. At first this may only be another spelling of the
+ * address in the configuration, which an operator has written. So the configuration is changed only if the node
+ * later gives a different one. */
+static void note_place(struct replog *r, uint64_t id, const char *address)
 {
+    struct replog_place *p = &r->places[id % REPLOG_MESSAGE_NODES];
+
+    if (p->id == id && strcmp(p->address, address) == 0)
+        return;
+    p->moved = p->id == id;
+    if (p->id != id)
+        *p = (struct replog_place){.id = id};
+    snprintf(p->address, sizeof p->address, "%s", address);
+}
+
+void replog_change_heard(struct replog *r, uint64_t from, const char *address)
+{
+    note_place(r, from, address);
     if (r->change.stage == REPLOG_CHANGE_CATCHING_UP && from == r->change.id)
         r->change.heard_ms = uv_now(r->loop);
 }
 
-/* libraft sees it at its next timeout. */
+/* Has libraft abort the catch-up at its next timeout. */
 static void stop_catching_up(struct replog *r)
 {
     raft_set_max_catch_up_round_duration(&r->raft, 0);
@@ -176,7 +202,8 @@ void replog_change_stranger(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* Nothing that it says now is of use to libraft, which forgets what a node had only with the node itself. */
+/* libraft cannot use anything that this node sends now. It forgets what the node had acknowledged only if the
+ * node is removed, so the node is removed and added again. */
 void replog_change_emptied(struct replog *r, uint64_t from)
 {
     if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id || r->change.emptied)
@@ -187,7 +214,7 @@ void replog_change_emptied(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* Has an entry of no meaning written, for rest_answers(). */
+/* Appends an entry without meaning. rest_answers() checks who has stored it. */
 static void ask_rest(struct replog *r)
 {
     void *data = calloc(1, PROBE_BYTES);
@@ -199,11 +226,13 @@ static void ask_rest(struct replog *r)
     r->change.stage = REPLOG_CHANGE_ASKING;
     r->change.heard_ms = uv_now(r->loop);
     r->change.index = raft_last_index(&r->raft) + 1;
-    (void)replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES); /* lost with the lead, which is seen, too */
+    (void)replog_core_submit(
+        r, RAFT_BARRIER, data,
+        PROBE_BYTES); /* fails only if this node stops leading, which replog_change_settle() notices */
 }
 
-/* A majority of those that stay has the entry of r->change.index: which did not exist before the request, so
- * that they are there now, and not only a moment ago. */
+/* Whether a majority of the remaining nodes has stored the entry r->change.index. It was written after the
+ * request, so these nodes are up now. */
 static bool rest_answers(struct replog *r)
 {
     const struct raft_configuration *c = &r->raft.configuration;
@@ -230,7 +259,7 @@ static void settle_asking(struct replog *r)
 
     if (rest_answers(r))
         propose_or_finish(r, -1, REPLOG_CHANGE_REMOVING);
-    else if (uv_now(r->loop) - r->change.heard_ms <= ANSWER_MS)
+    else if (uv_now(r->loop) - r->change.heard_ms <= CHANGE_ANSWER_MS)
         return;
     else if (r->change.id == r->change.leaving)
         finish(r, TX_EREFUSED, nobody_answers);
@@ -273,8 +302,9 @@ static void settle_catch_up(struct replog *r)
         stop_catching_up(r);
 }
 
-/* libraft asks the other node to take over as soon as it acknowledges anything, and only once; one that lacks
- * an entry ignores that. So it is told to when nothing is missing. */
+/* Waits until the other node has the whole log, then starts the transfer. libraft asks that node to take over
+ * when it next acknowledges anything, and asks only once; but a node that lacks an entry ignores the request.
+ */
 static void settle_levelling(struct replog *r)
 {
     struct raft_event event = {.type = RAFT_TRANSFER, .transfer = {.server_id = r->change.id}};
@@ -290,7 +320,7 @@ static void settle_levelling(struct replog *r)
     }
 }
 
-/* Leadership has gone, or is to stay. */
+/* Ends the transfer when another node leads, or when this one keeps the leadership. */
 static void settle_transfer(struct replog *r)
 {
     const char *address;
@@ -312,9 +342,52 @@ static void settle_transfer(struct replog *r)
         finish(r, TX_EREFUSED, "another node took over");
 }
 
+static bool is_free(const struct replog *r)
+{
+    return r->change.stage == REPLOG_CHANGE_NONE && r->raft.configuration_uncommitted_index == 0 &&
+           raft_transferee(&r->raft) == 0;
+}
+
+/* Writes a member's new address into the configuration. No caller waits for the result. If it fails, the old
+ * address stays. */
+static void move(struct replog *r, struct replog_place *p)
+{
+    const struct raft_server *server = find(r, p->id);
+    int rv;
+
+    if (server == NULL || strcmp(server->address, p->address) == 0) {
+        p->moved = false;
+        return;
+    }
+    r->change = (struct replog_change){.id = p->id, .term = raft_current_term(&r->raft)};
+    snprintf(r->change.address, sizeof r->change.address, "%s", p->address);
+    p->written_ms = uv_now(r->loop);
+    rv = propose(r, server->role, REPLOG_CHANGE_MOVING);
+    if (rv == 0)
+        return;
+    p->moved = false;
+    finish(r, TX_EREFUSED, raft_strerror(rv));
+}
+
+static void settle_moves(struct replog *r)
+{
+    uint64_t now = uv_now(r->loop);
+
+    for (size_t i = 0; i < REPLOG_MESSAGE_NODES && is_free(r); i++) {
+        struct replog_place *p = &r->places[i];
+
+        if (p->moved && (p->written_ms == 0 || now - p->written_ms >= MOVE_MS))
+            move(r, p);
+    }
+}
+
 void replog_change_settle(struct replog *r)
 {
-    if (r->change.stage == REPLOG_CHANGE_NONE || r->fatal)
+    if (r->fatal)
+        return;
+    if (r->change.stage == REPLOG_CHANGE_NONE && r->role == REPLOG_LEADER && !r->closing)
+        settle_moves(r);
+    if (r->change.stage == REPLOG_CHANGE_NONE)
         return;
     if (r->change.stage == REPLOG_CHANGE_LEVELLING)
         settle_levelling(r);
@@ -339,15 +412,14 @@ void replog_change_abandon(struct replog *r)
 
 /* Requests */
 
-/* 0: r->change is the caller's now. */
+/* Starts a change. Returns 0 if it may go on; otherwise it has called `done` with the error. */
 static int begin(struct replog *r, uint64_t id, replog_change_cb done, void *arg)
 {
     if (r->fatal || r->closing || r->role != REPLOG_LEADER) {
         done(arg, TX_ENOTLEADER, "this node does not lead its group");
         return TX_ENOTLEADER;
     }
-    if (r->change.stage != REPLOG_CHANGE_NONE || r->raft.configuration_uncommitted_index != 0 ||
-        raft_transferee(&r->raft) != 0) {
+    if (!is_free(r)) {
         done(arg, TX_EBUSY, "another change of the group is under way");
         return TX_EBUSY;
     }
@@ -356,19 +428,19 @@ static int begin(struct replog *r, uint64_t id, replog_change_cb done, void *arg
     return 0;
 }
 
-/* Why nobody can take this one's place; NULL: somebody can. */
+/* Returns the reason why this node cannot be replaced. NULL: it can. */
 static const char *judge_replaced(const struct replog *r, uint64_t id)
 {
     const struct raft_server *server = find(r, id);
 
     if (server == NULL || server->role != RAFT_VOTER)
-        return "there is no member with this number, whose place it could take";
+        return "no member has this number, so the new node cannot replace it";
     if (id == r->raft.id)
-        return "the node whose place it is to take leads the group; hand the lead over first";
+        return "the node to replace leads the group; hand the lead over first";
     return NULL;
 }
 
-/* Why this node cannot be added; NULL: it can. */
+/* Returns the reason why this node cannot be added. NULL: it can. */
 static const char *judge_newcomer(const struct replog *r, const struct replog_newcomer *n)
 {
     const struct raft_configuration *c = &r->raft.configuration;
@@ -388,7 +460,7 @@ static const char *judge_newcomer(const struct replog *r, const struct replog_ne
     return count_voters(c) >= REPLOG_VOTERS ? "a group has five nodes at most" : NULL;
 }
 
-/* NULL: nobody. */
+/* Notes the node that will be removed. NULL: none. */
 static void set_leaving(struct replog *r, const struct raft_server *server)
 {
     r->change.leaving = server != NULL ? server->id : 0;
@@ -415,8 +487,10 @@ void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change
         propose_or_finish(r, RAFT_SPARE, REPLOG_CHANGE_JOINING);
 }
 
-/* Why this member cannot go; NULL: it can. The lone voter that a leader of two would leave behind has libraft
- * lead in the leader's own term, and two leaders of one term may write different entries to the same place. */
+/* Returns the reason why this node cannot be removed. NULL: it can.
+ *
+ * In a group of two, the leader may not remove itself. libraft would let the remaining voter lead in the same
+ * term, and two leaders of one term may write different entries at the same index. */
 static const char *judge_leaving(const struct replog *r, const struct raft_server *server)
 {
     unsigned voters = count_voters(&r->raft.configuration);
@@ -450,7 +524,7 @@ void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *a
         propose_or_finish(r, -1, REPLOG_CHANGE_REMOVING);
 }
 
-/* The voter that has most of the log; libraft would take any. */
+/* Returns the voter with the longest log; libraft would choose any. */
 static uint64_t best_follower(struct replog *r)
 {
     const struct raft_configuration *c = &r->raft.configuration;

@@ -1,21 +1,24 @@
-/* replog_change: one change of the membership, or of who leads, at a time; by the leader. Internal to replog.
+/* replog_change: changes the group's members or its leader. Only the leader does this, one change at a time.
+ * Internal to replog.
  *
- * Called by replog (requests) and replog_core (after each step); calls replog_core.
- *
- *   add:      none ─▶ JOINING (committed as a member without a vote) ─▶ CATCHING_UP
- *             ─▶ PROMOTING (committed as a voter) ─▶ none.
- *             Does not catch up: ─▶ WITHDRAWING (committed without it) ─▶ none.
- *             Has lost what it had acknowledged: ─▶ CLEARING (committed without it) ─▶ JOINING.
- *             So begins, too, the addition of one that is there without a vote, left by another.
- *   replace:  the same; but CATCHING_UP ─▶ ASKING ─▶ REMOVING (of the old one) ─▶ PROMOTING,
- *             or, where those that stay do not answer, ASKING ─▶ WITHDRAWING.
- *   remove:   none ─▶ ASKING (a majority of those that stay is to have what is written now)
- *             ─▶ REMOVING ─▶ none. Not about one without a vote.
- *   transfer: none ─▶ LEVELLING (the other node gets what is in the log, nothing new comes in)
+ *   add:      none ─▶ JOINING (until the node is committed as a member without a vote) ─▶ CATCHING_UP
+ *             ─▶ PROMOTING (until it is committed as a voter) ─▶ none.
+ *             If it does not catch up: ─▶ WITHDRAWING (until it is committed as removed) ─▶ none.
+ *             If it has lost data that it had acknowledged: ─▶ CLEARING (until it is committed as removed)
+ *             ─▶ JOINING. An addition also begins with CLEARING if an earlier one has left the node as a
+ *             member without a vote.
+ *   replace:  like add, but CATCHING_UP ─▶ ASKING ─▶ REMOVING (of the old node) ─▶ PROMOTING. If the
+ *             remaining nodes do not answer: ASKING ─▶ WITHDRAWING.
+ *   remove:   none ─▶ ASKING (until a majority of the remaining nodes has stored a new entry)
+ *             ─▶ REMOVING ─▶ none. A member without a vote is removed without ASKING.
+ *   move:     none ─▶ MOVING (until a member's new address is committed) ─▶ none.
+ *             Happens by itself when a member was restarted with another address. Afterwards every node has
+ *             the address in its log, and finds that member after a restart of its own.
+ *   transfer: none ─▶ LEVELLING (until the other node has the whole log; new entries are refused)
  *             ─▶ TRANSFERRING ─▶ none.
  *
- * One voter is added or removed at a time, so that any two majorities have a node in common (Raft dissertation,
- * 4.1).
+ * Only one voter is added or removed at a time, so that any two majorities have a node in common (Raft
+ * dissertation, 4.1).
  */
 #ifndef ASSENT_REPLOG_CHANGE_H
 #define ASSENT_REPLOG_CHANGE_H
@@ -23,8 +26,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "coordinator/raft/replog.h"
 #include "coordinator/raft/line/replog_message.h"
+#include "coordinator/raft/replog.h"
 
 enum replog_change_stage {
     REPLOG_CHANGE_NONE,
@@ -35,40 +38,41 @@ enum replog_change_stage {
     REPLOG_CHANGE_CLEARING,
     REPLOG_CHANGE_ASKING,
     REPLOG_CHANGE_REMOVING,
+    REPLOG_CHANGE_MOVING,
     REPLOG_CHANGE_LEVELLING,
     REPLOG_CHANGE_TRANSFERRING,
 };
 
 struct replog_change {
     enum replog_change_stage stage;
-    uint64_t id; /* of the node */
+    uint64_t id; /* the node that the change is about */
     char address[REPLOG_MESSAGE_ADDRESS + 1];
-    uint64_t leaving; /* who is removed: the same, or whose place it takes; 0: nobody */
+    uint64_t leaving; /* the node that is removed: the same one, or the one that is replaced; 0: none */
     char leaving_address[REPLOG_MESSAGE_ADDRESS + 1];
-    uint64_t index;    /* of the configuration that is to be committed; ASKING: of what they are to have */
-    uint64_t term;     /* in which all this happens */
-    uint64_t heard_ms; /* when the node last said something, or was first spoken to */
-    bool stranger;     /* has the data of another log */
-    bool emptied;      /* it has lost what it had */
-    int rc;            /* WITHDRAWING: what it ends with, and */
+    uint64_t index;    /* the entry that must be committed; ASKING: that the remaining nodes must store */
+    uint64_t term;     /* the term in which the change takes place */
+    uint64_t heard_ms; /* when the stage began, or when the node that catches up was last heard */
+    bool stranger;     /* the node has the data of another log */
+    bool emptied;      /* the node has lost data that it had acknowledged */
+    int rc;            /* WITHDRAWING: the result of the change, and the reason */
     const char *why;
     replog_change_cb done;
     void *arg;
 };
 
-/* After each step: what has come to its end, or can go on. */
+/* Ends the change or continues it, as far as possible. Called after each step of libraft. */
 void replog_change_settle(struct replog *r);
-/* A message of this node has come. */
-void replog_change_heard(struct replog *r, uint64_t from);
-/* This node turns out to be of another log. */
+/* A message from this node has arrived, and names this address as the node's own. */
+void replog_change_heard(struct replog *r, uint64_t from, const char *address);
+/* This node has the data of another log. */
 void replog_change_stranger(struct replog *r, uint64_t from);
-/* The node's log ends before what it has acknowledged. */
+/* This node's log ends before an entry that it has acknowledged. */
 void replog_change_emptied(struct replog *r, uint64_t from);
-/* The configuration of this index is committed. */
+/* The configuration with this index is committed. */
 void replog_change_committed(struct replog *r, uint64_t index);
-/* Leadership is being handed over: nothing new is taken in. */
+/* Whether new entries are refused, because the leadership is being transferred. */
 bool replog_change_refuses(const struct replog *r);
-/* At close: the outcome is not known. */
+/* Ends the change when the log closes. Its result is TX_EUNKNOWN. */
 void replog_change_abandon(struct replog *r);
 
 #endif

@@ -10,9 +10,9 @@
 #include "libtx/shared/log/log.h"
 
 enum {
-    TRAILING = 64, /* entries kept in front of a snapshot at least */
-    /* On their way to a peer that has not acknowledged them: bytes, which must fit into the line's buffer
-     * (peer.c) with room to spare, and entries. */
+    TRAILING = 64, /* smallest number of entries to keep before a snapshot */
+    /* Limits of what is sent to a node and not acknowledged yet, in bytes and in entries. The bytes must fit
+     * into the connection's buffer (peer.c) with room to spare. */
     WINDOW_BYTES = 4 << 20,
     WINDOW_MIN = 8,
     WINDOW_MAX = 4096,
@@ -38,9 +38,9 @@ void replog_core_die_raft(struct replog *r, int rv, const char *what)
     replog_core_die(r, &e);
 }
 
-/* What the program is told */
+/* Callbacks to the program */
 
-/* 0 also while this node leads but may not act yet. */
+/* Returns 0 if the leader is unknown, and while this node leads but may not act yet. */
 static uint64_t known_leader(struct replog *r)
 {
     const char *address;
@@ -63,14 +63,17 @@ static void tell_role(struct replog *r, enum replog_role role)
     r->cb.role(r->cb.ctx, role, raft_current_term(&r->raft), leader);
 }
 
+uint64_t replog_core_unapplied(const struct replog *r)
+{
+    return r->applied < r->log.first ? r->log.first : r->applied + 1;
+}
+
 void replog_core_give_up(struct replog *r)
 {
     struct replog_entry *e;
     replog_propose_cb cb;
 
-    uint64_t first = r->applied < r->log.first ? r->log.first : r->applied + 1;
-
-    for (uint64_t i = first; i <= replog_log_last(&r->log); i++) {
+    for (uint64_t i = replog_core_unapplied(r); i <= replog_log_last(&r->log); i++) {
         e = replog_log_at(&r->log, i);
         cb = e->cb;
         e->cb = NULL;
@@ -122,8 +125,8 @@ void replog_core_submit_noop(struct replog *r)
     replog_core_submit(r, RAFT_BARRIER, data, NOOP_BYTES);
 }
 
-/* With several voters libraft appends a no-op in the same update, where it has entries that may be uncommitted.
- */
+/* In a group of several voters, libraft appends the first entry of the term itself, in the same update, if its
+ * log may have uncommitted entries. */
 static void begin_leading(struct replog *r, const struct raft_update *u)
 {
     r->leading_term = raft_current_term(&r->raft);
@@ -140,7 +143,7 @@ static void end_leading(struct replog *r)
     replog_core_give_up(r);
 }
 
-/* Once the lead is lost. */
+/* Reports that this node no longer leads, if that is so. */
 static void leave_lead(struct replog *r)
 {
     bool leads = raft_state(&r->raft) == RAFT_LEADER;
@@ -159,8 +162,8 @@ static void handle_state(struct replog *r, const struct raft_update *u)
 
 /* Snapshots */
 
-/* First entry to keep beside a snapshot of this index, for peers that are slow or were away for a moment: as
- * much as goes between two snapshots where there are peers. */
+/* Returns the first entry to keep beside a snapshot of this index. In a group of several nodes it keeps as much
+ * as is written between two snapshots, for nodes that are slow or were down for a moment. */
 static uint64_t keep_from(const struct replog *r, uint64_t index)
 {
     uint64_t keep = index < TRAILING ? 1 : index - TRAILING + 1;
@@ -196,8 +199,9 @@ static void maybe_snapshot(struct replog *r)
         return;
     if (r->snapshotting || r->installing || r->fatal || r->closing)
         return;
-    /* A majority may have an entry that is not on this node's disk yet. The log must reach as far as the
-     * snapshot, and the snapshot as far as the change that made its members so: else no node takes it. */
+    /* A majority may have stored an entry that is not on this node's disk yet. The log on the disk must reach
+     * as far as the snapshot, and the snapshot as far as the entry with its configuration. Otherwise no node
+     * accepts the snapshot. */
     if (r->applied > r->raft.last_stored || r->applied < r->raft.configuration_committed_index)
         return;
     snapshot_init(&s);
@@ -223,14 +227,14 @@ int replog_core_decode_config(const struct buf *config, struct raft_configuratio
     return raft_configuration_decode(&b, out);
 }
 
-/* The wal has stored it: libraft and the memory may forget what is in it. */
+/* The wal has stored the snapshot. Now libraft and replog_log can drop the entries that it contains. */
 void replog_core_snapshotted(void *ctx, struct snapshot *s)
 {
     struct raft_event event = {.type = RAFT_SNAPSHOT};
     struct replog *r = ctx;
     int rv;
 
-    /* One from the leader may have come meanwhile: it is newer. */
+    /* A snapshot from the leader may have arrived meanwhile, which is newer. */
     if (r->fatal || r->installing || s->index <= r->snapshot_index) {
         r->snapshotting = false;
         return;
@@ -245,7 +249,7 @@ void replog_core_snapshotted(void *ctx, struct snapshot *s)
         return;
     }
     replog_core_step(r, &event);
-    /* Not before: that step might start the next one. */
+    /* Only now, since the step above could otherwise start the next snapshot. */
     r->snapshotting = false;
     r->snapshot_index = s->index;
     r->snapshots++;
@@ -253,7 +257,7 @@ void replog_core_snapshotted(void *ctx, struct snapshot *s)
     log_line(LOG_INFO, "snapshot", "index=%" PRIu64 " bytes=%zu", s->index, s->data.len);
 }
 
-/* A snapshot from the leader takes the place of state and log. libraft has forgotten its log already. */
+/* Replaces state and log by a snapshot from the leader. libraft has already dropped its own log. */
 static void handle_snapshot(struct replog *r, const struct raft_update *u)
 {
     struct tx_error e;
@@ -310,7 +314,9 @@ static void apply_config(struct replog *r, uint64_t index, const struct replog_e
         return;
     }
     event.configuration.index = index;
-    /* A leader that is not in it leads no more after this step; still the change was its own, and is done. */
+    /* If this node leads and the new configuration does not contain it, it stops leading in this step.
+     * `settling` keeps that from ending the change as failed: replog_change_committed() must report it as done
+     * first. */
     r->settling = true;
     replog_core_step(r, &event);
     r->settling = false;
@@ -343,10 +349,11 @@ static void apply_one(struct replog *r, uint64_t index)
         tell_role(r, REPLOG_LEADER);
 }
 
-/* A step from inside an apply may commit more: the loop that runs already takes it along. */
+/* Applying an entry may call libraft again, which may commit more entries. The loop below handles them, so an
+ * inner call returns at once. */
 static void apply_committed(struct replog *r)
 {
-    /* What is committed while a snapshot is being installed is in it. */
+    /* The snapshot that is being installed contains everything that is committed meanwhile. */
     if (r->applying || r->installing)
         return;
     r->applying = true;
@@ -377,8 +384,8 @@ int replog_core_reserve(struct replog *r, size_t n)
 
 /* Steps */
 
-/* The i-th of an update's entries, which owns its bytes. While `submitted` has proposals the entries are these;
- * a leader's entries that were received lie in its message. */
+/* Fills `out` with the i-th entry of an update, which then owns its data. If `submitted` has proposals, the
+ * update's entries are these. Entries from the leader are copied, since their data belongs to its message. */
 static int own_entry(struct replog *r, const struct raft_entry *from, size_t i, struct replog_entry *out)
 {
     *out = (struct replog_entry){
@@ -412,8 +419,8 @@ static int add_entries(struct replog *r, const struct raft_entry *entries, size_
     return rc;
 }
 
-/* Behind the last one; or, on a follower, in place of some that were never committed. Those wait for nothing:
- * who proposed them knows since this node led no more. */
+/* Adds entries to the log. A follower's new entries may replace some that were never committed. No proposal
+ * waits for those: they ended when this node stopped leading. */
 static void handle_entries(struct replog *r, uint64_t index, const struct raft_entry *entries, size_t n)
 {
     struct tx_error e;
@@ -438,9 +445,10 @@ static void handle_entries(struct replog *r, uint64_t index, const struct raft_e
 
 static void arm_timer(struct replog *r);
 
-/* The order is libraft's: term and vote are durable before anything that follows from them leaves this
- * function; what is committed comes last. A leader's entries go to its followers while it writes them: only
- * what is on its own disk counts for it. A follower answers when they are on disk (RAFT_PERSISTED_ENTRIES). */
+/* Carries out an update in the order that libraft requires. Term and vote are on the disk before any message
+ * leaves that depends on them; committed entries are applied last. A leader sends entries to its followers
+ * while it still writes them, but counts its own copy only when it is on the disk. A follower acknowledges
+ * entries when they are on its disk (RAFT_PERSISTED_ENTRIES). */
 static void handle_update(struct replog *r, const struct raft_update *u)
 {
     struct tx_error e;
@@ -452,8 +460,8 @@ static void handle_update(struct replog *r, const struct raft_update *u)
             return;
         }
     }
-    /* The message that ended the lead may replace the entries of those who wait, and bring decisions of the
-     * next leader: nobody here takes itself for the leader any more when that happens. */
+    /* The message that has ended this node's leadership may also replace entries of waiting proposals, and
+     * bring decisions of the next leader. So the program must learn first that this node no longer leads. */
     leave_lead(r);
     if (u->flags & RAFT_UPDATE_ENTRIES)
         handle_entries(r, u->entries.index, u->entries.batch, u->entries.n);
@@ -464,7 +472,7 @@ static void handle_update(struct replog *r, const struct raft_update *u)
     if (r->fatal)
         return;
     commit = raft_commit_index(&r->raft);
-    /* It can go back in libraft; what is applied stays applied. */
+    /* libraft's commit index can go back, but applied entries stay applied. */
     if ((u->flags & RAFT_UPDATE_COMMIT_INDEX) && commit > r->commit)
         r->commit = commit;
     apply_committed(r);
@@ -494,9 +502,9 @@ static bool is_refusal(const struct raft_event *event, int rv)
     return event->type == RAFT_TRANSFER && (rv == RAFT_NOTLEADER || rv == RAFT_NOTFOUND || rv == RAFT_BADID);
 }
 
-/* Any error but a refusal is final. */
-/* libraft counts entries, whose sizes differ a hundredfold from load to load. More than the line's buffer takes
- * is lost, and sent again from the first that was. */
+/* Returns how many entries may be in flight to one node. libraft counts entries, but their sizes differ up to a
+ * hundredfold with the load. Messages that do not fit into the connection's buffer are lost, and libraft
+ * repeats everything from the first lost one on. */
 static unsigned window(const struct replog *r)
 {
     size_t each = r->log.n > 0 ? r->log.bytes / r->log.n + 1 : 1, n = WINDOW_BYTES / each;
@@ -520,12 +528,17 @@ static bool leader_is_silent(const struct replog *r, uint64_t candidate)
     return r->leader_id == candidate || uv_now(r->loop) - r->raft.election_timer_start >= r->election_ms;
 }
 
-/* libraft gives no vote where its own configuration says that it has none, and there it never takes its leader
- * for gone. But whose votes count the candidate's configuration says, and a newcomer may not have heard yet
- * that it has one now: a leader that was alone would wait for it for ever. (Raft dissertation, 4.1: requests
- * are served whatever one's own configuration is.) Should this node have voted before, and have lost that with
- * its data, then in a term before the entry that took it in, and no candidate of that term has a log as new as
- * this one's.
+/* Passes an event to libraft, and lets a member without a vote answer requests for votes.
+ *
+ * libraft refuses such a request if the node's own configuration gives it no vote, and such a node never
+ * considers its leader gone. But the candidate's configuration says whose votes count, and a new member may not
+ * have received the entry that gives it a vote. If the group had only one voter before, that one could never be
+ * elected again after a restart. (Raft dissertation, 4.1: a server answers requests whatever its own
+ * configuration says.)
+ *
+ * This is safe even if this node has voted before and has lost that vote with its data. That vote was for a
+ * term before the entry that added the node again, and no candidate of that term has a log as new as this
+ * node's.
  */
 static int step(struct replog *r, struct raft_event *event, struct raft_update *update)
 {
@@ -567,7 +580,7 @@ static void on_timer(uv_timer_t *timer)
     struct raft_event event = {.type = RAFT_TIMEOUT};
     struct replog *r = timer->data;
 
-    /* A removed node stays a follower, and asks nobody for a vote. */
+    /* A removed node stays a follower and never asks for votes. */
     if (!r->removed)
         replog_core_step(r, &event);
 }
@@ -586,7 +599,8 @@ void replog_core_persisted(void *ctx, uint64_t index)
     struct replog *r = ctx;
 
     replog_log_free_replaced(&r->log);
-    /* Nothing new where all that was written has been replaced meanwhile, or the whole log is about to be. */
+    /* libraft need not know if all written entries were replaced meanwhile, or if a snapshot is about to
+     * replace the whole log. */
     if (!r->installing && index > r->raft.last_stored)
         replog_core_step(r, &event);
 }

@@ -49,7 +49,7 @@ int replog_log_add(struct replog_log *log, const struct replog_entry *e)
     return 0;
 }
 
-/* Reserves first: afterwards nothing can fail. */
+/* Allocates first, so that nothing can fail after the log has changed. */
 static int set_aside(struct replog_log *log, size_t from)
 {
     size_t need = log->n_replaced + (log->n - from);

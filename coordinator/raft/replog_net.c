@@ -8,12 +8,12 @@
 #include "libtx/shared/log/log.h"
 
 enum {
-    MESSAGE_BYTES = 512 << 10, /* of entries in a message, where there is more than one */
+    MESSAGE_BYTES = 512 << 10, /* limit for the entries in a message, unless it has only one */
     COMPLAIN_MS = 60000,
     NOBODY = 0, /* no node has this number */
 };
 
-/* Out */
+/* Sending */
 
 static const struct raft_server *find_server(const struct replog *r, uint64_t id)
 {
@@ -38,13 +38,14 @@ void replog_net_send(struct replog *r, struct replog_message *m, const char *add
     m->to_voter = server != NULL && server->role == RAFT_VOTER;
     buf_init(&b);
     replog_message_encode(&b, m);
-    /* Without memory it is a message lost. */
+    /* If memory runs out, the message counts as lost. */
     if (!b.failed && r->cb.send != NULL)
         r->cb.send(r->cb.ctx, m->to, address, b.data, b.len);
     buf_release(&b);
 }
 
-/* Points a->entries at the log's entries behind a->prev_log_index: as many of `n` as fit. */
+/* Points a->entries at the log entries that follow a->prev_log_index: at most `n`, and no more than fit into a
+ * message. */
 static void fill_entries(struct replog *r, struct raft_append_entries *a, unsigned n)
 {
     size_t bytes = 0;
@@ -61,7 +62,8 @@ static void fill_entries(struct replog *r, struct raft_append_entries *a, unsign
     }
 }
 
-/* Where the entries sent to this node end; a node that is new here takes the place of one with its remainder.
+/* Returns the place that stores the last entry sent to this node. Two nodes whose numbers have the same
+ * remainder share a place; the newer one takes it over.
  */
 static uint64_t *end_of_sent(struct replog *r, uint64_t id)
 {
@@ -72,9 +74,9 @@ static uint64_t *end_of_sent(struct replog *r, uint64_t id)
     return &s->end;
 }
 
-/* More than fits into one message goes in several, as if libraft had said so. But where they do not go on from
- * the last ones, it is looking for where the follower's log ends, and will say all but the first again, once
- * for each answer: so the first is enough. */
+/* Sends entries, in several messages if they do not fit into one. If they do not continue the entries sent
+ * before, libraft is still searching for the end of the follower's log. Then it repeats all but the first
+ * message for each answer, so only the first is sent. */
 static void send_append_entries(struct replog *r, struct replog_message *m, const char *address)
 {
     struct raft_append_entries *a = &m->raft.append_entries;
@@ -116,7 +118,7 @@ void replog_net_send_all(struct replog *r, const struct raft_message *messages, 
     }
 }
 
-/* In */
+/* Receiving */
 
 bool replog_net_may_complain(struct replog *r, uint64_t from)
 {
@@ -128,13 +130,13 @@ bool replog_net_may_complain(struct replog *r, uint64_t from)
     return true;
 }
 
-/* One leader a term: a second one is not of this protocol. */
+/* A term has only one leader. If this node leads the term, no other node can. */
 static bool from_possible_leader(const struct replog *r, uint64_t term)
 {
     return r->leading_term == 0 || term != r->leading_term;
 }
 
-/* What a node says whose log ends before what it has acknowledged. */
+/* Whether the sender's log ends before an entry that it has acknowledged: it has lost its data. */
 static bool is_from_emptied(struct replog *r, const struct replog_message *m)
 {
     const struct raft_append_entries_result *a = &m->raft.append_entries_result;
@@ -146,7 +148,8 @@ static bool is_from_emptied(struct replog *r, const struct replog_message *m)
            a->last_log_index < match;
 }
 
-/* A follower's log never ends before what it acknowledged; libraft aborts at one that says so. */
+/* Whether libraft can handle this result. A follower's log never ends before what it has acknowledged, and
+ * libraft aborts the process if a result says so. */
 static bool is_possible_result(struct replog *r, const struct replog_message *m)
 {
     const struct raft_append_entries_result *a = &m->raft.append_entries_result;
@@ -155,11 +158,11 @@ static bool is_possible_result(struct replog *r, const struct replog_message *m)
     if (raft_state(&r->raft) != RAFT_LEADER || a->term != raft_current_term(&r->raft) || a->rejected == 0 ||
         raft_match_index(&r->raft, m->from, &match) != 0)
         return true;
-    /* Else it is late, or from one that was emptied. */
+    /* Otherwise the message is late, or its sender has lost its data. */
     return a->rejected > match && a->last_log_index >= match;
 }
 
-/* A vote for a term that was not asked for. */
+/* Returns false for a vote in a term for which this node has not asked for votes. */
 static bool is_possible_vote(struct replog *r, const struct replog_message *m)
 {
     const struct raft_request_vote_result *v = &m->raft.request_vote_result;
@@ -181,7 +184,7 @@ static bool is_possible(struct replog *r, const struct replog_message *m)
     }
 }
 
-/* Entries [from, to) of a message as a message of their own. */
+/* Passes the entries [from, to) of a message to libraft, as a message of their own. */
 static void step_entries(struct replog *r, const struct raft_message *whole, unsigned from, unsigned to)
 {
     struct raft_message part = *whole;
@@ -200,8 +203,8 @@ static void step_entries(struct replog *r, const struct raft_message *whole, uns
         if (batch == NULL)
             return;
     }
-    /* libraft frees the batch unless it takes entries, and so does replog_core then. Their bytes are the
-     * message's, and are copied when they are taken. */
+    /* libraft frees `batch` unless it takes entries; in that case replog_core frees it. The entries' data
+     * belongs to the message, and is copied when they are taken. */
     for (unsigned i = 0; i < a->n_entries; i++)
         a->entries[i].batch = batch;
     r->receiving = true;
@@ -209,9 +212,10 @@ static void step_entries(struct replog *r, const struct raft_message *whole, uns
     r->receiving = false;
 }
 
-/* What is committed stands in the log of every leader (Raft paper, 5.4.3), so a message that is late begins
- * anew behind it. libraft does not compare entries that are only in its snapshot, and where nothing stands
- * before a message's first entry it would append what it has applied long ago. */
+/* Removes the entries from a message that this node knows as committed. Every leader's log contains them (Raft
+ * paper, 5.4.3), so the rest of a late message is still valid. This is necessary because libraft does not
+ * compare entries that are only in its snapshot: if nothing precedes the message's first entry, it would append
+ * entries that were applied long ago. */
 static void skip_committed(const struct replog *r, struct raft_append_entries *a)
 {
     uint64_t skip;
@@ -227,8 +231,9 @@ static void skip_committed(const struct replog *r, struct raft_append_entries *a
         r->commit < r->log.first ? r->raft.trail.snapshot.term : replog_log_at(&r->log, r->commit)->term;
 }
 
-/* A configuration goes alone: libraft takes the index of a message's first new entry for the configuration's.
- * And what is committed before it must have been applied, or a rollback would go too far back. */
+/* Passes each configuration entry to libraft in a message of its own, for two reasons. libraft takes the index
+ * of a message's first new entry for that of the configuration. And the committed entries before it must be
+ * applied first: otherwise a rollback of the configuration would go back too far. */
 static void receive_entries(struct replog *r, const struct raft_message *whole)
 {
     struct raft_message m = *whole;
@@ -249,7 +254,8 @@ static void receive_entries(struct replog *r, const struct raft_message *whole)
         step_entries(r, &m, from, i);
 }
 
-/* A removed node does not hear of its removal in the log: libraft stops sending at once. */
+/* Tells a removed node that it is no longer a member. It cannot learn this from the log, because libraft stops
+ * sending to it at once. */
 static void answer_stranger(struct replog *r, const struct replog_message *m)
 {
     struct replog_message answer = {.type = REPLOG_MESSAGE_REMOVED, .to = m->from};
@@ -273,9 +279,10 @@ static void receive_removed(struct replog *r, const struct replog_message *m)
              "this node is not a member of its group any more: stop it");
 }
 
-/* Of an older term. In its answer to that libraft (0.22.1) leaves unset where the log ends, and to a message of
- * the first entries of all it would say with it that they are all there; and who sent it may lead again by now.
- * Nothing is acknowledged here, and the log does not end before what ever was. */
+/* Refuses entries from a leader of an older term. libraft (0.22.1) would leave the end of its log unset in the
+ * answer. For a message with the log's first entries, that would acknowledge all of them, and their sender may
+ * lead again by now. This answer acknowledges nothing, and never reports a log that ends before an acknowledged
+ * entry. */
 static void refuse_older(struct replog *r, const struct replog_message *m)
 {
     struct replog_message answer = {.type = RAFT_APPEND_ENTRIES_RESULT, .to = m->from};
@@ -337,7 +344,7 @@ static bool receive(struct replog *r, struct replog_message *m)
         return false;
     }
     if (m->type != REPLOG_MESSAGE_STRANGER && is_possible(r, m) && replog_admit(r, m)) {
-        replog_change_heard(r, m->from);
+        replog_change_heard(r, m->from, m->address);
         dispatch(r, m);
     } else if (is_from_emptied(r, m)) {
         replog_change_emptied(r, m->from);

@@ -1,7 +1,5 @@
-/* replog_net: messages between replogs: libraft's updates on their way out, what came on its way in.
- *
- * Called by replog, replog_core, replog_ship; calls replog_message, replog_admit, replog_ship, replog_core.
- * Internal to replog.
+/* replog_net: sends the messages that libraft's updates contain, and passes received messages on. Internal to
+ * replog.
  */
 #ifndef ASSENT_REPLOG_NET_H
 #define ASSENT_REPLOG_NET_H
@@ -13,12 +11,12 @@
 
 struct replog;
 
-/* Group, log, sender and the receiver's role are filled in. */
+/* Sends a message. Fills in group, log, sender, and whether the receiver has a vote. */
 void replog_net_send(struct replog *r, struct replog_message *m, const char *address);
-/* What an update says. */
+/* Sends the messages of an update. */
 void replog_net_send_all(struct replog *r, const struct raft_message *messages, size_t n);
-/* False: refused. */
+/* Handles a received message. Returns false if it is refused. */
 bool replog_net_receive(struct replog *r, const void *data, size_t len);
-/* True now and then for each sender: what is refused again and again is not told each time. */
+/* Limits log lines about refused messages: returns true at most once a minute for each sender. */
 bool replog_net_may_complain(struct replog *r, uint64_t from);
 #endif

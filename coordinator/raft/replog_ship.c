@@ -11,10 +11,10 @@
 #include "libtx/shared/log/log.h"
 
 enum {
-    WINDOW = 4 * REPLOG_MESSAGE_CHUNK, /* bytes on their way to a node */
+    WINDOW = 4 * REPLOG_MESSAGE_CHUNK, /* bytes in flight to a node */
     TICK_MS = 50,
-    AGAIN_MS = 200,     /* without an answer for so long: sent again */
-    GIVE_UP_MS = 10000, /* libraft asks again when the node is there again */
+    SHIP_AGAIN_MS = 200, /* sends again after this time without an acknowledgement */
+    GIVE_UP_MS = 10000,  /* stops after this time; libraft asks again when the node answers again */
     FILE_LIMIT = 1 << 30,
 };
 
@@ -25,7 +25,7 @@ struct replog_cargo {
     size_t len;
 };
 
-/* The leader's end */
+/* The leader's side */
 
 static void drop_cargo(struct replog_cargo *c)
 {
@@ -52,7 +52,7 @@ static struct replog_ship *find_ship(struct replog *r, uint64_t to)
     return NULL;
 }
 
-/* As much as may be on its way. */
+/* Sends as many pieces as may be in flight. */
 static void pump(struct replog *r, struct replog_ship *s, size_t window)
 {
     struct replog_message m = {.type = REPLOG_MESSAGE_PIECE, .to = s->to};
@@ -86,7 +86,7 @@ static void on_tick(uv_timer_t *timer)
             drop_ship(r, s);
         } else if (s->cargo == NULL) {
             wal_read_snapshot(r->wal);
-        } else if (now - s->sent_ms >= AGAIN_MS) {
+        } else if (now - s->sent_ms >= SHIP_AGAIN_MS) {
             s->next = s->acked;
             pump(r, s, REPLOG_MESSAGE_CHUNK);
         }
@@ -105,7 +105,7 @@ void replog_ship_send(struct replog *r, uint64_t to, const char *address)
     s = &r->ships.items[r->ships.n++];
     *s = (struct replog_ship){.to = to, .progress_ms = uv_now(r->loop)};
     snprintf(s->address, sizeof s->address, "%s", address);
-    /* Refused where one is being read: then on_tick() asks again. */
+    /* The wal refuses this if it is already reading a snapshot. Then on_tick() asks again. */
     wal_read_snapshot(r->wal);
     if (r->ships.n == 1)
         uv_timer_start(&r->ships.timer, on_tick, TICK_MS, TICK_MS);
@@ -116,7 +116,7 @@ void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
     struct replog_cargo *c = data == NULL ? NULL : calloc(1, sizeof *c);
     struct replog *r = ctx;
 
-    /* Without memory, or a file: on_tick() tries again. */
+    /* The file could not be read, or memory has run out. on_tick() tries again. */
     if (c == NULL) {
         free(data);
         return;
@@ -151,7 +151,7 @@ void replog_ship_acked(struct replog *r, const struct replog_message *m)
         else
             pump(r, s, WINDOW);
     } else if (m->ack.received == 0 && s->acked > 0) {
-        /* It has begun again, and forgot what it had. */
+        /* The follower has started again and lost what it had received. */
         s->acked = s->next = 0;
     }
 }
@@ -162,7 +162,7 @@ void replog_ship_stop(struct replog *r)
         drop_ship(r, &r->ships.items[0]);
 }
 
-/* The follower's end */
+/* The follower's side */
 
 void replog_ship_forget_arrival(struct replog *r)
 {
@@ -184,7 +184,7 @@ static bool same_arrival(const struct replog_arrival *a, const struct replog_mes
     return a->from == m->from && a->index == m->piece.index && a->total == m->piece.total;
 }
 
-/* As if it had come in one message. */
+/* Passes the complete snapshot to libraft, as if it had come in one message. */
 static void deliver(struct replog *r, const struct replog_message *m)
 {
     struct snapshot *s = &r->arrival.snapshot;
@@ -197,7 +197,7 @@ static void deliver(struct replog *r, const struct replog_message *m)
     i->last_index = s->index;
     i->last_term = s->term;
     i->conf_index = s->config_index;
-    /* libraft frees it, or hands it back: the state itself stays in `arrival`. */
+    /* A dummy, which libraft frees or returns. The state itself stays in `arrival`. */
     i->data.base = raft_malloc(1);
     if (i->data.base == NULL || replog_core_decode_config(&s->config, &i->conf) != 0)
         replog_core_die_raft(r, RAFT_NOMEM, "snapshot from the leader");
@@ -237,8 +237,8 @@ static void complain_of_size(struct replog *r, const struct replog_message *m)
                  m->from, m->piece.total, FILE_LIMIT);
 }
 
-/* Starts with a piece from the beginning; one of a newer term takes another's place, and so does the same
- * node's next one. */
+/* Starts to receive a snapshot, with the first piece of its file. It replaces an unfinished one if that is from
+ * the same node, or from a node with an older term. Returns false if the piece cannot start one. */
 static bool begin(struct replog *r, const struct replog_message *m)
 {
     struct replog_arrival *a = &r->arrival;
@@ -265,7 +265,7 @@ void replog_ship_arrived(struct replog *r, const struct replog_message *m)
     if (p->term < raft_current_term(&r->raft) || r->installing || r->leading_term != 0)
         return;
     if (p->index <= r->applied) {
-        answer(r, m, p->total); /* it is not needed any more */
+        answer(r, m, p->total); /* this node no longer needs it */
         return;
     }
     if (!same_arrival(a, m) && !begin(r, m)) {

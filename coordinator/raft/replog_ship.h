@@ -1,10 +1,12 @@
-/* replog_ship: a snapshot's way from the leader to a follower that is too far behind for the log.
+/* replog_ship: sends a snapshot from the leader to a follower that is too far behind to catch up from the log.
+ * Internal to replog.
  *
- * Called by replog_net and replog_core; calls wal (which reads the file) and replog_net (to send). Internal to
- * replog. The file is larger than a message may be, so it goes in pieces: a few on their way at a time, each
- * acknowledged with how much is there; what is lost is sent again. The follower takes one snapshot at a time
- * and hands it to libraft as the one message it would have been (RAFT_INSTALL_SNAPSHOT). A snapshot that is on
- * its way is brought to its end although there are newer ones: under load there always are.
+ * The file is larger than a message may be, so it is sent in pieces. A few pieces are in flight at a time. The
+ * follower acknowledges how much it has; lost pieces are sent again. When the file is complete, the follower
+ * gives libraft the single message that it stands for (RAFT_INSTALL_SNAPSHOT).
+ *
+ * A follower receives one snapshot at a time. A transfer continues even if a newer snapshot exists: under load
+ * there is always a newer one.
  */
 #ifndef ASSENT_REPLOG_SHIP_H
 #define ASSENT_REPLOG_SHIP_H
@@ -17,15 +19,15 @@
 #include "coordinator/wal/files/snapshot.h"
 
 struct replog;
-struct replog_cargo; /* a file in memory, shared by all it is on its way to */
+struct replog_cargo; /* a snapshot's file in memory, shared by all transfers that send it */
 
 struct replog_ship {
     uint64_t to;
     char address[REPLOG_MESSAGE_ADDRESS + 1];
-    struct replog_cargo *cargo; /* NULL: being read */
+    struct replog_cargo *cargo; /* NULL: the file is still being read */
     size_t next, acked;
-    uint64_t progress_ms; /* when it last got further */
-    uint64_t sent_ms;     /* when it was last sent from `acked` on */
+    uint64_t progress_ms; /* when the follower last acknowledged something new */
+    uint64_t sent_ms;     /* when pieces were last sent */
 };
 
 struct replog_ships {
@@ -35,20 +37,20 @@ struct replog_ships {
     uv_timer_t timer;
 };
 
-/* The receiving end. */
+/* The snapshot that a follower is receiving. */
 struct replog_arrival {
-    uint64_t from, term, index, total; /* from 0: none on its way */
+    uint64_t from, term, index, total; /* from 0: none */
     struct buf file;
-    struct snapshot snapshot; /* what the complete file says */
+    struct snapshot snapshot; /* decoded from the complete file */
 };
 
-/* libraft wants node m->to to have the snapshot. */
+/* Sends the snapshot to node `to`, because libraft asks for it. */
 void replog_ship_send(struct replog *r, uint64_t to, const char *address);
 void replog_ship_acked(struct replog *r, const struct replog_message *m);
-/* The wal has read a file. */
+/* The wal's callback: it has read the file. Takes ownership of `data`; NULL: it could not be read. */
 void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len);
 void replog_ship_arrived(struct replog *r, const struct replog_message *m);
-/* Another term, or the end: nothing is sent any more. */
+/* Stops all transfers, at the end of a term or when the log closes. */
 void replog_ship_stop(struct replog *r);
 void replog_ship_forget_arrival(struct replog *r);
 

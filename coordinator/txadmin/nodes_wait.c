@@ -1,8 +1,8 @@
-/* nodes_wait: node list --wait: looks at the group until all of its nodes are up and have caught up. See
- * txadmin.h.
+/* nodes_wait: the action node list --wait. It asks for the list of nodes until all of them are up and have
+ * caught up. See txadmin.h.
  *
- * What is heard of a node that has just died stays true for some seconds. So each node must have been heard of
- * after the first look.
+ * The coordinator still shows a node as up for some seconds after it has died. So each node must have been
+ * heard after the first question.
  */
 #include <poll.h>
 #include <stdint.h>
@@ -13,9 +13,9 @@
 
 enum {
     WAIT_MS = 120000,
-    LOOK_MS = 100,   /* between two looks */
-    LEAST_MS = 2000, /* for the last look, however little time is left */
-    FRESH_MS = 100,  /* what is heard so long after the first look was said after it */
+    LOOK_MS = 100,   /* between two questions */
+    LEAST_MS = 2000, /* the last question may take this long, even if less time is left */
+    FRESH_MS = 100,  /* a message that arrives this long after the first question was sent after it */
 };
 
 static uint64_t now_ms(void)
@@ -26,10 +26,10 @@ static uint64_t now_ms(void)
     return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
-static double max_index(const cJSON *answer)
+static uint64_t max_index(const cJSON *answer)
 {
     const cJSON *n;
-    double max = 0;
+    uint64_t max = 0;
 
     cJSON_ArrayForEach(n, cJSON_GetObjectItemCaseSensitive(answer, "nodes"))
     {
@@ -39,8 +39,9 @@ static double max_index(const cJSON *answer)
     return max;
 }
 
-/* All are members that have what any had at the first look; and one leads. */
-static bool all_there(const cJSON *answer, double index, double waited_ms)
+/* Whether there is a leader, and every node is caught up: it has at least the log entries that any node had at
+ * the first question. */
+static bool all_there(const cJSON *answer, uint64_t index, uint64_t waited_ms)
 {
     bool led = false;
     const cJSON *n;
@@ -73,7 +74,7 @@ enum exit_status nodes_wait(const struct arguments *a)
     struct arguments patient = *a;
     unsigned timeout_ms = a->timeout_given ? a->timeout_ms : WAIT_MS;
     uint64_t first = 0, end = now_ms() + timeout_ms;
-    double index = 0;
+    uint64_t index = 0;
 
     for (;;) {
         enum exit_status status;
@@ -88,7 +89,7 @@ enum exit_status nodes_wait(const struct arguments *a)
         now = now_ms();
         first = first == 0 ? now : first;
         index = index > 0 ? index : max_index(answer);
-        there = all_there(answer, index, (double)(now - first));
+        there = all_there(answer, index, now - first);
         if (there || now >= end) {
             print(a, answer);
             if (!there)

@@ -1,4 +1,5 @@
-/* txadmin: the operator's command line: reads the arguments and runs a verb from the table. See txadmin.h. */
+/* txadmin: the operator's command line. This file reads the arguments and runs a verb from its table. See
+ * txadmin.h. */
 #include "coordinator/txadmin/tools/txadmin.h"
 
 #include <stdio.h>
@@ -11,9 +12,10 @@
 #include "libtx/shared/util/txid.h"
 
 struct verb {
-    const char *name, *operands; /* as usage shows them */
+    const char *name, *operands; /* as the usage text shows them */
     int min_operands, max_operands;
-    const char *options; /* names of those beside the general ones, a blank behind each */
+    const char *options; /* names of the options that this verb takes besides the general ones, each followed by
+                            a blank */
     const char *summary;
     enum exit_status (*run)(const struct arguments *a);
     const char *help;
@@ -46,13 +48,19 @@ static const struct verb verbs[] = {
     {"sessions", "", 0, 0, "limit ", "applications that are connected, or were", verb_sessions,
      "SILENT is the time since the application's last message. A session that is silent\n"
      "for its timeout expires, and what it had not decided is rolled back."},
-    {"resolve", "ID commit|abort", 2, 2, "yes ", "decide a transaction in doubt by hand", verb_resolve,
-     "For a transaction that waits for an application which will not come back in time.\n"
-     "Refused where a decision stands, and while the application still works on it.\n"
-     "Shows what is known and asks before it acts."},
-    {"forget", "ID", 1, 1, "yes ", "drop a heuristic outcome that has been dealt with", verb_forget,
+    {"resolve", "ID [commit|abort]", 0, 2, "all yes ", "decide a transaction in doubt by hand", verb_resolve,
+     "For a transaction that waits for an application which will not come back in time, and for what is\n"
+     "left to an operator after a restore from a backup. Refused where a decision stands, and while the\n"
+     "application still works on it. Shows what is known and asks before it acts.\n"
+     "resolve ID                    does what follows from its databases, see Advice in txadmin show\n"
+     "resolve --all                 the same for all that a restore has left, after one question. Changes\n"
+     "                              nothing that will be resolved without an operator\n"
+     "resolve --all --json          tells what it would do; with --yes does it, and tells what it did\n"
+     "Exit status 3 of --all: something is left, and is listed with the reason."},
+    {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome that has been dealt with", verb_forget,
      "A branch that was finished against its transaction's decision stays on the list\n"
-     "until an operator has repaired the data and says so. Asks before it acts."},
+     "until an operator has repaired the data and says so. Asks before it acts.\n"
+     "forget --all                  drops what operators have decided, where every branch has ended so"},
     {"doctor", "", 0, 0, "", "look for what is wrong, and say what to do about it", verb_doctor,
      "Examines the coordinator and, through the agents, each resource's settings.\n"
      "Exit status 3: there are errors. Warnings alone: 0."},
@@ -66,12 +74,17 @@ static const struct verb verbs[] = {
     {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "who may do what", verb_key,
      "key list                              the group's keys\n"
      "key add NAME ROLE KEY [RESOURCES]     a program with this key may do what ROLE may, at once\n"
+     "                                      (an agent's key that is there gets these RESOURCES, too)\n"
      "key revoke NAME|KEY                   all keys of this name, or this one, for good; asks before it acts\n"
      "key show FILE                         the public key of a key file (asks no coordinator)\n"
      "ROLE is client, agent, operator, observer or coordinator, or several with commas between; an agent's\n"
      "key names the RESOURCES that it may serve, with commas between, or *. What a revoked client's sessions\n"
      "had not decided is rolled back. --force revokes also an operator's last key, and a coordinator's that\n"
-     "leaves fewer such keys than nodes; a majority keeps its keys in any case."},
+     "leaves fewer such keys than nodes; a majority keeps its keys in any case. A coordinator's new key has "
+     "the\n"
+     "name of its old one. Adding it waits until applications and agents have heard of it, 15 s at most: "
+     "restart\n"
+     "the node then, and revoke the old key last."},
     {"node", "list|init|add|...", 1, 4, "wait ", "the coordinators of the group", verb_node,
      "node list [--wait]             who is there, who leads, and how far the others are behind;\n"
      "                               with --wait as soon as all are up and caught up\n"
@@ -90,7 +103,8 @@ enum { VERB_COUNT = sizeof verbs / sizeof *verbs };
 static struct arguments arguments;
 static bool wants_help, wants_version;
 
-/* As a program's settings are, but that a flag of CONF_BOOL takes no value. The general options come first. */
+/* The format is that of a daemon's settings, except that a CONF_BOOL option takes no value. The general options
+ * must come first. */
 static const struct conf_key options[] = {
     {"coordinators", CONF_STRING, &arguments.coordinators, NULL, "LIST", "addresses, with commas between", 0, 0,
      NULL},
@@ -109,7 +123,8 @@ static const struct conf_key options[] = {
     {"older", CONF_DURATION, &arguments.older_ms, NULL, "TIME", "only those older than this", 0, 0, NULL},
     {"resource", CONF_STRING, &arguments.resource, NULL, "NAME", "only those with a branch in this resource", 0,
      0, NULL},
-    {"all", CONF_BOOL, &arguments.all, NULL, NULL, "also those finished and not acknowledged", 0, 0, NULL},
+    {"all", CONF_BOOL, &arguments.all, NULL, NULL, "all transactions, not one; of a list: also those finished",
+     0, 0, NULL},
     {"limit", CONF_UINT, &arguments.limit, NULL, "N", "print at most so many [all]", 1, 1000000, NULL},
     {"yes", CONF_BOOL, &arguments.yes, NULL, NULL, "act without asking", 0, 0, NULL},
     {"force", CONF_BOOL, &arguments.force, NULL, NULL, "also an operator's last key, or a node's", 0, 0, NULL},
@@ -123,7 +138,7 @@ enum { TIMEOUT_MS = 10000, OPTION_COUNT = sizeof options / sizeof *options, GENE
 
 /* Help */
 
-/* True where the list has the name, whole. */
+/* Whether `list` contains the whole word `name`. */
 static bool listed(const char *list, const char *name)
 {
     size_t n = strlen(name);
@@ -209,7 +224,7 @@ static int option_set(const struct conf_key *k, const char *value)
     char seconds[32];
     struct tx_error e;
 
-    /* A bare number is seconds. */
+    /* A number without a unit means seconds. */
     if (k->type == CONF_DURATION && *value != '\0' && strspn(value, "0123456789") == strlen(value) &&
         strlen(value) < sizeof seconds - 1) {
         snprintf(seconds, sizeof seconds, "%ss", value);
@@ -221,7 +236,7 @@ static int option_set(const struct conf_key *k, const char *value)
     return -1;
 }
 
-/* Reads the option at argv[*i], and its value. */
+/* Reads the option at argv[*i] and its value. Advances *i if the value is the next argument. */
 static int option_read(int argc, char **argv, int *i, const struct verb *v)
 {
     const char *name = argv[*i] + 2, *value = strchr(name, '=');
@@ -245,7 +260,7 @@ static int option_read(int argc, char **argv, int *i, const struct verb *v)
     return option_set(k, value != NULL ? value + 1 : argv[++*i]);
 }
 
-/* A public key may begin as an option does. */
+/* Needed because a public key may begin with "-", as an option does. */
 static bool is_key(const char *word)
 {
     uint8_t key[KEY_SIZE];
@@ -253,7 +268,7 @@ static bool is_key(const char *word)
     return key_parse(word, key);
 }
 
-/* Options may stand anywhere; the first other word is the verb. */
+/* Options may stand anywhere. The first other word is the verb. */
 static int arguments_read(int argc, char **argv, const struct verb **verb, bool *help)
 {
     for (int i = 1; i < argc; i++) {
@@ -290,7 +305,8 @@ static int arguments_check(const struct verb *v)
         complain("usage: txadmin [OPTION...] %s%s%s", v->name, *v->operands != '\0' ? " " : "", v->operands);
         return -1;
     }
-    if (strncmp(v->operands, "ID", 2) == 0 && !txid_parse(arguments.operands[0], &id)) {
+    if (strncmp(v->operands, "ID", 2) == 0 && arguments.n_operands > 0 &&
+        !txid_parse(arguments.operands[0], &id)) {
         complain("«%s» is not a transaction's id; txadmin transactions lists them", arguments.operands[0]);
         return -1;
     }

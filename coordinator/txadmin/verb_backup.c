@@ -1,6 +1,7 @@
 /* verb_backup: the verb backup. See txadmin.h. */
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,15 +9,17 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/json.h"
 
-enum { ROUNDS = 1 << 16 /* pieces at most */ };
+enum { ROUNDS = 1 << 16 /* largest number of pieces */ };
 
 static int digit(char c)
 {
     return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
 }
 
-/* Bytes written; 0: it is no hexadecimal, or cannot be written. */
+/* Returns the number of bytes written; 0 if the text is not hexadecimal, or if the file cannot be written,
+ * which sets its error indicator. */
 static size_t write_hex(FILE *f, const char *text)
 {
     size_t n = strlen(text) / 2;
@@ -30,18 +33,18 @@ static size_t write_hex(FILE *f, const char *text)
     return n;
 }
 
-/* Fetches piece after piece. */
-static enum exit_status fetch(const struct arguments *a, FILE *f, double *index, char *warning, size_t room)
+/* Fetches the backup piece by piece and writes it to `f`. */
+static enum exit_status fetch(const struct arguments *a, FILE *f, uint64_t *index, char *warning, size_t room)
 {
-    double at = 0, number = 0, size = 1;
+    uint64_t at = 0, number = 0, size = 1;
 
     for (int i = 0; i < ROUNDS && at < size; i++) {
         cJSON *question = caller_question("backup"), *answer;
         enum exit_status status;
         size_t n;
 
-        cJSON_AddNumberToObject(question, "at", at);
-        cJSON_AddNumberToObject(question, "number", number);
+        json_add_number(question, "at", at);
+        json_add_number(question, "number", number);
         status = caller_ask(a, question, &answer);
         if (status != EXIT_DONE)
             return status;
@@ -52,15 +55,22 @@ static enum exit_status fetch(const struct arguments *a, FILE *f, double *index,
         n = write_hex(f, text_of(answer, "data"));
         cJSON_Delete(answer);
         if (n == 0) {
-            complain("cannot write the file: %s", strerror(errno));
+            if (ferror(f))
+                complain("cannot write the file: %s", strerror(errno));
+            else
+                complain("the coordinator's answer is malformed");
             return EXIT_REFUSED;
         }
-        at += (double)n;
+        at += n;
     }
-    return EXIT_DONE;
+    if (at >= size)
+        return EXIT_DONE;
+    complain("the ledger has %" PRIu64 " bytes, and only %" PRIu64 " could be fetched", size, at);
+    return EXIT_REFUSED;
 }
 
-/* What is there already gets another file in its place: of a device that would be the end. */
+/* Whether the path is free or a regular file. The backup replaces what is there, which would destroy a device.
+ */
 static bool may_replace(const char *path)
 {
     struct stat st;
@@ -71,7 +81,8 @@ static bool may_replace(const char *path)
     return false;
 }
 
-/* What is in it lets its reader take part in sessions: it is its owner's alone. NULL: errno says why. */
+/* Opens a file that only its owner can read: the backup contains what is needed to act in a client's session.
+ * Returns NULL with errno set if that fails. */
 static FILE *open_private(const char *path)
 {
     int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
@@ -82,7 +93,7 @@ static FILE *open_private(const char *path)
     return f;
 }
 
-/* The file's new name is on the disk, too. */
+/* Forces the directory to the disk, so that the file keeps its new name after a power failure. */
 static bool sync_directory(const char *path)
 {
     const char *slash = strrchr(path, '/');
@@ -96,12 +107,12 @@ static bool sync_directory(const char *path)
     return done;
 }
 
-static void print_made(const struct arguments *a, double index, const char *warning)
+static void print_made(const struct arguments *a, uint64_t index, const char *warning)
 {
     cJSON *o;
 
     if (!a->json) {
-        printf("%s is the ledger as of log index %.0f.\n", a->operands[0], index);
+        printf("%s is the ledger as of log index %" PRIu64 ".\n", a->operands[0], index);
         if (*warning != '\0')
             printf("Warning: %s.\n", warning);
         return;
@@ -109,12 +120,13 @@ static void print_made(const struct arguments *a, double index, const char *warn
     o = cJSON_CreateObject();
     cJSON_AddTrueToObject(o, "ok");
     cJSON_AddStringToObject(o, "file", a->operands[0]);
-    cJSON_AddNumberToObject(o, "index", index);
+    json_add_number(o, "index", index);
     cJSON_AddItemToObject(o, "warning", *warning != '\0' ? cJSON_CreateString(warning) : cJSON_CreateNull());
     (void)caller_print_answer(o);
 }
 
-/* Under another name first, so that a file of this name is always whole. */
+/* Writes to a temporary file first and renames it at the end, so that a file with the given name is always
+ * complete. */
 enum exit_status verb_backup(const struct arguments *a)
 {
     const char *path = a->operands[0];
@@ -122,7 +134,7 @@ enum exit_status verb_backup(const struct arguments *a)
     char *part = malloc(size);
     enum exit_status status;
     char warning[512] = "";
-    double index = 0;
+    uint64_t index = 0;
     FILE *f;
 
     if (part == NULL)

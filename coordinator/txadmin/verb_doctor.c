@@ -6,14 +6,10 @@
 
 static void print_finding(const cJSON *f)
 {
-    printf("  %-8s %-25s ", text_of(f, "level"), text_of(f, "check"));
-    print_clean(text_of(f, "text"));
-    printf("\n");
+    printf("  %-8s %-25s %s\n", text_of(f, "level"), text_of(f, "check"), text_of(f, "text"));
     if (*text_of(f, "remedy") == '\0' || strcmp(text_of(f, "level"), "ok") == 0)
         return;
-    printf("  %-8s %-25s → ", "", "");
-    print_clean(text_of(f, "remedy"));
-    printf("\n");
+    printf("  %-8s %-25s → %s\n", "", "", text_of(f, "remedy"));
 }
 
 static void print_subject(const cJSON *subject, bool first)
@@ -32,7 +28,7 @@ enum exit_status verb_doctor(const struct arguments *a)
     cJSON *answer;
     const cJSON *subject;
     enum exit_status status;
-    double errors, warnings;
+    uint64_t errors, warnings;
     bool first = true;
 
     if (a->json)

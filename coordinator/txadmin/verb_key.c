@@ -1,4 +1,4 @@
-/* verb_key: the verbs keygen and key: who may do what. See txadmin.h. */
+/* verb_key: the verbs keygen and key, which manage the keys and their roles. See txadmin.h. */
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,9 +9,9 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/secure/keys.h"
 
-enum { LINE_SIZE = 1024 };
+enum { KEY_LINE_SIZE = 1024 };
 
-/* What is done here, without a coordinator */
+/* Actions that need no coordinator */
 
 static enum exit_status fail(const struct arguments *a, enum exit_status status, const struct tx_error *e)
 {
@@ -21,7 +21,7 @@ static enum exit_status fail(const struct arguments *a, enum exit_status status,
     return status;
 }
 
-/* The public key; and the line for a keys file, where it is one (else NULL). */
+/* Prints the public key. `line` is the complete line for a keys file, or NULL. */
 static enum exit_status print_key(const struct arguments *a, const char *key, const char *line)
 {
     cJSON *answer;
@@ -41,26 +41,26 @@ static enum exit_status print_key(const struct arguments *a, const char *key, co
     return EXIT_DONE;
 }
 
-/* NAME ROLE KEY [RESOURCES] as the keys file has them; the rules are those of one. */
-static int make_line(const char *const field[4], char out[LINE_SIZE], struct tx_error *e)
+/* Writes a line for a keys file: NAME ROLE KEY [RESOURCES]. Checks it with the rules of such a file. */
+static int make_line(const char *const field[4], char out[KEY_LINE_SIZE], struct tx_error *e)
 {
     struct key_entry entry;
-    int n = snprintf(out, LINE_SIZE, "%s %s %s%s%s", field[0], field[1], field[2], field[3] != NULL ? " " : "",
-                     field[3] != NULL ? field[3] : "");
-    int rc = n >= 0 && n < LINE_SIZE ? key_entry_parse(out, &entry, e)
-                                     : err_set(e, TX_EINVAL, "name, role and resources are too long");
+    int n = snprintf(out, KEY_LINE_SIZE, "%s %s %s%s%s", field[0], field[1], field[2],
+                     field[3] != NULL ? " " : "", field[3] != NULL ? field[3] : "");
+    int rc = n >= 0 && n < KEY_LINE_SIZE ? key_entry_parse(out, &entry, e)
+                                         : err_set(e, TX_EINVAL, "name, role and resources are too long");
 
     if (rc == TX_OK)
-        key_entry_format(&entry, out, LINE_SIZE);
+        key_entry_format(&entry, out, KEY_LINE_SIZE);
     return rc;
 }
 
-/* What is wrong is found before the file is made. */
+/* Checks all arguments before it creates the file. */
 enum exit_status verb_keygen(const struct arguments *a)
 {
     struct identity identity;
     struct tx_error e;
-    char key[KEY_TEXT_SIZE], line[LINE_SIZE];
+    char key[KEY_TEXT_SIZE], line[KEY_LINE_SIZE];
     const bool whole = a->name != NULL && a->role != NULL;
     int rc = TX_OK;
 
@@ -125,9 +125,10 @@ static enum exit_status key_list(const struct arguments *a)
 static enum exit_status key_add(const struct arguments *a)
 {
     const char *resources = a->n_operands > 4 ? a->operands[4] : NULL;
-    char line[LINE_SIZE], done[LINE_SIZE];
+    char line[KEY_LINE_SIZE], done[KEY_LINE_SIZE];
     struct tx_error e;
-    cJSON *question;
+    enum exit_status status;
+    cJSON *question, *answer;
 
     if (make_line((const char *const[]){a->operands[1], a->operands[2], a->operands[3], resources}, line, &e) !=
         TX_OK)
@@ -137,13 +138,19 @@ static enum exit_status key_add(const struct arguments *a)
     cJSON_AddStringToObject(question, "roles", a->operands[2]);
     cJSON_AddStringToObject(question, "key", a->operands[3]);
     cJSON_AddStringToObject(question, "resources", resources != NULL ? resources : "");
-    snprintf(done, sizeof done, "%s may do what %s may.", a->operands[1], a->operands[2]);
-    return caller_act(a, question, done);
+    status = caller_ask(a, question, &answer);
+    if (status != EXIT_DONE)
+        return status;
+    resources = text_of(answer, "resources");
+    snprintf(done, sizeof done, "%s may do what %s may%s%s.", a->operands[1], a->operands[2],
+             *resources != '\0' ? ", and serve " : "", resources);
+    key_await_told(a, answer);
+    return caller_print_act(a, answer, done);
 }
 
 /* revoke */
 
-/* Leaves of the list what is to be revoked: the key that is named, or all of the name that are active. */
+/* Keeps only the keys to revoke: the given key, or all active keys with the given name. */
 static void keep_named(cJSON *keys, const char *named, bool is_key)
 {
     cJSON *k = keys->child, *next;
@@ -160,7 +167,7 @@ static void keep_named(cJSON *keys, const char *named, bool is_key)
 static enum exit_status revoke_one(const struct arguments *a, const char *key, const char *name)
 {
     cJSON *question = caller_question("key_revoke");
-    char done[LINE_SIZE];
+    char done[KEY_LINE_SIZE];
 
     cJSON_AddStringToObject(question, "key", key);
     if (a->force)
@@ -182,7 +189,7 @@ static enum exit_status revoke_all(const struct arguments *a, const cJSON *keys)
     return status;
 }
 
-/* Shows what goes, and asks, unless --yes says it all. */
+/* Without --yes, shows the keys to revoke and asks for a confirmation. */
 static enum exit_status ask_first(const struct arguments *a, const cJSON *keys)
 {
     struct table table;
@@ -196,12 +203,11 @@ static enum exit_status ask_first(const struct arguments *a, const cJSON *keys)
         add_row(&table, k);
     }
     table_print(&table);
-    return confirm(
-        "Who has these keys is let in no more, at once and for good. What a client's sessions have not\n"
-        "decided is rolled back.");
+    return confirm("Programs with these keys are refused from now on, for good. What a client's sessions have "
+                   "not\ndecided is rolled back.");
 }
 
-/* A key that no coordinator has heard of can be revoked, too: no keys file brings it in afterwards. */
+/* A key that the ledger does not know can be revoked, too. Afterwards no keys file can bring it in. */
 static void add_unheard(cJSON *keys, const char *key)
 {
     cJSON *k = cJSON_CreateObject();

@@ -1,5 +1,6 @@
-/* verb_node: the verb node: the group's coordinators. See txadmin.h. */
+/* verb_node: the verb node, which manages the coordinators of the group. See txadmin.h. */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,8 +8,9 @@
 #include "coordinator/txadmin/tools/act.h"
 #include "coordinator/txadmin/tools/table.h"
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/json.h"
 
-enum { CHANGE_MS = 120000 /* a new node has to catch up before it is a member */ };
+enum { CHANGE_MS = 120000 /* a new node must catch up before it becomes a member */ };
 
 /* list */
 
@@ -64,38 +66,39 @@ static enum exit_status list(const struct arguments *a)
 
 /* Changes */
 
-/* False: complained about. */
-static bool parse_id(const char *text, double *id)
+/* Returns false after it has complained. */
+static bool parse_id(const char *text, uint64_t *id)
 {
     char *end;
 
     errno = 0;
-    *id = (double)strtoul(text, &end, 10);
+    *id = strtoull(text, &end, 10);
     if (*text >= '0' && *text <= '9' && *end == '\0' && errno == 0 && *id >= 1)
         return true;
-    complain("«%s» is no node's number", text);
+    complain("«%s» is not a node's number", text);
     return false;
 }
 
-/* address, replaced: of a new node, or NULL. */
+/* Sends a change of the group's nodes. `address` and `replaced` belong to a new node, and are NULL for other
+ * changes. */
 static enum exit_status change(const struct arguments *a, const char *verb, const char *node,
                                const char *address, const char *replaced)
 {
     struct arguments patient = *a;
     cJSON *question, *answer;
     enum exit_status status;
-    double id = 0, replaces = 0;
+    uint64_t id = 0, replaces = 0;
 
     if ((node != NULL && !parse_id(node, &id)) || (replaced != NULL && !parse_id(replaced, &replaces)))
         return EXIT_USAGE;
     if (!patient.timeout_given)
         patient.timeout_ms = CHANGE_MS;
     question = caller_question(verb);
-    cJSON_AddNumberToObject(question, "node", id);
+    json_add_number(question, "node", id);
     if (address != NULL)
         cJSON_AddStringToObject(question, "address", address);
     if (replaced != NULL)
-        cJSON_AddNumberToObject(question, "replaces", replaces);
+        json_add_number(question, "replaces", replaces);
     if (a->json)
         return caller_print(&patient, question);
     status = caller_ask(&patient, question, &answer);
@@ -135,7 +138,7 @@ static enum exit_status transfer(const struct arguments *a)
     return status;
 }
 
-/* Whether this coordinator is there and waits; else complained about. */
+/* Checks that this coordinator runs and waits to join a group. Complains if not. */
 static enum exit_status check_waits(const struct arguments *a, char *address)
 {
     struct arguments one = *a;
@@ -169,14 +172,14 @@ static enum exit_status begin_at(const struct arguments *a, char *address)
     status = caller_ask(&one, caller_question("node_init"), &answer);
     if (status != EXIT_DONE)
         return status;
-    printf("Group %s is begun; node %.0f is its first member.\n", text_of(answer, "group"),
+    printf("Group %s is begun; node %" PRIu64 " is its first member.\n", text_of(answer, "group"),
            number_of(answer, "node"));
     cJSON_Delete(answer);
     return EXIT_DONE;
 }
 
-/* The first one named begins the group. Two groups where there should be one would each decide for themselves:
- * none of the others may belong to one. */
+/* Begins a group with the first coordinator of the list. Checks first that none of them belongs to a group: two
+ * groups where one is meant would decide transactions independently. */
 static enum exit_status init(const struct arguments *a)
 {
     char *copy = strdup(a->coordinators), *rest = copy, *first = NULL, *address;
@@ -198,8 +201,9 @@ static enum exit_status init(const struct arguments *a)
     return status;
 }
 
-/* The new one catches up first, without a vote; then the old one goes, and the new one votes. So the majority
- * is never of more nodes than there are, and nobody goes for one that does not come. */
+/* Adds the new node and removes the old one in one change. The new node first catches up without a vote; then
+ * the old one is removed, and the new one gets its vote. So the dead node and the new one never both count for
+ * the majority, and the old node stays a member if the new one fails to join. */
 static enum exit_status replace(const struct arguments *a)
 {
     enum exit_status status;

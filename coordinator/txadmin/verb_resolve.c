@@ -1,10 +1,13 @@
-/* verb_resolve: the verbs resolve and forget: show what is at stake, ask, act. See txadmin.h. */
+/* verb_resolve: the verbs resolve and forget. They show the transaction, ask for a confirmation, and act. See
+ * txadmin.h. */
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/txadmin/tools/batch.h"
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/err.h"
 
-/* A question about the transaction that was named. */
+/* Makes a question about the transaction that the operator has named. */
 static cJSON *question_on(const char *verb, const struct arguments *a)
 {
     cJSON *question = caller_question(verb);
@@ -13,55 +16,133 @@ static cJSON *question_on(const char *verb, const struct arguments *a)
     return question;
 }
 
-/* Shows the transaction and asks, unless --yes says it all. */
-static enum exit_status ask_first(const struct arguments *a, const char *at_stake)
+/* Fetches the transaction, and shows it if the operator will be asked for a confirmation. */
+static enum exit_status show_first(const struct arguments *a, cJSON **answer)
 {
-    cJSON *answer;
-    enum exit_status status;
+    enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
 
-    if (a->yes)
-        return EXIT_DONE;
-    status = confirm_possible();
     if (status == EXIT_DONE)
-        status = caller_ask(a, question_on("show", a), &answer);
+        status = caller_ask(a, question_on("show", a), answer);
+    if (status == EXIT_DONE && !a->yes)
+        show_print(cJSON_GetObjectItemCaseSensitive(*answer, "transaction"));
+    return status;
+}
+
+static bool is_verdict(const char *word)
+{
+    return strcmp(word, "commit") == 0 || strcmp(word, "abort") == 0;
+}
+
+/* Returns the verdict that the coordinator recommends. Returns NULL if it recommends none, after it has printed
+ * the reason. */
+static const char *advised(const struct arguments *a, const cJSON *advice)
+{
+    const char *action = text_of(advice, "action");
+
+    if (is_verdict(action))
+        return action[0] == 'c' ? "commit" : "abort";
+    complain("there is no verdict to recommend%s%s", *text_of(advice, "reason") != '\0' ? ": " : "",
+             text_of(advice, "reason"));
+    if (a->json)
+        caller_print_failure(TX_EREFUSED);
+    return NULL;
+}
+
+/* Asks for a confirmation. An operator who decides against the advice must type the verdict itself instead of
+ * "yes". */
+static enum exit_status confirm_verdict(const char *verdict, const cJSON *advice)
+{
+    const char *risk = text_of(advice, "risk");
+    char question[640];
+
+    if (*risk != '\0' && strcmp(verdict, text_of(advice, "action")) != 0) {
+        snprintf(question, sizeof question, "Careful: %s. It cannot be taken back.", risk);
+        return confirm_word(question, verdict);
+    }
+    return confirm(
+        strcmp(verdict, "commit") == 0
+            ? "This commits every branch that is prepared. A branch that was never prepared is lost:\n"
+              "its changes are not there, whatever the others have. It cannot be taken back."
+            : "This rolls every branch back. What the transaction changed is lost, in all of them.\n"
+              "It cannot be taken back.");
+}
+
+/* Takes the recommended verdict if the operator has given none, and asks for a confirmation. */
+static enum exit_status choose(const struct arguments *a, const char **verdict)
+{
+    const cJSON *advice;
+    cJSON *answer;
+    enum exit_status status = show_first(a, &answer);
+
     if (status != EXIT_DONE)
         return status;
-    show_print(cJSON_GetObjectItemCaseSensitive(answer, "transaction"));
+    advice =
+        cJSON_GetObjectItemCaseSensitive(cJSON_GetObjectItemCaseSensitive(answer, "transaction"), "advice");
+    if (*verdict == NULL)
+        *verdict = advised(a, advice);
+    if (*verdict == NULL)
+        status = EXIT_REFUSED;
+    else if (!a->yes)
+        status = confirm_verdict(*verdict, advice);
     cJSON_Delete(answer);
-    return confirm(at_stake);
+    return status;
+}
+
+static enum exit_status resolve(const struct arguments *a, const char *verdict)
+{
+    enum exit_status status = verdict != NULL && a->yes ? EXIT_DONE : choose(a, &verdict);
+    cJSON *question;
+
+    if (status != EXIT_DONE)
+        return status;
+    question = question_on("resolve", a);
+    cJSON_AddStringToObject(question, "verdict", verdict);
+    return caller_act(a, question,
+                      strcmp(verdict, "commit") == 0
+                          ? "Decided: commit. Agents finish the branches; see txadmin show."
+                          : "Decided: abort. Agents finish the branches; see txadmin show.");
+}
+
+/* Returns false, after a complaint, unless the operator has named either one transaction or --all. */
+static bool names_subject(const struct arguments *a, const char *usage)
+{
+    if ((a->n_operands == 0) == a->all)
+        return true;
+    complain("usage: txadmin [OPTION...] %s", usage);
+    return false;
 }
 
 enum exit_status verb_resolve(const struct arguments *a)
 {
-    bool commit = strcmp(a->operands[1], "commit") == 0;
-    enum exit_status status;
-    cJSON *question;
+    const char *verdict = a->n_operands == 2 ? a->operands[1] : NULL;
 
-    if (!commit && strcmp(a->operands[1], "abort") != 0) {
-        complain("a transaction is resolved as commit or abort, not «%s»", a->operands[1]);
+    if (!names_subject(a, "resolve ID [commit|abort], or resolve --all"))
         return EXIT_USAGE;
-    }
-    status = ask_first(
-        a, commit ? "This commits every branch that is prepared. A branch that was never prepared is lost:\n"
-                    "its changes are not there, whatever the others have. It cannot be taken back."
-                  : "This rolls every branch back. What the transaction changed is lost, in all of them.\n"
-                    "It cannot be taken back.");
-    if (status != EXIT_DONE)
-        return status;
-    question = question_on("resolve", a);
-    cJSON_AddStringToObject(question, "verdict", a->operands[1]);
-    return caller_act(a, question,
-                      commit ? "Decided: commit. Agents finish the branches; see txadmin show."
-                             : "Decided: abort. Agents finish the branches; see txadmin show.");
+    if (a->all)
+        return resolve_all(a);
+    if (verdict == NULL || is_verdict(verdict))
+        return resolve(a, verdict);
+    complain("a transaction is resolved as commit or abort, not «%s»", verdict);
+    return EXIT_USAGE;
 }
 
 enum exit_status verb_forget(const struct arguments *a)
 {
-    enum exit_status status = ask_first(
-        a, "This drops the heuristic outcome from the list. Do it when the data agree again: nothing will\n"
-           "remind of it afterwards.");
+    enum exit_status status = EXIT_DONE;
+    cJSON *answer;
 
-    if (status != EXIT_DONE)
-        return status;
-    return caller_act(a, question_on("forget", a), "Forgotten.");
+    if (!names_subject(a, "forget ID, or forget --all"))
+        return EXIT_USAGE;
+    if (a->all)
+        return forget_all(a);
+    if (!a->yes) {
+        status = show_first(a, &answer);
+        if (status != EXIT_DONE)
+            return status;
+        cJSON_Delete(answer);
+        status = confirm(
+            "This drops the heuristic outcome from the list. Do it when the data agree again: nothing will\n"
+            "remind of it afterwards.");
+    }
+    return status == EXIT_DONE ? caller_act(a, question_on("forget", a), "Forgotten.") : status;
 }

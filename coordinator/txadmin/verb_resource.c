@@ -1,4 +1,5 @@
 /* verb_resource: the verbs resources and resource. See txadmin.h. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -14,7 +15,7 @@ static const char *state_text(const cJSON *r)
     return truth_of(r, "up") ? "up" : "down";
 }
 
-/* "4000 of 10000, 2400/s" of the recovery under way; "-" where none is. */
+/* Returns the progress of a running recovery, "4000 of 10000, 2400/s"; "-" if none is running. */
 static const char *recovery_text(const cJSON *r)
 {
     static char text[96];
@@ -22,12 +23,12 @@ static const char *recovery_text(const cJSON *r)
 
     if (!cJSON_IsObject(v))
         return "-";
-    snprintf(text, sizeof text, "%.0f of %.0f, %.0f/s", number_of(v, "resolved"), number_of(v, "found"),
-             number_of(v, "rate"));
+    snprintf(text, sizeof text, "%" PRIu64 " of %" PRIu64 ", %" PRIu64 "/s", number_of(v, "resolved"),
+             number_of(v, "found"), number_of(v, "rate"));
     return text;
 }
 
-/* Who says what it is: an operator did, or the configuration of an agent. */
+/* Returns who has defined the resource: an operator, or an agent's configuration. */
 static const char *origin_text(const cJSON *r)
 {
     if (!truth_of(r, "listed"))
@@ -35,13 +36,13 @@ static const char *origin_text(const cJSON *r)
     return truth_of(r, "declared") ? "operator" : "agent";
 }
 
-/* "agent_a +1" where another one serves it, too. */
+/* Returns the agent's name, with "+1" if another agent serves the resource, too. */
 static const char *agent_text(const cJSON *r)
 {
     static char text[96];
-    double others = number_of(r, "agents") - 1;
+    uint64_t agents = number_of(r, "agents");
 
-    snprintf(text, sizeof text, others > 0 ? "%s +%.0f" : "%s", text_of(r, "agent"), others);
+    snprintf(text, sizeof text, agents > 1 ? "%s +%" PRIu64 : "%s", text_of(r, "agent"), agents - 1);
     return or_dash(text);
 }
 
@@ -79,7 +80,7 @@ enum exit_status verb_resources(const struct arguments *a)
 
 /* The registry */
 
-/* A question about the resource that is named. */
+/* Makes a question about the resource that the operator has named. */
 static cJSON *question_on(const char *verb, const struct arguments *a)
 {
     cJSON *question = caller_question(verb);
@@ -88,7 +89,7 @@ static cJSON *question_on(const char *verb, const struct arguments *a)
     return question;
 }
 
-/* Sends what is to be done; prints `done`, with the name in it. */
+/* Sends a change. Prints "Resource NAME is", followed by `done`. */
 static enum exit_status act(const struct arguments *a, cJSON *question, const char *done)
 {
     char text[NAME_LIMIT + 160];
@@ -167,14 +168,14 @@ static void print_checks(const cJSON *answer)
 
 static enum exit_status resource_test(const struct arguments *a)
 {
-    enum { TEST_MS = 15000 }; /* an agent may have to wait for a server that does not answer */
+    enum { WAIT_FOR_TEST_MS = 15000 }; /* the agent may have to wait for a server that does not answer */
     struct arguments patient = *a;
     enum exit_status status;
     cJSON *answer;
-    double failed;
+    uint64_t failed;
 
     if (!a->timeout_given)
-        patient.timeout_ms = TEST_MS;
+        patient.timeout_ms = WAIT_FOR_TEST_MS;
     status = caller_ask(&patient, question_on("test_resource", a), &answer);
     if (status != EXIT_DONE)
         return status;

@@ -1,9 +1,11 @@
 /* verb_show: see txadmin.h. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "coordinator/txadmin/tools/table.h"
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/utf8.h"
 
 static const cJSON *member(const cJSON *o, const char *name)
 {
@@ -15,13 +17,6 @@ static bool is_none(const char *text)
     return *text == '\0' || strcmp(text, "none") == 0;
 }
 
-static void print_line(const char *label, const char *text)
-{
-    fputs(label, stdout);
-    print_clean(text);
-    putchar('\n');
-}
-
 static void print_head(const cJSON *t)
 {
     printf("Transaction  %s\n", text_of(t, "id"));
@@ -31,20 +26,21 @@ static void print_head(const cJSON *t)
     else
         printf("Verdict      %s, decided by %s\n", text_of(t, "verdict"), text_of(t, "origin"));
     if (*text_of(t, "reason") != '\0')
-        print_line("Reason       ", text_of(t, "reason"));
+        printf("Reason       %s\n", text_of(t, "reason"));
     if (!is_none(text_of(t, "heuristic")))
         printf("Outcome      %s\n", text_of(t, "heuristic"));
     printf("Age          %s\n", age_text(number_of(t, "age_ms")));
-    printf("Session      %.0f (%s)%s%s\n", number_of(t, "session"),
+    printf("Session      %" PRIu64 " (%s)%s%s\n", number_of(t, "session"),
            *text_of(t, "session_state") != '\0' ? text_of(t, "session_state") : "not known",
            *text_of(t, "application") != '\0' ? ", application " : "", text_of(t, "application"));
 }
 
-/* Since when it is prepared: the agent's look just now knows better than its last scan. */
+/* Returns how long the branch has been prepared. If the agent has just inspected the branch, that is newer than
+ * its last scan. */
 static const char *prepared_text(const cJSON *branch)
 {
     const cJSON *inspection = member(branch, "inspection");
-    double ms = number_of(branch, "prepared_ms");
+    uint64_t ms = number_of(branch, "prepared_ms");
 
     if (inspection != NULL && !truth_of(inspection, "prepared"))
         return "no";
@@ -60,12 +56,12 @@ static void add_problem(struct table *table, const cJSON *branch)
     const char *problem = text_of(branch, "problem"), *unanswered = text_of(branch, "unanswered");
     char text[600];
 
-    snprintf(text, sizeof text, "%s%s%s", problem, *problem != '\0' && *unanswered != '\0' ? "; " : "",
-             unanswered);
+    utf8_format(text, sizeof text, "%s%s%s", problem, *problem != '\0' && *unanswered != '\0' ? "; " : "",
+                unanswered);
     table_add(table, or_dash(text));
 }
 
-/* A table with an empty line before it; nothing where it has no rows. */
+/* Prints a table after an empty line. Prints nothing if it has no rows. */
 static void print_section(struct table *table)
 {
     if (!table_empty(table))
@@ -132,6 +128,51 @@ static void print_blocked(const cJSON *branches)
     print_section(&table);
 }
 
+static void add_numbers(struct table *table, const cJSON *numbers)
+{
+    const cJSON *number;
+    char text[256];
+    size_t n = 0;
+
+    text[0] = '\0';
+    cJSON_ArrayForEach(number, numbers)
+    {
+        if (n < sizeof text)
+            n += (size_t)snprintf(text + n, sizeof text - n, "%s%d", n > 0 ? ", " : "", number->valueint);
+    }
+    table_add(table, or_dash(text));
+}
+
+/* Prints what the databases and their agents know about a transaction whose decision is lost. */
+static void print_witnesses(const cJSON *witnesses)
+{
+    struct table table;
+    const cJSON *w;
+
+    table_init(&table, "KNOWN IN|BEGUN BY ITS AGENT|PREPARED|COMMITTED|ITS AGENT WAS TOLD|PROBLEM");
+    cJSON_ArrayForEach(w, witnesses)
+    {
+        const cJSON *trace = member(w, "trace");
+
+        table_add(&table, text_of(w, "resource"));
+        add_numbers(&table, member(trace, "begun"));
+        add_numbers(&table, member(trace, "prepared"));
+        add_numbers(&table, member(trace, "committed"));
+        table_add(&table, or_dash(text_of(trace, "told")));
+        table_add(&table, or_dash(text_of(w, "unanswered")));
+    }
+    print_section(&table);
+}
+
+static void print_advice(const cJSON *advice)
+{
+    const char *action = text_of(advice, "action"), *risk = text_of(advice, "risk");
+
+    if (*action != '\0')
+        printf("Advice: %s: %s%s%s\n", action, text_of(advice, "reason"), *risk != '\0' ? ". Careful: " : "",
+               risk);
+}
+
 void show_print(const cJSON *transaction)
 {
     const cJSON *branches = member(transaction, "branches");
@@ -140,8 +181,11 @@ void show_print(const cJSON *transaction)
     print_branches(branches);
     print_locks(branches);
     print_blocked(branches);
+    print_witnesses(member(transaction, "witnesses"));
     if (*text_of(transaction, "next") != '\0')
-        print_line("\nNext: ", text_of(transaction, "next"));
+        printf("\nNext: %s\n", text_of(transaction, "next"));
+    if (truth_of(transaction, "left_to_operator"))
+        print_advice(member(transaction, "advice"));
 }
 
 enum exit_status verb_show(const struct arguments *a)

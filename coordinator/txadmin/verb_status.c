@@ -1,4 +1,5 @@
 /* verb_status: see txadmin.h. */
+#include <inttypes.h>
 #include <stdio.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
@@ -10,7 +11,7 @@ static const cJSON *member(const cJSON *o, const char *name)
 
 static void print_node(const cJSON *s)
 {
-    printf("Coordinator   node %.0f, %s", number_of(s, "node"), text_of(s, "role"));
+    printf("Coordinator   node %" PRIu64 ", %s", number_of(s, "node"), text_of(s, "role"));
     if (*text_of(s, "leader") == '\0')
         printf(" (no leader is known)");
     printf(", up %s, version %s\n", age_text(number_of(s, "uptime_ms")), text_of(s, "version"));
@@ -23,43 +24,49 @@ static void print_node(const cJSON *s)
 
 static void print_log(const cJSON *log)
 {
-    printf("Log           term %.0f, applied %.0f of %.0f, snapshot at %.0f, %.1f MiB on disk\n",
+    printf("Log           term %" PRIu64 ", applied %" PRIu64 " of %" PRIu64 ", snapshot at %" PRIu64
+           ", %.1f MiB on disk\n",
            number_of(log, "term"), number_of(log, "applied_index"), number_of(log, "last_index"),
-           number_of(log, "snapshot_index"), number_of(log, "bytes") / (1 << 20));
+           number_of(log, "snapshot_index"), (double)number_of(log, "bytes") / (1 << 20));
 }
 
 static void print_ledger(const cJSON *ledger, const cJSON *counters)
 {
-    printf("Sessions      %.0f open, %.0f ended and kept; %.0f opened and %.0f expired since it started\n",
+    printf("Sessions      %" PRIu64 " open, %" PRIu64 " ended and kept; %" PRIu64 " opened and %" PRIu64
+           " expired since it started\n",
            number_of(ledger, "open_sessions"),
            number_of(ledger, "sessions") - number_of(ledger, "open_sessions"),
            number_of(counters, "sessions_opened"), number_of(counters, "sessions_expired"));
-    printf("Transactions  %.0f in flight, %s kept; %.0f committed, %.0f aborted, %.0f recovered since it "
+    printf("Transactions  %" PRIu64 " in flight, %s kept; %" PRIu64 " committed, %" PRIu64 " aborted, %" PRIu64
+           " recovered since it "
            "started\n",
            number_of(counters, "in_flight"), count_text(number_of(ledger, "decisions"), "decision"),
            number_of(counters, "committed"), number_of(counters, "aborted"), number_of(counters, "recovered"));
 }
 
-/* Of all resources together. */
+/* Prints the progress of all resources together. The remaining time is that of the slowest resource, and
+ * missing if one makes no progress. */
 static void print_recovery(const cJSON *v)
 {
-    double rate = number_of(v, "rate"), remaining = number_of(v, "remaining");
+    uint64_t rate = number_of(v, "rate");
 
     if (!cJSON_IsObject(v))
         return;
-    printf("Recovery      %.0f of %.0f resolved, %.0f remaining", number_of(v, "resolved"),
-           number_of(v, "found"), remaining);
+    printf("Recovery      %" PRIu64 " of %" PRIu64 " resolved, %" PRIu64 " remaining", number_of(v, "resolved"),
+           number_of(v, "found"), number_of(v, "remaining"));
     if (rate > 0)
-        printf(", %.0f/s, about %s to go", rate, age_text(remaining / rate * 1000));
+        printf(", %" PRIu64 "/s", rate);
+    if (cJSON_HasObjectItem(v, "left_ms"))
+        printf(", about %s to go", age_text(number_of(v, "left_ms")));
     printf("\n");
 }
 
 static void print_resources(const cJSON *resources, const cJSON *ledger)
 {
-    printf("Resources     %.0f, of which %.0f served and up\n", number_of(resources, "total"),
+    printf("Resources     %" PRIu64 ", of which %" PRIu64 " served and up\n", number_of(resources, "total"),
            number_of(resources, "up"));
     if (number_of(resources, "in_doubt") > 0)
-        printf("In doubt      %.0f prepared and not finished, the oldest for %s\n",
+        printf("In doubt      %" PRIu64 " prepared and not finished, the oldest for %s\n",
                number_of(resources, "in_doubt"), age_text(number_of(resources, "oldest_ms")));
     else
         printf("In doubt      no branch\n");

@@ -4,6 +4,7 @@
 
 #include "coordinator/txadmin/tools/list.h"
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/json.h"
 
 static cJSON *question(const struct arguments *a)
 {
@@ -14,13 +15,13 @@ static cJSON *question(const struct arguments *a)
     if (a->in_doubt)
         cJSON_AddTrueToObject(q, "in_doubt");
     if (a->older_ms > 0)
-        cJSON_AddNumberToObject(q, "older_ms", a->older_ms);
+        json_add_number(q, "older_ms", a->older_ms);
     if (a->resource != NULL)
         cJSON_AddStringToObject(q, "resource", a->resource);
     return q;
 }
 
-/* "bank_a, bank_b", cut where there are many. */
+/* Writes "bank_a, bank_b"; the text is cut if there are many branches. */
 static void branches_text(const cJSON *t, char *out, size_t size)
 {
     const cJSON *branch;

@@ -1,4 +1,4 @@
-/* wal: see wal.h. Opening, appending, closing; the snapshots are in wal_snapshot.c. */
+/* wal: see wal.h. This file opens the log, appends to it, and closes it. wal_snapshot.c has the snapshots. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -60,7 +60,8 @@ static void ready_done(uv_work_t *req, int status)
     wal_work_ended(w);
 }
 
-/* Not while the current segment's predecessor still gets its end frame: see open_next() in wal_recover.c. */
+/* Does not start while the previous segment still needs its end frame: recovery accepts only one segment
+ * behind the one that did not end (open_next() in wal_recover.c). */
 static void start_ready(struct wal *w)
 {
     if (w->ready.running || w->write.ended.fd >= 0 || w->log.next.fd >= 0 || w->failed || w->closing)
@@ -83,7 +84,8 @@ static int write_error(struct wal *w, const struct wal_segment *s, struct tx_err
     return wal_dir_error(&w->store.dir, name, e);
 }
 
-/* Forced before the next segment's first frame: so a frame there proves that this one was ended. */
+/* The end frame is synced before the next segment gets its first frame. So a frame there proves that this
+ * segment had ended. */
 static int write_end_frame(struct wal *w, struct write_job *job)
 {
     uint8_t end[WAL_FORMAT_FRAME + WAL_FORMAT_BLANK];
@@ -151,7 +153,7 @@ static void write_work(uv_work_t *req)
     crash_point(CRASH_COORD_SYNCED);
 }
 
-/* Takes what was written into account. */
+/* Updates the log's state after a write. */
 static void settle_write(struct wal *w)
 {
     struct write_job *job = &w->write;
@@ -178,7 +180,7 @@ static void write_done(uv_work_t *req, int status)
         wal_fail(w, &w->write.error);
     } else {
         settle_write(w);
-        /* The disk works on while the entries are applied. */
+        /* First start the next write, so that the disk works while the entries are applied. */
         start_write(w);
         w->callbacks.persisted(w->callbacks.ctx, valid);
         start_ready(w);
@@ -203,14 +205,14 @@ static void start_here(struct wal *w)
     uv_idle_start(&w->here, write_here);
 }
 
-/* A disk that is slow, or has become so, holds up threads, not the loop: it has one stall before that is known.
- */
+/* Returns whether the event loop may make the next write itself. If the disk is slow, a thread waits for it,
+ * and not the loop. When the disk becomes slow, the loop is held up once before this is known. */
 static bool may_write_here(const struct wal *w)
 {
     return w->pace_ns != 0 && w->pace_ns <= w->in_loop_ns && w->write.ended.fd < 0;
 }
 
-/* How many of the queue go into one frame in the current segment. */
+/* Returns how many entries of the queue fit into one frame in the current segment. */
 static size_t count_fitting(const struct wal *w)
 {
     uint64_t room = wal_format_room(w->log.current.size, w->log.offset), size;
@@ -225,7 +227,7 @@ static size_t count_fitting(const struct wal *w)
     return i - w->head;
 }
 
-/* Goes on in the next segment. False: it is not ready yet, or there was no memory. */
+/* Continues in the next segment. Returns false if that is not ready yet, or if memory ran out. */
 static bool advance(struct wal *w)
 {
     struct wal_segment ended = w->log.current;
@@ -243,7 +245,7 @@ static bool advance(struct wal *w)
     return true;
 }
 
-/* Copies n entries from the queue into the job: the queue may be moved while they are written. */
+/* Copies n entries from the queue into the job, because the queue may move while they are written. */
 static int fill_job(struct wal *w, size_t n, struct tx_error *e)
 {
     struct write_job *job = &w->write;
@@ -317,8 +319,8 @@ static int enqueue(struct wal *w, const struct wal_entry *entries, size_t n, str
     return 0;
 }
 
-/* Forgets what was appended from `index` on. What is in flight, or on disk, is replaced by the frame that comes
- * next: see wal_recover.h. */
+/* Drops the entries that were appended from `index` on. If they are in flight or on disk, the next frame
+ * replaces them: see wal_recover.h. */
 static void replace_from(struct wal *w, uint64_t index)
 {
     if (index >= w->next_index) {
@@ -381,7 +383,8 @@ void wal_counters(const struct wal *w, struct wal_counters *out)
 
 /* Opening and closing */
 
-/* Snapshot and log must join, and the log must reach as far as the snapshot, which was taken from it. */
+/* The log must begin where the snapshot ends, or earlier. It must also reach as far as the snapshot, which
+ * was made from it. */
 static int check_join(struct wal *w, const struct snapshot *s, struct tx_error *e)
 {
     char name[WAL_DIR_NAME_SIZE];

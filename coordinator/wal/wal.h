@@ -1,16 +1,16 @@
-/* wal: the log on disk: one write in flight, group commit without a timer, segments made ready ahead of time,
- * snapshots.
+/* wal: the log on disk.
  *
- * Called by replog; its snapshots are in wal_snapshot.c; calls wal_recover, wal_segment, wal_meta, snapshot,
- * and libuv's thread pool for all that waits for the disk (but see in_loop_us). Everything that is appended
- * while a write is in flight goes into the next one. Where segments are made, used and given up:
+ * One write is in flight at a time. Entries that are appended meanwhile go into the next one, so writes are
+ * shared without a timer. Everything that waits for the disk runs in libuv's thread pool (but see
+ * in_loop_us). The log consists of segments, files that are prepared before they are needed:
  *
  *   spare ──make ready──▶ next ──full──▶ current ──end frame──▶ old ──snapshot──▶ spare
  *
- * A snapshot from the leader makes an end of all segments: a new one becomes the current one.
+ * If a node gets a snapshot from the leader, that replaces all segments, and a new segment becomes the
+ * current one.
  *
- * Any error of a write or a sync is final: `failed` is called once, and nothing is reported as persisted any
- * more.
+ * Any error of a write or a sync is final: `failed` is called once, and nothing is reported as persisted
+ * after it.
  */
 #ifndef ASSENT_WAL_H
 #define ASSENT_WAL_H
@@ -30,84 +30,88 @@ struct wal;
 struct wal_options {
     const char *dir;
     uint64_t node_id;
-    size_t segment_bytes; /* WAL_FORMAT_MIN_SEGMENT to _MAX_SEGMENT; rounded down to 4096 */
-    /* While forced writes take no longer than this many microseconds, on average, they are made by the loop
-     * itself, at the end of its turn: waking a thread, and being woken by it, takes as long. 0: never. */
+    /* WAL_FORMAT_MIN_SEGMENT to WAL_FORMAT_MAX_SEGMENT; rounded down to a multiple of 4096. */
+    size_t segment_bytes;
+    /* If forced writes take no longer than this many microseconds on average, the event loop makes them
+     * itself at the end of its turn. Waking a thread and being woken by it would take as long. 0: never. */
     unsigned in_loop_us;
 };
 
-/* Called from the loop; `recovered` alone from wal_open(). */
+/* All of these are called from the event loop, except `recovered`, which wal_open() calls. */
 struct wal_callbacks {
     void *ctx;
-    /* An entry that was on disk, in order; data is borrowed. One whose index was there already replaces that
-     * one and all behind it. 0, or TX_ENOMEM. */
+    /* Gives an entry that was on disk, in order. Its data is borrowed. An entry with an index that was given
+     * before replaces that one and all behind it. Returns 0 or TX_ENOMEM. */
     int (*recovered)(void *ctx, uint64_t index, const struct wal_entry *entry);
-    /* A write has ended: all entries up to this index are durable, of those that were not replaced meanwhile.
-     * It may be lower than before where some were. */
+    /* A write has ended, and all entries up to `index` are durable. If entries were replaced during the
+     * write, the index may be lower than in the last call. */
     void (*persisted)(void *ctx, uint64_t index);
     /* The snapshot that was given to wal_snapshot() is durable. It is borrowed. */
     void (*snapshotted)(void *ctx, struct snapshot *s);
-    /* What was given to wal_install() is durable, and is the log now. */
+    /* The snapshot that was given to wal_install() is durable and has replaced the log. */
     void (*installed)(void *ctx, uint64_t index);
-    /* wal_read_snapshot(): its file's bytes, which are the callee's to free(); NULL: it is gone, as a newer one
-     * has come. */
+    /* The result of wal_read_snapshot(): the file's bytes, which the callee must free(). NULL: a newer
+     * snapshot has replaced it meanwhile. */
     void (*read)(void *ctx, uint64_t index, uint8_t *data, size_t len);
     void (*failed)(void *ctx, const struct tx_error *e);
 };
 
-/* What was found on disk. */
+/* What wal_open() found on disk. */
 struct wal_state {
-    struct wal_identity identity; /* 0: the directory is empty */
+    struct wal_identity identity; /* all 0: the directory is empty */
     uint64_t term, vote;
     bool guest;
-    uint64_t first_index;     /* of the entries recovered; 0: none */
-    uint64_t last_index;      /* without entries: 0, or that of the snapshot that replaced the log */
-    struct snapshot snapshot; /* the caller's to release; index 0: none */
+    uint64_t first_index; /* the first recovered entry; 0: there are none */
+    /* Without entries: 0, or the index of the snapshot that replaced the log. */
+    uint64_t last_index;
+    struct snapshot snapshot; /* the caller must release it; index 0: none */
 };
 
-/* Opens the log. In an empty directory nothing is made yet: see wal_create(). TX_EINVAL: the directory is
- * another node's. TX_ECORRUPT, TX_EIO, TX_EBUSY, TX_ENOMEM. `callbacks` is copied. */
+/* Opens the log. An empty directory stays empty until wal_create(). `callbacks` is copied. TX_EINVAL: the
+ * directory belongs to another node. TX_ECORRUPT, TX_EIO, TX_EBUSY, TX_ENOMEM. */
 int wal_open(struct wal **out, uv_loop_t *loop, const struct wal_options *options,
              const struct wal_callbacks *callbacks, struct wal_state *state, struct tx_error *e);
 
-/* Makes a log of term 1, without an entry, in an empty directory, and waits for the disk. What is 0
- * of *identity becomes random. TX_ECORRUPT: files of a log are there, but not its metadata. TX_EIO, TX_ENOMEM.
- */
+/* Creates a log of term 1 without entries in an empty directory, and waits for the disk. Fields of *identity
+ * that are 0 get random values. TX_ECORRUPT: the directory has files of a log, but not its metadata. TX_EIO,
+ * TX_ENOMEM. */
 int wal_create(struct wal *w, struct wal_identity *identity, bool guest, struct tx_error *e);
 
-/* Writes entry 1 at once and waits for the disk. */
+/* Writes entry 1 immediately and waits for the disk. */
 int wal_bootstrap(struct wal *w, const struct wal_entry *entry, struct tx_error *e);
 
-/* Appends entries from `index` on: behind the last one, or in place of that index and all behind it, which is
- * behind the last snapshot. Their data is borrowed until `persisted` reports them; of those that were replaced,
- * until it is called next. TX_ENOMEM. */
+/* Appends entries from `index` on. They go behind the last entry, or replace the one at `index` and all
+ * behind it; `index` must be behind the last snapshot. Their data is borrowed until `persisted` reports them;
+ * that of replaced entries until the next call of `persisted`. TX_ENOMEM. */
 int wal_append(struct wal *w, uint64_t index, const struct wal_entry *entries, size_t n, struct tx_error *e);
-/* Largest entry there can be. */
+/* The size of the largest possible entry. */
 uint32_t wal_max_entry(const struct wal *w);
 
-/* Stores term and vote, and waits for the disk: no message of that term may go out before. */
+/* Stores the term and the vote, and waits for the disk. No message of that term may be sent before. */
 int wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e);
 
-/* Takes *s over and stores it; then lets go of the segments that hold entries below `keep` only, and of older
- * snapshots. One at a time: false, and *s stays the caller's, while another one is on its way or the log has
- * failed. */
+/* Takes ownership of *s and stores it. Then removes older snapshots, and the segments that contain only
+ * entries below `keep`. Returns false, and leaves *s to the caller, if another snapshot is being stored or
+ * the log has failed. */
 bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep);
 
-/* Replaces the log by the snapshot of this index, whose file's bytes are taken over, when nothing else is under
- * way. Nothing may be appended until `installed`, and `persisted` reports nothing new. */
+/* Replaces the log by the snapshot of this index as soon as nothing else is under way. Takes ownership of the
+ * file's bytes. Until `installed` is called, nothing may be appended, and `persisted` reports nothing new. */
 void wal_install(struct wal *w, uint64_t index, struct buf *file);
-/* Reads the newest snapshot's file. One at a time: false where one is being read, or where there is none. */
+/* Starts to read the newest snapshot's file. Returns false if one is being read already, or if there is
+ * none. */
 bool wal_read_snapshot(struct wal *w);
 
 struct wal_counters {
     uint64_t forced_writes;
-    uint64_t forced_ns;  /* what these took, with the writing */
-    uint64_t disk_bytes; /* of segments in use and spare */
+    uint64_t forced_ns;  /* the time for them, including the writing */
+    uint64_t disk_bytes; /* of all segments, including spares */
 };
 void wal_counters(const struct wal *w, struct wal_counters *out);
 
-/* Finishes what is in flight, seals the log where it has not failed, frees all. `closed` may be called from
- * inside. No callback comes after it. What was appended and is not in flight is not written. */
+/* Finishes what is in flight, marks the log as cleanly ended unless it has failed, and frees everything.
+ * Entries that are appended and not in flight are not written. `closed` may be called before this function
+ * returns; it is the last callback. */
 void wal_close(struct wal *w, void (*closed)(void *arg), void *arg);
 
 #endif

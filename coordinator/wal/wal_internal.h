@@ -1,9 +1,10 @@
-/* wal_internal: the log on disk as its two files see it: wal.c writes entries, wal_snapshot.c the snapshots.
+/* wal_internal: the log on disk, for its two files: wal.c writes entries, wal_snapshot.c handles snapshots.
  *
- * Four kinds of work run in the thread pool, each at most once at a time: the write, making the next segment
- * ready, storing a snapshot (with what it makes obsolete, or in place of the whole log), and reading one. The
- * write owns the current segment while it runs. What replaces the whole log runs alone. The others share the
- * metadata file and the spares, under the store's lock. All else belongs to the loop's thread.
+ * Several kinds of work run in the thread pool, each at most once at a time: writing, making the next segment
+ * ready, storing a snapshot and removing what it makes obsolete, replacing the whole log by a snapshot, and
+ * reading a snapshot. The write owns the current segment while it runs. Replacing the log waits until all the
+ * others but reading have ended, and none of them starts meanwhile. The jobs share the metadata file and the
+ * spare files, which the store's lock protects. Everything else belongs to the event loop's thread.
  */
 #ifndef ASSENT_WAL_INTERNAL_H
 #define ASSENT_WAL_INTERNAL_H
@@ -14,16 +15,18 @@
 struct write_job {
     uv_work_t req;
     bool running;
-    struct wal_segment ended; /* gets its end frame first; fd -1: none */
+    struct wal_segment ended; /* this segment gets its end frame first; fd -1: none */
     uint64_t ended_offset;
     struct wal_segment segment;
     uint64_t offset, first_index;
-    uint64_t valid_last; /* lower than its last one where entries were replaced meanwhile */
+    /* The last index that is still valid: lower than the last one written if entries were replaced
+     * meanwhile. */
+    uint64_t valid_last;
     struct wal_entry *entries;
     size_t n, cap;
-    uint8_t *frame; /* reused */
+    uint8_t *frame; /* kept for the next write */
     size_t frame_cap, frame_size;
-    unsigned forced;  /* syncs */
+    unsigned forced;  /* number of syncs */
     uint64_t took_ns; /* the write and its sync */
     int rc;
     struct tx_error error;
@@ -41,14 +44,14 @@ struct snapshot_job {
     uv_work_t req;
     bool running;
     struct snapshot snapshot;
-    uint64_t first; /* segment; lower ones are obsolete after it */
+    uint64_t first; /* the first segment that is still needed after the snapshot */
     int rc;
     struct tx_error error;
 };
 
 struct install_job {
     uv_work_t req;
-    bool wanted, running; /* wanted: until all else is idle */
+    bool wanted, running; /* wanted: waits until the other work has ended */
     uint64_t index;
     struct buf file;
     struct wal_segment segment;
@@ -72,16 +75,18 @@ struct wal {
     struct wal_store store;
 
     struct wal_log log;
-    struct wal_entry *queue; /* appended, not in flight: [head, n) */
+    struct wal_entry *queue; /* entries that are appended and not in flight: [head, n) */
     size_t head, n, cap;
-    uint64_t next_index; /* of queue[head] */
+    uint64_t next_index; /* the index of queue[head] */
     uint64_t forced_writes, forced_ns;
     uint64_t node_id;
-    uint64_t snapshot_index; /* of the newest one that is durable */
+    uint64_t snapshot_index; /* the newest snapshot that is durable */
 
     struct write_job write;
-    uv_idle_t here;               /* a write that the loop makes itself */
-    uint64_t pace_ns, in_loop_ns; /* what a write has taken of late, 0: not known; and may take to be made so */
+    uv_idle_t here; /* a write that the event loop makes itself */
+    /* pace_ns: how long writes took lately; 0: unknown. The loop writes itself if that is at most
+     * in_loop_ns. */
+    uint64_t pace_ns, in_loop_ns;
     struct ready_job ready;
     struct snapshot_job snap;
     struct install_job install;
@@ -91,12 +96,12 @@ struct wal {
     void *closed_arg;
 };
 
-/* The first error counts: the log has failed. */
+/* Reports the first error and marks the log as failed. Later errors are ignored. */
 void wal_fail(struct wal *w, const struct tx_error *e);
-/* At the end of each work: goes on with what waited for it. */
+/* Starts what waited for the end of a job. Every job calls it when it has ended. */
 void wal_work_ended(struct wal *w);
 
-/* In wal_snapshot.c: starts what is to replace the log once nothing else runs. */
+/* Starts a wanted replacement of the log if the other work has ended. In wal_snapshot.c. */
 void wal_install_when_idle(struct wal *w);
 
 #endif

@@ -8,9 +8,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "coordinator/wal/files/wal_image.h"
 #include "libtx/shared/log/log.h"
 
-struct recovery {
+struct wal_recovery {
     const struct wal_dir *d;
     const struct wal_meta *meta;
     wal_recover_cb each;
@@ -18,18 +19,15 @@ struct recovery {
     struct wal_log *log;
     struct tx_error *e;
 
-    /* The segment at hand. */
-    char name[WAL_DIR_NAME_SIZE];
-    uint8_t *data;
-    struct wal_segment_header header;
+    struct wal_image at_hand;
 };
 
-static int damaged(const struct recovery *r, const char *what)
+static int damaged(const struct wal_recovery *r, const char *what)
 {
-    return wal_dir_damaged(r->d, r->name, what, r->e);
+    return wal_dir_damaged(r->d, r->at_hand.name, what, r->e);
 }
 
-static int damaged_at(const struct recovery *r, uint64_t offset, const char *what)
+static int damaged_at(const struct wal_recovery *r, uint64_t offset, const char *what)
 {
     char text[96];
 
@@ -37,34 +35,31 @@ static int damaged_at(const struct recovery *r, uint64_t offset, const char *wha
     return damaged(r, text);
 }
 
-static int check_header(struct recovery *r, size_t len, uint64_t sequence)
+static int check_header(struct wal_recovery *r, uint64_t sequence)
 {
-    if (len < WAL_FORMAT_START)
+    struct wal_image *i = &r->at_hand;
+
+    if (i->size < WAL_FORMAT_START)
         return damaged(r, "shorter than it was made, cut by another program");
-    if (!wal_format_get_header(r->data, len, &r->header) || r->header.sequence != sequence)
+    if (!wal_format_get_header(i->data, i->size, &i->header) || i->header.sequence != sequence)
         return damaged(r, "its header is damaged");
-    if (r->header.group != r->meta->identity.group)
+    if (i->header.group != r->meta->identity.group)
         return damaged(r, "it belongs to another group");
-    if (len < r->header.size)
+    if (i->size < i->header.size)
         return damaged(r, "shorter than it was made, cut by another program");
-    return len == r->header.size ? 0 : damaged(r, "longer than it was made");
+    return i->size == i->header.size ? 0 : damaged(r, "longer than it was made");
 }
 
-/* Reads a segment whole into r->data. */
-static int load(struct recovery *r, uint64_t sequence)
+static int load(struct wal_recovery *r, uint64_t sequence)
 {
-    size_t len;
-    int rc;
+    int rc = wal_image_open(&r->at_hand, r->d, sequence, r->e);
 
-    free(r->data);
-    wal_dir_name(r->name, WAL_SEGMENT_PREFIX, sequence);
-    rc = wal_dir_read(r->d, r->name, &r->data, &len, r->e);
     if (rc != 0)
         return rc;
-    return r->data == NULL ? damaged(r, "this log file is missing") : check_header(r, len, sequence);
+    return r->at_hand.data == NULL ? damaged(r, "this log file is missing") : check_header(r, sequence);
 }
 
-static int deliver(struct recovery *r, struct wal_frame *f, uint64_t offset)
+static int deliver(struct wal_recovery *r, struct wal_frame *f, uint64_t offset)
 {
     struct wal_log *log = r->log;
     struct wal_entry entry;
@@ -82,98 +77,105 @@ static int deliver(struct recovery *r, struct wal_frame *f, uint64_t offset)
     return rc == TX_ENOMEM ? err_set(r->e, rc, "no memory for the log") : rc;
 }
 
-/* Delivers the good frames from the start; *kind is what stands at log->offset, behind them. */
-static int read_frames(struct recovery *r, enum wal_frame_kind *kind)
+/* Delivers the good frames from the start of the segment. Sets *kind to what follows them, at log->offset. */
+static int read_frames(struct wal_recovery *r, enum wal_frame_kind *kind)
 {
     uint64_t *offset = &r->log->offset;
     struct wal_frame f;
     int rc;
 
     for (*offset = WAL_FORMAT_FIRST;; *offset += f.size) {
-        *kind = wal_format_get_frame(r->data, r->header.size, *offset, r->header.salt, &f);
-        if (*kind != WAL_FRAME_ENTRIES)
-            return 0;
+        rc = wal_image_frame(&r->at_hand, *offset, kind, &f, r->e);
+        if (rc != 0 || *kind != WAL_FRAME_ENTRIES)
+            return rc;
         rc = deliver(r, &f, *offset);
         if (rc != 0)
             return rc;
     }
 }
 
-static bool has_frames(const struct recovery *r, uint64_t offset)
+static bool is_as_sealed(const struct wal_recovery *r, enum wal_frame_kind kind)
 {
-    return wal_format_find(r->data, r->header.size, offset, r->header.salt) != 0;
+    const struct wal_log *log = r->log;
+
+    return r->meta->sealed && kind == WAL_FRAME_BLANK &&
+           r->at_hand.header.sequence == r->meta->sealed_segment && log->offset == r->meta->sealed_offset &&
+           log->last_index == r->meta->sealed_index;
 }
 
-/* The last segment with frames is at hand, and did not end: nothing may stand behind. */
-static int check_tail(struct recovery *r, enum wal_frame_kind kind)
+/* Checks the last segment that has frames, which did not end: nothing may follow its last good frame. */
+static int check_tail(struct wal_recovery *r, enum wal_frame_kind kind)
 {
-    struct wal_log *log = r->log;
+    bool more;
+    int rc;
 
-    if (has_frames(r, log->offset + 8))
-        return damaged_at(r, log->offset, "with good data behind it");
-    if (!r->meta->sealed)
+    if (is_as_sealed(r, kind))
         return 0;
-    if (kind == WAL_FRAME_BLANK && r->header.sequence == r->meta->sealed_segment &&
-        log->offset == r->meta->sealed_offset && log->last_index == r->meta->sealed_index)
-        return 0;
-    return damaged_at(r, log->offset, "not as the clean shutdown left it");
+    rc = wal_image_has_frames(&r->at_hand, r->log->offset + 8, &more, r->e);
+    if (rc != 0)
+        return rc;
+    if (more)
+        return damaged_at(r, r->log->offset, "with good data behind it");
+    return r->meta->sealed ? damaged_at(r, r->log->offset, "not as the clean shutdown left it") : 0;
 }
 
-/* What was read came from memory, perhaps of a write that was never synced, or whose sync failed: the kernel
- * tells of that once, and from then on the pages pass for written. So it is written again, and synced, before
- * anybody is told. */
-static int write_again(struct recovery *r, enum wal_frame_kind kind)
+/* Writes the end of the log again and syncs it before anybody is told of it. It was read from the kernel's
+ * memory, and may come from a write that was never synced or whose sync failed. The kernel reports such a
+ * failure only once, and then treats the pages as written. */
+static int write_again(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     uint64_t end = r->log->offset + (kind == WAL_FRAME_END ? WAL_FORMAT_FRAME : 0);
     struct wal_segment s;
-    int rc = wal_segment_open(r->d, &r->header, &s, r->e);
+    int rc = wal_segment_open(r->d, &r->at_hand.header, &s, r->e);
 
     if (rc != 0)
         return rc;
-    errno = wal_dir_pwrite(s.fd, r->data + WAL_FORMAT_FIRST, end - WAL_FORMAT_FIRST, WAL_FORMAT_FIRST);
+    errno = wal_dir_pwrite(s.fd, r->at_hand.data + WAL_FORMAT_FIRST, end - WAL_FORMAT_FIRST, WAL_FORMAT_FIRST);
     if (errno != 0 || fdatasync(s.fd) != 0)
-        rc = wal_dir_error(r->d, r->name, r->e);
+        rc = wal_dir_error(r->d, r->at_hand.name, r->e);
     wal_segment_close(&s);
     return rc;
 }
 
-/* Goes on to write where the last good frame ended. */
-static int open_current(struct recovery *r, enum wal_frame_kind kind)
+/* Opens the segment for writing behind its last good frame. */
+static int open_current(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     struct wal_log *log = r->log;
-    int rc = wal_segment_open(r->d, &r->header, &log->current, r->e);
+    int rc = wal_segment_open(r->d, &r->at_hand.header, &log->current, r->e);
 
     if (rc != 0 || kind == WAL_FRAME_BLANK)
         return rc;
-    log_line(LOG_WARN, "log_tail_cut", "file=%s offset=%" PRIu64 " last_index=%" PRIu64, r->name, log->offset,
-             log->last_index);
+    log_line(LOG_WARN, "log_tail_cut", "file=%s offset=%" PRIu64 " last_index=%" PRIu64, r->at_hand.name,
+             log->offset, log->last_index);
     return wal_segment_clear(r->d, &log->current, log->offset, r->e);
 }
 
-/* At most one segment may stand behind the current one, and it must be blank: it is written to only once the
- * end frame before it is durable. */
-static int open_next(struct recovery *r, uint64_t sequence)
+/* At most one segment may follow the current one, and it must be blank. It is written to only when the end
+ * frame before it is durable. */
+static int open_next(struct wal_recovery *r, uint64_t sequence)
 {
-    const struct wal_segment_header header = r->header;
-    char name[WAL_DIR_NAME_SIZE];
+    struct wal_image next = {0}, current = r->at_hand;
+    enum wal_frame_kind kind = WAL_FRAME_BAD;
     struct wal_frame f;
-    bool blank = false;
+    bool more = false;
     int rc;
 
     if (sequence > r->meta->last_segment)
         return 0;
-    memcpy(name, r->name, sizeof name);
+    r->at_hand = next;
     rc = load(r, sequence);
-    if (rc != 0)
-        return rc;
-    if (sequence == r->meta->last_segment && !has_frames(r, WAL_FORMAT_FIRST))
-        blank = wal_format_get_frame(r->data, r->header.size, WAL_FORMAT_FIRST, r->header.salt, &f) ==
-                WAL_FRAME_BLANK;
-    if (blank)
-        rc = wal_segment_open(r->d, &r->header, &r->log->next, r->e);
-    r->header = header;
-    memcpy(r->name, name, sizeof name);
-    return blank ? rc : damaged_at(r, r->log->offset, "with good data in the next file");
+    next = r->at_hand;
+    r->at_hand = current;
+    if (rc == 0 && !r->meta->sealed)
+        rc = wal_image_has_frames(&next, WAL_FORMAT_FIRST, &more, r->e);
+    if (rc == 0)
+        rc = wal_image_frame(&next, WAL_FORMAT_FIRST, &kind, &f, r->e);
+    if (rc == 0 && (sequence < r->meta->last_segment || more || kind != WAL_FRAME_BLANK))
+        rc = damaged_at(r, r->log->offset, "with good data in the next file");
+    if (rc == 0)
+        rc = wal_segment_open(r->d, &next.header, &r->log->next, r->e);
+    wal_image_close(&next);
+    return rc;
 }
 
 static int add_part(struct wal_log *log, uint64_t sequence, uint64_t size, struct tx_error *e)
@@ -191,8 +193,8 @@ static int add_part(struct wal_log *log, uint64_t sequence, uint64_t size, struc
     return 0;
 }
 
-/* Segments from the first one to the one that did not end. */
-static int read_segments(struct recovery *r)
+/* Reads the segments from the first one to the one that did not end. */
+static int read_segments(struct wal_recovery *r)
 {
     enum wal_frame_kind kind;
     int rc;
@@ -201,12 +203,12 @@ static int read_segments(struct recovery *r)
         rc = load(r, s);
         if (rc == 0)
             rc = read_frames(r, &kind);
-        /* The last write was to one of the last three: to `next`, to the current one, or an end frame before
-         * that. */
+        /* The last write went to one of the last three segments: to the next one, to the current one, or as
+         * an end frame to the one before. */
         if (rc == 0 && !r->meta->sealed && s + 2 >= r->meta->last_segment)
             rc = write_again(r, kind);
         if (rc == 0)
-            rc = add_part(r->log, s, r->header.size, r->e);
+            rc = add_part(r->log, s, r->at_hand.header.size, r->e);
         if (rc != 0)
             return rc;
         if (kind == WAL_FRAME_END)
@@ -219,23 +221,28 @@ static int read_segments(struct recovery *r)
     return r->meta->last_segment == 0 ? 0 : damaged(r, "the log file after it is missing");
 }
 
-/* A segment that no metadata speaks of: retired, or made ready, when a crash came in between. */
-static int remove_leftover(struct recovery *r, uint64_t sequence)
+/* Removes a segment that the metadata do not name. A crash came while it was being retired or made ready. */
+static int remove_leftover(struct wal_recovery *r, uint64_t sequence)
 {
+    char name[WAL_DIR_NAME_SIZE];
+    bool written;
     int rc;
 
     if (sequence > r->meta->last_segment) {
         rc = load(r, sequence);
         if (rc != 0)
             return rc;
-        if (has_frames(r, WAL_FORMAT_FIRST))
+        rc = wal_image_has_frames(&r->at_hand, WAL_FORMAT_FIRST, &written, r->e);
+        if (rc != 0)
+            return rc;
+        if (written)
             return damaged(r, "the log's metadata do not know of this file, but it was written to");
     }
-    wal_dir_name(r->name, WAL_SEGMENT_PREFIX, sequence);
-    return wal_dir_remove(r->d, r->name, r->e);
+    wal_dir_name(name, WAL_SEGMENT_PREFIX, sequence);
+    return wal_dir_remove(r->d, name, r->e);
 }
 
-static int remove_leftovers(struct recovery *r)
+static int remove_leftovers(struct wal_recovery *r)
 {
     uint64_t *numbers;
     size_t n;
@@ -252,7 +259,7 @@ static int remove_leftovers(struct recovery *r)
 int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
                 struct wal_log *log, struct tx_error *e)
 {
-    struct recovery r = {.d = d, .meta = meta, .each = each, .ctx = ctx, .log = log, .e = e};
+    struct wal_recovery r = {.d = d, .meta = meta, .each = each, .ctx = ctx, .log = log, .e = e};
     int rc;
 
     memset(log, 0, sizeof *log);
@@ -265,7 +272,7 @@ int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recove
         rc = wal_dir_sync(d, e);
     if (rc != 0)
         wal_log_release(log);
-    free(r.data);
+    wal_image_close(&r.at_hand);
     return rc;
 }
 

@@ -1,13 +1,15 @@
-/* wal_recover: reads the log at start, and tells a torn tail from damage.
+/* wal_recover: reads the log when the node starts, and tells an interrupted last write from damage.
  *
- * Called by wal; calls wal_segment, wal_format, wal_dir. The rule: one frame is one write, and only one write
- * is in flight. So after a crash at most the last frame may be bad, and nobody was told of it: it is cut. A bad
- * frame with a good one behind it, a file that is missing, shorter than it was made or damaged in its header, a
- * gap in the indexes, or anything else than the recorded end after a clean shutdown, is damage: the node stops,
- * as a voter that forgets what it acknowledged breaks the majority's promise.
+ * One frame is one write, and only one write is in flight at a time. So a crash can leave at most one bad
+ * frame, the last one. Nobody was told that it is durable, so it is cut off.
  *
- * A frame may start at an index that an earlier frame had already: a follower's entries that were never
- * committed, replaced by a leader's. It takes the place of that entry and of all behind it, by one write.
+ * Everything else is damage: a bad frame with a good one behind it; a file that is missing, too short, or has
+ * a bad header; a gap in the indexes; after a clean shutdown, any end but the recorded one. Then the node
+ * stops. A voter that forgets what it has acknowledged could break the promise of the majority.
+ *
+ * A frame may start at an index that an earlier frame has, too. That happens on a follower if the leader
+ * replaces entries that were never committed. Then the new frame replaces that entry and all behind it, in
+ * one write.
  */
 #ifndef ASSENT_WAL_RECOVER_H
 #define ASSENT_WAL_RECOVER_H
@@ -15,35 +17,39 @@
 #include "coordinator/wal/files/wal_meta.h"
 #include "coordinator/wal/files/wal_segment.h"
 
-/* A segment in use and the last index that it holds (its own or an earlier one's). */
+/* A segment in use. last_index: the log's last index where this segment ends. */
 struct wal_part {
     uint64_t sequence, last_index, size;
 };
 
-/* The log as it stands on disk. */
+/* The log as it is on disk. */
 struct wal_log {
-    struct wal_part *parts; /* ascending; the last one is `current`'s */
+    struct wal_part *parts; /* ascending; the last one is that of `current` */
     size_t n, cap;
-    struct wal_segment current; /* frames go in here, at `offset` */
+    struct wal_segment current; /* new frames go here, at `offset` */
     uint64_t offset;
-    struct wal_segment next;          /* made ready, blank */
-    uint64_t first_index, last_index; /* no entry: first_index 0, last_index meta->base_index */
+    struct wal_segment next; /* made ready, and blank */
+    /* Without entries: first_index is 0, last_index is meta->base_index. */
+    uint64_t first_index, last_index;
 };
 
-/* Data is borrowed for the call. An error ends the recovery and is returned. */
+/* The data is borrowed for the call. An error ends the recovery and is returned. */
 typedef int (*wal_recover_cb)(void *ctx, uint64_t index, const struct wal_entry *entry);
 
-/* Reads segments meta->first_segment to meta->last_segment and calls `each` for every entry, in order (an index
- * that was there already: this entry replaces it, and there is none behind it). Cuts a torn tail. The tail is
- * synced: what was read from memory may never have reached the disk. Segments outside of that range are
- * leftovers of a crash, and removed. TX_ECORRUPT, TX_EIO, TX_ENOMEM, or the error of `each`; then *log is
- * empty. */
+/* Reads the segments from meta->first_segment to meta->last_segment, and calls `each` for every entry, in
+ * order. An entry whose index came before replaces that one and all behind it.
+ *
+ * Cuts off an interrupted last write. Writes and syncs the end of the log again, because what was read from
+ * the kernel's memory may never have reached the disk. Removes segments outside of that range, which a crash
+ * has left. TX_ECORRUPT, TX_EIO, TX_ENOMEM, or the error of `each`; then *log is empty.
+ */
 int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
                 struct wal_log *log, struct tx_error *e);
 
 void wal_log_release(struct wal_log *log);
 
-/* Makes s the current segment and takes it over; the caller has closed the one before. TX_ENOMEM. */
+/* Makes s the current segment and takes ownership of it. The caller must have closed the previous one.
+ * TX_ENOMEM. */
 int wal_log_advance(struct wal_log *log, struct wal_segment *s, struct tx_error *e);
 
 #endif

@@ -1,14 +1,13 @@
-/* wal_snapshot: the wal's snapshots: storing one beside the log, in place of the log, and reading one.
- *
- * See wal.h, whose functions these are, and wal_internal.h for what may run at the same time.
- */
+/* wal_snapshot: the log's snapshots. It stores one beside the log, replaces the log by one from the leader,
+ * and reads the newest one. wal.h declares these functions, and wal_internal.h says what may run at the same
+ * time. */
 #include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/wal/wal_internal.h"
 
-/* Beside the log */
+/* Storing a snapshot beside the log */
 
 static void snapshot_work(uv_work_t *req)
 {
@@ -40,7 +39,7 @@ static void snapshot_done(uv_work_t *req, int status)
     struct snapshot stored = w->snap.snapshot;
 
     assert(status == 0);
-    /* The callback may start the next one. */
+    /* the callback may start the next snapshot */
     snapshot_init(&w->snap.snapshot);
     w->snap.running = false;
     if (w->snap.rc != 0) {
@@ -72,10 +71,10 @@ bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep)
     return true;
 }
 
-/* In place of the log */
+/* Replacing the log by a snapshot */
 
-/* The metadata are the point of no return: before it the old log stands, and the file that came is a leftover;
- * after it the old segments are. */
+/* The change of the metadata is the point of no return. If a crash comes before it, the old log is valid, and
+ * the incoming file is a leftover. After it, the old segments are leftovers. */
 static void install_work(uv_work_t *req)
 {
     struct wal *w = req->data;
@@ -153,7 +152,7 @@ void wal_install(struct wal *w, uint64_t index, struct buf *file)
     wal_install_when_idle(w);
 }
 
-/* Reading */
+/* Reading a snapshot */
 
 static void read_work(uv_work_t *req)
 {

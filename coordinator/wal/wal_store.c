@@ -7,7 +7,7 @@
 
 #include "coordinator/wal/files/snapshot.h"
 
-/* Writes the changed copy, and makes it the one in memory once it is durable. */
+/* Writes the changed copy. It replaces the one in memory only once it is durable. */
 static int store_meta(struct wal_store *s, const struct wal_meta *changed, struct tx_error *e)
 {
     int rc = wal_meta_write(&s->dir, changed, e);
@@ -17,7 +17,7 @@ static int store_meta(struct wal_store *s, const struct wal_meta *changed, struc
     return rc;
 }
 
-/* Files of a log without its metadata are a log that lost its vote. */
+/* If the directory has files of a log but no metadata, the node has lost its vote. */
 static int check_empty(const struct wal_store *s, struct tx_error *e)
 {
     static const char *const prefixes[] = {WAL_SEGMENT_PREFIX, SNAPSHOT_PREFIX};
@@ -38,7 +38,7 @@ static int check_empty(const struct wal_store *s, struct tx_error *e)
     return rc;
 }
 
-/* From here on the directory is a log, though still without an entry. */
+/* After this, the directory has a log, which has no entries yet. */
 int wal_store_create(struct wal_store *s, uint64_t node_id, struct wal_identity identity, bool guest,
                      struct tx_error *e)
 {
@@ -88,8 +88,8 @@ void wal_store_close(struct wal_store *s)
     uv_mutex_destroy(&s->lock);
 }
 
-/* A next segment that was made under another setting might be too small for an entry: another takes its place.
- */
+/* If the next segment was made with another setting, it may be too small for an entry. Then it is removed, so
+ * that a new one takes its place. */
 static int check_next_size(struct wal_store *s, struct wal_log *log, struct tx_error *e)
 {
     char name[WAL_DIR_NAME_SIZE];
@@ -160,7 +160,7 @@ int wal_store_set_vote(struct wal_store *s, uint64_t term, uint64_t vote, struct
     return rc;
 }
 
-/* A new file, not named in the metadata yet. */
+/* Creates a file that the metadata do not name yet. */
 static int create_segment(struct wal_store *s, uint64_t sequence, struct wal_segment *out, struct tx_error *e)
 {
     struct wal_segment_header h = {.group = s->identity.group, .sequence = sequence, .size = s->segment_bytes};
@@ -193,7 +193,8 @@ int wal_store_make(struct wal_store *s, uint64_t sequence, struct wal_segment *o
     return rc;
 }
 
-/* Once the metadata say so the files are no part of the log, whatever a crash leaves of them. Under lock. */
+/* Once the metadata are written, the old files are not part of the log any more, whatever a crash leaves of
+ * them. The caller holds the lock. */
 static int cut_front(struct wal_store *s, const struct wal_meta *m, struct tx_error *e)
 {
     uint64_t old = s->meta.first_segment, freed;

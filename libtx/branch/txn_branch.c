@@ -9,14 +9,17 @@ static const struct {
     enum branch_answer answer;
     enum branch_state next;
 } branch_table[] = {
+    {OP_LOOK, ANSWER_YES, BRANCH_ACTIVE},
+    {OP_LOOK, ANSWER_NO, BRANCH_REFUSED}, /* somebody else has ended it, or it can only be rolled back */
+
     {OP_ASK, ANSWER_YES, BRANCH_WRITER},
     {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY follows at once */
     {OP_ASK, ANSWER_NO, BRANCH_REFUSED},
-    {OP_ASK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* not prepared: the server rolls it back */
+    {OP_ASK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* not prepared, so the server rolls it back */
 
     {OP_COMMIT_READ_ONLY, ANSWER_YES, BRANCH_READ_ONLY},
-    {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* e.g. what it read cannot be serialized */
-    {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* nothing to lose but the vote */
+    {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* for example, its reads cannot be serialized */
+    {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* only the vote is lost */
 
     {OP_PREPARE, ANSWER_YES, BRANCH_PREPARED},
     {OP_PREPARE, ANSWER_NO, BRANCH_REFUSED},
@@ -31,17 +34,17 @@ static const struct {
     {OP_STATUS, ANSWER_LOST, BRANCH_IN_DOUBT},
 
     {OP_ROLLBACK, ANSWER_YES, BRANCH_ROLLED_BACK},
-    {OP_ROLLBACK, ANSWER_NO, BRANCH_ROLLED_BACK},   /* its transaction is over by other means */
-    {OP_ROLLBACK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* its server or agent does it */
+    {OP_ROLLBACK, ANSWER_NO, BRANCH_ROLLED_BACK},   /* the transaction has already ended in another way */
+    {OP_ROLLBACK, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* its server or its agent rolls it back */
 
     {OP_COMMIT_PREPARED, ANSWER_YES, BRANCH_COMMITTED},
     {OP_COMMIT_PREPARED, ANSWER_BUSY, BRANCH_PREPARED},
-    {OP_COMMIT_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* also: not found. An agent has the means to know more */
+    {OP_COMMIT_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* also "not found". An agent can find out more */
     {OP_COMMIT_PREPARED, ANSWER_LOST, BRANCH_LEFT},
 
     {OP_ROLLBACK_PREPARED, ANSWER_YES, BRANCH_ROLLED_BACK},
     {OP_ROLLBACK_PREPARED, ANSWER_BUSY, BRANCH_PREPARED},
-    {OP_ROLLBACK_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* also: not found. It may have been committed by hand */
+    {OP_ROLLBACK_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* also "not found". It may have been committed by hand */
     {OP_ROLLBACK_PREPARED, ANSWER_LOST, BRANCH_LEFT},
 };
 
@@ -58,9 +61,9 @@ enum branch_state branch_next(enum branch_op op, enum branch_answer answer)
 
 const char *branch_op_name(enum branch_op op)
 {
-    static const char *const names[] = {"nothing",          "ask",    "commit (read-only)", "prepare",
-                                        "commit",           "status", "rollback",           "commit prepared",
-                                        "rollback prepared"};
+    static const char *const names[] = {
+        "nothing", "look",   "ask",      "commit (read-only)", "prepare",
+        "commit",  "status", "rollback", "commit prepared",    "rollback prepared"};
 
     return names[op];
 }

@@ -1,8 +1,8 @@
-/* txn_branch: one branch of a transaction as its client sees it, and what every driver (pg, remote) does with
- * it.
+/* txn_branch: one branch of a transaction as its client sees it, and the operations that every driver
+ * (PostgreSQL, MariaDB, remote) implements.
  *
- * A driver performs one operation on a branch at a time, without blocking, and answers. What an answer makes of
- * the branch is the table in txn_branch.c: pure, and the only place where a branch changes its state.
+ * A driver performs one operation on a branch at a time, without blocking, and returns an answer. The table in
+ * txn_branch.c maps operation and answer to the branch's next state. It is pure.
  */
 #ifndef LIBTX_TXN_BRANCH_H
 #define LIBTX_TXN_BRANCH_H
@@ -18,57 +18,77 @@ struct txn;
 struct txn_branch;
 
 enum branch_state {
-    BRANCH_ACTIVE,      /* the application works in it. Its connection's end rolls it back */
-    BRANCH_WRITER,      /* as ACTIVE; has written, so it has to be prepared or committed in one phase */
-    BRANCH_PREPARED,    /* voted yes: obeys nothing but the verdict, outlives connection and server */
-    BRANCH_UNKNOWN,     /* connection lost while it prepared: is prepared, will be, or is rolled back */
-    BRANCH_REFUSED,     /* voted no: rolled back, or its block failed and waits for ROLLBACK */
-    BRANCH_READ_ONLY,   /* wrote nothing; committed and over, whatever becomes of the others */
+    BRANCH_ACTIVE,      /* the application works in it; if its connection ends, the server rolls it back */
+    BRANCH_WRITER,      /* like ACTIVE, but it has written, so it must be prepared, or committed in one phase */
+    BRANCH_PREPARED,    /* voted yes: only the decision ends it; it survives the loss of its connection and its
+                           server */
+    BRANCH_UNKNOWN,     /* the connection was lost during PREPARE: it is prepared, will be, or is rolled back */
+    BRANCH_REFUSED,     /* voted no: it is rolled back, or its failed transaction block waits for ROLLBACK */
+    BRANCH_READ_ONLY,   /* wrote nothing: committed and over, whatever happens to the others */
     BRANCH_COMMITTED,   /* over */
     BRANCH_ROLLED_BACK, /* over */
-    BRANCH_LEFT,        /* prepared, and could not be finished here: its agents do it */
-    BRANCH_IN_DOUBT,    /* committed in one phase, and the answer was lost */
+    BRANCH_LEFT,        /* prepared, but this client could not finish it: the agents do it */
+    BRANCH_IN_DOUBT,    /* committed in one phase, but the answer was lost */
 };
 
 enum branch_op {
     OP_NONE,
-    OP_ASK,              /* has it written? Brings the proof */
-    OP_COMMIT_READ_ONLY, /* it has not */
+    OP_LOOK,             /* before all others: does the connection still hold the branch? */
+    OP_ASK,              /* has the branch written? Also fetches the proof */
+    OP_COMMIT_READ_ONLY, /* for a branch that has written nothing */
     OP_PREPARE,
     OP_COMMIT, /* in one phase */
-    OP_STATUS, /* what became of OP_COMMIT, asked on a new connection until the deadline */
+    OP_STATUS, /* what became of OP_COMMIT? Asks on a new connection until the deadline */
     OP_ROLLBACK,
     OP_COMMIT_PREPARED,
     OP_ROLLBACK_PREPARED,
 };
 
 enum branch_answer {
-    ANSWER_YES,       /* done. ASK: it has written. STATUS: it is committed */
-    ANSWER_READ_ONLY, /* ASK: it has written nothing */
-    ANSWER_NO,        /* refused, see cause. STATUS, COMMIT: it is rolled back */
-    ANSWER_BUSY,      /* *_PREPARED: another session holds it; try again soon */
-    ANSWER_LOST,      /* connection or answer lost: done or not. STATUS: cannot be told */
+    ANSWER_YES,       /* done. ASK: the branch has written. STATUS: it is committed */
+    ANSWER_READ_ONLY, /* ASK: the branch has written nothing */
+    ANSWER_NO,        /* refused, see `cause`. STATUS, COMMIT: the branch is rolled back */
+    ANSWER_BUSY,      /* *_PREPARED: another session works on the branch; try again soon */
+    ANSWER_LOST,      /* connection or answer lost: done or not. STATUS: no way to find out */
 };
 
 struct branch_driver {
-    /* Whether the branch can be prepared or committed at all; false: b->cause says why not. Sends nothing. */
+    /* Returns whether the branch can be prepared or committed at all; if not, b->cause says why. Sends nothing.
+     */
     bool (*ready)(struct txn_branch *b);
-    /* Begins an operation that must be over by deadline_ms. Whatever goes wrong is an answer. */
+    /* Begins an operation that must end by deadline_ms. Reports every error as an answer of the operation. */
     void (*start)(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms);
-    /* Goes on with it. True: it is over, b->answer is set, and b->cause where that is NO, BUSY or LOST. */
+    /* Continues the operation. Returns true when it is over: then b->answer is set, and b->cause too if the
+     * answer is NO, BUSY or LOST. */
     bool (*step)(struct txn_branch *b);
-    /* What step() waits for: fills in at most one descriptor, and lowers *until_ms. Gives the number. */
+    /* Says what step() waits for: fills in at most one descriptor, lowers *until_ms, and returns the number of
+     * descriptors. */
     size_t (*wants)(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms);
-    /* The deadline is over: ends the operation with an answer (mostly LOST) at once. */
+    /* The deadline is over: ends the operation at once, with an answer (mostly LOST). */
     void (*abandon)(struct txn_branch *b);
     void (*release)(struct txn_branch *b);
-    /* The session that prepared a branch must finish it itself, or end. NULL: anybody can finish it. Else: the
-     * end is over, and the prepared branch is left to its agents: ends the session. */
+    /* Only for databases in which the session that prepared a branch must finish it or end. Called when the
+     * transaction is over and the prepared branch is left to its agents: ends that session. NULL: any session
+     * can finish the branch. */
     void (*leave)(struct txn_branch *b);
-    /* The session that works in the branch, as the resource's agent understands it, to end it if need be:
-     * without that nobody could tell a branch that is not prepared from one that is not prepared yet. "": not
-     * known. Borrowed until the next call. NULL: no agent could do it. */
+    /* Returns the database session that works in the branch, in the form that the resource's agent understands.
+     * The agent may have to end it: otherwise nobody could distinguish a branch that will never be prepared
+     * from one that is not prepared yet. "": unknown. Valid until the next call. NULL: agents cannot do this.
+     */
     const char *(*session)(struct txn_branch *b);
+    /* Returns the identity of the database that the connection leads to (libtx/shared/databases/identity.h).
+     * "": not known yet; it is known once the branch is prepared. Valid until the next call. NULL: this driver
+     * has no connection. */
+    const char *(*identity)(struct txn_branch *b);
+    /* Returns true if the connection certainly still holds the branch. Does not ask the server. If false,
+     * OP_LOOK must come first. NULL: ready() checks this. */
+    bool (*holds)(struct txn_branch *b);
+    /* Returns true if the branch has certainly written, according to the answers on its connection. If false,
+     * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the
+     * driver must handle a wrong guess. */
+    bool (*writes)(struct txn_branch *b);
+    /* The transaction is over, and other threads may use the connection from now on. NULL: nothing to do. */
+    void (*let_go)(struct txn_branch *b);
 };
 
 struct txn_branch {
@@ -79,21 +99,25 @@ struct txn_branch {
     enum branch_state state;
     enum branch_op op; /* in progress */
     enum branch_answer answer;
-    bool wrote;            /* after ASK and PREPARE: it has written */
-    bool poisoned;         /* can only be rolled back; cause says why */
-    bool untold;           /* remote, and its agent has not been told to roll it back */
-    struct tx_error cause; /* code 0: none */
+    bool wrote;    /* after ASK and PREPARE: the branch has written */
+    bool poisoned; /* can only be rolled back; `cause` says why */
+    bool untold;   /* remote: its agent has not heard of the rollback */
+    /* Code 0: none. TX_EHEURISTIC: somebody else ended the branch before txn_commit() or txn_rollback() did,
+     * and some of its work is committed. TX_EHAZARD: the same may have happened. txn_commit() and
+     * txn_rollback() return these codes whenever a driver reports them. */
+    struct tx_error cause;
     char proof[PROOF_LIMIT + 1];
-    const char *session;     /* to be staged: as the driver knows it, borrowed from it; NULL: not asked */
-    const char *agent;       /* remote: the address of the agent that has its connection; NULL: none yet */
-    enum branch_op again_op; /* after ANSWER_BUSY: to be tried again … */
-    uint64_t again_ms;       /* … then; 0: nothing */
-    uint64_t busy_ms;        /* since when it is busy; 0: it is not */
+    const char *session;     /* for parallel commit: the session, owned by the driver; NULL: not asked */
+    const char *agent;       /* remote: address of the agent that has the connection; NULL: none yet */
+    enum branch_op again_op; /* operation to repeat after ANSWER_BUSY … */
+    uint64_t again_ms;       /* … and when; 0: nothing to repeat */
+    uint64_t busy_ms;        /* since when the branch is busy; 0: not busy */
     const struct branch_driver *driver;
-    void *link; /* the driver's */
+    void *link; /* the driver's data */
 };
 
-/* What an answer to an operation makes of a branch. A pair that no driver may produce is an assert. */
+/* Returns the branch's next state. A driver must not produce a pair that the table lacks: this is an assertion.
+ */
 enum branch_state branch_next(enum branch_op op, enum branch_answer answer);
 
 const char *branch_op_name(enum branch_op op);

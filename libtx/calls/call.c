@@ -1,4 +1,4 @@
-/* call: see call.h. Sending, answers, and the life of one call. */
+/* call: see call.h. This file sends requests, takes answers, and manages the life of one call. */
 #include "libtx/calls/call_inside.h"
 
 #include <assert.h>
@@ -10,15 +10,18 @@
 #include "libtx/shared/wire/wire_many.h"
 
 enum {
-    CALL_FIRST_PAUSE_MS = 250, /* without an answer, until it is sent again; doubled up to the next */
+    CALL_FIRST_PAUSE_MS = 250, /* resend after so long without an answer; doubled up to the next value */
     CALL_LAST_PAUSE_MS = 1000,
-    CALL_LOOK_MS = 50,        /* while it waits: is the connection still there */
-    CALL_SHORT_MS = 5,        /* nobody leads, or the leader is too busy: ask again after, */
-    CALL_ELECTION_MS = 40,    /* doubled up to this */
-    CALL_UNREACHABLE_MS = 25, /* not connected to anybody: try again after */
-    CALL_DENIED_MS = 1200,    /* whoever was let in before looks for so long whether it is so no more */
-    REDIRECT_LIMIT = 4,       /* «he leads» followed at once; more of them wait for the election's end */
-    RECEIVE_LIMIT = 256,      /* messages taken from one socket before the others have their turn */
+    CALL_LARGE = 1 << 18,       /* a request of so many bytes is not resent so soon, … */
+    CALL_LARGE_PAUSE_MS = 4000, /* … but after this: it arrives unless the connection breaks */
+    CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
+    CALL_SHORT_MS = 5,          /* no leader, or the leader is too busy: ask again after this time, … */
+    CALL_ELECTION_MS = 40,      /* … doubled up to this */
+    CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
+    CALL_DENIED_MS = 1200,      /* a client that was accepted before gives up only after so long a rejection */
+    CALL_STRANGER_MS = 50,      /* time between two questions whether an agent has a new key */
+    REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
+    RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
 };
 
 uint64_t call_now_ms(void)
@@ -48,7 +51,7 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
         return rc;
     }
     cs->leader = cs->peers[0];
-    cs->turn = cs->peers[call_now_ms() % cs->n_peers]; /* not the same one for all clients */
+    cs->turn = cs->peers[call_now_ms() % cs->n_peers]; /* so that not all clients begin with the same one */
     *out = cs;
     return TX_OK;
 }
@@ -69,7 +72,12 @@ void calls_free(struct calls *cs)
 
 /* sending */
 
-/* Gives the place back, if it has one, to those that wait for it. */
+static bool call_takes_place(const struct call *c)
+{
+    return !c->aside && !c->frees;
+}
+
+/* Gives back the call's place, if it has one, and sends the calls that waited for a place. */
 static void call_leave(struct call *c, uint64_t now)
 {
     struct peer *p = c->at;
@@ -81,7 +89,7 @@ static void call_leave(struct call *c, uint64_t now)
         TAILQ_REMOVE(&p->queue, c, queue);
     else if (c->gathered)
         TAILQ_REMOVE(&p->gathered, c, queue);
-    else if (!c->aside)
+    else if (call_takes_place(c))
         p->outstanding--;
     c->queued = c->gathered = false;
     while (p->outstanding < OUTSTANDING_LIMIT && (c = TAILQ_FIRST(&p->queue)) != NULL) {
@@ -89,7 +97,7 @@ static void call_leave(struct call *c, uint64_t now)
         c->queued = false;
         c->at = NULL;
         call_place(c, p, now);
-        waiter_wake(c->waiter); /* it has another time to wait for now */
+        waiter_wake(c->waiter); /* its next deadline has changed */
     }
 }
 
@@ -99,7 +107,7 @@ void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
         p->under_way = id;
         p->under_way_ms = now;
     }
-    p->outstanding += !c->aside;
+    p->outstanding += call_takes_place(c);
     c->at = p;
     c->sent_before = c->sent;
     c->sent = true;
@@ -108,10 +116,12 @@ void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     c->look_ms = now + CALL_LOOK_MS;
 }
 
-/* Sends to this peer, or queues for it. False: not connected. */
+/* Sends the call to this peer, or queues it there. Returns false if the peer is not connected. */
 static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
 {
-    if (p->outstanding >= OUTSTANDING_LIMIT && !c->aside) {
+    if (wire_rewrite(&c->request, p->version, p->address, &c->calls->scratch, NULL) != TX_OK)
+        return false;
+    if (p->outstanding >= OUTSTANDING_LIMIT && call_takes_place(c)) {
         c->at = p;
         c->queued = true;
         c->again_ms = c->deadline_ms;
@@ -121,7 +131,8 @@ static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
     if (call_gather(c, p, now))
         return true;
     if (p->redial || channel_send(&p->channel, c->id, c->request.data, c->request.len) != TX_OK) {
-        p->why = "cannot be reached";
+        p->why =
+            channel_state(&p->channel).moving ? "is still receiving what was sent before" : "cannot be reached";
         p->answers = false;
         peer_unheard(c->calls, p, now);
         return false;
@@ -145,14 +156,14 @@ void call_place(struct call *c, struct peer *p, uint64_t now)
     c->again_ms = now + CALL_UNREACHABLE_MS;
 }
 
-/* It has a peer, and is not sent yet. */
+/* Returns whether the call has a peer but is not sent yet. */
 static bool call_waits(const struct call *c)
 {
     return c->queued || c->gathered;
 }
 
-/* A line to this peer is there: what waits for one takes it, and what was sent on the line before it, and is
- * not answered any more, follows. */
+/* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
+ * the previous connection, and will get no answer there, resends it. */
 static void call_opened(struct call *c, struct peer *p, uint64_t now)
 {
     if (c->unplaced && (c->fixed == p || (c->fixed == NULL && p->kind == PEER_COORDINATOR))) {
@@ -160,15 +171,16 @@ static void call_opened(struct call *c, struct peer *p, uint64_t now)
         call_place(c, p, now);
     } else if (c->at == p && !call_waits(c) && c->line != p->line) {
         (void)channel_send(&p->channel, c->id, c->request.data, c->request.len);
+        c->sent_before = true;
         c->line = p->line;
         c->again_ms = now + c->pause_ms;
     } else {
         return;
     }
-    waiter_wake(c->waiter); /* it has another time to wait for now */
+    waiter_wake(c->waiter); /* its next deadline has changed */
 }
 
-/* It takes no clear text: it has not taken this. */
+/* The peer requires encryption, so it ignored this request. */
 static void call_mismatched(struct call *c, struct peer *p, uint64_t now)
 {
     if (c->at != p || call_waits(c))
@@ -178,7 +190,7 @@ static void call_mismatched(struct call *c, struct peer *p, uint64_t now)
     waiter_wake(c->waiter);
 }
 
-/* Whatever has become of the peer may concern any of them. */
+/* Runs f for every open call, because a change of the peer may concern any of them. */
 static void calls_each(struct calls *cs, struct peer *p, uint64_t now,
                        void (*f)(struct call *c, struct peer *p, uint64_t now))
 {
@@ -190,13 +202,31 @@ static void calls_each(struct calls *cs, struct peer *p, uint64_t now,
     }
 }
 
-/* No answer, or none that helps, in time: asks again, and the next one, who knows at least who leads. */
+static bool call_is_large(const struct call *c)
+{
+    return c->request.len >= CALL_LARGE;
+}
+
+/* Returns true while the agent still receives the request, or sends the answer, or transfers something before
+ * them on the same connection. */
+static bool call_moves(const struct call *c)
+{
+    return c->fixed != NULL && c->at != NULL && !call_waits(c) && c->line == c->at->line &&
+           channel_state(&c->at->channel).moving;
+}
+
+/* No useful answer came in time: resends the request, to the next coordinator unless it is for an agent. Any
+ * coordinator knows at least who leads. */
 static void call_again(struct call *c, uint64_t now)
 {
     struct peer *last = c->at;
 
     if (c->gathered) {
-        peer_send_gathered(c->calls, last, now); /* the one under way is late: they wait for it no longer */
+        peer_send_gathered(c->calls, last, now); /* the message under way is late: do not wait for it */
+        return;
+    }
+    if (call_moves(c)) {
+        c->again_ms = now + c->pause_ms;
         return;
     }
     if (last != NULL && !c->queued) {
@@ -207,7 +237,9 @@ static void call_again(struct call *c, uint64_t now)
         peer_unheard(c->calls, last, now);
         if (last->silent_ms == 0)
             last->silent_ms = now;
-        c->pause_ms = c->pause_ms * 2 < CALL_LAST_PAUSE_MS ? c->pause_ms * 2 : CALL_LAST_PAUSE_MS;
+        c->pause_ms = call_is_large(c)                       ? CALL_LARGE_PAUSE_MS
+                      : c->pause_ms * 2 < CALL_LAST_PAUSE_MS ? c->pause_ms * 2
+                                                             : CALL_LAST_PAUSE_MS;
     }
     c->redirects = 0;
     call_leave(c, now);
@@ -218,7 +250,7 @@ static void call_again(struct call *c, uint64_t now)
         call_place(c, last != NULL ? peer_next(c->calls, last, now) : c->calls->leader, now);
 }
 
-/* It waits for a coordinator whose connection is gone, and with it the answer. */
+/* Returns true if the call waits for a coordinator whose connection has broken, so that no answer can come. */
 static bool call_cut_off(struct call *c, uint64_t now)
 {
     if (c->at == NULL || call_waits(c) || c->fixed != NULL || now < c->look_ms)
@@ -237,7 +269,7 @@ static void call_finish(struct call *c, uint64_t now)
     waiter_wake(c->waiter);
 }
 
-/* After a pause: the same again, to whoever is thought to lead then. */
+/* Waits a moment. Then the request goes to the coordinator that is thought to lead by that time. */
 static void call_pause(struct call *c, uint64_t now)
 {
     call_leave(c, now);
@@ -246,14 +278,15 @@ static void call_pause(struct call *c, uint64_t now)
     waiter_wake(c->waiter);
 }
 
-/* Nothing speaks against sending to it. */
+/* Returns true if the peer is connected and not doubtful. */
 static bool call_may_ask(struct peer *p, uint64_t now)
 {
     return channel_ready(&p->channel) && !peer_doubtful(p, now);
 }
 
-/* A follower answered. Where it knows no better, and the one thought to lead cannot be asked either, the turn
- * goes on behind it: it may have answered in that one's place only because it stands next in the list. */
+/* A follower answered. If it names no leader, and the presumed leader is not available either, the next one to
+ * ask is the coordinator after this follower. (The call may have come to this follower only because it is next
+ * in the list after the presumed leader.) */
 static void call_redirect(struct call *c, struct peer *from, const char *leader, uint64_t now)
 {
     struct calls *cs = c->calls;
@@ -270,7 +303,7 @@ static void call_redirect(struct call *c, struct peer *from, const char *leader,
     }
     from->why = "does not lead";
     if (!call_may_ask(p, now)) {
-        cs->leader = peer_next(cs, from, now); /* it is gone, most likely, and another is being elected */
+        cs->leader = peer_next(cs, from, now); /* it has probably failed: an election is likely */
         call_pause(c, now);
         return;
     }
@@ -285,21 +318,34 @@ static void call_redirect(struct call *c, struct peer *from, const char *leader,
     waiter_wake(c->waiter);
 }
 
-/* Errors that say «not now»: the same request may well be served later. */
-static bool call_passing(int code)
+/* Returns whether an error only means "not now", so that the same request may succeed later. A limit of
+ * sessions does not count: it stays reached as long as other programs run. */
+static bool call_passing(const struct call *c, int code)
 {
-    return code == TX_EBUSY || code == TX_ETIMEOUT || code == TX_EUNREACHABLE || code == TX_EUNKNOWN;
+    return (code == TX_EBUSY && c->want != WIRE_SESSION) || code == TX_ETIMEOUT || code == TX_EUNREACHABLE ||
+           code == TX_EUNKNOWN;
 }
 
-/* Takes the message over, if the call has an end with it. */
+/* Takes over the list of coordinators, if the answer has one. */
+static void call_learn(struct calls *cs, struct wire_message *reply)
+{
+    if (reply->type == WIRE_SESSION)
+        cs->believed.group = reply->session.group;
+    if (reply->type == WIRE_SESSION)
+        calls_learn(cs, &reply->session.nodes);
+    else if (reply->type == WIRE_HEARTBEAT_OK)
+        calls_learn(cs, &reply->heartbeat_ok.nodes);
+}
+
+/* Handles an answer. Takes over the message if the call ends with it. */
 static void call_answer(struct call *c, struct peer *from, struct channel_message *m,
                         const struct wire_message *reply, uint64_t now)
 {
     const struct wire_error *err = &reply->error;
 
-    if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || call_passing(err->code))) {
+    if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || call_passing(c, err->code))) {
         if (from != c->at)
-            return; /* from before it was asked elsewhere */
+            return; /* a late answer: the call was sent to another peer since */
         if (err->code == TX_ENOTLEADER && c->fixed == NULL) {
             call_redirect(c, from, err->leader, now);
             return;
@@ -320,10 +366,7 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
     }
     c->message = *m;
     c->reply = *reply;
-    if (reply->type == WIRE_SESSION)
-        calls_learn(c->calls, &c->reply.session.nodes);
-    else if (reply->type == WIRE_HEARTBEAT_OK)
-        calls_learn(c->calls, &c->reply.heartbeat_ok.nodes);
+    call_learn(c->calls, &c->reply);
     m->data = NULL;
     call_finish(c, now);
 }
@@ -346,14 +389,42 @@ void calls_look(struct calls *cs, struct peer *p, uint64_t now)
         calls_each(cs, p, now, call_opened);
 }
 
-void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now)
+/* No call waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
+ * list of coordinators has changed, so take over that list. */
+static void calls_take_unasked(struct calls *cs, const struct peer *p, const struct channel_message *m)
 {
-    struct call *c = calls_find(cs, id); /* NULL: late, or a double */
     struct wire_message reply;
 
-    if (c != NULL && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) != TX_OK)
+    if (p == cs->leader && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) == TX_OK)
+        call_learn(cs, &reply);
+}
+
+/* The peer speaks an older version and has not processed the request. Resends it in that version. */
+static void call_send_older(struct call *c, struct peer *p, uint8_t version, uint64_t now)
+{
+    if (wire_rewrite(&c->request, version, p->address, &c->calls->scratch, &c->error) != TX_OK) {
+        call_finish(c, now);
+        return;
+    }
+    p->version = version;
+    (void)channel_send(&p->channel, c->id, c->request.data, c->request.len);
+}
+
+void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now)
+{
+    struct call *c = calls_find(cs, id);
+    struct wire_message reply;
+    uint8_t older = 0;
+
+    if (c != NULL)
+        older = wire_wants_older(wire_version_of(c->request.data, c->request.len), m->data, m->len);
+    if (c == NULL)
+        calls_take_unasked(cs, p, m);
+    else if (older != 0)
+        call_send_older(c, p, older, now);
+    else if (wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) != TX_OK)
         p->garbled = true;
-    else if (c != NULL)
+    else
         call_answer(c, p, m, &reply, now);
     if (m->data != NULL)
         channel_release(m);
@@ -393,6 +464,25 @@ static int call_encode(struct call *c, const struct wire_message *m, size_t limi
     return err_set(e, rc, "%s message: %s", wire_type_name(m->type), tx_strerror(rc));
 }
 
+/* Returns whether other calls may wait for something that this request ends, such as a database connection.
+ * Only a request that begins something may wait for a place: a first statement holds no database connection
+ * yet. */
+static bool call_frees(const struct wire_message *m)
+{
+    switch (m->type) {
+    case WIRE_DECIDE:
+    case WIRE_HEARTBEAT:
+    case WIRE_CLOSE_SESSION:
+    case WIRE_FINISH:
+        return true;
+    case WIRE_EXEC:
+    case WIRE_EXEC_BINARY:
+        return m->exec.number > 1;
+    default:
+        return false;
+    }
+}
+
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
                struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e)
 {
@@ -409,10 +499,11 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     c->fixed = agent;
     c->spread = m->type == WIRE_OUTCOME;
     c->aside = w == NULL;
+    c->frees = !c->aside && call_frees(m);
     c->joint = !c->aside && agent == NULL && call_is_joint(m);
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
-    c->pause_ms = CALL_FIRST_PAUSE_MS;
+    c->pause_ms = call_is_large(c) ? CALL_LARGE_PAUSE_MS : CALL_FIRST_PAUSE_MS;
     c->election_ms = CALL_SHORT_MS;
     calls_lock(cs);
     c->id = calls_number(cs);
@@ -422,7 +513,7 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     return TX_OK;
 }
 
-/* Of those that could be asked; NULL: none says so. */
+/* Returns a coordinator that reported that there is no leader; NULL: none did. */
 static const struct peer *call_leaderless(const struct calls *cs)
 {
     for (size_t i = 0; i < cs->n_peers; i++) {
@@ -444,7 +535,7 @@ static size_t calls_answering(const struct calls *cs)
     return n;
 }
 
-/* Why each of those asked did not help; first those that say nothing at all, as the text may be cut short. */
+/* Lists why each peer did not help. Those without any answer come first, because the text may be cut off. */
 static void call_list(const struct call *c, char *list, size_t size)
 {
     const struct calls *cs = c->calls;
@@ -461,9 +552,10 @@ static void call_list(const struct call *c, char *list, size_t size)
     }
 }
 
-/* «no coordinator answered within 5000 ms: tcp://a:1 (cannot be reached), tcp://b:1 (no answer)»
- * «no coordinator led within 5000 ms, for want of a majority: 1 of 3 answers: tcp://a:1 (cannot be reached),
- * tcp://b:1 (no answer), tcp://c:1 (knows of no leader)» */
+/* Writes an error text like one of these:
+ * - "no coordinator answered within 5000 ms: tcp://a:1 (cannot be reached), tcp://b:1 (no answer)"
+ * - "no coordinator led within 5000 ms, for want of a majority: 1 of 3 answers: tcp://a:1 (cannot be reached),
+ *   tcp://b:1 (no answer), tcp://c:1 (knows of no leader)" */
 static void call_give_up(struct call *c, uint64_t now)
 {
     const struct calls *cs = c->calls;
@@ -481,16 +573,15 @@ static void call_give_up(struct call *c, uint64_t now)
             (unsigned long long)(now - c->started_ms), majority, list);
 }
 
-/* With nobody whom it could go to is there a line, nor will be. What was said while nobody asked may be long
- * ago: another handshake is made while this call waits.
- */
+/* Returns true if every peer that could take the call rejects this program's key or is not trusted. A rejection
+ * from before this call may be outdated, so the call waits for another handshake first. */
 static bool call_denied(const struct call *c, uint64_t now)
 {
     const struct calls *cs = c->calls;
     bool denied = !cs->admitted || now - c->started_ms >= CALL_DENIED_MS;
 
     if (c->fixed != NULL)
-        return peer_denies(cs, c->fixed, now);
+        return now - c->started_ms >= CALL_STRANGER_MS && peer_denies(cs, c->fixed, now);
     for (size_t i = 0; i < cs->n_peers && denied; i++)
         denied = cs->peers[i]->kind != PEER_COORDINATOR || peer_denies(cs, cs->peers[i], now);
     return denied;

@@ -1,25 +1,24 @@
-/* call: requests to coordinators and agents from many threads, each answered once.
+/* call: sends requests to coordinators and agents, for many threads at once. Each call gets one answer.
  *
- * A call is one encoded request that is sent again, always with the same content and number, until its answer
- * or its deadline has come: to the coordinator that leads, to the one that a follower names, or round the list
- * while none answers. A question for an outcome goes to each coordinator in turn, for any may know. One that
- * gave no answer lately, or whose connection broke, is passed over while there are others. The list is what was
- * configured and what the leader tells of the others. All of resending, leader search and deadlines is here and
- * nowhere else.
+ * A call is one encoded request. It is resent, always with the same content and number, until its answer
+ * arrives or its deadline is over. It goes to the coordinator that leads. If a follower answers, it goes to the
+ * leader that the follower names; while none answers, it goes to each coordinator in turn. A question for an
+ * outcome goes to each coordinator in turn from the start, because any of them may know. A coordinator that
+ * gave no answer recently, or whose connection broke, is skipped while there are others. The list of
+ * coordinators is the configured one plus those that the leader reports. Resending, leader search and deadlines
+ * are implemented only here.
  *
- * Every line begins with a handshake (channel.h), and a call waits until one is ready. Lines to all
- * coordinators are kept ready while anybody polls. A coordinator that was restarted does not know the line any
- * more: what was sent on it is sent again as soon as there is another.
+ * Every connection begins with a handshake (channel.h), and a call waits until one is ready. While any thread
+ * polls, the client keeps connections to all coordinators ready. A restarted coordinator does not know the old
+ * connection any more: whatever was sent on it is resent as soon as there is a new one.
  *
- * Decisions that many threads ask for at the same time go together (wire_many.h): while one message of them is
- * under way the others gather, and go in the next. No timer: the first to ask waits for nobody.
+ * Decisions that many threads ask for at the same time share messages (wire_many.h): while one such message is
+ * under way, the others gather and go in the next one. There is no timer, so a single request waits for nobody.
  *
- * There is no I/O thread. Whoever waits for an answer polls the sockets if nobody does, hands the answers of
- * others to them, and hands the polling over when its own is in (leader/followers, Schmidt et al. 2000). Every
- * waiter sleeps in poll(), so it can watch descriptors of its own at the same time, and a caller with an event
- * loop can be served in the same way.
- *
- * Used by session, client, commit and remote; uses channel and wire.
+ * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
+ * passes the other threads their answers, and hands over the polling when its own answer is there
+ * (leader/followers, Schmidt et al. 2000). Every waiter sleeps in poll(), so it can watch its own descriptors
+ * at the same time. This also works for a caller with an event loop.
  */
 #ifndef LIBTX_CALL_H
 #define LIBTX_CALL_H
@@ -30,110 +29,129 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
-#include "libtx/shared/util/buf.h"
 #include "libtx/shared/line/channel.h"
-#include "libtx/shared/util/err.h"
 #include "libtx/shared/secure/security.h"
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/err.h"
 #include "libtx/shared/wire/wire.h"
 
 enum {
-    COORDINATOR_LIMIT = 16, /* addresses: configured, listed by the leader, or named by a follower */
-    PEER_LIMIT = 128,       /* coordinators and agents together */
+    COORDINATOR_LIMIT = 16, /* addresses: configured, reported by the leader, or named by a follower */
+    PEER_LIMIT = 256,       /* connections to coordinators and agents together */
 };
 
 struct calls;
 struct peer;
 struct waiter;
 
-/* On the caller's storage; its fields are call.c's. */
+/* The caller provides the storage. Only call.c may use the fields. */
 struct call {
     struct calls *calls;   /* NULL: not started, or ended */
-    struct waiter *waiter; /* NULL: nobody waits for it */
-    bool done;             /* reply or error is there */
-    enum wire_type want;   /* type of the answer */
+    struct waiter *waiter; /* NULL: no thread waits for it */
+    bool done;             /* the reply or an error is there */
+    enum wire_type want;   /* expected type of the answer */
     uint32_t id;
-    struct peer *fixed; /* the agent to ask; NULL: whichever coordinator leads */
-    bool spread;        /* any coordinator may have the answer; who has not names the leader */
-    struct peer *at;    /* where it is, sent or queued; NULL: nowhere reachable */
+    struct peer *fixed; /* the connection to an agent; NULL: the leading coordinator */
+    bool spread;        /* any coordinator may have the answer; one that has not names the leader */
+    struct peer *at;    /* it was sent to this peer or is queued for it; NULL: none is reachable */
     bool queued;        /* waits for one of the peer's OUTSTANDING_LIMIT places */
-    bool joint;         /* may go together with others, which wait for the one that is under way */
-    bool gathered;      /* waits so */
-    bool aside;         /* takes no place, and goes with no others */
-    bool sent;          /* has left this process at least once, and may have been taken */
-    bool sent_before;   /* likewise before it was sent last */
-    bool unplaced;      /* nobody could be reached */
-    unsigned line;      /* of `at`: the one that it was sent on */
-    unsigned redirects; /* taken at once since the last pause */
+    bool joint;         /* may share a message with others, and gathers while one is under way */
+    bool gathered;      /* is waiting for this now */
+    bool aside;         /* takes no place, and shares no message */
+    bool frees; /* other calls may wait for something that this one ends. So it neither waits for a place nor
+                   takes one */
+    bool sent;  /* has left this process at least once, so a peer may have taken it */
+    bool sent_before;   /* the same before it was last sent: another peer may have taken it too */
+    bool unplaced;      /* no peer was reachable */
+    unsigned line;      /* number of the connection to `at` on which it was sent */
+    unsigned redirects; /* redirects followed at once since the last pause */
     unsigned pause_ms, election_ms;
     uint64_t started_ms, deadline_ms, again_ms;
-    uint64_t look_ms; /* when to see next whether the connection is still there */
+    uint64_t look_ms; /* when to check next whether the connection still exists */
     struct buf request;
-    struct channel_message message; /* holds what reply borrows */
+    struct channel_message message; /* owns what `reply` borrows */
     struct wire_message reply;
     struct tx_error error;
     LIST_ENTRY(call) pending;
-    TAILQ_ENTRY(call) queue; /* of its peer: those queued, or those gathered */
+    TAILQ_ENTRY(call) queue; /* in its peer's `queue` or `gathered` */
 };
 
-/* Monotonic clock, milliseconds. */
+/* Monotonic clock in milliseconds. */
 uint64_t call_now_ms(void);
 
-/* Dials the coordinators of a list «address[,…]». `security` is borrowed; NULL: clear text. TX_EINVAL: an
- * address is none; TX_EREFUSED: insecure, and not this machine's; TX_ENOMEM; TX_EIO. */
+/* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:
+ * not an address; TX_EREFUSED: insecure, but the address is on another machine; TX_ENOMEM; TX_EIO. */
 int calls_new(struct calls **out, const char *coordinators, const struct security *security,
               struct tx_error *e);
-/* No call may be open. NULL is allowed. */
+/* No call may be open. `cs` may be NULL. */
 void calls_free(struct calls *cs);
 
-/* The agent at this address, dialled at the first time; lives as long as cs. Whoever proves another key than
- * this one is not believed; where it was another before, that agent has gone, and this one is dialled anew.
- * TX_EINVAL, TX_EBUSY (PEER_LIMIT); TX_EDENIED: it has no key, and clear text is not spoken here. */
+/* Returns the agent at this address, and connects to it the first time. It lives as long as `cs`. Only an agent
+ * that proves `key` is trusted. If the key differs from an earlier call, the agent was replaced, and the client
+ * connects anew. TX_EINVAL, TX_EBUSY (PEER_LIMIT); TX_EDENIED: the agent has no key, but this client requires
+ * encryption. */
 int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct peer **out,
                 struct tx_error *e);
 const char *peer_address(const struct peer *p);
-/* Counts its connections: what one of them was told, another process may answer on the next. */
+/* Returns the connection to this agent on which one more branch sends all its requests, so that they arrive in
+ * order. The client opens enough connections for one open request of every branch. When the branch is over, the
+ * caller must call calls_leave(), which also accepts NULL. */
+struct peer *calls_join(struct calls *cs, struct peer *agent);
+void calls_leave(struct calls *cs, struct peer *connection);
+/* Returns the agent for which calls_join() returned this connection. */
+const struct peer *peer_agent(const struct peer *connection);
+/* Returns the number of the present connection. It changes with every new connection: another process may then
+ * answer, which does not know the earlier requests. */
 unsigned calls_line(struct calls *cs, struct peer *p);
+/* Returns true if the agent at this address has another key than the one that calls_agent() got last. */
+bool calls_is_stranger(struct calls *cs, const struct peer *agent);
 
-/* What a thread, or a commit, sleeps with. Pooled. NULL: out of descriptors or memory. */
+/* A waiter is what a thread, or a commit, sleeps with. They are pooled. NULL: out of descriptors or memory. */
 struct waiter *calls_waiter_take(struct calls *cs);
 void calls_waiter_give(struct calls *cs, struct waiter *w);
 
-/* Sends the request and returns at once; answers wake `w`. `agent` NULL: to the leader. The message is encoded
- * here and not borrowed afterwards. Not 0 (TX_ENOMEM, TX_ETOOBIG): nothing started. Otherwise call_end() is
- * due.
+/* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
+ * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,
+ * TX_ETOOBIG), nothing has started. Otherwise the caller must call call_end().
  *
- * w NULL: nobody waits for it. It is sent at once, for it takes no place and goes with no others, and whoever
- * polls takes its answer. That takes room in the connection all the same: who sends one for each answer that he
- * was given stays within twice the limit. When it is sent again it is a call as any. */
+ * If `w` is NULL, no thread waits for the answer, and any thread that polls takes it. The call is sent at once,
+ * because it takes no place and shares no message. It still needs room in the connection: a caller that sends
+ * at most one such call for each answer that it gets stays below twice the limit. When it is resent, it is
+ * treated like any other call. */
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
                struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
 
-/* Does what is due: sends again, gives up at the deadline. True when the call is over. */
+/* Does what is due: resends, or gives up at the deadline. Returns true when the call is over. */
 bool call_step(struct call *c);
 
-/* It has left this process, and may have been taken. Before that nothing knows of it. */
+/* Returns whether the request has left this process, so that a peer may have taken it. */
 bool call_has_left(const struct call *c);
 
-/* When call_step() is due again at the latest; never, when it is over. */
+/* Returns when to run call_step() again at the latest; UINT64_MAX if the call is over. */
 uint64_t call_due_ms(const struct call *c);
 
-/* The answer of a call that is over; *reply is borrowed until call_end(). Errors: those that the peer answered;
- * TX_EUNREACHABLE: it was never sent, hence has had no effect; TX_EDENIED: nobody who could be asked is
- * believed and lets this program in; c->sent tells whether it may have had an effect before; TX_ETIMEOUT: sent,
- * and no answer; TX_EPROTO. */
+/* Returns the answer of a call that is over; *reply is valid until call_end(). Errors are those that the peer
+ * answered, and:
+ * TX_EUNREACHABLE  it was never sent, so it has had no effect
+ * TX_EDENIED       no peer both accepts this program's key and is trusted; c->sent says whether it may have
+ *                  had an effect before
+ * TX_ETIMEOUT      it was sent, but no answer came
+ * TX_EPROTO        the answer has the wrong type */
 int call_result(struct call *c, const struct wire_message **reply, struct tx_error *e);
 
-/* Forgets the call, whatever its state; later answers are dropped. Twice is allowed. */
+/* Ends the call in any state; later answers are dropped. It may be called twice. */
 void call_end(struct call *c);
 
-/* call_start() and waiting for the end. call_end() is due when 0 is returned, and allowed otherwise. */
+/* Does call_start() and waits for the end. The caller must run call_end() if this returns 0, and may do so
+ * after an error. */
 int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct peer *agent,
               enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
-/* Sleeps until a call of `w` may be over, one of the caller's fds has events (revents are set), or until_ms. */
+/* Sleeps until a call of `w` may be over, one of the caller's fds has events (then revents are set), or
+ * until_ms. */
 void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms);
 
-/* The time left until then, as poll() takes it; never negative, never for ever. */
+/* Returns the time left until then, as a timeout for poll(): never negative, never infinite. */
 int calls_poll_ms(uint64_t until_ms);
 
 #endif

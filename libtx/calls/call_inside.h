@@ -1,5 +1,6 @@
-/* call_inside: what call.c (requests), call_many.c (those that go together), call_peer.c (whom they go to) and
- * call_wait.c (sleeping) share, and nobody else sees. One mutex guards all of it, and every open call's fields.
+/* call_inside: what the files of `call` share: call.c (requests), call_many.c (requests that share a message),
+ * call_agent.c (connections to agents), call_peer.c (whom the client talks to) and call_wait.c (sleeping). One
+ * mutex guards all of it, including the fields of every open call.
  */
 #ifndef LIBTX_CALL_INSIDE_H
 #define LIBTX_CALL_INSIDE_H
@@ -14,7 +15,7 @@ enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
 enum peer_kind {
     PEER_COORDINATOR,
     PEER_AGENT,
-    PEER_FORGOTTEN, /* was a coordinator; is freed when no call is there any more */
+    PEER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
 };
 
 TAILQ_HEAD(call_list, call);
@@ -22,40 +23,42 @@ TAILQ_HEAD(call_list, call);
 struct peer {
     char address[ADDRESS_LIMIT + 1];
     struct channel channel;
+    uint8_t version; /* the older protocol version that this peer asked for; 0: the same as this program's */
     int fd;
     enum peer_kind kind;
-    bool configured;      /* never forgotten */
+    bool configured;      /* in the application's list, so it is never forgotten */
     unsigned outstanding; /* calls that hold one of its places */
-    const char *why;      /* last reason for not getting an answer, once the line was open; a literal */
-    bool answers;         /* that reason is its own answer */
-    bool garbled;         /* has answered what cannot be read */
-    bool leaderless;      /* has said last that it knows of no leader */
+    const char *why;      /* why it last gave no answer on an open connection; a string literal */
+    bool answers;         /* `why` is an answer of its own */
+    bool garbled;         /* has sent an answer that cannot be decoded */
+    bool leaderless;      /* its last answer was that it knows of no leader */
     uint64_t silent_ms;   /* since when a request waits for its answer, and nothing came; 0: it answers */
-    uint64_t unheard_ms;  /* the same, also when it is asked again as if nothing were wrong */
+    uint64_t unheard_ms;  /* the same, but a follower's redirect to it does not reset this */
     uint64_t dialled_ms;
-    bool redial; /* before it is polled again */
-    uint64_t
-        refused_ms; /* since when one of the two has not believed the other; 0: nothing speaks against it */
-    bool open;      /* as channel_state() was last, and so is the next */
+    bool redial;         /* must be dialled anew before the next poll */
+    uint64_t refused_ms; /* since when this client or the peer rejects the other's key; 0: neither does */
+    bool open;           /* last value of channel_state(), as is `lost` */
     unsigned lost;
-    unsigned line; /* goes up when what was sent on the line before will not be answered */
-    /* Of an agent: the only key that is believed, and whether somebody with another has answered. */
+    unsigned line; /* connection number; goes up when earlier requests will get no answer any more */
+    /* Agents only: the only trusted key, and whether a process with another key has answered. */
     uint8_t key[KEY_SIZE];
     bool stranger;
     struct channel_security security;
+    const struct peer *agent; /* an additional connection to this agent; NULL: its first connection */
+    unsigned branches;        /* branches that send their requests on it */
     struct call_list queue;
-    struct call_list gathered; /* go together as soon as … */
-    uint32_t under_way;        /* … this message of joint calls has its first answer; 0: there is none */
-    uint64_t under_way_ms;     /* since when; not for ever, for it may be lost */
+    struct call_list gathered; /* they are sent together as soon as … */
+    uint32_t under_way;        /* … this shared message has its first answer; 0: none is under way */
+    uint64_t under_way_ms;     /* since when; this is limited, because the message may be lost */
 };
 
 struct waiter {
     struct calls *calls;
-    int fd;     /* eventfd: readable when it is to look again */
+    int fd;     /* eventfd: readable when the thread must look again */
     bool woken; /* one of its calls has changed */
     bool asleep;
-    bool roused;              /* since it fell asleep */
-    TAILQ_ENTRY(waiter) link; /* of the idle, or of those asleep without polling for all */
+    bool roused;              /* was notified since it fell asleep */
+    TAILQ_ENTRY(waiter) link; /* in `idle`, or in `asleep` unless it is the poller */
 };
 
 TAILQ_HEAD(waiters, waiter);
@@ -64,93 +67,99 @@ struct calls {
     pthread_mutex_t mutex;
     struct peer *peers[PEER_LIMIT];
     size_t n_peers, n_coordinators, n_forgotten;
-    struct peer *leader;             /* whom to ask first */
-    struct peer *turn;               /* who was asked last what any of them may know */
-    const struct security *security; /* NULL: clear text */
+    struct peer *leader;             /* the coordinator to ask first */
+    struct peer *turn;               /* the last coordinator that got a question that any of them may answer */
+    const struct security *security; /* NULL: no encryption */
     struct believed believed;
-    bool admitted; /* a coordinator has let this program in before */
+    bool admitted; /* a coordinator has accepted this program's key before */
     struct waiter *poller;
     struct waiters asleep, idle;
-    int roused[ROUSED_MOST]; /* descriptors of those to be woken as soon as the mutex is free */
+    int roused[ROUSED_MOST]; /* descriptors to notify as soon as the mutex is free */
     size_t n_roused;
     uint32_t last_id;
     LIST_HEAD(, call) pending[CALL_BUCKETS];
     struct wire_scratch scratch;
-    struct buf many; /* being put together */
+    struct buf many; /* the shared message that is being built */
 };
 
 /* call_wait.c */
 
 void calls_lock(struct calls *cs);
-/* Wakes whom waiter_wake() was called for: not before, for whoever wakes wants the mutex at once. */
+/* Also notifies the threads for which waiter_wake() was called. It does so only now, because a thread that
+ * wakes up needs the mutex at once. */
 void calls_unlock(struct calls *cs);
 
-/* call_wait.c: the mutex is held */
+/* call_wait.c: the caller must hold the mutex */
 
-/* Something has changed for it: calls_wait() returns. NULL is allowed. */
+/* Makes calls_wait() return, because something has changed for `w`. NULL is allowed. */
 void waiter_wake(struct waiter *w);
-/* A descriptor was added: whoever polls begins anew. */
+/* Makes the polling thread start again, because there is a new descriptor. */
 void waiter_look_again(struct calls *cs);
 void waiters_free(struct waiters *idle);
 
-/* call_peer.c: the mutex is held, or nobody else knows of cs yet */
+/* call_peer.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
 
-/* Dials the coordinators of a list «address[,…]», which are never forgotten. */
+/* Opens a connection to the address, even if there already is one. Errors are those of peer_find_or_add(). */
+int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e);
+/* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
 int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e);
-/* The peer at this address, dialled at the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO. */
+/* Returns the peer at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
+ */
 int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out,
                      struct tx_error *e);
-/* Does what is due of its handshakes; how long poll() may last before there is more of it. Nobody polls. */
+/* Continues the handshakes of all peers. Returns how long poll() may sleep until the next step. No thread may
+ * be polling. */
 int calls_keep(struct calls *cs, uint64_t now);
-/* Takes in how its line is; true: it has just been opened. */
+/* Takes over the state of the peer's connection. Returns true if a new connection has just opened. */
 bool peer_look(struct calls *cs, struct peer *p, uint64_t now);
-/* No line to it will come of waiting longer: it refuses, or is not believed. */
+/* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
 bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
-/* Why it is of no help. Borrowed until the next call on its channel. */
+/* Returns why the peer is of no help. Valid until the next call on its channel. */
 const char *peer_why(const struct peer *p);
-/* It stands still, or its connection is gone: there is better to ask. */
+/* Returns true if the peer did not answer recently, so that another one is the better choice. */
 bool peer_doubtful(const struct peer *p, uint64_t now);
-/* The next coordinator in the list, round and round. */
+/* Returns the next coordinator in the list, which is circular. */
 struct peer *peer_after(struct calls *cs, const struct peer *p);
-/* The next one that is not in doubt; where all are, simply the next. */
+/* Returns the next coordinator that is not doubtful; if all are, simply the next one. */
 struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
-/* Whom to ask what any coordinator may know: each in turn. */
+/* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
 struct peer *calls_turn(struct calls *cs, uint64_t now);
-/* It cannot be reached, or gave no answer in time; one that stays so is dialled anew. */
+/* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client connects to it
+ * anew. */
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
-/* Makes the connections anew that are to be. Nobody polls. */
+/* Replaces the connections that are marked for it. No thread may be polling. */
 void calls_redial(struct calls *cs);
-/* The group's coordinators, as its leader tells: whoever else is not configured is none any more. Empties the
- * list, which is gone with the next message. */
+/* Takes over the leader's list of the group's coordinators. A coordinator that is neither listed nor configured
+ * is forgotten. Empties the list, because its content is only valid until the next message. */
 void calls_learn(struct calls *cs, struct wire_nodes *nodes);
-/* Frees those that are forgotten. Nobody polls. */
+/* Frees the forgotten coordinators. No thread may be polling. */
 void calls_sweep(struct calls *cs);
 
-/* call_many.c: the mutex is held */
+/* call_many.c: the caller must hold the mutex */
 
-/* Whether the request is one that may go together with others: answered as soon as the log has it. */
+/* Returns whether the request may share a message with others: its answer comes as soon as the log has it. */
 bool call_is_joint(const struct wire_message *m);
-/* Keeps it until the message under way is answered. False: nothing speaks against sending it now. */
+/* Keeps the call until the message under way is answered. Returns false if it can be sent now. */
 bool call_gather(struct call *c, struct peer *p, uint64_t now);
-/* Sends those that have gathered. */
+/* Sends the calls that have gathered. */
 void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now);
-/* Answers to many. Releases the message. */
+/* Takes a message with answers to several calls, and releases it. */
 void calls_take_many(struct calls *cs, struct peer *p, struct channel_message *m, uint64_t now);
 
-/* call.c: the mutex is held */
+/* call.c: the caller must hold the mutex */
 
-/* Sends to p or, where that is not connected, to the first coordinator that is. */
+/* Sends the call to p. If p is not connected, sends it to the first coordinator that is. */
 void call_place(struct call *c, struct peer *p, uint64_t now);
-/* It has just been sent there, in the message `id`. */
+/* Updates the state of a call that was just sent to p, in the message `id`. */
 void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now);
-/* Of the next message; never 0. */
+/* Returns the number for the next message; never 0. */
 uint32_t calls_number(struct calls *cs);
-/* An answer to the call of this number, if there still is one: released, or given to it. What does not decode
- * counts as lost, and the call asks again. */
+/* Takes an answer to the call with this number. The message is released, or given to the call if it still
+ * exists. An answer that cannot be decoded counts as lost, and the call is resent. */
 void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now);
-/* Takes in what has come from this peer and wakes those whom it concerns. */
+/* Takes the messages that have arrived from this peer, and wakes the threads that they concern. */
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
-/* Likewise what has become of its line. */
+/* Does the same for changes of its connection. */
 void calls_look(struct calls *cs, struct peer *p, uint64_t now);
 
 #endif

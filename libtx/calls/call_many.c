@@ -1,13 +1,13 @@
-/* call_many: calls that go together in one message (see call.h). Used by call.c.
+/* call_many: lets several calls share one message (see call.h).
  *
- * The group commit of the log, one step earlier: the first to ask goes at once, and while its message is under
- * way the others gather. So the more ask at the same time, the fewer threads, here and at the coordinator, wake
- * for each.
+ * This is like the log's group commit, one step earlier. The first request goes at once, and the others gather
+ * while its message is under way. So under load, fewer threads wake up per request, both here and at the
+ * coordinator.
  */
 #include "libtx/calls/call_inside.h"
 #include "libtx/shared/wire/wire_many.h"
 
-/* A message without an answer for so long holds nobody up any more. */
+/* If a message has no answer after this time, the others wait for it no longer. */
 enum { GATHER_MS = 20 };
 
 uint32_t calls_number(struct calls *cs)
@@ -16,7 +16,8 @@ uint32_t calls_number(struct calls *cs)
     return cs->last_id;
 }
 
-/* Votes of remote branches take their time, and so does completion. */
+/* Excludes requests that take long to answer: those that wait for votes of remote branches, or for completion.
+ */
 bool call_is_joint(const struct wire_message *m)
 {
     bool direct = m->type == WIRE_DECIDE && m->decide.wait == WAIT_DECIDED;
@@ -39,17 +40,17 @@ bool call_gather(struct call *c, struct peer *p, uint64_t now)
     return true;
 }
 
-/* As many as have room, put together in cs->many. */
+/* Puts as many calls as fit into cs->many, and returns their number. */
 static size_t put_together(struct calls *cs, struct peer *p)
 {
-    size_t n = 0, room = OUTSTANDING_LIMIT - p->outstanding;
+    size_t n = 0;
     struct call *c;
 
     buf_reset(&cs->many);
     many_begin(&cs->many);
     TAILQ_FOREACH(c, &p->gathered, queue)
     {
-        if (n == room || n == MANY_LIMIT || cs->many.len + c->request.len > MANY_BYTES_LIMIT)
+        if (n == MANY_LIMIT || cs->many.len + c->request.len > MANY_BYTES_LIMIT)
             break;
         many_add(&cs->many, c->id, c->request.data, c->request.len);
         n++;
@@ -67,7 +68,7 @@ static struct call *take_gathered(struct peer *p)
     return c;
 }
 
-/* Each by itself, to where it can go. */
+/* Sends each call by itself, to any peer that is reachable. */
 static void send_apart(struct peer *p, uint64_t now)
 {
     size_t n = 0;
@@ -78,7 +79,7 @@ static void send_apart(struct peer *p, uint64_t now)
     while (n-- > 0) {
         c = take_gathered(p);
         call_place(c, p, now);
-        waiter_wake(c->waiter); /* it has another time to wait for now */
+        waiter_wake(c->waiter); /* its next deadline has changed */
     }
 }
 
@@ -88,7 +89,7 @@ void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
     size_t n;
 
     p->under_way = 0;
-    n = TAILQ_EMPTY(&p->gathered) || p->outstanding >= OUTSTANDING_LIMIT ? 0 : put_together(cs, p);
+    n = TAILQ_EMPTY(&p->gathered) ? 0 : put_together(cs, p);
     if (n < 2 || cs->many.failed || p->redial ||
         channel_send(&p->channel, id, cs->many.data, cs->many.len) != TX_OK) {
         send_apart(p, now);

@@ -1,6 +1,6 @@
-/* call_peer: whom a client talks to: see call_inside.h. The coordinators that are configured, those that the
- * leader tells of, and agents, each with its line; who is believed; which coordinator is asked next; dialling
- * anew; and forgetting who is none any more. Called by call.c and call_wait.c; calls channel.
+/* call_peer: whom a client talks to; see call_inside.h. It keeps the configured coordinators, those that the
+ * leader reports, and the agents, each with its connection. It decides whom to trust, which coordinator to ask
+ * next, when to connect anew, and which coordinators to forget.
  */
 #include "libtx/calls/call_inside.h"
 
@@ -8,27 +8,28 @@
 #include <string.h>
 
 enum {
-    PEER_DOUBT_MS = 750, /* so long, nobody is sent to one that gave no answer to the last request */
-    /* A connection through a network that was cut waits for TCP's next attempt, which is up to two minutes
-     * away. So after this time without a connection or an answer, a coordinator is dialled anew. */
+    PEER_DOUBT_MS = 750, /* no new requests for so long to a coordinator that did not answer the last one */
+    /* After a cut in the network, TCP may wait up to two minutes until its next attempt. So after this time
+     * without a connection or an answer, the client connects to the coordinator anew. */
     PEER_REDIAL_MS = 2000,
-    PEER_REDIAL_AGENT_MS = 5000, /* likewise an agent, which may be at work on a long statement */
-    PEER_KEEP_MS = 100,          /* a line that is not ready is looked after so often, */
-    PEER_KEEP_FRESH_MS = 2,      /* and while it is fresh, and most likely being connected, so often */
+    PEER_REDIAL_AGENT_MS = 5000, /* the same for an agent, which may be working on a long statement */
+    PEER_KEEP_MS = 100,          /* how often a connection that is not ready is checked … */
+    PEER_KEEP_FRESH_MS = 2,      /* … and how often at first, when it is most likely being set up */
     PEER_FRESH_MS = 100,
-    /* A coordinator that has just been started may not know of a key yet that the group has known for long; and
-     * an agent may be about to hear of it. */
+    /* How long a rejection must last before it counts. A coordinator that has just started may not yet know a
+     * key that the group knows, and an agent may learn of a client's key only soon. */
     PEER_REFUSED_MS = 2500,
-    PEER_REFUSED_AGENT_MS = 1200, /* a second handshake has been refused */
+    PEER_REFUSED_AGENT_MS = 1200, /* by then a second handshake was rejected */
     PEER_KEEP_NEVER_MS = 3600000,
 };
 
-/* who is there */
+/* peers */
 
 static struct peer *peer_find(struct calls *cs, const char *address, enum peer_kind kind)
 {
     for (size_t i = 0; i < cs->n_peers; i++) {
-        if (cs->peers[i]->kind == kind && strcmp(cs->peers[i]->address, address) == 0)
+        if (cs->peers[i]->kind == kind && cs->peers[i]->agent == NULL &&
+            strcmp(cs->peers[i]->address, address) == 0)
             return cs->peers[i];
     }
     return NULL;
@@ -62,12 +63,12 @@ static int peer_dial(struct calls *cs, struct peer *p, struct tx_error *e)
     p->open = rc == TX_OK && channel_state(&p->channel).open;
     p->lost = 0;
     p->line++;
+    p->version = 0;
     p->stranger = false;
     return rc;
 }
 
-static int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out,
-                    struct tx_error *e)
+int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e)
 {
     bool coordinator = kind == PEER_COORDINATOR;
     struct peer *p;
@@ -125,7 +126,8 @@ int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e)
     return rc;
 }
 
-/* From here on whoever has this key is the agent. A fresh one has had no answer yet. */
+/* From now on, only the process with this key counts as the agent. If there was no key before, there is no need
+ * to connect anew. */
 static void peer_believe(struct calls *cs, struct peer *p, const uint8_t key[KEY_SIZE])
 {
     static const uint8_t nobody[KEY_SIZE];
@@ -146,12 +148,13 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
 
     if (secure && key == NULL)
         return err_set(e, TX_EDENIED,
-                       "the agent at %s is insecure, and nobody there could be believed: give it an identity",
-                       address);
+                       "the agent at %s is insecure and cannot prove who it is: give it an identity", address);
     calls_lock(cs);
     rc = peer_find_or_add(cs, address, PEER_AGENT, out, e);
-    if (rc == TX_OK && secure)
-        peer_believe(cs, *out, key);
+    for (size_t i = 0; rc == TX_OK && secure && i < cs->n_peers; i++) {
+        if (peer_agent(cs->peers[i]) == *out)
+            peer_believe(cs, cs->peers[i], key);
+    }
     calls_unlock(cs);
     return rc;
 }
@@ -161,7 +164,7 @@ const char *peer_address(const struct peer *p)
     return p->address;
 }
 
-/* its line */
+/* its connection */
 
 int calls_keep(struct calls *cs, uint64_t now)
 {
@@ -193,7 +196,7 @@ bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
     else if (state.refused && p->refused_ms == 0)
         p->refused_ms = now;
     if (state.refused)
-        p->unheard_ms = 0; /* it is there, and dialling it anew would not help */
+        p->unheard_ms = 0; /* the peer is there, so connecting anew would not help */
     cs->admitted = cs->admitted || (opened && p->kind == PEER_COORDINATOR);
     return opened;
 }
@@ -220,6 +223,16 @@ bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now)
         patience_ms = PEER_REFUSED_MS;
     return !p->redial && state.refused && !state.open && p->refused_ms != 0 &&
            now - p->refused_ms >= patience_ms;
+}
+
+bool calls_is_stranger(struct calls *cs, const struct peer *agent)
+{
+    bool stranger;
+
+    calls_lock(cs);
+    stranger = agent->stranger && !agent->redial;
+    calls_unlock(cs);
+    return stranger;
 }
 
 const char *peer_why(const struct peer *p)
@@ -263,17 +276,19 @@ struct peer *calls_turn(struct calls *cs, uint64_t now)
     return cs->turn;
 }
 
-/* dialling anew */
+/* connecting anew */
 
-/* What was asked on the line before is asked again on the next, and answered there: by an agent, too, which
- * then goes on with the statement that it is at work on.
- */
+/* Requests that were sent on the old connection are resent on the new one and answered there. An agent then
+ * continues the statement that it is working on. */
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
 {
     uint64_t patience_ms = p->kind == PEER_AGENT ? PEER_REDIAL_AGENT_MS : PEER_REDIAL_MS;
+    struct channel_state state = channel_state(&p->channel);
 
     if (p->unheard_ms == 0)
         p->unheard_ms = now;
+    if (state.looking_up || state.moving)
+        p->dialled_ms = now;
     if (p->kind == PEER_FORGOTTEN || now - p->unheard_ms < patience_ms || now - p->dialled_ms < patience_ms)
         return;
     p->redial = true;
@@ -281,7 +296,7 @@ void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
     waiter_look_again(cs);
 }
 
-/* Where it fails it is tried again later. */
+/* If this fails, it is tried again later. */
 void calls_redial(struct calls *cs)
 {
     for (size_t i = 0; i < cs->n_peers; i++) {
@@ -295,7 +310,7 @@ void calls_redial(struct calls *cs)
     }
 }
 
-/* who comes and goes */
+/* the list of coordinators */
 
 static bool is_listed(const struct wire_nodes *nodes, const char *address)
 {
@@ -306,7 +321,8 @@ static bool is_listed(const struct wire_nodes *nodes, const char *address)
     return false;
 }
 
-/* Who is believed no longer may have a line yet. Whoever told this is believed. */
+/* Coordinators that are no longer trusted may still have a connection, so the client connects anew to all of
+ * them. The leader sent this list, so it is trusted. */
 static void calls_believe(struct calls *cs, const struct wire_nodes *nodes)
 {
     if (!believed_learn(&cs->believed, nodes))

@@ -1,4 +1,4 @@
-/* call_wait: how threads sleep until their calls are over; one of them polls for all (see call.h). */
+/* call_wait: lets threads sleep until their calls are over. One of them polls for all (see call.h). */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -20,7 +20,7 @@ static void rouse(int fd)
     uint64_t one = 1;
 
     if (write(fd, &one, sizeof one) < 0)
-        assert(errno == EAGAIN); /* the counter is full: it is readable anyway */
+        assert(errno == EAGAIN); /* the counter is full, so the descriptor is readable anyway */
 }
 
 void calls_unlock(struct calls *cs)
@@ -37,7 +37,7 @@ void calls_unlock(struct calls *cs)
 
 /* waiters */
 
-/* It may have woken by itself until it is told: then it looks once in vain. */
+/* The thread may wake up by itself before this notification arrives. Then it looks once for nothing. */
 static void waiter_rouse(struct waiter *w)
 {
     struct calls *cs = w->calls;
@@ -111,7 +111,8 @@ void waiters_free(struct waiters *idle)
 
 /* waiting */
 
-/* What one sleep watches: its own descriptor, the caller's, and, if it polls for all, the channels. */
+/* The descriptors of one sleep: the waiter's own, the caller's, and all channels if this thread polls for all.
+ */
 struct watch {
     struct pollfd fds[1 + BRANCH_LIMIT + PEER_LIMIT];
     struct peer *peers[PEER_LIMIT];
@@ -145,7 +146,8 @@ int calls_poll_ms(uint64_t until_ms)
     return until_ms - now > 3600000 ? 3600000 : (int)(until_ms - now);
 }
 
-/* One poll(), entered and left with the mutex held; for all if nobody else does. False: the time is over. */
+/* Does one poll(). The caller holds the mutex; it is released during the poll. This thread polls the channels
+ * too if no other thread does. Returns false when the time is over. */
 static bool wait_once(struct calls *cs, struct waiter *w, struct watch *watch, uint64_t until_ms)
 {
     bool polls = cs->poller == NULL;
@@ -205,7 +207,7 @@ void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n
         timeout = !wait_once(cs, w, &watch, until_ms);
     w->woken = false;
     if (cs->poller == NULL && !TAILQ_EMPTY(&cs->asleep))
-        waiter_rouse(TAILQ_FIRST(&cs->asleep)); /* the polling goes to another */
+        waiter_rouse(TAILQ_FIRST(&cs->asleep)); /* another thread takes over the polling */
     calls_unlock(cs);
     if (n > 0)
         memcpy(fds, &watch.fds[1], n * sizeof *fds);

@@ -5,16 +5,18 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
-#include "libtx/libtx.h"
 #include "libtx/calls/settings.h"
+#include "libtx/libtx.h"
 
 enum {
     DEFAULT_CONNECT_MS = 5000,
     DEFAULT_SESSION_MS = 30000,
     DEFAULT_TRANSACTION_MS = 60000,
     DEFAULT_COMMIT_MS = 30000,
-    MARK_FRESH_MS = 500, /* an agent may have been restarted since, and nobody have noticed */
+    NEW_KEY_MS = 5000,   /* after this time the coordinator knows the new key of a restarted agent */
+    MARK_FRESH_MS = 500, /* an older mark may be from before a restart that nobody has noticed */
 };
 
 struct client_memory {
@@ -30,7 +32,8 @@ static uint32_t client_or(unsigned value, unsigned otherwise)
     return value != 0 ? value : otherwise;
 }
 
-/* The program's name becomes a valid one; what the application asks for must be valid as it is. */
+/* Replaces invalid characters only in the program's own name. A name that the application sets must be valid.
+ */
 static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct tx_error *e)
 {
     const char *name = wanted != NULL ? wanted : program_invocation_short_name;
@@ -98,6 +101,7 @@ int tx_client_open(tx_client **out, const struct tx_client_options *options, str
 
     if (c == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");
+    c->process = getpid();
     pthread_mutex_init(&c->mutex, NULL);
     rc = client_configure(c, options != NULL ? options : &defaults, error);
     if (rc == TX_OK)
@@ -112,10 +116,19 @@ int tx_client_open(tx_client **out, const struct tx_client_options *options, str
 
 void tx_client_close(tx_client *client)
 {
-    if (client == NULL)
+    if (client == NULL || client_check_process(client, NULL) != TX_OK)
         return;
     session_close(&client->session);
     client_free(client);
+}
+
+int client_check_process(const struct tx_client *client, struct tx_error *e)
+{
+    if (client->process == getpid())
+        return TX_OK;
+    return err_set(
+        e, TX_EINVAL,
+        "the client was opened before fork() and belongs to the parent process; open one in this process");
 }
 
 void *client_memory(struct tx_client *client, const void *driver, size_t size)
@@ -137,8 +150,9 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size)
 
 /* outcomes */
 
-/* The coordinators may not know yet what a transaction has come to here, or that nothing will come of it. One
- * that is not over may be owed an abort, but others can still decide otherwise. */
+/* Corrects the coordinators' answer "pending" for a transaction that is over in this client: it knows the
+ * outcome before they do, or knows that nothing more will come. For a transaction that is not over the answer
+ * stands: the client may still ask for an abort, but others can decide otherwise. */
 static enum tx_outcome client_outcome(bool over, enum verdict owed, uint8_t told)
 {
     if (!over || told != TX_OUTCOME_PENDING)
@@ -156,8 +170,10 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
     enum verdict owed;
     struct call call;
     bool over;
-    int rc;
+    int rc = client_check_process(client, error);
 
+    if (rc != TX_OK)
+        return rc;
     if (id == NULL || !txid_parse(id, &m.outcome.id))
         return err_set(error, TX_EINVAL, "«%.100s» is no transaction id", id != NULL ? id : "");
     over = session_is_over(&client->session, &m.outcome.id);
@@ -171,9 +187,10 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
     return rc;
 }
 
-/* what is known of resources */
+/* notes about resources */
 
-/* NULL: not noted, and with `add` not to be, for all places are taken. The mutex is held. */
+/* Returns the resource's note. NULL: there is none, and with `add`: all places are taken. The caller must hold
+ * the mutex. */
 static struct note *client_note(struct tx_client *c, const char *resource, bool add)
 {
     struct note *n;
@@ -239,29 +256,58 @@ static void client_note_agent(struct tx_client *client, const char *resource, st
 
 uint64_t client_agent_mark(struct tx_client *client, const char *resource, struct peer *agent)
 {
-    unsigned line = calls_line(client->calls, agent);
     const struct note *n;
-    uint64_t mark = 0;
+    struct note noted = {.mark = 0};
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, false);
-    if (n != NULL && n->agent == agent && n->line == line && call_now_ms() - n->marked_ms < MARK_FRESH_MS)
-        mark = n->mark;
+    if (n != NULL && n->agent == peer_agent(agent) && call_now_ms() - n->marked_ms < MARK_FRESH_MS)
+        noted = *n;
     pthread_mutex_unlock(&client->mutex);
-    return mark;
+    return noted.mark != 0 && noted.line == calls_line(client->calls, noted.marked) ? noted.mark : 0;
 }
 
-void client_note_mark(struct tx_client *client, const char *resource, const struct peer *agent, unsigned line,
+void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned line,
                       uint64_t mark)
 {
     struct note *n;
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, true);
-    if (n != NULL && n->agent == agent) {
+    if (n != NULL && n->agent == peer_agent(agent)) {
+        n->marked = agent;
         n->line = line;
         n->marked_ms = call_now_ms();
         n->mark = mark;
+    }
+    pthread_mutex_unlock(&client->mutex);
+}
+
+bool client_agent_is_old(struct tx_client *client, const char *resource, struct peer *agent)
+{
+    const struct note *n;
+    struct peer *old = NULL;
+    unsigned line = 0;
+
+    pthread_mutex_lock(&client->mutex);
+    n = client_note(client, resource, false);
+    if (n != NULL && n->old_agent != NULL && peer_agent(n->old_agent) == peer_agent(agent)) {
+        old = n->old_agent;
+        line = n->old_line;
+    }
+    pthread_mutex_unlock(&client->mutex);
+    return old != NULL && line == calls_line(client->calls, old);
+}
+
+void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent, unsigned line)
+{
+    struct note *n;
+
+    pthread_mutex_lock(&client->mutex);
+    n = client_note(client, resource, true);
+    if (n != NULL) {
+        n->old_agent = agent;
+        n->old_line = line;
     }
     pthread_mutex_unlock(&client->mutex);
 }
@@ -291,4 +337,20 @@ int client_locate(struct tx_client *client, const char *resource, uint64_t deadl
         err_wrap(e, rc, "find an agent of %s", resource);
     call_end(&call);
     return rc;
+}
+
+bool client_meets_again(struct tx_client *client, const char *resource, struct peer *agent, uint64_t *since_ms,
+                        uint64_t deadline_ms)
+{
+    uint64_t now = call_now_ms();
+    struct peer *located;
+
+    *since_ms = *since_ms == 0 ? now : *since_ms;
+    if (deadline_ms > *since_ms + NEW_KEY_MS)
+        deadline_ms = *since_ms + NEW_KEY_MS;
+    if (now >= deadline_ms || !calls_is_stranger(client->calls, agent))
+        return false;
+    client_forget_agent(client, resource);
+    return client_locate(client, resource, deadline_ms, &located, NULL) == TX_OK &&
+           located == peer_agent(agent);
 }

@@ -1,62 +1,81 @@
 /* client: what all transactions of one tx_client share: its settings, the calls to coordinators and agents, the
- * session, and what it has learnt about resources.
- *
- * Used by txn, finish, remote and the drivers; uses session, call and settings.
+ * session, and notes about resources.
  */
 #ifndef LIBTX_CLIENT_H
 #define LIBTX_CLIENT_H
 
 #include <pthread.h>
 #include <stdbool.h>
+#include <sys/types.h>
 
 #include "libtx/calls/call.h"
 #include "libtx/calls/session.h"
 #include "libtx/shared/secure/security.h"
 
-enum { NOTE_LIMIT = 64 }; /* resources that a client remembers something about */
+enum { NOTE_LIMIT = 64 }; /* resources that a client keeps notes about */
 
-/* What earlier transactions showed of a resource. Nothing but speed depends on it. */
+/* What earlier transactions showed about a resource. Only speed depends on it. */
 struct note {
     char resource[NAME_LIMIT + 1];
-    bool wrote;         /* the last branch on it did */
-    struct peer *agent; /* where its agent listens; NULL: to be asked */
-    uint64_t mark;      /* that its agent gave out last (struct wire_rows); 0: none */
-    unsigned line;      /* of the agent, on which that came, */
-    uint64_t marked_ms; /* and when */
+    bool wrote;             /* the last branch on this resource wrote */
+    struct peer *agent;     /* the resource's agent; NULL: ask the coordinator */
+    uint64_t mark;          /* the last mark that its agent gave out (struct wire_rows); 0: none */
+    struct peer *marked;    /* the connection on which the mark came … */
+    unsigned line;          /* … and that connection's number then (calls_line()) */
+    uint64_t marked_ms;     /* when the mark came */
+    struct peer *old_agent; /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */
+    unsigned old_line;      /* that connection's number then */
 };
 
 struct client_memory;
 
 struct tx_client {
+    pid_t process; /* the process that opened the client */
     struct security security;
     struct calls *calls;
     struct app_session session;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
-    bool parallel;         /* transactions may be staged */
-    pthread_mutex_t mutex; /* guards the notes and memories */
+    bool parallel;         /* parallel commit is allowed */
+    pthread_mutex_t mutex; /* guards `notes` and `memories` */
     struct note notes[NOTE_LIMIT];
     size_t n_notes;
-    struct client_memory *memories; /* drivers' */
+    struct client_memory *memories; /* data of the database drivers */
 };
 
-/* Whether the branch on this resource is expected to write. */
+/* Returns TX_EINVAL in a child of the process that opened the client. The client's threads do not exist there,
+ * its locks may be held forever, and its connections and session belong to the parent. So the child must
+ * neither use nor end any of it. */
+int client_check_process(const struct tx_client *client, struct tx_error *e);
+
+/* Returns whether the next branch on this resource is expected to write. */
 bool client_expects_write(struct tx_client *client, const char *resource);
 void client_note_write(struct tx_client *client, const char *resource, bool wrote);
 
-/* What the driver that this address stands for remembers of this client's connections: so many bytes, zero at
- * first, as long as the client lives. The mutex is held. NULL: out of memory. */
+/* Returns memory in which a driver can keep data about this client's connections. `driver` is an address that
+ * identifies the driver. The memory has `size` bytes, initially zero, and lives as long as the client. The
+ * caller must hold the mutex. NULL: out of memory. */
 void *client_memory(struct tx_client *client, const void *driver, size_t size);
 
-/* The agent of a resource: the one noted, or the coordinator is asked. TX_ENOTFOUND: there is none. */
+/* Returns the resource's agent, from the notes or else from the coordinator. TX_ENOTFOUND: the resource has no
+ * agent. */
 int client_locate(struct tx_client *client, const char *resource, uint64_t deadline_ms, struct peer **agent,
                   struct tx_error *e);
-/* What the agent of a resource gave out last, for a branch that is to be prepared with its first statement; 0:
- * nothing on this connection, or not lately. An agent that was restarted since would refuse the statement, and
- * that it was may not be noticed yet. */
+/* Returns the last mark that the resource's agent gave out, for a branch that will be prepared together with
+ * its first statement. Returns 0 if no mark came on the present connection, or none recently. An agent that was
+ * restarted since then would refuse the statement, and the client may not have noticed the restart yet. */
 uint64_t client_agent_mark(struct tx_client *client, const char *resource, struct peer *agent);
-void client_note_mark(struct tx_client *client, const char *resource, const struct peer *agent, unsigned line,
+void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned line,
                       uint64_t mark);
-/* The noted agent does not answer: ask again the next time. */
+/* Returns whether the resource's agent is too old for WIRE_EXEC_BINARY, as far as the client knows. A new
+ * connection may lead to another process, so an old note does not count there. */
+bool client_agent_is_old(struct tx_client *client, const char *resource, struct peer *agent);
+void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent, unsigned line);
+/* The noted agent does not answer: the next transaction asks the coordinator for the agent. */
 void client_forget_agent(struct tx_client *client, const char *resource);
+/* Call this if the agent denied a call. Returns true if the agent was restarted with another key, which the
+ * coordinator has reported or will report soon: then repeat the same request. `since_ms` is the time of the
+ * first denial; it must be 0 before that. */
+bool client_meets_again(struct tx_client *client, const char *resource, struct peer *agent, uint64_t *since_ms,
+                        uint64_t deadline_ms);
 
 #endif

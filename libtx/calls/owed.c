@@ -5,7 +5,7 @@
 
 enum { OWED_MOMENT_MS = 20 };
 
-/* A call without a waiter, which goes on for ever. */
+/* A kept request: a call without a waiter and without a deadline. */
 struct debt {
     TAILQ_ENTRY(debt) link;
     struct txid id;
@@ -22,7 +22,7 @@ void owed_open(struct owed *o, struct calls *calls)
     pthread_mutex_init(&o->mutex, NULL);
 }
 
-/* The mutex is held. */
+/* The caller must hold the mutex. */
 static void debt_remove(struct owed *o, struct debt *d)
 {
     TAILQ_REMOVE(&o->debts, d, link);
@@ -44,7 +44,7 @@ static bool debt_is_paid(const struct debt *d)
     return call_due_ms(&d->call) == UINT64_MAX;
 }
 
-/* What has been answered by now, and what there is no room for, goes from the old end. */
+/* Removes the oldest requests as long as they are answered or the limits are exceeded. */
 static void owed_trim(struct owed *o)
 {
     struct debt *d;
@@ -115,7 +115,7 @@ static void owed_listen(struct owed *o)
     calls_waiter_give(o->calls, w);
 }
 
-/* True: nothing is owed any more. */
+/* Returns true if all requests are answered. */
 static bool owed_step(struct owed *o)
 {
     struct debt *d, *next;
@@ -133,7 +133,7 @@ static bool owed_step(struct owed *o)
     return none;
 }
 
-/* An answer may lie there unread: nothing is sent again before that has been seen. */
+/* Reads first, because an unread answer may already be there. Only then resends. */
 void owed_ask(struct owed *o)
 {
     owed_listen(o);

@@ -1,14 +1,14 @@
-/* owed: what a client still owes the group about transactions that are over for its application: of those that
- * it had staged, the COMMIT of one that is committed, the ABORT of one that is rolled back; and the COMMIT of
- * one that is in doubt, for it may be that no coordinator has heard of it.
+/* owed: verdicts that the client must still deliver to the group, although the transaction is over for its
+ * application. There are three kinds:
+ * - the COMMIT of a staged transaction that has committed,
+ * - the ABORT of a staged transaction that was rolled back,
+ * - the COMMIT of a transaction in doubt, because perhaps no coordinator has heard of it.
  *
- * The application was told, and works on with the same connections. A staged record that nobody takes away is
- * inspected when its time is over, and then the sessions that stand in it are ended, whatever they do by then.
- * So each request is kept until a coordinator has answered it. As a rule the answer comes at once, and is taken
- * by whoever polls then: nobody waits for it, or wakes for it. What stays without is asked again by the
- * session's keeper.
- *
- * Used by session; uses call.
+ * The application already has its result, and works on with the same connections. If a staged record stays in
+ * the ledger too long, the group inspects it, and agents end the database sessions that it lists, whatever
+ * those do by then. So the client keeps each request until a coordinator has answered it. Usually the answer
+ * comes at once, and any thread that polls takes it: no thread waits or wakes up for it. The session's keeper
+ * resends requests without an answer.
  */
 #ifndef LIBTX_OWED_H
 #define LIBTX_OWED_H
@@ -18,38 +18,39 @@
 #include "libtx/calls/call.h"
 
 enum {
-    OWED_LIMIT = 1024,    /* requests that are kept, and their bytes; the oldest ones go, which were */
-    OWED_BYTES = 1 << 20, /* sent at least once */
-    OWED_MS = 250,        /* without an answer for so long it is asked for again */
+    OWED_LIMIT = 1024,    /* most requests that are kept. Beyond that the oldest ones are dropped, … */
+    OWED_BYTES = 1 << 20, /* … also beyond so many bytes. They were sent at least once */
+    OWED_MS = 250,        /* resend after so long without an answer */
 };
 
 struct debt;
 TAILQ_HEAD(debts, debt);
 
-/* Its fields are owed.c's. */
+/* Only owed.c may use the fields. */
 struct owed {
     struct calls *calls;
     pthread_mutex_t mutex;
-    struct debts debts; /* the oldest one first */
+    struct debts debts; /* oldest first */
     size_t n, bytes;
-    uint64_t asked_ms; /* when it was asked last for what had had no answer */
+    uint64_t asked_ms; /* when unanswered requests were last resent */
 };
 
 void owed_open(struct owed *o, struct calls *calls);
-/* Forgets what is left. */
+/* Drops the remaining requests. */
 void owed_close(struct owed *o);
 
-/* Sends a WIRE_DECIDE without news, and keeps it; where that cannot be done, agents find out without it. */
+/* Sends a WIRE_DECIDE without acknowledgements, and keeps it. If this fails, agents find the outcome without
+ * it. */
 void owed_add(struct owed *o, const struct wire_message *m);
 
-/* What is owed about this transaction, answered or not; NONE: nothing that is known any more. */
+/* Returns the verdict that is kept for this transaction, answered or not; NONE: none is kept (any more). */
 enum verdict owed_verdict(struct owed *o, const struct txid *id);
 
-/* When owed_ask() is due; never, where nothing is owed. */
+/* Returns when owed_ask() is due; far in the future if nothing is kept. */
 uint64_t owed_due_ms(struct owed *o);
-/* Takes the answers that are there, or come in a moment, and asks for the others again. */
+/* Takes the answers that are there or come within a moment, and resends the other requests. */
 void owed_ask(struct owed *o);
-/* The same until nothing is owed, or until then. */
+/* Repeats this until every request is answered, or until until_ms. */
 void owed_settle(struct owed *o, uint64_t until_ms);
 
 #endif

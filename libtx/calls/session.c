@@ -6,18 +6,20 @@
 #include <sys/random.h>
 #include <time.h>
 
+#include "libtx/shared/line/thread.h"
+
 enum {
-    NEWS_MS = 200,       /* how long news may wait for a request to ride on */
-    HEARTBEAT_MS = 1000, /* patience of one heartbeat; then the next */
+    NEWS_MS = 200,       /* how long an acknowledgement may wait for a request that carries it */
+    HEARTBEAT_MS = 1000, /* timeout of one heartbeat */
     HEARTBEAT_RETRY_MS = 200,
     CLOSE_MS = 2000,
-    KEEPALIVES = 4,           /* heartbeats per session timeout, and */
-    HEARTBEAT_MOST_MS = 5000, /* not less often than this */
+    KEEPALIVES = 4,           /* heartbeats per session timeout … */
+    HEARTBEAT_MOST_MS = 5000, /* … but at least one in this time */
 };
 
 /* opening */
 
-/* Asks for a session under a fresh nonce. The mutex is not held. */
+/* Asks for a session with a new nonce. The mutex must not be held. */
 static int session_ask(struct app_session *s, uint64_t *nonce, struct wire_session *out, struct tx_error *e)
 {
     struct wire_message m = {.type = WIRE_OPEN_SESSION};
@@ -41,7 +43,7 @@ static int session_ask(struct app_session *s, uint64_t *nonce, struct wire_sessi
     return rc;
 }
 
-/* A new session begins without news: what the old one owed is settled by its end. */
+/* A new session begins without acknowledgements, because the end of the old session has settled everything. */
 static void session_adopt(struct app_session *s, const struct wire_session *w, uint64_t nonce)
 {
     s->group = w->group;
@@ -60,7 +62,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     ranges_init(&s->over);
 }
 
-/* Another thread is opening: its result is this one's. */
+/* Another thread is already opening a session: waits for it and shares its result. */
 static int session_join(struct app_session *s, struct tx_error *e)
 {
     while (s->opening)
@@ -70,7 +72,7 @@ static int session_join(struct app_session *s, struct tx_error *e)
     return err_set(e, s->failure.code, "%s", s->failure.msg);
 }
 
-/* Opens a session where there is none. Entered and left with the mutex held. */
+/* Opens a session if there is none. The caller holds the mutex; it is released during the request. */
 static int session_renew(struct app_session *s, struct tx_error *e)
 {
     struct wire_session w = {0};
@@ -107,7 +109,7 @@ int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
     return rc;
 }
 
-/* Out of a long sleep. The mutex is held. */
+/* Ends a long sleep of the keeper. The caller must hold the mutex. */
 static void session_wake(struct app_session *s)
 {
     if (s->dozing)
@@ -120,7 +122,7 @@ void session_doubt(struct app_session *s, uint64_t session)
     pthread_mutex_lock(&s->mutex);
     if (session == s->id)
         s->doubt = true;
-    session_wake(s); /* something may be owed */
+    session_wake(s); /* there may be an unanswered verdict */
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -132,10 +134,10 @@ void session_lost(struct app_session *s, uint64_t session)
     pthread_mutex_unlock(&s->mutex);
 }
 
-/* news */
+/* acknowledgements */
 
-/* There is something to tell. The keeper is woken only from a long sleep: while transactions come and go it
- * looks every NEWS_MS by itself. */
+/* There is an acknowledgement to send. Wakes the keeper only from a long sleep: while transactions come and go,
+ * it wakes up by itself every NEWS_MS. */
 static void session_has_news(struct app_session *s)
 {
     if (s->news_ms == 0)
@@ -143,7 +145,8 @@ static void session_has_news(struct app_session *s)
     session_wake(s);
 }
 
-/* Without memory a number is not told: its record then stays until the session ends. */
+/* If memory runs out, the number is not acknowledged, and its record stays in the ledger until the session
+ * ends. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved)
 {
     pthread_mutex_lock(&s->mutex);
@@ -154,7 +157,7 @@ void session_over(struct app_session *s, const struct txid *id, bool resolved)
             (void)ranges_add(&s->resolved, id->sequence, id->sequence);
         session_has_news(s);
     }
-    session_wake(s); /* something may be owed, also where the session is lost */
+    session_wake(s); /* there may be an unanswered verdict, even if the session is lost */
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -196,7 +199,7 @@ void session_news_take(struct app_session *s, uint64_t session, struct news *out
 static void news_remove(struct ranges *from, const struct range *told, size_t n)
 {
     for (size_t i = 0; i < n; i++)
-        (void)ranges_remove(from, told[i].from, told[i].to); /* without memory: told once more */
+        (void)ranges_remove(from, told[i].from, told[i].to); /* if memory runs out, they are sent once more */
 }
 
 void session_news_told(struct app_session *s, const struct news *n)
@@ -221,7 +224,7 @@ void session_news_missed(struct app_session *s, const struct news *n)
 
 /* keeping alive */
 
-/* One heartbeat, or the end of the session. The mutex is not held. */
+/* Sends one heartbeat, or closes the session. The mutex must not be held. */
 static int session_tell(struct app_session *s, uint64_t session, uint64_t nonce, enum wire_type type,
                         uint64_t deadline_ms)
 {
@@ -241,14 +244,14 @@ static int session_tell(struct app_session *s, uint64_t session, uint64_t nonce,
         session_news_told(s, &news);
     else
         session_news_missed(s, &news);
-    /* Who is not let in any more has no session left. The next transaction asks for one, and is told why not.
-     */
+    /* A client whose key is no longer accepted has no session. The next transaction tries to open one, and its
+     * error says why that fails. */
     if (rc == TX_ESESSION || rc == TX_EDENIED)
         session_lost(s, session);
     return rc;
 }
 
-/* When the next heartbeat is due; far away while there is no session. */
+/* Returns when the next heartbeat is due; UINT64_MAX if there is no session. */
 static uint64_t session_beat_due(const struct app_session *s)
 {
     uint32_t period = s->session_timeout_ms / KEEPALIVES;
@@ -261,7 +264,7 @@ static uint64_t session_beat_due(const struct app_session *s)
     return due > s->retry_ms ? due : s->retry_ms;
 }
 
-/* When the keeper has something to do. */
+/* Returns when the keeper must do something next. */
 static uint64_t session_due(struct app_session *s)
 {
     uint64_t beat = session_beat_due(s), ask = owed_due_ms(&s->owed);
@@ -273,7 +276,8 @@ static void session_doze(struct app_session *s, uint64_t now, uint64_t due)
 {
     struct timespec until = {(time_t)(due / 1000), (long)(due % 1000) * 1000000};
 
-    /* After news it sleeps no longer than news may wait, once; so a busy client wakes it NEWS_MS apart. */
+    /* After an acknowledgement the keeper sleeps for at most NEWS_MS, once. So a busy client wakes it only
+     * every NEWS_MS. */
     s->dozing = due - now > NEWS_MS;
     if (due == UINT64_MAX)
         pthread_cond_wait(&s->changed, &s->mutex);
@@ -282,7 +286,7 @@ static void session_doze(struct app_session *s, uint64_t now, uint64_t due)
     s->dozing = false;
 }
 
-/* One heartbeat. Entered and left with the mutex held. */
+/* Sends one heartbeat. The caller holds the mutex; it is released meanwhile. */
 static void session_beat(struct app_session *s, uint64_t now)
 {
     uint64_t id = s->id, nonce = s->nonce;
@@ -354,14 +358,14 @@ int session_open(struct app_session *s, struct tx_error *e)
     pthread_mutex_lock(&s->mutex);
     rc = session_renew(s, e);
     pthread_mutex_unlock(&s->mutex);
-    if (rc == TX_OK && pthread_create(&s->keeper, NULL, session_keep, s) != 0)
+    if (rc == TX_OK && thread_start(&s->keeper, session_keep, s) != 0)
         rc = err_set(e, TX_ENOMEM, "cannot start a thread");
     if (rc != TX_OK)
         session_release(s);
     return rc;
 }
 
-/* More ranges than one message may carry go ahead in heartbeats. */
+/* If there are more ranges than one message can carry, sends the first ones in heartbeats. */
 static void session_end(struct app_session *s, uint64_t deadline)
 {
     while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT) {

@@ -1,186 +1,24 @@
-/* mariadb: direct branches on the application's libmariadb connections (libtx_mariadb.h): the driver for
- * finish.c.
+/* mariadb: the driver for direct branches on the application's libmariadb connections (libtx_mariadb.h).
+ * mariadb_enlist.c enlists a connection; mariadb_sql.c has the statements.
  *
- * One operation is one statement on the connection, see mariadb_sql(): a compound one where it has several
- * parts, which ends at the first that fails. A branch writes its receipt (xa_xid.h) last of all; everybody sees
- * it if and only if the branch is committed.
+ * One operation is one statement on the connection. A branch writes its receipt (xa_xid.h) last. Everybody can
+ * see the receipt if and only if the branch is committed.
  *
- * - The server would prepare a branch of which a statement has failed, for only the statement was undone. What
- *   the engine has undone is counted (Handler_rollback), and the branch votes no. Whether it wrote is counted,
- *   too.
- * - The session that prepared a branch finishes it. Where that fails the session is ended, for as long as it is
- *   there the agent can do nothing.
- * - An error is no proof that XA COMMIT … ONE PHASE did nothing (the query can have been killed behind it): it
- *   is rolled back, or the receipt is asked.
+ * - After a failed statement the server would still prepare the branch, because it has undone only that
+ *   statement. So libtx compares the session's counter of undone work (Handler_rollback), and the branch votes
+ *   no. Other counters show whether the branch wrote.
+ * - The session that prepared a branch must finish it. If that fails, libtx ends the session, because the agent
+ *   can do nothing while it exists.
+ * - An error does not prove that XA COMMIT did nothing: somebody may have killed the query just after the
+ *   commit. So libtx rolls the branch back or looks for its receipt.
+ * - Before a branch votes, its session must show that it is still in the branch; see mariadb_ended.c.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/libtx_mariadb.h"
-#include "libtx/mariadb/mariadb_query.h"
-#include "libtx/mariadb/mariadb_status.h"
+#include "libtx/mariadb/mariadb_inside.h"
 #include "libtx/shared/util/err.h"
-#include "libtx/branch/txn.h"
-
-enum { MARIADB_SQL_SIZE = 1536, MARIADB_OLDEST = 100600 };
-
-/* What a session has written, and how often an engine had to undo a statement. Internal temporary tables have
- * counters of their own. */
-#define COUNTERS                                                     \
-    " FROM information_schema.SESSION_STATUS WHERE VARIABLE_NAME IN" \
-    " ('HANDLER_DELETE', 'HANDLER_ROLLBACK', 'HANDLER_UPDATE', 'HANDLER_WRITE')"
-#define WRITES "CAST(SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', 0, VARIABLE_VALUE)) AS UNSIGNED)"
-#define UNDONE "CAST(SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', VARIABLE_VALUE, 0)) AS UNSIGNED)"
-
-_Static_assert((int)MARIADB_ENDED == (int)XA_ENDED, "what XA_WHILE_IN_BRANCH answers");
-
-struct mariadb_link {
-    MYSQL *conn;      /* the application's */
-    bool over;        /* the answer came without a question to the server */
-    unsigned tries;   /* statements of the operation that failed, and left more to be tried */
-    bool rolled_back; /* by OP_COMMIT, which failed */
-    bool counted;     /* OP_ASK has found that it wrote, and that no statement had failed */
-    struct mariadb_query query;
-    struct mariadb_reply failure; /* OP_COMMIT: why it is rolled back */
-    struct mariadb_origin origin;
-    uint64_t writes, undone; /* as the branch began */
-    char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
-    struct mariadb_status *status; /* OP_STATUS */
-};
-
-static const struct branch_driver mariadb_driver;
-
-/* enlisting */
-
-static int mariadb_check_server(MYSQL *conn, struct tx_error *e)
-{
-    if (!mariadb_connection(conn) || mysql_get_server_version(conn) < (unsigned long)MARIADB_OLDEST)
-        return err_set(e, TX_EINVAL, "the server is %.40s; MariaDB 10.6 or later is needed",
-                       mysql_get_server_info(conn));
-    return TX_OK;
-}
-
-/* A library that reconnects by itself would go on outside of the branch. */
-static int mariadb_check_free(MYSQL *conn, struct tx_error *e)
-{
-    my_bool reconnects = 0;
-
-    if (mysql_send_query == NULL || mariadb_connection == NULL)
-        return err_set(e, TX_EINVAL, "the program is not linked with libmariadb");
-    if (conn == NULL || mysql_get_socket(conn) < 0)
-        return err_set(e, TX_EINVAL, "the connection is closed");
-    if (conn->status != MYSQL_STATUS_READY || (conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
-        return err_set(e, TX_EINVAL, "the connection is busy: read its results first");
-    if (mysql_get_optionv(conn, MYSQL_OPT_RECONNECT, &reconnects) != 0 || reconnects)
-        return err_set(e, TX_EINVAL, "the connection has MYSQL_OPT_RECONNECT; switch it off");
-    return mariadb_check_server(conn, e);
-}
-
-static int mariadb_check_enlisted(const struct txn *t, const MYSQL *conn, struct tx_error *e)
-{
-    for (size_t i = 0; i < t->n_branches; i++) {
-        const struct mariadb_link *l = t->branches[i]->link;
-
-        if (t->branches[i]->driver == &mariadb_driver && l->conn == conn)
-            return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s",
-                           t->branches[i]->resource);
-    }
-    return TX_OK;
-}
-
-static int mariadb_check_idle(const MYSQL *conn, struct tx_error *e)
-{
-    if ((conn->server_status & SERVER_STATUS_IN_TRANS) != 0)
-        return err_set(
-            e, TX_EINVAL,
-            "the connection is in a transaction; send COMMIT or ROLLBACK first, or enlist before it");
-    return TX_OK;
-}
-
-static int mariadb_check_durable(const struct mariadb_reply *r, struct tx_error *e)
-{
-    if (strcmp(r->column[3], "1") != 0)
-        return err_set(e, TX_EINVAL,
-                       "innodb_flush_log_at_trx_commit is %s: prepared branches can be lost; set it to 1",
-                       r->column[3]);
-    if (strcmp(r->column[4], "1") != 0)
-        return err_set(
-            e, TX_EINVAL,
-            "the binary log is on and sync_binlog is not 1: prepared branches can be lost; set it to 1");
-    return TX_OK;
-}
-
-/* Counts, and begins the branch. */
-static int mariadb_begin(struct mariadb_link *l, struct tx_error *e)
-{
-    const struct mariadb_reply *r = &l->query.reply;
-    char sql[MARIADB_SQL_SIZE];
-
-    snprintf(sql, sizeof sql,
-             "BEGIN NOT ATOMIC SELECT " WRITES ", " UNDONE ", @@server_id, @@innodb_flush_log_at_trx_commit,"
-             " NOT @@log_bin OR @@sync_binlog = 1" COUNTERS "; XA START %s; END",
-             l->xid);
-    l->origin.tls = mysql_get_ssl_cipher(l->conn) != NULL;
-    l->origin.thread = mysql_thread_id(l->conn);
-    l->origin.enlisted_ms = call_now_ms();
-    mariadb_query_run(&l->query, l->conn, sql);
-    if (r->error != 0)
-        return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
-    l->writes = strtoull(r->column[0], NULL, 10);
-    l->undone = strtoull(r->column[1], NULL, 10);
-    snprintf(l->origin.server_id, sizeof l->origin.server_id, "%.15s", r->column[2]);
-    return mariadb_check_durable(r, e);
-}
-
-static void mariadb_end_sql(const struct mariadb_link *l, const char *verb, char sql[MARIADB_SQL_SIZE])
-{
-    snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC XA END %s; XA %s %s; END", l->xid, verb, l->xid);
-}
-
-/* The branch's number names it, so it is in the transaction before it has begun; it leaves it again where it
- * cannot. */
-static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link *l, struct tx_error *e)
-{
-    char sql[MARIADB_SQL_SIZE];
-    struct txn_branch *b;
-    int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &mariadb_driver, l, &b, e);
-
-    if (rc != TX_OK)
-        return rc;
-    xa_xid_format(&t->id, b->number, l->xid);
-    xa_xid_receipt(&t->id, b->number, l->receipt);
-    xa_xid_key(&t->id, b->number, l->key);
-    rc = mariadb_begin(l, e);
-    if (rc == TX_OK)
-        return rc;
-    mariadb_end_sql(l, "ROLLBACK", sql);
-    mariadb_query_run(&l->query, l->conn, sql);
-    txn_drop_branch(t, b);
-    return rc;
-}
-
-int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error)
-{
-    struct mariadb_link *l = NULL;
-    int rc = mariadb_check_free(conn, error);
-
-    if (rc == TX_OK)
-        rc = mariadb_check_enlisted(t, conn, error);
-    if (rc == TX_OK)
-        rc = mariadb_check_idle(conn, error);
-    if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
-        rc = err_set(error, TX_ENOMEM, "out of memory");
-    if (rc == TX_OK) {
-        l->conn = conn;
-        rc = mariadb_join(t, resource, l, error);
-    }
-    if (rc != TX_OK)
-        free(l);
-    return rc != TX_OK ? err_wrap(error, rc, "enlist %.63s", resource != NULL ? resource : "NULL") : TX_OK;
-}
-
-/* the driver */
 
 static bool mariadb_no(struct txn_branch *b, const char *why)
 {
@@ -188,7 +26,7 @@ static bool mariadb_no(struct txn_branch *b, const char *why)
     return false;
 }
 
-/* Whether something can be sent on the connection, and to the session that the branch is in. */
+/* Returns whether a statement can be sent on the connection. */
 static bool mariadb_can_speak(struct txn_branch *b)
 {
     const struct mariadb_link *l = b->link;
@@ -197,75 +35,29 @@ static bool mariadb_can_speak(struct txn_branch *b)
         return mariadb_no(b, "the connection is lost");
     if (l->conn->status != MYSQL_STATUS_READY || (l->conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
         return mariadb_no(b, "the connection is busy: a result was not read before the commit");
-    if (mysql_thread_id(l->conn) != l->origin.thread)
-        return mariadb_no(b, "the connection was made anew since it was enlisted");
     return true;
 }
 
-/* What the connection's last answer said; the server is asked again where it matters. */
+/* Returns whether the handle now has another session than the branch's. */
+static bool mariadb_is_new(const struct mariadb_link *l)
+{
+    return mysql_thread_id(l->conn) != l->origin.thread;
+}
+
+/* Stores the application's last error, because it may be the reason for the server's next answer. */
 static bool mariadb_ready(struct txn_branch *b)
 {
-    const struct mariadb_link *l = b->link;
+    struct mariadb_link *l = b->link;
 
+    l->last.error = mysql_errno(l->conn);
+    snprintf(l->last.text, sizeof l->last.text, "%u %s", l->last.error, mysql_error(l->conn));
     if (!mariadb_can_speak(b))
         return false;
-    if ((l->conn->server_status & SERVER_STATUS_IN_TRANS) == 0)
-        return mariadb_no(b,
-                          "the branch on the connection was ended by somebody else (XA was sent on it, or the "
-                          "session was reset)");
-    return true;
+    return !mariadb_is_new(l) || mariadb_no(b, "the connection was made anew since it was enlisted");
 }
 
-/* Unless it is known that it wrote and that all went well, the server looks before it prepares. */
-static void mariadb_prepare_sql(const struct mariadb_link *l, bool counted, char sql[MARIADB_SQL_SIZE])
-{
-    if (counted) {
-        snprintf(sql, MARIADB_SQL_SIZE,
-                 "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; XA END %s; XA PREPARE %s; END", l->receipt, l->xid,
-                 l->xid);
-        return;
-    }
-    snprintf(sql, MARIADB_SQL_SIZE,
-             "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "CASE (SELECT IF(" UNDONE " <> %llu, 'failed', IF(" WRITES
-             " = %llu, 'nothing', 'wrote'))" COUNTERS ")"
-             " WHEN 'failed' THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = 'failed';"
-             " WHEN 'nothing' THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = %d, MESSAGE_TEXT = 'nothing';"
-             " ELSE %s; XA END %s; XA PREPARE %s; END CASE; END",
-             (unsigned long long)l->undone, (unsigned long long)l->writes, MARIADB_FAILED, MARIADB_READ_ONLY,
-             l->receipt, l->xid, l->xid);
-}
-
-static void mariadb_sql(const struct mariadb_link *l, enum branch_op op, char sql[MARIADB_SQL_SIZE])
-{
-    switch (op) {
-    case OP_ASK:
-        snprintf(sql, MARIADB_SQL_SIZE, "SELECT " WRITES ", " UNDONE COUNTERS);
-        return;
-    case OP_COMMIT_READ_ONLY:
-        snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC XA END %s; XA COMMIT %s ONE PHASE; END", l->xid,
-                 l->xid);
-        return;
-    case OP_PREPARE:
-        mariadb_prepare_sql(l, l->counted, sql);
-        return;
-    case OP_COMMIT:
-        snprintf(sql, MARIADB_SQL_SIZE,
-                 "BEGIN NOT ATOMIC " XA_WHILE_IN_BRANCH "%s; XA END %s; XA COMMIT %s ONE PHASE; END",
-                 l->receipt, l->xid, l->xid);
-        return;
-    case OP_COMMIT_PREPARED:
-        snprintf(sql, MARIADB_SQL_SIZE, "XA COMMIT %s", l->xid);
-        return;
-    case OP_ROLLBACK_PREPARED:
-        snprintf(sql, MARIADB_SQL_SIZE, "XA ROLLBACK %s", l->xid);
-        return;
-    default:
-        mariadb_end_sql(l, "ROLLBACK", sql);
-        return;
-    }
-}
-
-/* True: nothing is to be sent. A connection that cannot be spoken on is ended: its server rolls back. */
+/* Returns true if there is nothing to send. If the connection is not usable, ends it, so that the server rolls
+ * back. */
 static bool mariadb_nothing_to_roll_back(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
@@ -285,7 +77,7 @@ static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t dead
     struct mariadb_link *l = b->link;
     char sql[MARIADB_SQL_SIZE];
 
-    (void)deadline_ms; /* finish abandons what lasts too long */
+    (void)deadline_ms; /* finish abandons an operation that takes too long */
     l->tries = 0;
     l->over = op == OP_ROLLBACK && mariadb_nothing_to_roll_back(b);
     if (l->over)
@@ -295,8 +87,21 @@ static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t dead
         b->answer = ANSWER_LOST;
         return;
     }
-    mariadb_sql(l, op, sql);
+    l->asking = op == OP_ROLLBACK && mariadb_is_new(l);
+    if (l->asking)
+        mariadb_sql_ask(l, sql);
+    else
+        mariadb_sql_operation(l, op, sql);
     mariadb_query_start(&l->query, l->conn, sql);
+}
+
+/* Handles the reply to a statement that fails unless the session is in the branch. The victim of a deadlock is
+ * still in it, but can only be rolled back. */
+static void mariadb_take_vote(struct mariadb_link *l, struct mariadb_reply *r)
+{
+    if (!l->held && (r->error == MARIADB_NOTA || r->error == MARIADB_RMFAIL))
+        r->error = strstr(r->text, "ROLLBACK ONLY") != NULL ? MARIADB_UNDONE : MARIADB_ENDED;
+    l->held = l->held || (r->error != MARIADB_ENDED && !mariadb_is_lost(r->error));
 }
 
 static void mariadb_voted(struct txn_branch *b, bool wrote)
@@ -307,54 +112,70 @@ static void mariadb_voted(struct txn_branch *b, bool wrote)
     snprintf(b->proof, sizeof b->proof, "thread=%lu", l->origin.thread);
 }
 
-/* What the counters say; the reply becomes an error where a statement had failed. */
+/* Evaluates the counters. Turns the reply into an error if a statement had failed, or if the session is a new
+ * one. */
 static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_link *l = b->link;
 
-    if (r->error == 0 && (!r->rows || strtoull(r->column[1], NULL, 10) != l->undone))
+    if (r->error == 0 && strcmp(r->column[2], "1") != 0)
+        r->error = MARIADB_ENDED;
+    else if (r->error == 0 && mariadb_counts(r).undone != l->begun.undone)
         r->error = MARIADB_FAILED;
     b->answer = mariadb_judge(OP_ASK, r);
     if (b->answer != ANSWER_YES)
         return;
-    l->counted = strtoull(r->column[0], NULL, 10) != l->writes;
+    l->counted = mariadb_counts(r).writes != l->begun.writes;
     if (l->counted)
         mariadb_voted(b, true);
     else
         b->answer = ANSWER_READ_ONLY;
 }
 
-/* What is tried behind a statement that failed; false: nothing. A branch that wrote nothing is prepared like
- * others. XA END fails where it was sent before, or the server has rolled back: XA ROLLBACK tells. Where there
- * is no branch any more a ROLLBACK leaves the session clean. */
+/* XA ROLLBACK has not found the branch. If the vote had found it, the server has rolled it back, and a ROLLBACK
+ * cleans up the session. Otherwise somebody else has ended the branch, so asks what became of it. */
+static void mariadb_gone_sql(struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
+{
+    l->asking = !l->held;
+    if (l->asking)
+        mariadb_sql_ask(l, sql);
+    else
+        strcpy(sql, "ROLLBACK");
+}
+
+/* Writes the next statement to try after an error; returns false if there is none. A branch that wrote nothing
+ * is prepared like others. XA END fails if it was sent before, or if the server has rolled the branch back; XA
+ * ROLLBACK then shows which. */
 static bool mariadb_next_sql(const struct txn_branch *b, unsigned error, char sql[MARIADB_SQL_SIZE])
 {
-    const struct mariadb_link *l = b->link;
+    struct mariadb_link *l = b->link;
     unsigned tries = b->op == OP_ROLLBACK ? l->tries + 1 : l->tries;
 
-    if (error == 0 || error == MARIADB_ENDED || mariadb_is_lost(error))
+    if (error == 0 || error == MARIADB_ENDED || mariadb_is_lost(error) || l->asking)
         return false;
     if (b->op == OP_PREPARE && error == MARIADB_READ_ONLY)
-        mariadb_prepare_sql(l, true, sql);
+        mariadb_sql_prepare(l, sql);
     else if (b->op != OP_COMMIT && b->op != OP_ROLLBACK)
         return false;
     else if (tries == 0)
-        mariadb_sql(l, OP_ROLLBACK, sql);
+        mariadb_sql_operation(l, OP_ROLLBACK, sql);
     else if (tries == 1)
-        mariadb_sql(l, OP_ROLLBACK_PREPARED, sql);
-    else if (tries == 2 && b->op == OP_ROLLBACK && error == MARIADB_NOTA)
-        strcpy(sql, "ROLLBACK");
+        mariadb_sql_operation(l, OP_ROLLBACK_PREPARED, sql);
+    else if (tries == 2 && b->op == OP_ROLLBACK && (error == MARIADB_NOTA || error == MARIADB_OUTSIDE))
+        mariadb_gone_sql(l, sql);
     else
         return false;
     return true;
 }
 
-/* True: one more statement was sent. */
+/* Returns true if it has sent one more statement. */
 static bool mariadb_go_on(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
     char sql[MARIADB_SQL_SIZE];
 
+    if (b->op == OP_COMMIT_READ_ONLY || b->op == OP_PREPARE || b->op == OP_COMMIT)
+        mariadb_take_vote(l, &l->query.reply);
     if (l->tries == 0)
         l->failure = l->query.reply;
     if (!mariadb_next_sql(b, l->query.reply.error, sql))
@@ -364,8 +185,8 @@ static bool mariadb_go_on(struct txn_branch *b)
     return true;
 }
 
-/* It failed, and was rolled back: refused. Else nobody knows, and the receipt can be asked when the session is
- * gone. */
+/* If the commit failed and the branch was rolled back, the answer is NO. Otherwise the outcome is unknown, and
+ * the receipt will show it when the session is gone. */
 static void mariadb_settle_commit(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_link *l = b->link;
@@ -381,23 +202,25 @@ static void mariadb_settle_commit(struct txn_branch *b, struct mariadb_reply *r)
     }
 }
 
-/* In doubt, a person is told where and how to look. */
-static void mariadb_explain_answer(struct txn_branch *b, const struct mariadb_reply *r)
+/* If the outcome is in doubt, the text says where and how to find it out. */
+static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r)
 {
     const struct mariadb_link *l = b->link;
 
+    if (r->error == MARIADB_FAILED || r->error == MARIADB_UNDONE)
+        snprintf(r->text, sizeof r->text, "%.*s", l->last.error != 0 ? (int)sizeof r->text - 1 : 0,
+                 l->last.text);
     if (b->op == OP_COMMIT && b->answer == ANSWER_LOST)
-        err_set(
-            &b->cause, TX_EINDOUBT,
-            "%s: connection lost during XA COMMIT; it is committed if there is a row of assent.receipt with "
-            "gid = %s",
-            b->resource, l->key);
+        err_set(&b->cause, TX_EINDOUBT,
+                "%s: %s XA COMMIT; it is committed if there is a row of assent.receipt with gid = %s",
+                b->resource, r->error == MARIADB_LATE ? "no answer in time to" : "connection lost during",
+                l->key);
     else if (b->answer == ANSWER_NO || b->answer == ANSWER_LOST)
         mariadb_explain(&b->cause, b->resource, b->op, r);
 }
 
-/* A session that may still hold a branch which it cannot finish is ended, and so is one whose answer nobody
- * waits for any more. */
+/* Ends a session that may still hold a branch which it cannot finish, and a session whose answer no one waits
+ * for any more. */
 static void mariadb_end_session(const struct txn_branch *b)
 {
     const struct mariadb_link *l = b->link;
@@ -412,6 +235,11 @@ static void mariadb_settle(struct txn_branch *b)
     struct mariadb_link *l = b->link;
     struct mariadb_reply *r = &l->query.reply;
 
+    if (l->asking) {
+        mariadb_judge_ended(b, r);
+        b->answer = ANSWER_NO;
+        return;
+    }
     if (b->op == OP_ASK) {
         mariadb_take_ask(b, r);
     } else if (b->op == OP_COMMIT) {
@@ -475,10 +303,14 @@ static void mariadb_abandon(struct txn_branch *b)
     if (b->op == OP_STATUS) {
         mariadb_status_free(l->status);
         l->status = NULL;
-        b->answer = ANSWER_LOST; /* the cause is the one of the commit */
+        b->answer = ANSWER_LOST; /* the cause remains that of the commit */
         return;
     }
     mariadb_query_abandon(&l->query);
+    if (mariadb_is_lost(l->query.reply.error)) {
+        l->query.reply.error = MARIADB_LATE;
+        strcpy(l->query.reply.text, "no answer in time"); /* finish adds the timeout */
+    }
     mariadb_settle(b);
 }
 
@@ -489,6 +321,11 @@ static void mariadb_leave(struct txn_branch *b)
     mariadb_break(l->conn);
 }
 
+static const char *mariadb_identity(struct txn_branch *b)
+{
+    return ((struct mariadb_link *)b->link)->identity;
+}
+
 static void mariadb_release(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
@@ -497,7 +334,13 @@ static void mariadb_release(struct txn_branch *b)
     free(l);
 }
 
-static const struct branch_driver mariadb_driver = {
-    mariadb_ready,   mariadb_start,   mariadb_step,  mariadb_wants,
-    mariadb_abandon, mariadb_release, mariadb_leave, NULL,
+const struct branch_driver mariadb_driver = {
+    .ready = mariadb_ready,
+    .start = mariadb_start,
+    .step = mariadb_step,
+    .wants = mariadb_wants,
+    .abandon = mariadb_abandon,
+    .release = mariadb_release,
+    .leave = mariadb_leave,
+    .identity = mariadb_identity,
 };

@@ -1,5 +1,6 @@
-/* mariadb_calls: libmariadb's functions, weak. libtx is not linked with that library: a program that enlists a
- * MYSQL has it, and one that knows PostgreSQL alone does without. Included by mariadb*.c in place of mysql.h.
+/* mariadb_calls: declares libmariadb's functions as weak symbols, so that libtx need not be linked with that
+ * library. A program that enlists a MYSQL has it anyway, and a program that uses only PostgreSQL does not need
+ * it. The mariadb*.c files include this header instead of mysql.h.
  */
 #ifndef LIBTX_MARIADB_CALLS_H
 #define LIBTX_MARIADB_CALLS_H

@@ -1,4 +1,4 @@
-/* mariadb_query: see mariadb_query.h. MariaDB Connector/C, «mysql_send_query», «mysql_read_query_result». */
+/* mariadb_query: see mariadb_query.h. MariaDB Connector/C, "mysql_send_query", "mysql_read_query_result". */
 #include "libtx/mariadb/mariadb_query.h"
 
 #include <stdio.h>
@@ -22,7 +22,7 @@ static void query_row(struct mariadb_query *q, MYSQL_RES *rows)
         snprintf(q->reply.column[i], MARIADB_COLUMN_SIZE, "%s", row[i] != NULL ? row[i] : "");
 }
 
-/* Rows, if the statement has brought any; false: an error. */
+/* Reads the rows, if the statement has returned any. Returns false on error. */
 static bool query_rows(struct mariadb_query *q)
 {
     MYSQL_RES *rows;
@@ -36,7 +36,7 @@ static bool query_rows(struct mariadb_query *q)
     return rows != NULL;
 }
 
-/* The answer is there, its row, if it has one, with it. */
+/* The answer has arrived, together with its row if it has one. */
 static void query_read(struct mariadb_query *q)
 {
     int more;

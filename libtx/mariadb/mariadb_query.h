@@ -1,10 +1,10 @@
-/* mariadb_query: one statement on a MYSQL, without blocking. Used by mariadb and mariadb_status.
+/* mariadb_query: executes one statement on a MYSQL without blocking.
  *
- * The statement is sent with mysql_send_query(), and the socket is watched until something has come. What comes
- * is then read at once: an answer of one packet, or of a single short row, which the server sends together. So
- * no statement may bring rows and then go on to work: the socket would say nothing of what the library has read
- * ahead. Several commands are one statement, a compound one, which ends at the first that fails: no connection
- * has to have multi-statements switched on for it.
+ * It sends the statement with mysql_send_query(), and watches the socket until something arrives. Then it reads
+ * the whole answer at once. This works only if the answer is a single packet or a single short row, which the
+ * server sends together. So a statement must not return rows and then continue to work: the library may already
+ * have read ahead, and the socket would not show that. Several commands form one compound statement, which ends
+ * at the first error. So the connection needs no multi-statements.
  */
 #ifndef LIBTX_MARIADB_QUERY_H
 #define LIBTX_MARIADB_QUERY_H
@@ -19,19 +19,20 @@ struct mariadb_query {
     struct mariadb_reply reply;
 };
 
-/* Sends. What goes wrong comes out of mariadb_query_step(). */
+/* Sends the statement. mariadb_query_step() reports errors. */
 void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const char *sql);
-/* True: over; q->reply is complete and the connection free. */
+/* Returns true when the query is over: then q->reply is complete and the connection is free. */
 bool mariadb_query_step(struct mariadb_query *q);
-/* What step() waits for. */
+/* Says what mariadb_query_step() waits for. */
 void mariadb_query_wants(const struct mariadb_query *q, struct pollfd *fd);
-/* Breaks the connection, for nobody knows when, and as what, its answer would come. Then as after step(). */
+/* Breaks the connection, because its answer could come at any later time and be taken for another one's.
+ * Afterwards the state is the same as when mariadb_query_step() has returned true. */
 void mariadb_query_abandon(struct mariadb_query *q);
 
-/* Sends and waits. */
+/* Sends the statement and waits for the answer. */
 void mariadb_query_run(struct mariadb_query *q, MYSQL *conn, const char *sql);
 
-/* Ends the session without a word to it; the application's next call on the connection fails. */
+/* Ends the session without a message to the server. The application's next call on the connection fails. */
 void mariadb_break(MYSQL *conn);
 
 #endif

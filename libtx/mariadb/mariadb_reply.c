@@ -1,14 +1,16 @@
-/* mariadb_reply: see mariadb_reply.h. Codes: MariaDB manual, «MariaDB Error Code Reference». */
+/* mariadb_reply: see mariadb_reply.h. Codes: MariaDB manual, "MariaDB Error Code Reference". */
 #include "libtx/mariadb/mariadb_reply.h"
 
 #include <stddef.h>
 
 #include "libtx/shared/util/err.h"
 
-/* The client library's own errors, and the server's farewells: shutdown, aborted, killed, idle for too long. */
+/* The client library's own errors, and those with which the server ends a session: shutdown, aborted, killed,
+ * idle for too long. */
 bool mariadb_is_lost(unsigned error)
 {
-    return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 || error == 4031;
+    return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 ||
+           error == 4031 || error == MARIADB_LATE;
 }
 
 bool mariadb_is_rolled_back(unsigned error)
@@ -63,15 +65,32 @@ const char *mariadb_remedy(unsigned error)
     return NULL;
 }
 
+/* Returns the text for libtx's own codes; NULL if the code is the server's. */
+static const char *mariadb_own_text(unsigned error)
+{
+    switch (error) {
+    case MARIADB_FAILED:
+        return "a statement on its connection had failed";
+    case MARIADB_UNDONE:
+        return "the server had rolled the branch back, as it does for a deadlock";
+    case MARIADB_ENDED:
+        return "the connection is not in its branch any more: it was reset, or XA was sent on it; " LEAVE_IT;
+    default:
+        return NULL;
+    }
+}
+
 void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct mariadb_reply *r)
 {
-    const char *remedy = mariadb_remedy(r->error), *what = branch_op_name(op);
+    const char *remedy = mariadb_remedy(r->error), *what = branch_op_name(op),
+               *own = mariadb_own_text(r->error);
 
-    if (r->error == MARIADB_FAILED)
-        err_set(e, TX_EROLLBACK, "%s: %s: a statement on its connection had failed", resource, what);
-    else if (r->error == MARIADB_ENDED)
-        err_set(e, TX_EROLLBACK, "%s: %s: the branch on the connection was ended by somebody else; %s",
-                resource, what, LEAVE_IT);
+    if (own != NULL)
+        err_set(e, TX_EROLLBACK, "%s: %s: %s%s%s", resource, what, own,
+                r->error != MARIADB_ENDED && *r->text != '\0' ? ": " : "",
+                r->error != MARIADB_ENDED ? r->text : "");
+    else if (r->error == MARIADB_LATE)
+        err_set(e, TX_EROLLBACK, "%s: %s: %s", resource, what, r->text);
     else if (mariadb_is_lost(r->error))
         err_set(e, TX_EROLLBACK, "%s: %s: connection lost: %u %s", resource, what, r->error, r->text);
     else

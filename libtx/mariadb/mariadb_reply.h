@@ -1,5 +1,5 @@
-/* mariadb_reply: what MariaDB answered to one operation, and what it means. Pure, so that the tables can be
- * tested without a server. Used by mariadb and mariadb_query.
+/* mariadb_reply: what MariaDB answered to one operation, and what the answer means. Pure, so that the tables
+ * can be tested without a server.
  */
 #ifndef LIBTX_MARIADB_REPLY_H
 #define LIBTX_MARIADB_REPLY_H
@@ -8,41 +8,46 @@
 
 #include "libtx/branch/txn_branch.h"
 
-enum { MARIADB_COLUMNS = 6, MARIADB_COLUMN_SIZE = 32 };
+enum { MARIADB_COLUMNS = 11, MARIADB_COLUMN_SIZE = 128 };
 
-/* Error codes that mean something here; the last three are our own SIGNALs. */
+/* Error codes that have a special meaning here. Those from MARIADB_READ_ONLY on are libtx's own. */
 enum {
     MARIADB_CONNECTION_LOST = 2013,
     MARIADB_NOTA = 1397,        /* XAER_NOTA */
+    MARIADB_RMFAIL = 1399,      /* XAER_RMFAIL: not allowed in this state of the branch */
+    MARIADB_OUTSIDE = 1400,     /* XAER_OUTSIDE: the session is in another transaction */
     MARIADB_RB_ROLLBACK = 1402, /* XA_RBROLLBACK */
     MARIADB_RB_TIMEOUT = 1613,
     MARIADB_RB_DEADLOCK = 1614,
     MARIADB_READ_ONLY = 30001, /* the branch wrote nothing */
-    MARIADB_FAILED = 30002,    /* a statement in it had failed */
-    MARIADB_ENDED = 30003,     /* there is no transaction on the connection */
+    MARIADB_FAILED = 30002,    /* a statement in the branch failed */
+    MARIADB_ENDED = 30003,     /* the connection is not in the branch */
+    MARIADB_UNDONE = 30004,    /* the server has rolled the branch back, for example after a deadlock */
+    MARIADB_LATE = 30005,      /* no answer in time, so libtx has ended the connection */
 };
 
 struct mariadb_reply {
     unsigned error; /* 0: none */
-    bool rows;      /* a row came; its first columns, "" for null: */
+    bool rows;      /* a row came; these are its first columns, "" for null: */
     char column[MARIADB_COLUMNS][MARIADB_COLUMN_SIZE];
-    char text[160]; /* the error's */
+    char text[160]; /* the error's text */
 };
 
-/* The error says that the session is gone, and with it the answer. */
+/* Returns true if this error means that the session is gone, and the answer with it. */
 bool mariadb_is_lost(unsigned error);
-/* An answer to XA ROLLBACK that leaves nothing behind. */
+/* Returns true if this answer to XA ROLLBACK means that nothing of the branch is left. */
 bool mariadb_is_rolled_back(unsigned error);
 
-/* What the reply to the last statement of an operation says. XAER_NOTA is never success: a branch that is
- * finished, one that never was and one that another session holds answer it alike. */
+/* Returns what the reply to the last statement of an operation means. XAER_NOTA is never success: the server
+ * gives it for a finished branch, for one that never existed, and for one that another session holds. */
 enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *r);
 
-/* «bank_b: prepare: 1142 INSERT command denied …; run sql/setup-mariadb.sql …», with code TX_EROLLBACK. */
+/* Writes an error text like "bank_b: prepare: 1142 INSERT command denied …; run sql/setup-mariadb.sql …", with
+ * code TX_EROLLBACK. For FAILED and UNDONE, r->text is the error that caused it, or "". */
 void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op,
                      const struct mariadb_reply *r);
 
-/* What to do about an error; NULL where the server's own text must do. */
+/* Returns what to do about an error; NULL if only the server's own text explains it. */
 const char *mariadb_remedy(unsigned error);
 
 #endif

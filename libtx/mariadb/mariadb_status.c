@@ -1,8 +1,8 @@
-/* mariadb_status: see mariadb_status.h. MariaDB manual, «Using the Non-blocking Library».
+/* mariadb_status: see mariadb_status.h. MariaDB manual, "Using the Non-blocking Library".
  *
- * connect ─▶ is the session gone? ─┬─▶ no: a pause, asked again
- *                                  └─▶ the receipt; where there is none, how far the pruner has come
- * Whatever fails on the way begins anew after a pause.
+ * connect ─▶ is the session gone? ─┬─▶ no: pause, then ask again
+ *                                  └─▶ look for the receipt; if there is none: may it have been deleted?
+ * After any error it starts again after a pause.
  */
 #include "libtx/mariadb/mariadb_status.h"
 
@@ -14,26 +14,26 @@
 #include "libtx/mariadb/mariadb_query.h"
 
 enum {
-    STATUS_CONNECT_MS = 3000, /* for one attempt */
-    STATUS_PAUSE_MS = 100,    /* between attempts, and while the session is still there */
-    STATUS_UPTIME_SLACK = 2,  /* seconds */
-    STATUS_MARK_SLACK = 60,   /* likewise: clocks here and there do not run alike */
+    MARIADB_CONNECT_MS = 3000, /* for one attempt */
+    MARIADB_PAUSE_MS = 100,    /* between attempts, and while the session still exists */
+    STATUS_UPTIME_SLACK = 2,   /* seconds */
+    STATUS_MARK_SLACK = 60,    /* seconds, because the clocks of the two machines may differ */
 };
 
 enum status_phase {
-    IN_PAUSE, /* no connection */
-    IN_CONNECTING,
-    IN_SESSION, /* asks for the session */
-    IN_WAITING, /* for it to end */
-    IN_RECEIPT,
+    STATUS_IN_PAUSE, /* no connection */
+    STATUS_IN_CONNECTING,
+    STATUS_IN_SESSION, /* asks whether the session still exists */
+    STATUS_IN_WAITING, /* waits for the session to end */
+    STATUS_IN_RECEIPT,
 };
 
 struct mariadb_status {
-    MYSQL *lost, *conn; /* conn: NULL but when connected or connecting */
+    MYSQL *lost, *conn; /* conn: NULL unless connected or connecting */
     const struct mariadb_origin *origin;
     enum status_phase phase;
-    int waits;         /* IN_CONNECTING: MYSQL_WAIT_… */
-    uint64_t again_ms; /* the next attempt or question, or the end of this one */
+    int waits;         /* STATUS_IN_CONNECTING: MYSQL_WAIT_… */
+    uint64_t again_ms; /* start of the next attempt or question, or end of this one */
     struct mariadb_query query;
     char key[XA_KEY_SQL_SIZE];
 };
@@ -61,11 +61,11 @@ static void status_drop(struct mariadb_status *s, uint64_t now)
         mysql_close(s->conn);
     }
     s->conn = NULL;
-    s->phase = IN_PAUSE;
-    s->again_ms = now + STATUS_PAUSE_MS;
+    s->phase = STATUS_IN_PAUSE;
+    s->again_ms = now + MARIADB_PAUSE_MS;
 }
 
-/* The options that say how to reach this server and whom to believe. */
+/* Copies the options that say how to reach the server and which certificates to trust. */
 static void status_options(const struct mariadb_status *s)
 {
     static const enum mysql_option texts[] = {
@@ -77,8 +77,8 @@ static void status_options(const struct mariadb_status *s)
         MARIADB_OPT_TLS_PASSPHRASE, MYSQL_PLUGIN_DIR,
         MYSQL_DEFAULT_AUTH,
     };
-    unsigned seconds = STATUS_CONNECT_MS / 1000, protocol;
-    my_bool verify;
+    unsigned seconds = MARIADB_CONNECT_MS / 1000, protocol;
+    my_bool verify = 0, tls = s->origin->tls;
 
     (void)mysql_options(s->conn, MYSQL_OPT_NONBLOCK, NULL);
     (void)mysql_options(s->conn, MYSQL_OPT_CONNECT_TIMEOUT, &seconds);
@@ -90,18 +90,18 @@ static void status_options(const struct mariadb_status *s)
         if (mysql_get_optionv(s->lost, texts[i], &value) == 0 && value != NULL)
             (void)mysql_optionsv(s->conn, texts[i], value);
     }
-    if (s->origin->tls && mysql_get_optionv(s->lost, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify) == 0)
+    /* Connector/C 3.4 requires TLS and a valid certificate by default. */
+    if (!tls || mysql_get_optionv(s->lost, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify) == 0)
         (void)mysql_options(s->conn, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
-    if (s->origin->tls)
-        (void)mysql_options(s->conn, MYSQL_OPT_SSL_ENFORCE, &(my_bool){1});
+    (void)mysql_options(s->conn, MYSQL_OPT_SSL_ENFORCE, &tls);
 }
 
 static void status_ask(struct mariadb_status *s, uint64_t now)
 {
     char sql[256];
 
-    s->phase = IN_SESSION;
-    s->again_ms = now + STATUS_CONNECT_MS;
+    s->phase = STATUS_IN_SESSION;
+    s->again_ms = now + MARIADB_CONNECT_MS;
     snprintf(sql, sizeof sql,
              "SELECT @@server_id, (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE ID = %lu),"
              " (SELECT VARIABLE_VALUE FROM information_schema.GLOBAL_STATUS WHERE VARIABLE_NAME = 'UPTIME')",
@@ -123,13 +123,13 @@ static void status_connect(struct mariadb_status *s, uint64_t now)
     MYSQL *connected = NULL;
 
     s->conn = mysql_init(NULL);
-    s->again_ms = now + STATUS_CONNECT_MS;
+    s->again_ms = now + MARIADB_CONNECT_MS;
     if (s->conn == NULL) {
         status_drop(s, now);
         return;
     }
     status_options(s);
-    s->phase = IN_CONNECTING;
+    s->phase = STATUS_IN_CONNECTING;
     s->waits = mysql_real_connect_start(&connected, s->conn, to->host, to->user, to->passwd, NULL, to->port,
                                         to->unix_socket, 0);
     if (s->waits == 0)
@@ -167,7 +167,7 @@ static void status_go_on(struct mariadb_status *s, uint64_t now)
 
 /* answers */
 
-/* The number is another session's where the server was started since. */
+/* If the server has restarted since, the session's number may belong to another session. */
 static bool status_is_gone(const struct mariadb_status *s, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;
@@ -176,14 +176,14 @@ static bool status_is_gone(const struct mariadb_status *s, uint64_t now)
     return strcmp(r->column[1], "0") == 0 || strtoull(r->column[2], NULL, 10) + STATUS_UPTIME_SLACK < elapsed;
 }
 
-/* The row with the empty key is the pruner's mark: how old a receipt can be without having been deleted. Old
- * ones go after days, but a clock that was wrong for a while makes one old at once. */
+/* The row with the empty key is written by the job that deletes old receipts. Older receipts than its time may
+ * have been deleted. Normally these are days old, but a wrong clock can make a receipt look old at once. */
 static void status_ask_receipt(struct mariadb_status *s, uint64_t now)
 {
     unsigned long long elapsed = (now - s->origin->enlisted_ms) / 1000 + STATUS_MARK_SLACK;
     char sql[XA_KEY_SQL_SIZE + 256];
 
-    s->phase = IN_RECEIPT;
+    s->phase = STATUS_IN_RECEIPT;
     snprintf(sql, sizeof sql,
              "SELECT COUNT(*), (SELECT COUNT(*) FROM assent.receipt WHERE gid = ''"
              " AND at >= SYSDATE(3) - INTERVAL %llu SECOND) FROM assent.receipt WHERE gid = %s",
@@ -198,14 +198,14 @@ static void status_take_session(struct mariadb_status *s, uint64_t now)
     if (!r->rows || strcmp(r->column[0], s->origin->server_id) != 0) {
         status_drop(s, now);
     } else if (!status_is_gone(s, now)) {
-        s->phase = IN_WAITING;
-        s->again_ms = now + STATUS_PAUSE_MS;
+        s->phase = STATUS_IN_WAITING;
+        s->again_ms = now + MARIADB_PAUSE_MS;
     } else {
         status_ask_receipt(s, now);
     }
 }
 
-/* True: the answer settles it. */
+/* Returns true if the answer settles the question. */
 static bool status_judge(struct mariadb_status *s, enum branch_answer *answer, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;
@@ -218,24 +218,24 @@ static bool status_judge(struct mariadb_status *s, enum branch_answer *answer, u
         *answer = ANSWER_LOST;
     else
         status_drop(s, now);
-    return s->phase == IN_RECEIPT;
+    return s->phase == STATUS_IN_RECEIPT;
 }
 
 bool mariadb_status_step(struct mariadb_status *s, enum branch_answer *answer)
 {
     uint64_t now = call_now_ms();
 
-    if (s->phase == IN_PAUSE && now >= s->again_ms)
+    if (s->phase == STATUS_IN_PAUSE && now >= s->again_ms)
         status_connect(s, now);
-    if (s->phase == IN_CONNECTING)
+    if (s->phase == STATUS_IN_CONNECTING)
         status_go_on(s, now);
-    if (s->phase == IN_WAITING && now >= s->again_ms)
+    if (s->phase == STATUS_IN_WAITING && now >= s->again_ms)
         status_ask(s, now);
-    if (s->phase == IN_SESSION && mariadb_query_step(&s->query))
+    if (s->phase == STATUS_IN_SESSION && mariadb_query_step(&s->query))
         status_take_session(s, now);
-    if (s->phase == IN_RECEIPT && mariadb_query_step(&s->query) && status_judge(s, answer, now))
+    if (s->phase == STATUS_IN_RECEIPT && mariadb_query_step(&s->query) && status_judge(s, answer, now))
         return true;
-    if (s->phase != IN_PAUSE && s->phase != IN_WAITING && now >= s->again_ms)
+    if (s->phase != STATUS_IN_PAUSE && s->phase != STATUS_IN_WAITING && now >= s->again_ms)
         status_drop(s, now);
     return false;
 }
@@ -244,9 +244,9 @@ size_t mariadb_status_wants(struct mariadb_status *s, struct pollfd *fd, uint64_
 {
     if (s->again_ms < *until_ms)
         *until_ms = s->again_ms;
-    if (s->phase == IN_PAUSE || s->phase == IN_WAITING)
+    if (s->phase == STATUS_IN_PAUSE || s->phase == STATUS_IN_WAITING)
         return 0;
-    if (s->phase == IN_CONNECTING)
+    if (s->phase == STATUS_IN_CONNECTING)
         status_watch(s, fd);
     else
         mariadb_query_wants(&s->query, fd);

@@ -1,24 +1,24 @@
-/* mariadb_status: what became of an XA COMMIT … ONE PHASE whose answer was lost, asked on a connection of its
- * own until it is known.
+/* mariadb_status: finds out what became of an XA COMMIT … ONE PHASE whose answer was lost. It asks on its own
+ * connection, and repeats this until it has an answer.
  *
- * The receipt tells, but only when the session that sent the commit is gone from the process list (or the
- * server was started anew), for as long as it is there it may still be committing. A connection that leads to
- * another server than before tells nothing.
+ * The receipt shows the outcome, but only after the session that sent the commit has left the process list, or
+ * the server has restarted. Until then the session may still be committing. If the new connection leads to
+ * another server, it cannot find out anything.
  *
- * Used by mariadb. Looking up a host's name may block, as in the library's own connecting.
+ * Looking up a host's name may block, as in the library's own connect function.
  */
 #ifndef LIBTX_MARIADB_STATUS_H
 #define LIBTX_MARIADB_STATUS_H
 
 #include <poll.h>
 
+#include "libtx/branch/txn_branch.h"
 #include "libtx/mariadb/mariadb_calls.h"
 #include "libtx/shared/databases/xa_xid.h"
-#include "libtx/branch/txn_branch.h"
 
 struct mariadb_status;
 
-/* What is remembered of the connection from when it was enlisted. */
+/* What libtx stored about the connection when it was enlisted. */
 struct mariadb_origin {
     unsigned long thread;
     char server_id[16]; /* @@server_id */
@@ -26,14 +26,15 @@ struct mariadb_origin {
     uint64_t enlisted_ms; /* call_now_ms() */
 };
 
-/* Connects as `lost` was connected; borrows its names and options until the end. TX_ENOMEM. */
+/* Connects with the names and options of `lost`, which must live until mariadb_status_free(). TX_ENOMEM. */
 int mariadb_status_start(struct mariadb_status **out, MYSQL *lost, const struct mariadb_origin *origin,
                          const char key[XA_KEY_SQL_SIZE]);
-/* True: *answer is YES (committed), NO (not committed and never will be) or LOST (cannot be told: the user may
- * not read receipts, or one as old as this branch's may have been deleted). */
+/* Returns true when done. *answer is then YES (committed), NO (not committed, and never will be) or LOST
+ * (nobody can find out: the user may not read receipts, or receipts as old as this branch's may have been
+ * deleted). */
 bool mariadb_status_step(struct mariadb_status *s, enum branch_answer *answer);
 size_t mariadb_status_wants(struct mariadb_status *s, struct pollfd *fd, uint64_t *until_ms);
-/* NULL is allowed. */
+/* `s` may be NULL. */
 void mariadb_status_free(struct mariadb_status *s);
 
 #endif

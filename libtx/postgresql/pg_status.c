@@ -11,18 +11,18 @@
 
 enum {
     STATUS_CONNECT_MS = 3000, /* for one attempt */
-    STATUS_PAUSE_MS = 100,    /* between attempts, and while the server is still at it */
+    STATUS_PAUSE_MS = 100,    /* between attempts, and while the transaction is still in progress */
     STATUS_OPTIONS = 64,      /* connection parameters that libpq can have */
 };
 
 struct pg_status {
-    PQconninfoOption *options; /* owns the strings of the next two */
+    PQconninfoOption *options; /* owns the strings of `keywords` and `values` */
     const char *keywords[STATUS_OPTIONS + 1], *values[STATUS_OPTIONS + 1];
-    char sql[640], incarnation[PG_COLUMN_SIZE];
-    PGconn *conn; /* NULL: between two attempts */
-    bool connected;
+    char xid[PG_XID_SIZE], incarnation[PG_COLUMN_SIZE];
+    PGconn *conn;               /* NULL: between two attempts */
+    bool connected, confirming; /* confirming: committed, and waiting for the synchronous standby */
     PostgresPollingStatusType polling;
-    uint64_t again_ms; /* the next attempt, or the end of this one */
+    uint64_t again_ms; /* start of the next attempt, or end of this one */
     struct pg_query query;
 };
 
@@ -41,10 +41,7 @@ int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid,
         s->values[n++] = o->val;
     }
     snprintf(s->incarnation, sizeof s->incarnation, "%s", incarnation);
-    snprintf(s->sql, sizeof s->sql,
-             "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN 'recovery'"
-             " ELSE pg_catalog.pg_xact_status('%.20s'::pg_catalog.xid8) END%s",
-             xid, *incarnation != '\0' ? ", " PG_INCARNATION : "");
+    snprintf(s->xid, sizeof s->xid, "%.20s", xid);
     *out = s;
     return TX_OK;
 }
@@ -53,7 +50,7 @@ static void status_drop(struct pg_status *s, uint64_t now)
 {
     PQfinish(s->conn);
     s->conn = NULL;
-    s->connected = false;
+    s->connected = s->confirming = false;
     s->again_ms = now + STATUS_PAUSE_MS;
 }
 
@@ -66,7 +63,18 @@ static void status_connect(struct pg_status *s, uint64_t now)
         status_drop(s, now);
 }
 
-/* Goes on connecting, and asks when it is done. */
+static void status_ask(struct pg_status *s)
+{
+    char sql[640];
+
+    snprintf(sql, sizeof sql,
+             "SELECT CASE WHEN pg_catalog.pg_is_in_recovery() THEN 'recovery'"
+             " ELSE pg_catalog.pg_xact_status('%s'::pg_catalog.xid8) END, %s",
+             s->xid, pg_incarnation(PQserverVersion(s->conn)));
+    pg_query_start(&s->query, s->conn, sql);
+}
+
+/* Continues connecting, and asks when the connection is ready. */
 static void status_go_on(struct pg_status *s, uint64_t now)
 {
     s->polling = PQconnectPoll(s->conn);
@@ -74,12 +82,12 @@ static void status_go_on(struct pg_status *s, uint64_t now)
         status_drop(s, now);
     } else if (s->polling == PGRES_POLLING_OK) {
         s->connected = true;
-        pg_query_start(&s->query, s->conn, s->sql);
+        status_ask(s);
     }
 }
 
-/* True: the answer settles it. 22023: this server, which is no standby, has never given out the xid, so what
- * was done under it is not there. */
+/* Returns true if the answer settles the question. 22023 means that this server, which is not a standby, has
+ * never issued the xid. So nothing that was done under this xid exists there. */
 static bool status_judge(const struct pg_status *s, enum branch_answer *answer)
 {
     const struct pg_reply *r = &s->query.reply;
@@ -90,19 +98,35 @@ static bool status_judge(const struct pg_status *s, enum branch_answer *answer)
         *answer =
             *s->incarnation != '\0' && strcmp(r->column[1], s->incarnation) == 0 ? ANSWER_YES : ANSWER_LOST;
     else if (r->rows && *r->column[0] == '\0')
-        *answer = ANSWER_LOST; /* so old that its status is gone */
+        *answer = ANSWER_LOST; /* too old: its status was deleted */
     else
-        return false; /* in progress, standby, connection lost again: later */
+        return false; /* in progress, a standby, or the connection was lost again: try later */
     return true;
 }
 
-/* A connection is watched by poll() alone, so a step before something has come costs nothing but this. */
+/* Only poll() watches the connection, so an early step costs no more than this call. */
 static bool status_ready(const struct pg_status *s)
 {
     short events = s->polling == PGRES_POLLING_READING ? POLLIN : POLLOUT;
     struct pollfd fd = {PQsocket(s->conn), events, 0};
 
     return poll(&fd, 1, 0) != 0;
+}
+
+/* The query is over. If the answer is "committed", the synchronous standby may still lack it, because the
+ * server may have restarted instead of waiting. So waits for the standby first. */
+static bool status_settles(struct pg_status *s, enum branch_answer *answer, uint64_t now)
+{
+    bool settled = s->confirming ? pg_query_has_confirmed(&s->query) : status_judge(s, answer);
+
+    if (settled && !s->confirming && *answer == ANSWER_YES) {
+        s->confirming = true;
+        pg_query_start_confirming(&s->query, s->conn);
+        return false;
+    }
+    if (!settled)
+        status_drop(s, now);
+    return settled;
 }
 
 bool pg_status_step(struct pg_status *s, enum branch_answer *answer)
@@ -115,11 +139,8 @@ bool pg_status_step(struct pg_status *s, enum branch_answer *answer)
         return false;
     if (!s->connected && status_ready(s))
         status_go_on(s, now);
-    if (s->connected && pg_query_step(&s->query)) {
-        if (status_judge(s, answer))
-            return true;
-        status_drop(s, now);
-    }
+    if (s->connected && pg_query_step(&s->query) && status_settles(s, answer, now))
+        return true;
     if (s->conn != NULL && now >= s->again_ms)
         status_drop(s, now);
     return false;

@@ -1,12 +1,13 @@
-/* remote: branches whose connection an agent holds: txn_export() of libtx.h, and the driver for finish.c. Their
- * statements are remote_exec.c's.
+/* remote: branches on connections that an agent holds. This file has txn_export() of libtx.h and the driver for
+ * finish.c; remote_exec.c executes statements.
  *
- * The coordinator has these branches prepared and finished; what is left here is rolling back, and committing
- * in one phase where the branch is the only one that matters. Every request names its branch, and every
- * statement its number, so the agent knows a double when it sees one.
+ * The coordinator has these branches prepared and finished. The client itself does only two things: it rolls
+ * back, and it commits in one phase if no other branch matters. Every request names its branch, and every
+ * statement has a number, so the agent recognizes duplicates.
  *
- * OP_COMMIT: FINISH_PROOF ─▶ FINISH_ONE_PHASE. Without an answer to the first nothing is committed; without one
- * to the second, as an agent that dies between COMMIT and its answer leaves it, OP_STATUS asks with the proof.
+ * OP_COMMIT sends FINISH_PROOF, then FINISH_ONE_PHASE. If the first gets no answer, nothing is committed. If
+ * the second gets no answer, for example because the agent died just after the COMMIT, OP_STATUS asks for the
+ * outcome with the proof.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,11 +15,11 @@
 
 #include "libtx/libtx.h"
 #include "libtx/remote/remote_inside.h"
-#include "libtx/shared/wire/context.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/wire/context.h"
 
 enum {
-    REMOTE_ROLLBACK_MS = 2000, /* then the agent rolls back by its own clock, or is told by the coordinator */
+    REMOTE_ROLLBACK_MS = 2000, /* then the agent's timeout or the coordinator rolls it back */
     REMOTE_STATUS_MS = 200,    /* between questions for the outcome */
 };
 
@@ -28,14 +29,19 @@ static const struct branch_driver remote_driver;
 
 void remote_release(struct txn_branch *b)
 {
-    free(b->link);
+    struct remote_link *l = b->link;
+
+    calls_leave(b->txn->client->calls, l->agent);
+    free(l);
 }
 
 int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e)
 {
     struct remote_link *l;
-    int rc;
+    int rc = client_check_process(t->client, e);
 
+    if (rc != TX_OK)
+        return rc;
     if (t->over)
         return err_set(e, TX_EINVAL, "the transaction is over already");
     *out = resource != NULL ? txn_find_branch(t, resource) : NULL;
@@ -58,9 +64,10 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
     return rc;
 }
 
-/* Until the agent has given a proof, the branch's is how many statements it consists of, and what the agent
- * gave out with the first answer: one that was restarted in between, and began the branch anew with a late
- * double of a statement, sees that others are missing, or that this is not the branch that answered. */
+/* The proof of a branch. Before the agent has given one, it consists of the number of statements and the
+ * agent's mark. An agent may have restarted in between, and a late duplicate of a statement may have begun the
+ * branch again. From this proof the agent sees that statements are missing, or that this is not the branch that
+ * answered. */
 static void remote_put_proof(struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
@@ -96,7 +103,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     if (rc != TX_OK)
         return rc;
     ((struct remote_link *)b->link)->exported = true;
-    t->logged = true; /* nobody here can ask the service for its outcome */
+    t->logged = true; /* the client cannot ask the service for the outcome */
     c = (struct context){.id = t->id,
                          .branch = b->number,
                          .number = remote_count(b),
@@ -111,10 +118,10 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
 static bool remote_ready(struct txn_branch *b)
 {
     (void)b;
-    return true; /* whether it can prepare, its agent tells the coordinator */
+    return true; /* the agent reports to the coordinator whether it can prepare */
 }
 
-/* Sends WIRE_FINISH; where that is impossible, nothing has happened. */
+/* Sends WIRE_FINISH. If that is impossible, nothing has happened. */
 static void remote_send(struct txn_branch *b, enum wire_finish_op op)
 {
     struct remote_link *l = b->link;
@@ -140,17 +147,25 @@ static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     l->deadline_ms = op == OP_ROLLBACK && soon < deadline_ms ? soon : deadline_ms;
     l->proving = op == OP_COMMIT;
     l->hopeless = false;
+    l->stranger_ms = 0;
     b->answer = op == OP_COMMIT ? ANSWER_NO : ANSWER_LOST;
     remote_send(b, op == OP_COMMIT ? FINISH_PROOF : op == OP_STATUS ? FINISH_STATUS : FINISH_ROLLBACK);
 }
 
-/* What the lack of an answer means. Where COMMIT was not asked for yet, or the branch has written nothing (it
- * has no proof), nothing of it is there. */
+/* Returns what a missing answer means. If the client had not yet asked for the COMMIT, or the branch has
+ * written nothing (it has no proof), nothing is committed. */
 static enum branch_answer remote_lost(const struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
 
     return b->op == OP_COMMIT && (l->proving || *b->proof == '\0') ? ANSWER_NO : ANSWER_LOST;
+}
+
+/* If a statement has ended the branch by itself, that remains the cause, because a rollback cannot undo it. */
+static void remote_explain(struct txn_branch *b, int code, const char *text)
+{
+    if (b->cause.code != TX_EHEURISTIC)
+        err_set(&b->cause, code, "%s: %s", b->resource, text);
 }
 
 static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
@@ -162,10 +177,11 @@ static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
     l->hopeless = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->proof == NULL;
     b->untold = b->untold && w->code != TX_OK;
     b->answer = w->code == TX_OK ? ANSWER_YES : w->code == TX_EROLLBACK ? ANSWER_NO : remote_lost(b);
-    err_set(&b->cause, w->code, "%s: %s", b->resource, w->text != NULL ? w->text : tx_strerror(w->code));
+    remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
 }
 
-/* The proof is here, so the commit can be asked for. One that cannot be sent is none. */
+/* The proof has arrived, so the client can ask for the commit. If that request cannot be sent, nothing is
+ * committed. */
 static void remote_commit(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
@@ -175,7 +191,7 @@ static void remote_commit(struct txn_branch *b)
     remote_send(b, FINISH_ONE_PHASE);
 }
 
-/* The call is over. A commit that never left this process is none. */
+/* The call is over. A commit request that never left this process has had no effect. */
 static void remote_settle(struct txn_branch *b)
 {
     struct remote_link *l = b->link;
@@ -188,8 +204,10 @@ static void remote_settle(struct txn_branch *b)
     else
         b->answer = b->op == OP_COMMIT && !l->call.sent ? ANSWER_NO : remote_lost(b);
     if (rc != TX_OK)
-        err_set(&b->cause, rc, "%s: %s", b->resource, e.msg);
-    l->hopeless = l->hopeless || (b->op == OP_STATUS && rc == TX_EDENIED);
+        remote_explain(b, rc, e.msg);
+    if (b->op == OP_STATUS && rc == TX_EDENIED)
+        l->hopeless =
+            !client_meets_again(b->txn->client, b->resource, l->agent, &l->stranger_ms, l->deadline_ms);
     call_end(&l->call);
     l->calling = false;
     if (l->proving && b->answer == ANSWER_YES)
@@ -226,12 +244,18 @@ static void remote_abandon(struct txn_branch *b)
 
     if (l->calling) {
         b->answer = remote_lost(b);
-        err_set(&b->cause, TX_ETIMEOUT, "%s: no answer from its agent", b->resource);
+        remote_explain(b, TX_ETIMEOUT, "no answer from its agent");
         call_end(&l->call);
     }
     l->calling = false;
     l->again_ms = 0;
 }
 
-static const struct branch_driver remote_driver = {remote_ready,   remote_start,   remote_step, remote_wants,
-                                                   remote_abandon, remote_release, NULL,        NULL};
+static const struct branch_driver remote_driver = {
+    .ready = remote_ready,
+    .start = remote_start,
+    .step = remote_step,
+    .wants = remote_wants,
+    .abandon = remote_abandon,
+    .release = remote_release,
+};

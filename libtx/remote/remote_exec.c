@@ -1,13 +1,14 @@
-/* remote_exec: txn_exec() and txn_exec_all() of libtx.h: statements for agents, several under way at the same
+/* remote_exec: txn_exec() and txn_exec_all() of libtx.h. It sends statements to agents, several at the same
  * time.
  *
  *   exec_place ──▶ under way ──▶ answered
  *       ▲              │
- *       └──────────────┘ the first of a branch, as long as it has not left this process
+ *       └──────────────┘ a branch's first statement, as long as it has not left this process
  *
- * A statement with which its branch is to be prepared carries a mark of its agent. Should the answer be lost
- * because the agent was restarted, the next process refuses the statement: it may have been executed and
- * prepared, and what a second execution answers would not be what is committed.
+ * If the agent should prepare the branch together with a statement, the statement carries a mark of that agent.
+ * Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because the
+ * old one may have executed it and prepared the branch. A second execution could return something else than
+ * what will be committed.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -17,22 +18,26 @@
 #include "libtx/remote/rows.h"
 #include "libtx/shared/util/err.h"
 
-enum { EXEC_LOCATE_MS = 1000 /* an agent not reachable for so long may have moved: ask where it is */ };
+enum {
+    EXEC_LOCATE_MS = 1000 /* an agent unreachable for so long may have moved: locate it */
+};
 
 struct execution {
     const struct txn_statement *statement;
     struct txn_branch *branch;
-    bool begun; /* the branch was, for this */
+    bool begun; /* this call has begun the branch */
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
-    uint64_t deadline_ms, look_ms; /* look_ms: when to look for another agent, should it not have left */
+    bool old;                      /* its agent does not know WIRE_EXEC_BINARY */
+    uint64_t deadline_ms, look_ms; /* look_ms: when to look for another agent if not yet sent */
+    uint64_t stranger_ms;          /* since when its agent has a new key; 0: it has none */
     struct waiter *waiter;
     struct wire_message request;
     struct buf cells;
     struct call call;
-    const struct wire_message *reply; /* NULL: not answered yet */
+    const struct wire_message *reply; /* NULL: no answer yet */
     int rc;
-    struct tx_error error; /* where rc is not 0 */
+    struct tx_error error; /* set if rc is not 0 */
 };
 
 static struct remote_link *exec_link(const struct execution *x)
@@ -54,7 +59,7 @@ static int exec_check(const struct txn_statement *s, size_t n, struct tx_error *
     return TX_OK;
 }
 
-/* Finds or begins the branches. An error leaves the transaction as it was. */
+/* Finds or begins the branches. After an error the transaction is as before. */
 static int exec_enlist(struct txn *t, struct execution *x, size_t n, struct tx_error *e)
 {
     int rc = TX_OK;
@@ -83,7 +88,6 @@ static void exec_encode(struct execution *x)
     buf_init(&x->cells);
     for (int i = 0; i < s->n_values; i++)
         buf_put_str(&x->cells, s->values[i]);
-    x->request = (struct wire_message){.type = WIRE_EXEC};
     x->request.exec = (struct wire_exec){.id = b->txn->id,
                                          .branch = b->number,
                                          .number = remote_count(b),
@@ -98,7 +102,8 @@ static void exec_encode(struct execution *x)
 
 /* under way */
 
-/* With others in the transaction the branch will have to be prepared, and its agent may do that at once. */
+/* If the transaction has other branches, this one must be prepared anyway, and its agent may do that at once.
+ */
 static void exec_mark(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -109,11 +114,15 @@ static void exec_mark(struct execution *x)
         mark = x->request.exec.number > 1 ? l->mark : client_agent_mark(b->txn->client, b->resource, l->agent);
     x->request.exec.mark = mark;
     l->prepares = mark != 0;
-    b->txn->logged = b->txn->logged || l->prepares; /* it cannot be committed in one phase any more */
+    b->txn->logged = b->txn->logged || l->prepares; /* it can no longer commit in one phase */
 }
 
 static void exec_send(struct execution *x)
 {
+    struct txn_branch *b = x->branch;
+    bool old = x->old || client_agent_is_old(b->txn->client, b->resource, exec_link(x)->agent);
+
+    x->request.type = old ? WIRE_EXEC : WIRE_EXEC_BINARY;
     x->rc = call_start(&x->call, x->branch->txn->client->calls, x->waiter, &x->request, exec_link(x)->agent,
                        WIRE_ROWS, x->deadline_ms, &x->error);
 }
@@ -122,13 +131,14 @@ static void exec_place(struct execution *x)
 {
     struct txn_branch *b = x->branch;
     struct remote_link *l = b->link;
+    struct peer *agent;
 
     x->first = x->first || l->agent == NULL;
-    if (l->agent == NULL)
-        x->rc = client_locate(b->txn->client, b->resource, x->deadline_ms, &l->agent, &x->error);
-    if (x->rc != TX_OK) {
-        l->agent = NULL;
-        return;
+    if (l->agent == NULL) {
+        x->rc = client_locate(b->txn->client, b->resource, x->deadline_ms, &agent, &x->error);
+        if (x->rc != TX_OK)
+            return;
+        l->agent = calls_join(b->txn->client->calls, agent);
     }
     b->agent = peer_address(l->agent);
     x->look_ms = x->first ? call_now_ms() + EXEC_LOCATE_MS : UINT64_MAX;
@@ -136,8 +146,8 @@ static void exec_place(struct execution *x)
     exec_send(x);
 }
 
-/* It has reached no agent, so another one may be looked for. Where one does not let this program in, or is not
- * believed, that is done once, for it may have been started with another key. */
+/* The request has reached no agent, so it may go to another one. After a denial this is tried only once: a
+ * restarted agent may have another key. */
 static void exec_place_elsewhere(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -145,6 +155,7 @@ static void exec_place_elsewhere(struct execution *x)
     bool again = call_now_ms() < x->deadline_ms && !(x->rc == TX_EDENIED && x->denied);
 
     client_forget_agent(b->txn->client, b->resource);
+    calls_leave(b->txn->client->calls, l->agent);
     l->agent = NULL;
     l->prepares = false;
     b->agent = NULL;
@@ -169,7 +180,17 @@ static void exec_answered(struct execution *x)
                         rows->text != NULL ? rows->text : tx_strerror(rows->code));
 }
 
-/* True when it is answered, or has failed. */
+/* The agent has refused the message type, so it has done nothing. */
+static void exec_send_plain(struct execution *x)
+{
+    struct txn_branch *b = x->branch;
+
+    client_note_old_agent(b->txn->client, b->resource, exec_link(x)->agent, x->call.line);
+    x->old = true;
+    exec_send(x);
+}
+
+/* Returns true when the statement is answered or has failed. */
 static bool exec_step(struct execution *x)
 {
     bool late;
@@ -186,8 +207,14 @@ static bool exec_step(struct execution *x)
         return true;
     }
     call_end(&x->call);
-    if (late && x->call.sent) { /* it has left just now, and so stays with this agent */
+    if (late && x->call.sent) { /* it has left just now, so it must stay with this agent */
         x->look_ms = UINT64_MAX;
+        exec_send(x);
+    } else if (x->rc == TX_EPROTO && !x->old) {
+        exec_send_plain(x);
+    } else if (x->rc == TX_EDENIED &&
+               client_meets_again(x->branch->txn->client, x->branch->resource, exec_link(x)->agent,
+                                  &x->stranger_ms, x->deadline_ms)) {
         exec_send(x);
     } else if (x->first && !x->call.sent && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
         exec_place_elsewhere(x);
@@ -219,7 +246,7 @@ static void exec_run(struct calls *calls, struct waiter *w, struct execution *x,
             if (exec_step(&x[i]))
                 continue;
             under_way++;
-            due = exec_due_ms(&x[i]); /* never, where another thread has just read the answer */
+            due = exec_due_ms(&x[i]); /* never, if another thread has just read the answer */
             until_ms = due < until_ms ? due : until_ms;
         }
         if (under_way > 0)
@@ -229,7 +256,7 @@ static void exec_run(struct calls *calls, struct waiter *w, struct execution *x,
 
 /* the end */
 
-/* Gives the rows away, all or none. */
+/* Passes the rows to the caller: all or none. */
 static int exec_result(struct execution *x, size_t n, struct tx_error *e)
 {
     int rc = TX_OK;
@@ -292,7 +319,9 @@ int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int l
         if (statements[i].rows != NULL)
             *statements[i].rows = NULL;
     }
-    rc = exec_check(statements, n, error);
+    rc = client_check_process(t->client, error);
+    if (rc == TX_OK)
+        rc = exec_check(statements, n, error);
     if (rc != TX_OK || n == 0)
         return rc;
     x = calloc(n, sizeof *x);

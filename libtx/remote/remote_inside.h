@@ -6,28 +6,30 @@
 #include "libtx/branch/txn.h"
 
 struct remote_link {
-    struct peer *agent;  /* NULL: no statement was sent yet */
-    uint32_t statements; /* and contexts */
-    uint64_t mark;       /* that came with the first answer (struct wire_rows); 0: none yet */
-    bool last;           /* there may be no more */
-    bool prepares;       /* with the last one: it may be prepared before the coordinator hears of it */
+    struct peer *agent;  /* the connection to it that this branch uses; NULL: no statement sent yet */
+    uint32_t statements; /* number of statements and contexts */
+    uint64_t mark;       /* came with the first answer (struct wire_rows); 0: none yet */
+    bool last;           /* the branch has had its last statement */
+    bool prepares; /* the agent may prepare it with its last statement, before the coordinator hears of it */
     bool exported;
     struct call call; /* of the driver's operation */
     bool calling;
-    bool proving;                   /* OP_COMMIT: COMMIT has not been asked for yet */
-    bool hopeless;                  /* OP_STATUS: nothing will ever tell */
-    uint64_t deadline_ms, again_ms; /* OP_STATUS: asks again then; 0: nothing */
+    bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
+    bool hopeless;                  /* OP_STATUS: nobody will ever know the outcome */
+    uint64_t deadline_ms, again_ms; /* again_ms: when OP_STATUS asks again; 0: never */
+    uint64_t stranger_ms;           /* since when its agent has a new key; 0: it has none */
 };
 
-/* The branch on a resource, found or begun, for one more request. TX_EINVAL: there may be none; or why the
- * transaction can only be rolled back. */
+/* Returns the transaction's branch on a resource for one more request, and begins it if necessary. TX_EINVAL:
+ * no further request is allowed. If the transaction can only be rolled back, returns the error that caused
+ * this. */
 int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e);
-/* The number of its next request. */
+/* Returns the number of the branch's next request. */
 uint32_t remote_count(struct txn_branch *b);
-/* An answer came with this mark. The first one's is kept: after a restart of the agent, what answers may be a
- * double, with a mark of its own. */
+/* An answer came with this mark. Only the first mark is kept: after a restart of the agent, later answers may
+ * come from a branch that a duplicate request has begun, which has its own mark. */
 void remote_marked(struct txn_branch *b, uint64_t mark);
-/* Frees what the driver has; the branch goes next. */
+/* Frees the driver's data. The caller frees the branch itself. */
 void remote_release(struct txn_branch *b);
 
 #endif

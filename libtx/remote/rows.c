@@ -1,5 +1,5 @@
-/* rows: see rows.h, and libtx.h for the public functions. The values stay where they came, in the message;
- * there is an index into it.
+/* rows: see rows.h, and libtx.h for the public functions. The values stay in the message; `cells` points into
+ * it.
  */
 #include "libtx/remote/rows.h"
 
@@ -15,19 +15,20 @@ struct txn_rows {
     const char *cells[]; /* n_columns names, then the values row by row */
 };
 
-/* wire_decode() has made sure that the cells are there, all of them. */
+/* wire_decode() has checked that all cells are present. Each value has its length in front of it. */
 struct txn_rows *rows_take(const struct wire_rows *w, struct channel_message *message)
 {
     size_t n = (size_t)w->n_columns * (w->n_rows + (size_t)1);
     struct txn_rows *rows = malloc(sizeof *rows + n * sizeof rows->cells[0]);
+    size_t length;
     struct cur c;
 
     if (rows == NULL)
         return NULL;
     cur_init(&c, w->cells, w->cells_len);
     for (size_t i = 0; i < n; i++)
-        rows->cells[i] = cur_str(&c, ROWS_LIMIT);
-    /* Without columns there can be any number of rows: they take no room. */
+        rows->cells[i] = cur_value(&c, ROWS_LIMIT, &length);
+    /* Without columns the number of rows has no limit, because they take no space. */
     rows->n_rows = w->n_rows > INT_MAX ? INT_MAX : (int)w->n_rows;
     rows->n_columns = w->n_columns;
     rows->affected = w->affected > LLONG_MAX ? LLONG_MAX : (long long)w->affected;
@@ -56,6 +57,17 @@ const char *txn_rows_value(const txn_rows *rows, int row, int column)
     if (row < 0 || row >= rows->n_rows || column < 0 || column >= rows->n_columns)
         return NULL;
     return rows->cells[((size_t)row + 1) * (size_t)rows->n_columns + (size_t)column];
+}
+
+size_t txn_rows_length(const txn_rows *rows, int row, int column)
+{
+    const char *value = txn_rows_value(rows, row, column);
+    struct cur c;
+
+    if (value == NULL)
+        return 0;
+    cur_init(&c, value - sizeof(uint32_t), sizeof(uint32_t));
+    return cur_u32(&c) - 1; /* includes the final NUL */
 }
 
 long long txn_rows_affected(const txn_rows *rows)

@@ -1,12 +1,12 @@
-/* rows: what a statement through an agent brought back (txn_rows of libtx.h). Used by remote. */
+/* rows: the result of a statement that an agent executed (txn_rows of libtx.h). */
 #ifndef LIBTX_ROWS_H
 #define LIBTX_ROWS_H
 
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/wire/wire.h"
 
-/* Takes over the message that `w` borrows from, and leaves *message empty. NULL: out of memory, nothing taken.
- */
+/* Takes over the message from which `w` borrows, and leaves *message empty. NULL: out of memory; then it has
+ * taken nothing. */
 struct txn_rows *rows_take(const struct wire_rows *w, struct channel_message *message);
 
 #endif

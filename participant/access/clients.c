@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* uthash then leaves hh.tbl NULL where memory ran out, instead of calling exit(). */
+/* Makes uthash leave hh.tbl NULL when memory runs out, instead of calling exit(). */
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 

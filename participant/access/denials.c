@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-enum { DENIALS_KEY = 8 /* characters of a key that are shown */ };
+enum { DENIALS_KEY = 8 /* characters of the key that a line shows */ };
 
 void denials_tell(struct log_share *lines, uint64_t now_ms, const struct denial *what)
 {

@@ -1,19 +1,18 @@
-/* denials: the audit lines of an agent: who was refused what. A few lines a second; what is more is counted, so
- * that nobody can fill the disk with them. Used by statements.
- */
+/* denials: writes the agent's audit lines about clients that were refused something. Only a few lines a second
+ * are written and the others counted, so that nobody can fill the disk with them. */
 #ifndef ASSENT_DENIALS_H
 #define ASSENT_DENIALS_H
 
 #include <stdint.h>
 
-#include "libtx/shared/secure/keys.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/secure/keys.h"
 
 struct denial {
-    const char *name;     /* of whoever asked; NULL: nobody knows him */
-    const uint8_t *key;   /* NULL: clear text */
+    const char *name;     /* the client's name; NULL: unknown */
+    const uint8_t *key;   /* NULL: the message came in clear text */
     const char *act;      /* "handshake", "exec", "finish" */
-    const char *resource; /* NULL: of no matter */
+    const char *resource; /* NULL: none */
     const char *why;
 };
 

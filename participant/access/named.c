@@ -9,8 +9,6 @@
 #include "libtx/shared/conf/textfile.h"
 #include "libtx/shared/wire/wire.h"
 
-static const char blanks[] = " \t\r\n";
-
 static const struct named_statement *find(const struct named *t, const char *name)
 {
     for (size_t i = 0; i < t->n; i++) {
@@ -39,22 +37,11 @@ static int add(struct named *t, const char *name, const char *sql, struct tx_err
     return TX_OK;
 }
 
-/* Without the blanks at both ends. */
-static char *strip(char *s)
-{
-    size_t n;
-
-    s += strspn(s, blanks);
-    for (n = strlen(s); n > 0 && strchr(blanks, s[n - 1]) != NULL; n--)
-        s[n - 1] = '\0';
-    return s;
-}
-
-/* A # begins a comment at the beginning of a line only: SQL has its own use for it. */
+/* A # begins a comment only at the beginning of a line, because SQL uses the character, too. */
 static int named_line(void *arg, char *line, unsigned number, struct tx_error *e)
 {
     struct named *t = arg;
-    char *name = strip(line), *sql = strchr(name, '=');
+    char *name = textfile_trim(line), *sql = strchr(name, '=');
 
     (void)number;
     if (*name == '\0' || *name == '#')
@@ -62,8 +49,8 @@ static int named_line(void *arg, char *line, unsigned number, struct tx_error *e
     if (sql == NULL)
         return err_set(e, TX_EINVAL, "write NAME = SQL, in one line");
     *sql++ = '\0';
-    name = strip(name);
-    sql = strip(sql);
+    name = textfile_trim(name);
+    sql = textfile_trim(sql);
     if (!wire_name_valid(name))
         return err_set(e, TX_EINVAL,
                        "«%.80s» is no name for a statement; 1 to %d of a-z A-Z 0-9 _ . -, then = and its SQL",

@@ -1,10 +1,11 @@
-/* named: the statements that an agent may be restricted to. A file has them, a line each:
+/* named: the statements that applications may execute, if the agent is restricted to some. They are in a file,
+ * one on each line:
  *
  *     # name = SQL
  *     debit = UPDATE accounts SET balance = balance - $2 WHERE id = $1
  *
- * and an application executes «@debit», with its values. So whoever has a client's key, and nothing but that,
- * can do in the database what stands in the file. Read once, at the agent's start. Used by main and statements.
+ * An application sends "@debit" with its values. So somebody who has stolen a client's key can do no more in
+ * the database than the file allows. The agent reads the file once, when it starts.
  */
 #ifndef ASSENT_NAMED_H
 #define ASSENT_NAMED_H
@@ -15,25 +16,26 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/words.h"
 
-enum { NAMED_LIMIT = 4096 /* statements of a file */ };
+enum { NAMED_LIMIT = 4096 /* statements in a file */ };
 
 struct named_statement {
     char name[NAME_LIMIT + 1];
     char *sql; /* owned */
 };
 
-/* Zeroed: whatever an application sends is executed. */
+/* All zeros: applications may execute any statement. */
 struct named {
-    bool restricted; /* to these; none at all where there are none */
+    bool restricted; /* only statements in `list` may be executed; an empty list allows none */
     size_t n;
     struct named_statement *list; /* owned */
 };
 
-/* What the setting says: "any", "none", or a file. TX_EIO; TX_EINVAL names file, line and what would be right;
- * TX_EBUSY; TX_ENOMEM. Nothing is left to release then. */
+/* Takes the setting: "any", "none", or the name of a file. TX_EIO; TX_EINVAL: the message names file and line,
+ * and says what to write; TX_EBUSY: too many statements; TX_ENOMEM. After an error there is nothing to
+ * release. */
 int named_load(struct named *t, const char *setting, struct tx_error *e);
-/* What is to be executed where `statement` is asked for; borrowed from either. `t` NULL: unrestricted. NULL:
- * TX_EDENIED, with the remedy. */
+/* Returns the SQL that must be executed for `statement`, borrowed from `t` or from `statement`. `t` NULL: any
+ * statement is allowed. Returns NULL, with TX_EDENIED and what to do, if the statement isn't allowed. */
 const char *named_resolve(const struct named *t, const char *statement, struct tx_error *e);
 void named_release(struct named *t);
 

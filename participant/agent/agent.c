@@ -1,4 +1,5 @@
-/* agent: see agent.h. Work that comes, what is told, time, and opening and stopping. */
+/* agent: see agent.h. This file handles the coordinator's work, the reports to it, timers, opening and
+ * stopping. */
 #include "participant/agent/agent.h"
 
 #include <inttypes.h>
@@ -6,15 +7,17 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <utlist.h>
 
 #include "libtx/shared/log/crash.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/memory.h"
 #include "participant/agent/inquire.h"
 
 enum {
     AGENT_TICK_MS = 100,
-    AGENT_RESOURCES_TICKS = 20, /* resources are told again every so many ticks, in case a PULL was lost */
-    AGENT_KEEP_MS = 600000,     /* a branch that has ended is remembered, for doubles that come late */
+    AGENT_RESOURCES_TICKS = 20, /* resources are reported again after so many ticks, in case a PULL was lost */
+    AGENT_KEEP_MS = 600000,     /* how long an ended branch is remembered, to recognise late duplicates */
 };
 
 uint64_t agent_now(const struct agent *a)
@@ -50,13 +53,14 @@ void agent_report(struct agent *a, const struct wire_report *report)
         pull_wake(&a->pull);
 }
 
-/* work */
+/* work from the coordinator */
 
-/* The branch that an item names, as it is or entered anew; NULL: not now, it will be told again. */
-static struct held *agent_held(struct agent *a, const struct wire_work_item *item)
+/* Finds the branch that a work item names, or adds it. NULL: not possible now; the coordinator will send the
+ * item again. */
+static struct agent_branch *agent_held(struct agent *a, const struct wire_work_item *item)
 {
     struct resource *r = agent_resource(a, item->resource);
-    struct held *h;
+    struct agent_branch *h;
 
     if (r == NULL || item->id.group != a->group) {
         log_line(LOG_WARN, "refused", "from=coordinator resource=%s error=\"%s\"", item->resource,
@@ -68,8 +72,8 @@ static struct held *agent_held(struct agent *a, const struct wire_work_item *ite
         agent_log(h, LOG_WARN, "refused", "asked for in another resource");
         return NULL;
     }
-    if (h == NULL)
-        h = branches_add(&a->branches, &item->id, item->branch);
+    if (h == NULL && branches_take_work(&a->branches, &r->share))
+        h = branches_add(&a->branches, &r->share, &item->id, item->branch);
     if (h == NULL)
         return NULL;
     h->agent = a;
@@ -77,12 +81,23 @@ static struct held *agent_held(struct agent *a, const struct wire_work_item *ite
     return h;
 }
 
-/* Where statements came here it is this agent's own session that may still prepare, and no other is to be
- * looked for: that would be gone, and prove nothing. */
-static void agent_note_backend(struct held *h, const char *backend)
+/* If the branch has work here, this agent's own session may still prepare it. Then no other session must be
+ * looked for: it would be gone, and that would prove nothing. */
+static void agent_note_backend(struct agent_branch *h, const char *backend)
 {
     if (h->work == NULL)
         branches_set(&h->backend, backend == NULL ? "" : backend);
+}
+
+/* Remembers a decision, unless the coordinator has only repeated it. */
+static void agent_note_verdict(struct agent_branch *h, enum work_kind kind)
+{
+    enum verdict verdict = kind == WORK_COMMIT ? VERDICT_COMMIT : VERDICT_ABORT;
+
+    if ((kind != WORK_COMMIT && kind != WORK_ROLLBACK) || h->told == verdict)
+        return;
+    h->told = verdict;
+    verdicts_note(&h->agent->verdicts, &h->key.id, verdict);
 }
 
 static void agent_item(struct agent *a, const struct wire_work_item *item)
@@ -91,7 +106,7 @@ static void agent_item(struct agent *a, const struct wire_work_item *item)
                                                [WORK_COMMIT] = ON_WORK_COMMIT,
                                                [WORK_ROLLBACK] = ON_WORK_ROLLBACK,
                                                [WORK_SETTLE] = ON_WORK_SETTLE};
-    struct held *h;
+    struct agent_branch *h;
 
     if (item->kind == WORK_INQUIRE) {
         inquire(a, item);
@@ -101,12 +116,13 @@ static void agent_item(struct agent *a, const struct wire_work_item *item)
     if (h == NULL)
         return;
     h->asked = true;
+    agent_note_verdict(h, (enum work_kind)item->kind);
     h->by_application = h->by_application || (h->state == AT_NONE && item->branch_kind == BRANCH_DIRECT);
     if (item->kind == WORK_PREPARE && !statements_is_by(h, item->owner)) {
         branches_set(&h->text, "the branch was begun by another client than the transaction's");
         agent_log(h, LOG_WARN, "audit", h->text);
         agent_event(h, ON_INCOMPLETE);
-        h->asked = false; /* how its own prepare ends is no vote */
+        h->asked = false; /* its last statement may still prepare it, but that is not a vote */
         return;
     }
     if (item->kind == WORK_PREPARE && !statements_complete(h, item->proof)) {
@@ -120,16 +136,19 @@ static void agent_item(struct agent *a, const struct wire_work_item *item)
     agent_event(h, events[item->kind]);
 }
 
-/* The group is learned once. A coordinator of another one is a mistake in the configuration, and nothing it
- * says is obeyed. */
+/* The agent learns its group from the first coordinator that it reaches. A coordinator of another group is a
+ * mistake in the configuration, and the agent ignores all that it says. */
 static bool agent_group(struct agent *a, uint64_t group)
 {
     if (a->group == group && group != 0)
         return true;
     if (a->group != 0 || group == 0) {
-        log_line(LOG_ERROR, "refused",
-                 "from=coordinator error=\"group %016" PRIx64 ", but this agent works for %016" PRIx64 "\"",
-                 group, a->group);
+        log_line(
+            LOG_ERROR, "refused",
+            "from=coordinator error=\"it is of group %016" PRIx64 ", and this agent works for %016" PRIx64
+            ": has it lost its data directory? Then stop it, and bring that back, or restore a backup. If that "
+            "group is gone for good, restart this agent\"",
+            group, a->group);
         return false;
     }
     a->group = group;
@@ -155,7 +174,8 @@ static void agent_client_gone(void *arg, const uint8_t key[KEY_SIZE])
     statements_drop(&a->statements, key);
 }
 
-/* What does not fit into memory is told again: the next PULL says that it is not known. */
+/* If memory runs out, the agent keeps its old version of the keys. The next PULL shows that, so the
+ * coordinator sends them again. */
 static void agent_clients(struct agent *a, const struct wire_work *work)
 {
     struct tx_error e;
@@ -168,8 +188,9 @@ static void agent_clients(struct agent *a, const struct wire_work *work)
         statements_begin(&a->statements);
 }
 
-/* The PULL that was answered stays open, so the next one has time, unless there is something to say: what has
- * become of this, or reports that did not fit into the newest PULL. */
+/* Whether the agent must send another PULL soon. The last one stays open after an answer, so normally the next
+ * one can wait. But the coordinator may need the results of this work, or there are reports that did not fit
+ * into the newest PULL. */
 static bool agent_has_more(const struct agent *a, const struct wire_work *work)
 {
     return work->introduce || work->keys_version != 0 || work->n_definitions > 0 ||
@@ -200,7 +221,7 @@ static void agent_met(void *arg)
 {
     struct agent *a = arg;
 
-    a->tell_resources = true; /* it would have to ask for them */
+    a->tell_resources = true; /* saves the coordinator from asking for them */
     for (size_t i = 0; i < a->n_resources; i++)
         scan_request(&a->resources[i], false);
 }
@@ -226,8 +247,9 @@ static void agent_fill(void *arg, struct wire_pull *pull)
     pull->instance = a->instance;
     pull->name = a->options.name;
     pull->address = a->options.advertise;
-    /* An unknown agent is answered at once, and asked for its resources; a known one only when there is work.
-     * So the first PULL brings the group, and nobody is sent here before that is known. */
+    /* The agent sends its resources only after it knows its group. A coordinator answers an agent that it
+     * doesn't know at once, and asks for its resources; one that it knows gets an answer only when there is
+     * work. So the first PULL brings the group, and no application is sent here before the agent knows it. */
     pull->n_resources =
         a->tell_resources && a->group != 0 && pull_connected(&a->pull) ? agent_fill_resources(a) : 0;
     pull->resources = a->told;
@@ -249,9 +271,9 @@ static void agent_sent(void *arg, const struct wire_pull *pull)
     }
 }
 
-/* time */
+/* timers */
 
-static void agent_tick_branch(struct held *h, uint64_t now)
+static void agent_tick_branch(struct agent_branch *h, uint64_t now)
 {
     char text[128];
 
@@ -262,8 +284,10 @@ static void agent_tick_branch(struct held *h, uint64_t now)
         agent_log(h, LOG_INFO, "timeout", text);
         agent_event(h, ON_TIMEOUT);
     }
-    if (h->retry_ms != 0 && now >= h->retry_ms) {
+    if (h->retry_ms != 0 && now >= h->retry_ms && agent_may_retry(h->share)) {
+        h->share->retried++;
         h->retry_ms = 0;
+        branches_resume(h);
         if (branch_on(h->state, ON_RETRY) != NULL)
             agent_event(h, ON_RETRY);
     }
@@ -273,17 +297,19 @@ static void agent_tick(uv_timer_t *timer)
 {
     struct agent *a = timer->data;
     uint64_t now = agent_now(a);
-    struct held *h, *next;
+    struct agent_branch *h, *next;
 
     if (++a->ticks % AGENT_RESOURCES_TICKS == 0)
         a->tell_resources = true;
-    HASH_ITER(hh, a->branches.table, h, next)
+    for (size_t i = 0; i < a->n_resources; i++)
+        a->resources[i].share.retried = 0;
+    DL_FOREACH_SAFE(a->branches.lists[BRANCHES_OPEN], h, next)
     {
-        if (branch_is_final(h->state) && now - h->ended_ms >= AGENT_KEEP_MS)
-            branches_remove(&a->branches, h);
-        else
-            agent_tick_branch(h, now);
+        agent_tick_branch(h, now);
     }
+    memory_rest(now);
+    if (now > AGENT_KEEP_MS)
+        branches_expire(&a->branches, now - AGENT_KEEP_MS);
     for (size_t i = 0; i < a->n_resources; i++) {
         recovery_turn(&a->resources[i]);
         scan_turn(&a->resources[i]);
@@ -309,7 +335,7 @@ static int agent_open_pull(struct agent *a, struct tx_error *e)
     return pull_open(&a->pull, &options, e);
 }
 
-/* Clear text is for a machine of one's own, and nobody uses it without being told. */
+/* Without encryption the agent may only use addresses on this machine, and it logs a warning. */
 static int agent_check_security(const struct agent_options *o, struct tx_error *e)
 {
     int rc;
@@ -373,7 +399,7 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
     uv_timer_stop(&a->tick);
     pull_close(&a->pull);
     statements_close(&a->statements);
-    a->n_open++; /* this call's own */
+    a->n_open++; /* keeps the agent alive until all resources have begun to close */
     for (size_t i = 0; i < a->n_resources; i++)
         resource_close(&a->resources[i]);
     agent_closed(a);
@@ -381,7 +407,7 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
 
 void agent_release(struct agent *a)
 {
-    struct held *h, *next;
+    struct agent_branch *h, *next;
 
     HASH_ITER(hh, a->branches.table, h, next)
     {
@@ -389,6 +415,7 @@ void agent_release(struct agent *a)
             h->resource->ops->end(h->work);
     }
     branches_release(&a->branches);
+    verdicts_release(&a->verdicts);
     outbox_release(&a->outbox);
     pull_release(&a->pull);
     statements_release(&a->statements);

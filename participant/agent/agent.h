@@ -1,15 +1,18 @@
-/* agent: the process beside the resources: executes statements of remote branches, prepares, commits and rolls
- * back as the coordinator says, and looks for branches in doubt.
+/* agent: the process that works beside the databases. It executes the statements of remote branches, prepares,
+ * commits and rolls back branches as the coordinator says, and looks for branches in doubt.
  *
- * main.c makes one. It is made of
- *   pull        the line to the coordinator that leads         outbox      what there is to report
- *   branches    the table of branches, branch the rules        statements  the application's side,
- *   clients     who may be at it                               named       and what he may execute
- *   scan        what is prepared in the resources              recovery    how far they are with it
- *   inquire     the operator's questions                   resource    opened, defined anew, closed
- *   rm          the resources
- * and agent.c and agent_branch.c bring them together: work in, events to branches, actions out. One loop, one
- * thread; nothing blocks.
+ * Its parts:
+ *   pull        the connection to the coordinator that leads
+ *   outbox      reports that wait for the coordinator
+ *   branches    the table of branches; branch has the rules
+ *   statements  applications: their statements and requests
+ *   clients     which applications may use the agent; named: which statements they may execute
+ *   scan        looks for prepared branches in the resources; recovery shows the progress
+ *   inquire     answers the operator's questions; trace: what is known of one transaction
+ *   verdicts    remembers the coordinators' decisions
+ *   resource    opens, redefines and closes a resource; rm is the interface to its database
+ * agent.c and agent_branch.c connect them: work comes in, becomes events of branches, and these lead to
+ * actions. There is one loop and one thread, and nothing blocks.
  */
 #ifndef ASSENT_AGENT_H
 #define ASSENT_AGENT_H
@@ -19,92 +22,102 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "libtx/shared/util/err.h"
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/secure/security.h"
+#include "libtx/shared/util/err.h"
 #include "libtx/shared/wire/wire.h"
-#include "participant/branches/branches.h"
 #include "participant/access/clients.h"
 #include "participant/access/named.h"
+#include "participant/agent/resource.h"
+#include "participant/agent/statements.h"
+#include "participant/branches/branches.h"
+#include "participant/branches/verdicts.h"
 #include "participant/line/outbox.h"
 #include "participant/line/pull.h"
-#include "participant/agent/resource.h"
 #include "participant/rm/rm.h"
-#include "participant/agent/statements.h"
 
 struct agent_options {
     const char *name, *coordinators;
-    const char *listen;              /* address for statements; NULL: none, recovery only */
-    const char *advertise;           /* how others reach that; as address_told() */
+    const char *listen;              /* address for statements; NULL: the agent only does recovery */
+    const char *advertise;           /* how applications reach that address; see address_told() */
     const struct security *security; /* borrowed; NULL: clear text */
-    const struct named *named;       /* borrowed; what statements are restricted to; NULL: not at all */
+    const struct named *named;       /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, scan_interval_ms;
     size_t n_resources;
     const struct agent_resource *resources;
-    /* The kinds that the registry may define (rm.h); NULL where no resource is left to it. */
+    /* Finds the kind of a resource that the registry defines (rm.h). NULL if the agent's own settings define
+     * all resources. */
     const struct rm_ops *(*find_kind)(const char *kind);
     const char *(*kinds)(void);
-    void (*ready)(void *arg); /* has reached a coordinator for the first time; NULL: nobody asks */
+    /* Called when the agent has reached a coordinator for the first time. May be NULL. */
+    void (*ready)(void *arg);
     void *ready_arg;
 };
 
 struct agent {
     uv_loop_t *loop;
     struct agent_options options;
-    uint64_t group; /* 0: no coordinator has told yet, and nothing may be touched */
+    uint64_t group; /* 0: no coordinator has named it yet, so the agent must not touch any branch */
     uint64_t instance;
     struct resource resources[RESOURCE_LIMIT];
     size_t n_resources;
-    size_t n_open; /* of their openings, those that are being closed among them */
+    size_t n_open; /* resource managers that are open or still closing */
     struct branches branches;
+    struct verdicts verdicts;
     struct outbox outbox;
     struct pull pull;
     struct statements statements;
     struct clients clients;
     uv_timer_t tick;
-    struct log_share lines; /* about branches */
+    struct log_share lines; /* limits log lines about branches */
     bool tell_resources, ready, stopping;
     unsigned ticks;
-    struct inquiry *inquiries;                 /* under way: inquire.c's */
-    struct wire_resource told[RESOURCE_LIMIT]; /* what pull_fill() lends out */
-    struct wire_report reports[REPORT_LIMIT];
+    struct agent_inquiry *inquiries;           /* under way; see inquire.c */
+    struct wire_resource told[RESOURCE_LIMIT]; /* the resources that the newest PULL names */
+    struct wire_report reports[REPORT_LIMIT];  /* the reports that it carries */
     void (*stopped)(void *arg);
     void *stopped_arg;
 };
 
-/* TX_EINVAL: options, with the remedy; TX_EREFUSED: insecure, and an address that is not this machine's;
- * TX_EIO: cannot listen; TX_ENOMEM. Then it is to be stopped and released, too, for what was opened before. */
+/* TX_EINVAL: wrong options, the message says what to write; TX_EREFUSED: clear text, but an address is not on
+ * this machine; TX_EIO: cannot listen; TX_ENOMEM. After an error the caller must still call agent_stop() and
+ * agent_release(), for what was opened before. */
 int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *options, struct tx_error *e);
-/* Rolls active branches back, leaves prepared ones, closes all handles; then calls `stopped`. */
+/* Rolls active branches back, leaves prepared ones, closes all handles, then calls `stopped`. */
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg);
-/* When the loop has ended. */
+/* Frees everything. The loop must have ended. */
 void agent_release(struct agent *a);
 
-/* For its parts */
+/* The functions below are for the agent's parts. */
 
 uint64_t agent_now(const struct agent *a);
-/* NULL: not served here, or not open. */
+/* NULL: the agent doesn't serve this resource, or it is not open. */
 struct resource *agent_resource(struct agent *a, const char *name);
-/* Moves a branch and does what that asks for, but for DO_EXEC, which is the caller's. NULL: the event is from
- * the wire and makes no sense now; nothing has changed. */
-const struct branch_rule *agent_event(struct held *h, enum branch_event event);
-/* Tells the coordinator; `h` NULL for an answer to an inquiry. */
+/* Applies an event to a branch: changes its state, and carries out the rule's actions except DO_EXEC, which is
+ * left to the caller. Returns NULL if the event came from the wire and isn't allowed in this state; then
+ * nothing has changed. */
+const struct branch_rule *agent_event(struct agent_branch *h, enum branch_event event);
+/* Whether one more branch of this resource may be retried in this tick. Thousands of branches may be stuck for
+ * the same reason. So while retries fail, only a few in each tick check whether the reason still holds. */
+bool agent_may_retry(const struct branch_share *share);
+/* Queues a report for the coordinator. If the queue is full the report is dropped, and the coordinator asks
+ * again. */
 void agent_report(struct agent *a, const struct wire_report *report);
-/* The same, where it is not open, too. */
+/* Like agent_resource(), but also returns a resource that is not open. */
 struct resource *agent_resource_named(struct agent *a, const char *name);
-/* It can be reached again: looks what is prepared, and goes on with what waited. */
+/* The resource can be reached again: scans it soon, and retries the branches that wait. */
 void agent_resource_up(struct resource *r);
-/* Rolls back what applications are at work with in it. */
+/* Rolls back the branches of this resource in which applications still work. */
 void agent_abandon(struct resource *r, const char *why);
-/* A branch in it has not come to its end. */
+/* Whether the resource has a branch that has not ended. */
 bool agent_is_busy(const struct resource *r);
-/* One of the openings is closed. */
+/* A resource manager has finished closing. */
 void agent_closed(struct agent *a);
-/* Resources' state has changed: the next PULL tells. */
+/* The state of a resource has changed: reports all resources with the next PULL. */
 void agent_tell_resources(struct agent *a);
-/* One line about a branch; no more than a few a second, but for LOG_DEBUG. */
-void agent_log(const struct held *h, enum log_level level, const char *event, const char *text);
-/* A work's connection broke. */
+/* Writes a log line about a branch. Apart from LOG_DEBUG, only a few lines a second are written. */
+void agent_log(const struct agent_branch *h, enum log_level level, const char *event, const char *text);
+/* The work of a branch is lost, usually because its connection broke. `arg` is the struct agent_branch. */
 void agent_work_lost(void *arg, const char *why);
 
 #endif

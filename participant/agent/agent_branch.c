@@ -1,9 +1,9 @@
-/* agent_branch: what becomes of one branch: its events, what they ask of its resource, and the answers. See
- * agent.h.
- */
+/* agent_branch: applies events to one branch, asks its resource for what the rules say, and handles the
+ * answers. See agent.h. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "libtx/shared/log/crash.h"
 #include "participant/agent/agent.h"
@@ -11,13 +11,15 @@
 enum {
     AGENT_BACKOFF_MS = 100,
     AGENT_BACKOFF_MAX_MS = 5000,
+    AGENT_RETRIES = 1024,  /* how many branches of a resource are retried in one tick */
+    AGENT_FAILING_MAX = 8, /* how often that number is halved, at most, while retries fail */
 };
 
-/* what a branch's rules ask for */
+/* actions of the rules */
 
 static void agent_answered(void *arg, const struct rm_answer *answer);
 
-static void agent_tell(struct held *h, int kind, const char *text)
+static void agent_tell(struct agent_branch *h, int kind, const char *text)
 {
     struct wire_report report = {.kind = (uint8_t)kind,
                                  .id = h->key.id,
@@ -32,18 +34,9 @@ static void agent_tell(struct held *h, int kind, const char *text)
     agent_report(h->agent, &report);
 }
 
-/* For a value between double quotes in a log line. */
-static const char *agent_quote(const char *text, char out[TEXT_LIMIT + 1])
+void agent_log(const struct agent_branch *h, enum log_level level, const char *event, const char *text)
 {
-    snprintf(out, TEXT_LIMIT + 1, "%s", text == NULL ? "" : text);
-    for (char *p = out; *p != '\0'; p++)
-        *p = *p == '"' ? '\'' : *p;
-    return out;
-}
-
-void agent_log(const struct held *h, enum log_level level, const char *event, const char *text)
-{
-    char id[TXID_TEXT_SIZE], quoted[TEXT_LIMIT + 1], count[32] = "";
+    char id[TXID_TEXT_SIZE], count[32] = "";
     struct log_share *lines = &h->agent->lines;
 
     if (level != LOG_DEBUG && !log_share_take(lines, agent_now(h->agent)))
@@ -54,11 +47,10 @@ void agent_log(const struct held *h, enum log_level level, const char *event, co
     }
     txid_format(&h->key.id, id);
     log_line(level, event, "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\"", id,
-             (unsigned)h->key.number, h->resource->name, branch_state_name(h->state), count,
-             agent_quote(text, quoted));
+             (unsigned)h->key.number, h->resource->name, branch_state_name(h->state), count, text);
 }
 
-static void agent_tell_stuck(struct held *h)
+static void agent_tell_stuck(struct agent_branch *h)
 {
     if (h->stuck != NULL && h->text != NULL && strcmp(h->stuck, h->text) == 0)
         return;
@@ -67,7 +59,7 @@ static void agent_tell_stuck(struct held *h)
     agent_tell(h, REPORT_STUCK, h->text);
 }
 
-static void agent_retry_later(struct held *h)
+static void agent_retry_later(struct agent_branch *h)
 {
     unsigned twice = h->backoff_ms * 2;
 
@@ -75,14 +67,15 @@ static void agent_retry_later(struct held *h)
     if (h->backoff_ms > AGENT_BACKOFF_MAX_MS)
         h->backoff_ms = AGENT_BACKOFF_MAX_MS;
     h->retry_ms = agent_now(h->agent) + h->backoff_ms;
+    branches_pause(h);
 }
 
-/* What concerns prepared work, by its gid. */
-static void agent_do_by_gid(struct held *h, unsigned actions)
+/* Carries out the actions that name the branch by its gid. */
+static void agent_do_by_gid(struct agent_branch *h, unsigned actions)
 {
     const struct rm_ops *ops = h->resource->ops;
     char gid[GID_SIZE];
-    struct rm_finish f = {gid, h->proof, h->by_application};
+    struct rm_finish f = {gid, h->proof, h->by_application, h->statements != NULL};
     struct rm_look l = {gid, h->work, (actions & DO_SETTLE) != 0 ? h->backend : NULL};
 
     gid_format(&h->key.id, (unsigned)h->key.number, gid);
@@ -100,7 +93,7 @@ static void agent_do_by_gid(struct held *h, unsigned actions)
     }
 }
 
-static void agent_do(struct held *h, unsigned actions)
+static void agent_do(struct agent_branch *h, unsigned actions)
 {
     if ((actions & (DO_PREPARE | DO_LOOK | DO_SETTLE | DO_COMMIT | DO_ROLLBACK)) != 0)
         agent_do_by_gid(h, actions);
@@ -124,14 +117,14 @@ static void agent_do(struct held *h, unsigned actions)
         statements_answer(h);
 }
 
-/* States in which a work's connection, or the memory of it, is still needed. */
-static bool agent_works(enum branch_state s)
+/* Whether a branch in this state still needs its work: the connection, or what it remembers. */
+static bool agent_works(enum agent_branch_state s)
 {
     return s == AT_ACTIVE || s == AT_LEAVING || s == AT_DOUBLE || s == AT_ONE_PHASE || s == AT_PREPARING ||
            s == AT_LOOKING || s == AT_ROLLBACK_PENDING || s == AT_COMMIT_PENDING;
 }
 
-static void agent_entered(struct held *h, enum branch_state before)
+static void agent_entered(struct agent_branch *h, enum agent_branch_state before)
 {
     if (h->work != NULL && !agent_works(h->state)) {
         h->resource->ops->end(h->work);
@@ -139,13 +132,15 @@ static void agent_entered(struct held *h, enum branch_state before)
     }
     if (h->state == before)
         return;
+    branches_moved(&h->agent->branches, h);
     h->seen_ms = agent_now(h->agent);
     h->retry_ms = h->retry_ms == 0 ? 0 : agent_now(h->agent);
     if (!branch_is_final(h->state))
         return;
     h->ended_ms = agent_now(h->agent);
     h->backoff_ms = 0;
-    if (h->state == AT_UNSETTLED) /* asked again, it is not to tell the same reason again */
+    /* Keeps the reason, so that it is not reported again when settling is tried again. */
+    if (h->state == AT_UNSETTLED)
         return;
     if (h->stuck != NULL)
         agent_log(h, LOG_INFO, "unstuck", h->text);
@@ -154,14 +149,14 @@ static void agent_entered(struct held *h, enum branch_state before)
         agent_log(h, LOG_WARN, "heuristic", h->text);
 }
 
-const struct branch_rule *agent_event(struct held *h, enum branch_event event)
+const struct branch_rule *agent_event(struct agent_branch *h, enum branch_event event)
 {
     const struct branch_rule *rule = branch_on(h->state, event);
-    enum branch_state before = h->state;
+    enum agent_branch_state before = h->state;
 
     if (rule == NULL) {
         assert(branch_event_is_foreign(event));
-        if (event <= ON_WORK_SETTLE) /* an application is told, and not logged */
+        if (event <= ON_WORK_SETTLE) /* applications get an error instead */
             agent_log(h, LOG_WARN, "refused", branch_event_name(event));
         return NULL;
     }
@@ -176,9 +171,9 @@ const struct branch_rule *agent_event(struct held *h, enum branch_event event)
 
 /* answers of the resources */
 
-static void agent_crash_points(const struct held *h, enum rm_outcome outcome)
+static void agent_crash_points(const struct agent_branch *h, enum rm_outcome outcome)
 {
-    enum branch_state s = h->state;
+    enum agent_branch_state s = h->state;
 
     if (s == AT_SETTLING)
         crash_point(CRASH_AGENT_SETTLING);
@@ -192,21 +187,34 @@ static void agent_crash_points(const struct held *h, enum rm_outcome outcome)
         crash_point(CRASH_AGENT_ROLLED_BACK);
 }
 
-/* Why a branch that was looked for is not prepared. Where it was to be prepared here, what that said is nearer
- * to the cause. */
-static const char *agent_looked_text(const struct held *h, const struct rm_answer *answer)
+/* Why a branch that the agent looked for is not prepared. If the agent itself tried to prepare it, the text of
+ * that attempt is closer to the cause. */
+static const char *agent_looked_text(const struct agent_branch *h, const struct rm_answer *answer)
 {
     if (h->text == NULL && answer->outcome == RM_NOT_FOUND)
         return "the agent was restarted, or rolled the branch back; its work is lost";
     return h->text;
 }
 
-static void agent_note_text(struct held *h, const struct rm_answer *answer)
+static void agent_note_text(struct agent_branch *h, const struct rm_answer *answer)
 {
     const char *text = h->state == AT_LOOKING ? agent_looked_text(h, answer) : answer->text;
 
     if (text != h->text && (h->state != AT_LEAVING || answer->outcome != RM_DONE))
         branches_set(&h->text, text);
+}
+
+bool agent_may_retry(const struct branch_share *share)
+{
+    return share->retried < (unsigned)AGENT_RETRIES >> share->failing;
+}
+
+static void agent_pace_retries(struct branch_share *share, enum rm_outcome outcome)
+{
+    if (outcome == RM_FAILED && share->failing < AGENT_FAILING_MAX)
+        share->failing++;
+    else if (outcome == RM_DONE && share->failing > 0)
+        share->failing--;
 }
 
 static void agent_answered(void *arg, const struct rm_answer *answer)
@@ -222,10 +230,11 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
         [RM_UNKNOWN] = ON_UNKNOWN,
         [RM_FAILED] = ON_FAILED,
     };
-    struct held *h = arg;
+    struct agent_branch *h = arg;
 
     if (h->agent->stopping)
         return;
+    agent_pace_retries(h->share, answer->outcome);
     agent_crash_points(h, answer->outcome);
     if (answer->proof != NULL)
         branches_set(&h->proof, answer->proof);
@@ -235,7 +244,7 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
 
 void agent_work_lost(void *arg, const char *why)
 {
-    struct held *h = arg;
+    struct agent_branch *h = arg;
 
     if (h->agent->stopping || h->state != AT_ACTIVE)
         return;
@@ -245,10 +254,10 @@ void agent_work_lost(void *arg, const char *why)
 
 void agent_resource_up(struct resource *r)
 {
-    struct held *h, *next;
+    struct agent_branch *h;
 
     scan_request(r, true);
-    HASH_ITER(hh, r->agent->branches.table, h, next)
+    DL_FOREACH(r->agent->branches.lists[BRANCHES_OPEN], h)
     {
         if (h->resource == r && h->retry_ms != 0)
             h->retry_ms = agent_now(r->agent);
@@ -257,9 +266,9 @@ void agent_resource_up(struct resource *r)
 
 void agent_abandon(struct resource *r, const char *why)
 {
-    struct held *h, *next;
+    struct agent_branch *h, *next;
 
-    HASH_ITER(hh, r->agent->branches.table, h, next)
+    DL_FOREACH_SAFE(r->agent->branches.lists[BRANCHES_OPEN], h, next)
     {
         if (h->resource != r || h->state != AT_ACTIVE)
             continue;
@@ -270,11 +279,5 @@ void agent_abandon(struct resource *r, const char *why)
 
 bool agent_is_busy(const struct resource *r)
 {
-    const struct held *h;
-
-    for (h = r->agent->branches.table; h != NULL; h = h->hh.next) {
-        if (h->resource == r && !branch_is_final(h->state))
-            return true;
-    }
-    return false;
+    return r->share.n > 0;
 }

@@ -1,4 +1,4 @@
-/* inquire: see inquire.h. Called by agent.c. */
+/* inquire: see inquire.h. */
 #include "participant/agent/inquire.h"
 
 #include <cjson/cJSON.h>
@@ -9,16 +9,19 @@
 #include <sys/random.h>
 #include <utlist.h>
 
+#include "libtx/shared/util/json.h"
 #include "participant/agent/agent.h"
 
 enum { INQUIRIES_LIMIT = 64 };
 
-struct inquiry {
-    struct inquiry *prev, *next; /* agent.inquiries */
+struct agent_inquiry {
+    struct agent_inquiry *prev, *next; /* in agent->inquiries */
     struct agent *agent;
-    struct txid id; /* id.sequence numbers the inquiry */
+    struct txid id; /* id.sequence is the inquiry's number */
     char resource[NAME_LIMIT + 1];
     bool diagnose;
+    const char *member; /* the name of a text in the answer, see inquire_text() */
+    uint64_t scan;      /* waits for the end of this scan or a later one; 0: for none */
 };
 
 static void inquire_answer(struct agent *a, const struct txid *id, const char *resource, const char *json)
@@ -28,7 +31,7 @@ static void inquire_answer(struct agent *a, const struct txid *id, const char *r
     agent_report(a, &report);
 }
 
-/* The resource's JSON (consumed; may be NULL) with its name, or the error. */
+/* Answers with the resource's JSON and name, or with the error. Frees `o`, which may be NULL. */
 static void inquire_tell(struct agent *a, const struct txid *id, const char *resource, cJSON *o,
                          const char *error)
 {
@@ -48,7 +51,7 @@ static void inquire_tell(struct agent *a, const struct txid *id, const char *res
     free(json);
 }
 
-/* What the scan knows and the resource cannot: which names are no branches'. */
+/* Adds what only the scan knows: names that look like this group's, but belong to no branch. */
 static void inquire_add_strange(struct agent *a, const char *name, cJSON *o)
 {
     const struct resource *r = agent_resource(a, name);
@@ -74,8 +77,8 @@ static void inquire_add_strange(struct agent *a, const char *name, cJSON *o)
 
 static void inquire_done(void *arg, const char *json, const char *error)
 {
-    struct inquiry *q = arg;
-    cJSON *o = json == NULL ? NULL : cJSON_Parse(json);
+    struct agent_inquiry *q = arg;
+    cJSON *o = json == NULL ? NULL : json_parse(json);
 
     DL_DELETE(q->agent->inquiries, q);
     if (q->diagnose)
@@ -84,10 +87,10 @@ static void inquire_done(void *arg, const char *json, const char *error)
     free(q);
 }
 
-/* The coordinator asks again while it has no answer. */
+/* The coordinator repeats a question until it has an answer. */
 static bool inquiry_known(const struct agent *a, const struct txid *id)
 {
-    const struct inquiry *q;
+    const struct agent_inquiry *q;
 
     DL_FOREACH(a->inquiries, q)
     {
@@ -97,13 +100,24 @@ static bool inquiry_known(const struct agent *a, const struct txid *id)
     return false;
 }
 
-static struct inquiry *inquiry_new(struct agent *a, const struct txid *id, const struct resource *r)
+/* A resource may have as many open questions as it leaves free for all others, so that one that doesn't answer
+ * can't block them. */
+static bool inquiry_has_room(const struct agent *a, const struct resource *r)
 {
-    struct inquiry *q;
-    size_t n;
+    const struct agent_inquiry *q;
+    size_t n = 0, n_of_resource = 0;
 
-    DL_COUNT(a->inquiries, q, n);
-    q = n < INQUIRIES_LIMIT ? calloc(1, sizeof *q) : NULL;
+    DL_FOREACH(a->inquiries, q)
+    {
+        n++;
+        n_of_resource += strcmp(q->resource, r->name) == 0;
+    }
+    return n_of_resource < INQUIRIES_LIMIT - n;
+}
+
+static struct agent_inquiry *inquiry_new(struct agent *a, const struct txid *id, const struct resource *r)
+{
+    struct agent_inquiry *q = inquiry_has_room(a, r) ? calloc(1, sizeof *q) : NULL;
 
     if (q == NULL) {
         inquire_tell(a, id, r->name, NULL, "the agent is busy; ask again");
@@ -122,7 +136,7 @@ static void inquire_branch(struct agent *a, const struct txid *id, struct resour
     const cJSON *number = cJSON_GetObjectItem(question, "branch");
     char gid[GID_SIZE];
     struct txid branch;
-    struct inquiry *q;
+    struct agent_inquiry *q;
 
     if (!txid_parse(text, &branch) || !cJSON_IsNumber(number) || number->valueint < 1 ||
         number->valueint > UINT16_MAX) {
@@ -136,11 +150,51 @@ static void inquire_branch(struct agent *a, const struct txid *id, struct resour
     r->ops->inspect(r->rm, gid, inquire_done, q);
 }
 
-static void inquire_resource(struct agent *a, const struct txid *id, struct resource *r)
+static void inquire_trace(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    struct txid transaction;
+    struct agent_inquiry *q;
+
+    if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
+        inquire_tell(a, id, r->name, NULL, "not a transaction");
+    else if ((q = inquiry_new(a, id, r)) != NULL)
+        trace(r, &transaction, inquire_done, q);
+}
+
+/* The scan's results are reported before the answer, so the coordinator has them when the answer comes. */
+static void inquire_scan(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    struct agent_inquiry *q;
+
+    (void)question;
+    if (!r->up) {
+        inquire_tell(a, id, r->name, NULL, r->error);
+        return;
+    }
+    q = inquiry_new(a, id, r);
+    if (q == NULL)
+        return;
+    q->scan = r->scan.begun + 1;
+    scan_request(r, true);
+}
+
+void inquire_scanned(struct resource *r, bool complete)
+{
+    struct agent_inquiry *q, *next;
+
+    DL_FOREACH_SAFE(r->agent->inquiries, q, next)
+    {
+        if (q->scan != 0 && (q->scan <= r->scan.begun || !r->up) && strcmp(q->resource, r->name) == 0)
+            inquire_done(q, complete ? "{}" : NULL, "what is prepared there cannot be read now");
+    }
+}
+
+static void inquire_resource(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     char prefix[GID_SIZE];
-    struct inquiry *q = inquiry_new(a, id, r);
+    struct agent_inquiry *q = inquiry_new(a, id, r);
 
+    (void)question;
     if (q == NULL)
         return;
     q->diagnose = true;
@@ -148,7 +202,7 @@ static void inquire_resource(struct agent *a, const struct txid *id, struct reso
     r->ops->diagnose(r->rm, prefix, inquire_done, q);
 }
 
-/* Of a resource that is not open there is only one thing to tell. */
+/* For a resource that is not open, the only result is what is wrong with its definition. */
 static void inquire_unopened(struct agent *a, const struct txid *id, const struct resource *r)
 {
     cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
@@ -162,12 +216,13 @@ static void inquire_unopened(struct agent *a, const struct txid *id, const struc
     inquire_tell(a, id, r->name, o, NULL);
 }
 
-static void inquire_test(struct agent *a, const struct txid *id, struct resource *r)
+static void inquire_test(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct txid trial = {.group = a->group, .session = 1, .sequence = TXID_TRIAL};
     char gid[GID_SIZE];
-    struct inquiry *q;
+    struct agent_inquiry *q;
 
+    (void)question;
     if (r->rm == NULL) {
         inquire_unopened(a, id, r);
     } else if (r->ops->test == NULL) {
@@ -180,32 +235,83 @@ static void inquire_test(struct agent *a, const struct txid *id, struct resource
     }
 }
 
-static struct resource *inquire_about(struct agent *a, const char *name)
+static void text_done(void *arg, const char *text, const char *error)
 {
-    return name == NULL ? NULL : agent_resource_named(a, name);
+    struct agent_inquiry *q = arg;
+    cJSON *o = cJSON_CreateObject();
+
+    DL_DELETE(q->agent->inquiries, q);
+    if (text != NULL)
+        cJSON_AddStringToObject(o, q->member, text);
+    inquire_tell(q->agent, &q->id, q->resource, o, error);
+    free(q);
+}
+
+/* Asks the resource for a text. `ask` is the operation; NULL: this kind has none. */
+static void inquire_text(struct agent *a, const struct txid *id, struct resource *r, const char *member,
+                         void (*ask)(struct rm *rm, rm_text_cb done, void *arg))
+{
+    struct agent_inquiry *q;
+
+    if (ask == NULL) {
+        inquire_tell(a, id, r->name, NULL, "this kind cannot tell");
+    } else if ((q = inquiry_new(a, id, r)) != NULL) {
+        q->member = member;
+        ask(r->rm, text_done, q);
+    }
+}
+
+static void inquire_identity(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    (void)question;
+    inquire_text(a, id, r, "identity", r->ops->identify);
+}
+
+static void inquire_moment(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    (void)question;
+    inquire_text(a, id, r, "moment", r->ops->moment);
+}
+
+/* Each question has a member of its own, by which the agent recognises it. */
+struct question {
+    const char *name;
+    const char *resource; /* the member that names the resource */
+    bool unopened;        /* can also be answered if the resource is not open */
+    void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question);
+};
+
+static const struct question questions[] = {
+    {"inspect", "resource", false, inquire_branch},
+    {"trace", "resource", false, inquire_trace},
+    {"scan", "scan", false, inquire_scan},
+    {"diagnose", "diagnose", false, inquire_resource},
+    {"identify", "identify", false, inquire_identity},
+    {"moment", "moment", false, inquire_moment},
+    {"test", "test", true, inquire_test},
+};
+
+static const struct question *question_find(const cJSON *question)
+{
+    for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
+        if (cJSON_IsString(cJSON_GetObjectItem(question, questions[i].name)))
+            return &questions[i];
+    }
+    return NULL;
 }
 
 static void inquire_question(struct agent *a, const struct wire_work_item *item, const cJSON *question)
 {
-    const char *inspect = cJSON_GetStringValue(cJSON_GetObjectItem(question, "inspect"));
-    const char *diagnose = cJSON_GetStringValue(cJSON_GetObjectItem(question, "diagnose"));
-    const char *test = cJSON_GetStringValue(cJSON_GetObjectItem(question, "test"));
-    const char *name = diagnose != NULL ? diagnose : test;
-    struct resource *r;
+    const struct question *q = question_find(question);
+    const char *name = q == NULL ? NULL : cJSON_GetStringValue(cJSON_GetObjectItem(question, q->resource));
+    struct resource *r = name == NULL ? NULL : agent_resource_named(a, name);
 
-    if (name == NULL)
-        name = cJSON_GetStringValue(cJSON_GetObjectItem(question, "resource"));
-    r = inquire_about(a, name);
-    if (inspect == NULL && diagnose == NULL && test == NULL)
+    if (q == NULL)
         inquire_tell(a, &item->id, item->resource, NULL, "the agent does not understand the question");
-    else if (r == NULL || (test == NULL && r->rm == NULL))
+    else if (r == NULL || (!q->unopened && r->rm == NULL))
         inquire_tell(a, &item->id, item->resource, NULL, "the agent does not serve this resource");
-    else if (test != NULL)
-        inquire_test(a, &item->id, r);
-    else if (inspect != NULL)
-        inquire_branch(a, &item->id, r, question);
     else
-        inquire_resource(a, &item->id, r);
+        q->answer(a, &item->id, r, question);
 }
 
 void inquire(struct agent *a, const struct wire_work_item *item)

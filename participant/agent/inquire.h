@@ -1,14 +1,32 @@
-/* inquire: the operator's questions (WORK_INQUIRE), passed on to the resource; the answer is a report.
- *   {"inspect": "<transaction>", "branch": n, "resource": "…"}   {"diagnose": "<resource>"}
- * What cannot be answered is answered with {"error": "…"}.
- */
+/* inquire: passes the operator's questions (WORK_INQUIRE) on to the resource. The answer is a report. The
+ * questions are
+ *   {"inspect": "<transaction>", "branch": n, "resource": "…"}   one branch, its locks, and who waits for it
+ *   {"trace": "<transaction>", "resource": "…"}                  see trace()
+ *   {"scan": "<resource>"}       answered when all prepared branches have been reported
+ *   {"diagnose": "<resource>"}   the resource's problems
+ *   {"test": "<resource>"}, {"identify": "<resource>"}, {"moment": "<resource>"}   see struct rm_ops
+ * If something fails, the answer is {"error": "…"}. */
 #ifndef ASSENT_INQUIRE_H
 #define ASSENT_INQUIRE_H
 
+#include <stdbool.h>
+
 #include "libtx/shared/wire/wire.h"
+#include "participant/rm/rm.h"
 
 struct agent;
+struct resource;
 
 void inquire(struct agent *a, const struct wire_work_item *item);
+/* A scan has ended, or the resource is down and no scan will end. Answers the questions that wait for it. */
+void inquire_scanned(struct resource *r, bool complete);
+
+/* Reports what a resource and this agent know of one transaction, in all its branches there. If the group has
+ * lost its decision, nothing else is left to go by:
+ *   {"prepared": [numbers], "committed": [numbers], "begun": [numbers], "told": "commit" | "abort"}
+ * `committed` are the branches that the resource can prove to be committed, `begun` those that applications
+ * began at this agent. `told` is the decision that a coordinator sent to this agent, for any branch of the
+ * transaction; it is missing if none came, or too long ago. The resource must be open. */
+void trace(struct resource *r, const struct txid *id, rm_json_cb done, void *arg);
 
 #endif

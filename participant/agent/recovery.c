@@ -7,7 +7,6 @@
 #include "participant/agent/agent.h"
 
 enum {
-    RECOVERY_LOOK_MS = 1000,
     RECOVERY_LOG_MS = 5000,
 };
 
@@ -34,6 +33,7 @@ static void recovery_begin(struct resource *r, uint32_t in_doubt, uint64_t oldes
 
     r->recovery = (struct recovery){.running = true,
                                     .looking = r->recovery.looking,
+                                    .asked_ms = r->recovery.asked_ms,
                                     .moves = true,
                                     .found = in_doubt,
                                     .remaining = in_doubt,
@@ -47,7 +47,7 @@ static void recovery_end(struct resource *r)
     struct recovery *v = &r->recovery;
 
     recovery_log(r, "ends", recovery_rate(v->found, agent_now(r->agent) - v->began_ms), 0);
-    *v = (struct recovery){.looking = v->looking};
+    *v = (struct recovery){.looking = v->looking, .asked_ms = v->asked_ms};
 }
 
 void recovery_seen(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms)
@@ -78,6 +78,7 @@ static void recovery_looked(void *arg, const struct rm_list *list)
     struct resource *r = arg;
 
     r->recovery.looking = false;
+    r->scan.look_ms = agent_now(r->agent) - r->recovery.asked_ms;
     if (list->n >= 0 && !r->agent->stopping)
         scan_seen(r, list);
 }
@@ -86,9 +87,9 @@ void recovery_turn(struct resource *r)
 {
     struct recovery *v = &r->recovery;
 
-    if (!v->running || !v->moves || v->looking || !r->up ||
-        agent_now(r->agent) - v->looked_ms < RECOVERY_LOOK_MS)
+    if (!v->running || !v->moves || v->looking || !r->up || !scan_may_look(r, v->looked_ms))
         return;
     v->looking = true;
+    v->asked_ms = agent_now(r->agent);
     scan_list(r, "", 1, recovery_looked);
 }

@@ -7,26 +7,16 @@
 
 #include "libtx/shared/log/log.h"
 #include "participant/agent/agent.h"
+#include "participant/agent/inquire.h"
 
 struct opened {
     struct resource *resource;
-    bool current; /* not being closed; what it still tells is not heard */
+    bool current; /* false: it is being closed, and its status is ignored */
 };
-
-/* For a value between double quotes in a log line. */
-static const char *resource_quote(const char *text, char out[TEXT_LIMIT + 1])
-{
-    snprintf(out, TEXT_LIMIT + 1, "%s", text);
-    for (char *p = out; *p != '\0'; p++)
-        *p = *p == '"' ? '\'' : *p;
-    return out;
-}
 
 static void resource_log(const struct resource *r, enum log_level level, const char *state, const char *error)
 {
-    char quoted[TEXT_LIMIT + 1];
-
-    log_line(level, "resource", "name=%s state=%s error=\"%s\"", r->name, state, resource_quote(error, quoted));
+    log_line(level, "resource", "name=%s state=%s error=\"%s\"", r->name, state, error);
 }
 
 /* opening and closing */
@@ -44,6 +34,8 @@ static void resource_status(void *arg, bool up, const char *error)
     agent_tell_resources(r->agent);
     if (up)
         agent_resource_up(r);
+    else
+        inquire_scanned(r, false);
 }
 
 static void resource_closed(void *arg)
@@ -55,7 +47,7 @@ static void resource_closed(void *arg)
     agent_closed(a);
 }
 
-/* What it had is the caller's to close. On an error nothing has changed. */
+/* Opens a new resource manager. The caller must close the old one. After an error nothing has changed. */
 static int resource_begin(struct resource *r, const struct agent_resource *from, struct tx_error *e)
 {
     struct opened *o = calloc(1, sizeof *o);
@@ -109,12 +101,13 @@ void resource_close(struct resource *r)
         return;
     r->rm = NULL;
     r->up = false;
+    inquire_scanned(r, false);
     resource_end(r->ops, rm, r->opened);
 }
 
 /* definitions */
 
-/* Says what is wrong, in the log and to the coordinator; nothing where it was said before. */
+/* Notes what is wrong with the definition, for the coordinator, and logs it unless it is the same as before. */
 static void resource_problem(struct resource *r, const char *problem)
 {
     if (strcmp(r->problem, problem) == 0)
@@ -151,7 +144,8 @@ static void resource_undefine(struct resource *r)
     resource_problem(r, text);
 }
 
-/* Its own configuration counts; but not for what the registry knows as something else. */
+/* The agent's own configuration takes precedence. But if the registry has the resource as another kind, the
+ * agent gets no work for it. */
 static void resource_disagree(struct resource *r, const struct wire_definition *d)
 {
     char text[TEXT_LIMIT + 1];
@@ -177,7 +171,8 @@ static int resource_reopen(struct resource *r, const struct rm_ops *ops, const c
     return rc;
 }
 
-/* True: it is as the definition says, or cannot become so. */
+/* Returns true if the resource now follows the definition, or never can. False: the old one must be finished
+ * first. */
 static bool resource_follow(struct resource *r, const struct wire_definition *d)
 {
     const struct rm_ops *ops = r->agent->options.find_kind(d->kind);
@@ -185,7 +180,8 @@ static bool resource_follow(struct resource *r, const struct wire_definition *d)
     struct tx_error e;
 
     if (r->rm != NULL && (ops == NULL || ops != r->ops)) {
-        resource_leave(r); /* it was removed and added as something else; first the old one is to be finished */
+        /* It was removed, and added again as another kind. The old one must be finished first. */
+        resource_leave(r);
         return false;
     }
     r->leaving = false;
@@ -213,7 +209,7 @@ void resource_define(struct resource *r, const struct wire_definition *d)
     else
         done = resource_follow(r, d);
     if (!done)
-        return; /* it is told again by and by */
+        return; /* the coordinator will send the definition again */
     r->definition = d->mark;
     agent_tell_resources(r->agent);
 }
@@ -232,7 +228,7 @@ void resource_turn(struct resource *r)
     agent_tell_resources(r->agent);
 }
 
-/* telling */
+/* state for the coordinator */
 
 struct wire_resource resource_state(const struct resource *r)
 {

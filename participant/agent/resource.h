@@ -1,11 +1,11 @@
-/* resource: one resource that the agent serves: opened as the agent's own configuration says, or as the
- * registry defines it; opened anew when that changes, and closed when it is removed.
+/* resource: one resource that the agent serves. It is defined either in the agent's own configuration or in the
+ * registry. If the registry's definition changes, the agent opens the resource anew; if the definition is
+ * removed, the agent closes it.
  *
- * Definitions come with WORK (agent.c). One that can't be used changes nothing: what was open stays so. An open
- * one is replaced by a new one first and closed then, so that prepared branches always have one to be finished
- * in; works in the old one are rolled back as where a connection breaks. A resource that is taken off the
- * registry stays open until nothing of the group is prepared in it, for nobody else would finish that. Called
- * by agent.c; calls rm's open() and close(), scan.c and recovery.c.
+ * Definitions come with WORK. If a new one can't be used, the resource stays open as it was. Otherwise the
+ * agent opens the new one before it closes the old one, so that prepared branches can always be finished. Work
+ * in the old one is rolled back, as if the connection had broken. A resource that was removed from the registry
+ * stays open until no branch of this group is prepared in it, because nobody else would finish those branches.
  */
 #ifndef ASSENT_RESOURCE_H
 #define ASSENT_RESOURCE_H
@@ -15,51 +15,54 @@
 #include <stdint.h>
 
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/wire/wire.h"
 #include "libtx/shared/util/words.h"
+#include "libtx/shared/wire/wire.h"
 #include "participant/agent/recovery.h"
-#include "participant/rm/rm.h"
 #include "participant/agent/scan.h"
+#include "participant/branches/branches.h"
+#include "participant/rm/rm.h"
 
 struct agent;
 
-/* A resource to serve. What is pointed to is borrowed until the end. */
+/* A resource to serve. Its pointers are borrowed until the agent has stopped. */
 struct agent_resource {
     const char *name;
-    const struct rm_ops *ops; /* NULL: the registry defines it */
-    const char *settings;     /* as the operator wrote them; or NULL, */
-    void *context;            /* where the kind takes this */
+    const struct rm_ops *ops; /* NULL: the registry defines the resource */
+    const char *settings;     /* as the operator wrote them; NULL if the kind takes `context` */
+    void *context;            /* for kinds that take no settings */
 };
 
-/* One opening of it. */
+/* An opened resource manager. An old one may still be closing while the resource has a new one. */
 struct opened;
 
 struct resource {
     struct agent *agent;
     char name[NAME_LIMIT + 1];
     bool by_registry;
-    const struct rm_ops *ops; /* as it was opened last; NULL: never */
+    const struct rm_ops *ops; /* of the newest resource manager; NULL: none was ever opened */
     struct rm *rm;            /* NULL: not open */
     struct opened *opened;
     bool up;
-    bool leaving;                 /* taken off the registry, and not closed yet */
+    bool leaving;                 /* removed from the registry, but not closed yet */
     char error[TEXT_LIMIT + 1];   /* why it is down */
     char problem[TEXT_LIMIT + 1]; /* what is wrong with its definition; "": nothing */
-    uint64_t definition;          /* the mark of what the registry said last; 0: nothing yet */
+    uint64_t definition;          /* mark of the newest definition in the registry; 0: none came yet */
+    struct branch_share share;    /* its part of the table of branches */
+    unsigned asked;               /* FINISH_STATUS requests under way */
     struct scan scan;
     struct recovery recovery;
 };
 
-/* Opens it, or where the registry defines it waits for that. TX_EINVAL: settings, with the remedy; TX_ENOMEM.
- */
+/* Opens the resource, or waits until the registry defines it. TX_EINVAL: wrong settings, the message says what
+ * to write; TX_ENOMEM. */
 int resource_open(struct resource *r, struct agent *a, const struct agent_resource *from, struct tx_error *e);
-/* What the registry says of it. */
+/* Takes the registry's definition. */
 void resource_define(struct resource *r, const struct wire_definition *d);
-/* Closes it where it is leaving and nothing is prepared in it. */
+/* Closes a resource that was removed from the registry, as soon as nothing is prepared in it. */
 void resource_turn(struct resource *r);
-/* What the coordinator is told of it; borrowed until it changes. */
+/* The state that the agent reports to the coordinator. Its strings are borrowed until the state changes. */
 struct wire_resource resource_state(const struct resource *r);
-/* The agent stops: closes it; agent_closed() follows where it was open. */
+/* Closes the resource. If it was open, agent_closed() follows. */
 void resource_close(struct resource *r);
 
 #endif

@@ -4,14 +4,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "libtx/shared/log/crash.h"
 #include "libtx/shared/log/log.h"
 #include "participant/agent/agent.h"
+#include "participant/agent/inquire.h"
 
 enum {
     SCAN_PAGE = 8 * REPORT_LIMIT,
     SCAN_RETRY_MS = 1000,
+    SCAN_LOOK_MS = 1000,  /* shortest pause between two looks at a busy resource */
+    SCAN_LOOK_TIMES = 20, /* the pause is also at least so many times as long as a look takes */
+    SCAN_IDLE = 64,       /* a resource with fewer branches under way is not busy */
 };
 
 static void scan_page(void *arg, const struct rm_list *list);
@@ -28,6 +33,22 @@ void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb
 
     snprintf(prefix, sizeof prefix, GID_PREFIX "%016" PRIx64 "-", r->agent->group);
     r->ops->list(r->rm, prefix, after, limit, done, r);
+}
+
+bool scan_may_look(const struct resource *r, uint64_t last_ms)
+{
+    uint64_t pause = SCAN_LOOK_TIMES * r->scan.look_ms;
+
+    return agent_now(r->agent) - last_ms >= (pause > SCAN_LOOK_MS ? pause : SCAN_LOOK_MS);
+}
+
+static bool scan_may_go_on(const struct resource *r)
+{
+    bool idle = r->share.n - r->share.n_paused < SCAN_IDLE;
+
+    /* due: somebody waits for the next scan, so this one must end soon. */
+    return r->agent->outbox.received >= r->scan.mark &&
+           (idle || r->scan.due || scan_may_look(r, r->scan.asked_ms));
 }
 
 static void scan_ask(struct resource *r)
@@ -60,7 +81,7 @@ static void scan_report(struct resource *r, const struct txid *id, uint16_t bran
     agent_report(r->agent, &report);
 }
 
-/* The agent leaves it alone, and somebody has to know of it. */
+/* The agent leaves this prepared transaction alone, so it must tell the operator about it. */
 static void scan_see_strange(struct scan_strange *s, const struct rm_found *f)
 {
     size_t n = strlen(s->text);
@@ -71,13 +92,13 @@ static void scan_see_strange(struct scan_strange *s, const struct rm_found *f)
                  f->age_ms / 1000);
 }
 
-/* A branch in the table that ended after this page was asked for is on the page only because the page is old.
- */
+/* Handles one branch on the page. If the branch ended after the agent asked for the page, it is listed only
+ * because the page is old. */
 static void scan_see(struct resource *r, const struct rm_found *f)
 {
     struct txid id;
     unsigned branch;
-    struct held *h;
+    struct agent_branch *h;
     bool young = f->age_ms < RM_YOUNG_MS;
 
     if (!gid_parse(f->gid, &id, &branch) || id.group != r->agent->group) {
@@ -95,23 +116,24 @@ static void scan_see(struct resource *r, const struct rm_found *f)
     if (young || h->resource != r || (branch_is_final(h->state) && h->ended_ms >= r->scan.asked_ms))
         return;
     if (h->state == AT_ACTIVE && h->statements != NULL && h->statements->last)
-        return; /* its last statement has just prepared it, or waits for a standby to have that */
+        return; /* its last statement has just prepared it, or still waits for a standby */
     if (h->proof == NULL)
         branches_set(&h->proof, f->proof);
     if (branch_on(h->state, ON_FOUND) == NULL)
-        return; /* not by us, and the coordinator does not know of it */
+        return; /* in this state there is nothing to ask the coordinator */
     h->asked = true;
     h->age_ms = f->age_ms;
     agent_event(h, ON_FOUND);
 }
 
-/* Prepared here, as the table has it, and on no page: another agent of the resource has finished it, or an
- * operator. Who still asks for it is answered by its name and proof, as after a restart. */
+/* Forgets branches that are prepared according to the table, but were on no page: another agent or an operator
+ * has finished them. If the coordinator still asks for one, the agent uses its name and proof, as after a
+ * restart. */
 static void scan_forget(struct resource *r)
 {
-    struct held *h, *next;
+    struct agent_branch *h, *next;
 
-    HASH_ITER(hh, r->agent->branches.table, h, next)
+    DL_FOREACH_SAFE(r->agent->branches.lists[BRANCHES_OPEN], h, next)
     {
         if (h->resource == r && h->state == AT_PREPARED && h->seen_ms < r->scan.began_ms)
             branches_remove(&r->agent->branches, h);
@@ -125,6 +147,7 @@ static void scan_end(struct resource *r, bool complete)
     s->running = false;
     s->waiting = false;
     s->next_ms = agent_now(r->agent) + (complete ? r->agent->options.scan_interval_ms : SCAN_RETRY_MS);
+    inquire_scanned(r, complete);
     if (!complete) {
         s->all = true;
         return;
@@ -141,6 +164,7 @@ static void scan_page(void *arg, const struct rm_list *list)
     struct resource *r = arg;
     struct scan *s = &r->scan;
 
+    s->look_ms = agent_now(r->agent) - s->asked_ms;
     if (list->n < 0 || r->agent->stopping) {
         scan_end(r, false);
         return;
@@ -165,7 +189,7 @@ void scan_turn(struct resource *r)
     if (r->agent->group == 0 || r->agent->stopping)
         return;
     if (s->running) {
-        if (s->waiting && r->agent->outbox.received >= s->mark) {
+        if (s->waiting && scan_may_go_on(r)) {
             s->waiting = false;
             scan_ask(r);
         }
@@ -177,6 +201,7 @@ void scan_turn(struct resource *r)
     s->fresh = true;
     s->clear = false;
     s->running = true;
+    s->begun++;
     memset(&s->strange_seen, 0, sizeof s->strange_seen);
     s->after[0] = '\0';
     scan_ask(r);

@@ -1,8 +1,10 @@
-/* scan: looks what is prepared in a resource, and asks the coordinator about what should not be any more
- * (docs/architecture.md, «Recovery»). Page by page, so that memory does not grow with what is in doubt; the
- * next page is read when the coordinator has received the reports of the one before.
+/* scan: looks for prepared branches in a resource, and asks the coordinator about those that should have been
+ * finished by now (docs/architecture.md, "Recovery").
  *
- * agent.c says when; calls rm's list(), and tells recovery.c what it saw.
+ * A scan reads one page at a time, so that memory does not grow with the number of branches in doubt. It reads
+ * the next page when the coordinator has received the reports about the one before, and the agent has finished
+ * most of its work. While the agent is busy, pages are read only from time to time: with a hundred thousand
+ * prepared branches, each look costs the server some tenths of a second.
  */
 #ifndef ASSENT_SCAN_H
 #define ASSENT_SCAN_H
@@ -15,32 +17,37 @@
 
 struct resource;
 
-/* Names of this group that are no branches: how many, and the first few with their ages, for the operator. */
+/* Names that look like this group's but belong to no branch: how many, and the first few with their ages, for
+ * the operator. */
 struct scan_strange {
     uint32_t n;
     char text[640];
 };
 
 struct scan {
-    bool due, running, waiting; /* waiting: for the coordinator to receive this page */
-    bool all;                   /* young branches, too: nobody else may know of them */
+    bool due, running, waiting; /* waiting: the coordinator has not received the reports about this page yet */
+    bool all;                   /* also reports young branches, because nobody else may know of them */
     uint64_t next_ms, asked_ms, mark;
-    uint64_t began_ms; /* asked_ms of the first page */
-    bool fresh;        /* begun since whoever needs to know set this to false, as he did `clear` */
-    bool clear;        /* it was complete, and saw nothing of the group */
+    uint64_t began_ms; /* `asked_ms` of the first page */
+    uint64_t begun;    /* number of scans that have begun */
+    uint64_t look_ms;  /* how long the newest look at the resource took */
+    bool fresh;        /* a scan has begun since somebody set `fresh` and `clear` to false */
+    bool clear;        /* that scan is complete, and saw no branch of this group */
     char after[GID_SIZE];
-    uint32_t in_doubt; /* prepared branches of this group, and the age of the oldest, as last seen */
+    uint32_t in_doubt; /* prepared branches of this group at the newest look, and the age of the oldest */
     uint64_t oldest_ms;
-    struct scan_strange strange, strange_seen; /* by the last complete scan; so far on this one */
+    struct scan_strange strange, strange_seen; /* from the newest complete scan, and from the present one */
 };
 
-/* Scan this resource soon; all: also what was prepared a moment ago. */
+/* Scans this resource soon. `all`: also reports branches that were prepared only a moment ago. */
 void scan_request(struct resource *r, bool all);
-/* What the resource has prepared of this group, from the one after `after` on. */
+/* Lists the prepared branches of this group whose gids come after `after`. */
 void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb done);
-/* Takes the figures of a list that began with the first one. */
+/* Whether the last look was so long ago that another one won't load the server much. */
+bool scan_may_look(const struct resource *r, uint64_t last_ms);
+/* Takes the totals of a list that began with the first branch. */
 void scan_seen(struct resource *r, const struct rm_list *list);
-/* Begins what is due and goes on where the coordinator has received a page. */
+/* Begins a scan if one is due, or reads the next page if the scan may go on. */
 void scan_turn(struct resource *r);
 
 #endif

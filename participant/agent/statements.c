@@ -1,15 +1,17 @@
-/* statements: see statements.h. The channel, who is behind a message, and EXEC. */
-#include "participant/statements_inside.h"
+/* statements: see statements.h. This file has the channel, the owners of branches, and EXEC. */
 
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/log/crash.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/memory.h"
 #include "participant/agent/agent.h"
+#include "participant/agent/statements.h"
 
 enum {
-    REPLY_KEPT = 64 << 10, /* larger replies are not kept for a repetition */
+    REPLY_KEPT = 64 << 10, /* larger replies are kept for duplicates only while there is enough memory */
+    REPLY_LARGE = 1 << 20,
     TIMEOUT_MIN_MS = 1000,
     TIMEOUT_MAX_MS = 86400000,
 };
@@ -21,15 +23,17 @@ void statements_send(struct statements *s, const struct reply_to *to, const stru
     struct wire_message failed = {.type = WIRE_ERROR};
     int rc;
 
+    if (s->out.cap > REPLY_KEPT)
+        buf_release(&s->out);
     buf_reset(&s->out);
     if (!s->listening)
         return;
-    rc = wire_encode(m, &s->out);
+    rc = wire_encode_in(to->version, m, &s->out);
     if (rc != TX_OK) {
         failed.error.code = rc;
         failed.error.text = rc == TX_ETOOBIG ? "the rows are more than a message may carry" : "out of memory";
         buf_reset(&s->out);
-        if (wire_encode(&failed, &s->out) != TX_OK)
+        if (wire_encode_in(to->version, &failed, &s->out) != TX_OK)
             return;
     }
     channel_reply(&s->channel, to, s->out.data, s->out.len);
@@ -49,9 +53,9 @@ static void statements_rows_error(struct statements *s, const struct reply_to *t
     statements_send(s, to, &m);
 }
 
-/* whose a branch is */
+/* owners of branches */
 
-int statements_check_owner(const struct statements *s, const struct held *h, struct tx_error *e)
+int statements_check_owner(const struct statements *s, const struct agent_branch *h, struct tx_error *e)
 {
     const char *owner = h != NULL && h->statements != NULL ? h->statements->owner : "";
 
@@ -60,7 +64,7 @@ int statements_check_owner(const struct statements *s, const struct held *h, str
     return err_set(e, TX_EDENIED, "the branch was begun by another client than %s", s->who);
 }
 
-void statements_own(const struct statements *s, struct held *h)
+void statements_own(const struct statements *s, struct agent_branch *h)
 {
     if (s->who != NULL && h->statements != NULL && *h->statements->owner == '\0')
         strcpy(h->statements->owner, s->who);
@@ -75,12 +79,17 @@ void statements_denied(struct statements *s, const char *act, const char *resour
 
 /* EXEC */
 
-/* Keeps what was just sent, to be repeated; where the agent stops nothing was. */
+/* Keeps the reply that was just sent, in case the statement comes again. While the agent stops, there is
+ * none. */
 static void statements_keep(struct statements *s, struct branch_statements *b)
 {
     free(b->reply);
     b->reply = NULL;
     b->reply_len = 0;
+    if (s->out.len > REPLY_LARGE)
+        memory_note_large();
+    if (s->out.len > REPLY_KEPT && memory_large_blocks() < MEMORY_MOST / 2)
+        b->reply = buf_detach(&s->out, &b->reply_len);
     if (s->out.len == 0 || s->out.len > REPLY_KEPT)
         return;
     b->reply = malloc(s->out.len);
@@ -90,9 +99,30 @@ static void statements_keep(struct statements *s, struct branch_statements *b)
     b->reply_len = s->out.len;
 }
 
+/* For a client that doesn't accept zero bytes in values: cuts each value off at the first one. */
+static void statements_send_cut(struct statements *s, const struct reply_to *to, struct wire_message *m)
+{
+    struct wire_rows *rows = &m->rows;
+    struct buf cells;
+    struct cur c;
+    size_t n;
+
+    buf_init(&cells);
+    cur_init(&c, rows->cells, rows->cells_len);
+    while (c.p < c.end && !c.bad)
+        buf_put_str(&cells, cur_value(&c, ROWS_LIMIT, &n));
+    rows->cells = cells.data;
+    rows->cells_len = cells.len;
+    if (cells.failed)
+        statements_error(s, to, TX_ENOMEM, "out of memory");
+    else
+        statements_send(s, to, m);
+    buf_release(&cells);
+}
+
 static void statements_executed(void *arg, const struct wire_rows *rows, bool lost)
 {
-    struct held *h = arg;
+    struct agent_branch *h = arg;
     struct branch_statements *b = h->statements;
     struct statements *s = &h->agent->statements;
     struct wire_message m = {.type = WIRE_ROWS, .rows = *rows};
@@ -101,19 +131,23 @@ static void statements_executed(void *arg, const struct wire_rows *rows, bool lo
     crash_point(CRASH_AGENT_EXEC_DONE);
     b->executing = false;
     h->touched_ms = agent_now(h->agent);
-    statements_send(s, &b->origin, &m);
+    if (b->binary)
+        statements_send(s, &b->origin, &m);
+    else
+        statements_send_cut(s, &b->origin, &m);
     statements_keep(s, b);
     if (rows->code == TX_EHEURISTIC)
         agent_log(h, LOG_WARN, "heuristic", rows->text);
     b->unsure = b->last && rows->code != TX_OK && rows->code != TX_ESTATEMENT;
+    b->ended = lost;
     if (lost)
         agent_work_lost(h, rows->text);
     else if (b->last && rows->code == TX_OK && h->state == AT_ACTIVE)
         agent_event(h, ON_WORK_PREPARE);
 }
 
-/* A statement with the number of the last one: it was executed, or is being so. */
-static void statements_repeat(struct statements *s, struct held *h, const struct reply_to *from)
+/* The newest statement has come again: it was executed already, or still is being executed. */
+static void statements_repeat(struct statements *s, struct agent_branch *h, const struct reply_to *from)
 {
     struct branch_statements *b = h->statements;
 
@@ -126,23 +160,26 @@ static void statements_repeat(struct statements *s, struct held *h, const struct
                               "the statement was executed, and its rows were too many to be kept; roll back");
 }
 
-/* It has been taken already. Of the last one the answer may have been lost while the branch was prepared. */
-static bool statements_is_repeated(const struct held *h, const struct wire_exec *x)
+/* Whether this is a duplicate of the newest statement, sent again because its reply was lost. This can also
+ * happen after the branch has left ACTIVE: the last statement prepared it, or the statement itself ended it,
+ * and the reply says why. */
+static bool statements_is_repeated(const struct agent_branch *h, const struct wire_exec *x)
 {
     const struct branch_statements *b = h->statements;
 
-    return b != NULL && x->number == b->number && (h->state == AT_ACTIVE || b->last);
+    return b != NULL && x->number == b->number && (h->state == AT_ACTIVE || b->last || b->ended);
 }
 
-/* Why this statement is not the next one of its branch; TX_OK: it is, or it is the last one again. */
-static int statements_check(const struct held *h, const struct wire_exec *x, struct tx_error *e)
+/* TX_OK: this is the next statement of its branch, or the newest one again. Otherwise the error says why
+ * not. */
+static int statements_check(const struct agent_branch *h, const struct wire_exec *x, struct tx_error *e)
 {
     const struct branch_statements *b = h->statements;
 
     if (strcmp(h->resource->name, x->resource) != 0)
         return err_set(e, TX_EINVAL, "the branch belongs to resource %s", h->resource->name);
     if (b == NULL || h->state != AT_ACTIVE)
-        return TX_OK; /* the branch's rules say what becomes of it */
+        return TX_OK; /* the rules of branches decide */
     if (x->number < b->number || x->number > b->number + 1)
         return err_set(e, TX_EREFUSED, "statement %u comes out of order; the last one was %u", x->number,
                        b->number);
@@ -165,8 +202,8 @@ static int statements_values(struct statements *s, const struct wire_exec *x)
     return x->n_values;
 }
 
-/* The branch's work; NULL: out of memory. */
-static struct rm_work *statements_work(struct held *h)
+/* Returns the branch's work, which begins here if there is none. NULL: out of memory. */
+static struct rm_work *statements_work(struct agent_branch *h)
 {
     char gid[GID_SIZE];
 
@@ -183,8 +220,9 @@ static void statements_count(struct branch_statements *b, const struct wire_exec
     b->timeout_ms = b->timeout_ms > TIMEOUT_MAX_MS ? TIMEOUT_MAX_MS : b->timeout_ms;
 }
 
-/* To be prepared at once; but not what late doubles have begun anew. */
-static bool statements_is_last(const struct held *h, const struct wire_exec *x)
+/* Whether the branch must be prepared right after this statement. That is wrong if late duplicates may have
+ * begun the branch anew, which the mark shows. */
+static bool statements_is_last(const struct agent_branch *h, const struct wire_exec *x)
 {
     if (x->mark == 0)
         return false;
@@ -192,8 +230,8 @@ static bool statements_is_last(const struct held *h, const struct wire_exec *x)
                           : branches_knew(&h->agent->branches, h, x->mark);
 }
 
-static void statements_execute(struct statements *s, struct held *h, const struct wire_exec *x, const char *sql,
-                               const struct reply_to *from)
+static void statements_execute(struct statements *s, struct agent_branch *h, const struct wire_exec *x,
+                               const char *sql, const struct reply_to *from)
 {
     struct branch_statements *b = h->statements;
     bool last = statements_is_last(h, x);
@@ -212,6 +250,7 @@ static void statements_execute(struct statements *s, struct held *h, const struc
     statements_count(b, x);
     b->last = last;
     b->executing = true;
+    b->binary = s->binary;
     b->origin = *from;
 }
 
@@ -223,7 +262,8 @@ static int statements_begins(const struct resource *r, const struct wire_exec *x
         return err_set(e, TX_EROLLBACK,
                        "the branch is not known here: rolled back after its timeout, or the agent was "
                        "restarted");
-    /* The process before may have prepared the branch; what is executed now would not be what is committed. */
+    /* The agent's previous process may have prepared this branch. Then whatever we execute now would not be
+     * what is committed. */
     if (x->mark != 0 && !branches_gave(&r->agent->branches, x->mark))
         return err_set(e, TX_EROLLBACK,
                        "the agent was restarted meanwhile, and may have executed the statement before");
@@ -231,11 +271,12 @@ static int statements_begins(const struct resource *r, const struct wire_exec *x
     return r->ops->admit == NULL ? TX_OK : r->ops->admit(r->rm, gid, e);
 }
 
-/* A branch for its first statement; NULL with the error. */
-static struct held *statements_branch(struct statements *s, const struct wire_exec *x, struct tx_error *e)
+/* Begins a branch for its first statement. NULL, with the error: not possible. */
+static struct agent_branch *statements_branch(struct statements *s, const struct wire_exec *x,
+                                              struct tx_error *e)
 {
     struct resource *r = agent_resource(s->agent, x->resource);
-    struct held *h;
+    struct agent_branch *h;
 
     if (r == NULL || r->leaving) {
         err_set(e, TX_ENOTFOUND, "this agent does not serve resource %s%s", x->resource,
@@ -244,7 +285,7 @@ static struct held *statements_branch(struct statements *s, const struct wire_ex
     }
     if (statements_begins(r, x, e) != TX_OK)
         return NULL;
-    h = branches_add(&s->agent->branches, &x->id, x->branch);
+    h = branches_add(&s->agent->branches, &r->share, &x->id, x->branch);
     if (h == NULL) {
         err_set(e, TX_EBUSY, "the agent has too many branches; try again later");
         return NULL;
@@ -257,14 +298,15 @@ static struct held *statements_branch(struct statements *s, const struct wire_ex
         err_set(e, TX_ENOMEM, "no memory for a branch");
         return NULL;
     }
+    verdicts_note_begun(&s->agent->verdicts, &x->id, x->branch);
     return h;
 }
 
-/* The branch of a statement, as it is or begun with it, where it may be executed. */
-static int statements_find(struct statements *s, const struct wire_exec *x, struct held **out,
+/* Finds or begins the branch of a statement, and checks that the statement may be executed. */
+static int statements_find(struct statements *s, const struct wire_exec *x, struct agent_branch **out,
                            struct tx_error *e)
 {
-    struct held *h = branches_find(&s->agent->branches, &x->id, x->branch);
+    struct agent_branch *h = branches_find(&s->agent->branches, &x->id, x->branch);
     int rc = statements_admit(s, &x->id, e);
 
     if (rc == TX_OK)
@@ -296,7 +338,7 @@ static void statements_exec(struct statements *s, const struct wire_exec *x, con
     struct tx_error e = {0};
     const char *sql = named_resolve(s->agent->options.named, x->statement, &e);
     const struct branch_rule *rule;
-    struct held *h;
+    struct agent_branch *h;
     int rc = sql == NULL ? e.code : statements_find(s, x, &h, &e);
 
     if (rc == TX_EDENIED)
@@ -322,7 +364,7 @@ static void statements_exec(struct statements *s, const struct wire_exec *x, con
 int statements_join(struct statements *s, const struct wire_exec *x, struct tx_error *e)
 {
     const struct branch_rule *rule;
-    struct held *h;
+    struct agent_branch *h;
     int rc = statements_find(s, x, &h, e);
 
     if (rc != TX_OK)
@@ -343,12 +385,12 @@ int statements_join(struct statements *s, const struct wire_exec *x, struct tx_e
     return TX_OK;
 }
 
-bool statements_overdue(const struct held *h, uint64_t now)
+bool statements_overdue(const struct agent_branch *h, uint64_t now)
 {
     return h->statements != NULL && now - h->touched_ms >= h->statements->timeout_ms;
 }
 
-bool statements_is_by(const struct held *h, const char *owner)
+bool statements_is_by(const struct agent_branch *h, const char *owner)
 {
     const struct branch_statements *b = h->statements;
 
@@ -358,7 +400,7 @@ bool statements_is_by(const struct held *h, const char *owner)
     return strcmp(b->owner, owner) == 0;
 }
 
-bool statements_complete(const struct held *h, const char *proof)
+bool statements_complete(const struct agent_branch *h, const char *proof)
 {
     static const char statements[] = PROOF_STATEMENTS, mark[] = PROOF_MARK;
     char *rest;
@@ -377,7 +419,8 @@ bool statements_complete(const struct held *h, const char *proof)
 
 /* the channel */
 
-/* Whoever is no client any more has no line left; what comes in a line is from the table. */
+/* Only clients may connect. When a client is removed, its connections are closed, too. So each message comes
+ * from a client in the table. */
 static bool statements_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     const struct statements *s = ctx;
@@ -391,7 +434,8 @@ static bool statements_stranger(void *ctx, const uint8_t key[KEY_SIZE])
 
     s->who = NULL;
     s->key = key;
-    statements_denied(s, "handshake", NULL, "this key is no client's; an operator adds it: txadmin key add");
+    statements_denied(s, "handshake", NULL,
+                      "this key is not a client's; an operator can add it: txadmin key add");
     s->key = NULL;
     return true;
 }
@@ -404,15 +448,18 @@ static void statements_malformed(struct statements *s, const char *why)
     s->malformed.left_out = 0;
 }
 
-static void statements_message(struct statements *s, const struct channel_message *in)
+static void statements_message(struct statements *s, struct channel_message *in)
 {
     struct wire_message m;
     struct tx_error e = {0};
 
+    in->origin.version = wire_answer_version(in->data, in->len);
     if (wire_decode(&m, in->data, in->len, s->scratch, &e) != TX_OK) {
-        statements_malformed(s, e.msg);
+        if (!wire_is_newer(in->data, in->len))
+            statements_malformed(s, e.msg);
         statements_error(s, &in->origin, TX_EPROTO, e.msg);
-    } else if (m.type == WIRE_EXEC) {
+    } else if (m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY) {
+        s->binary = m.type == WIRE_EXEC_BINARY;
         statements_exec(s, &m.exec, &in->origin);
     } else if (m.type == WIRE_FINISH) {
         statements_finish(s, &m.finish, &in->origin);

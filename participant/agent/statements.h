@@ -1,24 +1,26 @@
-/* statements: the application's side of the agent: WIRE_EXEC and WIRE_FINISH over a channel that it listens on.
+/* statements: the applications' side of the agent. It listens on a channel, executes statements (WIRE_EXEC),
+ * and ends branches as their applications ask (WIRE_FINISH).
  *
- * Statements of a branch are numbered; a number that was executed is not executed again, its answer is
- * repeated. agent.c says when a branch has ended; calls agent_event() and rm's exec(), prove() and status().
+ * The statements of a branch are numbered. If a number comes again, the agent does not execute the statement
+ * again, but repeats its reply.
  *
- * Whoever has a client's key may begin branches, and nobody else may go on with them or end them; what may be
- * executed is in named.h. Everything that is refused for that is told in an audit line. Until the coordinator
- * has told the clients' keys, nothing is read from the channel: whoever calls waits, and is not refused.
+ * Any client whose key is known may begin a branch. Nobody else may continue or end that branch. named.h says
+ * which statements may be executed. The agent writes an audit line for everything that it refuses for these
+ * reasons. Until the coordinator has sent the clients' keys, the agent reads nothing from the channel, so that
+ * callers wait instead of being refused.
  */
 #ifndef ASSENT_STATEMENTS_H
 #define ASSENT_STATEMENTS_H
 
 #include <uv.h>
 
-#include "libtx/shared/util/buf.h"
 #include "libtx/shared/line/channel.h"
+#include "libtx/shared/util/buf.h"
 #include "libtx/shared/wire/wire.h"
 #include "participant/access/denials.h"
 
 struct agent;
-struct held;
+struct agent_branch;
 
 struct statements {
     struct agent *agent;
@@ -26,38 +28,61 @@ struct statements {
     struct channel_security security;
     uv_poll_t poll;
     bool listening;
-    /* By whom the message comes that is being handled; NULL: in clear text, or by the program itself. */
+    /* The key and the name of the client whose message is being handled. NULL: the message came in clear text,
+     * or the request comes from this program itself. */
     const uint8_t *key;
     const char *who;
+    bool binary; /* the client accepts values that contain zero bytes */
     struct log_share denials, malformed;
     struct buf out;
     struct wire_scratch *scratch;
-    const char **values; /* room for VALUE_LIMIT of them */
-    unsigned asking;     /* FINISH_STATUS under way */
+    const char **values; /* memory for VALUE_LIMIT values */
+    unsigned asking;     /* number of FINISH_STATUS requests under way */
 };
 
-/* address NULL: does not listen. TX_EINVAL, TX_EIO, TX_ENOMEM. */
+/* `address` NULL: doesn't listen. TX_EINVAL, TX_EIO, TX_ENOMEM. */
 int statements_open(struct statements *s, struct agent *a, const char *address, struct tx_error *e);
-/* The clients' keys are known: from here on they are served. More than once is allowed. */
+/* The clients' keys are known, so the agent can serve them now. May be called more than once. */
 void statements_begin(struct statements *s);
-/* Whoever has this key is no client any more. */
+/* Closes the connections of a client that has been removed. */
 void statements_drop(struct statements *s, const uint8_t key[KEY_SIZE]);
 void statements_close(struct statements *s);
 void statements_release(struct statements *s);
-/* A statement that is executed by the caller, as its answer says: the next one of its branch, which the first
- * begins. TX_EUNREACHABLE: the group is not known yet; TX_EREFUSED: another group's, or a double; TX_EROLLBACK:
- * the branch is over, or others of its statements never came; TX_EBUSY, TX_ENOTFOUND, TX_EINVAL, TX_ENOMEM. */
+/* Takes the next statement of a branch, which the caller will execute itself. The first one begins the branch.
+ * TX_EUNREACHABLE: the agent doesn't know its group yet; TX_EREFUSED: the transaction is of another group, or
+ * the statement is a duplicate; TX_EROLLBACK: the branch is over, or statements before this one never came;
+ * TX_EBUSY, TX_ENOTFOUND, TX_EINVAL, TX_ENOMEM. */
 int statements_join(struct statements *s, const struct wire_exec *x, struct tx_error *e);
-/* The application has been silent for too long in this branch. */
-bool statements_overdue(const struct held *h, uint64_t now);
-/* False: another client than this one (NULL: anybody) is at work in a branch, or has prepared it by its last
- * statement. */
-bool statements_is_by(const struct held *h, const char *owner);
-/* Whether an active branch can be ended. False: a statement is under way; the last one has failed; or `proof`,
- * "statements=<n> mark=<m>" (struct wire_finish), is another branch's. (After a restart of the agent a late
- * double of the first statement can begin a branch anew.) */
-bool statements_complete(const struct held *h, const char *proof);
-/* The branch has come to an end that the application may be waiting for (DO_ANSWER). */
-void statements_answer(struct held *h);
+/* Whether the application has been silent for too long in this branch. */
+bool statements_overdue(const struct agent_branch *h, uint64_t now);
+/* Whether this client may have the branch prepared (NULL: anybody). False: another client works in the branch,
+ * or has prepared it with its last statement. */
+bool statements_is_by(const struct agent_branch *h, const char *owner);
+/* Whether an active branch has had all its statements, so that it can end. False: a statement is missing or
+ * under way, the last one has failed, or `proof` belongs to another branch of the same name: after a restart of
+ * the agent, a late duplicate of the first statement can begin a branch anew. `proof` is "statements=<n>
+ * mark=<m>" (struct wire_finish). */
+bool statements_complete(const struct agent_branch *h, const char *proof);
+/* The branch has ended (DO_ANSWER): answers the application, if it waits for that. */
+void statements_answer(struct agent_branch *h);
+
+/* statements.c (the channel, EXEC) and statements_finish.c (FINISH) share the functions below. Nobody else may
+ * call them. */
+
+void statements_send(struct statements *s, const struct reply_to *to, const struct wire_message *m);
+void statements_error(struct statements *s, const struct reply_to *to, int code, const char *text);
+/* Whether this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
+ * TX_EREFUSED: it works for another one. */
+int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e);
+/* Whether the branch (may be NULL) belongs to the client that sent the message. TX_EDENIED: another client
+ * began it. */
+int statements_check_owner(const struct statements *s, const struct agent_branch *h, struct tx_error *e);
+/* Makes the client that sent the message the owner of the branch, unless it has one. A branch that no
+ * application has used stays the coordinator's. */
+void statements_own(const struct statements *s, struct agent_branch *h);
+/* Writes an audit line about a refusal. */
+void statements_denied(struct statements *s, const char *act, const char *resource, const char *why);
+
+void statements_finish(struct statements *s, const struct wire_finish *f, const struct reply_to *from);
 
 #endif

@@ -1,13 +1,14 @@
-/* statements_finish: WIRE_FINISH of an application: proof, end in one phase, rollback and what became of a
- * branch. See statements.h.
- */
+/* statements_finish: handles WIRE_FINISH, by which an application asks for a proof, a commit in one phase, a
+ * rollback, or the outcome of a branch. See statements.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/statements_inside.h"
+#include "participant/agent/agent.h"
+#include "participant/agent/statements.h"
 
-enum { ASKING_LIMIT = 1024 /* FINISH_STATUS under way */ };
+/* Limit of FINISH_STATUS requests under way. A resource may have as many as it leaves free for all others. */
+enum { ASKING_LIMIT = 1024 };
 
 static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
                                 const char *proof)
@@ -17,12 +18,14 @@ static void statements_finished(struct statements *s, const struct reply_to *to,
     statements_send(s, to, &m);
 }
 
-/* Of a branch that neither the agent nor the coordinator has dealt with nobody can say here whether its last
- * statement prepared it before a restart. */
-void statements_answer(struct held *h)
+/* A rollback that has succeeded is normally answered with TX_OK. But if the agent has executed nothing in this
+ * branch, or got no answer to its last statement, that statement may have prepared the branch, perhaps before a
+ * restart. Unless the coordinator knows of the branch, nobody here can exclude that, and the answer is
+ * TX_EINDOUBT. */
+void statements_answer(struct agent_branch *h)
 {
     struct branch_statements *b = h->statements;
-    int code = branch_answer(h->state);
+    int code = branch_result(h->state);
 
     if (b == NULL || !b->finish_asked)
         return;
@@ -35,11 +38,12 @@ void statements_answer(struct held *h)
 
 struct status_asked {
     struct statements *statements;
+    struct resource *resource;
     struct reply_to origin;
     char proof[PROOF_LIMIT + 1];
 };
 
-/* Without a proof the asker takes it that nothing will ever tell, and asks no more. */
+/* An answer without a proof tells the application to stop asking, since nothing will ever show the outcome. */
 static void statements_status_known(void *arg, const struct rm_answer *a)
 {
     static const int codes[] = {[RM_DONE] = TX_OK, [RM_REFUSED] = TX_EROLLBACK};
@@ -48,6 +52,7 @@ static void statements_status_known(void *arg, const struct rm_answer *a)
     int code = known ? codes[a->outcome] : TX_EINDOUBT;
 
     q->statements->asking--;
+    q->resource->asked--;
     statements_finished(q->statements, &q->origin, code, a->text != NULL ? a->text : tx_strerror(code),
                         a->outcome == RM_HAZARD ? NULL : q->proof);
     free(q);
@@ -59,18 +64,21 @@ static void statements_status(struct statements *s, const struct wire_finish *f,
     struct status_asked *q;
 
     if (r == NULL || f->proof == NULL) {
-        statements_finished(
-            s, from, TX_EINDOUBT,
-            r == NULL ? "this agent does not serve the resource" : "nothing tells without a proof", f->proof);
+        statements_finished(s, from, TX_EINDOUBT,
+                            r == NULL ? "this agent does not serve the resource"
+                                      : "without a proof the outcome cannot be established",
+                            f->proof);
         return;
     }
-    q = s->asking < ASKING_LIMIT ? calloc(1, sizeof *q) : NULL;
+    q = r->asked < ASKING_LIMIT - s->asking ? calloc(1, sizeof *q) : NULL;
     if (q == NULL) {
         statements_error(s, from, TX_EBUSY, "too many such questions at once");
         return;
     }
     s->asking++;
+    r->asked++;
     q->statements = s;
+    q->resource = r;
     q->origin = *from;
     snprintf(q->proof, sizeof q->proof, "%s", f->proof);
     r->ops->status(r->rm, f->proof, statements_status_known, q);
@@ -78,7 +86,7 @@ static void statements_status(struct statements *s, const struct wire_finish *f,
 
 static void statements_proved(void *arg, const struct rm_answer *a)
 {
-    struct held *h = arg;
+    struct agent_branch *h = arg;
     struct branch_statements *b = h->statements;
     int code = a->outcome == RM_DONE ? TX_OK : TX_EROLLBACK;
 
@@ -90,7 +98,7 @@ static void statements_proved(void *arg, const struct rm_answer *a)
                         a->text != NULL || code == TX_OK ? a->text : tx_strerror(code), a->proof);
 }
 
-static void statements_no_proof(struct statements *s, const struct held *h, const struct reply_to *from)
+static void statements_no_proof(struct statements *s, const struct agent_branch *h, const struct reply_to *from)
 {
     statements_finished(s, from, TX_EROLLBACK,
                         h != NULL && h->text != NULL
@@ -100,13 +108,14 @@ static void statements_no_proof(struct statements *s, const struct held *h, cons
                         NULL);
 }
 
-/* What will prove the outcome of a commit in one phase. It occupies the connection as a statement does. */
+/* Gets the proof that will show the outcome of a commit in one phase. Meanwhile the connection is busy, as with
+ * a statement. */
 static void statements_prove(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct held *h = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
     struct branch_statements *b = h != NULL ? h->statements : NULL;
 
-    if (b == NULL || branch_answer(h->state) == TX_EROLLBACK) {
+    if (b == NULL || branch_result(h->state) == TX_EROLLBACK) {
         statements_no_proof(s, h, from);
     } else if (b->proved) {
         statements_finished(s, from, TX_OK, NULL, h->proof);
@@ -125,10 +134,10 @@ static void statements_prove(struct statements *s, const struct wire_finish *f, 
     }
 }
 
-/* Whether this is the very branch that gave the proof. After a restart of the agent late doubles can begin
- * another one of the same name: what is asked of the first must neither commit the second nor be answered by
- * what becomes of it. */
-static bool statements_gave(const struct held *h, const char *proof)
+/* Whether this is the very branch that gave the proof. After a restart of the agent, late duplicates can begin
+ * another branch of the same name. A request for the first one must neither commit the second one nor be
+ * answered with its outcome. */
+static bool statements_gave(const struct agent_branch *h, const char *proof)
 {
     if (h == NULL || h->statements == NULL || !h->statements->proved)
         return false;
@@ -137,25 +146,26 @@ static bool statements_gave(const struct held *h, const char *proof)
     return strcmp(proof, h->proof) == 0;
 }
 
-/* To be committed in one phase, and not here: the proof alone tells whether it was committed before. */
+/* The application wants a commit in one phase, but its branch is no longer here. Only the proof can show
+ * whether it was committed before. */
 static void statements_gone(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct held *h = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
 
     if (h != NULL && h->state == AT_ACTIVE)
         agent_event(h, ON_INCOMPLETE);
     statements_finished(s, from, TX_EINDOUBT, "the agent was restarted during the commit", f->proof);
 }
 
-/* The branch that is to be finished; one that is not known is entered, so that a late statement finds it ended.
- */
-static struct held *statements_held(struct statements *s, const struct wire_finish *f)
+/* Returns the branch that must be finished. If the agent doesn't know it, it is added to the table, so that a
+ * late statement finds it ended. */
+static struct agent_branch *statements_held(struct statements *s, const struct wire_finish *f)
 {
     struct resource *r = agent_resource(s->agent, f->resource);
-    struct held *h = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
 
     if (h == NULL && r != NULL) {
-        h = branches_add(&s->agent->branches, &f->id, f->branch);
+        h = branches_add(&s->agent->branches, &r->share, &f->id, f->branch);
         if (h == NULL)
             return NULL;
         h->agent = s->agent;
@@ -166,20 +176,21 @@ static struct held *statements_held(struct statements *s, const struct wire_fini
         h->statements = calloc(1, sizeof *h->statements);
     if (h == NULL || h->statements == NULL)
         return NULL;
+    branches_resume(h); /* the application waits for it, so the table must keep it */
     statements_own(s, h);
     return h;
 }
 
-/* Prepared with its last statement, and then nobody but the application has a say; but as soon as the
- * coordinator knows of it, that has. */
-static bool statements_is_decided_elsewhere(const struct held *h)
+/* Whether the coordinator decides about a branch that is prepared or about to be. When its last statement has
+ * prepared a branch, the application alone decides, until the coordinator knows of the branch. */
+static bool statements_is_decided_elsewhere(const struct agent_branch *h)
 {
     return h->asked && branch_is_voting(h->state);
 }
 
 static void statements_end(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct held *h = statements_held(s, f);
+    struct agent_branch *h = statements_held(s, f);
     enum branch_event event = f->op == FINISH_ROLLBACK ? ON_FINISH_ROLLBACK : ON_FINISH_ONE_PHASE;
 
     if (h == NULL) {
@@ -197,7 +208,7 @@ static void statements_end(struct statements *s, const struct wire_finish *f, co
 
 void statements_finish(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct held *h = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
     struct tx_error e = {0};
     int rc = statements_admit(s, &f->id, &e);
 

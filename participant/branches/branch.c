@@ -1,9 +1,9 @@
-/* branch: see branch.h. The table is the whole behaviour; the rest of the file looks things up. */
+/* branch: see branch.h. The table defines all behaviour; the functions only look things up. */
 #include "participant/branches/branch.h"
 
 #include "libtx/shared/wire/wire.h"
 
-/* The table's words, short. */
+/* Short names for the table. */
 #define ROW(state, event, next, actions, reason)               \
     {                                                          \
         AT_##state, ON_##event, AT_##next, (actions), (reason) \
@@ -67,6 +67,7 @@ static const struct branch_rule branch_table[] = {
     ROW(ONE_PHASE, UNKNOWN, ONE_PHASE_UNKNOWN, ANSWER, "the connection broke; the proof will tell"),
     ROW(ONE_PHASE, FINISH_ONE_PHASE, ONE_PHASE, 0, "a double; answered at its end"),
     ROW(ONE_PHASE_UNKNOWN, FINISH_ONE_PHASE, ONE_PHASE_UNKNOWN, ANSWER, "still not known; the proof will tell"),
+    ROW(ONE_PHASE_UNKNOWN, FOUND, PREPARED, ASK, "the resource prepares first, and the commit was lost: asks"),
 
     ROW(PREPARING, DONE, PREPARED, REPORT, "votes yes"),
     ROW(PREPARING, ANSWERED_READ_ONLY, READ_ONLY, REPORT, "votes read-only"),
@@ -95,7 +96,7 @@ static const struct branch_rule branch_table[] = {
     ROW(SETTLING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
     ROW(SETTLING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "is not, and cannot become so: votes no"),
     ROW(SETTLING, UNKNOWN, UNSETTLED, 0, "no vote; who still wants one asks again"),
-    ROW(SETTLING, FAILED, UNSETTLED, STUCK, "its session cannot be ended: no vote, and tells why"),
+    ROW(SETTLING, FAILED, UNSETTLED, STUCK, "its session cannot be ended: no vote, and reports why"),
     ROW(SETTLING, WORK_SETTLE, SETTLING, 0, "a double; its vote is under way"),
     ROW(SETTLING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
     ROW(SETTLING, WORK_COMMIT, COMMIT_PENDING, 0, "committed without this vote"),
@@ -128,7 +129,7 @@ static const struct branch_rule branch_table[] = {
 
     ROW(COMMIT_PENDING, DONE, COMMITTING, COMMIT, "is prepared, or what a double began is gone"),
     ROW(COMMIT_PENDING, ANSWERED_NOT_FOUND, COMMITTING, COMMIT,
-        "committing tells by the proof what became of it"),
+        "the proof shows while committing what became of it"),
     ROW(COMMIT_PENDING, ANSWERED_HEURISTIC_COMMIT, COMMITTING, COMMIT,
         "a double was in the way; it is committed"),
     ROW(COMMIT_PENDING, UNKNOWN, COMMITTING, COMMIT, "committing finds out"),
@@ -143,7 +144,7 @@ static const struct branch_rule branch_table[] = {
     ROW(COMMITTING, ANSWERED_HEURISTIC_ROLLBACK, HEURISTIC_ROLLBACK, REPORT, "somebody rolled it back"),
     ROW(COMMITTING, ANSWERED_HAZARD, HAZARD, REPORT, "not there, and no proof"),
     ROW(COMMITTING, UNKNOWN, COMMITTING, LATER, "in doubt; tries again"),
-    ROW(COMMITTING, FAILED, COMMITTING, LATER | STUCK, "tries for ever, and tells why"),
+    ROW(COMMITTING, FAILED, COMMITTING, LATER | STUCK, "retries for ever, and reports why"),
     ROW(COMMITTING, RETRY, COMMITTING, COMMIT, "tries again"),
     ROW(COMMITTING, WORK_COMMIT, COMMITTING, 0, "a double; it is under way"),
     ROW(COMMITTING, WORK_PREPARE, COMMITTING, 0, "a late double"),
@@ -155,7 +156,7 @@ static const struct branch_rule branch_table[] = {
         "never prepared, or rolled back before"),
     ROW(ROLLING_BACK, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER, "somebody committed it"),
     ROW(ROLLING_BACK, UNKNOWN, ROLLING_BACK, LATER, "in doubt; tries again"),
-    ROW(ROLLING_BACK, FAILED, ROLLING_BACK, LATER | STUCK, "tries for ever, and tells why"),
+    ROW(ROLLING_BACK, FAILED, ROLLING_BACK, LATER | STUCK, "retries for ever, and reports why"),
     ROW(ROLLING_BACK, RETRY, ROLLING_BACK, ROLLBACK, "tries again"),
     ROW(ROLLING_BACK, WORK_ROLLBACK, ROLLING_BACK, 0, "a double; it is under way"),
     ROW(ROLLING_BACK, WORK_PREPARE, ROLLING_BACK, 0, "a late double"),
@@ -172,33 +173,35 @@ static const struct branch_rule branch_table[] = {
     ROW(REFUSED, WORK_SETTLE, SETTLING, SETTLE, "looks anew: a no is only as good as its last look"),
     ROW(REFUSED, FINISH_ROLLBACK, REFUSED, ANSWER, "rolled back already"),
     ROW(REFUSED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
-    ROW(REFUSED, WORK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof tells"),
+    ROW(REFUSED, WORK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof shows it"),
     ROW(REFUSED, FOUND, PREPARED, ASK, "it turned up prepared after all"),
 
     ROW(UNSETTLED, WORK_SETTLE, SETTLING, SETTLE, "asked again: still staged"),
     ROW(UNSETTLED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "aborted without this vote"),
     ROW(UNSETTLED, WORK_COMMIT, COMMITTING, COMMIT, "committed without this vote"),
-    ROW(UNSETTLED, FOUND, PREPARED, ASK, "prepared: asks"),
+    ROW(UNSETTLED, FOUND, UNSETTLED, ASK, "listed, maybe not settled yet: asks, and looks when it is asked"),
 
-    ROW(COMMITTED, WORK_COMMIT, COMMITTED, REPORT, "a double: told again"),
+    ROW(COMMITTED, WORK_COMMIT, COMMITTED, REPORT, "a duplicate: reported again"),
     ROW(COMMITTED, WORK_PREPARE, COMMITTED, 0, "a late double"),
     ROW(COMMITTED, WORK_SETTLE, COMMITTED, 0, "a late double"),
-    ROW(COMMITTED, FINISH_ONE_PHASE, COMMITTED, ANSWER, "a double: told again"),
+    ROW(COMMITTED, FINISH_ONE_PHASE, COMMITTED, ANSWER, "a duplicate: reported again"),
     ROW(COMMITTED, FOUND, PREPARED, ASK, "the resource went back in time: asks"),
 
     ROW(ROLLED_BACK, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
-    ROW(ROLLED_BACK, WORK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof tells"),
+    ROW(ROLLED_BACK, WORK_COMMIT, COMMITTING, COMMIT,
+        "a vote before a restart was counted; the proof shows it"),
     ROW(ROLLED_BACK, WORK_PREPARE, ROLLED_BACK, REPORT_NO, "its work is gone: votes no"),
     ROW(ROLLED_BACK, WORK_SETTLE, SETTLING, SETTLE, "nothing was there; its session may still prepare it"),
     ROW(ROLLED_BACK, STATEMENT, ROLLED_BACK, ANSWER, "too late"),
-    ROW(ROLLED_BACK, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "a double: told again"),
+    ROW(ROLLED_BACK, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "a duplicate: reported again"),
     ROW(ROLLED_BACK, FINISH_ONE_PHASE, ROLLED_BACK, ANSWER, "too late"),
     ROW(ROLLED_BACK, FOUND, PREPARED, ASK, "its prepare was still on the way: asks"),
 
-    ROW(HEURISTIC_COMMIT, WORK_COMMIT, COMMITTING, COMMIT, "a double of it was given up; committing tells"),
-    ROW(HEURISTIC_COMMIT, WORK_ROLLBACK, HEURISTIC_COMMIT, REPORT, "a double: told again"),
+    ROW(HEURISTIC_COMMIT, WORK_COMMIT, COMMITTING, COMMIT,
+        "a duplicate of it was given up; committing shows the outcome"),
+    ROW(HEURISTIC_COMMIT, WORK_ROLLBACK, HEURISTIC_COMMIT, REPORT, "a duplicate: reported again"),
     ROW(HEURISTIC_COMMIT, FOUND, PREPARED, ASK, "the resource went back in time: asks"),
-    ROW(HEURISTIC_ROLLBACK, WORK_COMMIT, HEURISTIC_ROLLBACK, REPORT, "a double: told again"),
+    ROW(HEURISTIC_ROLLBACK, WORK_COMMIT, HEURISTIC_ROLLBACK, REPORT, "a duplicate: reported again"),
     ROW(HEURISTIC_ROLLBACK, FOUND, PREPARED, ASK, "the resource went back in time: asks"),
     ROW(HAZARD, WORK_COMMIT, COMMITTING, COMMIT, "looks again; it may have turned up"),
     ROW(HAZARD, FOUND, PREPARED, ASK, "it turned up prepared after all"),
@@ -206,7 +209,7 @@ static const struct branch_rule branch_table[] = {
 
 enum { BRANCH_RULES = sizeof branch_table / sizeof *branch_table };
 
-const struct branch_rule *branch_on(enum branch_state state, enum branch_event event)
+const struct branch_rule *branch_on(enum agent_branch_state state, enum branch_event event)
 {
     for (size_t i = 0; i < BRANCH_RULES; i++) {
         if (branch_table[i].state == state && branch_table[i].event == event)
@@ -221,7 +224,7 @@ const struct branch_rule *branch_rules(size_t *n)
     return branch_table;
 }
 
-int branch_report(enum branch_state state)
+int branch_report(enum agent_branch_state state)
 {
     static const int kinds[AT_COUNT] = {
         [AT_PREPARED] = REPORT_PREPARED,
@@ -237,7 +240,7 @@ int branch_report(enum branch_state state)
     return kinds[state];
 }
 
-int branch_answer(enum branch_state state)
+int branch_result(enum agent_branch_state state)
 {
     switch (state) {
     case AT_COMMITTED:
@@ -252,12 +255,12 @@ int branch_answer(enum branch_state state)
     }
 }
 
-bool branch_is_voting(enum branch_state state)
+bool branch_is_voting(enum agent_branch_state state)
 {
     return state == AT_PREPARING || state == AT_LOOKING || state == AT_PREPARED;
 }
 
-bool branch_is_final(enum branch_state state)
+bool branch_is_final(enum agent_branch_state state)
 {
     return state == AT_ONE_PHASE_UNKNOWN || state >= AT_READ_ONLY;
 }
@@ -274,7 +277,7 @@ bool branch_event_is_foreign(enum branch_event event)
     return foreign[event];
 }
 
-const char *branch_state_name(enum branch_state state)
+const char *branch_state_name(enum agent_branch_state state)
 {
     static const char *const names[] = {
 #define BRANCH_STATE_NAME(name) #name,

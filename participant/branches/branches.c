@@ -3,13 +3,14 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
-enum { BRANCHES_LIMIT = 16384 };
+enum { BRANCHES_LIMIT = 32768 };
 
 void branches_init(struct branches *t, uint64_t mark)
 {
     memset(t, 0, sizeof *t);
-    t->first = t->entered = t->forgotten = mark / 2 + 1; /* room to count */
+    t->first = t->entered = t->forgotten = mark / 2 + 1; /* leaves room to count up */
 }
 
 uint64_t branches_mark(const struct branches *t)
@@ -22,7 +23,7 @@ bool branches_gave(const struct branches *t, uint64_t mark)
     return t->first <= mark && mark <= t->entered;
 }
 
-bool branches_knew(const struct branches *t, const struct held *h, uint64_t mark)
+bool branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark)
 {
     return h->entry <= mark && branches_gave(t, mark);
 }
@@ -42,18 +43,86 @@ static struct branch_key branches_key(const struct txid *id, uint16_t number)
     return key;
 }
 
-struct held *branches_find(const struct branches *t, const struct txid *id, uint16_t number)
+struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number)
 {
     struct branch_key key = branches_key(id, number);
-    struct held *h;
+    struct agent_branch *h;
 
     HASH_FIND(hh, t->table, &key, sizeof key, h);
     return h;
 }
 
-void branches_remove(struct branches *t, struct held *h)
+/* lists */
+
+static void branches_link(struct branches *t, struct agent_branch *h, enum branch_list list)
+{
+    h->list = list;
+    DL_APPEND(t->lists[list], h);
+    if (list != BRANCHES_OPEN)
+        return;
+    t->n_open++;
+    h->share->n++;
+}
+
+static void branches_unlink(struct branches *t, struct agent_branch *h)
+{
+    branches_resume(h);
+    DL_DELETE(t->lists[h->list], h);
+    if (h->list != BRANCHES_OPEN)
+        return;
+    t->n_open--;
+    h->share->n--;
+}
+
+/* A reply is kept to be repeated. After the end of a branch only those replies are still needed that
+ * statements_is_repeated() accepts. */
+static void branches_drop_reply(struct branch_statements *b)
+{
+    if (b == NULL || b->last || b->ended)
+        return;
+    free(b->reply);
+    b->reply = NULL;
+    b->reply_len = 0;
+}
+
+void branches_moved(struct branches *t, struct agent_branch *h)
+{
+    enum branch_list list = !branch_is_final(h->state) ? BRANCHES_OPEN
+                            : h->statements == NULL    ? BRANCHES_ENDED
+                                                       : BRANCHES_SERVED;
+
+    if (list == h->list)
+        return;
+    if (list != BRANCHES_OPEN)
+        branches_drop_reply(h->statements);
+    branches_unlink(t, h);
+    branches_link(t, h, list);
+}
+
+void branches_pause(struct agent_branch *h)
+{
+    if (h->paused || h->statements != NULL)
+        return;
+    h->paused = true;
+    DL_APPEND2(h->share->paused, h, pause_prev, pause_next);
+    h->share->n_paused++;
+}
+
+void branches_resume(struct agent_branch *h)
+{
+    if (!h->paused)
+        return;
+    h->paused = false;
+    DL_DELETE2(h->share->paused, h, pause_prev, pause_next);
+    h->share->n_paused--;
+}
+
+/* adding and removing */
+
+void branches_remove(struct branches *t, struct agent_branch *h)
 {
     HASH_DELETE(hh, t->table, h);
+    branches_unlink(t, h);
     t->n--;
     if (h->entry > t->forgotten)
         t->forgotten = h->entry;
@@ -73,40 +142,56 @@ void branches_release(struct branches *t)
         branches_remove(t, t->table);
 }
 
-/* uthash walks in the order of entry, which is nearly the order of ending. */
-static bool branches_make_room(struct branches *t)
+void branches_expire(struct branches *t, uint64_t before_ms)
 {
-    struct held *h, *next;
-
-    if (t->n < BRANCHES_LIMIT)
-        return true;
-    HASH_ITER(hh, t->table, h, next)
-    {
-        if (branch_is_final(h->state)) {
-            branches_remove(t, h);
-            return true;
-        }
+    for (enum branch_list i = BRANCHES_ENDED; i < BRANCHES_LISTS; i++) {
+        while (t->lists[i] != NULL && t->lists[i]->ended_ms < before_ms)
+            branches_remove(t, t->lists[i]);
     }
-    return false;
 }
 
-struct held *branches_add(struct branches *t, const struct txid *id, uint16_t number)
+static bool branches_make_room(struct branches *t, const struct branch_share *share)
 {
-    struct held *h;
+    struct agent_branch *ended;
 
-    if (!branches_make_room(t))
+    if (share->n >= BRANCHES_LIMIT - t->n_open) {
+        if (share->paused == NULL)
+            return false;
+        branches_remove(t, share->paused);
+    }
+    if (t->n < BRANCHES_LIMIT)
+        return true;
+    ended = t->lists[BRANCHES_ENDED] != NULL ? t->lists[BRANCHES_ENDED] : t->lists[BRANCHES_SERVED];
+    if (ended != NULL)
+        branches_remove(t, ended);
+    return ended != NULL;
+}
+
+bool branches_take_work(const struct branches *t, const struct branch_share *share)
+{
+    return share->n - share->n_paused < (BRANCHES_LIMIT - t->n_open + share->n_paused) / 2;
+}
+
+struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
+                                  uint16_t number)
+{
+    struct agent_branch *h;
+
+    if (!branches_make_room(t, share))
         return NULL;
     h = calloc(1, sizeof *h);
     if (h == NULL)
         return NULL;
     h->key = branches_key(id, number);
-    h->entry = ++t->entered;
     h->state = AT_NONE;
     HASH_ADD(hh, t->table, key, sizeof h->key, h);
     if (h->hh.tbl == NULL) {
         free(h);
         return NULL;
     }
+    h->entry = ++t->entered;
+    h->share = share;
+    branches_link(t, h, BRANCHES_OPEN);
     t->n++;
     return h;
 }

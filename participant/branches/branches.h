@@ -1,7 +1,11 @@
-/* branches: the branches that the agent knows, by transaction and number. A plain table; agent.c moves them.
+/* branches: the table of branches that the agent knows, by transaction and branch number. Whoever changes the
+ * state of a branch must call branches_moved().
  *
- * Bounded: when it is full the branch that ended longest ago makes room; where none has ended, nothing new gets
- * in, and whoever asked is told to ask later, or asks again by itself.
+ * The table is bounded. It remembers branches that have ended, to recognise duplicate requests, and removes
+ * them first when it is full. Of the branches that have not ended, each resource may have as many as it leaves
+ * free for all other resources. When a resource has reached that limit, the table forgets one of its branches
+ * that only waits for a retry, since the coordinator will ask for it again. If there is no such branch,
+ * nothing new gets in, and the caller must ask again later.
  */
 #ifndef ASSENT_BRANCHES_H
 #define ASSENT_BRANCHES_H
@@ -10,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* uthash then leaves hh.tbl NULL where memory ran out, instead of calling exit(). */
+/* Makes uthash leave hh.tbl NULL when memory runs out, instead of calling exit(). */
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
@@ -23,22 +27,43 @@
 struct agent;
 struct resource;
 
-/* What the application does in it: statements.c's. */
+/* What an application does in a branch. */
 struct branch_statements {
-    char owner[NAME_LIMIT + 1]; /* the client whose it is; "": nobody's yet, or everybody's */
-    uint32_t number;            /* of the newest statement */
-    uint32_t timeout_ms;        /* idle time that the application allows itself */
-    bool last;                  /* the newest is the last: once executed, the branch is prepared at once */
+    /* The client that began the branch. "": no client has yet, or clients need no keys. */
+    char owner[NAME_LIMIT + 1];
+    uint32_t number;     /* of the newest statement */
+    uint32_t timeout_ms; /* the branch is rolled back after so long without a statement */
+    bool last;           /* the newest is the last one: if it succeeds, the branch is prepared at once */
     bool executing;
-    bool unsure; /* the last one was not answered by the resource: the branch may be prepared all the same */
-    struct reply_to origin; /* who asked for the newest statement */
-    uint8_t *reply;         /* to it, encoded; NULL: not kept, it was too large */
+    bool binary;            /* the client accepts values that contain zero bytes */
+    bool ended;             /* the newest statement ended the branch; `reply` says why */
+    bool unsure;            /* the resource did not answer the last statement, so the branch may be prepared */
+    struct reply_to origin; /* the client that sent the newest statement */
+    uint8_t *reply;         /* the encoded reply to it, to be repeated; NULL: not kept */
     size_t reply_len;
-    bool finish_asked; /* `finish` and `finish_origin` hold */
+    bool finish_asked; /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
     uint8_t finish;    /* enum wire_finish_op */
     struct reply_to finish_origin;
-    bool proving, proved; /* FINISH_PROOF is under way; has been answered TX_OK, with `proof` of struct held */
+    /* `proving`: FINISH_PROOF is under way. `proved`: it succeeded, and `proof` in struct agent_branch is its
+     * result. */
+    bool proving, proved;
     struct reply_to proof_origin;
+};
+
+/* The part of the table that one resource uses. */
+struct branch_share {
+    size_t n, n_paused;          /* branches that have not ended, and how many of those are in `paused` */
+    struct agent_branch *paused; /* the branches that may be forgotten: see branches_pause() */
+    unsigned retried;            /* branches that were retried in this tick */
+    unsigned failing;            /* rises while retries fail, falls while they succeed; limits `retried` */
+};
+
+/* Each branch is in one of these lists. */
+enum branch_list {
+    BRANCHES_OPEN,   /* has not ended; in the order of entry */
+    BRANCHES_ENDED,  /* has ended without any statement here, so it is removed first; in the order of ending */
+    BRANCHES_SERVED, /* has ended after statements came here; in the order of ending */
+    BRANCHES_LISTS
 };
 
 struct branch_key {
@@ -46,53 +71,76 @@ struct branch_key {
     uint64_t number;
 };
 
-struct held {
+struct agent_branch {
     UT_hash_handle hh;
     struct branch_key key;
-    uint64_t entry;   /* counts what is entered into the table */
-    uint64_t age_ms;  /* since it was prepared, as the newest scan saw it */
-    uint64_t seen_ms; /* when it was known to be prepared, at the latest */
+    uint64_t entry;   /* number of this entry in the table */
+    uint64_t age_ms;  /* how long it had been prepared when the newest scan saw it */
+    uint64_t seen_ms; /* when its state last changed, or a scan last saw it prepared */
     struct agent *agent;
     struct resource *resource;
-    enum branch_state state;
-    bool asked;          /* the coordinator knows of it, so it is told of its end */
-    bool by_application; /* a direct branch */
+    struct branch_share *share;                   /* that of `resource` */
+    enum branch_list list;                        /* the list that it is in */
+    struct agent_branch *prev, *next;             /* neighbours in that list */
+    struct agent_branch *pause_prev, *pause_next; /* neighbours in share->paused */
+    bool paused;
+    enum agent_branch_state state;
+    enum verdict told;   /* the newest decision that a coordinator sent */
+    bool asked;          /* the coordinator knows of the branch, so the agent reports how it ends */
+    bool by_application; /* a direct branch, prepared on the application's own connection */
     struct rm_work *work;
-    uint64_t touched_ms; /* the application's last sign of life */
+    uint64_t touched_ms; /* when the application was last active in it */
     uint64_t ended_ms;
-    uint64_t retry_ms; /* when RETRY is due; 0: not */
+    uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;
-    char *proof, *text;                   /* owned; may be NULL. text: why it ended so */
-    char *backend;                        /* owned; NULL: not to be settled. See struct rm_look */
-    char *stuck;                          /* the reason told last, as it changes */
-    struct branch_statements *statements; /* owned; NULL: none ran here */
+    char *proof, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
+    char *backend;      /* owned; NULL: must not be settled. See struct rm_look */
+    char *stuck;        /* owned; the reason that was reported last, so that only a new one is reported */
+    struct branch_statements *statements; /* owned; NULL: no application used the branch here */
 };
 
 struct branches {
-    struct held *table;
+    struct agent_branch *table;
+    struct agent_branch *lists[BRANCHES_LISTS];
     size_t n;
-    uint64_t first;              /* the number before the first entry's */
-    uint64_t entered, forgotten; /* the newest entries that were made and removed */
+    size_t n_open;               /* branches that have not ended */
+    uint64_t first;              /* the number before that of the first entry */
+    uint64_t entered, forgotten; /* numbers of the newest entry, and of the newest one that was removed */
 };
 
-/* `mark`: a random number, below which no other process begins to count. */
+/* `mark` is a random number. Entries are numbered from there, so that marks of another process are
+ * recognised. */
 void branches_init(struct branches *t, uint64_t mark);
-/* The number of the newest entry, never 0. */
+/* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
 uint64_t branches_mark(const struct branches *t);
-/* This process has given out this mark, and not one before it. */
+/* Whether this process gave out the mark, and not an earlier one. */
 bool branches_gave(const struct branches *t, uint64_t mark);
-/* And this very branch was there by then, not an earlier one of its name. */
-bool branches_knew(const struct branches *t, const struct held *h, uint64_t mark);
-/* This process has given it out, and every branch that was entered since is still in the table: what is not
- * there has not been there. */
+/* Whether this process gave out the mark while `h` was in the table. If not, the mark may belong to an earlier
+ * branch of the same name. */
+bool branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark);
+/* Whether this process gave out the mark, and still has every branch that was entered since then. If so, a
+ * branch that is missing now was never there since. */
 bool branches_remember(const struct branches *t, uint64_t mark);
-/* Frees them all; their works must have ended. */
+/* Frees all branches. Their works must have ended. */
 void branches_release(struct branches *t);
-struct held *branches_find(const struct branches *t, const struct txid *id, uint16_t number);
-/* In state NONE. NULL: full, or out of memory. */
-struct held *branches_add(struct branches *t, const struct txid *id, uint16_t number);
-void branches_remove(struct branches *t, struct held *h);
-/* Replaces an owned text; either may be NULL. */
+struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number);
+/* Adds a branch in state NONE. `share` is its resource's. NULL: the table is full, or out of memory. */
+struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
+                                  uint16_t number);
+/* Whether one more branch may be added for the coordinator alone. Such branches leave half of the resource's
+ * share to applications. */
+bool branches_take_work(const struct branches *t, const struct branch_share *share);
+/* Puts a branch into the list for its new state. Must be called before the next branch is added. */
+void branches_moved(struct branches *t, struct agent_branch *h);
+/* Nothing is under way for the branch until its next retry. Unless an application uses it, the table may
+ * forget it until then. */
+void branches_pause(struct agent_branch *h);
+/* Something is under way for the branch again, so the table must keep it. */
+void branches_resume(struct agent_branch *h);
+/* Forgets the branches that ended before this time. */
+void branches_expire(struct branches *t, uint64_t before_ms);
+void branches_remove(struct branches *t, struct agent_branch *h);
+/* Replaces an owned text by a copy of `text`. Both may be NULL; out of memory leaves NULL. */
 void branches_set(char **to, const char *text);
 
 #endif

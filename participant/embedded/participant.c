@@ -1,47 +1,48 @@
-/* participant: a C program as a participant (libtx_participant.h): an agent (participant/agent/agent.c) inside the
- * program, whose only resource is the program's callbacks (service).
+/* participant: makes a C program a participant (libtx_participant.h). An agent runs inside the program, and its
+ * only resource is the program's callbacks (service.h).
  *
- * One lock guards the agent, its loop and the jobs. Nobody sleeps with it: who waits polls the loop's
- * descriptor without it, and the program's callbacks are called without it.
+ * One lock guards the agent, its loop and the jobs. No thread sleeps while it holds the lock: a thread that
+ * waits polls the loop's descriptor without it. The program's callbacks are also called without it.
  */
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
 #include <unistd.h>
 
-#include "libtx/libtx_participant.h"
-#include "participant/embedded/service.h"
 #include "libtx/calls/settings.h"
+#include "libtx/libtx_participant.h"
 #include "libtx/shared/line/address.h"
-#include "libtx/shared/wire/context.h"
-#include "libtx/shared/util/err.h"
+#include "libtx/shared/line/thread.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/err.h"
+#include "libtx/shared/wire/context.h"
 #include "participant/agent/agent.h"
+#include "participant/embedded/service.h"
 
 enum { PARTICIPANT_SCAN_MS = 5000 };
 
 struct tx_participant {
-    pthread_mutex_t mutex; /* recursive: options.log may be called with it */
+    pid_t process;         /* the process that opened it */
+    pthread_mutex_t mutex; /* recursive, because options.log may be called while it is held */
     uv_loop_t loop;
-    uv_async_t wake; /* another thread has changed something */
+    uv_async_t wake; /* ends a wait after another thread has changed something */
     struct agent agent;
     struct security security;
     struct agent_resource resource;
-    char *coordinators, *name, *listen, *advertise; /* owned, and the resource's name */
+    char *coordinators, *name, *listen, *advertise; /* owned, and so is resource.name */
     struct service service;
-    struct service_job *calling; /* its callback is being called */
+    struct service_job *calling; /* the job whose callback is running */
     void (*log)(void *arg, const char *line);
     void *log_arg;
     pthread_t thread;
     bool threaded, stopping;
 };
 
-/* The agent's log lines are the program's, if it wants them. */
+/* While the lock is held, the agent's log lines go to the program, if it wants them. */
 static void participant_lock(tx_participant *p)
 {
     pthread_mutex_lock(&p->mutex);
@@ -54,11 +55,27 @@ static void participant_unlock(tx_participant *p)
     pthread_mutex_unlock(&p->mutex);
 }
 
+/* Whether this is the process that opened the participant. A child process must not use it: the thread is
+ * missing there, the lock may be held for ever, and the connections belong to the parent. */
+static bool participant_is_here(const tx_participant *p)
+{
+    return p->process == getpid();
+}
+
+static int participant_check_process(const tx_participant *p, struct tx_error *e)
+{
+    if (participant_is_here(p))
+        return TX_OK;
+    return err_set(
+        e, TX_EINVAL,
+        "the participant was opened before fork() and belongs to the parent process; open one in this process");
+}
+
 /* opening */
 
 static void participant_woken(uv_async_t *async)
 {
-    (void)async; /* its purpose is the end of a wait */
+    (void)async; /* only ends the wait */
 }
 
 static void participant_wake(void *arg)
@@ -133,7 +150,7 @@ static void participant_free(tx_participant *p)
     free(p);
 }
 
-/* Ends the agent, and runs the loop until it is empty. */
+/* Stops the agent, runs the loop until it is empty, and frees everything. */
 static void participant_end(tx_participant *p)
 {
     log_divert(p->log, p->log_arg);
@@ -152,6 +169,7 @@ static tx_participant *participant_new(void)
 
     if (p == NULL)
         return NULL;
+    p->process = getpid();
     pthread_mutexattr_init(&attributes);
     pthread_mutexattr_settype(&attributes, PTHREAD_MUTEX_RECURSIVE);
     pthread_mutex_init(&p->mutex, &attributes);
@@ -162,8 +180,8 @@ static tx_participant *participant_new(void)
     return p;
 }
 
-/* The first loop of a process makes a pipe for signals after its epoll, and libuv aborts where it cannot: so
- * three descriptors must be there. */
+/* Whether there are three free descriptors. After its epoll descriptor, the first loop of a process opens a
+ * pipe for signals, and libuv aborts if it can't. */
 static bool participant_may_open_loop(void)
 {
     int epoll = epoll_create1(EPOLL_CLOEXEC), fds[2];
@@ -254,7 +272,7 @@ static void participant_answered(tx_participant *p)
     }
 }
 
-/* One callback, without the lock. */
+/* Runs one callback, without the lock. */
 static void participant_call(tx_participant *p, struct service_job *job)
 {
     int rc;
@@ -271,12 +289,14 @@ static void participant_call(tx_participant *p, struct service_job *job)
     }
 }
 
-/* From inside a callback, or beside another thread that is in one, there is nothing to do: that one goes on.
- * When stopping, the last turn is over. */
+/* Does nothing inside a callback, or while another thread runs one: that thread will do the rest. Nor does it
+ * do anything after tx_participant_stop(). */
 void tx_participant_dispatch(tx_participant *p)
 {
     struct service_job *job;
 
+    if (!participant_is_here(p))
+        return;
     participant_lock(p);
     if (p->calling != NULL || p->stopping) {
         participant_unlock(p);
@@ -294,7 +314,7 @@ void tx_participant_dispatch(tx_participant *p)
 
 int tx_participant_fd(const tx_participant *p)
 {
-    return uv_backend_fd(&p->loop);
+    return participant_is_here(p) ? uv_backend_fd(&p->loop) : -1;
 }
 
 int tx_participant_timeout_ms(tx_participant *p)
@@ -302,6 +322,8 @@ int tx_participant_timeout_ms(tx_participant *p)
     uint64_t due;
     int ms;
 
+    if (!participant_is_here(p))
+        return -1;
     pthread_mutex_lock(&p->mutex);
     uv_update_time(&p->loop);
     ms = uv_backend_timeout(&p->loop);
@@ -330,24 +352,23 @@ static void *participant_thread(void *arg)
     return NULL;
 }
 
-/* The program's signals are for its own threads. */
 int tx_participant_start(tx_participant *p, struct tx_error *error)
 {
-    sigset_t all, before;
-    int rc;
+    int rc = participant_check_process(p, error);
 
+    if (rc != TX_OK)
+        return rc;
     if (p->threaded || p->stopping)
         return err_set(error, TX_EINVAL, p->stopping ? "stopped already" : "started before");
-    sigfillset(&all);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    rc = pthread_create(&p->thread, NULL, participant_thread, p);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    rc = thread_start(&p->thread, participant_thread, p);
     p->threaded = rc == 0;
     return rc == 0 ? TX_OK : err_set(error, TX_ENOMEM, "no thread: %s", strerror(rc));
 }
 
 void tx_participant_stop(tx_participant *p)
 {
+    if (!participant_is_here(p))
+        return;
     pthread_mutex_lock(&p->mutex);
     p->stopping = true;
     pthread_mutex_unlock(&p->mutex);
@@ -359,13 +380,13 @@ void tx_participant_stop(tx_participant *p)
 
 void tx_participant_close(tx_participant *p)
 {
-    if (p == NULL)
+    if (p == NULL || !participant_is_here(p))
         return;
     tx_participant_stop(p);
     participant_end(p);
 }
 
-/* what the program tells */
+/* what the program calls */
 
 int tx_participant_join(tx_participant *p, const char *context, char branch[TX_BRANCH_SIZE],
                         struct tx_error *error)
@@ -373,8 +394,10 @@ int tx_participant_join(tx_participant *p, const char *context, char branch[TX_B
     struct wire_exec x = {.number = 0};
     struct context c;
     struct tx_error e = {0};
-    int rc;
+    int rc = participant_check_process(p, error);
 
+    if (rc != TX_OK)
+        return rc;
     if (context == NULL || !context_parse(context, &c))
         return err_set(error, TX_EINVAL, "not a transaction's context");
     if (strcmp(c.resource, p->resource.name) != 0)
@@ -398,8 +421,21 @@ int tx_participant_join(tx_participant *p, const char *context, char branch[TX_B
 
 void tx_participant_answer(tx_participant *p, const char *branch, int answer, const char *result)
 {
+    if (!participant_is_here(p))
+        return;
     participant_lock(p);
     service_answer(&p->service, branch, answer, result);
     participant_unlock(p);
     participant_wake(p);
+}
+
+int tx_participant_fail(tx_participant *p, int answer, const char *reason)
+{
+    if (!participant_is_here(p))
+        return answer;
+    participant_lock(p);
+    if (p->calling != NULL)
+        snprintf(p->calling->text, sizeof p->calling->text, "%s", reason != NULL ? reason : "");
+    participant_unlock(p);
+    return answer;
 }

@@ -1,4 +1,4 @@
-/* service: see service.h. The jobs, and the calls into the program. */
+/* service: see service.h. This file has the jobs, and the calls into the program. */
 #include "participant/embedded/service.h"
 
 #include <stdio.h>
@@ -65,7 +65,7 @@ uint64_t service_due_ms(const struct service *s)
     return due;
 }
 
-/* What has no answer of the program's own, a list among them, is not to be answered by a slip. */
+/* The program can't answer lists and delays in this way. So a mistaken call must not answer them. */
 void service_answer(struct service *s, const char *branch, int answer, const char *text)
 {
     struct service_job *job = service_find(s, branch);
@@ -83,13 +83,13 @@ void service_done(struct service *s, struct service_job *job)
     TAILQ_REMOVE(&s->running, job, link);
     if (job->later)
         memcpy(job->text, job->later_text, sizeof job->text);
-    job->text[sizeof job->text - 1] = '\0'; /* the program's */
+    job->text[sizeof job->text - 1] = '\0'; /* the program may have left out the final zero */
     if (s->rm != NULL)
         job->done(job);
     service_job_free(job);
 }
 
-/* the program */
+/* calls into the program */
 
 static void service_found(void *list, const char *branch, uint64_t age_ms)
 {
@@ -123,7 +123,7 @@ static int service_list(const struct tx_participant_callbacks *cb, struct servic
     job->answer = TX_OK;
     rc = cb->list_in_doubt(cb->arg, service_found, job);
     if (rc == TX_PARTICIPANT_LATER)
-        return TX_EINVAL; /* nothing could bring it */
+        return TX_EINVAL; /* the program has no way to send a list later */
     return rc != TX_OK ? rc : job->answer;
 }
 

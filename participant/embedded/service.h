@@ -1,11 +1,9 @@
-/* service: a C program's callbacks as a resource manager: rm.h's operations, each a job that waits until the
- * program's thread runs it.
+/* service: makes a C program's callbacks a resource manager. Each operation of rm.h becomes a job, which waits
+ * until the program's thread runs it.
  *
- * The agent (participant/agent/agent.c) calls the operations on its loop, under the participant's lock; participant.c
- * takes one job after the other, calls the callback without the lock, and hands the answer back. Of one branch
- * there is never more than one job in hands.
- *
- * Used by participant.c.
+ * The agent calls the operations on its loop, with the participant's lock held. participant.c takes one job
+ * after the other, calls the program's callback without the lock, and passes the answer back to the agent. The
+ * program never has more than one job of the same branch.
  */
 #ifndef LIBTX_SERVICE_H
 #define LIBTX_SERVICE_H
@@ -21,7 +19,7 @@
 enum { SERVICE_TEXT = 1024 /* bytes of a statement's result */ };
 
 enum service_op {
-    SERVICE_NOTHING, /* only an answer that must not come from inside the call */
+    SERVICE_NOTHING, /* calls nothing; delays an answer that must not come from inside the call */
     SERVICE_EXEC,
     SERVICE_PREPARE,
     SERVICE_COMMIT,
@@ -32,22 +30,22 @@ enum service_op {
 struct service_job {
     TAILQ_ENTRY(service_job) link;
     enum service_op op;
-    char branch[GID_SIZE]; /* LIST: the prefix */
+    char branch[GID_SIZE]; /* SERVICE_LIST: a prefix */
     bool answered;
-    bool later;             /* by tx_participant_answer() */
-    uint64_t not_before_ms; /* loop time */
+    bool later;             /* answered by tx_participant_answer() */
+    uint64_t not_before_ms; /* in the loop's time */
     int answer;
     char text[SERVICE_TEXT];
-    char later_text[SERVICE_TEXT]; /* apart from `text`, which a callback may be writing */
-    char *statement;               /* owned, EXEC; likewise values */
+    char later_text[SERVICE_TEXT]; /* not in `text`, because a callback may be writing there */
+    char *statement;               /* SERVICE_EXEC: owned, and so are the values */
     char **values;
     int n_values;
-    struct rm_found *found; /* LIST: owned, and so are the gids in it */
+    struct rm_found *found; /* SERVICE_LIST: owned, and so are the gids in it */
     size_t n_found, found_cap;
-    /* What the agent wants to know. */
+    /* Turns the job's answer into that of the operation. */
     void (*done)(struct service_job *job);
     struct rm *rm;
-    rm_answer_cb answer_cb; /* at most one of them */
+    rm_answer_cb answer_cb; /* at most one of these four is set */
     rm_rows_cb rows_cb;
     rm_list_cb list_cb;
     rm_json_cb json_cb;
@@ -58,13 +56,14 @@ struct service_job {
 
 TAILQ_HEAD(service_jobs, service_job);
 
-/* What participant.c and the operations share; agent_resource.context. All zero but for the lists. */
+/* What participant.c and the operations share; agent_resource.context points to it. All zeros, except for the
+ * lists. */
 struct service {
     struct tx_participant_callbacks callbacks;
     struct rm *rm;               /* NULL: not open */
-    struct service_jobs waiting; /* in order */
-    struct service_jobs running; /* with the program, answered or not */
-    void (*wake)(void *arg);     /* a job waits */
+    struct service_jobs waiting; /* in the order of their arrival */
+    struct service_jobs running; /* the program has them, and may have answered them */
+    void (*wake)(void *arg);     /* called when a new job waits */
     void *wake_arg;
 };
 
@@ -72,20 +71,20 @@ extern const struct rm_ops service_ops;
 
 void service_init(struct service *s);
 void service_job_free(struct service_job *job);
-/* The next job that can be run at this loop time: it is in `running` then. NULL: none. */
+/* Moves the next job that may run at this loop time to `running`, and returns it. NULL: none. */
 struct service_job *service_take(struct service *s, uint64_t now_ms);
-/* Calls the program, without the lock. What it returned. */
+/* Calls the program, and returns its answer. The lock must not be held. */
 int service_call(struct service *s, struct service_job *job);
-/* A running job's answer is there: tells the agent, and frees the job. */
+/* Passes the answer of a running job on to the agent, and frees the job. */
 void service_done(struct service *s, struct service_job *job);
-/* NULL: none of this branch is with the program. */
+/* The running job of this branch. NULL: none. */
 struct service_job *service_find(const struct service *s, const char *branch);
-/* What tx_participant_answer() brings; nobody waits for it: dropped. */
+/* Takes the answer that tx_participant_answer() brings. If no job waits for it, it is dropped. */
 void service_answer(struct service *s, const char *branch, int answer, const char *text);
-/* The loop time at which a job can be run that waits; UINT64_MAX: none, or only behind another of its branch.
- */
+/* The loop time at which the next waiting job may run. UINT64_MAX: no job waits, or all wait for another job of
+ * the same branch. */
 uint64_t service_due_ms(const struct service *s);
-/* The agent has gone: forgets all jobs. */
+/* Frees all jobs. The agent must have stopped. */
 void service_close(struct service *s);
 
 #endif

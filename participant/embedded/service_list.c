@@ -1,4 +1,4 @@
-/* service_list: rm.h's operations that ask a program for its list of what is prepared; see service.h. */
+/* service_list: the operations of rm.h that need the program's list of prepared branches; see service.h. */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -78,7 +78,7 @@ void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
     service_must(rm, SERVICE_NOTHING, prefix, arg, diagnosed)->json_cb = done;
 }
 
-/* The program's own list is all that can be asked for without a branch. */
+/* Without a branch, the agent can test nothing but the program's list. */
 static void tested(struct service_job *job)
 {
     cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
@@ -102,7 +102,7 @@ void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
     char group[GID_SIZE];
 
-    /* All of the group's: what precedes the session. */
+    /* The part of the gid before the session: all branches of the group begin with it. */
     snprintf(group, sizeof group, "%.*s", (int)(sizeof GID_PREFIX - 1 + 17), gid);
     service_must(rm, SERVICE_LIST, group, arg, tested)->json_cb = done;
 }

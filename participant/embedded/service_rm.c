@@ -1,15 +1,15 @@
-/* service_rm: rm.h's operations on a program's callbacks, but for lists; see service.h. */
+/* service_rm: the operations of rm.h that call a program's callbacks, except for lists; see service.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "participant/embedded/service_inside.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/memory.h"
+#include "participant/embedded/service_inside.h"
 
-enum { SERVICE_AGAIN_MS = 1000 /* until what failed, and has to be done, is asked for again */ };
+enum { SERVICE_AGAIN_MS = 1000 /* pause before a call that failed, but must succeed, is repeated */ };
 
-#define PROOF_PREFIX "branch="
+#define SERVICE_PROOF_PREFIX "branch="
 
 /* jobs */
 
@@ -40,13 +40,13 @@ struct service_job *service_must(struct rm *rm, enum service_op op, const char *
     struct service_job *job = job_new(rm, op, branch, arg);
 
     if (job == NULL)
-        memory_gone("an order");
+        memory_exhausted("an order");
     job->done = done;
     job_put(job);
     return job;
 }
 
-/* One that ends in an rm_answer. */
+/* Queues a job that ends with an rm_answer. */
 static void job_ask(struct rm *rm, enum service_op op, const char *branch, rm_answer_cb cb, void *arg,
                     void (*done)(struct service_job *job))
 {
@@ -66,7 +66,7 @@ const char *service_text(const struct service_job *job)
     return *job->text != '\0' ? job->text : tx_strerror(job->answer);
 }
 
-/* The same call once more, after a pause. */
+/* Repeats the same call after a pause. */
 static void job_again(const struct service_job *job)
 {
     struct service_job *again = service_must(job->rm, job->op, job->branch, job->arg, job->done);
@@ -86,7 +86,7 @@ bool service_lists(const struct service_job *job, const char *branch)
 
 /* opening and closing */
 
-/* What the program has prepared is known: now requests can be told from doubles. */
+/* The program has listed its prepared branches. From now on the agent can recognise duplicate requests. */
 static void first_listed(struct service_job *job)
 {
     struct rm *rm = job->rm;
@@ -137,7 +137,7 @@ static void rm_closed(uv_handle_t *handle)
     free(rm);
 }
 
-/* Not at work any more: its prepare, commit or rollback is with the program. */
+/* Whether the program is already preparing, committing or rolling back this work. */
 static bool work_is_ending(const struct rm_work *w)
 {
     const struct service_job *job = service_find(w->rm->service, w->branch);
@@ -146,8 +146,9 @@ static bool work_is_ending(const struct rm_work *w)
                                            job->op == SERVICE_ROLLBACK));
 }
 
-/* What is at work goes with this process: the program is told while it still listens. Not of what it lists: of
- * that it may stand in the log that it is committed. */
+/* Unfinished work is lost with this process, so the program must roll it back while it can still be called. But
+ * it keeps the branches that it lists as prepared, since the coordinators' log may say that they are
+ * committed. */
 static void works_roll_back(struct rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;
@@ -165,7 +166,7 @@ static void works_roll_back(struct rm *rm)
         service_job_free(list);
 }
 
-/* What the agent still waits for: it is not known. */
+/* Answers an operation that the agent still waits for. Its result is unknown. */
 static void job_end(const struct service_job *job)
 {
     static const char text[] = "the participant is being closed";
@@ -216,7 +217,7 @@ static void rm_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 static int rm_admit(struct rm *rm, const char *gid, struct tx_error *e)
 {
     if (!rm->seen.complete)
-        return err_set(e, TX_EUNREACHABLE, "the service has not told yet what it has prepared");
+        return err_set(e, TX_EUNREACHABLE, "the service has not reported yet what it has prepared");
     if (service_seen_has(&rm->seen, gid))
         return err_set(e, TX_EREFUSED, "the request was taken before: its branch is prepared");
     return TX_OK;
@@ -244,7 +245,7 @@ static void work_end(struct rm_work *w)
     free(w);
 }
 
-/* NULL: not at work. */
+/* NULL: nobody works in this branch. */
 static struct rm_work *find_work(const struct rm *rm, const char *branch)
 {
     struct rm_work *w;
@@ -259,7 +260,8 @@ static struct rm_work *find_work(const struct rm *rm, const char *branch)
 
 static void exec_done(struct service_job *job)
 {
-    int code = job->answer > TX_OK ? TX_ESTATEMENT : job->answer; /* a vote is none of a statement's answers */
+    /* The positive codes are votes, which make no sense for a statement. */
+    int code = job->answer > TX_OK ? TX_ESTATEMENT : job->answer;
     struct wire_rows rows = {.code = code, .text = job->answer == TX_OK ? NULL : service_text(job)};
     struct buf cells;
 
@@ -329,7 +331,7 @@ static void proved(struct service_job *job)
 {
     char proof[PROOF_LIMIT + 1];
 
-    snprintf(proof, sizeof proof, PROOF_PREFIX "%s", job->branch);
+    snprintf(proof, sizeof proof, SERVICE_PROOF_PREFIX "%s", job->branch);
     job_tell(job, RM_DONE, NULL, proof);
 }
 
@@ -338,7 +340,7 @@ static void work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
     job_ask(w->rm, SERVICE_NOTHING, w->branch, done, arg, proved);
 }
 
-/* What commit makes known of a branch that is prepared, or may be. */
+/* Reports the result of committing a branch that is prepared, or may be. */
 static void commit_done(struct service_job *job)
 {
     if (job->answer == TX_OK)
@@ -351,8 +353,8 @@ static void commit_done(struct service_job *job)
         job_tell(job, RM_FAILED, service_text(job), NULL);
 }
 
-/* Goes on until the program has done it: a branch that is prepared here and unknown to the coordinator would
- * stay so for long. */
+/* Repeats the commit until the program has done it. The coordinator doesn't know of this branch, so otherwise
+ * it would stay prepared for a long time. */
 static void one_phase_committed(struct service_job *job)
 {
     if (job->answer == TX_OK)
@@ -363,8 +365,8 @@ static void one_phase_committed(struct service_job *job)
         job_again(job);
 }
 
-/* A program has no commit without prepare. Should it die between the two, the branch is found in doubt, and no
- * decision stands for it: it is rolled back. */
+/* A program can't commit without preparing. If it dies between the two, a scan finds the branch in doubt. As
+ * there is no decision about it, it is then rolled back. */
 static void one_phase_prepared(struct service_job *job)
 {
     struct rm_work *w = find_work(job->rm, job->branch);
@@ -385,7 +387,7 @@ static void work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
     job_ask(w->rm, SERVICE_PREPARE, w->branch, done, arg, one_phase_prepared);
 }
 
-/* Goes on until the program has done it, or has said that it is too late. */
+/* Repeats the rollback until the program has done it, or says that the branch is committed. */
 static void abandoned(struct service_job *job)
 {
     if (job->answer == TX_OK)
@@ -399,8 +401,8 @@ static void abandoned(struct service_job *job)
         job_again(job);
 }
 
-/* The program knows works by name alone. If a branch of this name is prepared, the work was a double's, and it
- * is the coordinator that says what becomes of the branch. */
+/* The program knows work only by its name. If a branch of this name is prepared, the work was a duplicate, and
+ * the coordinator decides what becomes of the branch. */
 static void abandon_listed(struct service_job *job)
 {
     if (job->answer != TX_OK)
@@ -416,7 +418,7 @@ static void work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
     job_ask(w->rm, SERVICE_LIST, w->branch, done, arg, abandon_listed);
 }
 
-/* by gid */
+/* prepared branches, by gid */
 
 static void looked(struct service_job *job)
 {
@@ -459,8 +461,8 @@ static void rm_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb d
     job_ask(rm, SERVICE_ROLLBACK, f->gid, done, arg, rolled_back);
 }
 
-/* Committed branches are remembered (libtx_participant.h), so that one of which nothing is known, and which is
- * not at work either, was rolled back. */
+/* Programs remember the branches that they have committed (libtx_participant.h). So if the program doesn't know
+ * a branch, and nobody works in it, it was rolled back. */
 static void status_known(struct service_job *job)
 {
     if (job->answer == TX_OK)
@@ -486,11 +488,11 @@ static void status_tells_nothing(struct service_job *job)
 
 static void rm_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
 {
-    size_t n = strlen(PROOF_PREFIX);
+    size_t n = strlen(SERVICE_PROOF_PREFIX);
     struct txid id;
     unsigned number;
 
-    if (strncmp(proof, PROOF_PREFIX, n) == 0 && gid_parse(proof + n, &id, &number))
+    if (strncmp(proof, SERVICE_PROOF_PREFIX, n) == 0 && gid_parse(proof + n, &id, &number))
         job_ask(rm, SERVICE_LIST, proof + n, done, arg, status_listed);
     else
         job_ask(rm, SERVICE_NOTHING, "", done, arg, status_tells_nothing);

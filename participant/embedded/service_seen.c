@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* uthash then leaves hh.tbl NULL where memory ran out, instead of calling exit(). */
+/* Makes uthash leave hh.tbl NULL when memory runs out, instead of calling exit(). */
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 
@@ -15,7 +15,7 @@ struct seen_branch {
     UT_hash_handle hh;
     char gid[GID_SIZE];
     uint64_t since_ms;
-    bool listed; /* on the list that is being taken */
+    bool listed; /* is on the list that is being taken */
 };
 
 static struct seen_branch *seen_find(const struct service_seen *s, const char *gid)
@@ -68,7 +68,7 @@ bool service_seen_take(struct service_seen *s, const char *prefix, struct rm_fou
         struct seen_branch *b = seen_find(s, found[i].gid);
 
         if (strlen(found[i].gid) >= GID_SIZE)
-            continue; /* no branch is called so */
+            continue; /* no branch has such a long name */
         if (b == NULL)
             b = seen_add(s, found[i].gid, now_ms);
         if (b == NULL)

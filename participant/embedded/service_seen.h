@@ -1,10 +1,8 @@
-/* service_seen: the branches that the program has named as prepared, and when it named each first.
+/* service_seen: remembers which branches the program has listed as prepared, and when it listed each one first.
  *
- * Two uses. No request may begin a branch of such a name: what ends that work would end the prepared branch.
- * And a program without a clock of its own says an age of 0 for ever; since when it has named a branch is known
- * here.
- *
- * Used by service_rm.c. Times are the loop's.
+ * This has two uses. No request may begin a branch with the name of a prepared one, because whatever ends the
+ * new work would also end the prepared branch. And if a program doesn't know the age of its branches and always
+ * reports 0, the agent still knows for how long it has listed them. All times are the loop's.
  */
 #ifndef LIBTX_SERVICE_SEEN_H
 #define LIBTX_SERVICE_SEEN_H
@@ -17,14 +15,14 @@
 
 struct seen_branch;
 
-/* All zero: nothing yet. */
+/* All zeros: nothing listed yet. */
 struct service_seen {
     struct seen_branch *branches;
-    bool complete; /* a list has been taken; before, nothing is known */
+    bool complete; /* a list has been taken; before that, nothing is known */
 };
 
-/* Takes a whole list of the branches whose names begin with `prefix`: those of before that are not on it are
- * forgotten. Ages that are too low are raised. False: out of memory; some may not be known. */
+/* Takes the complete list of prepared branches whose names begin with `prefix`, and forgets all others with
+ * this prefix. Raises ages that are too low. False: out of memory; some branches may be missing. */
 bool service_seen_take(struct service_seen *s, const char *prefix, struct rm_found *found, size_t n,
                        uint64_t now_ms);
 bool service_seen_has(const struct service_seen *s, const char *gid);

@@ -10,16 +10,16 @@
 
 enum {
     OUTBOX_LIMIT = 8192,
-    OUTBOX_BYTES = 8 << 20,             /* answers to inquiries can be long */
-    PULL_BYTES = MESSAGE_LIMIT - 65536, /* of reports in one message; the rest is for resources */
-    REPORT_OVERHEAD = 96,               /* encoded, without its texts */
+    OUTBOX_BYTES = 8 << 20,             /* this much because answers to inquiries can be long */
+    PULL_BYTES = MESSAGE_LIMIT - 65536, /* for the reports in one message; the rest is for the resources */
+    REPORT_OVERHEAD = 96,               /* size of an encoded report without its texts */
 };
 
 struct held_report {
     struct held_report *prev, *next;
-    uint64_t serial, pull; /* pull: number of the first that carried it; 0: none has */
+    uint64_t serial, pull; /* pull: number of the first PULL that carried it; 0: none yet */
     size_t bytes;
-    struct wire_report report; /* its strings are in text */
+    struct wire_report report; /* its strings are in `text` */
     char text[];
 };
 
@@ -102,7 +102,7 @@ size_t outbox_fill(struct outbox *r, uint64_t number, struct wire_report out[REP
     return n;
 }
 
-/* Told once, though the coordinator may ask for it again and again. */
+/* Logs a malformed report only once, though the coordinator may ask for it again and again. */
 static void outbox_drop_refused(struct outbox *r, struct held_report *h)
 {
     const struct wire_report *report = &h->report;
@@ -155,7 +155,7 @@ bool outbox_refused(struct outbox *r, size_t n, const char *why)
     outbox_search(r, n / 2);
     DL_FOREACH(r->list, h)
     {
-        h->pull = 0; /* what carried them was not taken in */
+        h->pull = 0; /* the leader has not accepted the PULL that carried it */
     }
     return true;
 }

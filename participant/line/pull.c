@@ -9,22 +9,22 @@
 
 enum {
     PULL_TICK_MS = 50,
-    PULL_RENEW_MS = 2000,    /* the leader takes an agent for gone that is silent for 10 s */
-    PULL_WORKING_MS = 5000,  /* so long after its last work somebody may be waiting for the next */
-    PULL_ASK_MS = 200,       /* silence after which the leader is asked whether it is there, */
-    PULL_ASK_IDLE_MS = 1200, /* where there was no work lately; it is said to be there every second */
-    PULL_DOUBT_MS = 100,     /* without an answer to that, the others are asked who leads */
-    PULL_SILENCE_MS = 2000,  /* silence after which it is given up, */
-    PULL_ALONE_MS = 8000,    /* where there is no other */
-    PULL_FIRST_PAUSE_MS = 5, /* between two questions to all; doubled up to the next, */
+    PULL_RENEW_MS = 2000,    /* longest pause between two PULLs; the leader waits for 10 s at most */
+    PULL_WORKING_MS = 5000,  /* so long after its last work, somebody may be waiting for the next */
+    PULL_ASK_MS = 200,       /* after so much silence the agent asks the leader whether it still leads, */
+    PULL_ASK_IDLE_MS = 1200, /* or after this time without recent work; then the leader writes once a second */
+    PULL_DOUBT_MS = 100,     /* if the leader has not answered that, the agent asks the others who leads */
+    PULL_SILENCE_MS = 2000,  /* after so much silence the agent gives the leader up, */
+    PULL_ALONE_MS = 8000,    /* or after this time if there is no other coordinator */
+    PULL_FIRST_PAUSE_MS = 5, /* between two questions to all coordinators; it doubles up to the next value */
     PULL_PAUSE_MS = 40,
-    PULL_LONG_PAUSE_MS = 500, /* and to this one where nobody leads for long */
+    PULL_LONG_PAUSE_MS = 500, /* the pause after nobody has led for PULL_LONG_MS */
     PULL_LONG_MS = 3000,
-    /* A connection through a network that was cut waits for TCP's next attempt, which is up to two minutes
-     * away. So after this time without a word, a coordinator that is asked is dialled anew. */
+    /* After a cut in the network, TCP may wait up to two minutes before its next attempt. So while the agent
+     * looks for a leader, it reconnects to every coordinator that has been silent for this time. */
     PULL_REDIAL_MS = 2000,
-    PULL_WHY = 128,      /* bytes of the reason why one coordinator does not lead */
-    PULL_NONE_MS = 2000, /* without a leader, until it is told whom that is owed to: longer than an election */
+    PULL_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
+    PULL_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
 };
 
 static uint64_t pull_now(const struct pull *p)
@@ -32,7 +32,7 @@ static uint64_t pull_now(const struct pull *p)
     return uv_now(p->options.loop);
 }
 
-/* lines */
+/* connections */
 
 static void line_readable(uv_poll_t *handle, int status, int events);
 
@@ -54,6 +54,7 @@ static int line_dial(struct pull_line *l, struct tx_error *e)
     int rc = channel_dial(&l->channel, l->address, MESSAGE_LIMIT, believed_channel(&l->pull->believed), e);
 
     l->dialled_ms = pull_now(l->pull);
+    l->version = 0;
     if (rc != TX_OK)
         return rc;
     l->open = channel_state(&l->channel).open;
@@ -70,8 +71,8 @@ static int line_dial(struct pull_line *l, struct tx_error *e)
     return TX_OK;
 }
 
-/* What its other end may still say to requests on the old connection is not heard. Where it cannot be dialled
- * now it is at the next tick. */
+/* Replaces the connection. Late answers on the old one are ignored. If the new one can't be opened now, the
+ * next tick tries again. */
 static void line_redial(struct pull_line *l)
 {
     line_hang_up(l);
@@ -87,7 +88,7 @@ static struct pull_line *pull_find(const struct pull *p, const char *address)
     return NULL;
 }
 
-/* NULL: no room, or it cannot be dialled. */
+/* Adds a coordinator, and connects to it. NULL, with the error: no room, or it can't be dialled. */
 static struct pull_line *pull_add(struct pull *p, const char *address, struct tx_error *e)
 {
     struct pull_line *l;
@@ -112,7 +113,8 @@ static struct pull_line *pull_add(struct pull *p, const char *address, struct tx
     return l;
 }
 
-/* Frees the lines to those that are gone. Never from inside a message. */
+/* Frees the connections to coordinators that have left the group. Must not be called while a message is
+ * handled. */
 static void pull_sweep(struct pull *p)
 {
     size_t n = 0;
@@ -132,7 +134,7 @@ static void pull_sweep(struct pull *p)
     p->n_lines = n;
 }
 
-/* Their memory stays: one of them may be reading. */
+/* Closes the connections but keeps their memory, because one of them may be reading at the moment. */
 static void pull_hang_up(struct pull *p)
 {
     for (size_t i = 0; i < p->n_lines; i++)
@@ -149,14 +151,15 @@ static void pull_free_lines(struct pull *p)
 
 /* sending */
 
-/* What is malformed to the leader is so the next time, too. */
+/* The leader has refused the newest PULL as malformed. It would refuse the same one again, so the next one is
+ * sent only if it will be different. */
 static void pull_refused(struct pull *p, const char *why)
 {
     if (p->options.refused(p->options.arg, p->n_reports, why))
         pull_wake(p);
 }
 
-/* TX_EBUSY; or as wire_encode(). */
+/* TX_EBUSY: not connected, or the channel is busy; or the errors of wire_encode(). */
 static int pull_send_message(struct pull *p, struct pull_line *l, const struct wire_message *m)
 {
     int rc;
@@ -164,7 +167,7 @@ static int pull_send_message(struct pull *p, struct pull_line *l, const struct w
     buf_reset(&p->out);
     if (l->poll == NULL)
         return TX_EBUSY;
-    rc = wire_encode(m, &p->out);
+    rc = wire_encode_in(l->version, m, &p->out);
     if (rc != TX_OK)
         return rc;
     p->request = (p->request + 1) & 0x7fffffff;
@@ -229,7 +232,7 @@ bool pull_connected(const struct pull *p)
 
 /* looking for the leader */
 
-/* Nobody is owed patience that says nothing. */
+/* Reconnects to the coordinators that have been silent for too long. */
 static void pull_redial(struct pull *p)
 {
     uint64_t now = pull_now(p);
@@ -237,13 +240,15 @@ static void pull_redial(struct pull *p)
     for (size_t i = 0; i < p->n_lines; i++) {
         struct pull_line *l = p->lines[i];
 
+        if (channel_state(&l->channel).looking_up || channel_state(&l->channel).moving)
+            l->dialled_ms = now;
         if (now - l->heard_ms >= PULL_REDIAL_MS && now - l->dialled_ms >= PULL_REDIAL_MS)
             line_redial(l);
     }
 }
 
-/* After longer than an election takes, one line names all: it tells an agent that is cut off from a group
- * without a majority. */
+/* Logs once that nobody leads, after more time than an election takes. The line says for each coordinator why
+ * not. So the operator can tell an agent that is cut off from a group without a majority. */
 static void pull_tell_none(struct pull *p)
 {
     char list[PULL_COORDINATORS * (ADDRESS_LIMIT + PULL_WHY + 8)] = "";
@@ -280,14 +285,14 @@ static void pull_search(uv_timer_t *timer)
     p->pause_ms = p->pause_ms * 2 < PULL_PAUSE_MS ? p->pause_ms * 2 : PULL_PAUSE_MS;
 }
 
-/* Looks at once, and then soon again: another one may be about to lead. */
+/* Asks at once, and soon again, because another coordinator may be about to lead. */
 static void pull_begin_search(struct pull *p)
 {
     p->pause_ms = PULL_FIRST_PAUSE_MS;
     uv_timer_start(&p->search, pull_search, 0, 0);
 }
 
-/* The present leader is none any more. */
+/* Gives the present leader up, and reconnects to it. */
 static void pull_give_up(struct pull *p, const char *why)
 {
     struct pull_line *l = p->leader;
@@ -316,8 +321,8 @@ static bool pull_doubted(const struct pull *p)
     return p->asked_ms > p->heard_ms && pull_now(p) - p->asked_ms >= PULL_DOUBT_MS;
 }
 
-/* It has answered as leaders do. Another one that does so while the present leader is well was one before, and
- * has not noticed yet. */
+/* This coordinator has answered as leaders do. If the agent has another leader that still answers, this one led
+ * before and has not noticed yet that it no longer does. Then it is ignored. */
 static void pull_leads(struct pull *p, struct pull_line *l)
 {
     if (l == p->leader || (p->leader != NULL && !pull_doubted(p)))
@@ -343,7 +348,7 @@ static void pull_not_leader(struct pull *p, struct pull_line *l, const struct wi
 static void pull_error(struct pull *p, struct pull_line *l, const struct wire_error *error, uint32_t request)
 {
     if (error->code == TX_ENOTFOUND || error->code == TX_EUNREACHABLE) {
-        pull_leads(p, l); /* a leader's answer to the question, before it knows of this agent */
+        pull_leads(p, l); /* a leader answers so as long as it doesn't know this agent */
     } else if (error->code == TX_ENOTLEADER) {
         pull_not_leader(p, l, error);
     } else if (l == p->leader) {
@@ -355,7 +360,8 @@ static void pull_error(struct pull *p, struct pull_line *l, const struct wire_er
     }
 }
 
-/* Who is believed no longer may have a line yet. The leader has just told this. */
+/* Learns from the leader which coordinators to trust. If that changes, the agent reconnects to all others,
+ * since one that is no longer trusted may still have a connection. */
 static void pull_believe(struct pull *p, const struct wire_nodes *nodes)
 {
     if (!believed_learn(&p->believed, nodes))
@@ -366,7 +372,7 @@ static void pull_believe(struct pull *p, const struct wire_nodes *nodes)
     }
 }
 
-/* The configured ones stay, whatever they are now. */
+/* Learns the group's coordinators. Those in the settings stay, even if they have left the group. */
 static void pull_learn(struct pull *p, const struct wire_nodes *nodes)
 {
     struct pull_line *l;
@@ -383,12 +389,32 @@ static void pull_learn(struct pull *p, const struct wire_nodes *nodes)
     }
 }
 
+/* Whether the coordinator is older than the request that it got. If so, the agent asks again soon, in a version
+ * that the coordinator speaks. */
+static bool line_is_older(struct pull_line *l, const struct channel_message *in)
+{
+    uint8_t version = wire_wants_older(l->version, in->data, in->len);
+
+    if (version == 0)
+        return false;
+    if (version < wire_versions().oldest)
+        snprintf(l->said, sizeof l->said, "its protocol version %d is too old: upgrade it first", version);
+    else
+        l->version = version;
+    pull_wake(l->pull);
+    return true;
+}
+
 static void pull_message(struct pull_line *l, const struct channel_message *in)
 {
     struct pull *p = l->pull;
     struct wire_message m;
     struct tx_error e;
 
+    if (line_is_older(l, in)) {
+        l->heard_ms = pull_now(p);
+        return;
+    }
     if (wire_decode(&m, in->data, in->len, p->scratch, &e) != TX_OK) {
         log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", l->address, e.msg);
         return;
@@ -399,6 +425,7 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
     if (m.type == WIRE_ERROR) {
         pull_error(p, l, &m.error, in->id);
     } else if (m.type == WIRE_WORK && l == p->leader) {
+        p->believed.group = p->believed.group == 0 ? m.work.group : p->believed.group;
         pull_learn(p, &m.work.nodes);
         if (m.work.n_items > 0)
             p->worked_ms = pull_now(p);
@@ -408,7 +435,7 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
     }
 }
 
-/* That nobody is spoken with is told once, and whether the next handshake will be another. */
+/* Logs once that the agent and this coordinator don't trust each other, until a handshake succeeds. */
 static void line_tell_refusal(struct pull_line *l, bool refused)
 {
     if (refused && !l->refusal_told)
@@ -417,7 +444,8 @@ static void line_tell_refusal(struct pull_line *l, bool refused)
     l->refusal_told = refused;
 }
 
-/* A line that has just been opened is used at once: to look for the leader, or for what it has forgotten. */
+/* Uses a new connection at once. The leader gets a PULL, since it may have forgotten the last one; if there is
+ * no leader, the agent asks this coordinator. */
 static void line_look(struct pull_line *l)
 {
     struct channel_state state = channel_state(&l->channel);
@@ -450,11 +478,14 @@ static void line_readable(uv_poll_t *handle, int status, int events)
         line_look(l);
 }
 
-/* keeping the line */
+/* keeping the connection to the leader */
 
-/* Why the present leader is to be given up; NULL: it is not. */
+/* Why the present leader must be given up; NULL: it stays. While a large message is on its way nothing else can
+ * arrive, so that doesn't count as silence. */
 static const char *pull_lost(struct pull *p, uint64_t now)
 {
+    if (channel_state(&p->leader->channel).moving)
+        p->heard_ms = now;
     if (channel_ready(&p->leader->channel))
         p->ready_ms = now;
     else if (now - p->ready_ms >= PULL_TICK_MS)
@@ -494,9 +525,9 @@ static void pull_tick(uv_timer_t *timer)
         pull_send(p);
 }
 
-/* life */
+/* opening and closing */
 
-/* What cannot be an address is told at the start. */
+/* Reads the setting, and connects to each coordinator in it. A wrong address is an error right away. */
 static int pull_parse(struct pull *p, const char *list, struct tx_error *e)
 {
     char address[ADDRESS_LIMIT + 1];

@@ -1,14 +1,14 @@
-/* pull: the agent's line to the coordinator that leads: keeps one PULL open, finds the leader, for ever.
- * agent.c fills the PULLs and takes the WORK, of which there may be any number to one PULL.
+/* pull: the agent's connection to the coordinator that leads. It finds the leader, again and again if
+ * necessary, and keeps one PULL request open there. agent.c fills in the PULLs and handles the WORK messages
+ * that answer them. One PULL may get any number of answers.
  *
- * There is a connection to every coordinator, so that looking for the leader is one question to all of them
- * (WIRE_LOCATE): who answers it leads, for a follower refuses. They are asked when the leader says that it
- * leads no more, when its connection breaks, and when it does not answer that question itself. A leader that is
- * silent is left only for another one that has answered, or for good after a longer time.
+ * The agent has a connection to every coordinator. To find the leader it asks all of them a question that only
+ * a leader answers and followers refuse (WIRE_LOCATE). It does so when the leader says that it no longer leads,
+ * when the connection to it breaks, and when it doesn't answer that question itself. If the leader is merely
+ * silent, the agent leaves it only after another coordinator has answered as leader, or after a longer time.
  *
- * Every WORK names the group's coordinators, so those that were added later are asked as well; and the keys
- * that they prove themselves with (believed.h). All lines are kept ready, so that a failover costs no
- * handshake.
+ * Every WORK names the group's coordinators and their keys, so the agent also learns of those that were added
+ * later (believed.h). All connections are kept ready, so that a failover needs no handshake.
  */
 #ifndef ASSENT_PULL_H
 #define ASSENT_PULL_H
@@ -18,8 +18,8 @@
 #include <uv.h>
 
 #include "libtx/shared/line/believed.h"
-#include "libtx/shared/util/buf.h"
 #include "libtx/shared/line/channel.h"
+#include "libtx/shared/util/buf.h"
 #include "libtx/shared/wire/wire.h"
 
 enum { PULL_COORDINATORS = 16 };
@@ -28,63 +28,69 @@ struct pull_options {
     uv_loop_t *loop;
     const char *coordinators;        /* "tcp://host:port[,…]" */
     const struct security *security; /* NULL: clear text */
-    const char *probe;               /* name of a resource, to ask for */
-    /* Fills in everything but number. */
+    const char *probe;               /* name of a resource, for WIRE_LOCATE */
+    /* Fills in everything except `number`. */
     void (*fill)(void *arg, struct wire_pull *pull);
-    /* The PULL just filled has been handed over to be sent. */
+    /* The PULL that was just filled in has been handed over for sending. */
     void (*sent)(void *arg, const struct wire_pull *pull);
     void (*work)(void *arg, const struct wire_work *work);
-    /* The newest PULL, with so many reports, is malformed to the leader. True: the next will be another. */
+    /* The leader has refused the newest PULL as malformed; it carried `n_reports` reports. True: the next PULL
+     * will be different. */
     bool (*refused)(void *arg, size_t n_reports, const char *why);
-    /* A leader was found that was not the one before, or before a break. */
+    /* The agent has found a leader: another one, or the same one after a break. */
     void (*met)(void *arg);
     void *arg;
 };
 
 struct pull;
 
-/* To one coordinator. */
+/* The connection to one coordinator. */
 struct pull_line {
     struct pull *pull;
     char address[ADDRESS_LIMIT + 1];
-    bool configured; /* the others are learned of */
-    bool gone;       /* no member any more; to be freed */
+    bool configured; /* named in the settings; the leader named the others */
+    bool gone;       /* has left the group, so this will be freed */
     uint64_t dialled_ms, heard_ms;
-    char said[64]; /* why it does not lead, as it said last */
-    bool open;     /* as channel_state() was last, and so is the next */
+    char said[64]; /* why it does not lead, according to its newest answer */
+    /* `open` and `lost` are the values that channel_state() returned last. */
+    bool open;
     unsigned lost;
-    bool refusal_told; /* that one of the two does not believe the other */
+    bool refusal_told; /* already logged that one of the two does not trust the other */
     struct channel channel;
-    uv_poll_t *poll; /* NULL: not dialled */
+    /* The protocol version that the coordinator speaks, if it has said that it is older than this program;
+     * else 0. */
+    uint8_t version;
+    uv_poll_t *poll; /* NULL: not connected */
 };
 
 struct pull {
     struct pull_options options;
     struct pull_line *lines[PULL_COORDINATORS]; /* owned */
     size_t n_lines;
-    struct pull_line *leader; /* NULL: it is being looked for */
+    struct pull_line *leader; /* NULL: the agent is looking for it */
     uv_timer_t tick, search;
     uv_prepare_t turn;
     bool due, lost_told, none_told;
-    unsigned pause_ms; /* between two questions to all */
+    unsigned pause_ms; /* between two questions to all coordinators */
     uint64_t number;
-    uint64_t ready_ms, sent_ms, heard_ms, asked_ms; /* of the leader */
-    uint64_t worked_ms;                             /* when it last had work */
-    uint32_t request, pull_request; /* numbers of the newest request, and of the newest PULL's */
-    size_t n_reports;               /* of the newest PULL */
+    uint64_t ready_ms, sent_ms, heard_ms, asked_ms; /* for the connection to the leader */
+    uint64_t worked_ms;                             /* when the leader last sent work */
+    uint32_t request, pull_request;                 /* numbers of the newest request and of the newest PULL */
+    size_t n_reports;                               /* in the newest PULL */
     struct believed believed;
     struct buf out;
     struct wire_scratch *scratch;
-    char reason[TEXT_LIMIT + 1]; /* why the last one was given up */
+    char reason[TEXT_LIMIT + 1]; /* why the last leader was given up, or why it refuses the agent */
 };
 
-/* TX_EINVAL: no address, too many, or not addresses; TX_ENOMEM. Options' strings are borrowed until the end. */
+/* TX_EINVAL: `coordinators` is empty, too long, or contains something that is no address; TX_ENOMEM. The
+ * strings in `options` are borrowed until pull_release(). */
 int pull_open(struct pull *p, const struct pull_options *options, struct tx_error *e);
 /* Sends a PULL at the end of this turn of the loop. */
 void pull_wake(struct pull *p);
 bool pull_connected(const struct pull *p);
-/* Stops; its handles close on the loop. Allowed where pull_open() failed or was not reached (all zero).
- * pull_release() when the loop has ended. */
+/* Closes all connections and handles; the handles close on the loop. Also allowed if pull_open() has failed or
+ * was never called (all zeros). Call pull_release() when the loop has ended. */
 void pull_close(struct pull *p);
 void pull_release(struct pull *p);
 

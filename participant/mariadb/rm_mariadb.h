@@ -1,4 +1,4 @@
-/* rm_mariadb: MariaDB (10.6 or later) as a resource manager. What its files share is in rm_mariadb_impl.h. */
+/* rm_mariadb: MariaDB (10.6 or later) as a resource manager. rm_mariadb_impl.h has what its files share. */
 #ifndef ASSENT_RM_MARIADB_H
 #define ASSENT_RM_MARIADB_H
 

@@ -1,9 +1,8 @@
-/* rm_mariadb_evidence: what a MariaDB server knows of a branch; see rm_mariadb_impl.h. Called by
- * rm_mariadb_finish.c and rm_mariadb_inspect.c.
+/* rm_mariadb_evidence: what a MariaDB server knows of a branch; see rm_mariadb_impl.h.
  *
- * XA RECOVER comes first: a branch that is committed or rolled back meanwhile leaves it before its receipt
- * becomes visible or goes. The look at READ UNCOMMITTED comes before the one at READ COMMITTED: what neither
- * sees was gone at the first of them.
+ * XA RECOVER comes first: if the branch is committed or rolled back meanwhile, it leaves that list before its
+ * receipt becomes visible or disappears. READ UNCOMMITTED comes before READ COMMITTED: if neither shows the
+ * receipt, it was already gone at the first of them.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,7 +12,7 @@
 
 enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED };
 
-/* Seconds by which «now minus uptime» can differ from one moment to another. */
+/* "Now minus uptime" can vary by so many seconds. */
 enum { EVIDENCE_UPTIME_SLACK = 2 };
 
 void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key)
@@ -30,7 +29,7 @@ void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key)
     q->sql[AT_COMMITTED] = q->committed;
 }
 
-/* The number may be another session's since the server was restarted. */
+/* After a restart of the server, the thread's number may be that of another session. */
 static void evidence_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
                              struct maria_evidence *v)
 {

@@ -1,13 +1,15 @@
-/* rm_mariadb_finish: what becomes of a prepared branch in MariaDB; see rm_mariadb_impl.h.
+/* rm_mariadb_finish: looks for a prepared branch in MariaDB, commits it or rolls it back; see
+ * rm_mariadb_impl.h.
  *
- * commit, rollback:
  *   its connection is parked here ─▶ XA COMMIT or XA ROLLBACK on it
- *   else ─▶ evidence ─▶ its session is still connected: not now; one of our own is made to end
- *                   ├─▶ committed already, or nothing there: that is the answer
- *                   └─▶ a pause, XA COMMIT or XA ROLLBACK ─▶ evidence again, which alone is believed
- * An answer of OK to another session's XA COMMIT is no proof: where it races with the end of the session that
- * prepared, the branch is not committed and leaves XA RECOVER until the server is restarted. XAER_NOTA is the
- * same for a branch that is still attached, one that is finished, and one that never was.
+ *   otherwise ─▶ evidence ─▶ its session is still connected: not now; if it is the agent's own, end it
+ *                        ├─▶ already committed, or nothing there: that is the answer
+ *                        └─▶ a pause, XA COMMIT or XA ROLLBACK ─▶ evidence again; only that counts
+ *
+ * The server can answer XA COMMIT with OK without committing the branch. This happens when the session that
+ * prepared the branch ends at the same moment. XA RECOVER then does not list the branch until the server
+ * restarts. The server answers XAER_NOTA for a branch that is still attached to a session, for one that is
+ * finished, and for one that never existed.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -17,40 +19,37 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* The server needs a moment to detach a branch after its session has left the process list: none was lost in
- * 20,000 with this pause, 8 in 40,000 without. A branch without a receipt names no session, so nothing but time
- * can tell. */
-#define PAUSE_SQL "DO SLEEP(0.02)"
+/* A branch without a receipt names no session. So the agent can only wait long enough for that session to
+ * go. */
 #define LONG_PAUSE_SQL "DO SLEEP(1)"
 
-/* Seconds by which «now minus uptime» can differ from one moment to another. */
+/* "Now minus uptime" can vary by so many seconds. */
 enum { UPTIME_SLACK = 1 };
 
-enum finish_phase {
-    IN_OWN,    /* on the connection that prepared it */
-    IN_SEE,    /* evidence, before anything is done */
-    IN_KILL,   /* the session that holds it is made to end */
-    IN_DO,     /* XA COMMIT or XA ROLLBACK is sent */
-    IN_CHECK,  /* evidence, afterwards */
-    IN_VERIFY, /* evidence with XA RECOVER */
-    IN_LOOK,   /* only looks whether it is there */
-    IN_PROVE,  /* only asks what became of a commit in one phase */
+enum maria_finish_phase {
+    MARIA_IN_OWN,    /* on the connection that prepared the branch */
+    MARIA_IN_SEE,    /* evidence, before the agent does anything */
+    MARIA_IN_KILL,   /* ends the session that holds the branch */
+    MARIA_IN_DO,     /* XA COMMIT or XA ROLLBACK is sent */
+    MARIA_IN_CHECK,  /* evidence, after that */
+    MARIA_IN_VERIFY, /* evidence, with XA RECOVER */
+    MARIA_IN_LOOK,   /* only looks whether the branch is prepared */
 };
 
 struct maria_finish {
-    struct maria_job job; /* first */
+    struct maria_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
-    struct maria_conn *conn; /* since start() */
-    enum finish_phase phase;
+    struct maria_conn *conn; /* NULL before start() */
+    enum maria_finish_phase phase;
     bool commit, tried, settles;
-    bool receipt;        /* it has one, not to be seen by everybody */
-    unsigned error;      /* of XA COMMIT or XA ROLLBACK */
-    uint64_t thread;     /* IN_LOOK: the session that may still be preparing; IN_KILL; 0: none */
-    uint64_t since;      /* IN_LOOK: when the server of that session had started */
-    uint64_t written_at; /* IN_PROVE: when the receipt was, as the server's unix time */
+    bool receipt;    /* the branch has one, which not everybody sees */
+    unsigned error;  /* the answer to XA COMMIT or XA ROLLBACK */
+    uint64_t thread; /* MARIA_IN_LOOK: the session that may still be preparing the branch; MARIA_IN_KILL: the
+                        session to end; 0: none */
+    uint64_t since;  /* MARIA_IN_LOOK: when the server of that session had started */
     rm_answer_cb done;
     void *arg;
-    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[PROOF_LIMIT];
+    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     char proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
@@ -59,13 +58,13 @@ static struct maria_finish *finish_of(struct maria_job *job)
     return (struct maria_finish *)job;
 }
 
-/* own: the session had a branch's work, whose traces go. */
+/* After MARIA_IN_OWN the session must be cleaned, because a branch has worked in it. */
 static void finish_end(struct maria_finish *f, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, f->proof[0] == '\0' ? NULL : f->proof};
 
     if (f->conn != NULL)
-        rm_mariadb_conn_release(f->conn, f->phase != IN_OWN);
+        rm_mariadb_conn_release(f->conn, f->phase != MARIA_IN_OWN);
     f->done(f->arg, &a);
     free(f);
 }
@@ -81,7 +80,7 @@ static void finish_dropped(struct maria_job *job, int code, const char *text)
 
 /* sending */
 
-static void finish_send_do(struct maria_finish *f, enum finish_phase phase, const char *pause)
+static void finish_send_do(struct maria_finish *f, enum maria_finish_phase phase, const char *pause)
 {
     char sql[XA_XID_SQL_SIZE + 16];
     const char *const batch[] = {pause, sql};
@@ -95,10 +94,11 @@ static void finish_send_do(struct maria_finish *f, enum finish_phase phase, cons
         rm_mariadb_send(f->conn, batch, 2, false);
 }
 
-/* XA RECOVER lists all that is prepared, so it is asked for only where the receipt does not tell. */
-static void finish_send_evidence(struct maria_finish *f, enum finish_phase phase)
+/* XA RECOVER lists everything that is prepared, so the agent asks for it only if the receipt doesn't give the
+ * answer. */
+static void finish_send_evidence(struct maria_finish *f, enum maria_finish_phase phase)
 {
-    unsigned skip = phase == IN_VERIFY ? 0 : 1;
+    unsigned skip = phase == MARIA_IN_VERIFY ? 0 : 1;
     struct maria_evidence_sql q;
 
     f->phase = phase;
@@ -111,14 +111,14 @@ static void finish_send_kill(struct maria_finish *f, uint64_t thread)
     char sql[64];
     const char *const batch[] = {sql};
 
-    f->phase = IN_KILL;
+    f->phase = MARIA_IN_KILL;
     f->thread = thread;
     snprintf(sql, sizeof sql, "KILL CONNECTION %" PRIu64, thread);
     rm_mariadb_send(f->conn, batch, 1, false);
 }
 
-/* First whether the session is still there, then what it left: gone and nothing there is for good. Its number
- * can be somebody else's since the server was restarted. */
+/* First asks whether the session still exists, then what it has left. If it is gone and has left nothing, that
+ * is final. After a restart of the server, its number can be that of another session. */
 static void finish_send_look(struct maria_finish *f)
 {
     struct maria_evidence_sql q;
@@ -137,18 +137,6 @@ static void finish_send_look(struct maria_finish *f)
     rm_mariadb_send(f->conn, batch, 1 + MARIA_EVIDENCE, false);
 }
 
-/* The pruner moves its mark before it deletes, so the mark is read last. */
-static void finish_send_prove(struct maria_finish *f)
-{
-    struct maria_evidence_sql q;
-    const char *batch[MARIA_EVIDENCE];
-
-    rm_mariadb_evidence_sql(&q, f->key);
-    memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
-    batch[MARIA_EVIDENCE - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
-    rm_mariadb_send(f->conn, batch, MARIA_EVIDENCE, false);
-}
-
 static void finish_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_finish *f = finish_of(job);
@@ -156,24 +144,21 @@ static void finish_start(struct maria_job *job, struct maria_conn *c)
     f->conn = c;
     f->job.deadline_ms = uv_now(f->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     switch (f->phase) {
-    case IN_OWN:
-        finish_send_do(f, IN_OWN, NULL);
+    case MARIA_IN_OWN:
+        finish_send_do(f, MARIA_IN_OWN, NULL);
         return;
-    case IN_LOOK:
+    case MARIA_IN_LOOK:
         finish_send_look(f);
         return;
-    case IN_PROVE:
-        finish_send_prove(f);
-        return;
     default:
-        finish_send_evidence(f, IN_SEE);
+        finish_send_evidence(f, MARIA_IN_SEE);
     }
 }
 
 /* answers */
 
-/* The session that prepared it has answered. An error after which nothing is known leaves it to the evidence;
- * with any other the branch stays prepared, and the session keeps it. */
+/* The session that prepared the branch has answered. After some errors the outcome is unknown, and the evidence
+ * must show it. After all others the branch stays prepared, and the session keeps it. */
 static void finish_own_done(struct maria_finish *f, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
@@ -226,9 +211,9 @@ static void finish_seen(struct maria_finish *f, const struct maria_reply *reply)
         snprintf(f->text, sizeof f->text, "its session, thread %" PRIu64 ", is still connected", v.thread);
         finish_end(f, RM_UNKNOWN, f->text);
     } else if (v.written) {
-        finish_send_do(f, IN_DO, PAUSE_SQL);
+        finish_send_do(f, MARIA_IN_DO, MARIA_PAUSE_SQL);
     } else {
-        finish_send_evidence(f, IN_VERIFY);
+        finish_send_evidence(f, MARIA_IN_VERIFY);
     }
 }
 
@@ -246,10 +231,10 @@ static void finish_tried(struct maria_finish *f, const struct maria_reply *reply
     f->error = failed == NULL ? 0 : failed->error;
     if (failed != NULL)
         rm_mariadb_error_text(failed, f->text, sizeof f->text);
-    finish_send_evidence(f, IN_CHECK);
+    finish_send_evidence(f, MARIA_IN_CHECK);
 }
 
-/* As it should be; or more is to be known. */
+/* Ends if the evidence shows what was intended. Otherwise asks for more. */
 static void finish_checked(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;
@@ -261,17 +246,17 @@ static void finish_checked(struct maria_finish *f, const struct maria_reply *rep
     else if (!f->commit && f->receipt && !v.written && f->error == 0)
         finish_end(f, RM_DONE, NULL);
     else
-        finish_send_evidence(f, IN_VERIFY);
+        finish_send_evidence(f, MARIA_IN_VERIFY);
 }
 
-/* Listed, and not committed. */
+/* XA RECOVER lists the branch, and it is not committed. */
 static void finish_is_listed(struct maria_finish *f, const struct maria_evidence *v)
 {
     if (!v->written && f->commit)
         finish_end(f, RM_FAILED,
                    "it is prepared without a receipt, so nothing would prove its commit; XA COMMIT it by hand");
     else if (!f->tried)
-        finish_send_do(f, IN_DO, v->written ? PAUSE_SQL : LONG_PAUSE_SQL);
+        finish_send_do(f, MARIA_IN_DO, v->written ? MARIA_PAUSE_SQL : LONG_PAUSE_SQL);
     else if (f->error != 0 && f->error != MARIA_NOTA)
         finish_end(f, RM_FAILED, f->text);
     else
@@ -322,66 +307,46 @@ static void finish_looked(struct maria_finish *f, const struct maria_reply *repl
     }
 }
 
-static void finish_status_known(struct maria_finish *f, const struct maria_reply *reply)
-{
-    const char *mark = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
-    struct maria_evidence v;
-
-    if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
-        finish_end(f, RM_UNKNOWN, "its receipt cannot be read");
-    else if (v.committed)
-        finish_end(f, RM_DONE, NULL);
-    else if (v.written)
-        finish_end(f, RM_UNKNOWN, "its transaction is still open");
-    else if (f->written_at == 0 || (mark != NULL && f->written_at <= strtoull(mark, NULL, 10)))
-        finish_end(f, RM_HAZARD, "receipts as old as its own have been deleted");
-    else
-        finish_end(f, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
-}
-
 static void finish_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_finish *f = finish_of(job);
 
     (void)c;
     switch (f->phase) {
-    case IN_OWN:
+    case MARIA_IN_OWN:
         finish_own_done(f, reply);
         return;
-    case IN_SEE:
+    case MARIA_IN_SEE:
         finish_seen(f, reply);
         return;
-    case IN_KILL:
+    case MARIA_IN_KILL:
         finish_killed(f);
         return;
-    case IN_DO:
+    case MARIA_IN_DO:
         finish_tried(f, reply);
         return;
-    case IN_CHECK:
+    case MARIA_IN_CHECK:
         finish_checked(f, reply);
         return;
-    case IN_VERIFY:
+    case MARIA_IN_VERIFY:
         finish_verified(f, reply);
         return;
-    case IN_LOOK:
+    case MARIA_IN_LOOK:
         finish_looked(f, reply);
-        return;
-    case IN_PROVE:
-        finish_status_known(f, reply);
         return;
     }
 }
 
 /* beginning */
 
-/* Out of memory ends the agent: what is prepared stays so, and the next start finds it. */
-static struct maria_finish *finish_new(struct rm *rm, enum finish_phase phase, const char *gid,
+/* If memory runs out, the agent ends. Whatever is prepared stays so, and the next start finds it. */
+static struct maria_finish *finish_new(struct rm *rm, enum maria_finish_phase phase, const char *gid,
                                        rm_answer_cb done, void *arg)
 {
     struct maria_finish *f = calloc(1, sizeof *f);
 
     if (f == NULL)
-        memory_gone("an order");
+        memory_exhausted("an order");
     f->rm = rm;
     f->phase = phase;
     f->done = done;
@@ -389,8 +354,6 @@ static struct maria_finish *finish_new(struct rm *rm, enum finish_phase phase, c
     f->job.start = finish_start;
     f->job.replied = finish_replied;
     f->job.dropped = finish_dropped;
-    if (gid == NULL)
-        return f;
     snprintf(f->gid, sizeof f->gid, "%s", gid);
     rm_mariadb_xid(gid, f->xid);
     rm_mariadb_key(gid, f->key);
@@ -400,14 +363,15 @@ static struct maria_finish *finish_new(struct rm *rm, enum finish_phase phase, c
 static void finish_submit(struct rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
                           void *arg)
 {
-    struct maria_finish *f = finish_new(rm, IN_OWN, what->gid, done, arg);
+    struct maria_finish *f = finish_new(rm, MARIA_IN_OWN, what->gid, done, arg);
 
     f->commit = commit;
+    f->job.first = what->awaited;
     if (what->proof != NULL)
         snprintf(f->proof, sizeof f->proof, "%s", what->proof);
     if (rm_mariadb_pool_unpark(rm, f->gid, &f->job))
         return;
-    f->phase = IN_SEE;
+    f->phase = MARIA_IN_SEE;
     rm_mariadb_pool_submit(rm, &f->job);
 }
 
@@ -423,19 +387,10 @@ void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *what, rm_answer_
 
 void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    struct maria_finish *f = finish_new(rm, IN_LOOK, l->gid, done, arg);
+    struct maria_finish *f = finish_new(rm, MARIA_IN_LOOK, l->gid, done, arg);
 
     f->settles = l->backend != NULL;
     if (l->work != NULL)
         f->thread = rm_mariadb_work_thread(l->work, &f->since);
-    rm_mariadb_pool_submit(rm, &f->job);
-}
-
-void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
-{
-    struct maria_finish *f = finish_new(rm, IN_PROVE, NULL, done, arg);
-
-    snprintf(f->proof, sizeof f->proof, "%s", proof);
-    rm_mariadb_receipt_parse(proof, f->key, &f->written_at);
     rm_mariadb_pool_submit(rm, &f->job);
 }

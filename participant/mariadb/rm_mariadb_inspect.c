@@ -1,9 +1,9 @@
-/* rm_mariadb_inspect: MariaDB for the operator: one prepared branch with its locks and those who wait for it,
- * and what is right and wrong with the resource; see rm_mariadb_impl.h.
+/* rm_mariadb_inspect: answers the operator's questions about MariaDB: one prepared branch with its locks and
+ * the sessions that wait for them, and what is right and wrong with the resource; see rm_mariadb_impl.h.
  *
- * The server does not tell which InnoDB transaction belongs to which xid, but which session a transaction is
- * attached to: 0 where that is gone. So for a branch whose session is gone, those are shown who wait for any
- * such branch. Locks are known to INNODB_LOCKS only while somebody waits for them.
+ * The server doesn't show which InnoDB transaction belongs to which xid. It only shows to which session a
+ * transaction is attached, or 0 if that session is gone. So for a branch without a session, the answer has
+ * everybody who waits for any such branch. INNODB_LOCKS has locks only while somebody waits for them.
  */
 #include <cjson/cJSON.h>
 #include <inttypes.h>
@@ -11,13 +11,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/databases/mariadb_server.h"
+#include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_OLD_MS = 3600000 };
 
 struct maria_inspect {
-    struct maria_job job; /* first */
+    struct maria_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     struct maria_conn *conn;
     rm_json_cb done;
@@ -44,7 +46,7 @@ static struct maria_inspect *inspect_new(struct rm *rm, const char *name, rm_jso
     struct maria_inspect *i = calloc(1, sizeof *i);
 
     if (i == NULL)
-        memory_gone("an inquiry");
+        memory_exhausted("an inquiry");
     i->rm = rm;
     i->done = done;
     i->arg = arg;
@@ -82,12 +84,12 @@ static void branch_start(struct maria_job *job, struct maria_conn *c)
         "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zone, '+00:00'), '%%Y-%%m-%%dT%%T.%%fZ') FROM assent.receipt"
         " WHERE gid = %s",
         key);
-    sql[MARIA_EVIDENCE] = sql[1]; /* at READ UNCOMMITTED, again */
+    sql[MARIA_EVIDENCE] = sql[1]; /* READ UNCOMMITTED again */
     sql[MARIA_EVIDENCE + 1] = since;
     rm_mariadb_send(c, sql, MARIA_EVIDENCE + 2, false);
 }
 
-/* Those who wait, and for which locks. */
+/* Asks who waits for the branch, and for which locks. */
 static void branch_ask_waiting(struct maria_inspect *i, uint64_t thread)
 {
     char sql[1024];
@@ -124,7 +126,7 @@ static void branch_known(struct maria_inspect *i, const struct maria_reply *repl
     if (v.listed && at != NULL)
         cJSON_AddStringToObject(i->answer, "prepared_at", at);
     if (v.thread != 0)
-        cJSON_AddNumberToObject(i->answer, "thread", (double)v.thread);
+        json_add_number(i->answer, "thread", v.thread);
     cJSON_AddBoolToObject(i->answer, "connected", v.connected);
     branch_ask_waiting(i, v.connected ? v.thread : 0);
 }
@@ -143,7 +145,7 @@ static void branch_waiting_known(struct maria_inspect *i, const struct maria_rep
 
     while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
         o = cJSON_CreateObject();
-        cJSON_AddNumberToObject(o, "pid", strtod(branch_text(row[0]), NULL));
+        json_add_number(o, "pid", strtoull(branch_text(row[0]), NULL, 10));
         cJSON_AddStringToObject(o, "user", branch_text(row[1]));
         cJSON_AddStringToObject(o, "application", "");
         cJSON_AddStringToObject(o, "query", branch_text(row[2]));
@@ -196,8 +198,8 @@ static void finding(struct maria_inspect *i, const char *level, const char *chec
     cJSON_AddItemToArray(list, f);
 }
 
-/* The first few of those that are old, or of another group; `text` begins the line and has 2048 bytes. Returns
- * how many there are. */
+/* Appends the first few branches that are old, or of another group, to `text`. That has 2048 bytes, and already
+ * contains the beginning of the line. Returns how many such branches there are. */
 static unsigned find_named(const struct rm_list *list, const char *prefix, bool foreign, char *text)
 {
     const struct rm_found *found = list->found;
@@ -229,13 +231,56 @@ static void find_branches(void *arg, const struct rm_list *list)
                 "they hold locks and hold up purge; txadmin show <transaction> tells what they wait for");
     else
         finding(i, "ok", "in doubt", "nothing has been prepared for more than an hour", NULL);
-    if (list->n >= 0 && find_named(list, i->name, true, foreign) > 0)
+    if (find_named(list, i->name, true, foreign) > 0)
         finding(i, "warning", "orphans", foreign,
                 "nobody here finishes them; was the coordinator's data directory lost? Then bring it back. "
                 "If that group is gone for good, see sql/in-doubt-mariadb.sql");
-    else
+    else if (list->n >= 0)
         finding(i, "ok", "orphans", "no branches of other coordinator groups", NULL);
     inspect_end(i, NULL);
+}
+
+static bool find_is_true(const struct maria_reply *reply, unsigned column)
+{
+    return strcmp(branch_text(rm_mariadb_value(reply, 0, column)), "1") == 0;
+}
+
+static void find_forced_logs(struct maria_inspect *i, const struct maria_reply *reply)
+{
+    if (find_is_true(reply, 3))
+        finding(i, "ok", "innodb_flush_log_at_trx_commit", "every commit is forced to the disk", NULL);
+    else
+        finding(i, "error", "innodb_flush_log_at_trx_commit", "prepared branches can be lost in a crash",
+                "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and in the server's configuration");
+    if (!find_is_true(reply, 4))
+        finding(i, "error", "sync_binlog", "the binary log is on and not forced to the disk",
+                "SET GLOBAL sync_binlog = 1, and in the server's configuration");
+    else if (find_is_true(reply, 5))
+        finding(i, "ok", "sync_binlog", "the binary log is on, and forced to the disk", NULL);
+    else
+        finding(i, "ok", "sync_binlog", "the binary log is off", NULL);
+}
+
+/* The server writes an XA statement into the binary log before its engine executes it. If it crashes in
+ * between, a replica has executed a statement that this server has not. Then the branch stays prepared on the
+ * replica, or the statement arrives there a second time (MDEV-21469, MDEV-33168). */
+static void find_replicas(struct maria_inspect *i, const struct maria_reply *reply)
+{
+    const char *n = branch_text(rm_mariadb_value(reply, 0, 6));
+    char text[256];
+
+    if (strcmp(n, "0") == 0) {
+        finding(i, "ok", "replicas", "none is connected", NULL);
+        return;
+    }
+    snprintf(
+        text, sizeof text,
+        "%.20s connected: after a crash of this server a replica can stop with error 1397, or keep a branch "
+        "prepared that is finished here",
+        n);
+    finding(i, "warning", "replicas", text,
+            "after a crash look at SHOW REPLICA STATUS and XA RECOVER there, and build a replica anew that "
+            "differs");
 }
 
 static void find_server(struct maria_inspect *i, const struct maria_reply *reply)
@@ -246,22 +291,14 @@ static void find_server(struct maria_inspect *i, const struct maria_reply *reply
              branch_text(rm_mariadb_value(reply, 0, 0)), branch_text(rm_mariadb_value(reply, 0, 1)),
              branch_text(rm_mariadb_value(reply, 0, 2)));
     finding(i, "ok", "connection", text, NULL);
-    if (strcmp(branch_text(rm_mariadb_value(reply, 0, 3)), "1") == 0)
-        finding(i, "ok", "innodb_flush_log_at_trx_commit", "every commit is forced to the disk", NULL);
-    else
-        finding(i, "error", "innodb_flush_log_at_trx_commit", "prepared branches can be lost in a crash",
-                "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and in the server's configuration");
-    if (strcmp(branch_text(rm_mariadb_value(reply, 0, 4)), "1") == 0)
-        finding(i, "ok", "sync_binlog", "the binary log is off, or forced to the disk too", NULL);
-    else
-        finding(i, "error", "sync_binlog", "the binary log is on and not forced to the disk",
-                "SET GLOBAL sync_binlog = 1, and in the server's configuration");
+    find_forced_logs(i, reply);
+    find_replicas(i, reply);
     snprintf(text, sizeof text, "receipts reach back to %.40s",
              rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
     finding(i, "ok", "receipts", text, NULL);
 }
 
-/* Of those in the database that the settings name. */
+/* Looks only at tables in the database that the settings name. */
 static const char engines_sql[] =
     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5)"
     " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE = 'BASE TABLE' AND ENGINE"
@@ -304,9 +341,11 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
 static void resource_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_inspect *i = (struct maria_inspect *)job;
-    const char *const sql[] = {"SELECT VERSION(), DATABASE(), CURRENT_USER(), @@innodb_flush_log_at_trx_commit,"
-                               " NOT @@log_bin OR @@sync_binlog = 1",
-                               "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
+    const char *const sql[] = {
+        "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
+        ", @@log_bin,"
+        " (SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE COMMAND = 'Binlog Dump')",
+        "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
 
     i->conn = c;
     job->deadline_ms = uv_now(i->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;

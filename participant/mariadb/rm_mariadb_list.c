@@ -1,9 +1,11 @@
-/* rm_mariadb_list: what is prepared in a MariaDB server; see rm_mariadb_impl.h.
+/* rm_mariadb_list: lists the branches that are prepared in a MariaDB server; see rm_mariadb_impl.h.
  *
- * XA RECOVER lists all of the server's, without order or age. The receipts, not yet to be seen by everybody,
- * tell since when and by which session; a branch that has none and is still listed afterwards is nobody's that
- * follows the rules, and old. Receipts are looked up for the page and some more, in case branches leave it
- * meanwhile; those behind are many, so they count as in doubt, for the figures.
+ * XA RECOVER lists all branches of the server, without order or age. Their receipts, which not everybody sees
+ * yet, show since when a branch is prepared and by which session. If a branch has no receipt and is still
+ * listed afterwards, it was not prepared by the rules, and counts as old.
+ *
+ * The agent looks up the receipts for one page and some more, in case branches leave the page meanwhile. There
+ * may be many others behind it, so the totals simply count them as in doubt.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -18,11 +20,11 @@ enum { LIST_OLD_MS = 3600000, LIST_SPARE = 1000 };
 struct list_entry {
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
     uint64_t age_ms;
-    bool written, listed; /* its receipt was seen; it was in the second list */
+    bool written, listed; /* `written`: its receipt was seen; `listed`: it was in the second list */
 };
 
 struct maria_list {
-    struct maria_job job; /* first */
+    struct maria_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     struct maria_conn *conn;
     rm_list_cb done;
@@ -30,8 +32,8 @@ struct maria_list {
     unsigned limit;
     char prefix[GID_SIZE], after[GID_SIZE];
     struct list_entry *entries;
-    size_t n, looked; /* all; the first so many, whose receipts are looked up */
-    bool receipts;    /* asked for */
+    size_t n, looked; /* all entries, and how many of them, from the first, have their receipts looked up */
+    bool receipts;    /* they were asked for */
 };
 
 static void list_count(struct rm_list *list, uint64_t age_ms)
@@ -42,7 +44,7 @@ static void list_count(struct rm_list *list, uint64_t age_ms)
         list->oldest_ms = age_ms;
 }
 
-/* The page, and the figures. `found` has room for it. */
+/* Fills in the page and the totals. `found` has room for the page. */
 static void list_fill(const struct maria_list *l, struct rm_found *found, struct rm_list *list)
 {
     for (size_t i = 0; i < l->looked; i++) {
@@ -99,7 +101,8 @@ static int list_compare(const void *a, const void *b)
     return strcmp(((const struct list_entry *)a)->gid, ((const struct list_entry *)b)->gid);
 }
 
-/* What was asked for, out of all that is prepared, and how much of it is to be looked at. */
+/* Takes the branches that the caller wants out of all that are prepared, and decides for how many to look up
+ * receipts. */
 static bool list_take(struct maria_list *l, MYSQL_RES *rows)
 {
     char gid[GID_SIZE];
@@ -134,7 +137,7 @@ static void list_ask_receipts(struct maria_list *l)
     }
     buf_put_bytes(&sql, ")", 2);
     if (sql.failed)
-        memory_gone("a statement");
+        memory_exhausted("a statement");
     l->receipts = true;
     batch[0] = "SET TRANSACTION ISOLATION LEVEL READ UNCOMMITTED";
     batch[1] = (const char *)sql.data;
@@ -219,7 +222,7 @@ void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsig
     struct maria_list *l = calloc(1, sizeof *l);
 
     if (l == NULL)
-        memory_gone("a list");
+        memory_exhausted("a list");
     l->rm = rm;
     l->done = done;
     l->arg = arg;

@@ -1,17 +1,17 @@
-/* rm_mariadb_statement: what the agent has to know of a statement's text; see rm_mariadb_impl.h. Called by
- * rm_mariadb_work.c; pure.
+/* rm_mariadb_statement: what the agent learns from a statement's text; see rm_mariadb_impl.h. Pure.
  *
- * Inside a branch the server itself refuses what commits, and whatever implies a commit (XAER_RMFAIL); the text
- * is looked at for a message that helps, and for XA, which it allows. Text that a statement makes and executes
- * is the application's own affair.
+ * Inside a branch the server itself refuses COMMIT, and every statement that implies it (XAER_RMFAIL). The
+ * agent still reads the text: to give a message that helps, and to refuse XA, which the server allows. It can't
+ * see here what a procedure executes, or text that a statement makes. So rm_mariadb_work.c asks the server
+ * about that afterwards.
  */
 #include <ctype.h>
 #include <string.h>
 
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* Behind the comment whose text begins at s; NULL: it does not end. One that the server may execute can have
- * others within. */
+/* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. A comment that the
+ * server may execute can contain others (`nests`). */
 static const char *statement_behind(const char *s, bool nests)
 {
     for (; *s != '\0'; s++) {
@@ -27,7 +27,8 @@ static const char *statement_behind(const char *s, bool nests)
     return NULL;
 }
 
-/* The text of a comment that the server executes where it is not too old for it; NULL: there is none at s. */
+/* Returns the text of a comment that the server executes if its version is high enough. NULL: there is none at
+ * `s`. */
 static const char *statement_executable(const char *s)
 {
     if (strncmp(s, "/*!", 3) == 0)
@@ -39,7 +40,7 @@ static const char *statement_executable(const char *s)
     return s + strspn(s, "0123456789");
 }
 
-/* Blanks and comments, and the ends of those that are executed, whose text counts. */
+/* Skips blanks and comments. Of a comment that is executed it skips only the end, because the text counts. */
 static const char *statement_skip(const char *s)
 {
     const char *end;
@@ -59,7 +60,7 @@ static const char *statement_skip(const char *s)
     }
 }
 
-/* The next word, in upper case; *p moves behind it. */
+/* Reads the next word, in upper case, and moves *p behind it. */
 static void statement_word(const char **p, char *word, size_t size)
 {
     const char *s = statement_skip(*p), *inside;
@@ -75,7 +76,7 @@ static void statement_word(const char **p, char *word, size_t size)
     *p = s;
 }
 
-/* With the comments in front of it executed, all of them. */
+/* Assumes that the server executes all comments in front of the statement. */
 static bool statement_ends(const char *sql)
 {
     static const char *const words[] = {"XA", "START", "COMMIT", "ROLLBACK"};
@@ -83,7 +84,7 @@ static bool statement_ends(const char *sql)
 
     statement_word(&sql, first, sizeof first);
     statement_word(&sql, second, sizeof second);
-    if (strcmp(first, "BEGIN") == 0) /* a block of statements is BEGIN NOT ATOMIC */
+    if (strcmp(first, "BEGIN") == 0) /* BEGIN NOT ATOMIC only begins a block of statements */
         return strcmp(second, "NOT") != 0;
     if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "WORK") == 0)
         statement_word(&sql, second, sizeof second);
@@ -96,7 +97,24 @@ static bool statement_ends(const char *sql)
     return false;
 }
 
-/* Which comments are executed depends on the server's version, so it must hold for either reading of each. */
+bool rm_mariadb_executes_others(const char *sql)
+{
+    static const char *const plain[] = {"SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SAVEPOINT"};
+    char first[16];
+
+    sql = statement_skip(sql);
+    if (statement_executable(sql) != NULL)
+        return true; /* some server versions execute this comment, so its words may come first */
+    statement_word(&sql, first, sizeof first);
+    for (size_t i = 0; i < sizeof plain / sizeof *plain; i++) {
+        if (strcmp(first, plain[i]) == 0)
+            return false;
+    }
+    return true;
+}
+
+/* The server's version decides which comments are executed. So this looks at the statement with each comment
+ * executed, and without it. */
 bool rm_mariadb_ends_transaction(const char *sql)
 {
     const char *inside;

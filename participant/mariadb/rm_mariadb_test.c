@@ -1,31 +1,33 @@
-/* rm_mariadb_test: tries a MariaDB resource out for the operator; see rm_mariadb_impl.h.
+/* rm_mariadb_test: tests a MariaDB resource for the operator; see rm_mariadb_impl.h.
  *
- * One way through all that a branch needs, on one of the pool's connections, whose session the pool has looked
- * at: that the server forces its log, that the receipt can be written, and that a branch with nothing but its
- * receipt is prepared and rolled back. What the pool says that has no connection is the answer, too.
+ * It goes through everything that a branch needs, on one of the pool's connections, whose session the pool has
+ * already checked: whether the server forces its log to the disk, whether a receipt can be written, and whether
+ * a branch with nothing but its receipt can be prepared and rolled back. If the pool has no connection, its
+ * reason is the result.
  */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/databases/mariadb_server.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 enum test_statement {
-    IN_SERVER,
-    IN_START,
-    IN_RECEIPT,
-    IN_END,
-    IN_PREPARE,
-    IN_ROLLBACK,
-    IN_PAST, /* says another time than it is, as an application may */
-    IN_CLOCK,
+    MARIA_TEST_IN_SERVER,
+    MARIA_TEST_IN_START,
+    MARIA_TEST_IN_RECEIPT,
+    MARIA_TEST_IN_END,
+    MARIA_TEST_IN_PREPARE,
+    MARIA_TEST_IN_ROLLBACK,
+    MARIA_TEST_IN_PAST, /* sets another time, as an application may */
+    MARIA_TEST_IN_CLOCK,
     TEST_STATEMENTS
 };
 
 struct maria_test {
-    struct maria_job job; /* first */
+    struct maria_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     rm_json_cb done;
     void *arg;
@@ -33,7 +35,7 @@ struct maria_test {
     char gid[GID_SIZE];
 };
 
-/* remedy NULL: it is as it should be. */
+/* `remedy` NULL: the check has passed. */
 static void test_add(struct maria_test *t, const char *check, const char *text, const char *remedy)
 {
     cJSON *o = cJSON_CreateObject();
@@ -55,8 +57,8 @@ static void test_end(struct maria_test *t)
     free(t);
 }
 
-/* What is to be done, by the words of the client library and of the session's check; others get the general
- * remedy. */
+/* What to do about a failed connection, according to the words of the client library and of the session's
+ * check. For other words the advice is general. */
 static const char *connect_remedy(const char *why)
 {
     static const struct {
@@ -67,6 +69,7 @@ static const char *connect_remedy(const char *why)
         {"SSL",
          "let ssl-ca name the certificate that the server's is signed by, and host the name that it is issued "
          "for (txadmin resource alter); where neither was changed, somebody may stand between"},
+        {"Galera", "let the settings name a server that is in no Galera cluster"},
         {"Access denied",
          "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "
          "in from the agent's host; REQUIRE SSL wants ssl-ca=FILE"},
@@ -88,20 +91,22 @@ static void test_dropped(struct maria_job *job, int code, const char *text)
     test_end(t);
 }
 
-/* Every statement is sent, whatever became of those before it: so nothing is left open. */
+/* Sends every statement, even if earlier ones fail, so that nothing is left open. */
 static void test_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_test *t = (struct maria_test *)job;
     char insert[XA_RECEIPT_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE + sizeof XA_WHILE_IN_BRANCH + 32];
     char xa[TEST_STATEMENTS][XA_XID_SQL_SIZE + 16], xid[XA_XID_SQL_SIZE];
-    static const char *const verbs[TEST_STATEMENTS] = {
-        [IN_START] = "START", [IN_END] = "END", [IN_PREPARE] = "PREPARE", [IN_ROLLBACK] = "ROLLBACK"};
-    const char *sql[TEST_STATEMENTS] = {
-        [IN_SERVER] = "SELECT VERSION(), DATABASE(), CURRENT_USER(), @@innodb_flush_log_at_trx_commit = 1 AND"
-                      " (NOT @@log_bin OR @@sync_binlog = 1)",
-        [IN_RECEIPT] = receipt,
-        [IN_PAST] = "SET timestamp = 1",
-        [IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
+    static const char *const verbs[TEST_STATEMENTS] = {[MARIA_TEST_IN_START] = "START",
+                                                       [MARIA_TEST_IN_END] = "END",
+                                                       [MARIA_TEST_IN_PREPARE] = "PREPARE",
+                                                       [MARIA_TEST_IN_ROLLBACK] = "ROLLBACK"};
+    const char *sql[TEST_STATEMENTS] = {[MARIA_TEST_IN_SERVER] =
+                                            "SELECT VERSION(), DATABASE(), CURRENT_USER(), " MARIADB_FORCES_LOG
+                                            " AND " MARIADB_FORCES_BINLOG,
+                                        [MARIA_TEST_IN_RECEIPT] = receipt,
+                                        [MARIA_TEST_IN_PAST] = "SET timestamp = 1",
+                                        [MARIA_TEST_IN_CLOCK] = "SELECT SYSDATE() <> NOW()"};
     struct txid id;
     unsigned branch;
 
@@ -122,7 +127,7 @@ static void test_start(struct maria_job *job, struct maria_conn *c)
 
 static const char *test_value(const struct maria_reply *reply, unsigned column)
 {
-    const char *value = rm_mariadb_value(reply, IN_SERVER, column);
+    const char *value = rm_mariadb_value(reply, MARIA_TEST_IN_SERVER, column);
 
     return value == NULL ? "" : value;
 }
@@ -142,7 +147,7 @@ static void check_server(struct maria_test *t, const struct maria_reply *reply)
                  "configuration");
 }
 
-/* The first of these statements that failed; `text` is why. False: none did. */
+/* Finds the first of these statements that failed, and writes why to `text`. False: none has failed. */
 static bool find_failure(const struct maria_reply *reply, const enum test_statement *of, size_t n,
                          char text[TEXT_LIMIT + 1])
 {
@@ -157,10 +162,10 @@ static bool find_failure(const struct maria_reply *reply, const enum test_statem
     return false;
 }
 
-/* A receipt that seems older than it is goes early, and with it the proof of a commit. */
+/* If a receipt seems older than it is, it is deleted too early, and with it the proof of a commit. */
 static void check_clock(struct maria_test *t, const struct maria_reply *reply)
 {
-    const char *own = rm_mariadb_value(reply, IN_CLOCK, 0);
+    const char *own = rm_mariadb_value(reply, MARIA_TEST_IN_CLOCK, 0);
 
     if (own != NULL && strcmp(own, "1") == 0)
         test_add(t, "receipts", "can be written", NULL);
@@ -171,8 +176,9 @@ static void check_clock(struct maria_test *t, const struct maria_reply *reply)
 
 static void check_branch(struct maria_test *t, const struct maria_reply *reply)
 {
-    static const enum test_statement receipt[] = {IN_RECEIPT},
-                                     branch[] = {IN_START, IN_END, IN_PREPARE, IN_ROLLBACK};
+    static const enum test_statement receipt[] = {MARIA_TEST_IN_RECEIPT},
+                                     branch[] = {MARIA_TEST_IN_START, MARIA_TEST_IN_END, MARIA_TEST_IN_PREPARE,
+                                                 MARIA_TEST_IN_ROLLBACK};
     char text[TEXT_LIMIT + 1];
 
     if (find_failure(reply, receipt, 1, text))
@@ -191,7 +197,7 @@ static void test_replied(struct maria_job *job, struct maria_conn *c, const stru
 
     check_server(t, reply);
     check_branch(t, reply);
-    rm_mariadb_conn_release(c, false); /* it has counted writes */
+    rm_mariadb_conn_release(c, false); /* not clean, because its counters show writes */
     test_end(t);
 }
 
@@ -200,7 +206,7 @@ void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
     struct maria_test *t = calloc(1, sizeof *t);
 
     if (t == NULL)
-        memory_gone("a test");
+        memory_exhausted("a test");
     t->rm = rm;
     t->done = done;
     t->arg = arg;

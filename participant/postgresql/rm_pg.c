@@ -1,107 +1,21 @@
-/* rm_pg: PostgreSQL as a resource manager: the table of operations, opening and closing, the list of what is
- * prepared, and helpers of its other files; see rm_pg.h.
- */
+/* rm_pg: PostgreSQL as a resource manager: the table of operations, opening and closing, and the list of
+ * prepared branches; see rm_pg.h. */
 #include "participant/postgresql/connection/rm_pg.h"
-#include "libtx/shared/util/memory.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <utlist.h>
 
-/* helpers */
-
-void rm_pg_error_text(const PGresult *r, char *out, size_t size)
-{
-    const char *state = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
-    const char *message = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_PRIMARY);
-    const char *hint = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_HINT);
-
-    if (message == NULL)
-        snprintf(out, size, "unexpected answer %s", r == NULL ? "(none)" : PQresStatus(PQresultStatus(r)));
-    else
-        snprintf(out, size, "%s: %s%s%s", state == NULL ? "?????" : state, message,
-                 hint == NULL ? "" : "; hint: ", hint == NULL ? "" : hint);
-}
-
-bool rm_pg_is_sqlstate(const PGresult *r, const char *state)
-{
-    const char *have = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
-
-    return have != NULL && strcmp(have, state) == 0;
-}
-
-bool rm_pg_is_tag(const PGresult *r, const char *tag)
-{
-    return r != NULL && PQresultStatus(r) == PGRES_COMMAND_OK &&
-           strcmp(PQcmdStatus((PGresult *)(uintptr_t)r), tag) == 0;
-}
-
-const char *rm_pg_value(const PGresult *r, int column)
-{
-    if (r == NULL || PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) == 0 || PQgetisnull(r, 0, column))
-        return NULL;
-    return PQgetvalue(r, 0, column);
-}
-
-static struct pg_proof proof_here(const struct pg_conn *c)
-{
-    struct pg_proof p = {.timeline = c->timeline};
-
-    snprintf(p.system, sizeof p.system, "%s", c->system);
-    return p;
-}
-
-void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1])
-{
-    struct pg_proof p = proof_here(c);
-    const char *xid = rm_pg_value(r, 1);
-
-    snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
-    p.lsn = pg_lsn_parse(rm_pg_value(r, 2));
-    pg_proof_format(&p, out);
-}
-
-void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[PROOF_LIMIT + 1])
-{
-    out[0] = '\0';
-    if (xid != NULL)
-        snprintf(out, PROOF_LIMIT + 1, "xid=%.20s", xid);
-    if (xid != NULL && epoch != NULL)
-        snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, " epoch=%.*s", PG_EPOCH_SIZE - 1, epoch);
-}
-
-bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
-{
-    int end = 0;
-
-    epoch[0] = '\0';
-    if (sscanf(proof, "xid=%20[0-9]%n epoch=%39[0-9./A-F]%n", xid, &end, epoch, &end) < 1)
-        return false;
-    return proof[end] == '\0';
-}
-
-void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
-                             char out[PROOF_LIMIT + 1])
-{
-    struct pg_proof p = proof_here(c);
-    uint64_t end;
-
-    out[0] = '\0';
-    if (xid32 == NULL || snapshot_end == NULL)
-        return;
-    end = strtoull(snapshot_end, NULL, 10);
-    /* Less than 2^31 before the snapshot's end, as every xid that is still running. */
-    end -= (uint32_t)((uint32_t)end - (uint32_t)strtoul(xid32, NULL, 10));
-    snprintf(p.xid, sizeof p.xid, "%" PRIu64, end);
-    pg_proof_format(&p, out);
-}
+#include "libtx/shared/conf/textfile.h"
+#include "libtx/shared/util/memory.h"
 
 /* the list */
 
 struct pg_list {
-    struct pg_job job; /* first */
+    struct pg_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     rm_list_cb done;
     void *arg;
@@ -121,23 +35,32 @@ static void list_dropped(struct pg_job *job, int code, const char *text)
     free(l);
 }
 
+/* Leaves out the empty branches that only wait for a standby, because they end by themselves. */
 static void list_start(struct pg_job *job, struct pg_conn *c)
 {
     struct pg_list *l = (struct pg_list *)job;
-    char limit[16], young[16];
-    const char *values[] = {l->prefix, l->after, limit, young};
+    char limit[16], young[16], wait[2 * GID_SIZE];
+    const char *values[] = {l->prefix, l->after, limit, young, wait};
     const struct rm_statement s = {
-        "SELECT gid, age, transaction, (SELECT pg_snapshot_xmax(pg_current_snapshot())), count(*) OVER (),"
-        " count(*) FILTER (WHERE age >= $4::bigint) OVER (), max(age) OVER ()"
-        " FROM (SELECT gid, transaction,"
-        "   greatest(0, extract(epoch FROM clock_timestamp() - prepared) * 1000)::bigint AS age"
-        "  FROM pg_prepared_xacts"
-        "  WHERE database = current_database() AND starts_with(gid, $1) AND gid COLLATE \"C\" > $2) p"
-        " ORDER BY gid COLLATE \"C\" LIMIT $3::int",
-        4, values, false};
+        "SELECT gid, age, transaction,"
+        " (SELECT pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())),"
+        " pg_catalog.count(*) OVER (),"
+        " pg_catalog.count(*) FILTER (WHERE age OPERATOR(pg_catalog.>=) $4::bigint) OVER (),"
+        " pg_catalog.max(age) OVER ()"
+        " FROM (SELECT gid, transaction, greatest(0, extract(epoch FROM pg_catalog.clock_timestamp()"
+        "   OPERATOR(pg_catalog.-) prepared) OPERATOR(pg_catalog.*) 1000)::bigint AS age"
+        "  FROM pg_catalog.pg_prepared_xacts"
+        "  WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"
+        "   AND pg_catalog.starts_with(gid, $1)"
+        "   AND gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
+        "   AND NOT (pg_catalog.starts_with(gid, $5) AND prepared OPERATOR(pg_catalog.>)"
+        "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval))) p"
+        " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
+        5, values, false};
 
     snprintf(young, sizeof young, "%d", RM_YOUNG_MS);
     snprintf(limit, sizeof limit, "%u", l->limit);
+    snprintf(wait, sizeof wait, "%s" PG_WAIT_NAME, l->prefix, TXID_TRIAL);
     job->deadline_ms = uv_now(l->rm->options.loop) + PG_FINISH_TIMEOUT_MS;
     rm_pg_send_statement(c, &s);
 }
@@ -176,7 +99,7 @@ static void rm_pg_list(struct rm *rm, const char *prefix, const char *after, uns
     struct pg_list *l = calloc(1, sizeof *l);
 
     if (l == NULL)
-        memory_gone("a list");
+        memory_exhausted("a list");
     l->rm = rm;
     l->done = done;
     l->arg = arg;
@@ -186,24 +109,42 @@ static void rm_pg_list(struct rm *rm, const char *prefix, const char *after, uns
     l->job.replied = list_replied;
     l->job.dropped = list_dropped;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
+    snprintf(rm->prefix, sizeof rm->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
     rm_pg_pool_submit(rm, &l->job);
 }
 
 /* opening and closing */
 
-/* libpq's own message could quote a piece of a password that was not quoted, so it is not passed on. */
+/* libpq reads the password file. If the file is in UTF-16 or begins with a byte-order mark, libpq misreads it,
+ * and doesn't say so. */
+static int rm_pg_check_passfile(const PQconninfoOption *options, struct tx_error *e)
+{
+    const char *path = getenv("PGPASSFILE"), *home = getenv("HOME");
+    char usual[PATH_MAX];
+
+    for (; options->keyword != NULL; options++) {
+        if (strcmp(options->keyword, "passfile") == 0 && options->val != NULL)
+            path = options->val;
+    }
+    snprintf(usual, sizeof usual, "%s/.pgpass", home != NULL ? home : "");
+    return textfile_check_plain(path != NULL ? path : usual, e);
+}
+
+/* libpq's own message could contain a part of a password that was not in quotes. So it is not passed on. */
 static int rm_pg_check_settings(const char *settings, struct tx_error *e)
 {
     PQconninfoOption *parsed = PQconninfoParse(settings, NULL);
+    int rc;
 
     if (parsed == NULL)
         return err_set(
             e, TX_EINVAL,
             "the settings are no libpq connection string; write postgresql host=… dbname=… user=…, and "
             "values with blanks in single quotes");
+    rc = rm_pg_check_passfile(parsed, e);
     PQconninfoFree(parsed);
-    return TX_OK;
+    return rc == TX_OK ? rc : err_wrap(e, rc, "passfile");
 }
 
 static int rm_pg_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
@@ -228,16 +169,6 @@ static int rm_pg_open(struct rm **out, const struct rm_options *options, struct 
     rm_pg_pool_open(rm);
     *out = rm;
     return TX_OK;
-}
-
-void rm_pg_closed(struct rm *rm)
-{
-    void (*closed)(void *arg) = rm->closed;
-    void *arg = rm->closed_arg;
-
-    free(rm->settings);
-    free(rm);
-    closed(arg);
 }
 
 static void rm_pg_close(struct rm *rm, void (*closed)(void *arg), void *arg)
@@ -267,4 +198,6 @@ const struct rm_ops rm_pg_ops = {
     .inspect = rm_pg_inspect,
     .diagnose = rm_pg_diagnose,
     .test = rm_pg_test,
+    .identify = rm_pg_identify,
+    .moment = rm_pg_moment,
 };

@@ -1,8 +1,9 @@
-/* rm_pg_inspect: PostgreSQL for the operator: one prepared branch with its locks and those who wait for it, and
- * what is right and wrong with the resource; see rm_pg.h.
+/* rm_pg_inspect: answers the operator's questions about PostgreSQL: one prepared branch with its locks and the
+ * sessions that wait for them, and what is right and wrong with the resource; see rm_pg.h.
  *
- * The server itself writes the JSON of a branch. The locks of a prepared transaction have no pid; they are
- * found through its transactionid lock (the '-1/xid' of the manual holds after a restart of the server only).
+ * The server itself writes the JSON for a branch. The locks of a prepared transaction have no pid, so the query
+ * finds them through its transactionid lock. (The '-1/xid' in the manual is true only after a restart of the
+ * server.)
  */
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -15,7 +16,7 @@
 enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };
 
 struct pg_inspect {
-    struct pg_job job; /* first */
+    struct pg_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     enum inspect_what what;
     rm_json_cb done;
@@ -23,8 +24,10 @@ struct pg_inspect {
     char name[GID_SIZE]; /* gid, or the group's prefix */
 };
 
+/* Follows "WITH given(name)". */
 static const char branch_query[] =
-    "WITH p AS (SELECT * FROM pg_prepared_xacts WHERE gid = $1 AND database = current_database()),"
+    " p AS (SELECT * FROM pg_prepared_xacts WHERE gid = (SELECT name FROM given) AND database = "
+    "current_database()),"
     " v AS (SELECT l.virtualtransaction AS vx FROM pg_locks l JOIN p ON l.transactionid = p.transaction"
     "   WHERE l.locktype = 'transactionid' AND l.pid IS NULL AND l.granted),"
     " held AS (SELECT l.* FROM pg_locks l JOIN v ON l.virtualtransaction = v.vx WHERE l.pid IS NULL),"
@@ -45,7 +48,7 @@ static const char branch_query[] =
     "     'waiting_ms', coalesce((extract(epoch FROM clock_timestamp() - a.state_change) * 1000)::bigint, 0)))"
     "     FROM (SELECT * FROM waiting LIMIT 50) s JOIN pg_stat_activity a USING (pid)), '[]'))";
 
-/* One row of facts; findings_of() reads it by these numbers. */
+/* The columns of the answer to resource_query. */
 enum fact {
     FACT_VERSION,
     FACT_USER,
@@ -55,33 +58,31 @@ enum fact {
     FACT_READ_STATS,
     FACT_MAY_END,
     FACT_FOREIGN_OWNERS,
+    FACT_SUPERUSERS, /* likewise, but the agent should not become one of them */
     FACT_OLD,
     FACT_ORPHANS,
     FACT_DATABASE,
-    FACT_MEMBER, /* of some role that may be an application's */
+    FACT_MEMBER, /* the agent is a member of some role that may be an application's */
     FACT_HISTORY,
 };
 
+/* Follows "WITH given(name)". */
 static const char resource_query[] =
-    "WITH mine AS (SELECT * FROM pg_prepared_xacts WHERE database = current_database() AND starts_with(gid, "
-    "$1))"
+    " mine AS (SELECT * FROM pg_prepared_xacts JOIN given ON starts_with(gid, name)"
+    "   WHERE database = current_database())"
     " SELECT current_setting('server_version'), quote_ident(current_user), current_setting('is_superuser'),"
     " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
     " pg_has_role('pg_read_all_stats', 'USAGE'), " PG_MAY_END ","
-    " (SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine"
-    "   WHERE NOT pg_has_role(owner, " PG_MAY_BECOME ")),"
+    " " PG_FOREIGN_OWNERS ","
     " (SELECT string_agg(gid || ' (' || date_trunc('second', clock_timestamp() - prepared) || ')', ', ')"
     "   FROM (SELECT * FROM mine WHERE prepared < clock_timestamp() - interval '1 hour'"
     "         ORDER BY prepared LIMIT 10) s),"
     " (SELECT string_agg(gid || ' (' || date_trunc('second', clock_timestamp() - prepared) || ')', ', ')"
     "   FROM (SELECT * FROM pg_prepared_xacts WHERE database = current_database()"
-    "         AND starts_with(gid, 'assent-') AND NOT starts_with(gid, $1) ORDER BY prepared LIMIT 10) s),"
+    "         AND starts_with(gid, 'assent-') AND NOT starts_with(gid, (SELECT name FROM given)) ORDER BY "
+    "prepared LIMIT 10) s),"
     " current_database(),"
-    " EXISTS (SELECT FROM pg_roles WHERE NOT starts_with(rolname, 'pg_') AND rolname <> current_user"
-    "   AND pg_has_role(oid, " PG_MAY_BECOME ")),"
-    " EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace"
-    "   WHERE n.nspname = 'assent' AND p.proname = 'timeline_history'"
-    "   AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE'))";
+    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY;
 
 /* findings */
 
@@ -115,15 +116,28 @@ static void find_slots(cJSON *list, const PGresult *r)
 
     snprintf(text, sizeof text, "%ld of %ld slots are in use", used, max);
     if (max == 0)
-        finding(list, "error", "max_prepared_transactions",
-                "max_prepared_transactions = 0: nothing can be prepared",
-                "set it to at least the number of connections that commit at once, and restart the server");
+        finding(
+            list, "error", "max_prepared_transactions",
+            "max_prepared_transactions = 0: nothing can be prepared",
+            "set it to at least the number of connections that commit at once (on a managed server where its "
+            "parameters are set), and restart the server");
     else if (used * 10 >= max * 8)
         finding(list, "warning", "max_prepared_transactions", text,
                 "raise max_prepared_transactions (on standbys first), restart the server; look for branches in "
                 "doubt");
     else
         finding(list, "ok", "max_prepared_transactions", text, NULL);
+}
+
+static void find_superusers(cJSON *list, const PGresult *r)
+{
+    char text[512];
+
+    if (*fact(r, FACT_SUPERUSERS) == '\0')
+        return;
+    snprintf(text, sizeof text, "branches of %s, a superuser, cannot be finished by %s",
+             fact(r, FACT_SUPERUSERS), fact(r, FACT_USER));
+    finding(list, "error", "role", text, PG_SUPERUSERS_REMEDY);
 }
 
 static void find_rights(cJSON *list, const PGresult *r)
@@ -136,7 +150,7 @@ static void find_rights(cJSON *list, const PGresult *r)
     } else if (*fact(r, FACT_FOREIGN_OWNERS) != '\0') {
         snprintf(text, sizeof text, "branches of %s cannot be finished by %s", fact(r, FACT_FOREIGN_OWNERS),
                  fact(r, FACT_USER));
-        snprintf(remedy, sizeof remedy, "GRANT %s TO %s", fact(r, FACT_FOREIGN_OWNERS), fact(r, FACT_USER));
+        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, fact(r, FACT_FOREIGN_OWNERS), fact(r, FACT_USER));
         finding(list, "error", "role", text, remedy);
     } else if (!fact_true(r, FACT_MEMBER)) {
         snprintf(text, sizeof text, "%s is a member of no application's role: what one prepares stays in doubt",
@@ -144,10 +158,10 @@ static void find_rights(cJSON *list, const PGresult *r)
         snprintf(remedy, sizeof remedy, "GRANT the applications' roles TO %s, as sql/setup-postgresql.sql does",
                  fact(r, FACT_USER));
         finding(list, "warning", "role", text, remedy);
-    } else {
+    } else if (*fact(r, FACT_SUPERUSERS) == '\0') {
         finding(list, "ok", "role", "every branch that is prepared now can be finished", NULL);
     }
-    snprintf(remedy, sizeof remedy, "GRANT pg_read_all_stats TO %s", fact(r, FACT_USER));
+    snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, "pg_read_all_stats", fact(r, FACT_USER));
     if (fact_true(r, FACT_READ_STATS))
         finding(list, "ok", "pg_read_all_stats", "sessions of all roles can be seen", NULL);
     else
@@ -162,6 +176,8 @@ static void find_ends(cJSON *list, const PGresult *r)
     snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, fact(r, FACT_USER));
     if (fact_true(r, FACT_SUPERUSER) || fact_true(r, FACT_MAY_END))
         finding(list, "ok", "can end backends", "sessions that have staged something can be ended", NULL);
+    else if (fact_true(r, FACT_MEMBER))
+        finding(list, "ok", "can end backends", PG_MAY_END_SOME_TEXT, NULL);
     else
         finding(list, "warning", "can end backends", PG_MAY_END_TEXT, remedy);
 }
@@ -170,15 +186,11 @@ static void find_history(cJSON *list, const PGresult *r)
 {
     char remedy[512];
 
-    snprintf(remedy, sizeof remedy, "run sql/setup-postgresql.sql in database %s", fact(r, FACT_DATABASE));
+    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, fact(r, FACT_DATABASE));
     if (fact_true(r, FACT_SUPERUSER) || fact_true(r, FACT_HISTORY))
         finding(list, "ok", "failover", "the history of timelines can be read", NULL);
     else
-        finding(
-            list, "warning", "failover",
-            "the history of timelines cannot be read: after a failover, branches that were committed before it "
-            "would be reported as hazards",
-            remedy);
+        finding(list, "warning", "failover", "the history of timelines " PG_NO_HISTORY_TEXT, remedy);
 }
 
 static void find_branches(cJSON *list, const PGresult *r)
@@ -212,6 +224,8 @@ static char *findings_of(const PGresult *r)
     finding(list, "ok", "connection", text, NULL);
     find_slots(list, r);
     find_rights(list, r);
+    if (!fact_true(r, FACT_SUPERUSER))
+        find_superusers(list, r);
     find_ends(list, r);
     find_history(list, r);
     find_branches(list, r);
@@ -237,17 +251,21 @@ static char *findings_unreachable(const char *why)
 static void inspect_start(struct pg_job *job, struct pg_conn *c)
 {
     struct pg_inspect *i = (struct pg_inspect *)job;
-    const char *value = i->name;
-    struct rm_statement s = {i->what == INSPECT_BRANCH ? branch_query : resource_query, 1, &value, false};
+    char *name = PQescapeLiteral(c->pg, i->name, strlen(i->name)), *sql;
 
+    if (name == NULL || asprintf(&sql, PG_OWN_NAMES "WITH given(name) AS (SELECT %s::text),%s", name,
+                                 i->what == INSPECT_BRANCH ? branch_query : resource_query) < 0)
+        memory_exhausted("an inquiry");
     job->deadline_ms = uv_now(i->rm->options.loop) + PG_FINISH_TIMEOUT_MS;
-    rm_pg_send_statement(c, &s);
+    rm_pg_send(c, sql);
+    free(sql);
+    PQfreemem(name);
 }
 
 static void inspect_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_inspect *i = (struct pg_inspect *)job;
-    const PGresult *r = reply->n > 0 ? reply->results[0] : NULL;
+    const PGresult *r = reply->n > 0 ? reply->results[reply->n - 1] : NULL;
     char error[TEXT_LIMIT + 1] = "";
     char *json = NULL;
 
@@ -277,7 +295,7 @@ static void inspect_submit(struct rm *rm, enum inspect_what what, const char *na
     struct pg_inspect *i = calloc(1, sizeof *i);
 
     if (i == NULL)
-        memory_gone("an inquiry");
+        memory_exhausted("an inquiry");
     i->rm = rm;
     i->what = what;
     i->done = done;

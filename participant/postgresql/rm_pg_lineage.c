@@ -1,13 +1,13 @@
-/* rm_pg_lineage: whether an xid of a vote still means the same transaction on the PostgreSQL server that
- * answers now; see rm_pg.h. Called by rm_pg_finish.c, when a branch to be committed is not there.
+/* rm_pg_lineage: whether the xid of a vote still means the same transaction on the PostgreSQL server that
+ * answers now; see rm_pg.h. The agent asks this when a branch that it must commit is not there.
  *
- * same system identifier, same timeline   yes
- * other system identifier                 no: it is another database
- * other timeline                          the history of the present one tells where it left the vote's (its
- *                                         fork). The vote's place in the log lies before: the xid was on record
- *                                         and is never given out again, so yes. Behind, or no fork: no
+ *   same system identifier, same timeline   yes
+ *   other system identifier                 no: it is another database
+ *   other timeline                          The history of the present timeline shows where it left that of
+ *                                           the vote (the fork). If the vote's place in the log is before the
+ *                                           fork: yes, see pg_proof.h. If it is behind, or there is no fork: no
  *
- * Votes of the time before these were taken name no server, and are taken for this one's.
+ * Votes from old versions name no server. They are taken for votes of this server.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -28,7 +28,7 @@ const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, 
     if (strcmp(vote->system, c->system) != 0) {
         snprintf(text, TEXT_LIMIT + 1,
                  "not prepared: another database answers under this name (system identifier %s at the vote, %s "
-                 "now)",
+                 "now); finish it on the first one before you forget it",
                  vote->system, c->system);
         return text;
     }
@@ -36,14 +36,14 @@ const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, 
     return NULL;
 }
 
-/* The file needs rights that an agent's role should not have, so sql/setup-postgresql.sql makes a function that
- * reads just this one. */
+/* The file needs rights that an agent's role should not have. So sql/setup-postgresql.sql creates a function
+ * that reads only this file. Without the rights and without the function, the server refuses. */
 void rm_pg_lineage_question(const struct pg_conn *c, char sql[96])
 {
-    if (c->rm->superuser)
-        snprintf(sql, 96, "SELECT pg_catalog.pg_read_file('pg_wal/%08" PRIX32 ".history')", c->timeline);
-    else
+    if (c->rm->reads_history && !c->rm->superuser)
         snprintf(sql, 96, "SELECT assent.timeline_history()");
+    else
+        snprintf(sql, 96, "SELECT pg_catalog.pg_read_file('pg_wal/%08" PRIX32 ".history')", c->timeline);
 }
 
 bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn)
@@ -94,11 +94,12 @@ const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof 
                  ", which does not come from that",
                  vote->timeline, c->timeline);
     else if (rm_pg_is_sqlstate(r, "42501") || rm_pg_is_sqlstate(r, "42883") || rm_pg_is_sqlstate(r, "3F000"))
-        snprintf(
-            text, TEXT_LIMIT + 1,
-            "not prepared; the server failed over from timeline %" PRIu32 " to %" PRIu32
-            " since it was, and the agent may not ask where (run sql/setup-postgresql.sql in this database)",
-            vote->timeline, c->timeline);
+        snprintf(text, TEXT_LIMIT + 1,
+                 "not prepared; the server failed over from timeline %" PRIu32 " to %" PRIu32
+                 " since it was, and the agent may not ask where (sql/setup-postgresql.sql lets it, run by a "
+                 "superuser in "
+                 "this database)",
+                 vote->timeline, c->timeline);
     else {
         *again = true;
         rm_pg_error_text(r, text, TEXT_LIMIT + 1);

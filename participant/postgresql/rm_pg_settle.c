@@ -1,45 +1,51 @@
-/* rm_pg_settle: whether a branch of a staged transaction is prepared, for good; see rm_pg.h and pg_backend.h.
+/* rm_pg_settle: establishes for good whether a branch of a staged transaction is prepared; see rm_pg.h and
+ * pg_backend.h.
  *
- * It is prepared: that is all. It is not, and the application's session is in no transaction: it has left the
- * branch, and is left alone. Else it may prepare it yet, so that session is ended, and the answer waits until
- * it is gone, for it may have been inside PREPARE TRANSACTION, which can no longer be stopped from some point
- * on and then succeeds. What a session that is gone has not left prepared never will be.
+ * If the branch is prepared, there is nothing more to do. If it isn't, and the application's session is in no
+ * transaction, the session has left the branch, and the agent leaves it alone. Otherwise the session may still
+ * prepare the branch, so the agent ends it, and waits until it is gone: it may be inside PREPARE TRANSACTION,
+ * which from some point on can't be stopped and will succeed. What is not prepared when the session is gone
+ * never will be.
  *
  *     look ─▶ prepared: RM_DONE
  *      ▲ └──▶ session gone: RM_NOT_FOUND
  *      │ └──▶ session idle: RM_NOT_FOUND
- *      │ └──▶ told to end ──▶ pause ─┐     a few rounds, then RM_UNKNOWN: asked again by the branch's rules
- *      └─────────────────────────────┘
+ *      │ └──▶ end the session ──▶ pause ─┐     a few rounds, then RM_UNKNOWN: the coordinator asks again
+ *      └─────────────────────────────────┘
  *
- * Which session it is, is what a client said. So none is ended but a client's in this database, and none of the
- * agent's own role, its own connections among them. And since pids are shown to everybody, a client might try
- * starts: who names many sessions that are not what they are said to be is not listened to for a while.
+ * It was a client that named the session. So the agent ends only sessions of clients in this database, and none
+ * of its own role, which includes its own connections. A client might also guess at the start of somebody
+ * else's session, since everybody can see the pids. So if many sessions turn out not to be those that were
+ * named, the agent settles nothing for a while.
  *
- * Seeing and ending the session of another role takes the rights of pg_read_all_stats and pg_signal_backend, or
- * of that role. Where the agent's own role lacks them it speaks as the other, if it may (PostgreSQL 15 manual,
- * «Server Signaling Functions», «Viewing Statistics»). Otherwise RM_FAILED, with what to do.
+ * To see and end another role's session, the agent needs the rights of pg_read_all_stats and pg_signal_backend,
+ * or those of that role. If its own role lacks them, it takes on the other role, if it may (PostgreSQL 15
+ * manual, "Server Signaling Functions", "Viewing Statistics"). Otherwise the answer is RM_FAILED, with what to
+ * do.
  */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/log/log.h"
 #include "libtx/shared/databases/pg_backend.h"
+#include "libtx/shared/log/log.h"
+#include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
 
-/* In each round, once it is told to end, in the server. A session that works is gone after the first, and one
- * that does not end shall not keep a connection of the agent's for long. */
+/* The pause in each round, after the session was told to end. The server makes it. A busy session is gone after
+ * the first one. They are short, so that a session that doesn't end can't occupy the agent's connection for
+ * long. */
 static const char *const settle_pauses[] = {
     NULL,
-    "SELECT pg_sleep(0.005)",
-    "SELECT pg_sleep(0.05)",
-    "SELECT pg_sleep(0.2)",
+    "SELECT pg_catalog.pg_sleep(0.005)",
+    "SELECT pg_catalog.pg_sleep(0.05)",
+    "SELECT pg_catalog.pg_sleep(0.2)",
 };
 
 enum { SETTLE_ROUNDS = sizeof settle_pauses / sizeof *settle_pauses };
 
-/* A pid that was given out again names a wrong session, too, but rarely, and few at a time. */
+/* If a pid was given out again, an honest client names a wrong session, too. But that is rare. */
 enum { WRONG_NAMES_A_MINUTE = 20, MINUTE_MS = 60000 };
 
 enum settle_column {
@@ -51,26 +57,29 @@ enum settle_column {
     SETTLE_MAY_BECOME,
 };
 
-/* SQL: this row of pg_stat_get_activity() is one to be ended at all. Speaking as another, the agent is still
- * session_user. */
-#define SETTLE_IS_CLIENT                                                            \
-    "(backend_type = 'client backend'"                                              \
-    " AND datid = (SELECT oid FROM pg_database WHERE datname = current_database())" \
-    " AND usesysid <> (SELECT oid FROM pg_roles WHERE rolname = session_user))"
+/* SQL: whether the agent may end the session in this row of pg_stat_get_activity() at all. Even after SET ROLE,
+ * session_user is the agent's own role. */
+#define SETTLE_IS_CLIENT                                                         \
+    "(backend_type OPERATOR(pg_catalog.=) 'client backend'"                      \
+    " AND datid OPERATOR(pg_catalog.=) (SELECT oid FROM pg_catalog.pg_database"  \
+    "  WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database())"      \
+    " AND usesysid OPERATOR(pg_catalog.<>) (SELECT oid FROM pg_catalog.pg_roles" \
+    "  WHERE rolname OPERATOR(pg_catalog.=) session_user))"
 
-/* SQL: it is in no transaction, and so cannot prepare any more what it worked in when it was named. Where it
- * does not track what it does («disabled») that is not known. */
-#define SETTLE_IS_IDLE "state IS NOT DISTINCT FROM 'idle'"
+/* SQL: whether the session is in no transaction, so that it can no longer prepare the branch for which it was
+ * named. If the server doesn't track what sessions do ("disabled"), this is unknown. */
+#define SETTLE_IS_IDLE "(state IS NOT NULL AND state OPERATOR(pg_catalog.=) 'idle')"
 
 struct pg_settle {
-    struct pg_job job; /* first */
+    struct pg_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
-    struct pg_conn *conn; /* since start() */
-    bool named;           /* `backend` holds */
+    struct pg_conn *conn; /* NULL before start() */
+    bool named;           /* `backend` is valid */
     struct pg_backend backend;
     unsigned round;
-    unsigned facts;          /* where in the reply they are, and what is prepared behind them */
-    char role[PG_USER_SIZE]; /* the session's, to speak as; "": the agent's own */
+    bool prepared;           /* the branch is prepared; the agent now asks for the standby */
+    unsigned facts;          /* their place in the reply; the prepared branch comes next */
+    char role[PG_USER_SIZE]; /* the session's role, which the agent takes on; "": its own */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
@@ -100,7 +109,7 @@ static void settle_dropped(struct pg_job *job, int code, const char *text)
     settle_end(s, RM_UNKNOWN, text);
 }
 
-/* names that are guessed */
+/* sessions that were named wrongly */
 
 static void settle_count_wrong(struct rm *rm)
 {
@@ -134,37 +143,39 @@ static void settle_format_role(const struct pg_settle *s, char *out, size_t size
     char *quoted = PQescapeIdentifier(s->conn->pg, s->role, strlen(s->role));
 
     if (quoted == NULL)
-        abort();
+        memory_exhausted("a question to PostgreSQL");
     snprintf(out, size, "SET ROLE %s", quoted);
     PQfreemem(quoted);
 }
 
-/* Whose session has this pid now; no row: nobody's. It cannot be seen whether it is the one that is named where
- * SETTLE_ITS is null. */
+/* Asks whose session has this pid now. No row: nobody's. If SETTLE_ITS is null, the agent may not see whether
+ * it is the session that was named. */
 static void settle_format_facts(const struct pg_settle *s, char *out, size_t size)
 {
     snprintf(out, size,
-             "SELECT " PG_BACKEND_START " = %" PRId64 ", " SETTLE_IS_CLIENT ", " SETTLE_IS_IDLE
-             ", rolname, rolsuper, pg_has_role(r.oid, " PG_MAY_BECOME ") FROM pg_stat_get_activity(%" PRId32
-             ") LEFT JOIN pg_roles r ON r.oid = usesysid",
+             "SELECT " PG_BACKEND_START " OPERATOR(pg_catalog.=) %" PRId64 ", " SETTLE_IS_CLIENT
+             ", " SETTLE_IS_IDLE ", rolname, rolsuper, pg_catalog.pg_has_role(r.oid, " PG_MAY_BECOME
+             ") FROM pg_catalog.pg_stat_get_activity(%" PRId32
+             ") LEFT JOIN pg_catalog.pg_roles r ON r.oid OPERATOR(pg_catalog.=) usesysid",
              s->backend.start, s->backend.pid);
 }
 
-/* Not where it is prepared: then nothing more is to be feared of it. */
+/* Ends the session, but not if the branch is prepared, because then the session can't change that any more. */
 static void settle_format_end(const struct pg_settle *s, char *out, size_t size)
 {
     snprintf(out, size,
-             "SELECT pg_terminate_backend(pid) FROM pg_stat_get_activity(%" PRId32 ") WHERE " PG_BACKEND_START
-             " = %" PRId64 " AND " SETTLE_IS_CLIENT " AND NOT (" SETTLE_IS_IDLE ")"
-             " AND NOT EXISTS (SELECT FROM pg_prepared_xacts WHERE gid = '%s')",
+             "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(%" PRId32
+             ") WHERE " PG_BACKEND_START " OPERATOR(pg_catalog.=) %" PRId64 " AND " SETTLE_IS_CLIENT
+             " AND NOT (" SETTLE_IS_IDLE ")"
+             " AND NOT EXISTS (SELECT FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) '%s')",
              s->backend.pid, s->backend.start, s->gid);
 }
 
-/* First what the session does, then what it left. Each is a transaction of its own, and so sees the newest
- * state. It is ended only once it was seen at work. */
+/* First asks what the session does, then what it has left. Each statement is a transaction of its own, and so
+ * sees the newest state. The session is ended only after the agent has seen it at work. */
 static void settle_send(struct pg_settle *s)
 {
-    char set[2 * PG_USER_SIZE + 16], facts[1024], end[1024], prepared[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
+    char set[2 * PG_USER_SIZE + 16], facts[1536], end[1536], prepared[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *batch[PG_RESULTS];
     unsigned n = 0;
 
@@ -203,7 +214,7 @@ static void settle_start(struct pg_job *job, struct pg_conn *c)
 
 /* answers */
 
-/* Rights are missing: once more as the role whose session it is, or it is told which. */
+/* Rights are missing. Tries again with the role of the session, or reports what is missing. */
 static void settle_denied(struct pg_settle *s, const PGresult *facts)
 {
     const char *role = rm_pg_value(facts, SETTLE_ROLE), *super = rm_pg_value(facts, SETTLE_SUPERUSER);
@@ -228,7 +239,7 @@ static void settle_denied(struct pg_settle *s, const PGresult *facts)
     }
 }
 
-/* The session is at work: it is told to end. */
+/* The session is still at work. Tells it to end, or gives up after the last round. */
 static void settle_again(struct pg_settle *s)
 {
     if (++s->round < SETTLE_ROUNDS) {
@@ -264,7 +275,7 @@ static bool settle_is(const PGresult *facts, enum settle_column column, const ch
     return value != NULL && strcmp(value, what) == 0;
 }
 
-/* Nobody has the pid, or another session has. */
+/* Nobody has the pid now, or another session has it. */
 static void settle_gone(struct pg_settle *s, const PGresult *facts)
 {
     if (PQntuples(facts) > 0)
@@ -272,7 +283,7 @@ static void settle_gone(struct pg_settle *s, const PGresult *facts)
     settle_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has ended");
 }
 
-/* end: NULL, it was not told to end yet. */
+/* `end`: the result of ending the session; NULL: not tried yet. */
 static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, const PGresult *end)
 {
     if (PQresultStatus(facts) != PGRES_TUPLES_OK)
@@ -291,11 +302,19 @@ static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, cons
         settle_again(s);
 }
 
-/* One that may speak as somebody else than it seems is not used again. */
+/* Whether the roles were set and reset as intended. If not, the connection is not used again. */
 static bool settle_spoke_as_meant(const struct pg_settle *s, const struct pg_reply *reply)
 {
     return s->role[0] == '\0' ||
            (rm_pg_is_tag(reply->results[0], "SET") && rm_pg_is_tag(reply->results[reply->n - 1], "RESET"));
+}
+
+static void settle_standby_known(struct pg_settle *s, enum pg_standby standby)
+{
+    if (standby == PG_STANDBY_HAS)
+        settle_end(s, RM_DONE, NULL);
+    else if (standby == PG_STANDBY_LACKS)
+        settle_end(s, RM_UNKNOWN, PG_STANDBY_LACKS_TEXT);
 }
 
 static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
@@ -304,6 +323,10 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
     int prepared = (int)s->facts + (s->named ? 1 : 0);
     bool complete = reply->n == prepared + (s->role[0] == '\0' ? 1 : 2);
 
+    if (s->prepared) {
+        settle_standby_known(s, rm_pg_standby_replied(c, reply));
+        return;
+    }
     if (!complete || !settle_spoke_as_meant(s, reply)) {
         c->broken = true;
         settle_end(s, RM_UNKNOWN, "cannot be looked up");
@@ -312,7 +335,8 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
     } else if (PQntuples(reply->results[prepared]) > 0) {
         rm_pg_proof_of_prepared(c, rm_pg_value(reply->results[prepared], 1),
                                 rm_pg_value(reply->results[prepared], 2), s->proof);
-        settle_end(s, RM_DONE, NULL);
+        s->prepared = true;
+        rm_pg_standby_ask(c);
     } else if (!s->named) {
         settle_end(s, RM_FAILED, "not prepared, and no session is named that may still prepare it");
     } else {
@@ -320,13 +344,13 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
     }
 }
 
-/* Out of memory ends the agent: nothing has been voted, and it is asked again. */
+/* If memory runs out, the agent ends. It has not voted yet, so it will be asked again. */
 void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
     struct pg_settle *s = calloc(1, sizeof *s);
 
     if (s == NULL)
-        abort();
+        memory_exhausted("a question to PostgreSQL");
     s->rm = rm;
     s->named = pg_backend_parse(l->backend, &s->backend);
     s->done = done;

@@ -1,15 +1,18 @@
-/* rm_pg_statement: what the agent has to know of a statement's text; see rm_pg.h. Called by rm_pg_work.c; pure.
+/* rm_pg_statement: what the agent learns from a statement's text; see rm_pg.h. Pure.
  *
- * Blanks and comments are read as the server does (PostgreSQL 15 manual, «Lexical Structure»; scan.l):
- * one comment may stand within another, and either of CR and LF ends a line. What still got past would end the
- * transaction, so the tag of its answer is looked at, too.
+ * It reads blanks and comments as the server does (PostgreSQL 15 manual, "Lexical Structure"; scan.l): comments
+ * can be nested, and both CR and LF end a line. If a statement still gets past this check and ends the
+ * transaction, the tag of its answer shows it.
+ *
+ * Whether a statement writes is only a guess, which saves a question to the server: a function can write, and
+ * an UPDATE can find no row.
  */
 #include <ctype.h>
 #include <string.h>
 
 #include "participant/postgresql/connection/rm_pg.h"
 
-/* Behind a comment that begins at s; at the end of the text where it has none. */
+/* Returns the end of the comment that begins at `s`. If the comment has no end, that is the end of the text. */
 static const char *statement_skip_comment(const char *s)
 {
     unsigned depth = 0;
@@ -43,7 +46,7 @@ static const char *statement_skip(const char *s)
     }
 }
 
-/* The next word of the statement, in upper case; *p moves behind it. */
+/* Reads the next word of the statement, in upper case, and moves *p behind it. */
 static void statement_word(const char **p, char *word, size_t size)
 {
     const char *s = statement_skip(*p);
@@ -77,6 +80,45 @@ enum pg_statement rm_pg_statement(const char *sql)
     return PG_STATEMENT_PLAIN;
 }
 
+/* Returns the end of a string or a quoted name. */
+static const char *statement_skip_quoted(const char *s)
+{
+    const char *end = strchr(s + 1, *s);
+
+    return end == NULL ? s + strlen(s) : end + 1;
+}
+
+static bool statement_is_write(const char *word)
+{
+    static const char *const words[] = {"INSERT", "UPDATE", "DELETE", "MERGE"};
+
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        if (strcmp(word, words[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* In a statement with WITH, a word such as UPDATE writes only if it follows a parenthesis, as in "… AS (UPDATE
+ * …) INSERT …". In "… FOR UPDATE" it doesn't. */
+bool rm_pg_statement_writes(const char *sql)
+{
+    char word[16], before = '(';
+
+    for (sql = statement_skip(sql); *sql != '\0'; sql = statement_skip(sql)) {
+        if (isalpha((unsigned char)*sql)) {
+            statement_word(&sql, word, sizeof word);
+            if ((before == '(' || before == ')') && statement_is_write(word))
+                return true;
+            before = 'a';
+        } else {
+            before = *sql;
+            sql = *sql == '\'' || *sql == '"' ? statement_skip_quoted(sql) : sql + 1;
+        }
+    }
+    return false;
+}
+
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag)
 {
     static const char *const tags[] = {"BEGIN", "START TRANSACTION", "COMMIT", "PREPARE TRANSACTION"};
@@ -85,6 +127,6 @@ bool rm_pg_tag_ends(enum pg_statement statement, const char *tag)
         if (strcmp(tag, tags[i]) == 0)
             return true;
     }
-    /* the one word for the whole and for a part of it */
+    /* the tag is the same for the whole transaction and for a savepoint */
     return strcmp(tag, "ROLLBACK") == 0 && statement != PG_STATEMENT_SAVEPOINT;
 }

@@ -1,14 +1,11 @@
-/* rm_pg_test: tries a PostgreSQL resource out for the operator; see rm_pg.h.
+/* rm_pg_test: tests a PostgreSQL resource for the operator; see rm_pg.h.
  *
- * One way through all that a branch needs, on a new connection with the resource's settings: connect, rights,
- * slots, history, and an empty transaction prepared and rolled back. It runs in a thread: it shares nothing
- * with the pool but the settings, and a pool that cannot connect is just what it is to explain. Every wait ends
- * at one deadline. Called through rm_pg_ops.
+ * It opens a new connection with the resource's settings, and goes through everything that a branch needs:
+ * rights, slots, the history of timelines, and an empty transaction that is prepared and rolled back. It runs
+ * in a thread and shares nothing with the pool except the settings, because it must also explain why the pool
+ * can't connect. All waits end at the same deadline.
  */
 #include <cjson/cJSON.h>
-#include <errno.h>
-#include <poll.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,7 +13,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
 
-enum { TEST_MS = 6000, TEST_TEXT = 512 };
+enum { PG_TEST_MS = 6000, TEST_TEXT = 512 };
 
 struct pg_test {
     uv_work_t work;
@@ -25,9 +22,8 @@ struct pg_test {
     char gid[GID_SIZE];
     rm_json_cb done;
     void *arg;
-    /* the thread's */
-    PGconn *pg;
-    uint64_t deadline_ms;
+    /* used by the thread */
+    struct pg_blocking conn;
     cJSON *checks;
     char *json;
 };
@@ -45,95 +41,13 @@ static void test_add(struct pg_test *t, const char *check, const char *text, con
     cJSON_AddItemToArray(t->checks, o);
 }
 
-/* libpq's message in one line. */
-static void test_message(const PGconn *pg, char out[TEST_TEXT])
-{
-    const char *said = PQerrorMessage(pg);
-    size_t n = 0;
-
-    for (; *said != '\0' && n + 1 < TEST_TEXT; said++) {
-        char ch = *said == '\n' || *said == '\t' ? ' ' : *said;
-
-        if (ch != ' ' || (n > 0 && out[n - 1] != ' '))
-            out[n++] = ch;
-    }
-    while (n > 0 && out[n - 1] == ' ')
-        n--;
-    out[n] = '\0';
-}
-
-/* waiting */
-
-static uint64_t test_now(void)
-{
-    return uv_hrtime() / 1000000;
-}
-
-/* False: the deadline has passed. */
-static bool test_wait(const struct pg_test *t, short events)
-{
-    uint64_t now = test_now();
-    struct pollfd p = {.fd = PQsocket(t->pg), .events = events};
-    int n;
-
-    if (now >= t->deadline_ms)
-        return false;
-    n = poll(&p, 1, (int)(t->deadline_ms - now));
-    return n > 0 || (n < 0 && errno == EINTR);
-}
-
-/* The statement's last result; NULL: none in time, or the connection is gone. PQclear() it. */
-static PGresult *test_exec(struct pg_test *t, const char *sql)
-{
-    PGresult *last = NULL, *r;
-
-    if (PQsendQuery(t->pg, sql) != 1)
-        return NULL;
-    for (;;) {
-        while (PQisBusy(t->pg) == 1) {
-            if (!test_wait(t, POLLIN) || PQconsumeInput(t->pg) != 1) {
-                PQclear(last);
-                return NULL;
-            }
-        }
-        r = PQgetResult(t->pg);
-        if (r == NULL)
-            return last;
-        PQclear(last);
-        last = r;
-    }
-}
-
-/* Why a statement did not do what it should. */
-static void test_why(const struct pg_test *t, const PGresult *r, char out[TEST_TEXT])
-{
-    if (r != NULL)
-        rm_pg_error_text(r, out, TEST_TEXT);
-    else if (PQstatus(t->pg) != CONNECTION_OK)
-        test_message(t->pg, out);
-    else
-        snprintf(out, TEST_TEXT, "no answer within %d s", TEST_MS / 1000);
-}
-
-/* connection */
-
-static bool test_connected(struct pg_test *t)
-{
-    PostgresPollingStatusType status = PGRES_POLLING_WRITING;
-
-    while (status != PGRES_POLLING_OK) {
-        if (status == PGRES_POLLING_FAILED || PQstatus(t->pg) == CONNECTION_BAD ||
-            !test_wait(t, status == PGRES_POLLING_READING ? POLLIN : POLLOUT))
-            return false;
-        status = PQconnectPoll(t->pg);
-    }
-    return true;
-}
-
-/* What is to be done about a connection that was refused, by the words that server and libpq use; untranslated
- * words, or others, get the general remedy. */
+/* What to do about a refused connection, according to the words of the server and of libpq. If the words are
+ * translated or unknown, the advice is general. */
 static const char *connect_remedy(const char *why)
 {
+    static const char tls_alone[] =
+        "the server takes this role with TLS alone, or not at all: write sslmode=verify-full and "
+        "sslrootcert=FILE (txadmin resource alter), or see its pg_hba.conf";
     static const struct {
         const char *part, *remedy;
     } known[] = {
@@ -145,9 +59,8 @@ static const char *connect_remedy(const char *why)
          "certificate for this name"},
         {"does not support SSL", "switch TLS on in the server (ssl, ssl_cert_file, ssl_key_file), for the "
                                  "settings ask for it (sslmode)"},
-        {"no encryption",
-         "the server takes this role with TLS alone, or not at all: write sslmode=verify-full and "
-         "sslrootcert=FILE (txadmin resource alter), or see its pg_hba.conf"},
+        {"no encryption", tls_alone},
+        {"SSL off", tls_alone}, /* the words of PostgreSQL 13 */
         {"root certificate file", "put the certificate that the server's is signed by where sslrootcert says "
                                   "(~/.postgresql/root.crt), for the agent's user to read"},
         {"certificate file", "let the agent's user read it (sslcert; ~/.postgresql/postgresql.crt)"},
@@ -175,23 +88,17 @@ static const char *connect_remedy(const char *why)
 
 static bool test_connect(struct pg_test *t)
 {
-    const char *keywords[] = {"dbname", "fallback_application_name", "client_encoding", NULL};
-    const char *values[] = {t->settings, "txagentd test", "UTF8", NULL};
+    const PGconn *pg;
     char text[TEST_TEXT];
 
-    t->pg = PQconnectStartParams(keywords, values, 1);
-    if (t->pg != NULL && test_connected(t)) {
-        snprintf(text, sizeof text, "%.100s as %.100s, server version %d", PQdb(t->pg), PQuser(t->pg),
-                 PQserverVersion(t->pg) / 10000);
+    if (rm_pg_blocking_connect(&t->conn, t->settings, "txagentd test")) {
+        pg = t->conn.pg;
+        snprintf(text, sizeof text, "%.100s as %.100s, server version %d", PQdb(pg), PQuser(pg),
+                 PQserverVersion(pg) / 10000);
         test_add(t, "connection", text, NULL);
         return true;
     }
-    if (t->pg == NULL)
-        snprintf(text, sizeof text, "out of memory");
-    else
-        test_message(t->pg, text);
-    if (text[0] == '\0')
-        snprintf(text, sizeof text, "no answer within %d s", TEST_MS / 1000);
+    rm_pg_blocking_why(&t->conn, NULL, text, sizeof text);
     test_add(t, "connection", text, connect_remedy(text));
     return false;
 }
@@ -201,14 +108,17 @@ static bool test_connect(struct pg_test *t)
 enum test_fact {
     TEST_USER,
     TEST_SUPERUSER,
-    TEST_MEMBER, /* of some role that may be an application's */
-    TEST_OWNERS, /* of prepared branches of the group that it can't finish */
+    TEST_MEMBER,     /* the agent is a member of some role that may be an application's */
+    TEST_OWNERS,     /* owners of the group's prepared branches that the agent can't finish, */
+    TEST_SUPERUSERS, /* and those of them that may be superusers */
     TEST_SLOTS,
     TEST_TAKEN,
-    TEST_HISTORY, /* may be executed */
+    TEST_HISTORY, /* the function for it may be executed */
     TEST_STANDBY,
     TEST_DATABASE,
     TEST_MAY_END,
+    TEST_PID,
+    TEST_NO_HISTORY, /* this server can't have that function */
 };
 
 static bool is_true(const PGresult *r, enum test_fact f)
@@ -227,22 +137,30 @@ static const char *fact(const PGresult *r, enum test_fact f)
 
 static PGresult *test_facts(struct pg_test *t)
 {
-    char sql[2048];
+    char sql[6144];
 
     snprintf(sql, sizeof sql,
-             "SELECT quote_ident(current_user), current_setting('is_superuser'),"
-             " EXISTS (SELECT FROM pg_roles WHERE NOT starts_with(rolname, 'pg_') AND rolname <> current_user"
-             "   AND pg_has_role(oid, " PG_MAY_BECOME ")),"
-             " (SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM pg_prepared_xacts"
-             "   WHERE database = current_database() AND starts_with(gid, '%.*s')"
-             "   AND NOT pg_has_role(owner, " PG_MAY_BECOME ")),"
+             PG_OWN_NAMES
+             "WITH mine AS (SELECT * FROM pg_prepared_xacts WHERE database = current_database()"
+             " AND starts_with(gid, '%.*s')) "
+             "SELECT quote_ident(current_user), current_setting('is_superuser'), " PG_MAY_BECOME_SOME ","
+             " " PG_FOREIGN_OWNERS ","
              " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
-             " EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace"
-             "   WHERE n.nspname = 'assent' AND p.proname = 'timeline_history'"
-             "   AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE')),"
-             " pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END,
+             " " PG_READS_HISTORY ", pg_is_in_recovery(), quote_ident(current_database()), " PG_MAY_END
+             ", pg_backend_pid(), " PG_HAS_NO_HISTORY,
              (int)(sizeof GID_PREFIX - 1 + 17), t->gid);
-    return test_exec(t, sql);
+    return rm_pg_blocking_exec(&t->conn, sql);
+}
+
+static void check_superusers(struct pg_test *t, const PGresult *r)
+{
+    char text[TEST_TEXT];
+
+    if (*fact(r, TEST_SUPERUSERS) == '\0' || is_true(r, TEST_SUPERUSER))
+        return;
+    snprintf(text, sizeof text, "branches of %.100s, a superuser, cannot be finished by %.100s",
+             fact(r, TEST_SUPERUSERS), fact(r, TEST_USER));
+    test_add(t, "branches of superusers", text, PG_SUPERUSERS_REMEDY);
 }
 
 static void check_role(struct pg_test *t, const PGresult *r)
@@ -254,7 +172,7 @@ static void check_role(struct pg_test *t, const PGresult *r)
     } else if (*fact(r, TEST_OWNERS) != '\0') {
         snprintf(text, sizeof text, "branches of %.100s cannot be finished by %.100s", fact(r, TEST_OWNERS),
                  fact(r, TEST_USER));
-        snprintf(remedy, sizeof remedy, "GRANT %.100s TO %.100s", fact(r, TEST_OWNERS), fact(r, TEST_USER));
+        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, fact(r, TEST_OWNERS), fact(r, TEST_USER));
         test_add(t, "role", text, remedy);
     } else if (!is_true(r, TEST_MEMBER)) {
         snprintf(text, sizeof text,
@@ -269,7 +187,8 @@ static void check_role(struct pg_test *t, const PGresult *r)
     }
 }
 
-/* Only where transactions are staged, but the operator cannot know of each application whether it does. */
+/* Only staged transactions need this. But the operator can't know for each application whether it stages
+ * any. */
 static void check_ends(struct pg_test *t, const PGresult *r)
 {
     char remedy[TEST_TEXT];
@@ -277,6 +196,8 @@ static void check_ends(struct pg_test *t, const PGresult *r)
     snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, fact(r, TEST_USER));
     if (is_true(r, TEST_SUPERUSER) || is_true(r, TEST_MAY_END))
         test_add(t, "can end backends", "sessions that have staged something can be ended", NULL);
+    else if (is_true(r, TEST_MEMBER))
+        test_add(t, "can end backends", PG_MAY_END_SOME_TEXT, NULL);
     else
         test_add(t, "can end backends", PG_MAY_END_TEXT, remedy);
 }
@@ -287,8 +208,10 @@ static void check_slots(struct pg_test *t, const PGresult *r)
     char text[TEST_TEXT];
 
     if (slots == 0) {
-        test_add(t, "max_prepared_transactions", "is 0: nothing can be prepared",
-                 "ALTER SYSTEM SET max_prepared_transactions = 200, on standbys first, and restart the server");
+        test_add(
+            t, "max_prepared_transactions", "is 0: nothing can be prepared",
+            "set max_prepared_transactions = 200 (ALTER SYSTEM; on a managed server where its parameters are "
+            "set), on standbys first, and restart the server");
         return;
     }
     snprintf(text, sizeof text, "%ld of %ld slots are taken", taken, slots);
@@ -297,30 +220,49 @@ static void check_slots(struct pg_test *t, const PGresult *r)
                            : "raise it and restart the server; see pg_prepared_xacts for what nobody finishes");
 }
 
-static void check_history(struct pg_test *t, const PGresult *r)
+/* The first timeline has no history, so it has no file either. */
+static void try_history(struct pg_test *t, const char *remedy)
 {
-    PGresult *history;
-    char text[TEST_TEXT], remedy[TEST_TEXT];
+    PGresult *r = rm_pg_blocking_exec(&t->conn, "SELECT assent.timeline_history()");
+    char text[TEST_TEXT];
 
-    snprintf(remedy, sizeof remedy, "run sql/setup-postgresql.sql in database %.100s", fact(r, TEST_DATABASE));
-    if (!is_true(r, TEST_HISTORY) && !is_true(r, TEST_SUPERUSER)) {
-        test_add(t, "timeline history",
-                 "cannot be read: after a failover, branches committed before it would be reported as hazards",
-                 remedy);
-        return;
-    }
-    /* The first timeline has no history, and so no file. */
-    history = is_true(r, TEST_HISTORY) ? test_exec(t, "SELECT assent.timeline_history()") : NULL;
-    if (!is_true(r, TEST_HISTORY) || rm_pg_value(history, 0) != NULL || rm_pg_is_sqlstate(history, "58P01")) {
+    if (rm_pg_value(r, 0) != NULL || rm_pg_is_sqlstate(r, "58P01")) {
         test_add(t, "timeline history", "can be read", NULL);
     } else {
-        test_why(t, history, text);
+        rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         test_add(t, "timeline history", text, remedy);
     }
-    PQclear(history);
+    PQclear(r);
 }
 
-/* the trial */
+static void check_history(struct pg_test *t, const PGresult *r)
+{
+    char remedy[TEST_TEXT];
+
+    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, fact(r, TEST_DATABASE));
+    if (is_true(r, TEST_SUPERUSER))
+        test_add(t, "timeline history", "can be read", NULL);
+    else if (is_true(r, TEST_HISTORY))
+        try_history(t, remedy);
+    else
+        test_add(t, "timeline history", PG_NO_HISTORY_TEXT, is_true(r, TEST_NO_HISTORY) ? NULL : remedy);
+}
+
+/* Whether the agent's connections can work in spite of a pooler. */
+static bool check_pooler(struct pg_test *t, const PGresult *r)
+{
+    char text[TEST_TEXT];
+    enum pg_pooler pooler;
+
+    if (!rm_pg_pooler_is_between(t->conn.pg, fact(r, TEST_PID)))
+        return true;
+    pooler = rm_pg_pooler_look(t->settings, false, text, sizeof text);
+    test_add(t, "pooler", pooler == PG_POOLER_SHARES ? PG_POOLER_TEXT : text,
+             pooler == PG_POOLER_KEEPS ? NULL : PG_POOLER_REMEDY);
+    return pooler != PG_POOLER_SHARES;
+}
+
+/* preparing and rolling back */
 
 static const char *prepare_remedy(const PGresult *r)
 {
@@ -339,12 +281,12 @@ static void check_rollback(struct pg_test *t)
     PGresult *r;
 
     snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", t->gid);
-    r = test_exec(t, sql);
-    /* An agent's scan may have come first: it rolls such a branch back. */
+    r = rm_pg_blocking_exec(&t->conn, sql);
+    /* A scan of an agent may have rolled the branch back already. */
     if (rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704")) {
         test_add(t, "prepare and roll back", "done with an empty transaction", NULL);
     } else {
-        test_why(t, r, text);
+        rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         test_add(t, "prepare and roll back", text, "see the server's log; recovery rolls it back");
     }
     PQclear(r);
@@ -355,13 +297,13 @@ static void check_prepare(struct pg_test *t)
     char sql[GID_SIZE + 32], text[TEST_TEXT];
     PGresult *r;
 
-    PQclear(test_exec(t, "BEGIN"));
+    PQclear(rm_pg_blocking_exec(&t->conn, "BEGIN"));
     snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", t->gid);
-    r = test_exec(t, sql);
+    r = rm_pg_blocking_exec(&t->conn, sql);
     if (rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
         check_rollback(t);
     } else {
-        test_why(t, r, text);
+        rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         test_add(t, "prepare and roll back", text, prepare_remedy(r));
     }
     PQclear(r);
@@ -376,13 +318,13 @@ static void test_all(struct pg_test *t)
         return;
     r = test_facts(t);
     if (rm_pg_value(r, TEST_USER) == NULL) {
-        test_why(t, r, text);
+        rm_pg_blocking_why(&t->conn, r, text, sizeof text);
         test_add(t, "catalogs", text, "PostgreSQL 13 or later is needed; see the server's log");
     } else if (is_true(r, TEST_STANDBY)) {
-        test_add(t, "primary", "the server is a standby",
-                 "name the primary in the settings (txadmin resource alter)");
-    } else {
+        test_add(t, "primary", PG_STANDBY_TEXT, PG_STANDBY_REMEDY);
+    } else if (check_pooler(t, r)) {
         check_role(t, r);
+        check_superusers(t, r);
         check_ends(t, r);
         check_slots(t, r);
         check_history(t, r);
@@ -399,9 +341,9 @@ static void test_run(uv_work_t *work)
     cJSON *o = cJSON_CreateObject();
 
     t->checks = cJSON_AddArrayToObject(o, "checks");
-    t->deadline_ms = test_now() + TEST_MS;
+    t->conn = rm_pg_blocking_new(PG_TEST_MS);
     test_all(t);
-    PQfinish(t->pg);
+    PQfinish(t->conn.pg);
     t->json = cJSON_PrintUnformatted(o);
     cJSON_Delete(o);
 }
@@ -422,7 +364,7 @@ void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
     struct pg_test *t = calloc(1, sizeof *t);
 
     if (t == NULL || (t->settings = strdup(rm->settings)) == NULL)
-        memory_gone("a test");
+        memory_exhausted("a test");
     t->rm = rm;
     t->done = done;
     t->arg = arg;

@@ -1,14 +1,20 @@
 /* rm_pg_work: a branch's work on its PostgreSQL connection, from the first statement to the vote; see rm_pg.h.
  *
- * exec … exec ─┬─▶ prepare:   xid asked ─▶ none: COMMIT (read-only) / proof asked and PREPARE TRANSACTION
- *              │              or, where the resource's last branch wrote, the latter at once;
- *              │              then together with the last statement, if that was said to be the last
- *              ├─▶ prove:     xid and epoch asked ─▶ one phase: COMMIT
- *              └─▶ abandon:   ROLLBACK
+ *   exec … exec ─┬─▶ prepare:   ask what it holds ─▶ nothing: COMMIT (read-only)
+ *                │                               └─▶ ask for the proof, and PREPARE TRANSACTION
+ *                ├─▶ prove:     ask for xid and epoch ─▶ one phase: COMMIT
+ *                └─▶ abandon:   ROLLBACK
  *
- * The proof comes before COMMIT is sent, or in one round trip with PREPARE, so that the outcome can be told
- * when the answer is lost. Connection lost: before PREPARE or COMMIT was sent the work is rolled back for sure;
- * afterwards it is not known (PostgreSQL 15 manual, «PREPARE TRANSACTION»).
+ * If the statements and their tags show that the branch has written, prepare doesn't ask what it holds. If the
+ * last statement writes, it is sent together with PREPARE TRANSACTION.
+ *
+ * A branch that only reads is not prepared, because PREPARE TRANSACTION refuses some of what a branch may well
+ * read, such as a foreign table.
+ *
+ * The agent gets the proof before it sends COMMIT, or in one round trip with PREPARE TRANSACTION. So it can
+ * establish the outcome even if the answer is lost. If the connection breaks before PREPARE or COMMIT was sent,
+ * the work is certainly rolled back; later the outcome is unknown (PostgreSQL 15 manual, "PREPARE
+ * TRANSACTION").
  */
 #include <assert.h>
 #include <stdio.h>
@@ -17,47 +23,50 @@
 
 #include "participant/postgresql/connection/rm_pg.h"
 
-enum work_phase {
-    IN_NEW,
-    IN_WAITING,     /* for a connection */
-    IN_READY,       /* between statements */
-    IN_EXECUTING,   /* a statement */
-    IN_XID,         /* prepare: asked whether it wrote */
-    IN_PREPARE,     /* PREPARE is sent */
-    IN_READ_COMMIT, /* it wrote nothing: COMMIT is sent */
-    IN_PROVING,     /* one phase: asked for what will prove its outcome */
-    IN_ONE_COMMIT,  /* one phase: COMMIT is sent */
-    IN_REFUSING,    /* prepare or one phase failed: ROLLBACK is sent */
-    IN_ABANDONING,  /* ROLLBACK is sent */
-    IN_OVER,        /* without a connection for good */
+enum pg_work_phase {
+    PG_IN_NEW,
+    PG_IN_WAITING,     /* for a connection */
+    PG_IN_READY,       /* between statements */
+    PG_IN_EXECUTING,   /* executing a statement */
+    PG_IN_HOLDS,       /* prepare: the server is asked whether the branch holds anything */
+    PG_IN_PREPARE,     /* PREPARE TRANSACTION is sent */
+    PG_IN_READ_COMMIT, /* the branch wrote nothing: COMMIT is sent */
+    PG_IN_PROVING,     /* one phase: the server is asked for the proof */
+    PG_IN_ONE_COMMIT,  /* one phase: COMMIT is sent */
+    PG_IN_REFUSING,    /* prepare or commit in one phase has failed: ROLLBACK is sent */
+    PG_IN_ABANDONING,  /* ROLLBACK is sent */
+    PG_IN_OVER,        /* has no connection any more */
 };
 
 struct rm_work {
-    struct pg_job job; /* first: a job's functions cast back */
+    struct pg_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
-    struct pg_conn *conn; /* while it has one */
-    enum work_phase phase;
-    bool abandoned; /* during a statement or prove: ROLLBACK comes next */
-    bool proved;    /* `proof` is the one for one phase */
-    bool votes;     /* the statement under way is the last, and was sent together with the vote */
-    bool prepared;  /* so, and nobody has asked for the vote yet */
-    bool undoes;    /* IN_ABANDONING: ROLLBACK PREPARED is sent */
-    bool clean;     /* the session is */
+    struct pg_conn *conn; /* NULL: it has none */
+    enum pg_work_phase phase;
+    bool abandoned; /* during a statement or prove(): ROLLBACK comes next */
+    bool proved;    /* `proof` is valid for a commit in one phase */
+    bool votes;     /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
+    bool prepared;  /* that has succeeded, and prepare() has not been called yet */
+    bool undoes;    /* PG_IN_ABANDONING: ROLLBACK PREPARED is sent */
+    bool clean;     /* the session was cleaned */
+    bool writes;    /* the present statement writes, judging by its text */
+    bool wrote;     /* an earlier statement has written */
     void (*lost)(void *arg, const char *why);
     void *lost_arg;
     rm_rows_cb rows_done;
     void *rows_arg;
-    enum pg_statement statement;    /* the one under way */
-    rm_answer_cb done, proved_done; /* an abandon can come while prove is under way */
+    enum pg_statement statement;    /* the present one */
+    rm_answer_cb done, proved_done; /* two, because abandon() can come during prove() */
     void *arg, *proved_arg;
-    struct rm_statement first; /* a copy, while it waits */
+    struct rm_statement first; /* copy of the first statement, while it waits for a connection */
     void *first_memory;
     struct buf cells;
     uint32_t n_rows;
     uint16_t n_columns;
     bool too_big;
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
-    char backend[80]; /* outlives the connection: look() asks whether it is still there */
+    /* Outlives the connection, so that look() can ask whether the backend still exists. */
+    char backend[PG_CONDITION_SIZE];
 };
 
 static struct rm_work *work_of(struct pg_job *job)
@@ -65,14 +74,14 @@ static struct rm_work *work_of(struct pg_job *job)
     return (struct rm_work *)job;
 }
 
-/* ends */
+/* the end of the work */
 
-/* Gives the connection back; the work is over. */
+/* Ends the work, and gives its connection back. */
 static void work_over(struct rm_work *w)
 {
     struct pg_conn *c = w->conn;
 
-    w->phase = IN_OVER;
+    w->phase = PG_IN_OVER;
     w->job.deadline_ms = 0;
     w->conn = NULL;
     if (c != NULL)
@@ -89,7 +98,7 @@ static void work_answer(struct rm_work *w, enum rm_outcome outcome, const char *
         done(w->arg, &a);
 }
 
-/* NULL: it has written nothing. */
+/* NULL: the work has written nothing. */
 static const char *work_proof(const struct rm_work *w)
 {
     return w->proof[0] == '\0' ? NULL : w->proof;
@@ -108,11 +117,13 @@ static void work_answer_proof(struct rm_work *w, enum rm_outcome outcome, const 
 
 static void work_rows(struct rm_work *w, const struct wire_rows *rows, bool lost)
 {
+    struct buf large = rm_take_large(&w->cells);
     rm_rows_cb done = w->rows_done;
 
     w->rows_done = NULL;
     if (done != NULL)
         done(w->rows_arg, rows, lost);
+    buf_release(&large);
 }
 
 static void work_rows_error(struct rm_work *w, int code, const char *text, bool lost)
@@ -122,7 +133,7 @@ static void work_rows_error(struct rm_work *w, int code, const char *text, bool 
     work_rows(w, &rows, lost);
 }
 
-static void work_rollback(struct rm_work *w, enum work_phase phase)
+static void work_rollback(struct rm_work *w, enum pg_work_phase phase)
 {
     char sql[GID_SIZE + 32] = "ROLLBACK";
 
@@ -135,7 +146,7 @@ static void work_rollback(struct rm_work *w, enum work_phase phase)
     rm_pg_send(w->conn, sql);
 }
 
-/* Votes no, after a ROLLBACK where the transaction is still open. */
+/* Votes no. If the transaction is still open, rolls it back first. */
 static void work_refuse(struct rm_work *w, const PGresult *r, const char *text)
 {
     if (text == NULL)
@@ -143,14 +154,14 @@ static void work_refuse(struct rm_work *w, const PGresult *r, const char *text)
     else
         snprintf(w->text, sizeof w->text, "%s", text);
     if (PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE) {
-        work_rollback(w, IN_REFUSING);
+        work_rollback(w, PG_IN_REFUSING);
         return;
     }
     work_over(w);
     work_answer(w, RM_REFUSED, w->text, NULL);
 }
 
-/* The connection broke while prove was under way. */
+/* The connection broke during prove(). */
 static void work_dropped_proving(struct rm_work *w, const char *text)
 {
     work_answer_proof(w, RM_REFUSED, text);
@@ -160,22 +171,22 @@ static void work_dropped_proving(struct rm_work *w, const char *text)
         w->lost(w->lost_arg, text);
 }
 
-/* What was abandoned, and may be prepared all the same, the next scan will see. */
+/* If an abandoned branch is prepared after all, the next scan sees it. */
 static void work_dropped(struct pg_job *job, int code, const char *text)
 {
     struct rm_work *w = work_of(job);
-    enum work_phase phase = w->phase;
+    enum pg_work_phase phase = w->phase;
     bool abandoned = w->abandoned;
     void (*lost)(void *arg, const char *why) = w->lost;
 
     w->conn = NULL;
-    w->phase = IN_OVER;
+    w->phase = PG_IN_OVER;
     switch (phase) {
-    case IN_READY:
+    case PG_IN_READY:
         lost(w->lost_arg, text);
         return;
-    case IN_WAITING:
-    case IN_EXECUTING:
+    case PG_IN_WAITING:
+    case PG_IN_EXECUTING:
         if (code == TX_EUNKNOWN)
             code = TX_EROLLBACK;
         if (w->rows_done != NULL)
@@ -183,19 +194,19 @@ static void work_dropped(struct pg_job *job, int code, const char *text)
         if (abandoned)
             work_answer(w, RM_DONE, NULL, NULL);
         return;
-    case IN_PREPARE:
+    case PG_IN_PREPARE:
         work_answer(w, RM_UNKNOWN, text, NULL);
         return;
-    case IN_PROVING:
+    case PG_IN_PROVING:
         work_dropped_proving(w, text);
         return;
-    case IN_ONE_COMMIT:
+    case PG_IN_ONE_COMMIT:
         work_answer(w, work_proof(w) != NULL ? RM_UNKNOWN : RM_REFUSED, text, work_proof(w));
         return;
-    case IN_ABANDONING:
+    case PG_IN_ABANDONING:
         work_answer(w, RM_DONE, NULL, NULL);
         return;
-    default: /* nothing that could keep the work was sent, or it wrote nothing */
+    default: /* nothing was sent that could have kept the work, or it wrote nothing */
         work_answer(w, RM_REFUSED, text, NULL);
         return;
     }
@@ -210,7 +221,8 @@ static void work_names(struct rm_work *w, const PGresult *r)
         buf_put_str(&w->cells, PQfname(r, i));
 }
 
-/* One row of the answer. What would not fit into a message is read away, and the server asked to stop. */
+/* Takes one row of the answer. If the rows no longer fit into a message, the others are read and dropped, and
+ * the server is asked to stop. */
 static void work_row(struct pg_job *job, const PGresult *r)
 {
     struct rm_work *w = work_of(job);
@@ -266,8 +278,8 @@ static void work_rows_result(struct rm_work *w, const PGresult *r, bool lost)
     work_rows(w, &rows, lost);
 }
 
-/* The statement has ended the transaction, though its text did not look so: what it did with the work before it
- * stands, and nothing that follows would be this branch's. */
+/* Whether the statement has ended the transaction, though its text did not look like it. The earlier work is
+ * then committed or rolled back already, and later statements would run outside this branch. */
 static bool work_ended(const struct rm_work *w, const PGresult *r, bool open)
 {
     ExecStatusType status = PQresultStatus(r);
@@ -281,14 +293,14 @@ static void work_end_of_its_own(struct rm_work *w)
 {
     bool abandoned = w->abandoned;
 
-    w->conn->broken = true; /* the server rolls back what was begun instead */
+    w->conn->broken = true; /* so the server rolls back what the statement has begun instead */
     work_over(w);
-    work_rows_error(w, TX_EHEURISTIC, RM_ENDED_TEXT, !abandoned); /* frees it, where that is the end of it */
+    work_rows_error(w, TX_EHEURISTIC, RM_ENDED_TEXT, !abandoned); /* frees `w`, unless it was abandoned */
     if (abandoned)
         work_answer(w, RM_DONE, NULL, NULL);
 }
 
-/* Results of rm_pg_send_work() with a vote, counted from the last one. */
+/* The places of the results when rm_pg_send_work() prepares the branch, counted from the last one. */
 enum { VOTE_DISCARD, VOTE_PREPARE, VOTE_PROOF, VOTE_RESULTS };
 
 static const PGresult *work_result(const struct pg_reply *reply, int from_last)
@@ -296,22 +308,54 @@ static const PGresult *work_result(const struct pg_reply *reply, int from_last)
     return from_last < reply->n ? reply->results[reply->n - 1 - from_last] : NULL;
 }
 
-/* Votes yes on this very tag alone: a failed transaction answers PREPARE with success and the tag ROLLBACK. */
+/* Why PREPARE TRANSACTION failed, if the server's own message doesn't say enough; else NULL. The server refuses
+ * things that PostgreSQL can't prepare (0A000) only beside work that has to be prepared, because otherwise the
+ * agent doesn't prepare the branch. */
+static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
+{
+    char error[TEXT_LIMIT + 1];
+
+    if (rm_pg_is_tag(r, "ROLLBACK"))
+        return "the transaction had failed";
+    if (!rm_pg_is_sqlstate(r, "0A000"))
+        return NULL;
+    rm_pg_error_text(r, error, sizeof error);
+    snprintf(text, TEXT_LIMIT + 1, "%.160s: do this in a transaction of its own, on this resource alone",
+             error);
+    return text;
+}
+
+/* PREPARE or COMMIT has succeeded on the server. Its standby has the result, too, unless the server stopped
+ * waiting for it; then look() or status() finds out. */
+static void work_done(struct rm_work *w, const char *proof)
+{
+    bool gave_up = rm_pg_standby_gave_up(w->conn);
+
+    work_over(w);
+    work_answer(w, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL, proof);
+}
+
+/* Votes yes only if the tag is exactly this one. In a failed transaction PREPARE also succeeds, but with the
+ * tag ROLLBACK. */
 static void work_prepared(struct rm_work *w, const struct pg_reply *reply)
 {
     const PGresult *r = work_result(reply, VOTE_PREPARE), *proof = work_result(reply, VOTE_PROOF);
+    char text[TEXT_LIMIT + 1];
 
     w->prepared = false;
     w->clean = rm_pg_is_tag(work_result(reply, VOTE_DISCARD), "DISCARD ALL");
     if (!rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
-        work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? proof : r,
-                    rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
+        work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? proof : r, work_refusal(r, text));
         return;
     }
-    w->rm->writes = rm_pg_value(proof, 0) != NULL;
     rm_pg_proof_of_vote(w->conn, proof, w->proof);
-    work_over(w);
-    work_answer(w, RM_DONE, NULL, w->proof);
+    work_done(w, w->proof);
+}
+
+/* Whether a statement that writes has found something to write. */
+static bool work_changed(const PGresult *r)
+{
+    return strtoull(PQcmdTuples((PGresult *)(uintptr_t)r), NULL, 10) > 0;
 }
 
 static void work_executed(struct rm_work *w, const struct pg_reply *reply)
@@ -323,11 +367,12 @@ static void work_executed(struct rm_work *w, const struct pg_reply *reply)
         work_end_of_its_own(w);
         return;
     }
+    w->wrote = w->wrote || (w->writes && work_changed(r));
     w->prepared = votes && rm_pg_is_tag(work_result(reply, VOTE_PREPARE), "PREPARE TRANSACTION");
     if (w->abandoned) {
         work_rows_error(w, TX_EROLLBACK, "the branch was rolled back while the statement ran", false);
         if (open) {
-            work_rollback(w, IN_ABANDONING);
+            work_rollback(w, PG_IN_ABANDONING);
             return;
         }
         work_over(w);
@@ -335,23 +380,23 @@ static void work_executed(struct rm_work *w, const struct pg_reply *reply)
         return;
     }
     if (open)
-        w->phase = IN_READY;
+        w->phase = PG_IN_READY;
     else
         work_over(w);
-    work_rows_result(w, r, !open); /* frees it, where that is the end of it */
+    work_rows_result(w, r, !open); /* frees `w`, if the transaction has ended */
     if (!votes)
         return;
     w->votes = false;
-    if (w->phase == IN_PREPARE)
+    if (w->phase == PG_IN_PREPARE)
         work_prepared(w, reply);
 }
 
-/* The vote goes with the last statement where the branch is expected to have written, for it must be prepared
- * then. */
+/* If the branch must be prepared, PREPARE TRANSACTION is sent together with its last statement. */
 static void work_send(struct rm_work *w, const struct rm_statement *s, bool begin)
 {
-    w->phase = IN_EXECUTING;
-    w->votes = s->last && w->rm->writes;
+    w->phase = PG_IN_EXECUTING;
+    w->writes = rm_pg_statement_writes(s->text);
+    w->votes = s->last && (w->writes || w->wrote);
     rm_pg_send_work(w->conn, &(struct pg_request){begin, s, w->votes ? w->gid : NULL});
 }
 
@@ -371,13 +416,13 @@ int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb 
 {
     enum pg_statement statement = rm_pg_statement(s->text);
 
-    assert(w->phase == IN_NEW || w->phase == IN_READY);
+    assert(w->phase == PG_IN_NEW || w->phase == PG_IN_READY);
     if (statement == PG_STATEMENT_ENDS)
         return err_set(
             e, TX_EREFUSED,
             "transactions are begun and ended by the coordinator; leave BEGIN, COMMIT, ROLLBACK and PREPARE "
             "TRANSACTION to it (savepoints are allowed)");
-    if (w->phase == IN_NEW) { /* it has to wait for a connection */
+    if (w->phase == PG_IN_NEW) { /* a copy, because it has to wait for a connection */
         w->first_memory = rm_statement_copy(s, &w->first);
         if (w->first_memory == NULL)
             return err_set(e, TX_ENOMEM, "no memory for the statement");
@@ -390,8 +435,8 @@ int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb 
     w->n_columns = 0;
     w->too_big = false;
     buf_reset(&w->cells);
-    if (w->phase == IN_NEW) {
-        w->phase = IN_WAITING;
+    if (w->phase == PG_IN_NEW) {
+        w->phase = PG_IN_WAITING;
         rm_pg_pool_submit(w->rm, &w->job);
         return TX_OK;
     }
@@ -403,43 +448,44 @@ int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb 
 
 static void work_send_prepare(struct rm_work *w)
 {
-    w->phase = IN_PREPARE;
+    w->phase = PG_IN_PREPARE;
     rm_pg_send_work(w->conn, &(struct pg_request){.prepare = w->gid});
 }
 
 void rm_pg_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == IN_READY && strcmp(gid, w->gid) == 0);
+    assert(w->phase == PG_IN_READY && strcmp(gid, w->gid) == 0);
     w->done = done;
     w->arg = arg;
     if (w->votes) {
-        w->phase = IN_PREPARE; /* work_executed() has the answer */
+        w->phase = PG_IN_PREPARE; /* work_executed() will answer */
         return;
     }
-    /* A failed transaction answers with an error to anything but ROLLBACK, so it is not asked. */
+    /* A failed transaction answers everything except ROLLBACK with an error, so there is no point in asking. */
     if (PQtransactionStatus(w->conn->pg) != PQTRANS_INTRANS) {
         snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
-        work_rollback(w, IN_REFUSING);
-    } else if (w->rm->writes) {
+        work_rollback(w, PG_IN_REFUSING);
+    } else if (w->wrote) {
         work_send_prepare(w);
     } else {
-        w->phase = IN_XID;
-        rm_pg_send(w->conn, "SELECT pg_catalog.pg_current_xact_id_if_assigned()");
+        w->phase = PG_IN_HOLDS;
+        rm_pg_send(w->conn, "SELECT " PG_HOLDS);
     }
 }
 
-static void work_xid_known(struct rm_work *w, const PGresult *r)
+static void work_holds_known(struct rm_work *w, const PGresult *r)
 {
-    if (PQresultStatus(r) != PGRES_TUPLES_OK) {
+    const char *holds = rm_pg_value(r, 0);
+
+    if (holds == NULL) {
         work_refuse(w, r, NULL);
         return;
     }
-    w->rm->writes = rm_pg_value(r, 0) != NULL;
-    if (w->rm->writes) {
+    if (strcmp(holds, "t") == 0) {
         work_send_prepare(w);
         return;
     }
-    w->phase = IN_READ_COMMIT;
+    w->phase = PG_IN_READ_COMMIT;
     rm_pg_send(w->conn, "COMMIT");
 }
 
@@ -453,27 +499,31 @@ static void work_read_committed(struct rm_work *w, const PGresult *r)
     work_answer(w, RM_READ_ONLY, NULL, NULL);
 }
 
-/* one phase, and away */
+/* one phase, and abandoning */
 
+/* If the work holds something but has no xid, it gets one here, so that the outcome of its COMMIT can be looked
+ * up. */
 void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == IN_READY);
+    char sql[1536];
+
+    assert(w->phase == PG_IN_READY);
     w->proved_done = done;
     w->proved_arg = arg;
-    w->phase = IN_PROVING;
-    rm_pg_send(w->conn, PQserverVersion(w->conn->pg) >= PG_VERSION_EPOCH
-                            ? "SELECT pg_catalog.pg_current_xact_id_if_assigned(), " PG_INCARNATION
-                            : "SELECT pg_catalog.pg_current_xact_id_if_assigned(), NULL");
+    w->phase = PG_IN_PROVING;
+    snprintf(sql, sizeof sql, "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s",
+             w->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(w->conn->pg)));
+    rm_pg_send(w->conn, sql);
 }
 
 static void work_proof_known(struct rm_work *w, const PGresult *r)
 {
     if (w->abandoned) {
         work_answer_proof(w, RM_REFUSED, "the branch was rolled back meanwhile");
-        work_rollback(w, IN_ABANDONING);
+        work_rollback(w, PG_IN_ABANDONING);
         return;
     }
-    w->phase = IN_READY;
+    w->phase = PG_IN_READY;
     if (PQresultStatus(r) == PGRES_TUPLES_OK) {
         rm_pg_proof_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1), w->proof);
         work_answer_proof(w, RM_DONE, NULL);
@@ -488,10 +538,10 @@ static void work_proof_known(struct rm_work *w, const PGresult *r)
 
 void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == IN_READY && w->proved);
+    assert(w->phase == PG_IN_READY && w->proved);
     w->done = done;
     w->arg = arg;
-    w->phase = IN_ONE_COMMIT;
+    w->phase = PG_IN_ONE_COMMIT;
     rm_pg_send(w->conn, "COMMIT");
 }
 
@@ -501,8 +551,7 @@ static void work_one_committed(struct rm_work *w, const PGresult *r)
         work_refuse(w, r, rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
         return;
     }
-    work_over(w);
-    work_answer(w, RM_DONE, NULL, work_proof(w));
+    work_done(w, work_proof(w));
 }
 
 void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
@@ -511,17 +560,17 @@ void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
     w->arg = arg;
     w->abandoned = true;
     switch (w->phase) {
-    case IN_READY:
-        work_rollback(w, IN_ABANDONING);
+    case PG_IN_READY:
+        work_rollback(w, PG_IN_ABANDONING);
         return;
-    case IN_WAITING:
+    case PG_IN_WAITING:
         rm_pg_pool_withdraw(w->rm, &w->job, TX_EROLLBACK);
         return;
-    case IN_EXECUTING:
+    case PG_IN_EXECUTING:
         w->job.deadline_ms = uv_now(w->rm->options.loop) + PG_ABANDON_TIMEOUT_MS;
         rm_pg_conn_cancel(w->conn);
         return;
-    case IN_PROVING: /* answered at once, or the server is not there */
+    case PG_IN_PROVING: /* the server answers soon, or is gone */
         w->job.deadline_ms = uv_now(w->rm->options.loop) + PG_ABANDON_TIMEOUT_MS;
         return;
     default:
@@ -529,7 +578,7 @@ void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
     }
 }
 
-/* A cancel that was meant for the statement can hit ROLLBACK PREPARED. */
+/* A cancel request that was meant for the statement can hit ROLLBACK PREPARED. */
 static void work_abandoned(struct rm_work *w, const PGresult *r)
 {
     bool done = !w->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");
@@ -549,29 +598,29 @@ static void work_replied(struct pg_job *job, struct pg_conn *c, const struct pg_
 
     (void)c;
     switch (w->phase) {
-    case IN_EXECUTING:
+    case PG_IN_EXECUTING:
         work_executed(w, reply);
         return;
-    case IN_XID:
-        work_xid_known(w, last);
+    case PG_IN_HOLDS:
+        work_holds_known(w, last);
         return;
-    case IN_PREPARE:
+    case PG_IN_PREPARE:
         work_prepared(w, reply);
         return;
-    case IN_READ_COMMIT:
+    case PG_IN_READ_COMMIT:
         work_read_committed(w, last);
         return;
-    case IN_PROVING:
+    case PG_IN_PROVING:
         work_proof_known(w, last);
         return;
-    case IN_ONE_COMMIT:
+    case PG_IN_ONE_COMMIT:
         work_one_committed(w, last);
         return;
-    case IN_REFUSING:
+    case PG_IN_REFUSING:
         work_over(w);
         work_answer(w, RM_REFUSED, w->text, NULL);
         return;
-    case IN_ABANDONING:
+    case PG_IN_ABANDONING:
         work_abandoned(w, last);
         return;
     default:
@@ -601,7 +650,7 @@ struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(vo
 
 void rm_pg_work_end(struct rm_work *w)
 {
-    assert(w->phase == IN_OVER || w->phase == IN_NEW);
+    assert(w->phase == PG_IN_OVER || w->phase == PG_IN_NEW);
     free(w->first_memory);
     buf_release(&w->cells);
     free(w);

@@ -20,6 +20,8 @@ enum bench_mode {
     BENCH_CLEAR,   /* as BENCH_DIRECT, by a coordinator that is insecure: what encryption costs */
     BENCH_LOGGED,  /* as BENCH_DIRECT, but a commit returns when the decision is logged */
     BENCH_PARALLEL, /* likewise, logged while the branches prepare */
+    BENCH_APART,    /* as BENCH_REMOTE, with a tx_client for each thread instead of one for all */
+    BENCH_LARGE,    /* as BENCH_REMOTE, while another client reads large rows */
     BENCH_PEER,     /* another transaction manager, see bench_peer.h: no client of this program's is involved */
     BENCH_MODES
 };
@@ -34,9 +36,12 @@ struct bench_setup {
     unsigned branches; /* of a transfer: the first so many databases take part; 1 to `databases` */
     enum txn_return when;
     unsigned accounts;
+    unsigned statements; /* of a branch, through agents: all but the last one read */
     tx_client *client;   /* NULL where only floor, plain and journal run */
     tx_client *clear;    /* NULL where BENCH_CLEAR does not run */
     tx_client *parallel; /* NULL where BENCH_PARALLEL does not run */
+    bool through_agents; /* every mode: only the first client needs connections, to look after the books */
+    const struct tx_client_options *apart; /* NULL where BENCH_APART does not run */
 };
 
 /* What a transfer does one after the other. Each way passes those that it has. */
@@ -52,6 +57,7 @@ enum bench_step {
 struct bench_client {
     const struct bench_setup *setup;
     PGconn *conn[BENCH_DATABASES];
+    tx_client *own; /* NULL where BENCH_APART does not run */
     unsigned id, seed;
     unsigned long long count; /* transactions ever, for names */
     enum bench_step step;

@@ -58,15 +58,18 @@ static bool is_first_of_server(PGconn *const *conn, size_t i)
     return true;
 }
 
+/* PostgreSQL 18 has moved them. */
 static bool add_server(struct bench_counts *c, PGconn *conn)
 {
-    PGresult *r = PQexec(conn, "SELECT wal_sync FROM pg_stat_wal");
+    PGresult *r = PQexec(conn, PQserverVersion(conn) < 180000
+                                   ? "SELECT wal_sync FROM pg_stat_wal"
+                                   : "SELECT sum(fsyncs) FROM pg_stat_io WHERE object = 'wal'");
     bool ok = PQresultStatus(r) == PGRES_TUPLES_OK && PQntuples(r) == 1;
 
     if (ok)
         c->database_syncs += strtod(PQgetvalue(r, 0, 0), NULL);
     else
-        fprintf(stderr, "txbench: pg_stat_wal: %s", PQerrorMessage(conn));
+        fprintf(stderr, "txbench: the servers' forced writes: %s", PQerrorMessage(conn));
     PQclear(r);
     return ok;
 }

@@ -14,7 +14,7 @@ struct bench_counts {
     double peer_messages;    /* between coordinators */
     double forced;           /* writes of all coordinators' logs */
     double leader_forced_ms; /* what they took the leader */
-    double database_syncs;   /* of the logs of all database servers (pg_stat_wal, PostgreSQL 14 and later) */
+    double database_syncs;   /* of the logs of all database servers (PostgreSQL 14 and later) */
 };
 
 /* status: a command of the shell that prints what `txadmin --json status` says of each coordinator, one after

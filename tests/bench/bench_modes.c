@@ -14,8 +14,8 @@ enum { SQL_SIZE = 256 };
 
 typedef char statement[SQL_SIZE];
 
-const char *const bench_mode_names[BENCH_MODES] = {"floor", "plain",  "journal",  "direct", "remote",
-                                                   "clear", "logged", "parallel", "peer"};
+const char *const bench_mode_names[BENCH_MODES] = {"floor",  "plain",    "journal", "direct", "remote", "clear",
+                                                   "logged", "parallel", "apart",   "large",  "peer"};
 
 double bench_now(void)
 {
@@ -49,6 +49,16 @@ static void observe(enum finish_phase phase)
         enter(transferring, steps[phase]);
 }
 
+static bool open_own(struct bench_client *c)
+{
+    struct tx_error e;
+
+    if (tx_client_open(&c->own, c->setup->apart, &e) == TX_OK)
+        return true;
+    snprintf(c->error, sizeof c->error, "%s\n", e.msg);
+    return false;
+}
+
 bool bench_client_open(struct bench_client *c, const struct bench_setup *setup, unsigned id)
 {
     finish_observe(observe);
@@ -56,18 +66,19 @@ bool bench_client_open(struct bench_client *c, const struct bench_setup *setup, 
     c->setup = setup;
     c->id = id;
     c->seed = id * 7919 + 1;
-    for (size_t i = 0; i < setup->databases; i++) {
+    for (size_t i = 0; i < setup->databases && (id == 0 || !setup->through_agents); i++) {
         c->conn[i] = PQconnectdb(setup->conninfo[i]);
         if (PQstatus(c->conn[i]) != CONNECTION_OK) {
             snprintf(c->error, sizeof c->error, "%s", PQerrorMessage(c->conn[i]));
             return false;
         }
     }
-    return true;
+    return setup->apart == NULL || open_own(c);
 }
 
 void bench_client_close(struct bench_client *c)
 {
+    tx_client_close(c->own);
     for (size_t i = 0; i < BENCH_DATABASES; i++)
         PQfinish(c->conn[i]);
 }
@@ -228,7 +239,20 @@ static bool parallel_transfer(struct bench_client *c)
     return transfer_by(c, c->setup->parallel, TXN_DECISION_LOGGED);
 }
 
-static bool remote_transfer(struct bench_client *c)
+/* One statement after the other. */
+static bool read_accounts(struct bench_client *c, txn *t, const char *values[BENCH_DATABASES][2])
+{
+    struct tx_error e = {0, ""};
+
+    for (unsigned i = 0; i < c->setup->branches; i++) {
+        if (txn_exec(t, c->setup->resource[i], "SELECT balance FROM accounts WHERE id = $1", 1, &values[i][1],
+                     NULL, &e) != TX_OK)
+            return fail(c, "txn_exec", e.msg);
+    }
+    return true;
+}
+
+static bool remote_transfer_by(struct bench_client *c, tx_client *client)
 {
     struct txn_statement statements[BENCH_DATABASES];
     char amounts[BENCH_DATABASES][16], accounts[BENCH_DATABASES][16];
@@ -247,20 +271,32 @@ static bool remote_transfer(struct bench_client *c)
                                                "UPDATE accounts SET balance = balance + $1 WHERE id = $2", 2,
                                                values[i], NULL};
     }
-    if (txn_begin(c->setup->client, &t, &e) != TX_OK)
+    if (txn_begin(client, &t, &e) != TX_OK)
         return fail(c, "txn_begin", e.msg);
-    if (txn_exec_all(t, statements, c->setup->branches, 1, &e) != TX_OK)
+    for (unsigned i = 1; ok && i < c->setup->statements; i++)
+        ok = read_accounts(c, t, values);
+    if (ok && txn_exec_all(t, statements, c->setup->branches, 1, &e) != TX_OK)
         ok = fail(c, "txn_exec_all", e.msg);
     ok = ok && commit(c, t, c->setup->when);
     txn_free(t);
     return ok;
 }
 
+static bool remote_transfer(struct bench_client *c)
+{
+    return remote_transfer_by(c, c->setup->client);
+}
+
+static bool apart_transfer(struct bench_client *c)
+{
+    return remote_transfer_by(c, c->own);
+}
+
 bool bench_transfer(struct bench_client *c, enum bench_mode mode)
 {
     static bool (*const ways[BENCH_PEER])(struct bench_client *) = {
-        floor_transfer,  plain_transfer, journal_transfer, direct_transfer,
-        remote_transfer, clear_transfer, logged_transfer,  parallel_transfer};
+        floor_transfer, plain_transfer,  journal_transfer,  direct_transfer, remote_transfer,
+        clear_transfer, logged_transfer, parallel_transfer, apart_transfer,  remote_transfer};
     bool ok;
 
     memset(c->steps, 0, sizeof c->steps);

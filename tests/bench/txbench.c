@@ -12,17 +12,18 @@
 #include "libtx/shared/conf/conf.h"
 #include "tests/bench/bench_books.h"
 #include "tests/bench/bench_journal.h"
+#include "tests/bench/bench_large.h"
 #include "tests/bench/bench_peer.h"
 #include "tests/bench/bench_profile.h"
 
-#define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, peer"
+#define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, apart, large, peer"
 
 enum { LIST_MAX = 16, ROUNDS_MAX = 99, CLIENTS_MAX = 1000 };
 
 static struct settings {
     char *coordinators, *clear_coordinators, *databases, *resources, *modes, *base, *clients, *when, *peer,
         *peer_name, *branches, *latency, *status;
-    unsigned seconds, rounds, accounts, think_ms;
+    unsigned seconds, rounds, accounts, think_ms, statements;
     bool json, init, commit_alone, profile;
 } set;
 
@@ -51,6 +52,8 @@ static const struct conf_key keys[] = {
     {"rounds", CONF_UINT, &set.rounds, "5", "N", "runs of each mode; their median is printed", 1, ROUNDS_MAX,
      NULL},
     {"accounts", CONF_UINT, &set.accounts, "100000", "N", "rows of the table accounts", 2, 100000000, NULL},
+    {"statements", CONF_UINT, &set.statements, "1", "N",
+     "statements in each database, one after the other, in the modes remote and apart", 1, 1000, NULL},
     {"think_time", CONF_DURATION, &set.think_ms, "0ms", "TIME",
      "how long a client waits before its next transfer; else it competes with what goes on behind a commit", 0,
      60000, NULL},
@@ -75,6 +78,7 @@ struct worker {
 };
 
 static struct bench_peer peer;
+static struct tx_client_options secured = {.application_name = "txbench", .parallel_commit = -1};
 
 static const char *name_of(enum bench_mode mode)
 {
@@ -145,9 +149,16 @@ static bool run_clients(struct worker *workers, unsigned n, enum bench_mode mode
 
 static bool run(struct worker *workers, unsigned n, enum bench_mode mode, struct bench_figures *out)
 {
+    bool ok;
+
     if (mode == BENCH_PEER)
         return bench_peer_run(&peer, n, set.seconds, out);
-    return run_clients(workers, n, mode, out);
+    if (mode != BENCH_LARGE)
+        return run_clients(workers, n, mode, out);
+    if (!bench_large_begin(workers[0].client.setup, &secured))
+        return false;
+    ok = run_clients(workers, n, mode, out);
+    return bench_large_end() && ok;
 }
 
 /* Medians of one mode over the rounds. */
@@ -167,14 +178,14 @@ struct row {
     unsigned clients, branches;
     enum bench_mode mode;
     struct bench_figures figures;
-    double ratio_throughput,
-        ratio_p50; /* to the base of the same rounds: medians of the ratios; 0 without one */
+    double ratio_throughput, ratio_p50,
+        ratio_p99; /* to the base of the same rounds: medians of the ratios; 0 without one */
 };
 
 /* The median of round-by-round ratios: what shakes the machine in one round shakes both. */
 static void ratios(struct row *row, struct bench_figures figures[BENCH_MODES][ROUNDS_MAX], int base)
 {
-    double throughput[ROUNDS_MAX], p50[ROUNDS_MAX];
+    double throughput[ROUNDS_MAX], p50[ROUNDS_MAX], p99[ROUNDS_MAX];
 
     row->figures = median_of(figures[row->mode], set.rounds);
     if (base < 0)
@@ -182,9 +193,11 @@ static void ratios(struct row *row, struct bench_figures figures[BENCH_MODES][RO
     for (unsigned r = 0; r < set.rounds; r++) {
         throughput[r] = figures[row->mode][r].per_second / figures[base][r].per_second;
         p50[r] = figures[row->mode][r].p50_ms / figures[base][r].p50_ms;
+        p99[r] = figures[row->mode][r].p99_ms / figures[base][r].p99_ms;
     }
     row->ratio_throughput = bench_median(throughput, set.rounds);
     row->ratio_p50 = bench_median(p50, set.rounds);
+    row->ratio_p99 = bench_median(p99, set.rounds);
 }
 
 static void tell_progress(unsigned n, unsigned round, const char *mode)
@@ -234,7 +247,7 @@ static bool measure(const struct bench_setup *setup, unsigned n, const enum benc
     for (size_t m = 0; m < n_modes; m++)
         base = strcmp(name_of(modes[m]), set.base) == 0 ? (int)modes[m] : base;
     for (size_t m = 0; ok && m < n_modes; m++) {
-        rows[m] = (struct row){n, setup->branches, modes[m], {0, 0, 0}, 0, 0};
+        rows[m] = (struct row){n, setup->branches, modes[m], {0, 0, 0}, 0, 0, 0};
         ratios(&rows[m], figures, base);
     }
     for (unsigned i = 0; workers != NULL && i < n; i++) {
@@ -245,12 +258,26 @@ static bool measure(const struct bench_setup *setup, unsigned n, const enum benc
     return ok;
 }
 
+/* Whether the ratio of the 99th percentiles is printed: it is what large rows are about. */
+static bool has_large(const struct row *rows, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (rows[i].mode == BENCH_LARGE)
+            return true;
+    }
+    return false;
+}
+
 static void print_text(const struct row *rows, size_t n)
 {
+    bool large = has_large(rows, n);
     bool branches = strcmp(set.branches, "2") != 0; /* else nobody has asked */
 
-    printf("%7s  %s%-8s %10s %9s %9s %6s:%6s %6s:%6s\n", "clients", branches ? "branches " : "", "mode", "tx/s",
+    printf("%7s  %s%-8s %10s %9s %9s %6s:%6s %6s:%6s", "clients", branches ? "branches " : "", "mode", "tx/s",
            "p50 ms", "p99 ms", "tx/s ", set.base, "p50 ", set.base);
+    if (large)
+        printf(" %6s:%6s", "p99 ", set.base);
+    printf("\n");
     for (size_t i = 0; i < n; i++) {
         printf("%7u  ", rows[i].clients);
         if (branches)
@@ -259,6 +286,8 @@ static void print_text(const struct row *rows, size_t n)
                rows[i].figures.p50_ms, rows[i].figures.p99_ms);
         if (rows[i].ratio_throughput > 0)
             printf(" %13.2f %13.2f", rows[i].ratio_throughput, rows[i].ratio_p50);
+        if (rows[i].ratio_throughput > 0 && large)
+            printf(" %13.2f", rows[i].ratio_p99);
         printf("\n");
     }
 }
@@ -281,6 +310,7 @@ static void print_json(const struct row *rows, size_t n)
             cJSON_AddStringToObject(o, "base", set.base);
             cJSON_AddNumberToObject(o, "throughput_to_base", rows[i].ratio_throughput);
             cJSON_AddNumberToObject(o, "p50_to_base", rows[i].ratio_p50);
+            cJSON_AddNumberToObject(o, "p99_to_base", rows[i].ratio_p99);
         }
         cJSON_AddItemToArray(list, o);
     }
@@ -374,23 +404,31 @@ static bool open_journal(void)
     return false;
 }
 
+static bool is_remote(enum bench_mode mode)
+{
+    return mode == BENCH_REMOTE || mode == BENCH_APART || mode == BENCH_LARGE;
+}
+
 static bool open_clients(struct bench_setup *setup, const enum bench_mode *modes, size_t n)
 {
-    const struct tx_client_options secured = {
-        .coordinators = set.coordinators, .application_name = "txbench", .parallel_commit = -1};
     const struct tx_client_options parallel = {
         .coordinators = set.coordinators, .application_name = "txbench", .parallel_commit = 1};
     const struct tx_client_options clear = {
         .coordinators = set.clear_coordinators, .application_name = "txbench", .insecure = true};
     bool ok = true;
 
+    secured.coordinators = set.coordinators;
+    setup->through_agents = true;
     for (size_t i = 0; ok && i < n; i++) {
+        setup->through_agents = setup->through_agents && is_remote(modes[i]);
         if (modes[i] == BENCH_CLEAR)
             ok = open_one(&setup->clear, &clear);
         else if (modes[i] == BENCH_PARALLEL)
             ok = open_one(&setup->parallel, &parallel);
         else if (modes[i] == BENCH_PEER)
             ok = peer.pid != 0 || bench_peer_open(&peer, set.peer, setup);
+        else if (modes[i] == BENCH_APART)
+            setup->apart = &secured;
         else if (modes[i] == BENCH_JOURNAL)
             ok = open_journal();
         else if (modes[i] >= BENCH_DIRECT)
@@ -516,6 +554,7 @@ int main(int argc, char **argv)
         return 2;
     signal(SIGPIPE, SIG_IGN); /* a peer that has gone is told of by what it does not answer */
     setup.accounts = set.accounts;
+    setup.statements = set.statements;
     setup.when = strcmp(set.when, "decision_logged") == 0 ? TXN_DECISION_LOGGED : TXN_COMPLETED;
     ok = bench(&setup, &plan);
     tx_client_close(setup.client);

@@ -202,9 +202,11 @@ static void test_a_stuck_transaction_is_shown(void **state)
     assert_false(json_has(WORLD_ARGS("transactions", "--older", "30min"), id));
     assert_false(json_has(WORLD_ARGS("transactions", "--resource", "bank_z"), id));
     kit_exec(blocked, "SET application_name = 'the blocked one'");
-    assert_int_equal(PQsendQuery(blocked, "UPDATE accounts SET balance = balance WHERE id = 1"), 1);
+    assert_int_equal(
+        PQsendQuery(blocked, "UPDATE accounts /*\n\t\x1b[2J\"*/ SET balance = balance WHERE id = 1"), 1);
     await_json(WORLD_ARGS("show", id), "the blocked one");
-    assert_admin(WORLD_ARGS("show", id), DONE, "in doubt|kit|bank_a|bank_b|accounts|the blocked one");
+    assert_admin(WORLD_ARGS("show", id), DONE,
+                 "in doubt|kit|bank_a|bank_b|accounts|the blocked one|accounts /*   [2J\"*/ SET");
     assert_admin(WORLD_ARGS("resolve", id, "abort", "--yes"), DONE, "abort");
     PQclear(PQgetResult(blocked));
     PQclear(PQgetResult(blocked));
@@ -370,25 +372,6 @@ static void test_committed_by_hand_before_it_was_rolled_back(void **state)
     kit_assert_sound(&kit);
 }
 
-/* A branch was enlisted under the name of another server. There is nothing of it where its name leads, and xids
- * that mean something else: what is prepared is committed where the scans find it, and under the wrong name
- * nothing is called committed. */
-static void test_names_that_are_swapped(void **state)
-{
-    struct world_process *client;
-    static struct kit_account account;
-
-    (void)state;
-    client = kit_start_transfers(&kit, KIT_SWAPPED, 1, "ASSENT_CRASH=client.decided=kill");
-    kit_hear(client, &account, KIT_SETTLE_MS);
-    world_process_wait(client, KIT_SETTLE_MS);
-    assert_int_equal(account.n, 1);
-    kit_assert_sound(&kit);
-    assert_int_equal(kit_receipts(&kit, account.told[0].id), 2);
-    await_json(WORLD_ARGS("show", account.told[0].id), "another database answers under this name");
-    forget(account.told[0].id);
-}
-
 /* Resources */
 
 static void test_doctor_finds_an_orphan(void **state)
@@ -535,6 +518,43 @@ static void test_a_missing_grant(void **state)
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
 
+/* The statement that ends the branch, as txadmin show gives it. */
+static void show_statement(const char *id, char out[256])
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("show", id));
+    const char *begin = strstr(o.text, "COMMIT PREPARED '"),
+               *end = begin != NULL ? strchr(begin + 17, '\'') : NULL;
+
+    if (end == NULL)
+        fail_msg("txadmin show has no statement: %s", o.text);
+    snprintf(out, 256, "%.*s", (int)(end + 1 - begin), begin);
+    world_output_release(&o);
+}
+
+/* A superuser has prepared it. Whoever gave the agent that role would make it a superuser, too. */
+static void test_a_superusers_branch(void **state)
+{
+    char id[KIT_ID_SIZE], statement[256];
+
+    (void)state;
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    world_sql(kit.bank[0], "REVOKE app FROM assent_agent");
+    world_sql(kit.bank[0], "ALTER ROLE app SUPERUSER");
+    leave_stuck("ASSENT_CRASH=client.decided=kill", id);
+    world_process_start_ready(kit.agent[0], NULL);
+    await_json(WORLD_ARGS("show", id), "Run as one: COMMIT PREPARED");
+    assert_false(json_has(WORLD_ARGS("show", id), "GRANT"));
+    assert_false(json_has(WORLD_ARGS("doctor"), "GRANT app"));
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "branches of app|txadmin show|roles that are no superusers");
+    show_statement(id, statement);
+    world_sql(kit.bank[0], "%s", statement);
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, id), 2);
+    await_json(WORLD_ARGS("show", id), "\"state\":\"finished\"");
+    world_sql(kit.bank[0], "ALTER ROLE app NOSUPERUSER");
+    world_sql(kit.bank[0], "GRANT app TO assent_agent");
+}
+
 static void test_doctor_finds_what_a_server_lacks(void **state)
 {
     struct world_server_options none = {.no_prepared_transactions = true};
@@ -578,13 +598,13 @@ int main(int argc, char **argv)
         TEST(test_nothing_known),
         TEST(test_a_heuristic_outcome_stays_until_it_is_forgotten),
         TEST(test_committed_by_hand_before_it_was_rolled_back),
-        TEST(test_names_that_are_swapped),
         TEST(test_doctor_finds_an_orphan),
         TEST(test_a_lost_data_directory_is_told),
         TEST(test_doctor_finds_a_name_that_is_no_branch),
         TEST(test_two_agents_of_one_name),
         TEST(test_a_wrong_password),
         TEST(test_a_missing_grant),
+        TEST(test_a_superusers_branch),
         TEST(test_doctor_finds_what_a_server_lacks),
         TEST(test_doctor_finds_a_server_that_is_down),
     };

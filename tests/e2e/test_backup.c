@@ -70,22 +70,12 @@ static tx_client *prepare_by_hand(char id[KIT_ID_SIZE])
                                         .transaction_timeout_ms = 3600000};
     tx_client *client;
     struct tx_error e;
-    char sql[256];
     txn *t;
 
     assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
     assert_int_equal(txn_begin(client, &t, &e), TX_OK);
     snprintf(id, KIT_ID_SIZE, "%s", txn_id(t));
-    for (int i = 0; i < 2; i++) {
-        PGconn *conn = kit_connect(&kit, i);
-
-        kit_exec(conn, "BEGIN");
-        snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", id);
-        kit_exec(conn, sql);
-        snprintf(sql, sizeof sql, "PREPARE TRANSACTION 'assent-%s-%d'", id, i + 1);
-        kit_exec(conn, sql);
-        PQfinish(conn);
-    }
+    kit_prepare(&kit, id);
     txn_free(t);
     return client;
 }
@@ -162,6 +152,33 @@ static void test_backups_of_two_nodes_are_not_mixed(void **state)
     assert_true(begin_backup_at(other) != first);
 }
 
+/* The session's number, as its transactions' ids have it. */
+static void session_number(tx_client *client, char out[32])
+{
+    txn *t = kit_begin(client);
+
+    assert_int_equal(sscanf(txn_id(t), "%*[^-]-%31[0-9]", out), 1);
+    txn_free(t);
+}
+
+/* The numbers behind a restore go by its time, so they are long. One that ends in 0 is what a double is printed
+ * for with an exponent, and there is one among ten. */
+static void assert_sessions_are_exact(void)
+{
+    tx_client *client = kit_client(&kit);
+    char number[32], json[64];
+
+    for (session_number(client, number); number[strlen(number) - 1] != '0'; session_number(client, number)) {
+        tx_client_close(client);
+        client = kit_client(&kit);
+    }
+    assert_true(strlen(number) > 15);
+    snprintf(json, sizeof json, "\"session\":\t%s,", number);
+    kit_assert_admin(&kit, WORLD_ARGS("sessions"), 0, number);
+    kit_assert_admin(&kit, WORLD_ARGS("--json", "sessions"), 0, json);
+    tx_client_close(client);
+}
+
 /* One in doubt at the time of the backup, and one that began after it: the ledger knows too little of either to
  * decide. Neither is touched until an operator says what to do. */
 static void test_backup_and_restore(void **state)
@@ -192,6 +209,7 @@ static void test_backup_and_restore(void **state)
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, before), 2);
     assert_int_equal(kit_receipts(&kit, after), 0);
+    assert_sessions_are_exact();
     tx_client_close(client);
     assert_int_equal(world_process_stop(restored), 0);
     world_process_start(restored, NULL);

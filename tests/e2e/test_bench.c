@@ -101,10 +101,10 @@ static const char *peer(const char *name, const char *deed, char flag[2 * WORLD_
 
 static void test_modes_compared(void **state)
 {
-    static const char *const modes[] = {"floor",  "plain",  "journal",  "direct",
-                                        "remote", "logged", "parallel", "other"};
+    static const char *const modes[] = {"floor",  "plain",    "journal", "direct", "remote",
+                                        "logged", "parallel", "apart",   "other"};
     char flag[2 * WORLD_PATH_SIZE];
-    cJSON *rows = bench_rows(WORLD_ARGS("--modes=floor,plain,journal,direct,remote,logged,parallel,peer",
+    cJSON *rows = bench_rows(WORLD_ARGS("--modes=floor,plain,journal,direct,remote,logged,parallel,apart,peer",
                                         "--peer_name=other", peer("good", "echo 7 8 9", flag)));
 
     (void)state;

@@ -191,17 +191,18 @@ static void test_decision_logged_is_finished_by_agents(void **state)
 static void test_read_only_branch_is_not_prepared(void **state)
 {
     txn *t = kit_begin(client);
-    char gid[128];
+    char prepare[128];
 
     (void)state;
     kit_enlist(t, "bank_a", conn[0]);
     kit_enlist(t, "bank_b", conn[1]);
     kit_exec(conn[0], "SELECT * FROM accounts WHERE id = 7");
     kit_exec(conn[1], "UPDATE accounts SET balance = balance WHERE id = 7");
-    snprintf(gid, sizeof gid, "assent-%s", txn_id(t));
+    snprintf(prepare, sizeof prepare, "PREPARE TRANSACTION 'assent-%s", txn_id(t));
     commit(t, TXN_COMPLETED);
     txn_free(t);
-    assert_false(world_server_logged(kit.bank[0], gid));
+    assert_true(world_server_logged(kit.bank[1], prepare));
+    assert_false(world_server_logged(kit.bank[0], prepare));
     kit_assert_usable(conn[0]);
     kit_assert_usable(conn[1]);
 }

@@ -12,6 +12,7 @@
 #include "tests/lib/kit.h"
 
 static struct kit kit; /* its world alone */
+static unsigned refused_port;
 
 static void fail_test(const char *message)
 {
@@ -24,6 +25,7 @@ static int open_group(void **state)
 
     (void)state;
     kit.world = world_new(&options);
+    refused_port = world_port(kit.world);
     return 0;
 }
 
@@ -41,15 +43,29 @@ static void assert_says(const char *text, const char *words)
     }
 }
 
-/* The program refuses, in one line that begins with its name and has these words. */
+static const char *in_world(const char *name, char out[2 * WORLD_PATH_SIZE])
+{
+    snprintf(out, 2 * WORLD_PATH_SIZE, "%s/%s", world_dir(kit.world), name);
+    return out;
+}
+
+/* The program refuses, in one line that begins with its name and has these words. Of a flag given twice the
+ * last counts, so `flags` can change the addresses and the directory, whose defaults may be in use on this
+ * machine. */
 static void assert_refuses(const char *program, const char *const *flags, const char *words)
 {
     const char *argv[32];
-    char path[WORLD_PATH_SIZE], identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
+    char path[WORLD_PATH_SIZE], identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE], data[2 * WORLD_PATH_SIZE];
+    char listen_at[64];
     struct world_output o;
     size_t n = 0;
 
+    snprintf(listen_at, sizeof listen_at, "tcp://127.0.0.1:%u", refused_port);
     argv[n++] = world_program(kit.world, program, path);
+    argv[n++] = "--listen";
+    argv[n++] = listen_at;
+    argv[n++] = strcmp(program, "txcoordd") == 0 ? "--data_dir" : "--coordinators";
+    argv[n++] = strcmp(program, "txcoordd") == 0 ? in_world("refused.data", data) : listen_at;
     argv[n++] = "--identity";
     argv[n++] = world_identity(kit.world, "node_0", identity);
     argv[n++] = "--keys";
@@ -65,12 +81,6 @@ static void assert_refuses(const char *program, const char *const *flags, const 
         fail_msg("not one line: %s", o.error);
     assert_says(o.error, words);
     world_output_release(&o);
-}
-
-static const char *in_world(const char *name, char out[2 * WORLD_PATH_SIZE])
-{
-    snprintf(out, 2 * WORLD_PATH_SIZE, "%s/%s", world_dir(kit.world), name);
-    return out;
 }
 
 static const char *write_file(const char *name, const char *text, char path[2 * WORLD_PATH_SIZE])
@@ -108,18 +118,16 @@ static void test_wrong_flags_of_the_coordinator(void **state)
         {"--advertise", "tcp://*:7401", "advertise"},
         {"--peer_listen", "", "peer_listen|empty"},
         {"--peer_listen", "tcp://0.0.0.0:7402", "peer_listen|peer_advertise"},
+        {"--peer_listen", "tcp://[0::0]:7402", "peer_listen|peer_advertise"},
         {"--restore", "/nonexistent", "restore|/nonexistent"},
         {"--config", "/no/such/file", "/no/such/file"},
         {"word", NULL, "word"},
         {"--listen", NULL, "listen"},
     };
-    char data[2 * WORLD_PATH_SIZE];
 
     (void)state;
-    in_world("wrong.data", data);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
-        assert_refuses("txcoordd", WORLD_ARGS("--data_dir", data, cases[i].flag, cases[i].value),
-                       cases[i].words);
+        assert_refuses("txcoordd", WORLD_ARGS(cases[i].flag, cases[i].value), cases[i].words);
 }
 
 static void test_wrong_flags_of_the_agent(void **state)

@@ -9,7 +9,7 @@
 
 enum {
     CROWD = 10000,
-    MAX_CONNECTIONS = 10000, /* by default, of each daemon */
+    MAX_CONNECTIONS = 10100, /* of each daemon: others are there, too */
     BEYOND = 500,
     FILES = CROWD + BEYOND + 500,
     GONE_MS =
@@ -126,8 +126,9 @@ static void test_more_than_there_is_room_for(void **state)
 
 static int open_group(void **state)
 {
-    static const char *const agent[] = {"--scan_interval", "500ms", NULL};
-    struct kit_options options = {.nodes = 1, .agent_flags = agent};
+    static const char *const agent[] = {"--scan_interval", "500ms", "--max_connections", "10100", NULL};
+    static const char *const coordinator[] = {"--max_connections", "10100", NULL};
+    struct kit_options options = {.nodes = 1, .agent_flags = agent, .coordinator_flags = coordinator};
 
     (void)state;
     need_files(FILES);

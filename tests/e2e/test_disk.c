@@ -168,7 +168,7 @@ static void test_broken_disk(void **state)
     (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     world_process_fault(kit.node[id], (struct world_fault){WORLD_WRITE | WORLD_SYNC, "/", EIO});
-    assert_stops(id, "log-0", strerror(EIO), look);
+    assert_stops(id, "", strerror(EIO), look); /* the log, or a snapshot */
     assert_start_fails(id, strerror(EIO), look);
     assert_start_fails(id, strerror(EIO), look);
     world_process_fault(kit.node[id], (struct world_fault){0});
@@ -189,9 +189,9 @@ static struct world_process *start_limited(const char *name, const char *limits)
     snprintf(listen, sizeof listen, "tcp://127.0.0.1:%u", world_port(kit.world));
     p = world_process_new(
         kit.world, name,
-        WORLD_ARGS("/bin/sh", "-c", script, "sh", world_program(kit.world, "txcoordd", program), "--data_dir",
-                   data, "--listen", listen, "--identity", world_identity(kit.world, "node_0", identity),
-                   "--keys", world_keys(kit.world, keys)));
+        WORLD_ARGS("/bin/sh", "-c", script, "sh", world_program(kit.world, "txcoordd", program), "--config",
+                   "/dev/null", "--data_dir", data, "--listen", listen, "--identity",
+                   world_identity(kit.world, "node_0", identity), "--keys", world_keys(kit.world, keys)));
     world_process_start(p, NULL);
     return p;
 }

@@ -82,6 +82,7 @@ static void lose_two(unsigned a, unsigned b)
 static void assert_warns_of_the_last_majority(unsigned a, unsigned b)
 {
     world_process_kill(kit.node[a]);
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "4 of 5 nodes are up");
     world_process_kill(kit.node[b]);
     world_sleep_ms(2500);
     kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "no node more may fail");

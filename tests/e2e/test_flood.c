@@ -252,7 +252,7 @@ static void test_too_many_connections(void **state)
 
     (void)state;
     for (int i = 0; i < TARGETS; i++) {
-        assert_in_range(open_silent(targets[i].address, TOO_MANY), SILENT, MAX_CONNECTIONS + OWN_FILES);
+        assert_in_range(open_silent(targets[i].address, TOO_MANY), SILENT, MAX_CONNECTIONS);
         world_process_await(targets[i].process, "event=connections", SERVED_MS);
         if (i < 2)
             assert_transfer(old);
@@ -300,8 +300,7 @@ static void test_no_descriptors_at_the_agent(void **state)
     (void)state;
     assert_served(old);
     world_process_limit_files(kit.agent[1], 3);
-    world_sql(kit.bank[1],
-              "SELECT pg_terminate_backend(pid, 5000) FROM pg_stat_activity WHERE usename = 'assent_agent'");
+    world_server_end_sessions(kit.bank[1], "usename = 'assent_agent'");
     t = kit_begin(old);
     assert_int_not_equal(txn_exec(t, "bank_b", "SELECT 1", 0, NULL, NULL, &e), TX_OK);
     assert_int_not_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);

@@ -50,7 +50,8 @@ static void take_answer(struct many *q, const struct channel_message *in)
 
 static bool spoiled; /* what is asked is no message */
 
-/* Cut off, or made of nothing. */
+/* Cut off, or random bytes. (Not such as begin like a message of an older version, whose sender would get an
+ * answer in that version.) */
 static void spoil(unsigned i, struct buf *out)
 {
     uint8_t bytes[2000];
@@ -60,6 +61,7 @@ static void spoil(unsigned i, struct buf *out)
         return;
     }
     randombytes_buf(bytes, sizeof bytes);
+    bytes[0] &= 0x3f;
     buf_reset(out);
     buf_put_bytes(out, bytes, 1 + i * 7919 % sizeof bytes);
 }
@@ -486,8 +488,9 @@ static void test_hazards_for_ever(void **state)
         assert_served(old);
     } while (q.busy < 500 && world_now_ms() < end);
     assert_int_equal(q.busy, 500);
-    /* Those that are on their way into the log are not counted yet. */
-    assert_in_range(ledger_count_of("heuristic"), atoi(TRANSACTIONS), atoi(TRANSACTIONS) + REPORT_LIMIT);
+    /* One resource has three quarters of them. Those that are on their way into the log are not counted yet. */
+    assert_in_range(ledger_count_of("heuristic"), atoi(TRANSACTIONS) * 3 / 4,
+                    atoi(TRANSACTIONS) + REPORT_LIMIT);
     assert_served(old);
     line_close(&line);
     assert_bounded();

@@ -105,8 +105,8 @@ static void test_clear_text_to_secure_daemons(void **state)
 
     (void)state;
     options.coordinators = world_coordinators(kit.world);
-    assert_not_opened(&options, TX_EDENIED, "it takes no clear text; give an identity");
-    assert_ends("txadmin", WORLD_ARGS("--insecure", "status"), 5, "it takes no clear text; give an identity");
+    assert_not_opened(&options, TX_EDENIED, "it requires encryption; give an identity");
+    assert_ends("txadmin", WORLD_ARGS("--insecure", "status"), 5, "it requires encryption; give an identity");
     snprintf(resource, sizeof resource, "--resource.bank_c=postgresql %s",
              world_server_conninfo(kit.bank[0], "assent_agent", conninfo));
     agent = world_process_new(kit.world, "naked_agent",
@@ -114,7 +114,7 @@ static void test_clear_text_to_secure_daemons(void **state)
                                          "--name", "naked", "--listen", "ipc:///tmp/assent-naked",
                                          "--coordinators", world_coordinators(kit.world), resource));
     world_process_start(agent, NULL);
-    world_process_await(agent, "it takes no clear text; give an identity", AT_ONCE_MS);
+    world_process_await(agent, "it requires encryption; give an identity", AT_ONCE_MS);
     kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, "bank_a");
     assert_int_equal(world_process_stop(agent), 0);
     unlink("/tmp/assent-naked");
@@ -361,7 +361,7 @@ static void key_add(const char *name, const char *role, const char *grant)
 
 static void key_revoke(const char *name)
 {
-    kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", name, "--yes"), 0, "");
+    kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", name, "--yes", "--force"), 0, "");
 }
 
 static void prepare(PGconn *conn[2], txn *t)

@@ -117,7 +117,7 @@ static void test_a_coordinator_that_is_not_believed(void **state)
 static void test_clear_text(void **state)
 {
     (void)state;
-    assert_admin(WORLD_ARGS("--insecure", "status"), DENIED, "takes no clear text");
+    assert_admin(WORLD_ARGS("--insecure", "status"), DENIED, "requires encryption");
     assert_admin(WORLD_ARGS("--insecure", "--coordinators", "tcp://192.0.2.1:7401", "status"), USAGE,
                  "loopback");
 }
@@ -275,6 +275,8 @@ static void test_doctor_on_keys(void **state)
     assert_int_equal(copied.code, 0);
     world_output_release(&copied);
     assert_admin(WORLD_ARGS("doctor"), DONE, "operators have 1 keys|txadmin key add");
+    assert_status_as("eve", DENIED, "does not know");
+    assert_admin(WORLD_ARGS("doctor"), DONE, "locked out|a program with the key|txadmin key list");
     assert_int_equal(chmod(keys, 0666), 0);
     assert_admin(WORLD_ARGS("doctor"), USAGE, "others than its owner may write this file");
     assert_admin(WORLD_ARGS("doctor", "--keys", mine), FINDINGS, "this node will not");

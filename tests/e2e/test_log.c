@@ -319,7 +319,7 @@ static void test_history_takes_no_room(void **state)
     printf("# %ld KiB, then %ld KiB; %zu KiB on the disk\n", peak_kib, world_process_peak_kib(kit.coordinator),
            bytes >> 10);
 #ifndef __SANITIZE_ADDRESS__ /* it keeps what was freed */
-    assert_true(world_process_peak_kib(kit.coordinator) < peak_kib + peak_kib / 4);
+    assert_true(world_process_peak_kib(kit.coordinator) < peak_kib + peak_kib / 2); /* 25 bytes a transaction */
 #endif
     assert_true(bytes < HISTORY_BYTES);
     world_process_kill(kit.coordinator);

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/calls/client.h"
 #include "libtx/shared/databases/xa_xid.h"
 #include "tests/lib/kit.h"
 
@@ -203,6 +204,69 @@ static void test_values(void **state)
 }
 
 /* Sessions are used again and again, and none takes a commit for done that is not. */
+/* Zero bytes, as numbers that are packed have them. Longer than 128 bytes a value is fetched on its own. */
+static void test_binary_values(void **state)
+{
+    static const char sql[] =
+        "SELECT CAST(X'6100620063' AS BINARY(6)), b'100000000', REPEAT(X'00ff', 100), NULL, ''";
+    static const size_t lengths[] = {6, 2, 200, 0, 0};
+    const char *const values[] = {"1"};
+    struct tx_error e;
+    txn_rows *rows;
+
+    (void)state;
+    for (int n = 0; n < 2; n++) { /* as the server's text, and of a prepared statement */
+        txn *t = kit_begin(client);
+        char text[sizeof sql + 16];
+
+        snprintf(text, sizeof text, "%s%s", sql, n == 0 ? "" : " WHERE ? = 1");
+        if (txn_exec(t, "bank_b", text, n, values, &rows, &e) != TX_OK)
+            fail_msg("%s", e.msg);
+        for (int i = 0; i < 5; i++)
+            assert_int_equal(txn_rows_length(rows, 0, i), lengths[i]);
+        assert_memory_equal(txn_rows_value(rows, 0, 0), "a\0b\0c\0", 7);
+        assert_memory_equal(txn_rows_value(rows, 0, 1), "\1\0", 3);
+        assert_memory_equal(txn_rows_value(rows, 0, 2) + 196, "\0\377\0\377", 5);
+        assert_null(txn_rows_value(rows, 0, 3));
+        assert_string_equal(txn_rows_value(rows, 0, 4), "");
+        assert_int_equal(txn_rows_length(rows, 1, 0), 0);
+        txn_rows_free(rows);
+        txn_free(t);
+    }
+}
+
+/* A program that is older than that gets what is in front of the first zero byte. */
+static void test_binary_value_for_an_old_program(void **state)
+{
+    uint64_t until_ms = call_now_ms() + KIT_SETTLE_MS;
+    struct wire_message m = {.type = WIRE_EXEC,
+                             .exec = {.branch = 1,
+                                      .number = 1,
+                                      .timeout_ms = 2000,
+                                      .resource = "bank_b",
+                                      .statement = "SELECT X'610062' AS n"}};
+    const struct wire_message *reply;
+    txn *t = kit_begin(client);
+    struct peer *agent;
+    struct tx_error e;
+    struct call call;
+    struct cur c;
+    size_t n;
+
+    (void)state;
+    assert_true(txid_parse(txn_id(t), &m.exec.id));
+    assert_int_equal(client_locate(client, "bank_b", until_ms, &agent, &e), TX_OK);
+    if (call_sync(&call, client->calls, &m, agent, WIRE_ROWS, until_ms, &reply, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+    cur_init(&c, reply->rows.cells, reply->rows.cells_len);
+    assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "n");
+    assert_string_equal(cur_value(&c, ROWS_LIMIT, &n), "a");
+    assert_int_equal(n, 1);
+    assert_true(cur_done(&c));
+    call_end(&call);
+    txn_free(t);
+}
+
 static void test_many_at_once(void **state)
 {
     static struct kit_account account;
@@ -216,6 +280,31 @@ static void test_many_at_once(void **state)
     for (size_t i = 0; i < account.n; i++)
         assert_int_equal(account.told[i].rc, TX_OK);
     kit_assert_told(&kit, &account);
+}
+
+/* A procedure commits the branch by itself: whatever becomes of the transaction, the application is told. */
+static void test_branch_that_a_procedure_commits(void **state)
+{
+    (void)state;
+    for (int commit = 0; commit < 2; commit++) {
+        txn *t = kit_begin(client);
+        char xid[XA_XID_SQL_SIZE];
+        struct tx_error e;
+        struct txid id;
+
+        assert_true(txid_parse(txn_id(t), &id));
+        xa_xid_format(&id, 1, xid);
+        world_sql(kit.bank[1],
+                  "CREATE OR REPLACE PROCEDURE ends() BEGIN XA END %s; XA COMMIT %s ONE PHASE; END", xid, xid);
+        exec(t, "bank_b", "INSERT INTO receipts VALUES ('half')");
+        exec(t, "bank_a", "INSERT INTO receipts VALUES ('half')");
+        assert_int_equal(txn_exec(t, "bank_b", "CALL ends()", 0, NULL, NULL, &e), TX_EHEURISTIC);
+        assert_int_equal(commit == 0 ? txn_rollback(t, &e) : txn_commit(t, TXN_COMPLETED, &e), TX_EHEURISTIC);
+        assert_non_null(strstr(e.msg, "bank_b"));
+        txn_free(t);
+        assert_int_equal(kit_receipts(&kit, "half"), 1);
+        world_sql(kit.bank[1], "DELETE FROM receipts");
+    }
 }
 
 /* one phase */
@@ -476,7 +565,10 @@ int main(int argc, char **argv)
         TEST(test_refused_vote),
         TEST(test_read_only),
         TEST(test_values),
+        TEST(test_binary_values),
+        TEST(test_binary_value_for_an_old_program),
         TEST(test_many_at_once),
+        TEST(test_branch_that_a_procedure_commits),
         TEST(test_one_phase),
         TEST(test_one_phase_and_the_agent_dies),
         TEST(test_one_phase_and_both_die),

@@ -1,6 +1,6 @@
 /* test_mariadb_direct: transactions over PostgreSQL and MariaDB on the application's own connections.
- * Connections and servers that are lost stand in test_mariadb_direct_lost, the crash points of the client in
- * test_crash.
+ * Connections and servers that are lost stand in test_mariadb_direct_lost, branches that the application ends
+ * in test_mariadb_direct_ended, the crash points of the client in test_crash.
  */
 #include "libtx/shared/databases/xa_xid.h"
 #include "tests/e2e/mariadb_direct_kit.h"
@@ -147,7 +147,9 @@ static void test_failed_statement(void **state)
         txn *t = begin_both("failed");
 
         assert_int_not_equal(mysql_query(my, "INSERT INTO receipts VALUES ('failed')"), 0);
-        assert_rolled_back(t, "bank_b: ");
+        if (i == 0)
+            query(my, "SELECT 1");
+        assert_rolled_back(t, i == 0 ? "a statement on its connection had failed" : "1062 Duplicate entry");
         assert_usable();
         assert_nothing_happened("failed");
         assert_committed(begin_both("so that it is prepared without being asked"));
@@ -194,66 +196,10 @@ static void test_deadlock(void **state)
     while (mysql_query(my, "UPDATE accounts SET balance = balance + 1 WHERE id = 10") == 0)
         fail_msg("no deadlock");
     assert_int_equal(mysql_errno(my), 1213);
-    assert_rolled_back(t, "bank_b");
+    assert_rolled_back(t, "1213 Deadlock");
     mysql_close(other);
     assert_usable();
     assert_nothing_happened("deadlock");
-}
-
-/* Nothing of the end is sent into the void: a receipt would be committed there by itself. */
-static void end_by_hand(const char *end)
-{
-    txn *t = kit_begin(client);
-    char xid[XA_XID_SQL_SIZE], sql[XA_XID_SQL_SIZE + 32];
-    struct txid id;
-
-    assert_true(txid_parse(txn_id(t), &id));
-    xa_xid_format(&id, 1, xid);
-    enlist(t, "bank_b", my);
-    query(my, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
-    query(my, "UPDATE accounts SET balance = balance - 1 WHERE id = 1");
-    assert_int_not_equal(mysql_query(my, "COMMIT"), 0);
-    snprintf(sql, sizeof sql, "XA END %s", xid);
-    query(my, sql);
-    snprintf(sql, sizeof sql, end, xid);
-    query(my, sql);
-    assert_rolled_back(t, "ended by somebody else");
-    assert_usable();
-}
-
-static void test_ended_by_the_application(void **state)
-{
-    long long before = proofs();
-
-    (void)state;
-    end_by_hand("XA ROLLBACK %s");
-    end_by_hand("XA COMMIT %s ONE PHASE");
-    assert_int_equal(proofs(), before);
-    assert_nothing_happened("ended");
-}
-
-/* A session that was reset has no branch, and the library does not know. */
-static void test_reset_by_the_application(void **state)
-{
-    long long before = proofs();
-    struct tx_error e;
-    txn *t = begin_both("reset");
-
-    (void)state;
-    assert_int_equal(mysql_reset_connection(my), 0);
-    my->server_status |= SERVER_STATUS_IN_TRANS;
-    assert_int_equal(commit(t, &e), TX_EROLLBACK);
-    assert_nothing_happened("reset");
-    mysql_close(my);
-    connect_mariadb();
-    t = begin_single();
-    assert_int_equal(mysql_reset_connection(my), 0);
-    query(my, "UPDATE accounts SET balance = balance + 1 WHERE id = 2");
-    query(my, "UPDATE accounts SET balance = balance - 1 WHERE id = 2");
-    my->server_status |= SERVER_STATUS_IN_TRANS;
-    assert_rolled_back(t, "ended by somebody else");
-    assert_nothing_happened("alone");
-    assert_int_equal(proofs(), before);
 }
 
 static void test_busy_at_commit(void **state)
@@ -278,6 +224,28 @@ static void test_no_grant(void **state)
     world_sql(kit.bank[1], "GRANT INSERT ON assent.receipt TO app@'127.0.0.1'");
     assert_nothing_happened("no grant");
     assert_int_equal(kit_receipts(&kit, "alone"), 0);
+}
+
+/* Each connection under the other one's name: an agent would look for its branch in the other server. */
+static void test_swapped_names(void **state)
+{
+    static const enum txn_return when[] = {TXN_COMPLETED, TXN_DECISION_LOGGED};
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        txn *t = kit_begin(client);
+        struct tx_error e;
+
+        enlist(t, "bank_a", my);
+        kit_enlist(t, "bank_b", pg);
+        kit_move(pg, "swapped", -1);
+        move(my, "swapped", 1);
+        assert_int_equal(txn_commit(t, when[i], &e), TX_EROLLBACK);
+        assert_non_null(strstr(e.msg, "bank_a: its connection leads to "));
+        txn_free(t);
+        assert_usable();
+        assert_nothing_happened("swapped");
+    }
 }
 
 /* refusals */
@@ -382,10 +350,9 @@ int main(int argc, char **argv)
         TEST(test_failed_statement),
         TEST(test_what_does_not_poison),
         TEST(test_deadlock),
-        TEST(test_ended_by_the_application),
-        TEST(test_reset_by_the_application),
         TEST(test_busy_at_commit),
         TEST(test_no_grant),
+        TEST(test_swapped_names),
         TEST(test_refusals),
         TEST(test_refused_by_the_server),
         TEST(test_server_that_forgets),

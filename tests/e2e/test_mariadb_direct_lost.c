@@ -1,34 +1,15 @@
 /* test_mariadb_direct_lost: what becomes of direct MariaDB branches when connection, server or coordinator fail
  * in the middle of a commit, which is held up in the server for that.
  */
-#include <pthread.h>
 #include <signal.h>
 
 #include "tests/e2e/mariadb_direct_kit.h"
 
-struct commit {
-    pthread_t thread;
-    txn *t;
-    int rc;
-    struct tx_error e;
-};
-
-static void *run_commit(void *arg)
-{
-    struct commit *c = arg;
-
-    c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
-    return NULL;
-}
-
 /* Holds up what is about to be committed or prepared, in the server; and lets it go. */
 static MYSQL *block_commits(void)
 {
-    MYSQL *blocker = mysql_init(NULL);
+    MYSQL *blocker = connect_root();
 
-    if (mysql_real_connect(blocker, "127.0.0.1", "root", "", "bank", world_server_port(kit.bank[1]), NULL, 0) ==
-        NULL)
-        fail_msg("%s", mysql_error(blocker));
     query(blocker, "BACKUP STAGE START");
     query(blocker, "BACKUP STAGE BLOCK_COMMIT");
     return blocker;
@@ -50,18 +31,10 @@ static MYSQL *start_blocked_commit(struct commit *c, txn *t)
     MYSQL *blocker = block_commits();
     unsigned long thread = mysql_thread_id(my);
 
-    c->t = t;
-    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
+    start_commit(c, t);
     if (!world_wait(KIT_SETTLE_MS, is_blocked, &thread))
         fail_msg("the commit is not held up");
     return blocker;
-}
-
-static int end_commit(struct commit *c)
-{
-    pthread_join(c->thread, NULL);
-    txn_free(c->t);
-    return c->rc;
 }
 
 static void test_killed_while_preparing(void **state)
@@ -181,6 +154,8 @@ static void test_preparing_takes_too_long(void **state)
     rc = end_commit(&c);
     mysql_close(blocker);
     assert_int_equal(rc, TX_EROLLBACK);
+    assert_non_null(strstr(c.e.msg, "bank_b: prepare: no answer within 4"));
+    assert_non_null(strstr(c.e.msg, "transaction_timeout_ms"));
     assert_int_not_equal(mysql_ping(my), 0);
     assert_nothing_happened("hangs");
 }
@@ -228,6 +203,7 @@ static void test_one_phase_takes_too_long(void **state)
     rc = end_commit(&c);
     mysql_close(blocker);
     assert_int_equal(rc, TX_EINDOUBT);
+    assert_non_null(strstr(c.e.msg, "bank_b: no answer in time to XA COMMIT"));
     assert_non_null(strstr(c.e.msg, "assent.receipt"));
 }
 

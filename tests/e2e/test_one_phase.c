@@ -1,57 +1,9 @@
 /* test_one_phase: a transaction whose only writer is a remote branch commits in one phase, with no decision in
  * the log. Whatever dies on the way, the client is told what is true: committed or rolled back where the agent
  * dies, and at worst «in doubt» where the server crashes with it. */
-#include <pthread.h>
 #include <signal.h>
-#include <stdio.h>
-#include <stdlib.h>
-#include <string.h>
 
-#include "tests/lib/kit.h"
-
-enum { COMMIT_MS = 15000, BACKEND_SIZE = 24 };
-
-static struct kit kit;
-static tx_client *client;
-
-static int open_group(void **state)
-{
-    (void)state;
-    kit_open(&kit, "one_phase", NULL);
-    /* Nothing but a commit brings the log to the disk, so that an xid is forgotten in a crash. */
-    world_sql(kit.bank[0], "ALTER SYSTEM SET wal_writer_delay = '10s'");
-    world_sql(kit.bank[0], "SELECT pg_reload_conf()");
-    return 0;
-}
-
-static tx_client *open_client(unsigned transaction_ms, unsigned commit_ms)
-{
-    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
-                                        .session_timeout_ms = 2000,
-                                        .transaction_timeout_ms = transaction_ms,
-                                        .commit_timeout_ms = commit_ms};
-    struct tx_error e;
-    tx_client *opened;
-
-    if (tx_client_open(&opened, &options, &e) != TX_OK)
-        fail_msg("tx_client_open: %s", e.msg);
-    return opened;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    client = open_client(4000, COMMIT_MS);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    tx_client_close(client);
-    return 0;
-}
+#include "tests/e2e/one_phase_kit.h"
 
 /* Helpers */
 
@@ -79,38 +31,6 @@ static txn *begin(const char *receipt)
     return t;
 }
 
-/* A commit in a thread of its own: processes are started by the first thread only. */
-struct commit {
-    pthread_t thread;
-    txn *t;
-    int rc;
-    struct tx_error e;
-    uint64_t took_ms;
-};
-
-static void *run_commit(void *arg)
-{
-    struct commit *c = arg;
-    uint64_t start = world_now_ms();
-
-    c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
-    c->took_ms = world_now_ms() - start;
-    return NULL;
-}
-
-static void start_commit(struct commit *c, txn *t)
-{
-    c->t = t;
-    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
-}
-
-static int end_commit(struct commit *c)
-{
-    pthread_join(c->thread, NULL);
-    txn_free(c->t);
-    return c->rc;
-}
-
 static void arm_agent(const char *env)
 {
     world_process_kill(kit.agent[0]);
@@ -122,19 +42,6 @@ static void await_stop(struct world_process *p)
 {
     for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; !world_process_stopped(p); world_sleep_ms(2))
         assert_true(world_now_ms() < end);
-}
-
-static void restart_server(void)
-{
-    world_server_kill(kit.bank[0]);
-    world_server_start(kit.bank[0]);
-}
-
-static void assert_told(const struct commit *c, int want)
-{
-    if (c->rc != want)
-        fail_msg("told %s (%s), not %s", tx_strerror(c->rc), c->e.msg, tx_strerror(want));
-    assert_true(c->took_ms < COMMIT_MS);
 }
 
 /* The agent dies */
@@ -242,15 +149,6 @@ static void test_both_die_when_committed(void **state)
     if (c.rc != TX_OK)
         assert_told(&c, TX_EINDOUBT);
     assert_int_equal(kit_receipts(&kit, "both after"), 1);
-}
-
-/* The server has forgotten the branch's xid, and gives it to others, until one of them has committed. */
-static bool reuse_xid(const char *xid)
-{
-    for (int i = 0; i < 20; i++)
-        world_sql(kit.bank[0], "UPDATE accounts SET balance = balance WHERE id = 2");
-    return world_sql_number(kit.bank[0],
-                            "SELECT coalesce(pg_xact_status('%s'::xid8) = 'committed', false)::int", xid) == 1;
 }
 
 /* The agent stands before COMMIT; the server crashes, and the xid is another transaction's. */
@@ -411,8 +309,6 @@ static void test_times_out_while_proving(void **state)
     assert_int_equal(kit_receipts(&kit, "silent"), 0);
     assert_agent_serves();
 }
-
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(int argc, char **argv)
 {

@@ -344,7 +344,7 @@ static void test_a_lost_connection_rolls_back_all(void **state)
     struct tx_error e;
 
     (void)state;
-    world_sql(kit.bank[1], "SELECT pg_terminate_backend(%d, 5000)", PQbackendPID(conn[1]));
+    kit_end_session(&kit, 1, conn[1]);
     assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK);
     txn_free(t);
     close_client(client, conn);

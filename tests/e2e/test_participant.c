@@ -10,7 +10,13 @@
 #include "libtx/libtx_participant.h"
 #include "tests/lib/kit.h"
 
-enum { BRANCHES = 256, WORKERS = 4096, DOUBTS = 12, LEAVE = 99 /* a callback that is never answered */ };
+enum {
+    BRANCHES = 256,
+    WORKERS = 4096,
+    DOUBTS = 12,
+    LEAVE = 99,
+    /* a callback that is never answered */ REFUSE_AT_ONCE = 98
+};
 
 enum state { UNUSED, WORKING, PREPARED, COMMITTED, ROLLED_BACK };
 
@@ -66,17 +72,18 @@ static int do_exec(const struct call *c, char text[64])
     return TX_OK;
 }
 
-static int do_prepare(const struct call *c)
+static int do_prepare(const struct call *c, char text[64])
 {
     struct branch *b = find(c->branch, false);
 
+    snprintf(text, 64, "%s", prepare_answer == TX_EROLLBACK ? "the till is closed" : "");
     if (b == NULL)
         return TX_EROLLBACK;
     b->state = prepare_answer == TX_OK ? PREPARED : ROLLED_BACK;
     return prepare_answer;
 }
 
-static int do_commit(const struct call *c)
+static int do_commit(const struct call *c, char text[64])
 {
     struct branch *b = find(c->branch, false);
 
@@ -84,6 +91,7 @@ static int do_commit(const struct call *c)
         return LEAVE;
     if (fail_commits > 0) {
         fail_commits--;
+        snprintf(text, 64, "the disk is full");
         return TX_EIO;
     }
     if (b == NULL || forgetful || (b->state != PREPARED && b->state != COMMITTED))
@@ -115,8 +123,8 @@ static void *work(void *arg)
 
     pthread_mutex_lock(&store);
     rc = c->what[0] == 'e'   ? do_exec(c, text)
-         : c->what[0] == 'p' ? do_prepare(c)
-         : c->what[0] == 'c' ? do_commit(c)
+         : c->what[0] == 'p' ? do_prepare(c, text)
+         : c->what[0] == 'c' ? do_commit(c, text)
                              : do_rollback(c);
     pthread_mutex_unlock(&store);
     if (rc != LEAVE)
@@ -147,6 +155,16 @@ static int on_exec(void *arg, const char *branch, const char *statement, int n_v
     return TX_ESTATEMENT;
 }
 
+static int read_answer(void)
+{
+    int answer;
+
+    pthread_mutex_lock(&store);
+    answer = prepare_answer;
+    pthread_mutex_unlock(&store);
+    return answer;
+}
+
 static int on_prepare(void *arg, const char *branch)
 {
     char name[TX_BRANCH_SIZE];
@@ -156,6 +174,8 @@ static int on_prepare(void *arg, const char *branch)
     tx_participant_dispatch(participant); /* does nothing, from here */
     if (tx_participant_join(participant, "nonsense", name, &e) != TX_EINVAL)
         abort();
+    if (read_answer() == REFUSE_AT_ONCE)
+        return tx_participant_fail(participant, TX_EROLLBACK, "no more today");
     return later("prepare", branch, 0);
 }
 
@@ -434,9 +454,39 @@ static void votes(void **state)
     assert_int_equal(commit(t), TX_OK);
     assert_int_equal(read_count(&commits), 0);
     assert_int_equal(kit_receipts(&kit, "read_only"), 2);
-    t = begin_all("no");
-    set(&prepare_answer, TX_EROLLBACK);
-    assert_int_equal(commit(t), TX_EROLLBACK);
+}
+
+/* Commits, and expects this text in the error. Frees the transaction. */
+static void assert_refused(txn *t, const char *reason)
+{
+    struct tx_error e;
+
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
+    txn_free(t);
+    if (strstr(e.msg, reason) == NULL)
+        fail_msg("the application reads: %s", e.msg);
+}
+
+/* The service says why it votes no, and the application and the operator read it: at once, by an answer that
+ * comes LATER, and where the service is alone in the transaction. */
+static void refused_with_a_reason(void **state)
+{
+    static const int answers[] = {TX_EROLLBACK, REFUSE_AT_ONCE};
+    static const char *const reasons[] = {"the till is closed", "no more today"};
+    char id[KIT_ID_SIZE];
+    txn *t;
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        set(&prepare_answer, answers[i]);
+        t = begin_all("no");
+        snprintf(id, sizeof id, "%s", txn_id(t));
+        assert_refused(t, reasons[i]);
+        kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, reasons[i]);
+        t = kit_begin(client);
+        add(t, 5, 5);
+        assert_refused(t, reasons[i]);
+    }
     assert_int_equal(read_count(&commits), 0);
     assert_int_equal(kit_receipts(&kit, "no"), 0);
 }
@@ -455,6 +505,31 @@ static void commit_fails_for_a_while(void **state)
     set(&fail_commits, 2);
     assert_int_equal(commit(t), TX_OK);
     assert_int_equal(read_count(&total), 6);
+}
+
+static bool shows_the_disk(void *id)
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("show", id));
+    bool shown = strstr(o.text, "the disk is full") != NULL;
+
+    world_output_release(&o);
+    return shown;
+}
+
+/* The operator reads what keeps a service from committing. */
+static void stuck_with_a_reason(void **state)
+{
+    char id[KIT_ID_SIZE];
+    txn *t = begin_all("stuck");
+
+    (void)state;
+    snprintf(id, sizeof id, "%s", txn_id(t));
+    set(&fail_commits, BRANCHES);
+    kit_commit(t, TXN_DECISION_LOGGED);
+    assert_true(world_wait(KIT_SETTLE_MS, shows_the_disk, id));
+    set(&fail_commits, 0);
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_open, NULL));
+    assert_int_equal(kit_receipts(&kit, "stuck"), 2);
 }
 
 static void nothing_known_is_a_hazard(void **state)
@@ -607,7 +682,9 @@ int main(int argc, char **argv)
         TEST(last_statements),
         TEST(refused_statement),
         TEST(votes),
+        TEST(refused_with_a_reason),
         TEST(commit_fails_for_a_while),
+        TEST(stuck_with_a_reason),
         TEST(nothing_known_is_a_hazard),
         TEST(many_in_doubt_at_start),
         TEST(lost_between_the_phases),

@@ -253,7 +253,7 @@ static void test_connection_lost(void **state)
     struct tx_error e;
 
     (void)state;
-    world_sql(kit.bank[1], "SELECT pg_terminate_backend(%d, 5000)", PQbackendPID(conn[1]));
+    kit_end_session(&kit, 1, conn[1]);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     assert_says(&e, "bank_b");
     txn_free(t);
@@ -262,30 +262,27 @@ static void test_connection_lost(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-/* The application did what only txn_commit() may do. That branch cannot be undone; the error says what
- * happened. */
-static void end_by_application(const char *sql)
+/* Each connection under the other one's name: what agents would have to finish they would look for in the other
+ * database. */
+static void test_swapped_names(void **state)
 {
-    txn *t = kit_begin(client);
+    static const enum txn_return when[] = {TXN_COMPLETED, TXN_DECISION_LOGGED};
 
-    kit_enlist(t, "bank_a", conn[0]);
-    kit_enlist(t, "bank_b", conn[1]);
-    for (int i = 0; i < 2; i++)
-        kit_exec(conn[i], "UPDATE accounts SET balance = balance WHERE id = 60");
-    kit_exec(conn[1], sql);
-    assert_refused(t, "bank_b|COMMIT");
-}
-
-static void test_somebody_else_rolled_back(void **state)
-{
     (void)state;
-    end_by_application("ROLLBACK");
-}
+    for (int i = 0; i < 2; i++) {
+        txn *t = kit_begin(client);
+        struct tx_error e;
 
-static void test_somebody_else_committed(void **state)
-{
-    (void)state;
-    end_by_application("COMMIT");
+        kit_enlist(t, "bank_a", conn[1]);
+        kit_enlist(t, "bank_b", conn[0]);
+        kit_move(conn[0], "refused", -5);
+        kit_move(conn[1], "refused", 5);
+        assert_int_equal(txn_commit(t, when[i], &e), TX_EROLLBACK);
+        assert_says(&e, "bank_a: its connection leads to|another server|agent serves|own resource's name");
+        txn_free(t);
+        kit_assert_sound(&kit);
+        assert_int_equal(kit_receipts(&kit, "refused"), 0);
+    }
 }
 
 /* Enlisting */
@@ -363,8 +360,7 @@ int main(int argc, char **argv)
         TEST(test_connection_busy),
         TEST(test_connection_in_pipeline_mode),
         TEST(test_connection_lost),
-        TEST(test_somebody_else_rolled_back),
-        TEST(test_somebody_else_committed),
+        TEST(test_swapped_names),
         TEST(test_enlisting_in_a_wrong_state),
         TEST(test_committing_in_no_known_way),
     };

@@ -204,6 +204,39 @@ static void test_altered_while_transactions_run(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, is_unknown_to_bank_b, "altered_5"));
 }
 
+static void commit_on(tx_client *client, PGconn *bank_a, PGconn *bank_b, const char *receipt)
+{
+    txn *t = kit_begin(client);
+
+    kit_enlist(t, "bank_a", bank_a);
+    kit_enlist(t, "bank_b", bank_b);
+    kit_move(bank_a, receipt, -1);
+    kit_move(bank_b, receipt, 1);
+    kit_commit(t, TXN_COMPLETED);
+}
+
+/* Each bank moves to the other's server. A client that knows where they were before follows. */
+static void test_moved(void **state)
+{
+    char conninfo[WORLD_PATH_SIZE], settings[WORLD_PATH_SIZE + 32];
+    tx_client *client = kit_client(&kit);
+    PGconn *conn[2];
+
+    (void)state;
+    kit_connect_both(&kit, conn);
+    commit_on(client, conn[0], conn[1], "before");
+    assert_done(WORLD_ARGS("resource", "alter", "bank_b", settings_of(0, conninfo)));
+    snprintf(settings, sizeof settings, "%s application_name=moved", settings_of(1, conninfo));
+    assert_done(WORLD_ARGS("resource", "alter", "bank_a", settings));
+    assert_true(world_wait(KIT_SETTLE_MS, is_known_to_bank_b, "moved"));
+    kit_await_agents(&kit);
+    commit_on(client, conn[1], conn[0], "moved");
+    alter(0, "");
+    alter(1, "");
+    kit_disconnect_both(conn);
+    tx_client_close(client);
+}
+
 /* A branch that is prepared when its resource is opened anew is finished by the new connections. */
 static void test_altered_with_a_branch_prepared(void **state)
 {
@@ -351,15 +384,12 @@ static void test_a_wrong_password(void **state)
 
 static void set_up_again(const char *variable)
 {
-    char script[2 * WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE];
-    struct world_output o;
+    char conninfo[WORLD_PATH_SIZE];
+    struct world_output o = world_psql(kit.world, world_server_conninfo(kit.bank[1], "postgres", conninfo),
+                                       "sql/setup-postgresql.sql", WORLD_ARGS("applications=app", variable));
 
-    world_program(kit.world, "../../sql/setup-postgresql.sql", script);
-    world_server_conninfo(kit.bank[1], "postgres", conninfo);
-    o = world_run(kit.world, WORLD_ARGS("/usr/bin/env", "psql", "-X", "-q", "-d", conninfo, "-v",
-                                        "applications=app", "-v", variable, "-f", script));
     if (o.code != 0)
-        fail_msg("%s: %s", script, o.error);
+        fail_msg("the set-up failed: %s", o.error);
     world_output_release(&o);
 }
 
@@ -373,9 +403,11 @@ static void test_missing_grants(void **state)
     assert_test(FINDINGS, "sql/setup-postgresql.sql");
     world_sql(kit.bank[1], "GRANT EXECUTE ON FUNCTION assent.timeline_history() TO assent_agent");
     world_sql(kit.bank[1], "REVOKE pg_signal_backend FROM assent_agent");
-    assert_test(FINDINGS, "GRANT pg_signal_backend, pg_read_all_stats TO assent_agent");
-    kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE,
-                     "GRANT pg_signal_backend, pg_read_all_stats TO assent_agent");
+    assert_test(DONE, "the applications whose roles it may take on");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "the applications whose roles it may take on");
+    world_sql(kit.bank[1], "REVOKE app FROM assent_agent");
+    assert_test(FINDINGS, "GRANT pg_signal_backend, pg_read_all_stats");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), DONE, "GRANT pg_signal_backend, pg_read_all_stats");
     set_up_again("applications=app");
     assert_test(DONE, "ok");
 }
@@ -415,6 +447,29 @@ static void test_no_prepared_transactions(void **state)
     assert_int_equal(world_process_stop(agent), 0);
 }
 
+/* It is refused with what to do; and found to be one where the settings name all servers. */
+static void test_a_standby(void **state)
+{
+    struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], true);
+    char settings[WORLD_PATH_SIZE], host[128];
+
+    (void)state;
+    kit_await_agents(&kit);
+    world_server_conninfo(standby, "assent_agent", settings);
+    assert_done(WORLD_ARGS("resource", "alter", "bank_b", settings));
+    await_list("read from a standby on a connection that is not enlisted");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), FINDINGS,
+                     "target_session_attrs=read-write");
+    assert_int_equal(sscanf(settings, "host=%127s", host), 1);
+    snprintf(settings, sizeof settings,
+             "host=%.100s,%.100s port=%u,%u dbname=bank user=assent_agent target_session_attrs=read-write",
+             host, host, world_server_port(standby), world_server_port(kit.bank[1]));
+    assert_done(WORLD_ARGS("resource", "alter", "bank_b", settings));
+    kit_await_agents(&kit);
+    assert_test(DONE, "ok");
+    alter(1, "");
+}
+
 #define TEST(f) cmocka_unit_test_setup(f, set_up)
 
 int main(int argc, char **argv)
@@ -424,6 +479,7 @@ int main(int argc, char **argv)
         TEST(test_kinds_that_nobody_serves),
         TEST(test_definitions_outlive_a_restart),
         TEST(test_altered_while_transactions_run),
+        TEST(test_moved),
         TEST(test_altered_with_a_branch_prepared),
         TEST(test_unusable_settings_change_nothing),
         TEST(test_an_unknown_kind),
@@ -434,6 +490,7 @@ int main(int argc, char **argv)
         TEST(test_a_wrong_password),
         TEST(test_missing_grants),
         TEST(test_set_up_again_widens_no_rights),
+        TEST(test_a_standby),
         TEST(test_no_prepared_transactions),
     };
 

@@ -133,24 +133,64 @@ static void test_statements_that_end_it(void **state)
     }
 }
 
-/* Text that a statement makes is not seen before; that it was the end is seen by the server's answer. */
-static void test_statement_that_ends_it_by_another(void **state)
+/* A procedure that ends this branch, and then does `more`. (As its caller: a user may not stop what runs as
+ * another one.) */
+static void make_ending(const char *gid, const char *more)
 {
-    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], sql[4 * XA_XID_SQL_SIZE];
-    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    char xid[XA_XID_SQL_SIZE];
     struct txid id;
     unsigned branch;
 
-    (void)state;
     assert_true(gid_parse(gid, &id, &branch));
     xa_xid_format(&id, branch, xid);
-    snprintf(sql, sizeof sql, "CREATE OR REPLACE PROCEDURE ends() BEGIN XA END %s; XA COMMIT %s ONE PHASE; END",
-             xid, xid);
-    world_sql(bank, "%s", sql);
-    assert_int_equal(exec(w, "CALL ends()"), TX_EHEURISTIC);
-    assert_true(seen.rows_lost);
+    world_sql(bank,
+              "CREATE OR REPLACE PROCEDURE ends() SQL SECURITY INVOKER BEGIN XA END %s; XA COMMIT %s ONE "
+              "PHASE; %s %s; END",
+              xid, xid, more, strcmp(more, "XA START") == 0 ? xid : "");
+}
+
+/* What a statement executes is not seen before; that it was the end is asked afterwards, also where the
+ * statement failed in the end, or began another branch of the same name. */
+static void test_statement_that_ends_it_by_another(void **state)
+{
+    static const char *const more[] = {"DO 0", "SIGNAL SQLSTATE '45000'", "XA START"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof more / sizeof *more; i++) {
+        char gid[GID_SIZE];
+        struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+
+        make_ending(gid, more[i]);
+        assert_int_equal(exec(w, "CALL ends()"), TX_EHEURISTIC);
+        assert_true(seen.rows_lost);
+        ops->end(w);
+        assert_int_equal(balance(1),
+                         101 + (int)i); /* so the branch must not be called rolled back in silence */
+    }
+    world_accounts(bank, 10, 100);
+}
+
+/* The branch is given up while that statement is still at work. */
+static void test_abandon_finds_it_ended(void **state)
+{
+    struct rm_statement s = {"CALL ends()", 0, NULL, false};
+    char gid[GID_SIZE];
+    struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    struct tx_error e;
+
+    (void)state;
+    make_ending(gid, "DO SLEEP(1000)");
+    seen.rows_came = false;
+    assert_int_equal(ops->exec(w, &s, executed, NULL, &e), TX_OK);
+    for (int i = 0; i < RETRIES && balance(1) != 101; i++) {
+        uv_run(&loop, UV_RUN_NOWAIT);
+        world_sleep_ms(5);
+    }
+    seen.came = false;
+    ops->abandon(w, answered, NULL);
+    assert_int_equal(answer(), RM_HEURISTIC_COMMIT);
+    assert_int_equal(seen.code, TX_EHEURISTIC);
     ops->end(w);
-    assert_int_equal(balance(1), 101); /* which is why the branch must not be called rolled back in silence */
     world_accounts(bank, 10, 100);
 }
 
@@ -280,7 +320,9 @@ static void test_failed_statement_poisons(void **state)
     assert_int_equal(exec(w, "INSERT INTO accounts VALUES (1, 1)"), TX_ESTATEMENT);
     assert_non_null(strstr(seen.text, "1062"));
     assert_int_equal(exec(w, "SELECT 1"), TX_ESTATEMENT);
+    assert_non_null(strstr(seen.text, "had failed: 1062: Duplicate entry"));
     assert_int_equal(prepare(w, gid), RM_REFUSED);
+    assert_non_null(strstr(seen.text, "had failed: 1062: Duplicate entry"));
     ops->end(w);
     assert_int_equal(balance(1), 100);
 
@@ -310,17 +352,19 @@ static void test_lock_wait_poisons(void **state)
 
 /* Of two works that run at once: what each was told. */
 struct told {
-    bool came;
+    bool came, lost;
     int code;
+    char text[256];
 };
 
 static void told_rows(void *arg, const struct wire_rows *rows, bool lost)
 {
     struct told *t = arg;
 
-    (void)lost;
     t->came = true;
+    t->lost = lost;
     t->code = rows->code;
+    snprintf(t->text, sizeof t->text, "%s", rows->text == NULL ? "" : rows->text);
 }
 
 static void exec_at_once(struct rm_work *w, const char *sql, struct told *t)
@@ -348,7 +392,35 @@ static void test_deadlock(void **state)
     loser = told[1].code == TX_ESTATEMENT;
     assert_int_equal(told[loser].code, TX_ESTATEMENT);
     assert_int_equal(told[!loser].code, TX_OK);
+    assert_non_null(strstr(told[loser].text, "1213: Deadlock"));
     assert_int_equal(prepare(w[loser], gids[loser]), RM_REFUSED);
+    assert_non_null(strstr(seen.text, "1213: Deadlock"));
+    ops->end(w[loser]);
+    abandon(w[!loser]);
+}
+
+/* A procedure that goes on where the server has rolled its transaction back. */
+static void test_deadlock_in_a_procedure(void **state)
+{
+    char gids[2][GID_SIZE];
+    struct rm_work *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
+                            begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
+    struct told told[2] = {{.came = false}};
+    int loser;
+
+    (void)state;
+    world_sql(bank, "CREATE OR REPLACE PROCEDURE goes_on(other int) BEGIN"
+                    " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"
+                    " UPDATE accounts SET balance = 1 WHERE id = other; END");
+    exec_at_once(w[0], "CALL goes_on(2)", &told[0]);
+    exec_at_once(w[1], "CALL goes_on(1)", &told[1]);
+    turn_until(&told[0].came);
+    turn_until(&told[1].came);
+    loser = told[1].code != TX_OK;
+    assert_int_equal(told[!loser].code, TX_OK);
+    assert_int_equal(told[loser].code, TX_EROLLBACK);
+    assert_true(told[loser].lost);
+    assert_non_null(strstr(told[loser].text, "victim of a deadlock"));
     ops->end(w[loser]);
     abandon(w[!loser]);
 }
@@ -475,6 +547,7 @@ int main(void)
         TEST(test_procedures),
         TEST(test_statements_that_end_it),
         TEST(test_statement_that_ends_it_by_another),
+        TEST(test_abandon_finds_it_ended),
         TEST(test_sessions_are_clean),
         TEST(test_prepare_and_commit),
         TEST(test_prepare_and_roll_back),
@@ -483,6 +556,7 @@ int main(void)
         TEST(test_failed_statement_poisons),
         TEST(test_lock_wait_poisons),
         TEST(test_deadlock),
+        TEST(test_deadlock_in_a_procedure),
         TEST(test_abandon_stops_a_statement),
         TEST(test_gid_that_is_taken),
         TEST(test_one_phase),

@@ -262,6 +262,38 @@ static void test_list(void **state)
     assert_int_equal(seen.total, 0);
 }
 
+static int committed_of(const char *gid)
+{
+    struct txid id;
+    unsigned branch;
+
+    assert_true(gid_parse(gid, &id, &branch));
+    seen.came = false;
+    ops->committed(rm, &id, listed, NULL);
+    turn_until(&seen.came);
+    return seen.n;
+}
+
+/* By their transaction alone, when nobody has their votes any more. */
+static void test_committed_branches(void **state)
+{
+    char gids[2][GID_SIZE];
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        MYSQL *my = session_new("app");
+
+        session_prepare(my, gids[i], i + 1, true);
+        mysql_close(my);
+    }
+    assert_int_equal(committed_of(gids[0]), 0);
+    assert_int_equal(finish_in_the_end(gids[0], true), RM_DONE);
+    assert_int_equal(committed_of(gids[0]), 1);
+    assert_non_null(strstr(seen.gids, gids[0]));
+    assert_int_equal(finish_in_the_end(gids[1], false), RM_DONE);
+    assert_int_equal(committed_of(gids[1]), 0);
+}
+
 /* More than there is a look at: the figures are of all of them. */
 static void test_long_list(void **state)
 {
@@ -393,6 +425,38 @@ static void test_inspect(void **state)
     free(b.json);
     mysql_read_query_result(waiting);
     mysql_close(waiting);
+    world_accounts(bank, 10, 100);
+}
+
+/* A server that writes its binary log has such a branch prepared first, and its session may end behind that.
+ * Whoever asks what became of it has asked for the commit. */
+static void test_one_phase_left_prepared(void **state)
+{
+    char gid[GID_SIZE], key[XA_KEY_SQL_SIZE], sql[256], proof[PROOF_LIMIT + 1];
+    MYSQL *my = session_new("app");
+    struct txid id;
+    unsigned branch;
+
+    (void)state;
+    new_gid(gid);
+    assert_true(gid_parse(gid, &id, &branch));
+    xa_xid_key(&id, branch, key);
+    key[strlen(key) - 1] = '\0'; /* the quote; a random tail comes before it */
+    session_try(my, "START", gid);
+    session_exec(my, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    snprintf(sql, sizeof sql, "INSERT INTO assent.receipt VALUES (%s0123456789abcdef', CONNECTION_ID(), NOW())",
+             key);
+    session_exec(my, sql);
+    session_try(my, "END", gid);
+    assert_int_equal(session_try(my, "PREPARE", gid), 0);
+    snprintf(proof, sizeof proof, "receipt=%s0123456789abcdef at=%lld", key + 2, (long long)time(NULL));
+    assert_int_equal(status_of(proof), RM_UNKNOWN);
+    assert_int_equal(balance(1), 100);
+    mysql_close(my);
+    for (int i = 0; i < RETRIES && status_of(proof) == RM_UNKNOWN; i++)
+        world_sleep_ms(20);
+    assert_int_equal(seen.outcome, RM_DONE);
+    assert_int_equal(balance(1), 101);
     world_accounts(bank, 10, 100);
 }
 
@@ -541,9 +605,11 @@ int main(void)
         TEST(test_number_of_a_lost_session),
         TEST(test_another_reason),
         TEST(test_list),
+        TEST(test_committed_branches),
         TEST(test_long_list),
         TEST(test_inspect),
         TEST(test_closed_meanwhile),
+        TEST(test_one_phase_left_prepared),
         TEST(test_old_receipts_go),
         TEST(test_pool_is_exhausted),
         TEST(test_unfit_servers),

@@ -1,6 +1,7 @@
 /* test_rm_pg: the agent's PostgreSQL resource manager by itself, against a real server: a branch that is
- * prepared together with its last statement; and what becomes of one whose statement ends the transaction
- * although its text did not look so. No such text is known, so here the text is not looked at.
+ * prepared together with its last statement; what is prepared without an xid, and what isn't; and what becomes
+ * of one whose statement ends the transaction although its text did not look so. No such text is known, so here
+ * the text is not looked at.
  */
 #include "participant/postgresql/connection/rm_pg.h"
 
@@ -11,8 +12,9 @@ enum pg_statement rm_pg_statement_read(const char *sql);
 
 #include "tests/lib/kit.h"
 
-enum { TURNS_MS = 30000, CONNECTIONS = 4 };
+enum { TURNS_MS = 30000, CONNECTIONS = 4, SLOTS = 4 };
 #define GID "assent-test"
+#define GROUP "assent-00000000000000ff-"
 
 static struct world *world;
 static struct world_server *bank;
@@ -22,6 +24,7 @@ static struct {
     bool told, rows_came, came, lost, closed;
     int code;
     enum rm_outcome outcome;
+    char proof[PROOF_LIMIT + 1];
 } seen;
 
 enum pg_statement rm_pg_statement(const char *sql)
@@ -59,6 +62,8 @@ static void answered(void *arg, const struct rm_answer *a)
 {
     (void)arg;
     seen.outcome = a->outcome;
+    if (a->proof != NULL)
+        snprintf(seen.proof, sizeof seen.proof, "%s", a->proof);
     seen.came = true;
 }
 
@@ -279,6 +284,224 @@ static void test_last_that_is_abandoned_and_lost(void **state)
     abandon_and_end(w);
 }
 
+/* What a branch holds */
+
+/* A vote for this statement, after others of the branch; `last`: asked for together with it. */
+static enum rm_outcome vote(const char *before, const char *sql, bool last)
+{
+    struct rm_statement first = {before, 0, NULL, false}, s = {sql, 0, NULL, last};
+    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+
+    seen.rows_came = seen.came = seen.lost = false;
+    assert_int_equal(rm_pg_work_exec(w, &first, executed, NULL, NULL), TX_OK);
+    turn_until(&seen.rows_came);
+    assert_int_equal(seen.code, TX_OK);
+    seen.rows_came = false;
+    assert_int_equal(rm_pg_work_exec(w, &s, executed_last, w, NULL), TX_OK);
+    turn_until(&seen.came);
+    rm_pg_work_end(w);
+    if (seen.outcome == RM_DONE)
+        world_sql(bank, "ROLLBACK PREPARED '" GID "'");
+    assert_int_equal(prepared(), 0);
+    return seen.outcome;
+}
+
+/* It does not matter what ran before on the same resource, nor whether the last statement is named. */
+static void test_a_branch_votes_by_what_it_holds(void **state)
+{
+    static const struct {
+        const char *before, *sql;
+        enum rm_outcome outcome;
+    } branches[] = {
+        {"SELECT 1", "SELECT * FROM far", RM_READ_ONLY},
+        {"SELECT * FROM far", "SELECT count(*) FROM receipts", RM_READ_ONLY},
+        {"SELECT 1", "INSERT INTO receipts SELECT 'none' WHERE false", RM_READ_ONLY},
+        {"SELECT 1", "SELECT pg_advisory_xact_lock(7)", RM_DONE},
+        {"LOCK TABLE receipts IN SHARE MODE", "SELECT 1", RM_DONE},
+        {"INSERT INTO receipts VALUES ('x')", "SELECT 1", RM_DONE},
+        {"SELECT write_one()", "SELECT 1", RM_DONE},
+        {"SELECT 1", "INSERT INTO far VALUES ('far')", RM_REFUSED},
+        {"INSERT INTO far VALUES ('far')", "SELECT 1", RM_REFUSED},
+        {"SELECT * FROM far", "INSERT INTO receipts VALUES ('x')", RM_REFUSED},
+        {"SELECT 1", "SELECT pg_notify('a', 'b')", RM_READ_ONLY},
+        {"INSERT INTO receipts VALUES ('x')", "NOTIFY a", RM_REFUSED},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < 2 * sizeof branches / sizeof *branches; i++) {
+        bool last = i % 2 == 1;
+        enum rm_outcome outcome = vote(branches[i / 2].before, branches[i / 2].sql, last);
+
+        /* Prepared although it changed nothing: its text says that it writes. */
+        if (outcome != branches[i / 2].outcome &&
+            !(last && outcome == RM_DONE && strstr(branches[i / 2].sql, "'none'") != NULL))
+            fail_msg("%s; %s (last: %d): %d", branches[i / 2].before, branches[i / 2].sql, last, outcome);
+        write_one();
+    }
+    assert_int_equal(world_sql_number(bank, "SELECT count(*) FROM receipts WHERE name = 'far'"), 0);
+}
+
+static void proved(void *arg, const struct rm_answer *a)
+{
+    *(bool *)arg = a->proof != NULL;
+    answered(NULL, a);
+}
+
+/* Alone it commits in one phase, and its outcome can be looked up. */
+static void test_a_write_to_a_foreign_table_commits_alone(void **state)
+{
+    struct rm_statement s = {"INSERT INTO far VALUES ('alone')", 0, NULL, false};
+    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    bool has_proof = false;
+
+    (void)state;
+    seen.rows_came = seen.came = false;
+    assert_int_equal(rm_pg_work_exec(w, &s, executed, NULL, NULL), TX_OK);
+    turn_until(&seen.rows_came);
+    rm_pg_work_prove(w, proved, &has_proof);
+    turn_until(&seen.came);
+    assert_true(has_proof);
+    seen.came = false;
+    rm_pg_work_one_phase(w, answered, NULL);
+    turn_until(&seen.came);
+    assert_int_equal(seen.outcome, RM_DONE);
+    rm_pg_work_end(w);
+    assert_int_equal(world_sql_number(bank, "SELECT count(*) FROM receipts WHERE name = 'alone'"), 1);
+}
+
+/* The synchronous standby, which is none: each wait for it lasts until it is cancelled */
+
+static void set_standby(const char *name)
+{
+    world_sql(bank, "ALTER SYSTEM SET synchronous_standby_names = '%s'", name);
+    world_sql(bank, "SELECT pg_reload_conf()");
+    while (strcmp(name, "") != 0 &&
+           world_sql_number(bank, "SELECT count(*) FROM pg_settings WHERE name ="
+                                  " 'synchronous_standby_names' AND setting <> ''") == 0)
+        world_sleep_ms(10);
+}
+
+static void cancel_wait(const char *statement)
+{
+    uint64_t end = world_now_ms() + TURNS_MS;
+
+    while (world_sql_number(
+               bank,
+               "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+               " AND starts_with(query, '%s')",
+               statement) == 0) {
+        assert_true(world_now_ms() < end);
+        uv_run(&loop, UV_RUN_NOWAIT);
+    }
+}
+
+/* What the server did is no outcome as long as the standby may lack it. */
+static void assert_waits(const char *const *statements, enum rm_outcome outcome)
+{
+    for (; *statements != NULL; statements++)
+        cancel_wait(*statements);
+    turn_until(&seen.came);
+    assert_int_equal(seen.outcome, outcome);
+    seen.came = false;
+}
+
+static void assert_done(void)
+{
+    turn_until(&seen.came);
+    assert_int_equal(seen.outcome, RM_DONE);
+    seen.came = false;
+}
+
+static void test_nothing_is_done_that_the_standby_lacks(void **state)
+{
+    const struct rm_finish finish = {.gid = GID, .proof = seen.proof};
+    const struct rm_look look = {GID, NULL, NULL}, settle = {GID, NULL, ""};
+    struct rm_work *w;
+
+    (void)state;
+    set_standby("nobody");
+    w = begin_last("INSERT INTO receipts VALUES ('waits')");
+    assert_waits(WORLD_ARGS("PREPARE"), RM_UNKNOWN);
+    rm_pg_work_end(w);
+    rm_pg_look(rm, &look, answered, NULL);
+    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    rm_pg_look(rm, &settle, answered, NULL);
+    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    rm_pg_commit(rm, &finish, answered, NULL);
+    assert_waits(WORLD_ARGS("COMMIT PREPARED", "ROLLBACK PREPARED"), RM_UNKNOWN);
+    rm_pg_commit(rm, &finish, answered, NULL);
+    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    rm_pg_commit(rm, &finish, answered, NULL);
+    set_standby("");
+    assert_done();
+}
+
+/* Branches in doubt fill the server, and can be found all the same. */
+static void test_the_standby_is_asked_where_no_slot_is_free(void **state)
+{
+    const struct rm_look look = {GID, NULL, NULL};
+
+    (void)state;
+    world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GID "'");
+    for (int i = 1; i < SLOTS; i++)
+        world_sql(bank, "BEGIN; PREPARE TRANSACTION 'full %d'", i);
+    set_standby("nobody");
+    rm_pg_look(rm, &look, answered, NULL);
+    assert_waits(WORLD_ARGS("SELECT pg_catalog.lo_unlink"), RM_UNKNOWN);
+    rm_pg_look(rm, &look, answered, NULL);
+    set_standby("");
+    assert_done();
+    for (int i = 1; i < SLOTS; i++)
+        world_sql(bank, "ROLLBACK PREPARED 'full %d'", i);
+    world_sql(bank, "ROLLBACK PREPARED '" GID "'");
+}
+
+static void test_one_phase_waits_for_the_standby(void **state)
+{
+    struct rm_statement s = {"INSERT INTO receipts VALUES ('waits alone')", 0, NULL, false};
+    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    char proof[PROOF_LIMIT + 1];
+
+    (void)state;
+    set_standby("nobody");
+    seen.rows_came = seen.came = false;
+    assert_int_equal(rm_pg_work_exec(w, &s, executed, NULL, NULL), TX_OK);
+    turn_until(&seen.rows_came);
+    rm_pg_work_prove(w, answered, NULL);
+    assert_done();
+    memcpy(proof, seen.proof, sizeof proof);
+    rm_pg_work_one_phase(w, answered, NULL);
+    assert_waits(WORLD_ARGS("COMMIT"), RM_UNKNOWN);
+    rm_pg_work_end(w);
+    rm_pg_status(rm, proof, answered, NULL);
+    assert_waits(WORLD_ARGS("ROLLBACK PREPARED"), RM_UNKNOWN);
+    set_standby("");
+    rm_pg_status(rm, proof, answered, NULL);
+    assert_done();
+}
+
+static void listed(void *arg, const struct rm_list *list)
+{
+    *(int *)arg = list->n;
+    seen.came = true;
+}
+
+static void test_the_list_leaves_out_what_only_waits(void **state)
+{
+    int n = -1;
+
+    (void)state;
+    seen.came = false;
+    world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GROUP "2-18446744073709551615-0000000000000001-1'");
+    world_sql(bank, "BEGIN; PREPARE TRANSACTION '" GROUP "1-18446744073709551615-0000000000000001-1'");
+    rm_find("postgresql")->list(rm, GROUP, "", 10, listed, &n);
+    turn_until(&seen.came);
+    seen.came = false;
+    assert_int_equal(n, 1);
+    world_sql(bank, "ROLLBACK PREPARED '" GROUP "2-18446744073709551615-0000000000000001-1'");
+    world_sql(bank, "ROLLBACK PREPARED '" GROUP "1-18446744073709551615-0000000000000001-1'");
+}
+
 static void fail_test(const char *message)
 {
     fail_msg("%s", message);
@@ -294,10 +517,20 @@ static int open_group(void **state)
 
     (void)state;
     world = world_new(&options);
-    bank = world_server_new(world, "bank", NULL);
+    bank = world_server_new(world, "bank", &(struct world_server_options){.max_prepared_transactions = SLOTS});
     world_sql(bank, "CREATE TABLE receipts (name text); GRANT INSERT ON receipts TO assent_agent");
     world_sql(bank, "CREATE TABLE once (n int UNIQUE DEFERRABLE INITIALLY DEFERRED);"
                     " GRANT INSERT ON once TO assent_agent");
+    world_sql(
+        bank,
+        "CREATE FUNCTION write_one() RETURNS void LANGUAGE sql AS 'INSERT INTO receipts VALUES (1)';"
+        "CREATE EXTENSION postgres_fdw;"
+        "CREATE SERVER here FOREIGN DATA WRAPPER postgres_fdw OPTIONS (host '127.0.0.1', port '%u', dbname "
+        "'bank');"
+        "CREATE USER MAPPING FOR assent_agent SERVER here OPTIONS (user 'postgres', password_required 'false');"
+        "CREATE FOREIGN TABLE far (name text) SERVER here OPTIONS (table_name 'receipts');"
+        "GRANT SELECT, INSERT, UPDATE ON far, receipts TO assent_agent",
+        world_server_port(bank));
     uv_loop_init(&loop);
     rm_options.settings = world_server_conninfo(bank, "assent_agent", conninfo);
     if (rm_find("postgresql")->open(&rm, &rm_options, &e) != TX_OK)
@@ -328,6 +561,12 @@ int main(void)
         cmocka_unit_test(test_last_that_fails),
         cmocka_unit_test(test_last_that_is_abandoned),
         cmocka_unit_test(test_last_that_is_abandoned_and_lost),
+        cmocka_unit_test(test_a_branch_votes_by_what_it_holds),
+        cmocka_unit_test(test_a_write_to_a_foreign_table_commits_alone),
+        cmocka_unit_test(test_the_list_leaves_out_what_only_waits),
+        cmocka_unit_test(test_nothing_is_done_that_the_standby_lacks),
+        cmocka_unit_test(test_the_standby_is_asked_where_no_slot_is_free),
+        cmocka_unit_test(test_one_phase_waits_for_the_standby),
     };
     int failed = cmocka_run_group_tests(tests, open_group, close_group);
 

@@ -131,7 +131,7 @@ static void test_denials_are_audited(void **state)
     unsigned before;
 
     (void)state;
-    world_sleep_ms(1500); /* nothing is counted any more that was denied before */
+    world_sleep_ms(2500); /* nothing is counted any more that was denied before */
     assert_true(line_open(&line, "observer"));
     for (size_t i = 0; i < VERBS; i++) {
         snprintf(words, sizeof words,
@@ -215,23 +215,29 @@ static struct wire_message pull(uint64_t number, const struct wire_resource *res
                                           .reports = report}};
 }
 
+static bool is_audited(void *arg)
+{
+    return audited(arg) > 0;
+}
+
+/* It serves those that its key names. Of the others it is told, and so is the operator. */
 static void test_an_agents_resources(void **state)
 {
-    struct wire_resource own = {.name = "bank_a", .kind = "postgresql", .up = 1}, others = own;
-    struct wire_report report = {.kind = REPORT_COMMITTED, .id = nobodys, .branch = 1, .resource = "bank_b"};
-    struct wire_message own_pull = pull(1, &own, NULL), others_pull, reporting = pull(3, NULL, &report);
+    static char denied[] = "name=branch_office|act=pull|what=bank_b|outcome=denied|does not name this resource";
+    struct wire_resource resources[] = {{.name = "bank_a", .kind = "postgresql", .up = 1},
+                                        {.name = "bank_b", .kind = "postgresql", .up = 1}};
+    struct wire_report report = {.kind = REPORT_COMMITTED, .id = nobodys, .branch = 1, .resource = "bank_c"};
+    struct wire_message offer = pull(1, resources, NULL), reporting = pull(2, NULL, &report);
 
     (void)state;
-    others.name = "bank_b";
-    others_pull = pull(2, &others, NULL);
+    offer.pull.n_resources = 2;
     add_key("branch_office", "branch_office", "agent", "bank_a,bank_c");
     assert_true(line_open(&line, "branch_office"));
-    assert_false(is_denied(line_ask(&line, &own_pull, PARKED_MS)));
-    assert_true(is_denied(line_ask(&line, &others_pull, LINE_MS)));
-    assert_non_null(strstr(line.answer.error.text, "bank_b"));
-    assert_true(is_denied(line_ask(&line, &reporting, LINE_MS)));
-    report.resource = "bank_c";
-    reporting = pull(4, NULL, &report);
+    assert_true(is_denied(line_ask(&line, &offer, LINE_MS)));
+    assert_non_null(strstr(line.answer.error.text, "may not serve resource bank_b; an operator grants it"));
+    assert_int_equal(world_resources_up(world, WORLD_ARGS("bank_a")), 1);
+    assert_int_equal(world_resources_up(world, WORLD_ARGS("bank_b")), 0);
+    assert_true(world_wait(LINE_MS, is_audited, denied));
     assert_false(is_denied(line_ask(&line, &reporting, PARKED_MS)));
     line_close(&line);
 }

@@ -257,7 +257,8 @@ static void test_in_a_password_file(void **state)
 
     (void)state;
     snprintf(of_pg, sizeof of_pg, "passfile=%s", write_file("pgpass", 0600, "*:*:*:*:" SECRET "\n", pg));
-    snprintf(of_maria, sizeof of_maria, "passfile=%s", write_file("mysqlpass", 0600, SECRET "\n", maria));
+    snprintf(of_maria, sizeof of_maria, "passfile=%s",
+             write_file("mysqlpass", 0600, "\xEF\xBB\xBF" SECRET "\r\n", maria));
     assert_works((const char *const[]){of_pg, of_maria}, NULL);
 }
 
@@ -321,6 +322,18 @@ static void test_in_a_file_of_everybody(void **state)
     assert_file_refused("open_passfile", (const char *const[]){"", of_maria}, "openpass: others may read it");
 }
 
+/* libpq reads its password file itself, and takes such a mark for the beginning of a host's name. */
+static void test_in_a_file_with_a_mark(void **state)
+{
+    char pg[2 * WORLD_PATH_SIZE], of_pg[3 * WORLD_PATH_SIZE];
+
+    (void)state;
+    snprintf(of_pg, sizeof of_pg, "passfile=%s",
+             write_file("markedpass", 0600, "\xEF\xBB\xBF*:*:*:*:" SECRET "\n", pg));
+    configure("marked.conf", (const char *const[]){of_pg, ""}, 0600);
+    assert_refuses(agent_new("marked_passfile", "marked.conf"), "markedpass: ", "without a byte-order mark");
+}
+
 /* Written where it does not belong: behind no kind, or as what is no keyword. */
 static void test_in_a_wrong_place(void **state)
 {
@@ -361,8 +374,8 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(test_in_the_configuration),   TEST(test_in_a_password_file),
         TEST(test_in_the_environment),     TEST(test_in_a_flag),
-        TEST(test_in_a_file_of_everybody), TEST(test_in_a_wrong_place),
-        TEST(test_in_the_registry),
+        TEST(test_in_a_file_of_everybody), TEST(test_in_a_file_with_a_mark),
+        TEST(test_in_a_wrong_place),       TEST(test_in_the_registry),
     };
 
     kit_main(argc, argv);

@@ -203,16 +203,31 @@ static void test_without_the_history_it_is_a_hazard(void **state)
     world_output_release(&o);
 }
 
+static bool shows_its_end(void *arg)
+{
+    struct shown *s = arg;
+
+    (void)shows_state(s);
+    return strstr(s->json, "committed in the end") != NULL && strstr(s->json, "another database") == NULL;
+}
+
+/* And when the right server is back, its branch is committed, and txadmin show says so. */
 static void test_another_cluster_under_the_name_is_a_hazard(void **state)
 {
-    struct world_server *other = world_server_new(kit.world, "other", NULL);
+    struct world_server *right = kit.bank[1], *other = world_server_new(kit.world, "other", NULL);
     char id[KIT_ID_SIZE];
+    struct shown s = {id, "heuristic", NULL};
 
     (void)state;
     leave_second_decided(id);
     fail_over(other);
     start_agent_b();
     assert_hazard(id, WORLD_ARGS("another database answers under this name", "system identifier"));
+    fail_over(right);
+    if (!world_wait(KIT_SETTLE_MS, shows_its_end, &s))
+        fail_msg("its end is not shown: %s", s.json);
+    free(s.json);
+    assert_int_equal(kit_receipts(&kit, id), 2);
     forget(id);
 }
 
@@ -253,21 +268,95 @@ static bool is_synchronous(void *arg)
     return world_sql_number(arg, "SELECT count(*) FROM pg_stat_replication WHERE sync_state = 'sync'") == 1;
 }
 
-/* The standby acknowledges before PREPARE TRANSACTION answers. */
+static void add_synchronous_standby(void)
+{
+    standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
+    world_sql(kit.bank[1], "ALTER SYSTEM SET synchronous_standby_names = 'standby'");
+    world_sql(kit.bank[1], "SELECT pg_reload_conf()");
+    assert_true(world_wait(KIT_SETTLE_MS, is_synchronous, kit.bank[1]));
+}
+
+/* A session of bank_b that waits for the standby, in a statement that begins so. */
+#define WAITS "FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND starts_with(query, '%s')"
+
+static bool waits(void *statement)
+{
+    return world_sql_number(kit.bank[1], "SELECT count(*) " WAITS, (const char *)statement) > 0;
+}
+
+static void await_wait(const char *statement)
+{
+    if (!world_wait(KIT_SETTLE_MS, waits, (void *)(uintptr_t)statement))
+        fail_msg("no %s waits for the standby", statement);
+}
+
+static bool is_asked_again_or_finished(void *id)
+{
+    struct shown s = {id, "finished", NULL};
+    bool finished = shows_state(&s);
+
+    free(s.json);
+    return finished || waits("ROLLBACK PREPARED");
+}
+
+/* The server stops waiting for the standby, and the agent must not take that for the end. */
+static void cancel_commit(const char *id)
+{
+    await_wait("COMMIT PREPARED");
+    world_sql(kit.bank[1], "SELECT pg_cancel_backend(pid) " WAITS, "COMMIT PREPARED");
+    assert_true(world_wait(KIT_SETTLE_MS, is_asked_again_or_finished, (void *)(uintptr_t)id));
+}
+
+/* The standby acknowledges before PREPARE TRANSACTION answers; and what the server did while it was away is
+ * finished when it is back. */
 static void test_a_synchronous_standby_loses_nothing(void **state)
 {
     char id[KIT_ID_SIZE];
 
     (void)state;
-    standby = world_standby_new(kit.world, "standby", kit.bank[1], false);
-    world_sql(kit.bank[1], "ALTER SYSTEM SET synchronous_standby_names = 'standby'");
-    world_sql(kit.bank[1], "SELECT pg_reload_conf()");
-    assert_true(world_wait(KIT_SETTLE_MS, is_synchronous, kit.bank[1]));
+    add_synchronous_standby();
     leave_decided("ASSENT_CRASH=client.decided=kill", id);
+    world_server_stop(standby);
+    start_agent_b();
+    cancel_commit(id);
+    world_server_start(standby);
+    assert_committed(id);
+    fail_over(standby);
+    assert_int_equal(kit_receipts(&kit, id), 2);
+}
+
+static void test_a_commit_that_the_standby_lacks_is_made_again(void **state)
+{
+    char id[KIT_ID_SIZE];
+
+    (void)state;
+    add_synchronous_standby();
+    leave_decided("ASSENT_CRASH=client.decided=kill", id);
+    world_standby_cut(standby);
+    start_agent_b();
+    cancel_commit(id);
     fail_over(standby);
     assert_int_equal(world_prepared_count(kit.bank[1]), 1);
-    start_agent_b();
     assert_committed(id);
+}
+
+/* A branch is listed as prepared while its PREPARE waits for the standby: no reason to vote yes. */
+static void test_a_branch_that_the_standby_lacks_has_no_vote(void **state)
+{
+    struct world_process *client;
+    char id[KIT_ID_SIZE];
+
+    (void)state;
+    add_synchronous_standby();
+    world_standby_cut(standby);
+    client = kit_start_transfers(&kit, KIT_REMOTE, 1, NULL);
+    await_wait("PREPARE TRANSACTION");
+    world_process_kill(kit.agent[1]);
+    start_agent_b();
+    hear_last(client, 1, id);
+    fail_over(standby);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(kit_receipts(&kit, id), 0);
 }
 
 /* The branch was committed before the failover, and the standby knows; only nobody told the coordinator. */
@@ -298,26 +387,34 @@ static void read_text(struct world_server *s, const char *sql, char out[PG_INCAR
     PQfinish(conn);
 }
 
-/* A copy of the data directory has the statistics of the server that it was taken from, to the moment at which
- * they began; its failover is seen by the timeline. */
+static void read_incarnation(struct world_server *s, char out[PG_INCARNATION_SIZE])
+{
+    char sql[512];
+
+    snprintf(sql, sizeof sql, "SELECT %s", pg_incarnation((int)world_sql_number(s, "SHOW server_version_num")));
+    read_text(s, sql, out);
+    assert_in_range(strlen(out), 1, PG_INCARNATION_SIZE - 2);
+}
+
+/* From PostgreSQL 15 on a copy of the data directory has the statistics of the server that it was taken from,
+ * to the moment at which they began; its failover is seen by the timeline. */
 static void test_a_promoted_copy_is_another_incarnation(void **state)
 {
     static const char epoch[] = "SELECT pg_stat_get_bgwriter_stat_reset_time()";
     char before[PG_INCARNATION_SIZE], after[PG_INCARNATION_SIZE];
 
     (void)state;
-    if (world_sql_number(kit.bank[1], "SHOW server_version_num") < 150000)
-        skip();
     standby = world_standby_new(kit.world, "standby", kit.bank[1], true);
-    read_text(kit.bank[1], epoch, before);
-    read_text(standby, epoch, after);
-    assert_string_equal(before, after);
-    read_text(kit.bank[1], "SELECT " PG_INCARNATION, before);
+    if (world_sql_number(kit.bank[1], "SHOW server_version_num") >= 150000) {
+        read_text(kit.bank[1], epoch, before);
+        read_text(standby, epoch, after);
+        assert_string_equal(before, after);
+    }
+    read_incarnation(kit.bank[1], before);
     world_server_kill(kit.bank[1]);
     world_standby_promote(standby);
-    read_text(standby, "SELECT " PG_INCARNATION, after);
+    read_incarnation(standby, after);
     assert_string_not_equal(before, after);
-    assert_true(strlen(after) + 1 < PG_INCARNATION_SIZE);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -331,6 +428,8 @@ int main(int argc, char **argv)
         TEST(test_another_cluster_under_the_name_is_a_hazard),
         TEST(test_an_older_copy_of_the_server_is_a_hazard),
         TEST(test_a_synchronous_standby_loses_nothing),
+        TEST(test_a_commit_that_the_standby_lacks_is_made_again),
+        TEST(test_a_branch_that_the_standby_lacks_has_no_vote),
         TEST(test_a_commit_that_came_through_is_no_hazard),
         TEST(test_a_promoted_copy_is_another_incarnation),
     };

@@ -362,6 +362,43 @@ static void a_double_after_a_restart(void **state)
     assert_balance(BALANCE);
 }
 
+/* The answer to a statement that ended its branch may be lost: the same one comes again. */
+static void a_double_of_a_row_that_is_too_large(void **state)
+{
+    static const char large[] = "SELECT repeat('x', 20000000)";
+    const struct wire_message twice = {
+        .type = WIRE_EXEC,
+        .exec = {.branch = 1, .number = 1, .timeout_ms = 20000, .resource = "any", .statement = large}};
+    tx_client *client = open_client_of(ANY);
+    struct tx_error e;
+    txn *t = begin(client);
+
+    (void)state;
+    assert_int_equal(txn_exec(t, "any", large, 0, NULL, NULL, &e), TX_ETOOBIG);
+    assert_int_equal(ask_as(client, txn_id(t), &twice, WIRE_ROWS, &e), TX_ETOOBIG);
+    txn_free(t);
+    tx_client_close(client);
+}
+
+/* Together they fit into a message. */
+static void large_rows_of_one_statement(void **state)
+{
+    tx_client *client = open_client_of(ANY);
+    struct tx_error e;
+    txn_rows *rows;
+    txn *t = begin(client);
+
+    (void)state;
+    if (txn_exec(t, "any", "SELECT repeat('x', 5000000) FROM generate_series(1, 3)", 0, NULL, &rows, &e) !=
+        TX_OK)
+        fail_msg("%s", e.msg);
+    assert_int_equal(txn_rows_count(rows), 3);
+    txn_rows_free(rows);
+    assert_int_equal(txn_rollback(t, &e), TX_OK);
+    txn_free(t);
+    tx_client_close(client);
+}
+
 static bool is_told(void *client)
 {
     struct tx_error e;
@@ -424,7 +461,7 @@ static void an_unknown_key_is_told_so(void **state)
     options.identity = NULL;
     options.insecure = 1;
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EDENIED);
-    assert_non_null(strstr(e.msg, "it takes no clear text"));
+    assert_non_null(strstr(e.msg, "it requires encryption"));
     options.insecure = 0;
     options.identity = "/nonexistent/key";
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EIO);
@@ -440,10 +477,11 @@ static void an_unknown_key_is_told_so(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(named_statements_alone),     TEST(a_denied_statement_leaves_rollback),
-        TEST(no_statements_but_recovery), TEST(a_bad_file_ends_the_agent),
-        TEST(another_clients_branch),     TEST(another_clients_work_after_a_restart),
-        TEST(a_double_after_a_restart),   TEST(a_key_comes_and_goes),
+        TEST(named_statements_alone),      TEST(a_denied_statement_leaves_rollback),
+        TEST(no_statements_but_recovery),  TEST(a_bad_file_ends_the_agent),
+        TEST(another_clients_branch),      TEST(another_clients_work_after_a_restart),
+        TEST(a_double_after_a_restart),    TEST(a_double_of_a_row_that_is_too_large),
+        TEST(large_rows_of_one_statement), TEST(a_key_comes_and_goes),
         TEST(an_unknown_key_is_told_so),
     };
 

@@ -101,30 +101,6 @@ static void alter(const struct world_server *s, const char *host, const char *se
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", resource_of(s), text), DONE, "");
 }
 
-struct answer {
-    const char *const *args;
-    int code;
-    const char *text;
-};
-
-static bool is_answered(void *arg)
-{
-    const struct answer *a = arg;
-    struct world_output o = world_admin(kit.world, a->args);
-    bool yes = o.code == a->code && strstr(o.text, a->text) != NULL;
-
-    world_output_release(&o);
-    return yes;
-}
-
-static void await_answer(const char *const *args, int code, const char *text)
-{
-    struct answer a = {args, code, text};
-
-    if (!world_wait(KIT_SETTLE_MS, is_answered, &a))
-        kit_assert_admin(&kit, args, code, text);
-}
-
 /* The agent uses it, for statements and for the test. */
 static void assert_accepted(const struct world_server *s, const char *host, const char *settings)
 {
@@ -133,7 +109,7 @@ static void assert_accepted(const struct world_server *s, const char *host, cons
     txn *t;
 
     alter(s, host, settings);
-    await_answer(WORLD_ARGS("resource", "test", resource_of(s)), DONE, "ok");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", resource_of(s)), DONE, "ok");
     client = kit_client(&kit);
     t = kit_begin(client);
     if (txn_exec(t, resource_of(s), "UPDATE accounts SET balance = 0", 0, NULL, NULL, &e) != TX_OK ||
@@ -148,9 +124,9 @@ static void assert_refused(const struct world_server *s, const char *host, const
                            const char *why, const char *remedy)
 {
     alter(s, host, settings);
-    await_answer(WORLD_ARGS("resource", "test", resource_of(s)), FINDINGS, why);
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", resource_of(s)), FINDINGS, why);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resource_of(s)), FINDINGS, remedy);
-    await_answer(WORLD_ARGS("resources"), DONE, why);
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, why);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, why);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "certificates where TLS is asked for");
     world_process_await(kit.agent[0], why, KIT_SETTLE_MS);
@@ -207,7 +183,7 @@ static void test_postgresql_without_tls(void **state)
 static void test_postgresql_wants_tls(void **state)
 {
     (void)state;
-    assert_refused(pg, "localhost", "sslmode=disable", "no encryption", "sslmode=verify-full");
+    assert_refused(pg, "localhost", "sslmode=disable", "rejects connection", "sslmode=verify-full");
 }
 
 static void test_postgresql_without_a_root(void **state)

@@ -279,7 +279,7 @@ static void begin(uint8_t how)
     fuzz_group_begin(how % 8 == 7);
     fuzz_check(driver_new(&world.d, FUZZ_GROUP, &options, &ops, NULL) == TX_OK);
     apply_first();
-    driver_role(world.d, world.now, how % 8 != 6, how % 8 != 6 ? NODE : 2);
+    driver_role(world.d, world.now, WALL + world.now, how % 8 != 6, how % 8 != 6 ? NODE : 2);
     driver_members(world.d, world.now, members, 3);
     fuzz_check(audit_open(&world.audit, NULL, NULL) == TX_OK);
     with.audit = world.audit;

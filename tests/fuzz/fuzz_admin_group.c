@@ -111,6 +111,11 @@ WRAP(bool, group_has_line, const struct group *g)
     return at.begun || __real_group_has_line(g);
 }
 
+WRAP(const char *, group_refusal, const struct group *g, uint64_t id)
+{
+    return at.begun ? "its key is not known" : __real_group_refusal(g, id);
+}
+
 WRAP(struct peer_traffic, group_traffic, const struct group *g)
 {
     return at.begun ? (struct peer_traffic){1, 2, 300, 400} : __real_group_traffic(g);
@@ -134,6 +139,14 @@ WRAP(const struct group_node *, group_find, const struct group *g, uint64_t id)
 WRAP(size_t, group_voters, const struct group *g)
 {
     return !at.begun ? __real_group_voters(g) : at.outside ? 0 : 2;
+}
+
+WRAP(size_t, group_speakers, const struct group *g, struct driver_speaker out[PEER_NODES])
+{
+    if (!at.begun)
+        return __real_group_speakers(g, out);
+    out[0] = (struct driver_speaker){.node = 1, .key = {1}};
+    return at.outside ? 0 : 1;
 }
 
 WRAP(bool, group_alive, const struct group *g, const struct group_node *n)

@@ -322,9 +322,9 @@ static void step_application(struct cur *c)
         near_finish(&m.finish, flags, &world.asked[number]);
     if (good && m.type == WIRE_FINISH && m.finish.op == FINISH_ROLLBACK && who < KEYS)
         undo(fuzz_branch_of(&m.finish.id, m.finish.branch), speakers[who]);
-    if (good && m.type == WIRE_EXEC)
+    if (good && (m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY))
         near_exec(&m.exec, flags);
-    known = good && (m.type == WIRE_FINISH || m.type == WIRE_EXEC);
+    known = good && (m.type == WIRE_FINISH || m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY);
     fuzz_agent_speaker = who < KEYS ? speakers[who] : 0;
     deliver(fuzz_net_find(here), number, who < KEYS ? keys[who] : (const uint8_t[KEY_SIZE]){9},
             known ? &m : NULL, message, n);

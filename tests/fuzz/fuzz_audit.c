@@ -1,18 +1,19 @@
 /* fuzz_audit: lines of the audit and of the log, whatever the values are that stand in them (audit.h, log.h).
  *
- * Input: values, with NULs between. Checked: a line is one, of the pairs that were put into it and no others; a
- * log line is one, too.
+ * Input: values, with NULs between. Checked: a line is one, of the pairs that were put into it and no others.
  */
 #include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/access/audit.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/log/log_format.h"
 #include "tests/fuzz/targets.h"
 
 enum { VALUES = 4 };
 
-static const char *const names[] = {"name", "key", "act", "what", "verdict", "outcome", "error"};
+static const char *const audit_names[] = {"name", "key", "act", "what", "verdict", "outcome", "error"};
+static const char *const log_names[] = {"name", "error"};
 
 /* Behind the value at `p`; a quoted one ends at the first quotation mark without a backslash before it. */
 static const char *behind_value(const char *p)
@@ -26,14 +27,14 @@ static const char *behind_value(const char *p)
     return p + 1;
 }
 
-static void check_pairs(const char *line)
+static void check_pairs(const char *line, const char *const *names, size_t n_names)
 {
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+    for (size_t i = 0; i < n_names; i++) {
         size_t n = strlen(names[i]);
 
         fuzz_check(strncmp(line, names[i], n) == 0 && line[n] == '=');
         line = behind_value(line + n + 1);
-        fuzz_check(*line == (i + 1 < sizeof names / sizeof *names ? ' ' : '\0'));
+        fuzz_check(*line == (i + 1 < n_names ? ' ' : '\0'));
         line += *line == ' ';
     }
 }
@@ -48,6 +49,9 @@ static void on_log(void *arg, const char *line)
 {
     (void)arg;
     check_one_line(line);
+    if (strlen(line) < LOG_TEXT_SIZE) /* it was not cut */
+        check_pairs(strstr(line, " event=fuzz ") + strlen(" event=fuzz "), log_names,
+                    sizeof log_names / sizeof *log_names);
 }
 
 void fuzz_audit_run(const uint8_t *data, size_t len)
@@ -68,7 +72,7 @@ void fuzz_audit_run(const uint8_t *data, size_t len)
     entry.error = values[3];
     audit_format(&entry, line);
     check_one_line(line);
-    check_pairs(line);
+    check_pairs(line, audit_names, sizeof audit_names / sizeof *audit_names);
     log_divert(on_log, NULL);
     log_line(LOG_INFO, "fuzz", "name=%s error=\"%s\"", values[0], values[3]);
     log_divert(NULL, NULL);

@@ -29,6 +29,7 @@ struct known {
     struct txid id;
     enum verdict stands;
     bool commit_asked, commit_told, abort_told; /* a request has gone; such an answer has come */
+    unsigned commits_taken;                     /* requests to commit that a group has taken */
     bool heuristic_told;
     enum fate one_phase; /* of a remote branch: OPEN: COMMIT was not asked for */
     bool one_phase_writes;
@@ -74,6 +75,7 @@ static void well(const struct wire_message *in, struct wire_message *out)
                                            [WIRE_OUTCOME] = WIRE_OUTCOME_IS,
                                            [WIRE_LOCATE] = WIRE_LOCATED,
                                            [WIRE_EXEC] = WIRE_ROWS,
+                                           [WIRE_EXEC_BINARY] = WIRE_ROWS,
                                            [WIRE_FINISH] = WIRE_FINISHED};
 
     fuzz_check(in->type < sizeof types / sizeof *types && types[in->type] != 0);
@@ -133,6 +135,15 @@ static void finished(const struct wire_finish *in, struct wire_finished *f)
                                                      : TX_EINDOUBT;
 }
 
+/* A group that does not know the session has not taken the request. */
+static void not_taken(const struct wire_message *in)
+{
+    struct known *k = in->type == WIRE_DECIDE ? known_of(&in->decide.id) : NULL;
+
+    if (k != NULL && in->decide.verdict == VERDICT_COMMIT && k->commits_taken > 0)
+        k->commit_asked = --k->commits_taken > 0;
+}
+
 /* What is said of outcomes becomes true, or what stands is said. */
 static void make_true(const struct wire_message *in, struct wire_message *out)
 {
@@ -142,6 +153,8 @@ static void make_true(const struct wire_message *in, struct wire_message *out)
         outcome(&in->outcome.id, &out->outcome_is);
     else if (in->type == WIRE_FINISH && out->type == WIRE_FINISHED)
         finished(&in->finish, &out->finished);
+    else if (out->type == WIRE_ERROR && out->error.code == TX_ESESSION)
+        not_taken(in);
 }
 
 /* A message of the input, encoded anew where it is understood; else as it is. */
@@ -164,14 +177,15 @@ static void put_any(const struct wire_message *in, struct buf *to)
     free(body);
 }
 
-static void put_error(struct buf *to)
+static void put_error(const struct wire_message *in, struct buf *to)
 {
     static const int codes[] = {TX_ENOTLEADER, TX_EBUSY,    TX_ESESSION,     TX_EDENIED,  TX_EPROTO,
                                 TX_ENOTFOUND,  TX_EREFUSED, TX_EUNREACHABLE, TX_EUNKNOWN, TX_ETIMEOUT};
     uint8_t what = cur_u8(&world.input);
-    const struct wire_message m = {WIRE_ERROR, .error = {codes[what % 10], "as it is",
-                                                         what / 10 % 3 == 0 ? NULL : addresses[what / 10 % 2]}};
+    struct wire_message m = {WIRE_ERROR, .error = {codes[what % 10], "as it is",
+                                                   what / 10 % 3 == 0 ? NULL : addresses[what / 10 % 2]}};
 
+    make_true(in, &m);
     fuzz_check(wire_encode(&m, to) == TX_OK);
 }
 
@@ -194,8 +208,10 @@ static void arrive(const struct wire_message *in, uint8_t how)
     if (k != NULL && in->finish.op == FINISH_ONE_PHASE && k->one_phase == FATE_OPEN)
         k->one_phase = (how & 0x40) != 0 ? FATE_ROLLED_BACK : FATE_COMMITTED;
     k = in->type == WIRE_DECIDE ? known_of(&in->decide.id) : NULL;
-    if (k != NULL && in->decide.verdict == VERDICT_COMMIT)
+    if (k != NULL && in->decide.verdict == VERDICT_COMMIT) {
         k->commit_asked = true;
+        k->commits_taken++;
+    }
 }
 
 static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, size_t len)
@@ -215,7 +231,7 @@ static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, siz
     if (how % 8 == 3)
         put_any(&in, &out);
     else if (how % 8 == 4)
-        put_error(&out);
+        put_error(&in, &out);
     else
         put_well(&in, &out);
     if (how % 8 == 6 && world.n_late < LATE) {
@@ -356,8 +372,14 @@ static void direct_release(struct txn_branch *b)
     (void)b;
 }
 
-static const struct branch_driver driver = {direct_ready,   direct_start,   direct_step, direct_wants,
-                                            direct_abandon, direct_release, NULL,        NULL};
+static const struct branch_driver driver = {
+    .ready = direct_ready,
+    .start = direct_start,
+    .step = direct_step,
+    .wants = direct_wants,
+    .abandon = direct_abandon,
+    .release = direct_release,
+};
 
 /* what the application is told */
 

@@ -116,7 +116,7 @@ static void lead(struct world *w)
     const struct driver_ops ops = {.ctx = w, .reply = on_reply, .propose = on_propose};
 
     fuzz_check(driver_new(&w->d, FUZZ_GROUP, &options, &ops, NULL) == TX_OK);
-    driver_role(w->d, w->now, true, NODE);
+    driver_role(w->d, w->now, wall(w), true, NODE);
     driver_members(w->d, w->now, members, 1);
 }
 
@@ -137,7 +137,7 @@ static void fail_over(struct world *w)
     forget_entries(w);
     lead(w);
     fuzz_check(driver_restore(w->d, state.data, state.len, NULL) == 0);
-    driver_role(w->d, w->now, true, NODE);
+    driver_role(w->d, w->now, wall(w), true, NODE);
     buf_release(&state);
 }
 
@@ -282,9 +282,9 @@ static void step(struct world *w, struct cur *c)
         fail_over(w);
         break;
     case 6:
-        driver_role(w->d, w->now, false, 0);
+        driver_role(w->d, w->now, wall(w), false, 0);
         forget_entries(w);
-        driver_role(w->d, w->now, true, NODE);
+        driver_role(w->d, w->now, wall(w), true, NODE);
         break;
     default:
         turn(w);

@@ -12,10 +12,10 @@
 
 #include "coordinator/wal/files/wal_dir.h"
 #include "coordinator/wal/files/wal_segment.h"
-#include "libtx/shared/wire/context.h"
 #include "libtx/shared/databases/pg_backend.h"
 #include "libtx/shared/databases/pg_proof.h"
 #include "libtx/shared/databases/xa_xid.h"
+#include "libtx/shared/wire/context.h"
 #include "participant/postgresql/connection/rm_pg.h"
 #include "tests/fuzz/fuzz_names.h"
 #include "tests/fuzz/targets.h"

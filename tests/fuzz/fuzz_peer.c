@@ -3,22 +3,22 @@
  * Input: messages, each with its length in front; 'R' and the version are put right. Checked: who is heard has
  * a number and addresses, and is another node; and a good message that follows is heard.
  */
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "coordinator/raft/line/peer.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/words.h"
 #include "tests/fuzz/targets.h"
 
-#define PEER_HERE "inproc://assent-fuzz-here"
-#define PEER_THERE "inproc://assent-fuzz-there"
-
 enum { HERE = 1, THERE = 2, SENTINEL = 99, LIMIT = 1 << 16, MESSAGES = 16, PATIENCE_MS = 10000 };
 enum { VERSION_SIZE = 2, AT_SENDER = 4 }; /* of a message */
 #define SAMPLE_INDEX 0x1122334455667788ULL
 
 static struct {
+    char here[64], there[64]; /* addresses: sockets of this process alone */
     uv_loop_t loop;
     struct peers *peers;
     struct channel out; /* to it */
@@ -52,47 +52,67 @@ static void send_one(const void *data, size_t len)
         uv_run(&world.loop, UV_RUN_NOWAIT);
 }
 
-/* What the peers send. */
-static void catch_sent(struct buf *to)
+/* What the peers send, if it has come. */
+static bool has_caught(struct buf *to)
 {
     struct channel_message m;
 
-    while (channel_receive(&world.in, &m) != 1)
-        uv_run(&world.loop, UV_RUN_NOWAIT);
+    uv_run(&world.loop, UV_RUN_NOWAIT);
+    if (channel_receive(&world.in, &m) != 1)
+        return false;
+    buf_reset(to);
     buf_put_bytes(to, m.data, m.len);
     channel_release(&m);
+    return true;
 }
 
-/* Until it is there: nothing is sent without a connection. */
+static bool is_greeting(const struct buf *b)
+{
+    return b->len == world.greeting.len && memcmp(b->data, world.greeting.data, b->len) == 0;
+}
+
+/* Without a connection nothing is sent, so it is tried until something has come: a greeting, and maybe more of
+ * them. */
 static void catch_samples(void)
 {
     const struct peer_greeting g = {.group = 7, .log = 7, .last_index = SAMPLE_INDEX, .clients = "tcp://h:1"};
-    struct channel_message m;
     uint8_t sample[8];
 
-    peer_greet(world.peers, THERE, PEER_THERE, &g);
-    catch_sent(&world.greeting);
-    peer_send(world.peers, THERE, PEER_THERE, "raft", 4);
-    catch_sent(&world.raft);
-    while (channel_receive(&world.in, &m) == 1)
-        channel_release(&m);
+    do
+        peer_greet(world.peers, THERE, world.there, &g);
+    while (!has_caught(&world.greeting));
+    peer_send(world.peers, THERE, world.there, "raft", 4);
+    while (!has_caught(&world.raft) || is_greeting(&world.raft))
+        ;
     memcpy(world.head, world.greeting.data, VERSION_SIZE);
     le_put(sample, SAMPLE_INDEX, 8);
     world.index = memmem(world.greeting.data, world.greeting.len, sample, sizeof sample);
     fuzz_check(world.index != NULL);
 }
 
+static void remove_sockets(void)
+{
+    unlink(world.here + strlen("ipc://"));
+    unlink(world.there + strlen("ipc://"));
+}
+
 static void begin(void)
 {
-    const struct peer_options options = {
-        .node_id = HERE, .listen = PEER_HERE, .address = PEER_HERE, .receive = on_raft, .greeted = on_greeting};
+    const struct peer_options options = {.node_id = HERE,
+                                         .listen = world.here,
+                                         .address = world.here,
+                                         .receive = on_raft,
+                                         .greeted = on_greeting};
 
     if (world.peers != NULL)
         return;
+    snprintf(world.here, sizeof world.here, "ipc:///tmp/assent-fuzz-%d-here", (int)getpid());
+    snprintf(world.there, sizeof world.there, "ipc:///tmp/assent-fuzz-%d-there", (int)getpid());
+    atexit(remove_sockets);
     fuzz_check(uv_loop_init(&world.loop) == 0);
     fuzz_check(peers_open(&world.peers, &world.loop, &options, NULL) == TX_OK);
-    fuzz_check(channel_dial(&world.out, PEER_HERE, LIMIT, NULL, NULL) == TX_OK);
-    fuzz_check(channel_listen(&world.in, PEER_THERE, LIMIT, NULL, NULL) == TX_OK);
+    fuzz_check(channel_dial(&world.out, world.here, LIMIT, NULL, NULL) == TX_OK);
+    fuzz_check(channel_listen(&world.in, world.there, LIMIT, NULL, NULL) == TX_OK);
     catch_samples();
 }
 

@@ -8,8 +8,8 @@
 #include <time.h>
 
 #include "libtx/calls/client.h"
-#include "libtx/libtx.h"
 #include "libtx/calls/settings.h"
+#include "libtx/libtx.h"
 
 enum { THREADS = 16, DEADLINE_MS = 60000, PULL_MS = 500 };
 

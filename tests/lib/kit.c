@@ -5,17 +5,20 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/secure/keys.h"
 #include "tests/lib/world_impl.h"
+
+enum { KIT_FLAGS = 16 };
 
 static void fail_test(const char *message)
 {
     fail_msg("%s", message);
 }
 
-static void open_bank(struct kit *k, int i, bool mariadb)
+static void open_bank(struct kit *k, int i, bool mariadb, const char *const *settings)
 {
     static const char *const names[2] = {"bank_a", "bank_b"};
-    const struct world_server_options options = {.mariadb = mariadb};
+    const struct world_server_options options = {.mariadb = mariadb, .settings = settings};
 
     k->bank[i] = world_server_new(k->world, names[i], &options);
     world_accounts(k->bank[i], KIT_ACCOUNTS, KIT_BALANCE);
@@ -27,9 +30,28 @@ static void open_bank(struct kit *k, int i, bool mariadb)
 
 /* A group of several */
 
+/* The group's, and the node's own keys file, where it has one. */
+static const char *const *node_flags(struct kit *k, unsigned id, const char *flags[KIT_FLAGS + 3],
+                                     char keys[WORLD_PATH_SIZE])
+{
+    size_t n = 0;
+
+    for (; k->flags != NULL && k->flags[n] != NULL && n < KIT_FLAGS; n++)
+        flags[n] = k->flags[n];
+    flags[n] = flags[n + 2] = NULL;
+    if (k->late_keys) {
+        flags[n] = "--keys";
+        flags[n + 1] = world_node_keys(k->world, id, keys);
+    }
+    return flags;
+}
+
 void kit_new_node(struct kit *k, unsigned id, bool listed)
 {
-    k->node[id] = world_node_new(k->world, id, listed, k->flags);
+    const char *flags[KIT_FLAGS + 3];
+    char keys[WORLD_PATH_SIZE];
+
+    k->node[id] = world_node_new(k->world, id, listed, node_flags(k, id, flags, keys));
     if (k->disk_bytes > 0)
         world_node_disk(k->world, id, k->disk_bytes);
     if (k->watched)
@@ -38,6 +60,12 @@ void kit_new_node(struct kit *k, unsigned id, bool listed)
 
 void kit_add_node(struct kit *k, unsigned id)
 {
+    char name[16], text[KEY_TEXT_SIZE];
+
+    snprintf(name, sizeof name, "node_%u", id);
+    if (k->late_keys)
+        kit_assert_admin(
+            k, WORLD_ARGS("key", "add", name, "coordinator", world_public_key(k->world, name, text)), 0, name);
     world_node_add(k->world, k->node[id], id);
 }
 
@@ -79,6 +107,31 @@ void kit_assert_admin(struct kit *k, const char *const *args, int code, const ch
     world_output_release(&o);
 }
 
+struct answer {
+    struct kit *kit;
+    const char *const *args;
+    int code;
+    const char *part;
+};
+
+static bool is_answered(void *arg)
+{
+    const struct answer *a = arg;
+    struct world_output o = world_admin(a->kit->world, a->args);
+    bool yes = o.code == a->code && (strstr(o.text, a->part) != NULL || strstr(o.error, a->part) != NULL);
+
+    world_output_release(&o);
+    return yes;
+}
+
+void kit_await_admin(struct kit *k, const char *const *args, int code, const char *part)
+{
+    struct answer a = {k, args, code, part};
+
+    if (!world_wait(KIT_SETTLE_MS, is_answered, &a))
+        kit_assert_admin(k, args, code, part);
+}
+
 void kit_make_leader(struct kit *k, unsigned id)
 {
     char number[16];
@@ -118,10 +171,12 @@ void kit_open(struct kit *k, const char *name, const struct kit_options *options
     world.network = options->network;
     world.disorder = options->disorder;
     world.relays = options->relays;
+    world.host = options->host;
     k->world = world_new(&world);
     k->flags = options->coordinator_flags;
     k->disk_bytes = options->disk_bytes;
     k->watched = options->watched;
+    k->late_keys = options->late_keys;
     if (options->nodes > 0) {
         open_group(k, options->nodes);
     } else {
@@ -129,7 +184,7 @@ void kit_open(struct kit *k, const char *name, const struct kit_options *options
         world_process_start_ready(k->coordinator, NULL);
     }
     for (int i = 0; i < 2; i++) {
-        open_bank(k, i, i == 1 && options->mariadb);
+        open_bank(k, i, i == 1 && options->mariadb, i == 1 ? options->settings : NULL);
         if (options->no_agents)
             continue;
         k->agent[i] = world_agent_new(k->world, names[i], &k->bank[i], 1,
@@ -214,6 +269,14 @@ PGconn *kit_connect(struct kit *k, int bank)
     return conn;
 }
 
+void kit_end_session(struct kit *k, int bank, const PGconn *conn)
+{
+    char condition[32];
+
+    snprintf(condition, sizeof condition, "pid = %d", PQbackendPID(conn));
+    world_server_end_sessions(k->bank[bank], condition);
+}
+
 void kit_connect_both(struct kit *k, PGconn *conn[2])
 {
     for (int i = 0; i < 2; i++)
@@ -281,6 +344,36 @@ void kit_move(PGconn *conn, const char *receipt, int amount)
     kit_exec(conn, sql);
     snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", receipt);
     kit_exec(conn, sql);
+}
+
+void kit_prepare(struct kit *k, const char *id)
+{
+    char sql[256];
+
+    for (int i = 0; i < 2; i++) {
+        PGconn *conn = kit_connect(k, i);
+
+        kit_exec(conn, "BEGIN");
+        snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", id);
+        kit_exec(conn, sql);
+        snprintf(sql, sizeof sql, "PREPARE TRANSACTION 'assent-%s-%d'", id, i + 1);
+        kit_exec(conn, sql);
+        PQfinish(conn);
+    }
+}
+
+void kit_transfer(struct kit *k, tx_client *client)
+{
+    txn *t = kit_begin(client);
+    PGconn *conn[2];
+
+    kit_connect_both(k, conn);
+    for (int i = 0; i < 2; i++) {
+        kit_enlist(t, i == 0 ? "bank_a" : "bank_b", conn[i]);
+        kit_move(conn[i], txn_id(t), i == 0 ? -1 : 1);
+    }
+    kit_commit(t, TXN_COMPLETED);
+    kit_disconnect_both(conn);
 }
 
 long long kit_receipts(struct kit *k, const char *receipt)

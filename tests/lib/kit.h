@@ -56,21 +56,26 @@ struct kit {
     struct stock stock;       /* no process: there is none */
     const char *const *flags; /* of coordinators; borrowed */
     size_t disk_bytes;        /* as its options say, too */
-    bool watched;
+    bool watched, late_keys;
 };
 
 struct kit_options {
     const char *const *coordinator_flags, *const *agent_flags; /* NULL: none */
     bool no_agents;
     unsigned nodes; /* a group of so many; 0: a coordinator that is alone */
-    bool mariadb;  /* bank_b is a MariaDB server, its branches remote ones but in KIT_DIRECT and KIT_SINGLE; not
-                      with network */
-    bool stock;    /* a service takes part, too: «stock» */
-    bool network;  /* see world_net.h */
-    bool disorder; /* see world.h */
-    bool relays;   /* likewise */
-    size_t disk_bytes; /* of each node's disk (world_node_disk()); 0: a directory as any other */
-    bool watched;      /* world_process_fault() can be used on the nodes */
+    bool mariadb; /* bank_b is a MariaDB server, its branches remote ones but in KIT_DIRECT and KIT_SINGLE; not
+                     with network */
+    const char *const *settings; /* more of bank_b's server, as in world_server_options; NULL: none */
+    bool stock;                  /* a service takes part, too: «stock» */
+    bool network;                /* see world_net.h */
+    bool disorder;               /* see world.h */
+    bool relays;                 /* likewise */
+    size_t disk_bytes;           /* of each node's disk (world_node_disk()); 0: a directory as any other */
+    bool watched;                /* world_process_fault() can be used on the nodes */
+    /* Nodes are made as the manual says: a node's keys file does not have those that came later, whose keys an
+     * operator added. */
+    bool late_keys;
+    const char *host; /* see world.h */
 };
 
 /* First in main(): does the client's job where this process is one. ASSENT_TEST in the environment, a name with
@@ -96,6 +101,8 @@ void kit_await_agents(struct kit *k);
 tx_client *kit_client(struct kit *k);
 /* A connection to bank 0 or 1, a PostgreSQL server, as role app. */
 PGconn *kit_connect(struct kit *k, int bank);
+/* The server ends it, and it is gone there. */
+void kit_end_session(struct kit *k, int bank, const PGconn *conn);
 /* One to each bank, and their end. */
 void kit_connect_both(struct kit *k, PGconn *conn[2]);
 void kit_disconnect_both(PGconn *conn[2]);
@@ -110,6 +117,10 @@ MYSQL *kit_connect_mariadb(unsigned port);
 void kit_exec(PGconn *conn, const char *sql);
 /* One side of a transfer: the money, and a receipt. */
 void kit_move(PGconn *conn, const char *receipt, int amount);
+/* Prepares a branch of this transaction in both banks, which are PostgreSQL servers: a receipt in each. */
+void kit_prepare(struct kit *k, const char *id);
+/* Moves money from one bank to the other, on connections of its own, and commits. */
+void kit_transfer(struct kit *k, tx_client *client);
 /* Number of receipts of this name in both banks together: 0 or 2 where all is well. */
 long long kit_receipts(struct kit *k, const char *receipt);
 /* All receipts of a bank, sorted, with blanks between them; owned by the caller. */
@@ -130,10 +141,11 @@ enum kit_mode {
     KIT_REFUSED,  /* remote; bank_b refuses to prepare; bank_a where bank_b is MariaDB */
     KIT_SINGLE,   /* one direct branch; bank_b's where that is MariaDB */
     KIT_LOGGED,   /* direct, TXN_DECISION_LOGGED */
-    KIT_SWAPPED,  /* direct, each enlisted under the name of the other */
-    KIT_CROWD,    /* direct, in several threads */
+    KIT_CROWD,    /* direct, in KIT_CROWD_THREADS threads */
     KIT_PARALLEL, /* as KIT_LOGGED, with parallel commit */
 };
+
+enum { KIT_CROWD_THREADS = 4 };
 
 /* Starts a client that makes `count` transfers. env: "ASSENT_CRASH=…" or NULL. */
 struct world_process *kit_start_transfers(struct kit *k, enum kit_mode mode, int count, const char *env);
@@ -186,6 +198,8 @@ void kit_load_end_mixed(struct kit *k);
 
 /* txadmin with these arguments ends with this code and says `part`, on either output. */
 void kit_assert_admin(struct kit *k, const char *const *args, int code, const char *part);
+/* The same, as soon as it is so. */
+void kit_await_admin(struct kit *k, const char *const *args, int code, const char *part);
 /* Makes another node of the group the leader, and returns when the group is whole. */
 void kit_make_leader(struct kit *k, unsigned id);
 /* Has a node removed, ends it, and empties its data directory. */

@@ -11,10 +11,10 @@
 #include "tests/lib/kit.h"
 #include "tests/lib/proxy.h"
 
-static const char *const mode_names[] = {"direct", "remote",  "mixed", "refused", "single",
-                                         "logged", "swapped", "crowd", "parallel"};
+static const char *const mode_names[] = {"direct", "remote", "mixed", "refused",
+                                         "single", "logged", "crowd", "parallel"};
 
-enum { ATTEMPTS = 200, CROWD = 4 };
+enum { ATTEMPTS = 200 };
 
 /* One thread's. */
 struct run {
@@ -111,7 +111,7 @@ static int work(struct run *r, txn *t, int bank, struct tx_error *e)
     int rc = TX_OK;
 
     if (!is_remote(r, bank))
-        rc = enlist(r, t, bank, names[r->mode == KIT_SWAPPED ? 1 - bank : bank], e);
+        rc = enlist(r, t, bank, names[bank], e);
     if (rc == TX_OK)
         rc = move(r, t, bank, e);
     if (rc == TX_OK && r->mode == KIT_REFUSED && bank == (r->mariadb == 0))
@@ -181,25 +181,25 @@ static void *transfers(void *arg)
 
 static void run_crowd(const struct run *r)
 {
-    struct run runs[CROWD];
-    pthread_t threads[CROWD];
+    struct run runs[KIT_CROWD_THREADS];
+    pthread_t threads[KIT_CROWD_THREADS];
 
-    for (int i = 0; i < CROWD; i++) {
+    for (int i = 0; i < KIT_CROWD_THREADS; i++) {
         runs[i] = *r;
         runs[i].row = i + 1;
-        runs[i].count = r->count / CROWD;
+        runs[i].count = r->count / KIT_CROWD_THREADS;
         pthread_create(&threads[i], NULL, transfers, &runs[i]);
     }
-    for (int i = 0; i < CROWD; i++)
+    for (int i = 0; i < KIT_CROWD_THREADS; i++)
         pthread_join(threads[i], NULL);
 }
 
 /* argv: name, mode, count, lifetime of a session in ms, conninfo of both banks, bank_b's being «mariadb» and
  * its port where it is that, and the port of the service, or 0. KIT_ANSWER_MS (environment): how long to wait
- * for coordinators. One that goes on all the time is patient with a busy machine. */
+ * for coordinators; KIT_ROW: its account [1]. One that goes on all the time is patient with a busy machine. */
 static int transfer_job(int argc, char **argv)
 {
-    const char *answer = getenv("KIT_ANSWER_MS");
+    const char *answer = getenv("KIT_ANSWER_MS"), *row = getenv("KIT_ROW");
     unsigned session_ms = argc == 7 ? (unsigned)atoi(argv[3]) : 0;
     unsigned patience = getenv("KIT_PAUSE_MS") != NULL ? 4 : 2;
     struct tx_client_options options = {.application_name = "kit",
@@ -210,7 +210,7 @@ static int transfer_job(int argc, char **argv)
     struct run r = {.mariadb = strncmp(argv[5], "mariadb ", 8) == 0 ? (unsigned)atoi(argv[5] + 8) : 0,
                     .conninfo = {argv[4], argv[5]},
                     .stock = (unsigned)atoi(argv[6]),
-                    .row = 1,
+                    .row = row != NULL ? atoi(row) : 1,
                     .count = atoi(argv[2])};
     struct tx_error e;
 

@@ -255,14 +255,18 @@ void world_sleep_ms(unsigned ms)
         ;
 }
 
+/* To look often costs the processor that others wait for, so the longer it takes, the longer the pauses. */
 bool world_wait(unsigned timeout_ms, bool (*holds)(void *arg), void *arg)
 {
-    uint64_t end = world_now_ms() + timeout_ms;
+    enum { SHORTEST_MS = 5, LONGEST_MS = 100 };
+    uint64_t start = world_now_ms(), now;
 
     while (!holds(arg)) {
-        if (world_now_ms() >= end)
+        uint64_t pause = ((now = world_now_ms()) - start) / 10;
+
+        if (now - start >= timeout_ms)
             return false;
-        world_sleep_ms(5);
+        world_sleep_ms(pause < SHORTEST_MS ? SHORTEST_MS : pause > LONGEST_MS ? LONGEST_MS : (unsigned)pause);
     }
     return true;
 }

@@ -38,6 +38,8 @@ struct world_options {
     /* What world_fail() calls; does not return. NULL: message and ends of all logs to standard error, exit 1.
      */
     void (*fail)(const char *message);
+    const char
+        *host; /* where the daemons listen, as they are told: "[::1]"; NULL: 127.0.0.1; not with network */
 };
 
 /* Makes the directory, ${TMPDIR:-/tmp}/assent-<name>-XXXXXX. */
@@ -68,6 +70,11 @@ bool world_wait(unsigned timeout_ms, bool (*holds)(void *arg), void *arg);
  */
 const char *world_identity(const struct world *w, const char *who, char out[WORLD_PATH_SIZE]);
 const char *world_keys(const struct world *w, char out[WORLD_PATH_SIZE]);
+/* A keys file as node `id` got it when it was made: with everybody but the nodes of higher numbers, which came
+ * later. Into `out`, which is returned. */
+const char *world_node_keys(struct world *w, unsigned id, char out[WORLD_PATH_SIZE]);
+/* One's public key into `text` (KEY_TEXT_SIZE bytes), which is returned. */
+const char *world_public_key(struct world *w, const char *who, char *text);
 /* A key pair that nobody knows yet, at <dir>/<who>.key; its public key into `text` (KEY_TEXT_SIZE bytes). */
 void world_identity_make(struct world *w, const char *who, char *text);
 /* How a channel of the test's own speaks, as one of these; NULL where the world is insecure. Belongs to the
@@ -128,6 +135,9 @@ struct world_process *world_node_new(struct world *w, unsigned id, bool listed, 
 const char *world_node_peer(const struct world *w, unsigned id);
 /* Starts it, begins a group with it, and returns when it is ready. */
 void world_node_begin(struct world *w, struct world_process *node, unsigned id);
+/* Starts it with an empty data directory and this backup, and returns when it is ready. It does not run before,
+ * and its next start is one as any other. */
+void world_node_restore(struct world *w, struct world_process *node, unsigned id, const char *file);
 /* Starts it, adds it to the group that is there, and returns when it is ready. */
 void world_node_add(struct world *w, struct world_process *node, unsigned id);
 /* The leader's number, where so many nodes are up and none of them is catching up; 0: not so. */
@@ -210,8 +220,12 @@ PGconn *world_server_connect(const struct world_server *s, const char *user);
  * scram-sha-256»; everybody else as ever. */
 void world_server_let_in(struct world_server *s, const char *line);
 bool world_server_logged(const struct world_server *s, const char *text); /* since its last start */
+/* Ends the sessions of a PostgreSQL server for which this holds in pg_stat_activity, and returns when they are
+ * gone.
+ */
+void world_server_end_sessions(struct world_server *s, const char *condition);
 
-/* `heir` is restarted where `dead`, which does not run, used to listen. */
+/* `heir` is started, or restarted, where `dead`, which does not run, used to listen. */
 void world_server_take_over(struct world_server *heir, struct world_server *dead);
 
 /* Certificates (world_tls.c): tls-<name>.crt and .key in the world's directory. */
@@ -230,9 +244,9 @@ const char *world_tls_file(const struct world *w, const char *name, const char *
 
 /* A copy of the data directory of `of`, which is stopped and started for it, as a server of its own. */
 struct world_server *world_server_copy(struct world *w, const char *name, struct world_server *of);
-/* A hot standby that streams from the primary. Made by pg_basebackup; or, `cold`, as a copy of the data
- * directory of the primary, which is stopped and started for it. `name` is also what synchronous_standby_names
- * calls it. */
+/* A hot standby that streams from the primary. Made by pg_basebackup; or, `cold`, and where the server comes
+ * without that program, as a copy of the data directory of the primary, which is stopped and started for it.
+ * `name` is also what synchronous_standby_names calls it. */
 struct world_server *world_standby_new(struct world *w, const char *name, struct world_server *primary,
                                        bool cold);
 /* Waits until it has replayed all that the primary has written. */
@@ -241,6 +255,32 @@ void world_standby_await(struct world_server *standby, struct world_server *prim
 void world_standby_cut(struct world_server *standby);
 /* It is the primary of a new timeline. */
 void world_standby_promote(struct world_server *standby);
+
+/* A file of SQL, by its path from the source's root, run by psql as these settings say. Variables:
+ * "name=value".
+ */
+struct world_output world_psql(struct world *w, const char *conninfo, const char *file,
+                               const char *const *variables);
+
+/* Poolers (world_pooler.c) */
+
+enum { WORLD_POOLER_PROCESSES = 2, WORLD_POOLER_MS = 10000 };
+
+/* PgBouncer before the database bank of a PostgreSQL server: one process, or several at one port. */
+struct world_pooler {
+    struct world_server *server;
+    const char *name;
+    unsigned port;
+    struct world_process *process[WORLD_POOLER_PROCESSES];
+};
+
+/* mode: "session", "transaction" or "statement". `name` is a string literal. */
+void world_pooler_open(struct world_pooler *p, struct world_server *server, const char *name, const char *mode,
+                       int processes);
+/* Another mode, while it runs. */
+void world_pooler_configure(struct world_pooler *p, const char *mode);
+void world_pooler_close(struct world_pooler *p);
+const char *world_pooler_conninfo(const struct world_pooler *p, const char *user, char out[WORLD_PATH_SIZE]);
 
 /* As superuser in bank, on a connection of its own. */
 void world_sql(struct world_server *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -258,7 +298,7 @@ bool world_wait_nothing_prepared(struct world *w, unsigned timeout_ms);
 
 /* Client programs (world_client.c) */
 
-/* A client is the running program itself, started anew as a process of its own (libtx is not fork-safe) and
+/* A client is the running program itself, started anew as a process of its own and
  * called to do one job. What it tells comes over a pipe. */
 struct world_job {
     const char *name;                  /* NULL ends the table */

@@ -22,7 +22,9 @@ static struct world_host *new_host(struct world *w)
 
 static void new_address(struct world *w, const struct world_host *h, char out[WORLD_NAME_SIZE])
 {
-    snprintf(out, WORLD_NAME_SIZE, "tcp://%.40s:%u", h != NULL ? h->address : w->address, world_port(w));
+    const char *host = h != NULL ? h->address : w->options.host != NULL ? w->options.host : w->address;
+
+    snprintf(out, WORLD_NAME_SIZE, "tcp://%.40s:%u", host, world_port(w));
 }
 
 static struct world_process *make_on(struct world_host *h, struct world *w, const char *name,
@@ -245,6 +247,21 @@ static void join(struct world *w, struct world_process *node, const char *const 
 void world_node_begin(struct world *w, struct world_process *node, unsigned id)
 {
     join(w, node, WORLD_ARGS("node", "init", "--coordinators", world_node_address(w, id)));
+}
+
+void world_node_restore(struct world *w, struct world_process *node, unsigned id, const char *file)
+{
+    size_t n = 0;
+
+    world_node_wipe(w, id);
+    while (node->argv[n] != NULL)
+        n++;
+    if (n + 2 > WORLD_ARG_LIMIT)
+        world_fail(w, "more than %d arguments", WORLD_ARG_LIMIT);
+    node->argv[n] = "--restore";
+    node->argv[n + 1] = (char *)file;
+    world_process_start_ready(node, NULL);
+    node->argv[n] = node->argv[n + 1] = NULL;
 }
 
 void world_node_add(struct world *w, struct world_process *node, unsigned id)

@@ -42,7 +42,8 @@ void world_client_tell(const char *format, ...)
 struct world_process *world_client_start(struct world *w, const char *name, const char *env,
                                          const char *const *args)
 {
-    struct world_process *p = world_process_make(w, name, WORLD_ARGS(WORLD_SELF, client_flag), args);
+    const char *program = w->client[0] != 0 ? w->client : WORLD_SELF;
+    struct world_process *p = world_process_make(w, name, WORLD_ARGS(program, client_flag), args);
 
     p->has_pipe = true;
     p->host = w->client_host;

@@ -85,8 +85,10 @@ struct world {
     pid_t owner; /* the process whose world it is; not a forked copy */
     char dir[WORLD_PATH_SIZE];
     char build[WORLD_PATH_SIZE];
-    char pg_bin[WORLD_PATH_SIZE]; /* of PostgreSQL; "" until its first server */
-    uid_t server_uid;             /* 0: the user's own */
+    char client[WORLD_PATH_SIZE];     /* the program that clients are; "": the running one */
+    char pg_bin[WORLD_PATH_SIZE];     /* of PostgreSQL's servers; "" until the first one */
+    char pg_clients[WORLD_PATH_SIZE]; /* of its other programs */
+    uid_t server_uid;                 /* 0: the user's own */
     gid_t server_gid;
     int ports; /* keeps the block of ports */
     unsigned next_port, ports_end;
@@ -124,6 +126,8 @@ void world_exec(const struct world *w, char *const *argv);
 void world_server_give(struct world *w, const char *path);
 /* An empty directory of the servers' user. */
 void world_server_directory(struct world *w, const char *path);
+/* The data directory that every server of this engine begins with, with users, database and accounts. */
+void world_template(struct world *w, const struct world_engine *engine, char path[WORLD_PATH_SIZE]);
 /* A server without data, which its process finds in s->data when it is started. */
 struct world_server *world_server_make(struct world *w, const char *name,
                                        const struct world_server_options *options);

@@ -88,6 +88,37 @@ static void make_everybody(struct world *w)
     fclose(f);
 }
 
+const char *world_node_keys(struct world *w, unsigned id, char out[WORLD_PATH_SIZE])
+{
+    char all[WORLD_PATH_SIZE], line[1024];
+    FILE *from = fopen(world_keys(w, all), "r"), *to;
+    unsigned other;
+
+    snprintf(out, WORLD_PATH_SIZE, "%.*s.%u", WORLD_PATH_SIZE - 16, all, id);
+    to = fopen(out, "w");
+    if (from == NULL || to == NULL)
+        world_fail(w, "cannot copy %s to %s", all, out);
+    while (fgets(line, sizeof line, from) != NULL) {
+        if (sscanf(line, "node_%u ", &other) != 1 || other <= id)
+            fputs(line, to);
+    }
+    fclose(from);
+    fclose(to);
+    return out;
+}
+
+const char *world_public_key(struct world *w, const char *who, char *text)
+{
+    char path[WORLD_PATH_SIZE];
+    struct identity i;
+    struct tx_error e;
+
+    if (identity_load(&i, world_identity(w, who, path), &e) != TX_OK)
+        world_fail(w, "%s", e.msg);
+    key_format(i.public_key, text);
+    return text;
+}
+
 /* The program's own environment and its child's. */
 static void be(const struct world *w, const char *who)
 {

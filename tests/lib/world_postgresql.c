@@ -15,21 +15,17 @@ enum { START_MS = 60000, CHILD_LIMIT = 512 };
 
 /* Installation and data directory */
 
-static bool take_bin(struct world *w, const char *dir)
+static bool has_initdb(const char *dir)
 {
     char path[WORLD_PATH_SIZE + 16];
 
     snprintf(path, sizeof path, "%s/initdb", dir);
-    if (access(path, X_OK) != 0)
-        return false;
-    snprintf(w->pg_bin, sizeof w->pg_bin, "%s", dir);
-    return true;
+    return access(path, X_OK) == 0;
 }
 
 /* Debian keeps the servers' programs out of PATH, one directory a version; elsewhere pg_config knows. */
-static void find_postgresql(struct world *w)
+static void find_installed(struct world *w)
 {
-    char line[WORLD_PATH_SIZE] = "";
     int newest = 0;
     glob_t found;
     FILE *f;
@@ -38,18 +34,32 @@ static void find_postgresql(struct world *w)
         for (size_t i = 0; i < found.gl_pathc; i++) {
             int version = atoi(found.gl_pathv[i] + strlen("/usr/lib/postgresql/"));
 
-            if (version > newest && take_bin(w, found.gl_pathv[i]))
-                newest = version;
+            if (version <= newest || !has_initdb(found.gl_pathv[i]))
+                continue;
+            snprintf(w->pg_clients, sizeof w->pg_clients, "%s", found.gl_pathv[i]);
+            newest = version;
         }
         globfree(&found);
     }
     if (newest == 0 && (f = popen("pg_config --bindir", "r")) != NULL) {
-        if (fgets(line, sizeof line, f) != NULL)
-            line[strcspn(line, "\n")] = 0;
+        if (fgets(w->pg_clients, sizeof w->pg_clients, f) != NULL)
+            w->pg_clients[strcspn(w->pg_clients, "\n")] = 0;
         pclose(f);
     }
-    if (newest == 0 && !take_bin(w, line))
-        world_fail(w, "no PostgreSQL server is installed (no initdb found)");
+}
+
+/* The servers may be others than the installed ones; psql is always that. */
+static void find_postgresql(struct world *w)
+{
+    const char *servers = getenv("ASSENT_POSTGRESQL");
+
+    find_installed(w);
+    if (servers == NULL || *servers == '\0')
+        servers = w->pg_clients;
+    if (!has_initdb(servers))
+        world_fail(w, "no PostgreSQL server is installed (no initdb found%s%s)", *servers != '\0' ? " in " : "",
+                   servers);
+    snprintf(w->pg_bin, sizeof w->pg_bin, "%s", servers);
 }
 
 /* initdb trusts those who come from the loopback address. */
@@ -71,14 +81,20 @@ static void make_data(struct world *w, const char *path)
 
     world_server_directory(w, path);
     snprintf(initdb, sizeof initdb, "%s/initdb", w->pg_bin);
-    p = world_process_new(w, "initdb",
-                          WORLD_ARGS(initdb, "-D", path, "-N", "-A", "trust", "-U", "postgres", "-E", "UTF8",
-                                     "--locale=C", "--no-instructions"));
+    p = world_process_new(
+        w, "initdb",
+        WORLD_ARGS(initdb, "-D", path, "-N", "-A", "trust", "-U", "postgres", "-E", "UTF8", "--locale=C"));
     p->as_server_user = true;
     world_process_start(p, NULL);
     if (world_process_wait(p, START_MS) != 0)
         world_fail(w, "initdb failed, see %s", p->log);
     allow_hosts(w, path);
+}
+
+static void renew(struct world *w, const char *data)
+{
+    world_identity_renew(w, data);
+    allow_hosts(w, data);
 }
 
 /* Processes */
@@ -247,21 +263,36 @@ static long long prepared(struct world_server *s)
     return n;
 }
 
+struct world_output world_psql(struct world *w, const char *conninfo, const char *file,
+                               const char *const *variables)
+{
+    const char *argv[WORLD_ARG_LIMIT + 1] = {"/usr/bin/env", "psql", "-X", "-q", "-d", conninfo};
+    char path[2 * WORLD_PATH_SIZE];
+    size_t n = 6;
+
+    for (; *variables != NULL && n + 4 < WORLD_ARG_LIMIT; variables++) {
+        argv[n++] = "-v";
+        argv[n++] = *variables;
+    }
+    snprintf(path, sizeof path, "%s/../../%s", w->build, file);
+    argv[n++] = "-f";
+    argv[n] = path;
+    return world_run(w, argv);
+}
+
 /* What a user does: his role and database by hand, the agent's role by the script that we give him. */
 static void set_up(struct world_server *s)
 {
-    char psql[WORLD_PATH_SIZE + 16], script[WORLD_PATH_SIZE + 64], text[WORLD_PATH_SIZE];
+    char text[WORLD_PATH_SIZE];
     struct world_output o;
 
     free(ask_in(s, "postgres", "postgres", "CREATE ROLE app LOGIN"));
     free(ask_in(s, "postgres", "postgres", "CREATE DATABASE bank OWNER app"));
     free(ask_in(s, "bank", "app", "CREATE TABLE accounts (id int PRIMARY KEY, balance bigint NOT NULL)"));
-    snprintf(psql, sizeof psql, "%s/psql", s->world->pg_bin);
-    snprintf(script, sizeof script, "%s/../../sql/setup-postgresql.sql", s->world->build);
     conninfo(s, "postgres", text);
-    o = world_run(s->world, WORLD_ARGS(psql, "-X", "-q", "-v", "applications=app", "-f", script, "-d", text));
+    o = world_psql(s->world, text, "sql/setup-postgresql.sql", WORLD_ARGS("applications=app"));
     if (o.code != 0)
-        world_fail(s->world, "%s: %s", script, o.error);
+        world_fail(s->world, "%s: the set-up failed: %s", s->name, o.error);
     world_output_release(&o);
 }
 
@@ -269,7 +300,7 @@ const struct world_engine world_postgresql = {
     .kind = "postgresql",
     .stop_signal = SIGINT,
     .make_data = make_data,
-    .renew = world_identity_renew,
+    .renew = renew,
     .define_process = define_process,
     .set_up = set_up,
     .accepts = accepts,

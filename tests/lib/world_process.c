@@ -30,10 +30,22 @@ static size_t append_args(struct world *w, char **out, size_t n, const char *con
     return n;
 }
 
+/* A daemon without --config reads the settings of the one that is installed on this machine. A test's own
+ * --config comes later, and counts. */
+static size_t append_program(struct world *w, char **out, const char *program)
+{
+    const char *slash = strrchr(program, '/'), *name = slash != NULL ? slash + 1 : program;
+    bool is_daemon = strcmp(name, "txcoordd") == 0 || strcmp(name, "txagentd") == 0;
+
+    return append_args(w, out, 0,
+                       is_daemon ? WORLD_ARGS(program, "--config", "/dev/null") : WORLD_ARGS(program));
+}
+
 struct world_process *world_process_make(struct world *w, const char *name, const char *const *argv,
                                          const char *const *more)
 {
     struct world_process *p = calloc(1, sizeof *p);
+    size_t n;
 
     assert(p != NULL);
     if (w->n_processes == WORLD_PROCESS_LIMIT)
@@ -44,7 +56,8 @@ struct world_process *world_process_make(struct world *w, const char *name, cons
     p->end_signal = SIGKILL;
     snprintf(p->name, sizeof p->name, "%s", name);
     snprintf(p->log, sizeof p->log, "%.*s/%s.log", WORLD_PATH_SIZE - WORLD_NAME_SIZE - 8, w->dir, p->name);
-    append_args(w, p->argv, append_args(w, p->argv, 0, argv), more);
+    n = append_program(w, p->argv, argv[0]);
+    append_args(w, p->argv, append_args(w, p->argv, n, argv + 1), more);
     return p;
 }
 
@@ -72,6 +85,8 @@ static void become_child(const struct world_process *p, const char *env, int log
     int null = open("/dev/null", O_RDONLY);
     sigset_t none;
 
+    signal(SIGTERM, SIG_DFL); /* not the test's own handler, which would take the child's signal */
+    signal(SIGINT, SIG_DFL);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
     setsid();
@@ -113,6 +128,7 @@ void world_process_start(struct world_process *p, const char *env)
 {
     int fds[2] = {-1, -1}, log;
     pid_t self = getpid();
+    sigset_t all, before;
 
     if (world_process_running(p))
         world_fail(p->world, "%s is running already", p->name);
@@ -129,11 +145,14 @@ void world_process_start(struct world_process *p, const char *env)
     if (p->watch != NULL)
         world_watch_prepare(p->watch);
     fflush(NULL);
+    sigfillset(&all);
+    sigprocmask(SIG_SETMASK, &all, &before);
     p->pid = fork();
-    if (p->pid < 0)
-        world_fail(p->world, "fork: %s", strerror(errno));
     if (p->pid == 0)
         become_child(p, env, log, p->has_pipe ? fds[1] : log, self);
+    sigprocmask(SIG_SETMASK, &before, NULL);
+    if (p->pid < 0)
+        world_fail(p->world, "fork: %s", strerror(errno));
     if (p->watch != NULL)
         world_watch_begin(p->watch);
     close(log);

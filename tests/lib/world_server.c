@@ -46,16 +46,14 @@ void world_server_directory(struct world *w, const char *path)
     world_server_give(w, path);
 }
 
-/* A copy of what every server of this world and engine begins with. */
+/* A copy of what every server of this engine begins with. */
 static void make_data(struct world_server *s)
 {
     struct world *w = s->world;
-    char path[WORLD_PATH_SIZE + 16];
+    char path[WORLD_PATH_SIZE];
     struct world_output o;
 
-    snprintf(path, sizeof path, "%s/template.%s", w->dir, s->engine->kind);
-    if (access(path, F_OK) != 0)
-        s->engine->make_data(w, path);
+    world_template(w, s->engine, path);
     o = world_run(w, WORLD_ARGS("/bin/cp", "-a", path, s->data));
     if (o.code != 0)
         world_fail(w, "cp: %s", o.error);
@@ -77,6 +75,7 @@ struct world_server *world_server_make(struct world *w, const char *name,
         world_fail(w, "more than %d servers", WORLD_SERVER_LIMIT);
     if (options == NULL)
         options = &defaults;
+    find_user(w);
     s->world = w;
     s->engine = options->mariadb ? &world_mariadb : &world_postgresql;
     snprintf(s->name, sizeof s->name, "%s", name);
@@ -94,7 +93,6 @@ struct world_server *world_server_new(struct world *w, const char *name,
 
     make_data(s);
     world_server_start(s);
-    s->engine->set_up(s);
     return s;
 }
 
@@ -125,6 +123,30 @@ void world_server_release(struct world_server *s)
 {
     s->engine->end(s);
     free(s);
+}
+
+struct ended {
+    struct world_server *server;
+    char *pids;
+};
+
+static bool are_gone(void *arg)
+{
+    struct ended *e = arg;
+
+    return world_sql_number(e->server, "SELECT count(*) FROM pg_stat_activity WHERE pid IN (%s)", e->pids) == 0;
+}
+
+void world_server_end_sessions(struct world_server *s, const char *condition)
+{
+    struct ended e = {s, world_sql_text(s,
+                                        "SELECT coalesce(string_agg(CASE WHEN pg_terminate_backend(pid) THEN"
+                                        " pid::text END, ','), '0') FROM pg_stat_activity WHERE %s",
+                                        condition)};
+
+    if (!world_wait(START_MS, are_gone, &e))
+        world_fail(s->world, "%s: sessions do not end: %s", s->name, e.pids);
+    free(e.pids);
 }
 
 /* Asking it */
@@ -172,7 +194,8 @@ void world_server_let_in(struct world_server *s, const char *line)
 {
     world_sql(s,
               "DO $$ BEGIN EXECUTE format('COPY (VALUES (''%s''), (''host all assent_agent all reject''),"
-              " (''host all all all trust'')) TO %%L', current_setting('hba_file')); END $$",
+              " (''host all all all trust''), (''host replication all all trust'')) TO %%L',"
+              " current_setting('hba_file')); END $$",
               line);
     world_sql(s, "SELECT pg_reload_conf()");
 }

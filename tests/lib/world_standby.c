@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tests/lib/world_impl.h"
 
@@ -59,15 +60,19 @@ static void copy_cold(struct world_server *s, struct world_server *primary, cons
     append(s, "standby.signal", "");
 }
 
-static void copy_hot(struct world_server *s, const char *conninfo)
+/* False: there is no program for it. */
+static bool copy_hot(struct world_server *s, const char *conninfo)
 {
     char program[WORLD_PATH_SIZE + 16], name[2 * WORLD_NAME_SIZE];
 
-    world_server_directory(s->world, s->data);
     snprintf(program, sizeof program, "%s/pg_basebackup", s->world->pg_bin);
+    if (access(program, X_OK) != 0)
+        return false;
+    world_server_directory(s->world, s->data);
     snprintf(name, sizeof name, "%s-basebackup", s->name);
     run_as_server(s->world, name,
                   WORLD_ARGS(program, "-R", "-c", "fast", "-X", "stream", "-D", s->data, "-d", conninfo));
+    return true;
 }
 
 struct world_server *world_standby_new(struct world *w, const char *name, struct world_server *primary,
@@ -78,10 +83,8 @@ struct world_server *world_standby_new(struct world *w, const char *name, struct
 
     snprintf(conninfo, sizeof conninfo, "host=127.0.0.1 port=%u user=postgres application_name=%s",
              primary->port, name);
-    if (cold)
+    if (cold || !copy_hot(s, conninfo))
         copy_cold(s, primary, conninfo);
-    else
-        copy_hot(s, conninfo);
     world_server_start(s);
     world_standby_await(s, primary);
     return s;
@@ -132,7 +135,8 @@ void world_server_take_over(struct world_server *heir, struct world_server *dead
 {
     char **arg = heir->process->argv, port[32];
 
-    world_server_stop(heir);
+    if (world_process_running(heir->process))
+        world_server_stop(heir);
     while (*arg != NULL && strncmp(*arg, "port=", 5) != 0)
         arg++;
     if (*arg == NULL)

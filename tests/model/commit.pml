@@ -6,6 +6,7 @@
  *   -DPARALLEL    parallel commit: stage while preparing
  *   -DSTALE       a node that lags behind answers, too: a follower, or a leader that does not know it was deposed
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
+ *   -DRESTORED    the log is lost once, and the group begins anew from a backup that is older than the decision
  *   -DLIVE        for liveness: what was told is lost with the process that heard it, until crashes stop
  *   -DFORGETFUL_CLIENT  in doubt it has no memory to go on asking with: then only timeouts settle its branches
  *   -DBREAK_x     breaks rule x, with -DBROKEN
@@ -51,6 +52,13 @@ bool stale_acknowledged;
 bool stale_known = true;
 #endif
 bool heuristic; /* of a branch; the record then waits for an operator */
+#ifdef RESTORED
+bool restored;
+bool asked_lost;  /* the client had asked the lost group: it may have decided */
+bool began_later; /* than the restore; the databases prove it (coordinator/leader/flights/moments.c) */
+#else
+#define restored false
+#endif
 #ifdef BY_HAND
 bool named[N]; /* the record of an ABORT names the branch, with its vote's proof */
 bool by_scan;  /* an ABORT was proposed that names what scans had found, and no more */
@@ -100,7 +108,7 @@ bool calm; /* no more crashes */
 #define stands(l) (l##_record != NONE)
 #define STAGED_OUTCOME(l) OPEN
 #endif
-#define standing(l) (stands(l) -> l##_record : (presumed(l) -> ABORT : OPEN))
+#define standing(l) (stands(l) -> l##_record : (restored -> FORGOTTEN : (presumed(l) -> ABORT : OPEN)))
 
 #ifdef BREAK_FORGOTTEN_IS_ABORT
 #define NOT_KNOWN ABORT
@@ -113,7 +121,7 @@ bool calm; /* no more crashes */
 #define NOT_YET OPEN
 #endif
 #define without_record(l) \
-    ((!l##_known || l##_acknowledged) -> NOT_KNOWN : (l##_session == OPEN -> NOT_YET : ABORT))
+    ((restored || !l##_known || l##_acknowledged) -> NOT_KNOWN : (l##_session == OPEN -> NOT_YET : ABORT))
 #define outcome(l) (l##_record == STAGED -> STAGED_OUTCOME(l) : (l##_record != NONE -> l##_record : without_record(l)))
 
 /* Properties 1 and 2, after every change of a branch or of what was told. */
@@ -346,6 +354,15 @@ end:
     :: d_step { SOME(SEEN) && flight == NONE && standing(log) == OPEN ->
             flight = DECIDING; BY_SCAN; propose_timeout = true }
 #endif
+#ifdef RESTORED
+    /* found.c, abort_later(): nobody can have asked the lost group to commit it. */
+#ifdef BREAK_LOST_IS_ABORTED
+    :: d_step { restored && SOME(SEEN) && flight == NONE && log_record == NONE ->
+#else
+    :: d_step { restored && began_later && SOME(SEEN) && flight == NONE && log_record == NONE ->
+#endif
+            flight = DECIDING; BY_SCAN; propose_abort = true }
+#endif
     /* flights_adopt() */
 #ifndef BREAK_NO_ADOPTION
     :: d_step { flight == NONE && (log_record == COMMIT || log_record == ABORT) && !log_ended -> flight = RESOLVING }
@@ -490,7 +507,7 @@ end:
             roll_back(i); reported[i] = true; FORGET(i) }
     :: d_step { do_rollback[i] && db[i] != PREPARED && db[i] != ACTIVE && (!reported[i] || seen[i]) ->
             /* A commit of which the record has gone may be found to be over (reports.c, was_forgotten()). */
-            PRESUMABLY(db[i] != COMMITTED || by_hand || !log_known || log_acknowledged);
+            PRESUMABLY(db[i] != COMMITTED || by_hand || restored || !log_known || log_acknowledged);
 #ifndef BREAK_NOT_FOUND_IS_ROLLED_BACK
             if
             :: db[i] == COMMITTED -> note_heuristic()
@@ -594,6 +611,14 @@ end:
 #ifdef BREAK_ANSWER_BEFORE_LOG
     :: d_step { client == ASKING && propose_commit -> client = CARRYING_OUT; tell(COMMIT) }
 #endif
+#ifdef RESTORED
+    /* finish_was_taken(): the restored group does not know the session, and has taken nothing. */
+#ifdef BREAK_REFUSED_IS_ABORT
+    :: d_step { client == ASKING && restored -> client = ROLLING_BACK; tell(ABORT) }
+#else
+    :: d_step { client == ASKING && restored && !asked_lost -> client = ROLLING_BACK; tell(ABORT) }
+#endif
+#endif
 #ifdef BREAK_CLIENT_GIVES_UP
     :: d_step { client == ASKING -> client = ROLLING_BACK; tell(ABORT) }
 #endif
@@ -691,6 +716,33 @@ end:
     od
 }
 
+#ifdef RESTORED
+#define IS_NEW(i) (db[i] == PREPARING || db[i] == ACTIVE)
+
+/* What agents were told stays with them, and what was on its way to the lost group is refused. */
+active proctype Restore()
+{
+end:
+    d_step {
+        !calm ->
+        restored = true;
+        began_later = client == VOTING && log_record == NONE && ALL(IS_NEW);
+        asked_lost = ask_commit || ask_abort || log_record != NONE;
+        ask_commit = false; ask_abort = false;
+        propose_commit = false; propose_abort = false; propose_end = false;
+        log_record = NONE; log_ended = false; log_acknowledged = false;
+        log_session = EXPIRED;
+        flight = NONE;
+        asked_votes = false
+    }
+}
+
+/* What began before is an operator's. */
+#define OPERATORS (restored && !began_later)
+#else
+#define OPERATORS false
+#endif
+
 #define IS_SETTLED(i) (db[i] == COMMITTED || db[i] == ROLLED_BACK)
 
 #ifdef LIVE
@@ -713,7 +765,7 @@ ltl forgotten { <> (client == IN_DOUBT || [] (log_record == NONE)) }
 active proctype Stuck()
 {
 end:
-    timeout -> assert(ALL(IS_SETTLED))
+    timeout -> assert(ALL(IS_SETTLED) || OPERATORS)
 }
 #endif
 

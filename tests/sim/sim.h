@@ -111,7 +111,8 @@ enum sabotage {
     X(late_double)       \
     X(staged)            \
     X(spared)            \
-    X(inspected)
+    X(inspected)         \
+    X(taken)
 
 enum fault {
 #define FAULT_ENUM(name) FAULT_##name,

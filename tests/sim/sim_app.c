@@ -42,6 +42,8 @@ struct direct {
     struct server_request *request;
     struct txn_branch *branch;
     bool over, lost;
+    bool doubtful; /* the application has ended it, or may have */
+    int ended;     /* what that came to: TX_OK: it is held; TX_EROLLBACK, TX_EHEURISTIC, TX_EHAZARD */
 };
 
 static void direct_answered(struct server_request *r)
@@ -86,7 +88,9 @@ static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     (void)deadline_ms;
     if (d->request != NULL)
         d->request->arg = NULL; /* a statement that was not answered in time may be yet */
-    d->over = false;
+    d->over = op == OP_LOOK;
+    if (d->over)
+        return;
     d->request = server_ask(d->work->server, ops[op], d->work, d->work->gid, b->proof);
     d->request->done = direct_answered;
     d->request->arg = d;
@@ -128,6 +132,12 @@ static bool direct_step(struct txn_branch *b)
 
     if (!d->over)
         return false;
+    if (b->op == OP_LOOK) {
+        b->answer = d->ended == TX_OK ? ANSWER_YES : ANSWER_NO;
+        if (d->ended != TX_OK)
+            err_set(&b->cause, d->ended, "%s: ended by the application", b->resource);
+        return true;
+    }
     b->answer = direct_answer(b, d->request);
     if (b->answer == ANSWER_NO || b->answer == ANSWER_LOST)
         err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, b->answer == ANSWER_NO ? "refused" : "lost");
@@ -175,14 +185,59 @@ static const char *direct_session(struct txn_branch *b)
     return d->connection->known ? d->work->backend->text : "";
 }
 
-static const struct branch_driver direct_driver = {direct_ready,   direct_start,   direct_step, direct_wants,
-                                                   direct_abandon, direct_release, NULL,        direct_session};
+static bool direct_holds(struct txn_branch *b)
+{
+    return !((struct direct *)b->link)->doubtful;
+}
+
+static const struct branch_driver direct_driver = {
+    .ready = direct_ready,
+    .start = direct_start,
+    .step = direct_step,
+    .wants = direct_wants,
+    .abandon = direct_abandon,
+    .release = direct_release,
+    .session = direct_session,
+    .holds = direct_holds,
+};
+
+/* Sends it on the connection, and waits for the answer; false: none came. */
+static bool direct_send(struct direct *d, enum server_op op, const char *statement)
+{
+    struct server_request *r = server_ask(d->work->server, op, d->work, statement, NULL);
+
+    r->done = direct_answered;
+    r->arg = d;
+    d->request = r;
+    d->over = false;
+    server_send(r);
+    for (uint64_t end = sim_now_us + 3000000; !d->over && sim_now_us < end;)
+        fiber_wait(end);
+    return d->over;
+}
+
+/* The application commits the branch or rolls it back by itself; or it only looks as if it had. */
+static void direct_take(struct direct *d)
+{
+    bool commits = sim_chance(5000);
+
+    d->doubtful = true;
+    if (sim_chance(2000))
+        return;
+    sim_count(FAULT_taken);
+    d->work->taken = true;
+    if (!direct_send(d, commits ? SERVER_ONE_PHASE : SERVER_ABANDON, NULL) || d->request->outcome == RM_UNKNOWN)
+        d->ended = TX_EHAZARD;
+    else
+        d->ended = commits && d->request->outcome == RM_DONE ? TX_EHEURISTIC : TX_EROLLBACK;
+    if (d->ended == TX_EHAZARD)
+        direct_lose(d);
+}
 
 /* Statements on a connection of the application's. */
 static bool direct_enlist(struct worker *w, struct txn *t, unsigned server, bool writes)
 {
     struct direct *d = calloc(1, sizeof *d);
-    struct server_request *r;
     struct txn_branch *b;
     struct tx_error e;
 
@@ -194,14 +249,7 @@ static bool direct_enlist(struct worker *w, struct txn *t, unsigned server, bool
     if (d->connection->backend == NULL)
         d->connection->backend = server_connect(server);
     d->work = server_begin(server, d->connection->backend, &t->id, b->number);
-    r = server_ask(server, SERVER_WORK, d->work, writes ? "write" : "read", NULL);
-    r->done = direct_answered;
-    r->arg = d;
-    d->request = r;
-    server_send(r);
-    for (uint64_t end = sim_now_us + 3000000; !d->over && sim_now_us < end;)
-        fiber_wait(end);
-    if (!d->over || r->outcome != RM_DONE)
+    if (!direct_send(d, SERVER_WORK, writes ? "write" : "read") || d->request->outcome != RM_DONE)
         direct_lose(d);
     if (d->lost)
         txn_poison(b, &(struct tx_error){TX_ESTATEMENT, "the statement failed"});
@@ -281,6 +329,28 @@ static void tell_result(struct app *a, struct txn *t, int code, const char *what
     check_told(&t->id, code);
 }
 
+/* By chance the application ends a branch by itself. What it must be told then; TX_OK: nothing of it. */
+static int take_a_branch(struct txn *t)
+{
+    const struct txn_branch *b = t->branches[sim_random(t->n_branches)];
+
+    if (b->driver != &direct_driver || world_calm() || !sim_chance(200))
+        return TX_OK;
+    direct_take(b->link);
+    return ((struct direct *)b->link)->ended;
+}
+
+/* The part that was taken is the application's business; the others are rolled back. */
+static int end_taken(struct txn *t, int want, struct tx_error *e)
+{
+    bool commits = sim_chance(7000);
+    int rc = commits ? txn_commit(t, TXN_COMPLETED, e) : txn_rollback(t, e);
+
+    if (rc != (commits || want != TX_EROLLBACK ? want : TX_OK))
+        sim_fail("truth: a branch was ended by the application, and it was told «%s»", tx_strerror(rc));
+    return TX_EROLLBACK;
+}
+
 static void one_transaction(struct worker *w)
 {
     bool direct = sim_chance(4000), logged = sim_chance(1500);
@@ -288,7 +358,8 @@ static void one_transaction(struct worker *w)
     struct app *a = w->app;
     struct tx_error e = {0};
     struct txn *t;
-    int rc;
+    int rc, taken = TX_OK;
+    bool good;
 
     if (txn_begin(a->client, &t, &e) != TX_OK) {
         fiber_sleep(50000);
@@ -300,7 +371,12 @@ static void one_transaction(struct worker *w)
              (unsigned long long)t->id.sequence);
     if (logged)
         (void)txn_id(t);
-    if (!do_work(w, t, &m) && sim_chance(7000)) {
+    good = do_work(w, t, &m);
+    if (good)
+        taken = take_a_branch(t);
+    if (taken != TX_OK) {
+        tell_result(a, t, end_taken(t, taken, &e), "ended by the application", &e);
+    } else if (!good && sim_chance(7000)) {
         rc = txn_rollback(t, &e);
         tell_result(a, t, rc == TX_OK ? TX_EROLLBACK : rc, "rollback", &e);
     } else {

@@ -138,6 +138,8 @@ void check_work(const struct work_item *w)
 
     assert(w->number < BRANCHES);
     t->id = w->id;
+    if (w->taken)
+        return; /* it is its application's business; the others must be rolled back */
     b->work = w;
     b->named = b->named && w->state != WORK_PREPARED;
     b->wrote = b->wrote || (w->wrote && w->state != WORK_ROLLED_BACK);

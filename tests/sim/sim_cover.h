@@ -1,4 +1,5 @@
-/* sim_cover: rows of coordinator/leader/base/commit.c's table that a run has come through; sim_cover_judge.h says more. */
+/* sim_cover: rows of coordinator/leader/base/commit.c's table that a run has come through; sim_cover_judge.h
+ * says more. */
 #ifndef ASSENT_SIM_COVER_H
 #define ASSENT_SIM_COVER_H
 

@@ -28,10 +28,10 @@ static const struct cover_never never[] = {
     {"LEAVING", "FINISH_ONE_PHASE", NULL, "a commit that comes as the agent gives the application up", true},
 };
 
-const struct branch_rule *__real_branch_on(enum branch_state state, enum branch_event event);
-const struct branch_rule *__wrap_branch_on(enum branch_state state, enum branch_event event);
+const struct branch_rule *__real_branch_on(enum agent_branch_state state, enum branch_event event);
+const struct branch_rule *__wrap_branch_on(enum agent_branch_state state, enum branch_event event);
 
-const struct branch_rule *__wrap_branch_on(enum branch_state state, enum branch_event event)
+const struct branch_rule *__wrap_branch_on(enum agent_branch_state state, enum branch_event event)
 {
     const struct branch_rule *rule = __real_branch_on(state, event);
     size_t n;

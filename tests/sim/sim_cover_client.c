@@ -14,7 +14,8 @@ enum {
 };
 
 /* The table's rows: what each operation may be answered. */
-static const unsigned answers[OPS] = {[OP_ASK] = YES | READ_ONLY | NO | LOST,
+static const unsigned answers[OPS] = {[OP_LOOK] = YES | NO,
+                                      [OP_ASK] = YES | READ_ONLY | NO | LOST,
                                       [OP_COMMIT_READ_ONLY] = YES | NO | LOST,
                                       [OP_PREPARE] = YES | NO | LOST,
                                       [OP_COMMIT] = YES | NO | LOST,

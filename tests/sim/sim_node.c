@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/base/driver.h"
 #include "coordinator/group/group.h"
+#include "coordinator/leader/base/driver.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "tests/sim/sim_check.h"
@@ -112,7 +112,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
              term, leader_id);
     if (n->leading)
         check_leader(term, places[n->proc->number].id);
-    driver_role(n->driver, uv_now(&n->loop), n->leading, leader_id);
+    driver_role(n->driver, uv_now(&n->loop), server_wall_ms(), n->leading, leader_id);
 }
 
 /* It may stop for its disk, and for nothing else. */

@@ -24,8 +24,8 @@ int __real_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
                        struct wal_log *log, struct tx_error *e);
 int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
                        struct wal_log *log, struct tx_error *e);
-bool __real_branches_knew(const struct branches *t, const struct held *h, uint64_t mark);
-bool __wrap_branches_knew(const struct branches *t, const struct held *h, uint64_t mark);
+bool __real_branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark);
+bool __wrap_branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark);
 
 /* the ledger */
 
@@ -174,12 +174,12 @@ unsigned __wrap_commit_vote(struct commit *c, struct commit_branch *b, enum comm
     enum commit_state before = c->state;
     unsigned actions;
 
-    for (size_t i = 0; i < c->n && sim_options.sabotage == guilty && vote == BRANCH_PREPARED; i++) {
-        if (&c->branches[i] != b && c->branches[i].state == BRANCH_PREPARING)
-            c->branches[i].state = BRANCH_PREPARED;
+    for (size_t i = 0; i < c->n && sim_options.sabotage == guilty && vote == BRANCH_VOTED_YES; i++) {
+        if (&c->branches[i] != b && c->branches[i].state == BRANCH_VOTING)
+            c->branches[i].state = BRANCH_VOTED_YES;
     }
     actions = __real_commit_vote(c, b, vote, proof);
-    cover_commit(before, vote == BRANCH_REFUSED ? COMMIT_REFUSED : COMMIT_VOTED, c);
+    cover_commit(before, vote == BRANCH_VOTED_NO ? COMMIT_REFUSED : COMMIT_VOTED, c);
     return actions;
 }
 
@@ -212,7 +212,7 @@ int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
 
 /* the agent */
 
-bool __wrap_branches_knew(const struct branches *t, const struct held *h, uint64_t mark)
+bool __wrap_branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark)
 {
     return __real_branches_knew(t, h, mark) || sim_options.sabotage == SABOTAGE_DOUBLE_PREPARED;
 }

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "libtx/branch/txn.h"
 #include "libtx/calls/call.h"
 #include "libtx/finish_inside.h"
-#include "libtx/branch/txn.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_app.h"
 

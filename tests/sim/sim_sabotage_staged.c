@@ -1,8 +1,8 @@
 /* sim_sabotage_staged: the coordinator's rules for what is staged that are broken on purpose. Those of the
  * ledger's register are in sim_sabotage.c, the client's in sim_sabotage_client.c.
  */
-#include "coordinator/ledger/ledger.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/ledger/ledger.h"
 #include "tests/sim/sim.h"
 
 enum standing __real_ledger_branch_standing(const struct ledger *l, const struct txid *id);

@@ -32,6 +32,7 @@ struct work_item {
     bool wrote, one_phase;
     bool preparing;  /* its PREPARE has begun, and can no longer be stopped */
     bool by_hand;    /* an operator has finished it */
+    bool taken;      /* its application has ended it, which only libtx may do */
     bool after_vote; /* rolled back although it was prepared */
     uint64_t prepared_us;
     struct proc *holder;     /* whose connection it is */

@@ -6,8 +6,8 @@
 #include <string.h>
 
 #include "libtx/shared/log/crash.h"
-#include "libtx/shared/util/err.h"
 #include "libtx/shared/log/log.h"
+#include "libtx/shared/util/err.h"
 #include "tests/sim/sim_server.h"
 
 enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NODES };

@@ -30,7 +30,7 @@ struct kit {
     pthread_t thread;
     atomic_bool stop;
     pthread_mutex_t mutex; /* guards what follows */
-    unsigned asked[WIRE_ERROR + 1];
+    unsigned asked[WIRE_LAST + 1];
     unsigned messages;         /* each may have asked many */
     struct wire_decide decide; /* the last one; its arrays are gone */
     struct ranges acknowledged, resolved;

@@ -26,7 +26,7 @@ enum {
     PASSED = 0,
     FAILED = 1,
     FAILED_IN_THREAD = 255, /* cmocka's exit(-1), where there is no test to leave */
-    STOPPED = 77,           /* by memory_gone() */
+    STOPPED = 77,           /* by memory_exhausted() */
     EXITED = 78,            /* the product called exit() */
     LEAST_TRIES = 1,
     SECONDS_EACH = 60,
@@ -107,8 +107,8 @@ _Noreturn void product_abort(void);
 _Noreturn void product_exit(int status);
 _Noreturn void __real_abort(void);
 _Noreturn void __wrap_abort(void);
-_Noreturn void __real_memory_gone(const char *what);
-_Noreturn void __wrap_memory_gone(const char *what);
+_Noreturn void __real_memory_exhausted(const char *what);
+_Noreturn void __wrap_memory_exhausted(const char *what);
 
 static bool counting_down;
 
@@ -132,10 +132,10 @@ void __wrap_abort(void)
     _exit(FAILED);
 }
 
-void __wrap_memory_gone(const char *what)
+void __wrap_memory_exhausted(const char *what)
 {
     if (!counting_down)
-        __real_memory_gone(what);
+        __real_memory_exhausted(what);
     _exit(STOPPED);
 }
 

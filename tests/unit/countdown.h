@@ -5,8 +5,8 @@
  * A test may set it itself. And with ASSENT_COUNTDOWN in the environment a program does not run its tests once,
  * but each of them many times, every time with another n, in a process of its own (`make mallocs`). The test
  * may fail then, as it does not get what it asked for; but the product must not crash, hang, stumble over an
- * assert or make a sanitizer speak up. It may stop by memory_gone(), and in no other way; and where the test
- * has passed nevertheless, nothing may have leaked.
+ * assert or make a sanitizer speak up. It may stop by memory_exhausted(), and in no other way; and where the
+ * test has passed nevertheless, nothing may have leaked.
  *
  *   ASSENT_COUNTDOWN=0        every n of every test
  *   ASSENT_COUNTDOWN=300      as many as 300 ms a test allow, spread evenly over all; ASSENT_SEED=1 are others

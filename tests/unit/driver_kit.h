@@ -402,7 +402,30 @@ static inline void kit_fail_over(struct kit *k)
     kit_new_driver(k);
     assert_int_equal(driver_restore(k->d, state.data, state.len, NULL), 0);
     buf_release(&state);
-    driver_role(k->d, k->now, true, KIT_NODE);
+    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+}
+
+/* A new group that begins with the ledger as its backup. */
+static inline void kit_begin_anew(struct kit *k)
+{
+    struct record r = {.type = RECORD_RESTORE, .at_ms = KIT_WALL};
+    struct buf state, entry;
+
+    buf_init(&state);
+    driver_snapshot(k->d, &state);
+    driver_free(k->d);
+    kit_drop_entries(k);
+    kit_new_driver(k);
+    r.restore.total = state.len;
+    r.restore.len = (uint32_t)state.len;
+    r.restore.data = state.data;
+    buf_init(&entry);
+    record_begin(&entry);
+    record_append(&entry, &r);
+    assert_int_equal(driver_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
+    buf_release(&entry);
+    buf_release(&state);
+    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
 }
 
 static inline void kit_forget_replies(struct kit *k)
@@ -421,7 +444,7 @@ static inline struct kit *kit_bare(const struct driver_options *options)
     if (options != NULL)
         k->options = *options;
     kit_new_driver(k);
-    driver_role(k->d, k->now, true, KIT_NODE);
+    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     return k;
 }
 

@@ -96,10 +96,12 @@ static const struct {
     {{WIRE_CLOSE_SESSION, .heartbeat = {.session = OF_NOBODY}}, ROLE_CLIENT},
     {{WIRE_OUTCOME, .outcome = {{GROUP, OF_NOBODY, 1, 103}}}, ROLE_CLIENT},
     {{WIRE_LOCATE, .locate = {"bank_a"}}, ROLE_CLIENT | ROLE_AGENT},
+    {{WIRE_IDENTIFY, .locate = {"bank_a"}}, ROLE_CLIENT},
     {{WIRE_PULL, .pull = {.name = "agent"}}, ROLE_AGENT},
     {{WIRE_ADMIN, .admin = {"{}"}}, ROLE_OPERATOR | ROLE_OBSERVER},
     /* no requests to a coordinator */
     {{WIRE_EXEC, .exec = {.branch = 1}}, 0},
+    {{WIRE_EXEC_BINARY, .exec = {.branch = 1}}, 0},
     {{WIRE_FINISH, .finish = {.branch = 1}}, 0},
     {{WIRE_WORK, .work = {.group = GROUP}}, 0},
     {{WIRE_SESSION, .session = {.group = GROUP}}, 0},
@@ -181,26 +183,20 @@ static void test_grants(void **state)
     static const struct {
         uint8_t who;
         const char *resource;
-        int rc;
+        bool serves;
     } cases[] = {
-        {AGENT, "bank_a", TX_OK},     {AGENT, "bank_b", TX_OK}, {AGENT, "bank_c", TX_EDENIED},
-        {AGENT, "bank", TX_EDENIED},  {ALL, "bank_c", TX_OK},   {BOTH, "bank_s", TX_OK},
-        {BOTH, "bank_a", TX_EDENIED},
+        {AGENT, "bank_a", true}, {AGENT, "bank_b", true}, {AGENT, "bank_c", false}, {AGENT, "bank", false},
+        {ALL, "bank_c", true},   {BOTH, "bank_s", true},  {BOTH, "bank_a", false},
     };
+    static const struct caller insecure;
 
     (void)state;
     for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
-        const struct wire_resource resources[] = {{.name = cases[i].who == BOTH ? "bank_s" : "bank_a"},
-                                                  {.name = cases[i].resource}};
-        const struct wire_report reports[] = {
-            {.kind = REPORT_FOUND, .resource = cases[i].who == BOTH ? "bank_s" : "bank_a"},
-            {.kind = REPORT_ANSWER, .resource = cases[i].resource}};
-        const struct wire_message serves = {WIRE_PULL, .pull = {.n_resources = 2, .resources = resources}};
-        const struct wire_message tells = {WIRE_PULL, .pull = {.n_reports = 2, .reports = reports}};
+        const struct caller c = caller(cases[i].who);
 
-        assert_int_equal(check(cases[i].who, &serves), cases[i].rc);
-        assert_int_equal(check(cases[i].who, &tells), cases[i].rc);
+        assert_int_equal(access_serves(&c, cases[i].resource), cases[i].serves);
     }
+    assert_true(access_serves(&insecure, "bank_c"));
 }
 
 static void test_verbs(void **state)
@@ -225,10 +221,9 @@ static void test_verbs(void **state)
 /* What is missing, and who may grant it. */
 static void test_messages(void **state)
 {
-    const struct wire_resource resource = {.name = "bank_c"};
     const struct wire_message decide = {WIRE_DECIDE, .decide = {.id = {GROUP, OF_SHOP, 1, 101}}};
-    const struct wire_message pull = {WIRE_PULL, .pull = {.n_resources = 1, .resources = &resource}};
-    const struct caller web = caller(WEB), agent = caller(AGENT), ops = caller(OPS);
+    const struct wire_message pull = {WIRE_PULL, .pull = {.name = "agent"}};
+    const struct caller web = caller(WEB), ops = caller(OPS);
     struct tx_error e;
 
     (void)state;
@@ -238,8 +233,6 @@ static void test_messages(void **state)
     assert_string_equal(e.msg, "operator \"ops\" may not commit; a client's key is needed");
     assert_int_equal(access_check(k.l, &web, &pull, &e), TX_EDENIED);
     assert_string_equal(e.msg, "client \"web\" may not pull work; an agent's key is needed");
-    assert_int_equal(access_check(k.l, &agent, &pull, &e), TX_EDENIED);
-    assert_non_null(strstr(e.msg, "agent \"bank_a\" may not serve resource bank_c; an operator grants it"));
 }
 
 int main(void)

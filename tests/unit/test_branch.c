@@ -18,9 +18,9 @@
 
 /* What is expected, a row an event, per state: "EVENT NEXT ACTIONS". Everything else is illegal. */
 static const struct expected {
-    enum branch_state state;
+    enum agent_branch_state state;
     enum branch_event event;
-    enum branch_state next;
+    enum agent_branch_state next;
     unsigned actions;
 } expected[] = {
     {AT_NONE, ON_STATEMENT, AT_ACTIVE, DO_EXEC},
@@ -64,6 +64,7 @@ static const struct expected {
     {AT_ONE_PHASE, ON_UNKNOWN, AT_ONE_PHASE_UNKNOWN, DO_ANSWER},
     {AT_ONE_PHASE, ON_FINISH_ONE_PHASE, AT_ONE_PHASE, 0},
     {AT_ONE_PHASE_UNKNOWN, ON_FINISH_ONE_PHASE, AT_ONE_PHASE_UNKNOWN, DO_ANSWER},
+    {AT_ONE_PHASE_UNKNOWN, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
 
     {AT_PREPARING, ON_DONE, AT_PREPARED, DO_REPORT},
     {AT_PREPARING, ON_ANSWERED_READ_ONLY, AT_READ_ONLY, DO_REPORT},
@@ -166,7 +167,7 @@ static const struct expected {
     {AT_UNSETTLED, ON_WORK_SETTLE, AT_SETTLING, DO_SETTLE},
     {AT_UNSETTLED, ON_WORK_ROLLBACK, AT_ROLLING_BACK, DO_ROLLBACK},
     {AT_UNSETTLED, ON_WORK_COMMIT, AT_COMMITTING, DO_COMMIT},
-    {AT_UNSETTLED, ON_FOUND, AT_PREPARED, DO_REPORT_FOUND},
+    {AT_UNSETTLED, ON_FOUND, AT_UNSETTLED, DO_REPORT_FOUND},
 
     {AT_COMMITTED, ON_WORK_COMMIT, AT_COMMITTED, DO_REPORT},
     {AT_COMMITTED, ON_WORK_PREPARE, AT_COMMITTED, 0},
@@ -194,7 +195,7 @@ static const struct expected {
 
 enum { EXPECTED = sizeof expected / sizeof *expected };
 
-static const struct expected *expectation(enum branch_state state, enum branch_event event)
+static const struct expected *expectation(enum agent_branch_state state, enum branch_event event)
 {
     for (size_t i = 0; i < EXPECTED; i++) {
         if (expected[i].state == state && expected[i].event == event)
@@ -208,11 +209,11 @@ static void test_every_pair(void **state)
     (void)state;
     for (int s = 0; s < AT_COUNT; s++) {
         for (int e = 0; e < ON_COUNT; e++) {
-            const struct branch_rule *rule = branch_on((enum branch_state)s, (enum branch_event)e);
-            const struct expected *want = expectation((enum branch_state)s, (enum branch_event)e);
+            const struct branch_rule *rule = branch_on((enum agent_branch_state)s, (enum branch_event)e);
+            const struct expected *want = expectation((enum agent_branch_state)s, (enum branch_event)e);
 
             if ((rule == NULL) != (want == NULL))
-                fail_msg("%s on %s: %s", branch_state_name((enum branch_state)s),
+                fail_msg("%s on %s: %s", branch_state_name((enum agent_branch_state)s),
                          branch_event_name((enum branch_event)e), rule == NULL ? "missing" : "must not be");
             if (rule == NULL)
                 continue;
@@ -260,13 +261,13 @@ static void test_reports(void **state)
 static void test_answers(void **state)
 {
     (void)state;
-    assert_int_equal(branch_answer(AT_COMMITTED), TX_OK);
-    assert_int_equal(branch_answer(AT_ROLLED_BACK), TX_EROLLBACK);
-    assert_int_equal(branch_answer(AT_LEAVING), TX_EROLLBACK);
-    assert_int_equal(branch_answer(AT_REFUSED), TX_EROLLBACK);
-    assert_int_equal(branch_answer(AT_READ_ONLY), TX_EROLLBACK);
-    assert_int_equal(branch_answer(AT_ONE_PHASE_UNKNOWN), TX_EINDOUBT);
-    assert_int_equal(branch_answer(AT_NONE), TX_EINDOUBT);
+    assert_int_equal(branch_result(AT_COMMITTED), TX_OK);
+    assert_int_equal(branch_result(AT_ROLLED_BACK), TX_EROLLBACK);
+    assert_int_equal(branch_result(AT_LEAVING), TX_EROLLBACK);
+    assert_int_equal(branch_result(AT_REFUSED), TX_EROLLBACK);
+    assert_int_equal(branch_result(AT_READ_ONLY), TX_EROLLBACK);
+    assert_int_equal(branch_result(AT_ONE_PHASE_UNKNOWN), TX_EINDOUBT);
+    assert_int_equal(branch_result(AT_NONE), TX_EINDOUBT);
 }
 
 static void test_names_and_origins(void **state)
@@ -317,9 +318,10 @@ static int operation_of(unsigned actions)
     return -1;
 }
 
-static void walk(enum branch_state s, int operation, bool retry, enum decided decided);
+static void walk(enum agent_branch_state s, int operation, bool retry, enum decided decided);
 
-static void step(enum branch_state s, int operation, bool retry, enum decided decided, enum branch_event e)
+static void step(enum agent_branch_state s, int operation, bool retry, enum decided decided,
+                 enum branch_event e)
 {
     const struct branch_rule *rule = branch_on(s, e);
 
@@ -346,7 +348,7 @@ static void step(enum branch_state s, int operation, bool retry, enum decided de
     walk(rule->next, operation, retry, decided);
 }
 
-static void step_wire(enum branch_state s, int operation, bool retry, enum decided decided)
+static void step_wire(enum agent_branch_state s, int operation, bool retry, enum decided decided)
 {
     step(s, operation, retry, decided, ON_WORK_PREPARE);
     step(s, operation, retry, decided, ON_WORK_SETTLE);
@@ -362,7 +364,7 @@ static void step_wire(enum branch_state s, int operation, bool retry, enum decid
     step(s, operation, retry, decided, ON_FINISH_ONE_PHASE);
 }
 
-static void walk(enum branch_state s, int operation, bool retry, enum decided decided)
+static void walk(enum agent_branch_state s, int operation, bool retry, enum decided decided)
 {
     if (seen[s][operation + 1][retry][decided])
         return;
@@ -396,7 +398,7 @@ static void test_walk(void **state)
         for (int i = 0; i < 8 * 2 * 3; i++)
             reached = reached || (&seen[s][0][0][0])[i];
         if (!reached)
-            fail_msg("%s is never reached", branch_state_name((enum branch_state)s));
+            fail_msg("%s is never reached", branch_state_name((enum agent_branch_state)s));
     }
 }
 

@@ -13,7 +13,10 @@
 #include "participant/agent/agent.h"
 #include "participant/branches/branches.h"
 
+enum { FAR_TOO_MANY = 100000, ROOM = 32768 };
+
 static struct agent agent;
+static struct branch_share share;
 
 static const struct txid ids[] = {{7, 1, 1, 5}, {7, 1, 2, 5}, {7, 1, 3, 5}};
 
@@ -28,12 +31,13 @@ static int tear_down(void **state)
 {
     (void)state;
     branches_release(&agent.branches);
+    memset(&share, 0, sizeof share);
     return 0;
 }
 
-static struct held *add(int i)
+static struct agent_branch *add(int i)
 {
-    struct held *h = branches_add(&agent.branches, &ids[i], 1);
+    struct agent_branch *h = branches_add(&agent.branches, &share, &ids[i], 1);
 
     assert_non_null(h);
     h->agent = &agent;
@@ -43,7 +47,7 @@ static struct held *add(int i)
 static void test_remembers_until_one_that_is_younger_goes(void **state)
 {
     struct branches *t = &agent.branches;
-    struct held *old = add(0), *young;
+    struct agent_branch *old = add(0), *young;
     uint64_t mark = branches_mark(t), later;
 
     (void)state;
@@ -80,7 +84,7 @@ static void test_knows_no_other_agents_marks(void **state)
 static void test_a_double_is_not_the_branch_that_answered(void **state)
 {
     struct branches *t = &agent.branches;
-    struct held *h = add(0);
+    struct agent_branch *h = add(0);
     char proof[64];
 
     (void)state;
@@ -104,12 +108,131 @@ static void test_a_double_is_not_the_branch_that_answered(void **state)
     assert_false(statements_complete(h, proof));
 }
 
+/* Room */
+
+static struct agent_branch *add_number(struct branch_share *of, unsigned number)
+{
+    const struct txid id = {7, 2, number, 5};
+
+    return branches_add(&agent.branches, of, &id, 1);
+}
+
+static unsigned fill(struct branch_share *of, unsigned from, void (*each)(struct agent_branch *h))
+{
+    struct agent_branch *h;
+    unsigned n = 0;
+
+    while (n < FAR_TOO_MANY && (h = add_number(of, from + n)) != NULL) {
+        n++;
+        if (each != NULL)
+            each(h);
+    }
+    return n;
+}
+
+static void test_each_resource_has_a_share(void **state)
+{
+    static struct branch_share stuck, healthy; /* the table keeps them until its end */
+    unsigned n = fill(&stuck, 0, NULL), others;
+
+    (void)state;
+    assert_in_range(n, 1, FAR_TOO_MANY - 1);
+    assert_null(add_number(&stuck, FAR_TOO_MANY));
+    others = fill(&healthy, FAR_TOO_MANY, NULL);
+    assert_in_range(others, n / 4, n);
+    assert_int_equal(stuck.n, n);
+    assert_int_equal(healthy.n, others);
+}
+
+/* Whatever coordinators ask an agent to finish, applications can work in the resource. */
+static void test_recovery_leaves_room_to_applications(void **state)
+{
+    unsigned n = 0;
+
+    (void)state;
+    for (; branches_take_work(&agent.branches, &share) && n < FAR_TOO_MANY; n++)
+        assert_non_null(add_number(&share, n));
+    assert_in_range(n, ROOM / 8, ROOM / 2);
+    branches_pause(branches_find(&agent.branches, &(struct txid){7, 2, 0, 5}, 1));
+    assert_true(branches_take_work(&agent.branches, &share));
+    assert_in_range(fill(&share, n, NULL), n / 4, n);
+}
+
+static void end(struct agent_branch *h)
+{
+    h->state = AT_COMMITTED;
+    branches_moved(&agent.branches, h);
+}
+
+static void test_what_has_ended_makes_room(void **state)
+{
+    const struct txid first = {7, 2, 0, 5}, last = {7, 2, FAR_TOO_MANY - 1, 5};
+
+    (void)state;
+    assert_int_equal(fill(&share, 0, end), FAR_TOO_MANY);
+    assert_int_equal(share.n, 0);
+    assert_int_equal(agent.branches.n, ROOM);
+    assert_null(branches_find(&agent.branches, &first, 1));
+    assert_non_null(branches_find(&agent.branches, &last, 1));
+}
+
+/* A late duplicate of a statement would begin such a branch anew. */
+static void test_what_had_statements_is_remembered_longer(void **state)
+{
+    struct agent_branch *h = add(0);
+
+    (void)state;
+    h->statements = calloc(1, sizeof *h->statements);
+    assert_non_null(h->statements);
+    end(h);
+    fill(&share, 0, end);
+    assert_ptr_equal(branches_find(&agent.branches, &ids[0], 1), h);
+}
+
+/* The coordinator asks for them again. */
+static void test_what_waits_for_its_next_try_makes_room(void **state)
+{
+    const struct txid first = {7, 2, 0, 5};
+    struct agent_branch *h;
+
+    (void)state;
+    assert_int_equal(fill(&share, 0, branches_pause), FAR_TOO_MANY);
+    assert_null(branches_find(&agent.branches, &first, 1));
+    h = share.paused;
+    branches_resume(h);
+    assert_ptr_not_equal(share.paused, h);
+    assert_non_null(add_number(&share, FAR_TOO_MANY));
+    assert_int_equal(h->state, AT_NONE); /* it is still there */
+}
+
+static void test_forgets_after_a_time(void **state)
+{
+    struct agent_branch *early = add(0), *late = add(1);
+
+    (void)state;
+    add(2);
+    early->ended_ms = 10;
+    late->ended_ms = 20;
+    end(early);
+    end(late);
+    branches_expire(&agent.branches, 20);
+    assert_null(branches_find(&agent.branches, &ids[0], 1));
+    assert_non_null(branches_find(&agent.branches, &ids[1], 1));
+    assert_non_null(branches_find(&agent.branches, &ids[2], 1));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_remembers_until_one_that_is_younger_goes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_knows_no_other_agents_marks, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_double_is_not_the_branch_that_answered, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_each_resource_has_a_share, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_recovery_leaves_room_to_applications, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_what_has_ended_makes_room, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_what_had_statements_is_remembered_longer, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_what_waits_for_its_next_try_makes_room, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_forgets_after_a_time, set_up, tear_down),
     };
 
     return cmocka_run_group_tests_name("branches", tests, NULL, NULL);

@@ -2,13 +2,18 @@
  * leading, or are not there. call.c and call_wait.c with real sockets.
  */
 #include <arpa/inet.h>
+#include <netdb.h>
 #include <netinet/in.h>
+#include <poll.h>
 #include <pthread.h>
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -19,7 +24,15 @@
 #include "libtx/calls/call.h"
 #include "tests/unit/coordinator_kit.h"
 
-enum { THREADS = 12, CALLS = 150, MANY = 3 * OUTSTANDING_LIMIT };
+enum {
+    THREADS = 12,
+    CALLS = 150,
+    MANY = 3 * OUTSTANDING_LIMIT,
+    SLOW_LOOK_UP_MS = 2500,
+    SLOW_BYTES = 65536,
+    SLOW_MS = 50,
+    LARGE = 15 << 20
+};
 
 static const char *nowhere = "ipc:///tmp/assent-kit-nobody-listens-here";
 
@@ -126,14 +139,27 @@ static void asks_again_when_an_answer_is_lost(void **state)
     kit_stop(k);
 }
 
-/* A coordinator whose network is cut: says nanomsg's greeting, and then nothing. Connections stay open. */
+/* A coordinator whose network is cut: says nanomsg's greeting, and then nothing. Connections stay open. Or an
+ * agent behind a slow network, which takes SLOW_BYTES every SLOW_MS. */
 struct cut_off {
+    bool slow;
     int listener;
     char address[64];
-    unsigned connections;
+    atomic_uint connections;
     int open[64];
     pthread_t thread;
 };
+
+static void read_slowly(const struct cut_off *c)
+{
+    static char some[SLOW_BYTES];
+    struct pollfd p = {.fd = c->listener, .events = POLLIN};
+
+    while (c->slow && poll(&p, 1, SLOW_MS) == 0) {
+        for (unsigned i = 0; i < c->connections; i++)
+            (void)recv(c->open[i], some, sizeof some, MSG_DONTWAIT);
+    }
+}
 
 static void *cut_off_run(void *arg)
 {
@@ -141,20 +167,24 @@ static void *cut_off_run(void *arg)
     struct cut_off *c = arg;
     int s;
 
-    while (c->connections < 64 && (s = accept(c->listener, NULL, NULL)) >= 0) {
+    for (;;) {
+        read_slowly(c);
+        if (c->connections == 64 || (s = accept(c->listener, NULL, NULL)) < 0)
+            return NULL;
         if (send(s, greeting, sizeof greeting, MSG_NOSIGNAL) == sizeof greeting)
             c->open[c->connections++] = s;
     }
-    return NULL;
 }
 
 static void cut_off_start(struct cut_off *c)
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
     socklen_t size = sizeof at;
+    int buffer = SLOW_BYTES;
 
     c->connections = 0;
     c->listener = socket(AF_INET, SOCK_STREAM, 0);
+    setsockopt(c->listener, SOL_SOCKET, SO_RCVBUF, &buffer, sizeof buffer);
     assert_int_equal(bind(c->listener, (struct sockaddr *)&at, size), 0);
     assert_int_equal(listen(c->listener, 8), 0);
     assert_int_equal(getsockname(c->listener, (struct sockaddr *)&at, &size), 0);
@@ -171,10 +201,51 @@ static void cut_off_stop(struct cut_off *c)
     close(c->listener);
 }
 
+static atomic_uint looked_up;
+
+/* In the C library's place: the first name server does not answer, and the second knows the name. */
+int getaddrinfo(const char *restrict name, const char *restrict service, const struct addrinfo *restrict hints,
+                struct addrinfo **restrict out)
+{
+    struct sockaddr_in *in = calloc(1, sizeof *in);
+
+    (void)service;
+    (void)hints;
+    assert_string_equal(name, "coordinator.example");
+    looked_up++;
+    usleep(SLOW_LOOK_UP_MS * 1000);
+    in->sin_family = AF_INET;
+    in->sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    *out = calloc(1, sizeof **out);
+    **out = (struct addrinfo){.ai_family = AF_INET, .ai_addrlen = sizeof *in, .ai_addr = (struct sockaddr *)in};
+    return 0;
+}
+
+void freeaddrinfo(struct addrinfo *list)
+{
+    free(list->ai_addr);
+    free(list);
+}
+
+/* It takes longer than a coordinator may be silent, and is not begun anew for that. */
+static void waits_for_a_slow_look_up(void **state)
+{
+    char address[64];
+    struct cut_off c = {.slow = false};
+    struct tx_error e;
+
+    (void)state;
+    cut_off_start(&c);
+    snprintf(address, sizeof address, "tcp://coordinator.example%s", strrchr(c.address, ':'));
+    assert_int_equal(ask(address, SLOW_LOOK_UP_MS + 1000, &e, NULL), TX_ETIMEOUT); /* so it was sent */
+    assert_int_equal(looked_up, 1);
+    cut_off_stop(&c);
+}
+
 /* The connection may be dead, and TCP would find out after minutes. */
 static void dials_the_silent_anew(void **state)
 {
-    struct cut_off c;
+    struct cut_off c = {.slow = false};
     struct tx_error e;
 
     (void)state;
@@ -182,6 +253,34 @@ static void dials_the_silent_anew(void **state)
     assert_int_equal(ask(c.address, 6000, &e, NULL), TX_ETIMEOUT);
     cut_off_stop(&c);
     assert_in_range(c.connections, 2, 10);
+}
+
+/* A large statement that takes longer than an agent may be silent is not begun anew again and again. */
+static void lets_a_large_message_take_its_time(void **state)
+{
+    struct wire_message m = {.type = WIRE_EXEC, .exec = {.id = question(1).outcome.id, .branch = 1}};
+    const struct wire_message *reply;
+    struct cut_off c = {.slow = true};
+    char *text = malloc(LARGE + 1);
+    struct peer *agent;
+    struct calls *cs;
+    struct call call;
+    struct tx_error e;
+
+    (void)state;
+    memset(text, 'x', LARGE);
+    text[LARGE] = '\0';
+    m.exec.resource = "r";
+    m.exec.statement = text;
+    cut_off_start(&c);
+    assert_int_equal(calls_new(&cs, nowhere, NULL, &e), TX_OK);
+    assert_int_equal(calls_agent(cs, c.address, NULL, &agent, &e), TX_OK);
+    assert_int_equal(call_sync(&call, cs, &m, agent, WIRE_ROWS, call_now_ms() + 6500, &reply, &e), TX_ETIMEOUT);
+    assert_int_equal(c.connections, 1);
+    call_end(&call);
+    calls_free(cs);
+    cut_off_stop(&c);
+    free(text);
 }
 
 static void follows_to_the_leader(void **state)
@@ -498,6 +597,39 @@ static void tells_without_a_place(void **state)
     kit_stop(k);
 }
 
+static int answer_beats(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    return in->type == WIRE_HEARTBEAT ? echo(k, in, out) : mute(k, in, out);
+}
+
+/* Every place is taken by questions without an answer, and others wait: a heartbeat does not wait with them. */
+static void what_frees_others_waits_for_no_place(void **state)
+{
+    static struct call calls[OUTSTANDING_LIMIT + 1];
+    struct wire_message m = question(7), beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
+    struct kit *k = kit_start(answer_beats);
+    struct tx_error e;
+    struct waiter *w;
+    struct calls *cs;
+
+    (void)state;
+    assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
+    w = calls_waiter_take(cs);
+    for (unsigned i = 0; i <= OUTSTANDING_LIMIT; i++) {
+        assert_int_equal(call_start(&calls[i], cs, w, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
+        if (i == 0)
+            await_sent(&calls[0], cs, w);
+    }
+    assert_true(calls[OUTSTANDING_LIMIT].queued);
+    assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
+    assert_true(calls[OUTSTANDING_LIMIT].queued);
+    for (size_t i = 0; i <= OUTSTANDING_LIMIT; i++)
+        call_end(&calls[i]);
+    calls_waiter_give(cs, w);
+    calls_free(cs);
+    kit_stop(k);
+}
+
 /* Nobody was there when it was told: it goes as soon as there is a line. */
 static void tells_whoever_comes(void **state)
 {
@@ -559,6 +691,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(asks_again_when_an_answer_is_lost),
         cmocka_unit_test(dials_the_silent_anew),
+        cmocka_unit_test(waits_for_a_slow_look_up),
+        cmocka_unit_test(lets_a_large_message_take_its_time),
         cmocka_unit_test(follows_to_the_leader),
         cmocka_unit_test(waits_for_an_election),
         cmocka_unit_test(spreads_questions_for_outcomes),
@@ -572,6 +706,7 @@ int main(void)
         cmocka_unit_test(gives_every_thread_its_own_answer),
         cmocka_unit_test(keeps_within_the_limit),
         cmocka_unit_test(tells_without_a_place),
+        cmocka_unit_test(what_frees_others_waits_for_no_place),
         cmocka_unit_test(tells_whoever_comes),
         cmocka_unit_test(forgets_who_is_gone),
     };

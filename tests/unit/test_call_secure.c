@@ -130,7 +130,7 @@ static void denied(const char *address, const struct security *as, const char *w
     assert_int_equal(ask_once(address, as, &e, &lasted), TX_EDENIED);
     if (strstr(e.msg, why) == NULL)
         fail_msg("«%s»", e.msg);
-    assert_in_range(lasted, 0, 1000);
+    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* not only at its deadline */
 }
 
 static void says_at_once_why_nobody_helps(void **state)
@@ -140,10 +140,10 @@ static void says_at_once_why_nobody_helps(void **state)
 
     (void)state;
     atomic_store(&parties[FIRST].refuses, true);
-    denied(k->address, &client, "an operator adds it: txadmin key add");
+    denied(k->address, &client, "an operator can add it: txadmin key add");
     denied(foreign->address, &client, "is not in the keys file");
     denied(clear->address, &client, "it speaks in clear text");
-    denied(foreign->address, &insecure, "it takes no clear text");
+    denied(foreign->address, &insecure, "it requires encryption");
     kit_stop(k);
     kit_stop(foreign);
     kit_stop(clear);
@@ -305,7 +305,7 @@ static void an_agent_is_believed_by_its_key(void **state)
     k->security = &parties[AGENT_LATER].security;
     kit_listen(k);
     assert_int_equal(ask(cs, agent, &e, &lasted), TX_EDENIED);
-    assert_in_range(lasted, 0, 1000);
+    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* not only at its deadline */
     assert_int_equal(calls_agent(cs, k->address, parties[AGENT_LATER].self.public_key, &again, &e), TX_OK);
     assert_ptr_equal(again, agent);
     assert_int_equal(ask(cs, agent, &e, &lasted), TX_OK);

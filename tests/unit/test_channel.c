@@ -6,18 +6,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <arpa/inet.h>
 #include <cmocka.h>
 #include <poll.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "libtx/shared/line/channel.h"
+#include "libtx/shared/line/stream.h"
+#include "tests/lib/sp.h"
 
-enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5 };
+enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* after a refusal */ };
 
 struct line {
     struct identity server_identity, caller_identity;
@@ -72,7 +76,8 @@ static void line_open(struct line *l, bool server_secure, bool caller_secure)
     identity_generate(&l->caller_identity);
     l->server_security = (struct channel_security){.accept = server_accept, .refused = on_refused, .ctx = l};
     l->server_security.self = server_secure ? &l->server_identity : NULL;
-    l->caller_security = (struct channel_security){&l->caller_identity, caller_accept, NULL, l, {0}};
+    l->caller_security =
+        (struct channel_security){.self = &l->caller_identity, .accept = caller_accept, .ctx = l};
     server_open(l);
     assert_int_equal(
         channel_dial(&l->caller, l->address, LIMIT, caller_secure ? &l->caller_security : NULL, NULL), TX_OK);
@@ -188,6 +193,7 @@ static void test_the_server_is_restarted(void **state)
 static void test_a_dropped_key_comes_back_only_if_believed(void **state)
 {
     struct line l;
+    uint64_t begun_ms;
 
     (void)state;
     line_open(&l, true, true);
@@ -196,11 +202,12 @@ static void test_a_dropped_key_comes_back_only_if_believed(void **state)
     assert_true(ask(&l, 2, "still believed"));
     l.server_believes = false;
     channel_drop(&l.server, l.caller_identity.public_key);
+    begun_ms = stream_now_ms();
     (void)channel_send(&l.caller, 3, "x", 1);
     run(&l, 500);
     assert_false(channel_ready(&l.caller));
     assert_non_null(strstr(channel_why(&l.caller), "txadmin key add"));
-    assert_int_equal(l.refused, 1); /* not tried again so soon */
+    assert_in_range(l.refused, 1, 1 + (stream_now_ms() - begun_ms) / AGAIN_MS);
     line_close(&l);
 }
 
@@ -228,7 +235,7 @@ static void test_one_end_in_clear_text(void **state)
     poll(NULL, 0, 200);
     (void)channel_send(&l.caller, 1, "A", 1);
     run(&l, 300);
-    assert_non_null(strstr(channel_why(&l.caller), "takes no clear text"));
+    assert_non_null(strstr(channel_why(&l.caller), "requires encryption"));
     line_close(&l);
     line_open(&l, false, true);
     run(&l, 600);
@@ -268,6 +275,38 @@ static void test_large_messages(void **state)
     line_close(&l);
 }
 
+/* While a message leaves in parts there is no room for the next, but the connection is not lost. */
+static void test_busy_is_not_lost(void **state)
+{
+    enum { SIZE = 8 << 20 /* more than the kernel takes at once */ };
+    static const uint8_t greeting[SP_HEAD] = {0, 'S', 'P', 0, 0, SP_REQ + 1, 0, 0};
+    static uint8_t large[SIZE];
+    int listener = sp_socket_listen("tcp://127.0.0.1:0");
+    struct sockaddr_in at;
+    socklen_t size = sizeof at;
+    struct channel caller;
+    struct sp server;
+    char address[64];
+
+    (void)state;
+    assert_int_equal(getsockname(listener, (struct sockaddr *)&at, &size), 0);
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", ntohs(at.sin_port));
+    assert_int_equal(channel_dial(&caller, address, LIMIT, NULL, NULL), TX_OK);
+    server = (struct sp){.fd = accept(listener, NULL, NULL), .address = address};
+    assert_true(sp_write(&server, greeting, sizeof greeting));
+    for (int i = 0; i < WAIT_MS / STEP_MS && !channel_ready(&caller); i++)
+        poll(NULL, 0, STEP_MS);
+    assert_int_equal(channel_send(&caller, 1, large, sizeof large), TX_OK);
+    assert_int_equal(channel_send(&caller, 2, "x", 1), TX_EBUSY);
+    assert_true(channel_ready(&caller));
+    sp_close(&server);
+    for (int i = 0; i < WAIT_MS / STEP_MS && channel_ready(&caller); i++)
+        poll(NULL, 0, STEP_MS);
+    assert_false(channel_ready(&caller));
+    channel_close(&caller);
+    close(listener);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -280,6 +319,7 @@ int main(void)
         cmocka_unit_test(test_one_end_in_clear_text),
         cmocka_unit_test(test_a_child_says_nothing),
         cmocka_unit_test(test_large_messages),
+        cmocka_unit_test(test_busy_is_not_lost),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -115,8 +115,10 @@ enum { N_ROWS = sizeof rows / sizeof *rows };
 static void set_up(struct commit *c, struct commit_branch branches[2], enum commit_state state, enum mix mix)
 {
     static const uint8_t states[][2] = {
-        [ANY] = {BRANCH_PREPARED, BRANCH_PREPARED}, [MISSING] = {BRANCH_PREPARED, BRANCH_PREPARING},
-        [IN] = {BRANCH_PREPARED, BRANCH_READ_ONLY}, [LEFT] = {BRANCH_DONE, BRANCH_FINISHING},
+        [ANY] = {BRANCH_VOTED_YES, BRANCH_VOTED_YES},
+        [MISSING] = {BRANCH_VOTED_YES, BRANCH_VOTING},
+        [IN] = {BRANCH_VOTED_YES, BRANCH_VOTED_READ_ONLY},
+        [LEFT] = {BRANCH_DONE, BRANCH_FINISHING},
         [DONE] = {BRANCH_DONE, BRANCH_DONE},
     };
 
@@ -201,7 +203,7 @@ static void test_doubt_means_abort(void **state)
         assert_int_equal(c.verdict, VERDICT_ABORT);
     }
     set_up(&c, branches, COMMIT_PREPARING, MISSING);
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_PREPARED, "p"), COMMIT_DO_PROPOSE);
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"), COMMIT_DO_PROPOSE);
     assert_int_equal(c.verdict, VERDICT_COMMIT);
     (void)commit_step(&c, COMMIT_CHOSEN);
     assert_int_equal(c.verdict, VERDICT_COMMIT);
@@ -229,16 +231,16 @@ static void test_how_staged_ones_are_decided(void **state)
         set_up(&c, branches, states[i], MISSING);
         c.verdict = VERDICT_STAGED;
         assert_true(commit_staged(&c));
-        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_PREPARED, "p"), 0); /* known already */
-        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_REFUSED, NULL), 0);
+        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_YES, "p"), 0); /* known already */
+        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0);
         assert_int_equal(c.state, states[i]);
-        assert_int_equal(commit_vote(&c, &branches[1], BRANCH_PREPARED, "q"), COMMIT_DO_PROPOSE);
+        assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "q"), COMMIT_DO_PROPOSE);
         assert_string_equal(branches[1].proof, "q");
         assert_int_equal(c.verdict, VERDICT_COMMIT);
         assert_false(commit_staged(&c));
         set_up(&c, branches, states[i], MISSING);
         c.verdict = VERDICT_STAGED;
-        assert_int_equal(commit_vote(&c, &branches[1], BRANCH_REFUSED, NULL), COMMIT_DO_PROPOSE);
+        assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_PROPOSE);
         assert_int_equal(c.verdict, VERDICT_ABORT);
     }
 }
@@ -251,23 +253,23 @@ static void test_votes(void **state)
 
     (void)state;
     set_up(&c, branches, COMMIT_PREPARING, MISSING);
-    assert_int_equal(commit_vote(&c, &branches[0], BRANCH_REFUSED, NULL), 0); /* its yes was first */
-    assert_int_equal(branches[0].state, BRANCH_PREPARED);
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_READ_ONLY, NULL), COMMIT_DO_PROPOSE);
+    assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0); /* its yes was first */
+    assert_int_equal(branches[0].state, BRANCH_VOTED_YES);
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_READ_ONLY, NULL), COMMIT_DO_PROPOSE);
     assert_int_equal(commit_decided_branches(&c, out), 1);
     assert_int_equal(out[0].number, 1);
     assert_null(out[0].proof);
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_REFUSED, NULL), 0); /* late */
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0); /* late */
     assert_int_equal(c.verdict, VERDICT_COMMIT);
 
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     c.verdict = VERDICT_ABORT;
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_PREPARED, "p"),
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"),
                      0); /* it is still to be rolled back */
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_REFUSED, NULL), COMMIT_DO_COMPLETE | COMMIT_DO_END);
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_COMPLETE | COMMIT_DO_END);
 
     set_up(&c, branches, COMMIT_RESOLVING, LEFT); /* a commit stands: a no proves nothing */
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_REFUSED, NULL), 0);
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0);
     assert_int_equal(branches[1].state, BRANCH_FINISHING);
 }
 
@@ -288,7 +290,7 @@ static void test_completion(void **state)
     set_up(&c, branches, COMMIT_DECIDING, ANY);
     assert_false(commit_completed(&c));
     assert_int_equal(commit_report(&c, &branches[0]), 0); /* nothing is to be finished yet */
-    assert_int_equal(branches[0].state, BRANCH_PREPARED);
+    assert_int_equal(branches[0].state, BRANCH_VOTED_YES);
     assert_ptr_equal(commit_find(&c, 2, "b"), &branches[1]);
     assert_null(commit_find(&c, 2, "a"));
 }

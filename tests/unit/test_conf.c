@@ -177,7 +177,7 @@ static void file_is_read(void **state)
                                "\n"
                                "listen=tcp://*:2\r\n"
                                "  data_dir \t=  /var/lib/my data  \n"
-                               "note = password=a#b # no comment\n"
+                               "note = a#b 'c # d'  # a comment\n"
                                "nodes = 1\n"
                                "session_timeout = 5min\n"
                                "quick=2d\n"
@@ -189,7 +189,7 @@ static void file_is_read(void **state)
                      0);
     assert_string_equal(set.listen, "tcp://*:2");
     assert_string_equal(set.data_dir, "/var/lib/my data");
-    assert_string_equal(set.note, "password=a#b # no comment");
+    assert_string_equal(set.note, "a#b 'c # d'");
     assert_int_equal(set.nodes, 1);
     assert_int_equal(set.session_timeout, 300000);
     assert_int_equal(set.quick, 172800000);

@@ -253,7 +253,7 @@ static void test_resolve_refused(void **state)
     kit_pass(k, 45000);
     (void)kit_found(k, 2, 1, 100);
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_EREFUSED); /* its session is over: aborted */
-    driver_role(k->d, k->now, false, 0);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_ENOTLEADER);
     assert_int_equal(o.calls, 0);
     kit_free(k);
@@ -290,7 +290,7 @@ static void test_resolve_unknown(void **state)
     (void)kit_found(k, 1, 1, 100);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
     kit_flush(k);
-    driver_role(k->d, k->now, false, 0);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     assert_int_equal(o.calls, 1);
     assert_int_equal(o.rc, TX_EUNKNOWN);
     kit_free(k);
@@ -425,7 +425,7 @@ static void test_view_of_a_commit(void **state)
                 "agent-a votes on bank_a's branch; without a vote it is rolled back in 10 s");
     (void)kit_report(k, 1, 1, REPORT_PREPARED);
     (void)kit_report(k, 1, 2, REPORT_PREPARED);
-    expect_view(k, 1, "deciding", "voted yes", "a majority of the coordinators writes the decision down");
+    expect_view(k, 1, "deciding", "voted yes", "a majority of the coordinators logs the decision");
     kit_turn(k);
     expect_view(k, 1, "committing", "committing", "agent-a commits bank_a's branch");
     (void)kit_report(k, 1, 1, REPORT_STUCK);

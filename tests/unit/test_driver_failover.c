@@ -57,7 +57,7 @@ static void replace_leader(struct play *p)
         assert_int_equal(driver_apply(k->d, k->now, ++k->index, entries[i].data, entries[i].len, NULL), 0);
         free(entries[i].data);
     }
-    driver_role(k->d, k->now, true, KIT_NODE);
+    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
 }
 
 static void next_step(struct play *p)
@@ -415,7 +415,7 @@ static void test_deposed(void **state)
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     pull = kit_pull(k, NULL, 0);
     kit_flush(k);
-    driver_role(k->d, k->now, false, 2);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
     assert_string_equal(kit_expect_error(k, ask, TX_ENOTLEADER).leader, "tcp://other:7401");
     kit_expect_error(k, pull, TX_ENOTLEADER);
     kit_apply(k); /* committed all the same, by the new leader */
@@ -424,7 +424,7 @@ static void test_deposed(void **state)
     assert_int_equal(ledger_session(driver_ledger(k->d), k->session)->state, SESSION_OPEN);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_expect_error(k, ask, TX_ENOTLEADER);
-    driver_role(k->d, k->now, true, KIT_NODE);
+    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
     kit_free(k);

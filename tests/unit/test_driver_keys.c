@@ -3,7 +3,7 @@
  */
 #include "tests/unit/driver_kit.h"
 
-enum { SHOP = 1, WEB, OPS, OPS_TOO, NODE };
+enum { SHOP = 1, WEB, OPS, OPS_TOO, AGENT, NODE };
 
 /* The verbs */
 
@@ -34,6 +34,55 @@ static void test_adding(void **state)
     kit_free(k);
 }
 
+static int add_agent(struct kit *k, const char *resources, const char *why)
+{
+    struct key_entry entry = {.key = {AGENT}, .roles = ROLE_AGENT, .name = "bank"};
+    struct tx_error e = {0};
+    int rc;
+
+    snprintf(entry.grant, sizeof entry.grant, "%s", resources);
+    rc = driver_add_key(k->d, k->now, KIT_WALL, &entry, kit_on_done, k, &e);
+    if (strstr(e.msg, why) == NULL)
+        fail_msg("«%s» does not say «%s»", e.msg, why);
+    kit_turn(k);
+    return rc;
+}
+
+static void test_more_resources(void **state)
+{
+    struct kit *k = kit_bare(NULL);
+
+    (void)state;
+    assert_int_equal(add_agent(k, "a", ""), TX_OK);
+    assert_int_equal(add_agent(k, "b,a", ""), TX_OK);
+    assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
+    assert_int_equal(add_agent(k, "b", "there already"), TX_EREFUSED);
+    assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
+    kit_free(k);
+}
+
+/* What an older node would not understand is not written while there is one, be it away. */
+static void test_older_nodes(void **state)
+{
+    const uint64_t ids[] = {1, 2, 3};
+    struct kit *k = kit_bare(NULL);
+
+    (void)state;
+    driver_members(k->d, k->now, ids, 3);
+    assert_int_equal(add_agent(k, "a", ""), TX_OK);
+    driver_node_reads(k->d, 1, RECORD_VERSION);
+    driver_node_reads(k->d, 2, RECORD_COMMON);
+    assert_int_equal(add_agent(k, "b", "node 2 runs an older version: upgrade it first"), TX_EREFUSED);
+    driver_node_reads(k->d, 2, RECORD_VERSION);
+    assert_int_equal(add_agent(k, "b", "node 3 has not said yet"), TX_EREFUSED);
+    driver_members(k->d, k->now, ids, 2);
+    assert_int_equal(add_agent(k, "b", ""), TX_OK);
+    driver_members(k->d, k->now, ids, 3);
+    assert_int_equal(add_agent(k, "c", "node 3 has not said yet"), TX_EREFUSED);
+    assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
+    kit_free(k);
+}
+
 static void test_revoking(void **state)
 {
     struct driver_revocation last = {.key = (const uint8_t[KEY_SIZE]){OPS_TOO}, .force = true};
@@ -57,13 +106,19 @@ static void test_revoking(void **state)
     kit_free(k);
 }
 
+/* Who asks, and which nodes are up, each with a key. */
+static const struct driver_revocation unknown, *circumstances = &unknown;
+
 static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
 {
     const uint8_t key[KEY_SIZE] = {number};
-    struct driver_revocation revocation = {.key = key, .force = force};
+    struct driver_revocation revocation = *circumstances;
     struct tx_error e = {0};
-    int rc = driver_revoke_key(k->d, k->now, KIT_WALL, &revocation, kit_on_done, k, &e);
+    int rc;
 
+    revocation.key = key;
+    revocation.force = force;
+    rc = driver_revoke_key(k->d, k->now, KIT_WALL, &revocation, kit_on_done, k, &e);
     if (strstr(e.msg, why) == NULL)
         fail_msg("«%s» does not say «%s»", e.msg, why);
     kit_turn(k);
@@ -93,6 +148,46 @@ static void test_revoking_coordinators(void **state)
     assert_int_equal(revoke(k, NODE + 2, false, ""), TX_OK);
     assert_int_equal(revoke(k, NODE + 3, true, "no majority"), TX_EREFUSED);
     assert_false(kit_known(k, NODE + 3)->revoked);
+    kit_free(k);
+}
+
+/* Keys that nobody uses do not make up for one that a node speaks by. */
+static void test_spare_keys_of_coordinators(void **state)
+{
+    const uint64_t ids[] = {1, 2, 3};
+    const struct driver_speaker speakers[] = {{1, {NODE}}, {2, {NODE + 1}}, {3, {NODE + 2}}};
+    const struct driver_revocation all_are_up = {.speakers = speakers, .n_speakers = 3};
+    const struct driver_revocation two_are_up = {.speakers = speakers, .n_speakers = 2};
+    struct kit *k = kit_bare(NULL);
+
+    (void)state;
+    circumstances = &two_are_up;
+    driver_members(k->d, k->now, ids, 3);
+    for (uint8_t i = 0; i < 6; i++)
+        kit_set_key(k, (uint8_t)(NODE + i), "node", ROLE_COORDINATOR);
+    assert_int_equal(revoke(k, NODE + 5, false, ""), TX_OK); /* node 3 may have another */
+    assert_int_equal(revoke(k, NODE + 1, true, "no majority"), TX_EREFUSED);
+    circumstances = &all_are_up;
+    assert_int_equal(revoke(k, NODE + 1, false, "node 2 uses this key"), TX_EREFUSED);
+    assert_int_equal(revoke(k, NODE + 1, true, ""), TX_OK);
+    assert_int_equal(revoke(k, NODE, true, "no majority"), TX_EREFUSED);
+    circumstances = &unknown;
+    kit_free(k);
+}
+
+static void test_spare_keys_of_operators(void **state)
+{
+    const struct driver_revocation by_ops = {.asker = (const uint8_t[KEY_SIZE]){OPS}};
+    struct kit *k = kit_bare(NULL);
+
+    (void)state;
+    circumstances = &by_ops;
+    kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
+    kit_set_key(k, OPS_TOO, "ops_too", ROLE_OPERATOR);
+    assert_int_equal(revoke(k, OPS, false, "--identity"), TX_EREFUSED);
+    assert_int_equal(revoke(k, OPS_TOO, false, ""), TX_OK);
+    assert_int_equal(revoke(k, OPS, false, "last one of an operator"), TX_EREFUSED);
+    circumstances = &unknown;
     kit_free(k);
 }
 
@@ -140,7 +235,7 @@ static void test_lost_and_not_leading(void **state)
     driver_proposed(k->d, k->now, k->entries[0].ticket, false);
     assert_int_equal(k->done_rc, TX_EUNKNOWN);
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), 0);
-    driver_role(k->d, k->now, false, 2);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
     assert_int_equal(k->done_rc, TX_EUNKNOWN);
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), TX_ENOTLEADER);
     kit_free(k);
@@ -187,6 +282,7 @@ static void test_own_file(void **state)
     assert_int_equal(kit_propose_key(k, OPS_TOO, "ops", ROLE_OPERATOR, &e), TX_EBUSY);
     kit_turn(k);
     assert_int_equal(kit_known(k, SHOP)->roles, ROLE_CLIENT);
+    assert_in_range(kit_known(k, SHOP)->added_ms, KIT_WALL, KIT_WALL + k->now);
     assert_int_equal(kit_known(k, OPS)->roles, ROLE_OPERATOR);
     assert_int_equal(kit_known(k, NODE)->roles, ROLE_COORDINATOR);
     assert_null(kit_known(k, WEB)); /* one name, two roles: the first one stands */
@@ -245,6 +341,25 @@ static void test_own_file_after_restore(void **state)
 }
 
 /* Sessions */
+
+/* Another node's file has him, and that node says so until he is known. */
+static void test_operator_of_another_file(void **state)
+{
+    struct kit *k = kit_bare(NULL);
+
+    (void)state;
+    kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
+    assert_true(driver_add_operator(k->d, k->now, &entries[1]));
+    assert_false(driver_add_operator(k->d, k->now, &entries[1]));
+    kit_turn(k);
+    assert_int_equal(kit_known(k, OPS)->roles, ROLE_OPERATOR);
+    kit_set_key(k, OPS_TOO, "ops", ROLE_OPERATOR);
+    kit_set_key(k, OPS, NULL, 0);
+    assert_false(driver_add_operator(k->d, k->now, &entries[1])); /* revoked for good */
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
+    assert_false(driver_add_operator(k->d, k->now, &(struct key_entry){{NODE}, ROLE_OPERATOR, "new", ""}));
+    kit_free(k);
+}
 
 static void test_owner(void **state)
 {
@@ -437,10 +552,10 @@ static void test_follower_expires_too(void **state)
     session = kit_session(k, 71);
     assert_int_equal(kit_propose_key(k, SHOP, NULL, 0, NULL), 0);
     kit_flush(k);
-    driver_role(k->d, k->now, false, 2);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
     kit_apply(k);
     assert_int_equal(ledger_session(driver_ledger(k->d), session)->state, SESSION_EXPIRED);
-    driver_role(k->d, k->now, true, KIT_NODE);
+    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     k->session = session;
     k->nonce = 71;
     kit_expect_error(k, kit_beat(k, WIRE_HEARTBEAT, NULL, NULL), TX_ESESSION);
@@ -469,8 +584,12 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_adding),
+        cmocka_unit_test(test_more_resources),
+        cmocka_unit_test(test_older_nodes),
         cmocka_unit_test(test_revoking),
         cmocka_unit_test(test_revoking_coordinators),
+        cmocka_unit_test(test_spare_keys_of_coordinators),
+        cmocka_unit_test(test_spare_keys_of_operators),
         cmocka_unit_test(test_revoking_one_of_both),
         cmocka_unit_test(test_one_change_at_a_time),
         cmocka_unit_test(test_lost_and_not_leading),
@@ -478,6 +597,7 @@ int main(void)
         cmocka_unit_test(test_own_file),
         cmocka_unit_test(test_own_file_is_lost),
         cmocka_unit_test(test_own_file_after_restore),
+        cmocka_unit_test(test_operator_of_another_file),
         cmocka_unit_test(test_owner),
         cmocka_unit_test(test_nonce_of_another),
         cmocka_unit_test(test_sessions_per_key),

@@ -331,26 +331,6 @@ static void test_large_entries(void **state)
     kit_free(k);
 }
 
-/* More work than a message carries: the rest is the next PULL's. */
-static void test_work_is_bounded(void **state)
-{
-    struct kit *k = kit_new(NULL);
-    struct wire_message m;
-    uint32_t pull = kit_pull(k, NULL, 0);
-
-    (void)state;
-    for (uint64_t i = 1; i <= 200; i++)
-        (void)kit_decide(k, i, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
-    kit_turn(k);
-    assert_true(kit_answer(k, pull, &m));
-    assert_int_equal(m.work.n_items, REPORT_LIMIT);
-    pull = kit_pull(k, NULL, 0);
-    kit_turn(k);
-    assert_true(kit_answer(k, pull, &m));
-    assert_int_equal(m.work.n_items, 400 - REPORT_LIMIT);
-    kit_free(k);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -370,7 +350,6 @@ int main(void)
         cmocka_unit_test(test_waiters_are_bounded),
         cmocka_unit_test(test_one_entry_a_turn),
         cmocka_unit_test(test_large_entries),
-        cmocka_unit_test(test_work_is_bounded),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

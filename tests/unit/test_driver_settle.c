@@ -234,31 +234,6 @@ static void test_a_new_leader_hears_a_no(void **state)
     kit_free(k);
 }
 
-/* A group that was restored from a backup in which it is staged: in the log that is lost it may have been
- * committed and carried out in one branch, which then is not prepared. So nobody looks, and an operator
- * decides. */
-static void restore_backup(struct kit *k)
-{
-    struct record r = {.type = RECORD_RESTORE, .at_ms = KIT_WALL};
-    struct buf state, entry;
-
-    buf_init(&state);
-    driver_snapshot(k->d, &state);
-    driver_free(k->d);
-    kit_drop_entries(k);
-    kit_new_driver(k);
-    r.restore.total = state.len;
-    r.restore.len = (uint32_t)state.len;
-    r.restore.data = state.data;
-    buf_init(&entry);
-    record_begin(&entry);
-    record_append(&entry, &r);
-    assert_int_equal(driver_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
-    buf_release(&entry);
-    buf_release(&state);
-    driver_role(k->d, k->now, true, KIT_NODE);
-}
-
 /* The operator, and what he sees */
 
 struct outcome {
@@ -306,6 +281,9 @@ static void test_resolve(void **state)
     }
 }
 
+/* A group that was restored from a backup in which it is staged: in the log that is lost it may have been
+ * committed and carried out in one branch, which then is not prepared. So nobody looks, and an operator
+ * decides. */
 static void test_a_restored_group(void **state)
 {
     struct kit *k = staged();
@@ -313,7 +291,7 @@ static void test_a_restored_group(void **state)
     uint32_t pull;
 
     (void)state;
-    restore_backup(k);
+    kit_begin_anew(k);
     pull = kit_pull_as(k, "agent-a", 1, true, NULL, 0);
     kit_pass(k, 100);
     assert_null(kit_work(k, pull, WORK_SETTLE, 1));
@@ -322,7 +300,7 @@ static void test_a_restored_group(void **state)
     assert_null(kit_work(k, pull, WORK_SETTLE, 1));
     assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
     (void)kit_report(k, 1, 2, REPORT_REFUSED);
-    kit_expect_error(k, commit(k), TX_ENOTFOUND); /* no longer known */
+    kit_expect_error(k, commit(k), TX_ESESSION);
     kit_turn(k);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
     assert_int_equal(resolve(k, VERDICT_COMMIT, &o), TX_OK);
@@ -384,9 +362,9 @@ static void test_views(void **state)
         k, "inspecting", "prepared",
         "waits for an agent of bank_b to find out whether its branch is prepared, and commits it if all "
         "are: start txagentd for it");
-    driver_role(k->d, k->now, false, 0);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     expect_view(k, "staged", "preparing",
-                "its client says what becomes of it, or agents do; the group's leader knows more");
+                "its client or agents decide it; ask the group's leader for more");
     kit_free(k);
 }
 
@@ -400,7 +378,7 @@ static void test_view_of_staging(void **state)
     (void)stage(k);
     assert_true(driver_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
     assert_string_equal(s.state, "staging");
-    assert_string_equal(s.next, "a majority of the coordinators writes down that it is staged");
+    assert_string_equal(s.next, "a majority of the coordinators logs that it is staged");
     kit_free(k);
 }
 

@@ -125,6 +125,36 @@ static void test_nodes_keys(void **state)
     kit_free(k);
 }
 
+static void count_untold(void *arg, const struct driver_untold *u)
+{
+    assert_string_equal(u->name, u->session != 0 ? "app" : "agent-a");
+    ++*(size_t *)arg;
+}
+
+/* How many have not been sent the coordinators' keys as they are now. */
+static size_t untold(struct kit *k)
+{
+    size_t n = 0;
+
+    driver_each_untold(k->d, k->now, version(k), count_untold, &n);
+    return n;
+}
+
+static void test_who_has_not_heard_of_a_node(void **state)
+{
+    struct kit *k = kit_new(NULL);
+
+    (void)state;
+    assert_int_equal(untold(k), 0);
+    kit_set_key(k, NODE, "node1", ROLE_COORDINATOR);
+    assert_int_equal(untold(k), 1); /* the agent's request is open, and was answered at once */
+    (void)kit_beat(k, WIRE_HEARTBEAT, NULL, NULL);
+    assert_int_equal(untold(k), 0);
+    kit_fail_over(k); /* what another leader has told is not known here */
+    assert_int_equal(untold(k), 1);
+    kit_free(k);
+}
+
 static uint8_t located_key(struct kit *k)
 {
     struct wire_message m = {.type = WIRE_LOCATE, .locate = {"bank_a"}};
@@ -475,6 +505,7 @@ int main(void)
         cmocka_unit_test(test_clients_keys),
         cmocka_unit_test(test_clients_keys_lost),
         cmocka_unit_test(test_nodes_keys),
+        cmocka_unit_test(test_who_has_not_heard_of_a_node),
         cmocka_unit_test(test_located),
         cmocka_unit_test(test_name_of_another),
         cmocka_unit_test(test_name_of_another_gets_no_work),

@@ -22,9 +22,11 @@ enum staging { STAGE_WELL, STAGE_FENCED, STAGE_NOTHING };
 /* One branch's script and what was done with it. */
 struct script {
     enum branch_answer answers[OPS];
+    bool doubtful;        /* whether the branch is still where it was has to be asked */
     unsigned busy, delay; /* BUSY so often before the answer to *_PREPARED; steps until an answer */
     unsigned waited;
     unsigned started[OPS];
+    int ended; /* TX_EHEURISTIC, TX_EHAZARD: what is refused was ended by somebody else; else 0 */
 };
 
 static struct {
@@ -72,6 +74,17 @@ static bool voted(enum branch_answer answer)
     return false;
 }
 
+static bool script_holds(struct txn_branch *b)
+{
+    return !((struct script *)b->link)->doubtful;
+}
+
+/* Nobody has asked for it, an abort stands, or the coordinator has not taken the request. */
+static bool cannot_be_committed(void)
+{
+    return !asked_commit || play.decision == DECIDE_ABORT || play.decision == DECIDE_NO_SESSION;
+}
+
 static void script_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     struct script *s = b->link;
@@ -88,7 +101,7 @@ static void script_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     if (op == OP_COMMIT_PREPARED)
         assert_true(asked_commit && play.decision == DECIDE_COMMIT);
     if (op == OP_ROLLBACK_PREPARED)
-        assert_false(asked_commit && play.decision != DECIDE_ABORT);
+        assert_true(cannot_be_committed());
 }
 
 static bool script_step(struct txn_branch *b)
@@ -105,7 +118,7 @@ static bool script_step(struct txn_branch *b)
     }
     b->wrote = b->answer == ANSWER_YES;
     if (b->answer != ANSWER_YES && b->answer != ANSWER_READ_ONLY)
-        err_set(&b->cause, TX_EROLLBACK, "as scripted");
+        err_set(&b->cause, s->ended != TX_OK ? s->ended : TX_EROLLBACK, "as scripted");
     return true;
 }
 
@@ -134,8 +147,16 @@ static const char *script_session(struct txn_branch *b)
     return "somebody";
 }
 
-static const struct branch_driver script_driver = {script_ready,   script_start,   script_step, script_wants,
-                                                   script_abandon, script_release, NULL,        script_session};
+static const struct branch_driver script_driver = {
+    .ready = script_ready,
+    .start = script_start,
+    .step = script_step,
+    .wants = script_wants,
+    .abandon = script_abandon,
+    .release = script_release,
+    .session = script_session,
+    .holds = script_holds,
+};
 
 /* the coordinator */
 
@@ -194,6 +215,8 @@ static enum branch_answer draw_answer(enum branch_op op)
 {
     unsigned n = draw(12);
 
+    if (op == OP_LOOK)
+        return n < 4 ? ANSWER_YES : ANSWER_NO;
     if (op == OP_ASK && n < 4)
         return ANSWER_READ_ONLY;
     if (op == OP_ROLLBACK)
@@ -210,6 +233,8 @@ static void clear_play(void)
 
 static void draw_play(const struct txid *id)
 {
+    static const int ends[] = {TX_OK, TX_EHAZARD, TX_EHEURISTIC};
+
     clear_play();
     play.session = id->session;
     play.sequence = id->sequence;
@@ -225,8 +250,11 @@ static void draw_play(const struct txid *id)
 
         s->busy = draw(8) == 0 ? draw(3) : 0;
         s->delay = draw(2);
-        for (int op = OP_ASK; op < OPS; op++)
+        s->doubtful = i < play.n_direct && draw(12) == 0;
+        for (int op = OP_LOOK; op < OPS; op++)
             s->answers[op] = draw_answer((enum branch_op)op);
+        if (s->doubtful && s->answers[OP_LOOK] == ANSWER_NO)
+            s->ended = ends[draw(3)];
     }
 }
 
@@ -275,11 +303,35 @@ static void check_branch(const struct txn_branch *b, int rc)
         assert_true(b->state != BRANCH_COMMITTED && b->state != BRANCH_PREPARED && b->state != BRANCH_ACTIVE);
         break;
     case TX_EINDOUBT:
-        assert_true(b->state != BRANCH_ROLLED_BACK && b->state != BRANCH_LEFT);
+        assert_true(b->state != BRANCH_ROLLED_BACK &&
+                    (b->state != BRANCH_LEFT || play.decision == DECIDE_NO_SESSION));
         break;
     default:
         fail_msg("unexpected result %d", rc);
     }
+}
+
+/* True: a branch was no longer on its connection, and nothing was prepared, committed or asked for. */
+static bool check_looks(const struct txn *t, int rc)
+{
+    int want = TX_OK;
+
+    for (size_t i = 0; i < t->n_branches; i++) {
+        const struct script *s = &play.branches[i];
+
+        if (s->doubtful && s->answers[OP_LOOK] == ANSWER_NO && want != TX_EHEURISTIC &&
+            (want != TX_EHAZARD || s->ended == TX_EHEURISTIC))
+            want = s->ended != TX_OK ? s->ended : TX_EROLLBACK;
+    }
+    if (want == TX_OK)
+        return false;
+    assert_int_equal(rc, want);
+    assert_false(asked_commit || asked_stage);
+    for (size_t i = 0; i < t->n_branches; i++) {
+        for (int op = OP_ASK; op < OPS; op++)
+            assert_int_equal(play.branches[i].started[op], op == OP_ROLLBACK);
+    }
+    return true;
 }
 
 /* Every number is acknowledged when its outcome is known, or was never the coordinator's to know; resolved is
@@ -330,6 +382,8 @@ static void check_play(const struct txn *t, int rc)
 {
     bool no = false, gone = false;
 
+    if (check_looks(t, rc))
+        return;
     for (size_t i = 0; i < t->n_branches; i++) {
         const struct script *s = &play.branches[i];
 
@@ -350,10 +404,13 @@ static void check_play(const struct txn *t, int rc)
     }
     if (asked_commit && play.decision == DECIDE_COMMIT)
         assert_int_equal(rc, TX_OK);
+    if (asked_commit && play.decision == DECIDE_NO_SESSION)
+        assert_int_equal(rc, TX_EROLLBACK);
     if (asked_commit && play.decision == DECIDE_NOTHING)
         assert_int_equal(rc, TX_EINDOUBT);
     if (asked_abort)
-        assert_true(!asked_commit || (gone && play.decision == DECIDE_ABORT));
+        assert_true(!asked_commit || play.decision == DECIDE_NO_SESSION ||
+                    (gone && play.decision == DECIDE_ABORT));
     if (gone)
         assert_true(asked_abort && abort_wait == WAIT_COMPLETED);
 }
@@ -490,6 +547,42 @@ static void a_heuristic_outcome_is_not_taken_back(void **state)
     kit_stop(k);
 }
 
+/* One branch was ended by somebody else: the driver finds that as it votes, or as it rolls back. */
+static int end_elsewhere(struct tx_client *client, int ended, enum branch_op op)
+{
+    struct tx_error e;
+    struct txn *t;
+    int rc;
+
+    clear_play();
+    play.n = play.n_direct = 2;
+    play.branches[1].answers[op] = ANSWER_NO;
+    play.branches[1].ended = ended;
+    t = begin_play(client);
+    rc = op == OP_ROLLBACK ? txn_rollback(t, &e) : txn_commit(t, TXN_COMPLETED, &e);
+    assert_int_equal(e.code, rc);
+    txn_free(t);
+    return rc;
+}
+
+static void what_somebody_else_ended_is_reported(void **state)
+{
+    struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
+    struct kit *k = kit_start(decide);
+    struct tx_client *client;
+    struct tx_error e;
+
+    (void)state;
+    o.coordinators = k->address;
+    assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
+    assert_int_equal(end_elsewhere(client, TX_EHEURISTIC, OP_PREPARE), TX_EHEURISTIC);
+    assert_int_equal(end_elsewhere(client, TX_EHAZARD, OP_PREPARE), TX_EHAZARD);
+    assert_int_equal(end_elsewhere(client, TX_EHEURISTIC, OP_ROLLBACK), TX_EHEURISTIC);
+    assert_int_equal(end_elsewhere(client, TX_EHAZARD, OP_ROLLBACK), TX_EHAZARD);
+    tx_client_close(client);
+    kit_stop(k);
+}
+
 /* No coordinator has answered, and it may be that none has heard of it: then nobody else would ever decide. */
 static void who_is_in_doubt_is_asked_for_until_answered(void **state)
 {
@@ -519,12 +612,43 @@ static void who_is_in_doubt_is_asked_for_until_answered(void **state)
     kit_stop(k);
 }
 
+/* Waiting doesn't help, so nobody is told to try again. */
+static void one_branch_more_than_possible_is_refused(void **state)
+{
+    struct tx_client_options o = {.application_name = "test", .insecure = 1};
+    struct kit *k = kit_start(decide);
+    struct tx_client *client;
+    struct txn_branch *b;
+    char name[24];
+    struct tx_error e;
+    struct txn *t;
+
+    (void)state;
+    o.coordinators = k->address;
+    assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
+    clear_play();
+    t = begin_play(client);
+    for (int i = 0; i < BRANCH_LIMIT; i++) {
+        snprintf(name, sizeof name, "bank_%d", i);
+        assert_int_equal(txn_add_branch(t, BRANCH_DIRECT, name, &script_driver, &play.branches[0], &b, &e),
+                         TX_OK);
+    }
+    assert_int_equal(txn_add_branch(t, BRANCH_DIRECT, "shop", &script_driver, &play.branches[0], &b, &e),
+                     TX_EREFUSED);
+    assert_int_equal(txn_rollback(t, &e), TX_OK);
+    txn_free(t);
+    tx_client_close(client);
+    kit_stop(k);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(not_found_is_not_rolled_back),
         cmocka_unit_test(a_heuristic_outcome_is_not_taken_back),
+        cmocka_unit_test(what_somebody_else_ended_is_reported),
         cmocka_unit_test(who_is_in_doubt_is_asked_for_until_answered),
+        cmocka_unit_test(one_branch_more_than_possible_is_refused),
         cmocka_unit_test(holds_whatever_is_answered),
         cmocka_unit_test(holds_in_parallel_commit),
     };

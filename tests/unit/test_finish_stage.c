@@ -33,7 +33,8 @@ static const struct row rows[] = {
     {"staged before it is prepared", "yy", "s--", TX_OK, "SC", "LL", NULL, STAGED_FIRST},
     {"agents were faster: decided", "yy", "c--", TX_OK, "S", "LL", NULL, ANY_ORDER},
     {"an abort stands instead", "yy", "a--", TX_EROLLBACK, "S", "BB", "as the test", ANY_ORDER},
-    {"session gone", "yy", "g--", TX_EINDOUBT, "S", "PP", "does not know this session", ANY_ORDER},
+    {"session gone: nobody has taken it", "yy", "g--", TX_EROLLBACK, "S", "BB", "as the test", ANY_ORDER},
+    {"session gone, a lost vote", "yl", "g-g", TX_EROLLBACK, "SA", "BU", "b1: as voted", STAGED_FIRST},
 
     {"a no", "yn", "s-a", TX_EROLLBACK, "SA", "BB", "b1: as voted", ANY_ORDER},
     {"a no before it is staged", "ny", "--a", TX_EROLLBACK, "SA", "BB", "b0: as voted", ANY_ORDER},
@@ -84,8 +85,8 @@ static bool row_ready(struct txn_branch *b)
     return true;
 }
 
-/* A branch that voted is rolled back where another has said no, or an abort stands: never for a lost vote
- * alone. And with the decision logged, none is committed here. */
+/* A branch that voted is rolled back if another has said no, if an abort stands, or if no coordinator has taken
+ * the transaction: never for a lost vote alone. And with the decision logged, none is committed here. */
 static void row_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     const struct row *r = play.row;
@@ -101,7 +102,7 @@ static void row_start(struct txn_branch *b, enum branch_op op, uint64_t deadline
     if (strchr(r->votes, 'n') != NULL)
         assert_null(strchr(play.asked, 'A'));
     else
-        assert_true(play.abort_stands || !play.reachable);
+        assert_true(play.abort_stands || !play.reachable || r->says[0] == 'g');
     pthread_mutex_unlock(&kit->mutex);
 }
 
@@ -148,10 +149,23 @@ static const char *row_session(struct txn_branch *b)
     return ((struct link *)b->link)->session;
 }
 
-static const struct branch_driver named = {row_ready,   row_start,   row_step, row_wants,
-                                           row_abandon, row_release, NULL,     row_session};
-static const struct branch_driver nameless = {row_ready,   row_start,   row_step, row_wants,
-                                              row_abandon, row_release, NULL,     NULL};
+static const struct branch_driver named = {
+    .ready = row_ready,
+    .start = row_start,
+    .step = row_step,
+    .wants = row_wants,
+    .abandon = row_abandon,
+    .release = row_release,
+    .session = row_session,
+};
+static const struct branch_driver nameless = {
+    .ready = row_ready,
+    .start = row_start,
+    .step = row_step,
+    .wants = row_wants,
+    .abandon = row_abandon,
+    .release = row_release,
+};
 
 /* the coordinator */
 
@@ -329,7 +343,8 @@ static void plays_a_row(void **state)
         assert_int_equal(links[i].started[OP_PREPARE], 1);
         assert_int_equal(links[i].started[OP_ASK], 0);
     }
-    check_news(client, t, r->rc);
+    if (r->says[0] != 'g') /* a session that is gone is told no news */
+        check_news(client, t, r->rc);
     txn_free(t);
     tx_client_close(client);
 }

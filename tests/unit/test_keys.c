@@ -72,6 +72,21 @@ static void test_a_key_pair_comes_back(void **state)
     assert_non_null(strstr(e.msg, "never overwritten"));
 }
 
+/* As editors save it, with blanks that nobody sees. */
+static void test_a_secret_that_was_edited(void **state)
+{
+    char secret[KEY_TEXT_SIZE], text[256];
+    uint8_t seed[KEY_SIZE] = {7};
+    struct identity i;
+
+    (void)state;
+    key_format(seed, secret);
+    snprintf(text, sizeof text, "\xEF\xBB\xBF\tassent-secret-key  %s \t\r\n", secret);
+    write_file(path_of("b.key"), text, 0600);
+    assert_int_equal(identity_load(&i, path_of("b.key"), NULL), TX_OK);
+    assert_memory_equal(i.secret_key, seed, KEY_SIZE);
+}
+
 static void test_a_secret_that_others_can_read_is_refused(void **state)
 {
     static const mode_t modes[] = {0640, 0604, 0620, 0601, 0666};
@@ -291,9 +306,10 @@ static void test_addresses_of_this_machine(void **state)
     static const char *const local[] = {"tcp://127.0.0.1:7401", "tcp://127.1.2.3:1", "tcp://localhost:1",
                                         "tcp://[::1]:1", "ipc:///run/a.sock"};
     static const char *const other[] = {
-        "tcp://10.0.0.1:1",     "tcp://*:7401",        "tcp://127.0.0.1.evil.org:1",
-        "tcp://127.evil.org:1", "tcp://localhost.x:1", "tcp://127.0.0.1;10.0.0.1:1",
-        "tcp://0.0.0.0:1",      "ws://127.0.0.1:1"};
+        "tcp://10.0.0.1:1",         "tcp://*:7401",        "tcp://127.0.0.1.evil.org:1",
+        "tcp://127.evil.org:1",     "tcp://localhost.x:1", "tcp://127.0.0.1;10.0.0.1:1",
+        "tcp://0.0.0.0:1",          "ws://127.0.0.1:1",    "tcp://127.999.0.1:1",
+        "tcp://[::ffff:10.0.0.1]:1"};
 
     (void)state;
     for (size_t i = 0; i < sizeof local / sizeof *local; i++)
@@ -382,6 +398,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_key_pair_comes_back),
+        cmocka_unit_test(test_a_secret_that_was_edited),
         cmocka_unit_test(test_a_secret_that_others_can_read_is_refused),
         cmocka_unit_test(test_what_is_no_key_file),
         cmocka_unit_test(test_text_of_a_key),

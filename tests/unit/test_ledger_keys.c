@@ -190,6 +190,64 @@ static void test_version(void **state)
     kit_release(&k);
 }
 
+static void grant(struct kit *k, uint8_t number, const char *name, const char *resources)
+{
+    kit_apply(k, (struct record){.type = RECORD_GRANT_KEY,
+                                 .key = {.key = {number}, .name = name, .grant = resources}});
+}
+
+/* All keys of a name may do the same. */
+static void test_granted(void **state)
+{
+    struct kit k;
+    uint64_t version;
+
+    (void)state;
+    kit_init(&k);
+    kit_key(&k, 1, "bank", ROLE_AGENT, "a,b");
+    kit_key(&k, 2, "bank", ROLE_AGENT, "a,b");
+    kit_key(&k, 3, "other", ROLE_AGENT, "a");
+    version = ledger_keys_version(k.l);
+    grant(&k, 1, "bank", "c,b,d");
+    assert_int_not_equal(ledger_keys_version(k.l), version);
+    kit_restore(&k);
+    assert_string_equal(kit_known(&k, 1)->grant, "a,b,c,d");
+    assert_string_equal(kit_known(&k, 2)->grant, "a,b,c,d");
+    assert_string_equal(kit_known(&k, 3)->grant, "a");
+    version = ledger_keys_version(k.l);
+    grant(&k, 2, "bank", "d");
+    assert_int_equal(ledger_keys_version(k.l), version);
+    grant(&k, 2, "bank", "*");
+    assert_string_equal(kit_known(&k, 1)->grant, "*");
+    grant(&k, 1, "bank", "a");
+    assert_string_equal(kit_known(&k, 1)->grant, "*");
+    kit_release(&k);
+}
+
+static void test_granted_in_vain(void **state)
+{
+    char most[KEY_GRANT_LIMIT + 1] = "";
+    struct kit k;
+
+    (void)state;
+    kit_init(&k);
+    while (strlen(most) < KEY_GRANT_LIMIT)
+        strcat(most, strlen(most) % 2 == 0 ? "a" : ",");
+    kit_key(&k, 1, "bank", ROLE_AGENT, most);
+    kit_key(&k, 2, "shop", ROLE_CLIENT, "");
+    kit_key(&k, 3, "gone", ROLE_AGENT, "a");
+    kit_key(&k, 3, "gone", 0, NULL);
+    grant(&k, 1, "bank", "b"); /* longer than a list may be */
+    grant(&k, 2, "shop", "b");
+    grant(&k, 3, "gone", "b");
+    grant(&k, 4, "never", "b");
+    assert_string_equal(kit_known(&k, 1)->grant, most);
+    assert_string_equal(kit_known(&k, 2)->grant, "");
+    assert_string_equal(kit_known(&k, 3)->grant, "a");
+    assert_null(kit_known(&k, 4));
+    kit_release(&k);
+}
+
 /* The revoked ones count: they stay. */
 static void test_bound(void **state)
 {
@@ -273,6 +331,8 @@ int main(void)
         cmocka_unit_test(test_revoked_opens_nothing),
         cmocka_unit_test(test_nonce_of_another),
         cmocka_unit_test(test_version),
+        cmocka_unit_test(test_granted),
+        cmocka_unit_test(test_granted_in_vain),
         cmocka_unit_test(test_bound),
         cmocka_unit_test(test_heuristic_of_anothers_number),
         cmocka_unit_test(test_walk),

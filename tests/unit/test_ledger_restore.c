@@ -27,6 +27,7 @@ static void fill(struct kit *k)
     kit_acknowledge(k, 1, 2, 2);
     kit_apply(k, (struct record){.type = RECORD_CLOSE_SESSION, .session = 2});
     kit_node(k, RECORD_ADD_NODE, 1, "tcp://lost:7401");
+    kit_node(k, RECORD_ADD_NODE, 2, "tcp://lost:7402");
     kit_key(k, 1, "ops", ROLE_OPERATOR, "");
     kit_key(k, 2, "shop", 0, NULL);
 }
@@ -79,6 +80,7 @@ static void test_what_the_backup_knows_stands(void **state)
     assert_int_equal(ledger_branch_standing(k.l, &closed), STANDING_ABORT);
     assert_int_equal(ledger_session(k.l, 1)->state, SESSION_EXPIRED);
     assert_string_equal(ledger_node(k.l, 1)->address, "tcp://new:7401");
+    assert_null(ledger_node(k.l, 2));
     kit_release(&k);
 }
 
@@ -107,6 +109,22 @@ static void assert_lost(struct kit *k, struct txid id)
     assert_int_equal(ledger_outcome(k->l, &id), STANDING_FORGOTTEN);
 }
 
+/* Whoever has seen that it began after the restore may abort it. The first decision stands, as ever. */
+static void test_what_began_later_is_aborted(void **state)
+{
+    struct txid later = id_of(3, 1, 103);
+    struct kit k;
+
+    (void)state;
+    restore(&k);
+    kit_decide(&k, 3, 1, VERDICT_ABORT, ORIGIN_INSPECTION, 2);
+    assert_true(k.result.first && k.result.verdict == VERDICT_ABORT);
+    assert_int_equal(ledger_branch_standing(k.l, &later), STANDING_ABORT);
+    kit_decide(&k, 3, 1, VERDICT_COMMIT, ORIGIN_OPERATOR, 2);
+    assert_int_equal(k.result.verdict, VERDICT_ABORT);
+    kit_release(&k);
+}
+
 /* Neither its client nor recovery gets a verdict that the lost log may contradict. */
 static void test_what_came_later_is_lost(void **state)
 {
@@ -122,6 +140,8 @@ static void test_what_came_later_is_lost(void **state)
     kit_decide(&k, 1, 3, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
     assert_int_equal(k.result.verdict, VERDICT_NONE);
     kit_decide(&k, 1, 3, VERDICT_ABORT, ORIGIN_RECOVERY, 2);
+    assert_int_equal(k.result.verdict, VERDICT_NONE);
+    kit_decide(&k, 1, 3, VERDICT_COMMIT, ORIGIN_INSPECTION, 2);
     assert_int_equal(k.result.verdict, VERDICT_NONE);
     kit_apply(&k, (struct record){.type = RECORD_HEURISTIC,
                                   .session = 3,
@@ -191,8 +211,8 @@ static void test_what_was_staged_is_lost(void **state)
 }
 
 /* No number of a session is given out twice. */
-/* An abort that was finished says nothing once its session is over, as it is by the restore: it goes, and the next
- * snapshot can be read. */
+/* An abort that was finished says nothing once its session is over, as it is by the restore: it goes, and the
+ * next snapshot can be read. */
 static void test_what_the_restore_settles_goes(void **state)
 {
     struct kit before, k;
@@ -358,7 +378,7 @@ static void test_the_last_numbers(void **state)
     kit_release(&k);
 }
 
-/* Its checksum is right, and its numbers are none that a group can have come to: what follows would have none
+/* Its checksum is right, and its numbers are impossible for any group: what follows would have none
  * left. */
 static void test_numbers_without_an_end(void **state)
 {
@@ -396,6 +416,7 @@ int main(void)
         cmocka_unit_test(test_what_the_backup_knows_stands),
         cmocka_unit_test(test_keys_go_along),
         cmocka_unit_test(test_what_came_later_is_lost),
+        cmocka_unit_test(test_what_began_later_is_aborted),
         cmocka_unit_test(test_an_operator_decides_what_is_lost),
         cmocka_unit_test(test_what_was_staged_is_lost),
         cmocka_unit_test(test_what_the_restore_settles_goes),

@@ -1,16 +1,19 @@
 /* test_log: whatever is told, a line of the log is one (log.h). */
+#include <inttypes.h>
+#include <limits.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "libtx/shared/log/log.h"
 
-static char last[2048];
+static char last[8192];
 
 static void on_line(void *arg, const char *line)
 {
@@ -36,6 +39,52 @@ static void test_text_stays(void **state)
     log_line(LOG_WARN, "resource", "error=\"%s\"", "«ä» – 😀");
     log_divert(NULL, NULL);
     assert_non_null(strstr(last, "error=\"«ä» – 😀\""));
+}
+
+/* What a text among the arguments becomes, by where it stands. */
+static void test_no_text_forges_a_pair(void **state)
+{
+    static const char text[] = "C:\\ \"x\" event=forged";
+
+    (void)state;
+    log_divert(on_line, NULL);
+    log_line(LOG_WARN, "resource", "error=\"%s\" code=%d", text, -5);
+    assert_non_null(strstr(last, " error=\"C:\\\\ 'x' event=forged\" code=-5"));
+    log_line(LOG_WARN, "resource", "data_dir=%s name=%s error=\"why: %.3s\"", text, "bank_a", text);
+    assert_non_null(strstr(last, " data_dir=\"C:\\\\ 'x' event=forged\" name=bank_a error=\"why: C:\\\\\""));
+    log_line(LOG_WARN, "resource", "state=%s%s error=\"%s\"", "up", " left_out=5", "Ung\xfcltig, отк\xd0");
+    assert_non_null(strstr(last, " state=up left_out=5 error=\"Ung?ltig, отк?\""));
+    log_divert(NULL, NULL);
+}
+
+static void test_numbers(void **state)
+{
+    (void)state;
+    log_divert(on_line, NULL);
+    log_line(LOG_INFO, "x", "a=%u b=%016" PRIx64 " c=%zu d=%llu e=%" PRIu64 " f=%" PRIu32 " g=%.*s h=100%%", 7U,
+             (uint64_t)0xab, SIZE_MAX, ULLONG_MAX, UINT64_MAX, UINT32_MAX, 3, "abcdef");
+    log_divert(NULL, NULL);
+    assert_non_null(strstr(last, "event=x a=7 b=00000000000000ab c=18446744073709551615 d=18446744073709551615 "
+                                 "e=18446744073709551615 f=4294967295 g=abc h=100%"));
+}
+
+/* A value that does not fit has an end all the same. */
+static void test_a_long_line_ends(void **state)
+{
+    static char much[8192];
+
+    (void)state;
+    log_divert(on_line, NULL);
+    for (size_t shift = 0; shift < 4; shift++) {
+        size_t n = shift;
+
+        memset(much, 'a', shift);
+        while (n + 4 < sizeof much)
+            n += (size_t)sprintf(much + n, "😀");
+        log_line(LOG_INFO, "x", "first=\"%s\" error=\"%s\" more=5", much, much);
+        assert_string_equal(last + strlen(last) - strlen("😀…\""), "😀…\"");
+    }
+    log_divert(NULL, NULL);
 }
 
 /* What is left of standard error, of a process that logs errors alone. */
@@ -78,6 +127,9 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_line_is_one_line),
+        cmocka_unit_test(test_no_text_forges_a_pair),
+        cmocka_unit_test(test_numbers),
+        cmocka_unit_test(test_a_long_line_ends),
         cmocka_unit_test(test_text_stays),
         cmocka_unit_test(test_a_share_of_lines),
         cmocka_unit_test(test_audit_is_always_written),

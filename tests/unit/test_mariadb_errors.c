@@ -33,7 +33,7 @@ static void not_found_is_never_success(void **state)
 
 static void no_answer_is_not_a_refusal(void **state)
 {
-    static const unsigned lost[] = {2006, 2013, 2055, 1053, 1152, 1927, 4031};
+    static const unsigned lost[] = {2006, 2013, 2055, 1053, 1152, 1927, 4031, MARIADB_LATE};
 
     (void)state;
     for (size_t i = 0; i < OPS; i++) {
@@ -83,7 +83,14 @@ static void tells_what_to_do(void **state)
     assert_told(1213, "Deadlock found", "bank_b: prepare: 1213 Deadlock found; retry the transaction");
     assert_told(1021, "Disk full", "bank_b: prepare: 1021 Disk full");
     assert_told(2013, "gone", "bank_b: prepare: connection lost: 2013 gone");
-    assert_told(MARIADB_FAILED, "failed", "bank_b: prepare: a statement on its connection had failed");
+    assert_told(MARIADB_FAILED, "", "bank_b: prepare: a statement on its connection had failed");
+    assert_told(MARIADB_FAILED, "1062 Duplicate entry",
+                "bank_b: prepare: a statement on its connection had failed: 1062 Duplicate entry");
+    assert_told(
+        MARIADB_UNDONE, "1213 Deadlock found",
+        "bank_b: prepare: the server had rolled the branch back, as it does for a deadlock: 1213 Deadlock "
+        "found");
+    assert_told(MARIADB_LATE, "no answer within 4 s", "bank_b: prepare: no answer within 4 s");
 }
 
 int main(void)

@@ -100,11 +100,11 @@ static void test_the_next_leader_corrects_the_list(void **state)
     (void)state;
     driver_members(k->d, k->now, members, MEMBERS);
     tell(k, 3, "tcp://three:7401");
-    driver_role(k->d, k->now, false, 0);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     driver_members(k->d, k->now, members, 2);
     kit_flush(k);
     assert_int_equal(k->n_entries, 0);
-    driver_role(k->d, k->now, true, KIT_NODE);
+    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     kit_flush(k);
     kit_apply(k);
     assert_null(address_of(k, 3));
@@ -121,7 +121,7 @@ static void test_lookups_at_a_follower(void **state)
     kit_flush(k);
     kit_apply(k);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
-    driver_role(k->d, k->now, false, 0);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     kit_expect_outcome(k, 1, TX_OUTCOME_COMMITTED);
     kit_expect_error(k, kit_outcome(k, 2), TX_ENOTLEADER);
     kit_free(k);
@@ -146,7 +146,7 @@ static void test_lookups_wait_for_the_log(void **state)
     assert_int_equal(m.outcome_is.outcome, TX_OUTCOME_PENDING);
     ask = kit_outcome(k, 1);
     kit_flush(k);
-    driver_role(k->d, k->now, false, 0);
+    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     kit_expect_error(k, ask, TX_ENOTLEADER);
     kit_free(k);
 }

@@ -16,6 +16,7 @@
 #include <sodium.h>
 
 #include "coordinator/raft/line/peer.h"
+#include "libtx/shared/util/buf.h"
 
 enum { PATIENCE_MS = 5000 };
 
@@ -25,6 +26,7 @@ struct node {
     struct peers *peers;
     unsigned received, greeted;
     uint64_t from, group, log, last_index;
+    unsigned reads;
     char last[64], clients[64];
     size_t last_len;
     bool refuses; /* what it hears */
@@ -38,12 +40,21 @@ static struct node a, b, c;
 static unsigned ports;
 static bool secured;
 static const uint8_t *revoked; /* a key that nobody believes */
+static bool renewed;           /* all keys are one node's */
 
 /* There are coordinators' keys alone, but for those that are revoked. */
 static bool on_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     (void)ctx;
     return revoked == NULL || !key_equal(key, revoked);
+}
+
+static bool on_one_node(void *ctx, const uint8_t x[KEY_SIZE], const uint8_t y[KEY_SIZE])
+{
+    (void)ctx;
+    (void)x;
+    (void)y;
+    return renewed;
 }
 
 static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
@@ -78,6 +89,7 @@ static bool on_greeted(void *ctx, const struct peer_greeting *g)
     n->group = g->group;
     n->log = g->log;
     n->last_index = g->last_index;
+    n->reads = g->reads;
     snprintf(n->clients, sizeof n->clients, "%s", g->clients);
     return !n->refuses;
 }
@@ -90,6 +102,7 @@ static void node_listen(struct node *n, uint64_t id)
                                    .address = n->address,
                                    .receive = on_receive,
                                    .greeted = on_greeted,
+                                   .one_node = on_one_node,
                                    .impersonated = on_impersonated,
                                    .ctx = n,
                                    .security = secured ? &n->security : NULL};
@@ -120,6 +133,7 @@ static int set_up(void **state)
     identity_generate(&b.identity);
     identity_generate(&c.identity);
     revoked = NULL;
+    renewed = false;
     uv_loop_init(&loop);
     node_listen(&a, 1);
     node_listen(&b, 2);
@@ -365,6 +379,97 @@ static void test_garbage(void **state)
     channel_close(&s);
 }
 
+/* A program of another version */
+
+static struct channel other_in, other_out;
+
+/* It greets node a as node 3, in this version, and names the newest one that it speaks. */
+static void other_greets(uint8_t version, uint8_t newest)
+{
+    struct buf out;
+
+    buf_init(&out);
+    buf_put_bytes(&out, (const uint8_t[]){'R', version, 2, newest}, 4);
+    buf_put_u64(&out, 3);
+    buf_put_str(&out, c.address);
+    for (int i = 0; i < 3; i++)
+        buf_put_u64(&out, 1);
+    buf_put_u8(&out, 0);
+    buf_put_str(&out, "tcp://c:7401");
+    if (version >= 4)
+        buf_put_u8(&out, 9);
+    for (int i = 0; channel_send(&other_out, 1, out.data, out.len) != TX_OK; i++) {
+        assert_true(i < PATIENCE_MS);
+        turn();
+    }
+    buf_release(&out);
+}
+
+static void assert_heard(uint8_t version, uint8_t newest, unsigned reads)
+{
+    unsigned before = a.greeted;
+
+    other_greets(version, newest);
+    for (int i = 0; a.greeted == before; i++) {
+        assert_true(i < PATIENCE_MS);
+        turn();
+    }
+    assert_int_equal(a.reads, reads);
+}
+
+/* Until it has what node a writes to it now. */
+static void assert_written_in(uint8_t version)
+{
+    const struct peer_greeting g = {.clients = "tcp://a:7401", .reads = 5};
+    struct channel_message m;
+    uint8_t written = 0;
+
+    for (int i = 0; written != version; i++) {
+        assert_true(i < PATIENCE_MS);
+        peer_greet(a.peers, 3, c.address, &g);
+        turn();
+        while (channel_receive(&other_in, &m) == 1) {
+            written = ((const uint8_t *)m.data)[1];
+            assert_int_equal(((const uint8_t *)m.data)[3], 4);
+            channel_release(&m);
+        }
+    }
+}
+
+static void assert_refused(uint8_t version, const char *why)
+{
+    unsigned before = a.greeted;
+
+    for (int i = 0; strstr(peers_refusal(a.peers, 3), why) == NULL; i++) {
+        assert_true(i < PATIENCE_MS);
+        other_greets(version, version);
+        turn();
+    }
+    assert_int_equal(a.greeted, before);
+}
+
+/* Version 3 is the released one's, which names no newest one; 5 is not there yet. */
+static void test_other_versions(void **state)
+{
+    (void)state;
+    snprintf(c.address, sizeof c.address, "ipc:///tmp/assent-peer-%d-%u", (int)getpid(), ++ports);
+    assert_int_equal(channel_listen(&other_in, c.address, 1 << 20, NULL, NULL), TX_OK);
+    assert_int_equal(channel_dial(&other_out, a.address, 1 << 20, NULL, NULL), TX_OK);
+    assert_written_in(3);
+    assert_heard(3, 0, 4);
+    assert_written_in(3);
+    assert_heard(3, 5, 0);
+    assert_written_in(4);
+    assert_heard(4, 5, 9);
+    assert_heard(3, 0, 4); /* taken back */
+    assert_written_in(3);
+    assert_refused(5, "upgrade this node");
+    assert_refused(2, "upgrade that node");
+    channel_close(&other_in);
+    channel_close(&other_out);
+    unlink(c.address + strlen("ipc://"));
+}
+
 /* Sends for a while; how many of it came. */
 static unsigned say(struct node *from, struct node *to, int ms)
 {
@@ -407,6 +512,20 @@ static void test_a_number_belongs_to_a_key(void **state)
     assert_true(a.impersonated > 0);
     revoked = b.identity.public_key; /* the node has another key now */
     send_until_heard(&c, &a, a.address, "here I am");
+    node_end(&c);
+}
+
+/* The old key may be revoked much later. */
+static void test_a_node_has_a_new_key(void **state)
+{
+    (void)state;
+    send_until_heard(&b, &a, a.address, "here");
+    node_listen(&c, b.id);
+    renewed = true;
+    send_until_heard(&c, &a, a.address, "here I am");
+    assert_int_equal(a.impersonated, 0);
+    renewed = false;
+    assert_int_equal(say(&b, &a, 400), 0);
     node_end(&c);
 }
 
@@ -460,10 +579,12 @@ int main(void)
         BOTH(test_those_not_kept_are_forgotten),
         BOTH(test_large_messages),
         BOTH(test_garbage),
+        TEST(test_other_versions),
         TEST(test_no_line),
         SECURED(test_a_key_that_is_not_believed),
         SECURED(test_a_key_is_revoked),
         SECURED(test_a_number_belongs_to_a_key),
+        SECURED(test_a_node_has_a_new_key),
         BOTH(test_the_other_end_is_restarted),
     };
 

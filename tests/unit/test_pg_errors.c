@@ -77,6 +77,31 @@ static void tells_writers_from_readers(void **state)
     assert_int_equal(judge(OP_ASK, failure("25P02", "current transaction is aborted")), ANSWER_NO);
 }
 
+/* The server has stopped waiting for its standby: what it may lack is neither a vote nor finished. */
+static void waits_for_a_synchronous_standby(void **state)
+{
+    static const struct {
+        enum branch_op op;
+        const char *tag;
+        enum branch_answer answer;
+    } rows[] = {
+        {OP_PREPARE, "PREPARE TRANSACTION", ANSWER_LOST},        {OP_COMMIT, "COMMIT", ANSWER_LOST},
+        {OP_COMMIT_PREPARED, "COMMIT PREPARED", ANSWER_LOST},    {OP_COMMIT_READ_ONLY, "COMMIT", ANSWER_YES},
+        {OP_ROLLBACK_PREPARED, "ROLLBACK PREPARED", ANSWER_YES}, /* presumed, if it comes back */
+    };
+    struct tx_error e;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct pg_reply r = tag(rows[i].tag);
+
+        r.early = true;
+        assert_int_equal(pg_judge(rows[i].op, &r), rows[i].answer);
+        pg_explain(&e, "bank_a", rows[i].op, &r);
+        assert_non_null(strstr(e.msg, "synchronous standby"));
+    }
+}
+
 static void finishes_prepared_branches(void **state)
 {
     (void)state;
@@ -105,6 +130,17 @@ static void names_a_remedy(void **state)
     assert_null(strstr(pg_remedy(OP_COMMIT, "53200"), "max_prepared_transactions"));
     assert_null(pg_remedy(OP_COMMIT, "55000"));
     assert_null(pg_remedy(OP_PREPARE, "22012"));
+}
+
+static void sends_writers_to_the_foreign_server(void **state)
+{
+    struct pg_reply r =
+        failure("0A000", "cannot PREPARE a transaction that has operated on postgres_fdw foreign tables");
+    struct tx_error e;
+
+    (void)state;
+    pg_explain(&e, "bank_a", OP_PREPARE, &r);
+    assert_non_null(strstr(e.msg, "the foreign table's own server"));
 }
 
 static void explains_cause_and_remedy(void **state)
@@ -167,8 +203,10 @@ int main(void)
         cmocka_unit_test(votes_yes_on_the_exact_tag_alone),
         cmocka_unit_test(loses_no_answer_that_came),
         cmocka_unit_test(tells_writers_from_readers),
+        cmocka_unit_test(waits_for_a_synchronous_standby),
         cmocka_unit_test(finishes_prepared_branches),
         cmocka_unit_test(names_a_remedy),
+        cmocka_unit_test(sends_writers_to_the_foreign_server),
         cmocka_unit_test(explains_cause_and_remedy),
         cmocka_unit_test(keeps_the_unknown_unknown),
         cmocka_unit_test(moves_on_known_answers),

@@ -247,111 +247,37 @@ static void one_phase_proof_holds_an_incarnation(void **state)
     assert_false(rm_pg_proof_parse_one_phase("xid=5 epoch=x", xid, epoch));
 }
 
-static void knows_a_connections_server_for_a_while(void **state)
+static void knows_a_server_for_a_while(void **state)
 {
-    static struct pg_systems systems;
-    struct pg_system one = {.conn = &one, .pid = 7, .fd = 3, .system = "77"},
-                     again = {.conn = &one, .pid = 7, .fd = 3};
-    struct pg_system reconnected = {.conn = &one, .pid = 8, .fd = 3},
-                     other = {.conn = &other, .pid = 7, .fd = 3};
+    static const char backend[] = "pid=7 start=1763675418123456";
+    struct pg_system s = {.until_ms = 0};
 
     (void)state;
-    pg_system_find(&systems, &again, 1000);
-    assert_string_equal(again.system, "");
-    pg_system_note(&systems, &one, 1000);
-    pg_system_find(&systems, &again, 1000 + PG_SYSTEM_MS - 1);
-    assert_string_equal(again.system, "77");
-    pg_system_find(&systems, &reconnected, 1000);
-    assert_string_equal(reconnected.system, "");
-    pg_system_find(&systems, &other, 1000);
-    assert_string_equal(other.system, "");
-    pg_system_find(&systems, &again, 1000 + PG_SYSTEM_MS);
-    assert_string_equal(again.system, "");
-}
-
-/* Two servers that were just started give out the same pids, and PQreset() gets the descriptor of before: what
- * is known there would name another's backend, which would be ended for it. */
-static void knows_nothing_of_another_socket_with_the_same_numbers(void **state)
-{
-    static struct pg_systems systems;
-    struct pg_system one = {.conn = &one, .pid = 7, .fd = 3, .inode = 500, .system = "77"};
-    struct pg_system again = {.conn = &one, .pid = 7, .fd = 3, .inode = 501};
-
-    (void)state;
-    pg_system_note(&systems, &one, 1000);
-    pg_system_find(&systems, &again, 1001);
-    assert_string_equal(again.system, "");
-    again.inode = one.inode;
-    pg_system_find(&systems, &again, 1001);
-    assert_string_equal(again.system, "77");
-}
-
-static void knows_nothing_of_a_lost_connection(void **state)
-{
-    static struct pg_systems systems;
-    struct pg_system one = {.conn = &one, .pid = 7, .fd = 3, .system = "77"}, again = one;
-    struct pg_system other = {.conn = &other};
-
-    (void)state;
-    pg_system_note(&systems, &one, 1000);
-    pg_system_forget(&systems, &other);
-    pg_system_find(&systems, &again, 1001);
-    assert_string_equal(again.system, "77");
-    pg_system_forget(&systems, &one);
-    pg_system_find(&systems, &again, 1001);
-    assert_string_equal(again.system, "");
-}
-
-/* Asking a server who it is costs a commit more than its PREPARE's own answer. Connections that are made by one
- * thread lie at even distances, and those of many threads at the same place of each one's heap. */
-static void knows_many_connections(void **state)
-{
-    static const size_t distances[] = {64, 4096, 34816, 64 << 20};
-    static struct pg_systems systems;
-
-    (void)state;
-    for (size_t d = 0; d < sizeof distances / sizeof *distances; d++) {
-        for (size_t i = 1; i <= PG_SYSTEMS / 2; i++)
-            pg_system_note(&systems, &(struct pg_system){.conn = (void *)(i * distances[d]), .system = "77"},
-                           d + 1);
-        for (size_t i = 1; i <= PG_SYSTEMS / 2; i++) {
-            struct pg_system one = {.conn = (void *)(i * distances[d])};
-
-            pg_system_find(&systems, &one, d + 1);
-            assert_string_equal(one.system, "77");
-        }
-    }
-}
-
-static void knows_a_connections_backend_with_its_server(void **state)
-{
-    static struct pg_systems systems;
-    struct pg_system one = {.conn = &one, .pid = 7, .fd = 3, .system = "77"}, again = one;
-
-    (void)state;
-    pg_system_backend(&one, "pid=7 start=1763675418123456", 3);
-    pg_system_note(&systems, &one, 1000);
-    pg_system_find(&systems, &again, 1000 + PG_SYSTEM_MS - 1);
-    assert_string_equal(again.backend, "pid=7 start=1763675418123456");
-    assert_int_equal(again.timeline, 3);
-    pg_system_find(&systems, &again, 1000 + PG_SYSTEM_MS);
-    assert_string_equal(again.backend, "");
-    assert_int_equal(again.timeline, 0);
+    pg_system_learn(&s, &(struct pg_system_answer){"77", backend, "5", "bank", 3, true}, 7, 1000);
+    pg_system_age(&s, 1000 + PG_SYSTEM_MS - 1);
+    assert_string_equal(s.system, "77");
+    assert_string_equal(s.backend, backend);
+    assert_string_equal(s.identity, "77/5 bank");
+    assert_int_equal(s.timeline, 3);
+    assert_true(s.standby);
+    pg_system_age(&s, 1000 + PG_SYSTEM_MS);
+    assert_string_equal(s.system, "");
+    assert_string_equal(s.backend, "");
+    assert_int_equal(s.timeline, 0);
 }
 
 /* What a pooler tells of a backend is of no use in the next transaction. */
 static void believes_no_backend_of_another_pid(void **state)
 {
     static const char *const texts[] = {"", "pid=8 start=1763675418123456", "pid=7", "pid=07 start=5"};
-    struct pg_system one = {.pid = 7};
+    struct pg_system s = {.backend = "of before", .timeline = 2};
 
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
-        strcpy(one.backend, "of before");
-        one.timeline = 2;
-        pg_system_backend(&one, texts[i], 3);
-        assert_string_equal(one.backend, "");
-        assert_int_equal(one.timeline, 0); /* behind it may be another server next, of another timeline */
+        pg_system_learn(&s, &(struct pg_system_answer){"77", texts[i], "5", "bank", 3, false}, 7, 1000);
+        assert_string_equal(s.system, "77");
+        assert_string_equal(s.backend, "");
+        assert_int_equal(s.timeline, 0); /* behind it may be another server next, of another timeline */
     }
 }
 
@@ -367,11 +293,7 @@ int main(void)
         cmocka_unit_test(finds_the_fork),
         cmocka_unit_test(knows_the_same_server_from_another),
         cmocka_unit_test(one_phase_proof_holds_an_incarnation),
-        cmocka_unit_test(knows_a_connections_server_for_a_while),
-        cmocka_unit_test(knows_nothing_of_another_socket_with_the_same_numbers),
-        cmocka_unit_test(knows_nothing_of_a_lost_connection),
-        cmocka_unit_test(knows_many_connections),
-        cmocka_unit_test(knows_a_connections_backend_with_its_server),
+        cmocka_unit_test(knows_a_server_for_a_while),
         cmocka_unit_test(believes_no_backend_of_another_pid),
     };
 

@@ -99,6 +99,41 @@ static void knows_an_end_by_its_tag(void **state)
     assert_true(rm_pg_tag_ends(PG_STATEMENT_SAVEPOINT, "COMMIT"));
 }
 
+static void knows_a_write_by_its_text(void **state)
+{
+    static const char *const writes[] = {
+        "INSERT INTO t VALUES (1)",
+        " /* x */ update t SET a = 1",
+        "DELETE FROM t",
+        "MERGE INTO t USING s ON true WHEN MATCHED THEN DELETE",
+        "WITH a AS (UPDATE t SET a = 1 RETURNING a) SELECT a FROM a",
+        "WITH a AS MATERIALIZED ( -- x\n DELETE FROM t RETURNING a) SELECT a FROM a",
+        "WITH a AS (SELECT ')') INSERT INTO t SELECT 1",
+    };
+    static const char *const others[] = {
+        "NOTIFY x",
+        "SELECT 1",
+        "SELECT a FROM t FOR UPDATE",
+        "WITH a AS (SELECT 1) SELECT a FROM a FOR UPDATE",
+        "SELECT '(UPDATE t)', \"(DELETE\" FROM t",
+        "SELECT last_update, (updated) FROM t",
+        "SELECT 'INSERT",
+        "-- UPDATE",
+        "LOCK TABLE t",
+        "",
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof writes / sizeof *writes; i++) {
+        if (!rm_pg_statement_writes(writes[i]))
+            fail_msg("«%s» writes", writes[i]);
+    }
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
+        if (rm_pg_statement_writes(others[i]))
+            fail_msg("«%s» does not write", others[i]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -106,6 +141,7 @@ int main(void)
         cmocka_unit_test(reads_comments_as_the_server_does),
         cmocka_unit_test(lets_savepoints_and_the_rest_pass),
         cmocka_unit_test(knows_an_end_by_its_tag),
+        cmocka_unit_test(knows_a_write_by_its_text),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

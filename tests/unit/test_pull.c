@@ -9,6 +9,7 @@
 
 #include <cmocka.h>
 
+#include <netinet/in.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,8 +20,9 @@
 #include "libtx/shared/log/log.h"
 #include "participant/line/outbox.h"
 #include "participant/line/pull.h"
+#include "tests/lib/slow.h"
 
-enum { REPORTS = 700, LIMIT_MS = 20000, GROUP = 7 };
+enum { REPORTS = 700, LIMIT_MS = 20000, GROUP = 7, BYTES_PER_SECOND = 20000 };
 
 struct fixture {
     uv_loop_t loop;
@@ -41,6 +43,10 @@ struct fixture {
     struct security agent;
     char refusal[512]; /* what the agent logs of it */
     bool taken[REPORTS + 1];
+    int nobody;
+    bool distant; /* its answers are large, and take longer than a silent coordinator is given */
+    unsigned n_met;
+    size_t n_definitions;
 };
 
 static struct fixture x;
@@ -66,6 +72,20 @@ static bool is_bad(const struct wire_pull *m)
     return x.refuses_all;
 }
 
+/* Settings that fill the answer. */
+static void add_definitions(struct wire_work *work)
+{
+    static struct wire_definition definitions[RESOURCE_LIMIT];
+    static char settings[SETTINGS_LIMIT + 1];
+
+    memset(settings, 'x', SETTINGS_LIMIT);
+    for (size_t i = 0; i < RESOURCE_LIMIT; i++)
+        definitions[i] =
+            (struct wire_definition){.name = "bank", .mark = 1, .kind = "postgresql", .settings = settings};
+    work->definitions = definitions;
+    work->n_definitions = RESOURCE_LIMIT;
+}
+
 static void take_pull(const struct reply_to *to, const struct wire_pull *m)
 {
     struct wire_message answer = {.type = WIRE_WORK};
@@ -78,6 +98,8 @@ static void take_pull(const struct reply_to *to, const struct wire_pull *m)
         for (size_t i = 0; i < m->n_reports; i++)
             x.taken[m->reports[i].id.sequence] = true;
         answer.work = (struct wire_work){.group = GROUP, .received = m->number};
+        if (x.distant)
+            add_definitions(&answer.work);
     }
     reply(to, &answer);
 }
@@ -120,6 +142,7 @@ static void sent(void *arg, const struct wire_pull *pull)
 static void met(void *arg)
 {
     (void)arg;
+    x.n_met++;
 }
 
 static bool refused(void *arg, size_t n, const char *why)
@@ -139,6 +162,7 @@ static void stop(void)
 static void work(void *arg, const struct wire_work *m)
 {
     (void)arg;
+    x.n_definitions += m->n_definitions;
     outbox_received(&x.outbox, m->received);
     if (x.outbox.n == 0)
         stop();
@@ -180,8 +204,25 @@ static void note_refusal(void *arg, const char *line)
         snprintf(x.refusal, sizeof x.refusal, "%s", line);
 }
 
+/* Its own address behind a slow line, and one where nobody is. */
+static struct slow *go_far(const char *address, char out[160])
+{
+    const struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct slow *line = slow_new((unsigned)atoi(strrchr(address, ':') + 1), BYTES_PER_SECOND);
+    struct sockaddr_in nobody;
+    socklen_t size = sizeof nobody;
+
+    x.nobody = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    assert_int_equal(bind(x.nobody, (const struct sockaddr *)&any, sizeof any), 0);
+    assert_int_equal(getsockname(x.nobody, (struct sockaddr *)&nobody, &size), 0);
+    snprintf(out, 160, "%s,tcp://127.0.0.1:%u", slow_address(line), (unsigned)ntohs(nobody.sin_port));
+    return line;
+}
+
 static void run(unsigned limit_ms)
 {
+    struct slow *line = NULL;
+    char far[160];
     struct pull_options options = {.loop = &x.loop,
                                    .probe = "bank",
                                    .security = x.secure ? &x.agent : NULL,
@@ -204,11 +245,17 @@ static void run(unsigned limit_ms)
     uv_poll_start(&x.listening, UV_READABLE, on_request);
     uv_timer_init(&x.loop, &x.limit);
     uv_timer_start(&x.limit, on_limit, limit_ms, 0);
-    options.coordinators = address;
+    if (x.distant)
+        line = go_far(address, far);
+    options.coordinators = x.distant ? far : address;
     assert_int_equal(pull_open(&x.pull, &options, &e), TX_OK);
     uv_run(&x.loop, UV_RUN_DEFAULT);
     channel_close(&x.server);
     pull_release(&x.pull);
+    if (line != NULL) {
+        slow_free(line);
+        close(x.nobody);
+    }
     assert_int_equal(uv_loop_close(&x.loop), 0);
 }
 
@@ -313,7 +360,19 @@ static void test_clear_text_is_not_spoken(void **state)
     run(1500);
     log_divert(NULL, NULL);
     assert_taken_none();
-    assert_non_null(strstr(x.refusal, "it takes no clear text"));
+    assert_non_null(strstr(x.refusal, "it requires encryption"));
+}
+
+/* A coordinator whose large answer is still arriving is there. */
+static void test_a_large_answer_takes_its_time(void **state)
+{
+    (void)state;
+    x.distant = true;
+    outbox_release(&x.outbox);
+    outbox_init(&x.outbox);
+    run(LIMIT_MS);
+    assert_int_equal(x.n_definitions, RESOURCE_LIMIT);
+    assert_int_equal(x.n_met, 1);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -327,6 +386,7 @@ int main(void)
         TEST(test_all_arrive_in_secret),
         TEST(test_nothing_goes_to_whom_is_not_believed),
         TEST(test_clear_text_is_not_spoken),
+        TEST(test_a_large_answer_takes_its_time),
     };
 
     log_init("test_pull", LOG_ERROR);

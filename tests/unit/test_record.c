@@ -20,7 +20,7 @@ static struct range ranges[RANGE_LIMIT];
 
 static char grant511[KEY_GRANT_LIMIT + 1], grant512[KEY_GRANT_LIMIT + 2];
 
-enum { MOST_SAMPLES = 24 };
+enum { MOST_SAMPLES = 32 };
 #define SOME_KEY                     \
     {                                \
         7, 1, [KEY_SIZE - 1] = 0xFF, \
@@ -80,6 +80,7 @@ static size_t samples(struct record out[MOST_SAMPLES])
     out[n++] = (struct record){.type = RECORD_ADD_KEY, .key = {SOME_KEY, name63, ROLES_ALL, grant511}};
     out[n++] = (struct record){.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLE_CLIENT, ""}};
     out[n++] = (struct record){.type = RECORD_REVOKE_KEY, .key = {.key = SOME_KEY, .name = name63}};
+    out[n++] = (struct record){.type = RECORD_GRANT_KEY, .key = {.key = SOME_KEY, .name = "a", .grant = "b,c"}};
     return n;
 }
 
@@ -117,6 +118,7 @@ static void assert_same_body(const struct record *a, const struct record *b)
         break;
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
+    case RECORD_GRANT_KEY:
         assert_memory_equal(a->key.key, b->key.key, KEY_SIZE);
         assert_same_text(a->key.name, b->key.name);
         assert_int_equal(a->key.roles, b->key.roles);
@@ -232,6 +234,30 @@ static void test_empty_and_version(void **state)
     assert_int_equal(read_all(none, 1, &n, &e), TX_ECORRUPT);
     assert_int_equal(read_all(newer, 1, &n, &e), TX_EPROTO);
     assert_non_null(strstr(e.msg, "upgrade"));
+}
+
+/* The release before this one reads what has nothing new in it. */
+static void test_lowest_version(void **state)
+{
+    static const uint8_t backup[] = {'A', 'X', 'A', 'L', RECORD_VERSION, 0, 0, 0, 1};
+    struct record records[] = {
+        {.type = RECORD_END, .session = 1},
+        {.type = RECORD_GRANT_KEY, .key = {.key = SOME_KEY, .name = "a", .grant = "b"}},
+        {.type = RECORD_END, .session = 2},
+        {.type = RECORD_RESTORE, .restore = {0, sizeof backup, sizeof backup, backup}},
+    };
+    struct buf entry;
+
+    (void)state;
+    entry_of(&entry, records, 1);
+    assert_int_equal(entry.data[0], RECORD_COMMON);
+    buf_release(&entry);
+    entry_of(&entry, records, 3);
+    assert_int_equal(entry.data[0], RECORD_VERSION);
+    buf_release(&entry);
+    entry_of(&entry, records + 3, 1);
+    assert_int_equal(entry.data[0], RECORD_VERSION);
+    buf_release(&entry);
 }
 
 /* Cut anywhere within a record: damaged. */
@@ -520,17 +546,24 @@ static void test_type_names(void **state)
     for (int t = RECORD_OPEN_SESSION; t <= RECORD_REVOKE_KEY; t++)
         assert_string_not_equal(record_type_name((enum record_type)t), "unknown");
     assert_string_equal(record_type_name((enum record_type)0), "unknown");
+    assert_string_equal(record_type_name((enum record_type)(RECORD_GRANT_KEY + 1)), "unknown");
     assert_string_equal(record_type_name((enum record_type)200), "unknown");
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_there_and_back),   cmocka_unit_test(test_empty_and_version),
-        cmocka_unit_test(test_every_truncation), cmocka_unit_test(test_every_byte_flipped),
-        cmocka_unit_test(test_append_refuses),   cmocka_unit_test(test_append_without_memory),
-        cmocka_unit_test(test_malformed),        cmocka_unit_test(test_unknown_type),
-        cmocka_unit_test(test_damage_sticks),    cmocka_unit_test(test_type_names),
+        cmocka_unit_test(test_there_and_back),
+        cmocka_unit_test(test_empty_and_version),
+        cmocka_unit_test(test_lowest_version),
+        cmocka_unit_test(test_every_truncation),
+        cmocka_unit_test(test_every_byte_flipped),
+        cmocka_unit_test(test_append_refuses),
+        cmocka_unit_test(test_append_without_memory),
+        cmocka_unit_test(test_malformed),
+        cmocka_unit_test(test_unknown_type),
+        cmocka_unit_test(test_damage_sticks),
+        cmocka_unit_test(test_type_names),
         cmocka_unit_test(test_old_versions),
     };
 

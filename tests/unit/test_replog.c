@@ -8,6 +8,7 @@
 #include <signal.h>
 
 #include "coordinator/raft/replog.h"
+#include "coordinator/raft/replog_core.h"
 #include "libtx/shared/log/log.h"
 
 enum { SEGMENT = 16384, SNAPSHOT = 32768, ENTRY = 100 };
@@ -192,6 +193,7 @@ static void commit(struct machine *m, size_t n)
 
 static void leads_alone(void **state)
 {
+    struct replog_member member = {.id = 0};
     struct replog_status s;
     struct machine m;
     uint64_t group;
@@ -211,6 +213,11 @@ static void leads_alone(void **state)
     assert_int_equal(s.node_id, 1);
     assert_int_equal(s.term, 1);
     assert_int_equal(s.applied_index, 2); /* the configuration and the no-op */
+    assert_int_equal(replog_members(m.r, &member, 0), 0);
+    assert_int_equal(member.id, 0);
+    assert_int_equal(replog_members(m.r, &member, 1), 1);
+    assert_int_equal(member.id, 1);
+    assert_true(member.voter);
     group = replog_group(m.r);
     assert_int_not_equal(group, 0);
     machine_stop(&m);
@@ -573,10 +580,41 @@ static void killed_at_crash_points(void **state)
     machine_release(&m);
 }
 
+static void note_ahead(void *arg, uint64_t index, const void *data, size_t len)
+{
+    uint64_t *seen = arg;
+
+    (void)data;
+    (void)len;
+    *seen = *seen * 100 + index;
+}
+
+/* From the moment at which a leader's snapshot is being installed until it is applied, the log begins behind
+ * it. */
+static void looks_ahead_while_a_snapshot_is_installed(void **state)
+{
+    struct replog_entry entry = {.term = 2, .type = RAFT_COMMAND};
+    static struct replog r;
+    uint64_t seen = 0;
+
+    (void)state;
+    replog_log_init(&r.log);
+    r.applied = 3;
+    assert_int_equal(replog_log_restart(&r.log, 20), 0);
+    replog_each_ahead(&r, note_ahead, &seen);
+    assert_int_equal(seen, 0);
+    assert_int_equal(replog_log_add(&r.log, &entry), 0);
+    assert_int_equal(replog_log_add(&r.log, &entry), 0);
+    replog_each_ahead(&r, note_ahead, &seen);
+    assert_int_equal(seen, 2021);
+    replog_log_release(&r.log);
+}
+
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(leads_alone),
+        cmocka_unit_test(looks_ahead_while_a_snapshot_is_installed),
         cmocka_unit_test(applied_again),
         cmocka_unit_test(shares_writes),
         cmocka_unit_test(snapshot_and_rest),

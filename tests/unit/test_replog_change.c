@@ -114,6 +114,19 @@ static void newcomer_votes_before_it_knows(void **state)
     net_close(&net);
 }
 
+/* A machine that is short of time may lose its leader meanwhile: then the outcome is unknown, and one asks
+ * again. */
+static int replace(struct net *net, uint64_t old, uint64_t by)
+{
+    int rc = net_replace(net, old, by);
+
+    for (int i = 0; rc == TX_EUNKNOWN && i < 5; i++) {
+        (void)net_wait_leader(net);
+        rc = net_replace(net, old, by);
+    }
+    return rc;
+}
+
 /* Nobody leaves before the newcomer is there. */
 static void one_takes_anothers_place(void **state)
 {
@@ -126,17 +139,17 @@ static void one_takes_anothers_place(void **state)
     leader = net_wait_leader(&net);
     old = leader % 3 + 1;
     other = old % 3 + 1;
-    assert_int_equal(net_replace(&net, old, 4), TX_ETIMEOUT); /* it does not run */
+    assert_int_equal(replace(&net, old, 4), TX_ETIMEOUT); /* it does not run */
     net_start(&net, 4);
-    assert_int_equal(net_replace(&net, leader, 4), TX_EREFUSED);
-    assert_int_equal(net_replace(&net, 5, 4), TX_EREFUSED);
-    assert_int_equal(net_replace(&net, old, other), TX_EREFUSED);
+    assert_int_equal(replace(&net, leader, 4), TX_EREFUSED);
+    assert_int_equal(replace(&net, 5, 4), TX_EREFUSED);
+    assert_int_equal(replace(&net, old, other), TX_EREFUSED);
     assert_int_equal(net.nodes[leader].members, 3);
     net_kill(&net, old);
     /* The other one would leave the leader alone with the dead one. */
-    assert_int_equal(net_replace(&net, other, 4), TX_EREFUSED);
+    assert_int_equal(replace(&net, other, 4), TX_EREFUSED);
     NET_WAIT(&net, net.nodes[leader].members == 3);
-    assert_int_equal(net_replace(&net, old, 4), TX_OK);
+    assert_int_equal(replace(&net, old, 4), TX_OK);
     NET_WAIT(&net, net_all_applied(&net) && net.nodes[4].members == 3);
     net_stop(&net, other);
     net_commit(&net, 10);
@@ -160,6 +173,45 @@ static void one_of_four_is_replaced(void **state)
     net_close(&net);
 }
 
+static bool knows(const struct net *net, uint64_t who, uint64_t id)
+{
+    struct replog_member members[NET_NODES];
+    size_t n = replog_members(net->nodes[who].r, members, NET_NODES);
+
+    for (size_t i = 0; i < n; i++) {
+        if (members[i].id == id)
+            return strcmp(members[i].address, net->nodes[id].address) == 0;
+    }
+    return false;
+}
+
+/* One after the other is started at another address. Every node has that in its log, so that they find each
+ * other after a stop of all: from then on the network looks at the address, too. */
+static void all_move(void **state)
+{
+    static struct net net;
+
+    (void)state;
+    start_three(&net);
+    net_commit(&net, 10);
+    net.any_address = true;
+    for (uint64_t id = 1; id <= 3; id++) {
+        net_stop(&net, id);
+        snprintf(net.nodes[id].address, sizeof net.nodes[id].address, "tcp://10.0.1.%" PRIu64 ":1", id);
+        net_start(&net, id);
+        NET_WAIT(&net, knows(&net, 1, id) && knows(&net, 2, id) && knows(&net, 3, id));
+        net_commit(&net, 10);
+    }
+    for (uint64_t id = 1; id <= 3; id++)
+        net_kill(&net, id);
+    net.any_address = false;
+    for (uint64_t id = 1; id <= 3; id++)
+        net_start(&net, id);
+    net_commit(&net, 10);
+    net_check(&net);
+    net_close(&net);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -169,6 +221,7 @@ int main(void)
         cmocka_unit_test(newcomer_votes_before_it_knows),
         cmocka_unit_test(one_takes_anothers_place),
         cmocka_unit_test(one_of_four_is_replaced),
+        cmocka_unit_test(all_move),
     };
 
     log_init("test_replog_change", LOG_ERROR);

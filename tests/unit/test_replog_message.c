@@ -8,8 +8,8 @@
 #include <cmocka.h>
 #include <string.h>
 
-#include "coordinator/raft/replog_core.h"
 #include "coordinator/raft/line/replog_message.h"
+#include "coordinator/raft/replog_core.h"
 
 struct member {
     uint64_t id;

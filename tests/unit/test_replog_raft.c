@@ -3,8 +3,8 @@
 
 #include "coordinator/raft/line/replog_message.h"
 
-/* The test elects: by itself the node stands only after so long, which must be more than a machine may take over
- * one test, and which become_leader() waits for. */
+/* The test elects: by itself the node stands only after so long, which must be more than a machine may take
+ * over one test, and which become_leader() waits for. */
 #ifdef __SANITIZE_THREAD__
 enum { ELECTION_MS = 3000 };
 #else

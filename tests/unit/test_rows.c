@@ -45,6 +45,29 @@ static void test_values(void **state)
     buf_release(&cells);
 }
 
+static void test_lengths(void **state)
+{
+    struct buf cells;
+    txn_rows *rows;
+
+    (void)state;
+    buf_init(&cells);
+    buf_put_str(&cells, "name");
+    buf_put_value(&cells, "a\0b", 3);
+    buf_put_value(&cells, NULL, 0);
+    buf_put_value(&cells, "", 0);
+    rows = take(&(struct wire_rows){.n_rows = 3, .n_columns = 1, .cells = cells.data, .cells_len = cells.len});
+    assert_int_equal(txn_rows_length(rows, 0, 0), 3);
+    assert_memory_equal(txn_rows_value(rows, 0, 0), "a\0b", 4);
+    assert_int_equal(txn_rows_length(rows, 1, 0), 0);
+    assert_null(txn_rows_value(rows, 1, 0));
+    assert_int_equal(txn_rows_length(rows, 2, 0), 0);
+    assert_string_equal(txn_rows_value(rows, 2, 0), "");
+    assert_int_equal(txn_rows_length(rows, 3, 0), 0);
+    free(rows);
+    buf_release(&cells);
+}
+
 /* Rows without a column take no room in the message, so there may be more of them than an int counts. */
 static void test_no_count_is_negative(void **state)
 {
@@ -61,6 +84,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_values),
+        cmocka_unit_test(test_lengths),
         cmocka_unit_test(test_no_count_is_negative),
     };
 

@@ -23,7 +23,7 @@ static struct {
     struct pull_line leader;
     rm_list_cb page;
     void *page_arg;
-    struct held *branch;
+    struct agent_branch *branch;
 } x;
 
 static const struct txid id = {.group = GROUP, .session = 3, .sequence = 5, .nonce = 11};
@@ -66,7 +66,7 @@ static int set_up(void **state)
     outbox_init(&x.agent.outbox);
     branches_init(&x.agent.branches, 0);
     *r = (struct resource){.agent = &x.agent, .name = "bank", .ops = &ops, .up = true};
-    x.branch = branches_add(&x.agent.branches, &id, 1);
+    x.branch = branches_add(&x.agent.branches, &r->share, &id, 1);
     assert_non_null(x.branch);
     x.branch->agent = &x.agent;
     x.branch->resource = r;
@@ -81,7 +81,7 @@ static int tear_down(void **state)
     return uv_loop_close(&x.loop);
 }
 
-static void end_branch(enum branch_state how)
+static void end_branch(enum agent_branch_state how)
 {
     x.branch->state = how;
     x.branch->ended_ms = uv_now(&x.loop);
@@ -118,8 +118,8 @@ static size_t reported(void)
 /* It was still prepared when the page was made, and is not any more. */
 static void an_old_page_is_not_believed(void **state)
 {
-    static const enum branch_state ends[] = {AT_COMMITTED,        AT_ROLLED_BACK,        AT_REFUSED,
-                                             AT_HEURISTIC_COMMIT, AT_HEURISTIC_ROLLBACK, AT_HAZARD};
+    static const enum agent_branch_state ends[] = {AT_COMMITTED,        AT_ROLLED_BACK,        AT_REFUSED,
+                                                   AT_HEURISTIC_COMMIT, AT_HEURISTIC_ROLLBACK, AT_HAZARD};
 
     (void)state;
     for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
@@ -191,6 +191,41 @@ static void what_was_prepared_meanwhile_is_kept(void **state)
     assert_ptr_equal(branches_find(&x.agent.branches, &id, 1), x.branch);
 }
 
+/* What was prepared a moment ago is about to be finished by its application; unless all is asked for, as after
+ * a restart. Of another group's branches, or a stranger's, an operator is told. */
+static void the_young_are_left_alone(void **state)
+{
+    static const struct {
+        const char *gid; /* NULL: of this group, and not in the table */
+        uint64_t age_ms;
+        bool all;
+        size_t reported;
+        const char *strange;
+    } cases[] = {
+        {NULL, RM_YOUNG_MS - 1, false, 0, ""},
+        {NULL, RM_YOUNG_MS - 1, true, 1, ""},
+        {NULL, RM_YOUNG_MS, false, 1, ""},
+        {"by hand", RM_YOUNG_MS - 1, true, 0, ""},
+        {"by hand", 2 * RM_YOUNG_MS, false, 0, "by hand (for 2 s)"},
+    };
+    struct resource *r = &x.agent.resources[0];
+    char gid[GID_SIZE];
+
+    (void)state;
+    branches_remove(&x.agent.branches, x.branch);
+    gid_format(&id, 1, gid);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        const struct rm_found found = {cases[i].gid == NULL ? gid : cases[i].gid, cases[i].age_ms, "x42"};
+
+        scan_request(r, cases[i].all);
+        scan_turn(r);
+        x.page(x.page_arg, &(struct rm_list){.found = &found, .n = 1, .total = 1});
+        assert_int_equal(reported(), cases[i].reported);
+        assert_string_equal(r->scan.strange.text, cases[i].strange);
+        outbox_received(&x.agent.outbox, 1);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -199,6 +234,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(a_stranger_is_asked_about, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_is_gone_is_forgotten, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_was_prepared_meanwhile_is_kept, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(the_young_are_left_alone, set_up, tear_down),
     };
 
     log_init("test_scan", LOG_ERROR);

@@ -64,6 +64,10 @@ static struct wire_message samples[] = {
     {WIRE_FINISH, .finish = {FINISH_STATUS, id, 3, "bank_a", "xid=5"}},
     {WIRE_FINISHED, .finished = {TX_EINDOUBT, "connection lost", "xid=5"}},
     {WIRE_ERROR, .error = {TX_ENOTLEADER, "node 2 leads", "tcp://10.0.0.2:7401"}},
+    {WIRE_IDENTIFY, .locate = {"bank_a"}},
+    {WIRE_IDENTITY, .identity = {"7391/16384 bank"}},
+    {WIRE_IDENTITY, .identity = {NULL}},
+    {WIRE_EXEC_BINARY, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0}},
     /* variants: nothing in what may be empty or NULL */
     {WIRE_DECIDE, .decide = {id, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
     {WIRE_DECIDE, .decide = {id, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS}},
@@ -97,7 +101,7 @@ static int blocks_init(void **state)
     buf_put_str(&cells, "2");
     buf_put_str(&cells, NULL);
     for (size_t i = 0; i < N_SAMPLES; i++) {
-        if (samples[i].type == WIRE_EXEC) {
+        if (samples[i].type == WIRE_EXEC || samples[i].type == WIRE_EXEC_BINARY) {
             samples[i].exec.values = values.data;
             samples[i].exec.values_len = values.len;
         } else if (samples[i].type == WIRE_ROWS && samples[i].rows.n_rows > 0) {
@@ -294,6 +298,7 @@ static void same_small(const struct wire_message *a, const struct wire_message *
         assert_int_equal(a->outcome_is.outcome, b->outcome_is.outcome);
         break;
     case WIRE_LOCATE:
+    case WIRE_IDENTIFY:
         same_text(a->locate.resource, b->locate.resource);
         break;
     case WIRE_LOCATED:
@@ -301,6 +306,9 @@ static void same_small(const struct wire_message *a, const struct wire_message *
         assert_int_equal(a->located.key == NULL, b->located.key == NULL);
         if (a->located.key != NULL)
             assert_memory_equal(a->located.key, b->located.key, KEY_SIZE);
+        break;
+    case WIRE_IDENTITY:
+        same_text(a->identity.identity, b->identity.identity);
         break;
     case WIRE_ADMIN:
     case WIRE_ADMIN_REPLY:
@@ -345,6 +353,7 @@ static void same_message(const struct wire_message *a, const struct wire_message
         same_work(&a->work, &b->work);
         break;
     case WIRE_EXEC:
+    case WIRE_EXEC_BINARY:
         same_exec(&a->exec, &b->exec);
         break;
     case WIRE_ROWS:
@@ -370,7 +379,7 @@ static void same_message(const struct wire_message *a, const struct wire_message
 
 static void every_type_comes_back(void **state)
 {
-    bool seen[WIRE_ERROR + 1] = {false};
+    bool seen[WIRE_LAST + 1] = {false};
 
     (void)state;
     for (size_t i = 0; i < N_SAMPLES; i++) {
@@ -384,7 +393,7 @@ static void every_type_comes_back(void **state)
         seen[m.type] = true;
         buf_release(&b);
     }
-    for (unsigned t = WIRE_OPEN_SESSION; t <= WIRE_ERROR; t++)
+    for (unsigned t = WIRE_OPEN_SESSION; t <= WIRE_LAST; t++)
         assert_true(seen[t]);
 }
 
@@ -458,7 +467,7 @@ static void foreign_headers_are_refused(void **state)
         const char *why;
     } cases[] = {
         {0, 'B', "not a message"},          {3, 1, "not a message"},  {1, 0, "version 0"},
-        {1, WIRE_VERSION + 1, "version 8"}, {2, 0, "unknown type 0"}, {2, WIRE_ERROR + 1, "unknown type"},
+        {1, WIRE_VERSION + 1, "version 8"}, {2, 0, "unknown type 0"}, {2, WIRE_LAST + 1, "unknown type"},
         {2, 255, "unknown type 255"},
     };
 
@@ -561,24 +570,45 @@ static void names_are_checked(void **state)
 static void types_have_names(void **state)
 {
     (void)state;
-    for (unsigned t = WIRE_OPEN_SESSION; t <= WIRE_ERROR; t++)
+    for (unsigned t = WIRE_OPEN_SESSION; t <= WIRE_LAST; t++)
         assert_string_not_equal(wire_type_name(t), "unknown");
     assert_string_equal(wire_type_name(0), "unknown");
-    assert_string_equal(wire_type_name(WIRE_ERROR + 1), "unknown");
+    assert_string_equal(wire_type_name(WIRE_LAST + 1), "unknown");
+}
+
+/* Each side says what the other needs to know: in which version it wants to be spoken to. */
+static void each_side_says_its_version(void **state)
+{
+    uint8_t asked[] = {'A', WIRE_VERSION, WIRE_CLOSED, 0}, answer[] = {'A', WIRE_OLDEST - 1, WIRE_ERROR, 0};
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(wire_answer_version(asked, 4), WIRE_VERSION);
+    assert_false(wire_is_newer(asked, 4));
+    asked[1] = WIRE_OLDEST - 1;
+    assert_int_equal(wire_answer_version(asked, 4), WIRE_OLDEST - 1);
+    assert_int_equal(wire_check_version(asked[1], &e), TX_EPROTO);
+    assert_non_null(strstr(e.msg, "upgrade the program that sent it"));
+    asked[1] = WIRE_VERSION + 1;
+    assert_int_equal(wire_answer_version(asked, 4), WIRE_VERSION);
+    assert_true(wire_is_newer(asked, 4));
+    assert_int_equal(wire_check_version(asked[1], &e), TX_EPROTO);
+    assert_non_null(strstr(e.msg, "upgrade the program that got it"));
+    assert_int_equal(wire_answer_version("A", 1), WIRE_VERSION);
+    assert_int_equal(wire_wants_older(0, answer, 4), WIRE_OLDEST - 1);
+    assert_int_equal(wire_wants_older(WIRE_OLDEST - 1, answer, 4), 0); /* an ordinary error */
+    answer[2] = WIRE_CLOSED;
+    assert_int_equal(wire_wants_older(0, answer, 4), 0);
 }
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_type_comes_back),
-        cmocka_unit_test(encoding_appends),
-        cmocka_unit_test(every_truncation_is_refused),
-        cmocka_unit_test(trailing_bytes_are_refused),
-        cmocka_unit_test(damaged_bytes_do_no_harm),
-        cmocka_unit_test(foreign_headers_are_refused),
-        cmocka_unit_test(enumerated_fields_are_checked),
-        cmocka_unit_test(names_are_checked),
-        cmocka_unit_test(types_have_names),
+        cmocka_unit_test(every_type_comes_back),         cmocka_unit_test(encoding_appends),
+        cmocka_unit_test(every_truncation_is_refused),   cmocka_unit_test(trailing_bytes_are_refused),
+        cmocka_unit_test(damaged_bytes_do_no_harm),      cmocka_unit_test(foreign_headers_are_refused),
+        cmocka_unit_test(enumerated_fields_are_checked), cmocka_unit_test(names_are_checked),
+        cmocka_unit_test(each_side_says_its_version),    cmocka_unit_test(types_have_names),
     };
 
     return cmocka_run_group_tests(tests, blocks_init, blocks_release);

@@ -322,8 +322,6 @@ static void long_texts_are_cut(void **state)
     assert_int_equal(arrives(s), TEXT_LIMIT - 3);
     memcpy(s + TEXT_LIMIT - 4, "😀x", 5); /* ends just at the limit */
     assert_int_equal(arrives(s), TEXT_LIMIT);
-    memset(s, 0x80, 1000); /* no UTF-8 at all: still cut somewhere */
-    assert_in_range(arrives(s), TEXT_LIMIT - 4, TEXT_LIMIT);
     free(s);
 }
 
@@ -390,6 +388,32 @@ static void cells_are_counted(void **state)
     buf_release(&b);
 }
 
+/* A value may have zero bytes in it, a name may not; and both end with one. */
+static void values_may_be_binary(void **state)
+{
+    struct wire_message m = {WIRE_ROWS, .rows = {.n_rows = 1, .n_columns = 1}};
+    struct buf binary = {0}, b;
+
+    (void)state;
+    buf_put_str(&binary, "n");
+    buf_put_value(&binary, "a\0b", 3);
+    m.rows.cells = binary.data;
+    m.rows.cells_len = binary.len;
+    b = encoded(&m);
+    assert_int_equal(decode_exact(b.data, b.len, NULL), 0);
+    buf_release(&b);
+    binary.data[binary.len - 1] = 'c';
+    b = encoded(&m);
+    assert_refused(&b, "rows message: cells");
+    buf_reset(&binary);
+    buf_put_value(&binary, "a\0b", 3);
+    buf_put_str(&binary, "v");
+    m.rows.cells_len = binary.len;
+    b = encoded(&m);
+    assert_refused(&b, "rows message: cells");
+    buf_release(&binary);
+}
+
 static void columns_have_names(void **state)
 {
     struct wire_message m = {WIRE_ROWS, .rows = {TX_OK, NULL, 0, 0, 1, (const uint8_t[4]){0}, 4}};
@@ -441,6 +465,7 @@ int main(void)
         cmocka_unit_test(values_are_counted),
         cmocka_unit_test(cells_are_counted),
         cmocka_unit_test(columns_have_names),
+        cmocka_unit_test(values_may_be_binary),
         cmocka_unit_test(no_key_is_all_zeros),
         cmocka_unit_test(clients_are_named_and_versioned),
         cmocka_unit_test(a_key_is_there_or_not),

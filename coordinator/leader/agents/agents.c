@@ -5,28 +5,30 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/access/access.h"
 #include "coordinator/leader/agents/definitions.h"
+#include "coordinator/leader/agents/denials.h"
 #include "coordinator/leader/agents/namesakes.h"
-#include "coordinator/leader/base/nodes.h"
-#include "coordinator/leader/reports.h"
+#include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/trust.h"
 #include "libtx/shared/log/crash.h"
 
-bool agents_alive(const struct driver *d, const struct agent *a)
-{
-    return d->now - a->heard_ms <= d->options.agent_timeout_ms;
-}
+enum { WORK_MESSAGES = 16 /* to one agent, in one turn of the event loop */ };
 
 void agents_locate(struct driver *d, const struct reply_to *from, const struct wire_locate *m)
 {
     const struct seat *seat = seats_first(d, m->resource);
+    const char *denied = denials_why(d, m->resource);
     struct wire_message answer = {.type = WIRE_LOCATED};
 
     if (seat == NULL && d->now - d->leading_since < APPEAR_MS &&
         ledger_resource(d->ledger, m->resource) != NULL) {
         driver_reply_error(d, from, TX_EUNREACHABLE, "no agent of resource %s has found this new leader yet",
                            m->resource);
+    } else if (seat == NULL && denied != NULL) {
+        driver_reply_error(d, from, TX_ENOTFOUND, "no agent serves resource %s: %s", m->resource, denied);
     } else if (seat == NULL) {
         driver_reply_error(
             d, from, TX_ENOTFOUND,
@@ -44,46 +46,11 @@ void agents_locate(struct driver *d, const struct reply_to *from, const struct w
     }
 }
 
-static void agent_free(struct driver *d, struct agent *a)
+static void agent_free(struct driver *d, struct known_agent *a)
 {
     seats_leave(a);
     HASH_DEL(d->agents, a);
     free(a);
-}
-
-/* Queues */
-
-bool agents_due(const struct driver *d, const struct work *w)
-{
-    return w->served == NULL && (w->tries == 0 || d->now - w->sent_ms >= RESEND_MS);
-}
-
-static struct work **queue_of(const struct work *w)
-{
-    return w->for_whom != FOR_ANY || w->tries == 0 ? &w->served->first : &w->served->any;
-}
-
-void agents_queue(struct driver *d, struct work *w)
-{
-    struct work **queue;
-
-    if (w->served != NULL)
-        return;
-    w->served = seats_of(d, w->resource);
-    queue = queue_of(w);
-    DL_APPEND(*queue, w);
-    d->work_dirty = true;
-}
-
-void agents_cancel(struct work *w)
-{
-    struct work **queue;
-
-    if (w->served == NULL)
-        return;
-    queue = queue_of(w);
-    DL_DELETE(*queue, w);
-    w->served = NULL;
 }
 
 const char *agents_proof(const struct driver *d, const struct txid *id, uint16_t branch, const char *resource)
@@ -96,76 +63,8 @@ const char *agents_proof(const struct driver *d, const struct txid *id, uint16_t
     return NULL;
 }
 
-static bool holder_lives(const struct driver *d, const struct served *s, const char *address)
-{
-    const struct seat *seat;
-
-    DL_FOREACH2(s->seats, seat, mate_next)
-    {
-        if (agents_alive(d, seat->agent) && strcmp(seat->agent->address, address) == 0)
-            return true;
-    }
-    return false;
-}
-
-/* A branch is prepared by the agent that holds it. Where that one is gone for good the first agent is asked,
- * which can still tell whether it was prepared; a new leader first gives it the time to appear. */
-static bool is_for(const struct driver *d, const struct work *w, const struct seat *seat)
-{
-    if (w->for_whom == FOR_NAMED)
-        return strcmp(w->who, seat->agent->name) == 0;
-    if (w->for_whom != FOR_HOLDER)
-        return seats_first_of(d, seat->served) == seat;
-    if (strcmp(w->who, seat->agent->address) == 0)
-        return true;
-    return d->now - d->leading_since >= APPEAR_MS && seats_first_of(d, seat->served) == seat &&
-           !holder_lives(d, seat->served, w->who);
-}
-
-/* It had this last, and has been silent since: it may have died. */
-static bool is_doubtful(const struct work *w, const struct agent *a)
-{
-    return w->sent_to == a->instance && w->sent_for == (uint32_t)a->number;
-}
-
-/* Takes up to `room` errands from one of its resource's queues; all: not only what is for this seat. */
-static size_t take(struct driver *d, const struct seat *seat, bool all, struct wire_work_item *items,
-                   size_t room)
-{
-    struct work *queue = all ? seat->served->any : seat->served->first, *w, *next;
-    size_t n = 0;
-
-    DL_FOREACH_SAFE(queue, w, next)
-    {
-        if (n == room)
-            break;
-        if (all ? !seat->fit || is_doubtful(w, seat->agent) : !is_for(d, w, seat))
-            continue;
-        items[n++] = w->item(d, w);
-        agents_cancel(w);
-        w->tries++;
-        w->sent_ms = d->now;
-        w->sent_to = seat->agent->instance;
-        w->sent_for = (uint32_t)seat->agent->number;
-    }
-    return n;
-}
-
-static size_t take_for(struct driver *d, const struct agent *a)
-{
-    size_t n = 0;
-    struct seat *seat;
-
-    DL_FOREACH(a->seats, seat)
-    {
-        n += take(d, seat, false, d->items + n, REPORT_LIMIT - n);
-        n += take(d, seat, true, d->items + n, REPORT_LIMIT - n);
-    }
-    return n;
-}
-
-/* Whoever knows a transaction's name can send an agent statements under it; only what its own client has sent
- * is to be prepared. */
+/* Anybody who knows a transaction's id can send an agent statements under it. So the work names the
+ * transaction's client, and the agent prepares only what that client has sent. */
 static void add_owners(const struct driver *d, struct wire_work_item *items, size_t n)
 {
     struct caller owner;
@@ -190,15 +89,16 @@ static void pass_crash_points(const struct wire_work_item *items, size_t n)
     }
 }
 
-/* Not sent yet; one that says it has not got them is told in every answer, but not at once again. */
-static bool keys_due(const struct driver *d, const struct agent *a)
+/* Returns whether the agent lacks the clients' newest keys and has not been sent them. If it was sent them
+ * and still reports an older version, it gets them again with its next answer. */
+static bool keys_due(const struct driver *d, const struct known_agent *a)
 {
     uint64_t version = ledger_keys_version(d->ledger);
 
     return a->keys_version != version && a->keys_told != version;
 }
 
-static void add_clients(struct driver *d, struct agent *a, struct wire_work *work)
+static void add_clients(struct driver *d, struct known_agent *a, struct wire_work *work)
 {
     uint64_t version = ledger_keys_version(d->ledger);
 
@@ -210,7 +110,7 @@ static void add_clients(struct driver *d, struct agent *a, struct wire_work *wor
     work->clients = d->clients;
 }
 
-static void answer_pull(struct driver *d, struct agent *a, size_t n)
+static void answer_pull(struct driver *d, struct known_agent *a, size_t n)
 {
     struct wire_message m = {.type = WIRE_WORK};
 
@@ -223,6 +123,7 @@ static void answer_pull(struct driver *d, struct agent *a, size_t n)
                                 .n_definitions = definitions_take(d, a),
                                 .definitions = d->definitions,
                                 .nodes = nodes_list(d)};
+    a->nodes_told = d->node_keys_version;
     add_clients(d, a, &m.work);
     a->parked = d->now - a->heard_ms < PULL_OPEN_MS;
     a->due_ms = d->now + KEEPALIVE_MS;
@@ -230,22 +131,30 @@ static void answer_pull(struct driver *d, struct agent *a, size_t n)
     pass_crash_points(d->items, n);
 }
 
+/* Sends as many messages as the agent's work fills, up to a limit. The rest waits for the next turn. */
+static void send_work(struct driver *d, struct known_agent *a)
+{
+    size_t n = REPORT_LIMIT;
+
+    for (int i = 0; i < WORK_MESSAGES && n == REPORT_LIMIT && a->parked; i++) {
+        n = queues_take(d, a, d->items);
+        if (n > 0 || !a->introduced || definitions_due(a) || keys_due(d, a))
+            answer_pull(d, a, n);
+    }
+    d->work_dirty = d->work_dirty || n == REPORT_LIMIT;
+}
+
 void agents_flush(struct driver *d)
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
     if (!d->work_dirty)
         return;
     d->work_dirty = false;
     HASH_ITER(hh, d->agents, a, next)
     {
-        size_t n;
-
-        if (!a->parked)
-            continue;
-        n = take_for(d, a);
-        if (n > 0 || !a->introduced || definitions_due(a) || keys_due(d, a))
-            answer_pull(d, a, n);
+        if (a->parked)
+            send_work(d, a);
     }
 }
 
@@ -254,9 +163,23 @@ void agents_keys_changed(struct driver *d)
     d->work_dirty = true;
 }
 
+/* The leader has ignored resources that these agents were not permitted to serve, so it asks for all of them
+ * again. */
+void agents_granted(struct driver *d, const char *key_name)
+{
+    struct known_agent *a, *next;
+
+    d->work_dirty = true;
+    HASH_ITER(hh, d->agents, a, next)
+    {
+        if (strcmp(a->key_name, key_name) == 0)
+            a->introduced = false;
+    }
+}
+
 void agents_revoked(struct driver *d, const uint8_t key[KEY_SIZE])
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
     d->work_dirty = true;
     HASH_ITER(hh, d->agents, a, next)
@@ -271,7 +194,7 @@ void agents_revoked(struct driver *d, const uint8_t key[KEY_SIZE])
 
 void agents_refresh(struct driver *d)
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
     HASH_ITER(hh, d->agents, a, next)
     {
@@ -281,28 +204,28 @@ void agents_refresh(struct driver *d)
 
 void agents_tick(struct driver *d)
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
-    d->work_dirty = true; /* an agent may have gone, and its errands are the next one's */
+    d->work_dirty = true; /* an agent may be gone, and its work goes to the next one */
     HASH_ITER(hh, d->agents, a, next)
     {
         if (a->parked && d->now >= a->due_ms)
-            answer_pull(d, a, take_for(d, a));
+            answer_pull(d, a, queues_take(d, a, d->items));
     }
 }
 
 /* PULL */
 
-/* Room for one more: an agent that is gone makes place. */
+/* Returns whether there is room for another agent. If necessary, drops one that is gone. */
 static bool make_room(struct driver *d)
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
     if (HASH_COUNT(d->agents) < d->options.max_agents)
         return true;
     HASH_ITER(hh, d->agents, a, next)
     {
-        if (!agents_alive(d, a)) {
+        if (!driver_hears(d, a)) {
             agent_free(d, a);
             return true;
         }
@@ -310,10 +233,10 @@ static bool make_room(struct driver *d)
     return false;
 }
 
-/* NULL: there is no room. */
-static struct agent *agent_new(struct driver *d, const struct wire_pull *m)
+/* Returns NULL if there is no room. */
+static struct known_agent *agent_new(struct driver *d, const struct wire_pull *m)
 {
-    struct agent *a;
+    struct known_agent *a;
 
     if (!make_room(d))
         return NULL;
@@ -324,21 +247,23 @@ static struct agent *agent_new(struct driver *d, const struct wire_pull *m)
     return a;
 }
 
-/* False: its name is that of a living agent with a key of another name. One that is gone leaves its name to
- * whoever comes, but not its seats: they were granted to its key. *a is NULL afterwards where there is none. */
-static bool name_is_free(struct driver *d, const struct caller *caller, const char *name, struct agent **a)
+/* Returns false if a living agent with a key of another name uses this name. If that agent is gone, the name
+ * is free. Its seats are not, because they were granted to its key, so the agent is removed. Sets *a to the
+ * agent that continues under this name, or to NULL. */
+static bool name_is_free(struct driver *d, const struct caller *caller, const char *name,
+                         struct known_agent **a)
 {
     HASH_FIND_STR(d->agents, name, *a);
     if (*a == NULL || strcmp((*a)->key_name, caller->key != NULL ? caller->name : "") == 0)
         return true;
-    if (agents_alive(d, *a))
+    if (driver_hears(d, *a))
         return false;
     agent_free(d, *a);
     *a = NULL;
     return true;
 }
 
-static void take_key(struct agent *a, const struct caller *caller)
+static void take_key(struct known_agent *a, const struct caller *caller)
 {
     a->keyed = caller->key != NULL;
     if (!a->keyed)
@@ -347,13 +272,13 @@ static void take_key(struct agent *a, const struct caller *caller)
     snprintf(a->key_name, sizeof a->key_name, "%s", caller->name);
 }
 
-/* The agent as it is now; NULL where there is no room, the name is another's, or the PULL is an old one. A new
- * start of it keeps its seats, and so its place among the agents of a resource, until it tells its resources.
- */
-static struct agent *agent_get(struct driver *d, const struct caller *caller, const struct reply_to *from,
-                               const struct wire_pull *m)
+/* Returns the agent that sent the PULL. Returns NULL if there is no room, if another agent uses the name, or
+ * if a newer PULL came before. An agent that was restarted keeps its seats, and so its place among the agents
+ * of a resource, until it sends its resources. */
+static struct known_agent *agent_get(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                                     const struct wire_pull *m)
 {
-    struct agent *a;
+    struct known_agent *a;
 
     if (!name_is_free(d, caller, m->name, &a)) {
         driver_reply_error(d, from, TX_EREFUSED,
@@ -378,47 +303,53 @@ static struct agent *agent_get(struct driver *d, const struct caller *caller, co
                 m->name);
             return NULL;
         }
-        a->keys_told = 0;
+        a->keys_told = a->nodes_told = 0;
     } else if (m->number < a->number) {
         return NULL;
     }
-    if (!agents_alive(d, a))
+    if (!driver_hears(d, a))
         seats_step_back(a);
     take_key(a, caller);
     return a;
 }
 
-void agents_pull(struct driver *d, const struct caller *caller, const struct reply_to *from,
-                 const struct wire_pull *m)
+struct known_agent *agents_heard(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                                 const struct wire_pull *m)
 {
-    struct agent *a;
+    struct known_agent *a;
 
-    if (!seats_agree(d, from, m))
-        return;
+    if (!seats_agree(d, caller, from, m))
+        return NULL;
     a = agent_get(d, caller, from, m);
     if (a == NULL)
-        return;
+        return NULL;
     a->number = m->number;
     a->keys_version = m->keys_version;
     a->heard_ms = d->now;
     snprintf(a->address, sizeof a->address, "%s", m->address != NULL ? m->address : "");
-    seats_take(d, a, m);
-    for (size_t i = 0; i < m->n_reports; i++)
-        reports_take(d, a, &m->reports[i]);
+    denials_take(d, caller, from, m);
+    seats_take(d, a, caller, m);
+    return a;
+}
+
+void agents_wait(struct driver *d, struct known_agent *a, const struct reply_to *from,
+                 const struct wire_pull *m)
+{
     a->parked = true;
     a->to = *from;
-    /* Reports are told again until they are answered for: soon, and at once where they are many. */
+    /* The agent repeats its reports until it gets an answer. So it is answered soon, and at once if there are
+     * many. */
     a->due_ms = m->n_reports > 0 ? d->now : d->now + KEEPALIVE_MS;
     d->work_dirty = true;
     if (m->n_reports >= REPORT_LIMIT / 8)
-        answer_pull(d, a, take_for(d, a));
+        answer_pull(d, a, queues_take(d, a, d->items));
 }
 
 /* The end */
 
 void agents_clear(struct driver *d, bool tell)
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
     HASH_ITER(hh, d->agents, a, next)
     {
@@ -427,4 +358,5 @@ void agents_clear(struct driver *d, bool tell)
         agent_free(d, a);
     }
     seats_clear(d);
+    denials_clear(d);
 }

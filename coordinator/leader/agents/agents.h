@@ -1,39 +1,38 @@
-/* agents: who they are, and the queues of work for them; seats has who serves which resource.
+/* agents: which agents are alive, and the answers to their PULLs.
  *
- * Called by driver (PULL, time), flights, found and driver_operator (work); calls seats and reports for
- * what a PULL carries. A PULL is answered as often as there is work, until the agent's next one takes its
- * place, so that work never waits for one. Work for a resource goes to its first living agent, which is also
- * the one that statements went to; work that was tried before goes to whichever agent of the resource comes
- * first.
+ * A PULL is the request that an agent keeps open to get work. The leader answers it every time there is work,
+ * until the agent's next PULL replaces it, so work never waits for a PULL. Work for a resource goes to its
+ * first living agent, which is also the one that clients send statements to. If that failed, any agent of the
+ * resource may take it.
  */
 #ifndef ASSENT_AGENTS_H
 #define ASSENT_AGENTS_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-void agents_pull(struct driver *d, const struct caller *caller, const struct reply_to *from,
+/* Notes who sent this PULL and which resources it serves. Returns NULL if the PULL is an old one, or if it
+ * was refused; the refusal is sent. */
+struct known_agent *agents_heard(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                                 const struct wire_pull *m);
+/* Keeps the PULL open for work. Call it after its reports were handled. */
+void agents_wait(struct driver *d, struct known_agent *a, const struct reply_to *from,
                  const struct wire_pull *m);
 void agents_locate(struct driver *d, const struct reply_to *from, const struct wire_locate *m);
 
-bool agents_alive(const struct driver *d, const struct agent *a);
-
-/* Queues w, which is filled in and stays its owner's until agents_cancel(). Nothing where it is queued. */
-void agents_queue(struct driver *d, struct work *w);
-void agents_cancel(struct work *w);
-/* Not queued, and never sent or so long ago that it may go again. */
-bool agents_due(const struct driver *d, const struct work *w);
-
-/* What the record of the transaction, if there is one, has for the branch's resource manager; NULL: nothing. */
+/* Returns the proof of this branch in the transaction's record, or NULL. */
 const char *agents_proof(const struct driver *d, const struct txid *id, uint16_t branch, const char *resource);
 
-/* Those who wait are told of the clients' keys. */
+/* The clients' keys have changed: sends them to the agents. */
 void agents_keys_changed(struct driver *d);
-/* An agent with this key is one no more; what it was to do is the next one's. Tells the others, too. */
+/* Likewise. Agents with keys of this name may now serve more resources, and are asked for their list again. */
+void agents_granted(struct driver *d, const char *key_name);
+/* Removes the agent with this key; its work goes to the next agent. Also sends the changed keys to the
+ * others. */
 void agents_revoked(struct driver *d, const uint8_t key[KEY_SIZE]);
-/* Takes all for alive as of now. */
+/* Counts every agent as heard from just now. */
 void agents_refresh(struct driver *d);
 void agents_tick(struct driver *d);
-/* Answers parked PULLs that have work. */
+/* Answers the open PULLs of agents that have work. */
 void agents_flush(struct driver *d);
 void agents_clear(struct driver *d, bool tell);
 

@@ -5,29 +5,17 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/agents.h"
+#include "coordinator/leader/agents/queues.h"
 
 bool asks_full(const struct driver *d)
 {
     const struct ask *a;
-    const struct inquiry *i;
+    const struct open_inquiry *i;
     size_t n_asks, n_inquiries;
 
     DL_COUNT(d->asks, a, n_asks);
     DL_COUNT(d->inquiries, i, n_inquiries);
     return n_asks + n_inquiries >= ASK_LIMIT;
-}
-
-bool asks_change_keys(const struct driver *d)
-{
-    const struct ask *a;
-
-    DL_FOREACH(d->asks, a)
-    {
-        if (a->changes_keys)
-            return true;
-    }
-    return false;
 }
 
 /* Proposals */
@@ -43,7 +31,7 @@ struct ask *asks_add(struct driver *d, uint64_t ticket, driver_done_cb done, voi
     return a;
 }
 
-/* No record after a decision was proposed: the session was over by then, which means abort. */
+/* If a proposed decision left no record, the session was over by then. That means abort. */
 static enum verdict what_stands(const struct driver *d, const struct ask *a)
 {
     const struct decision *decision = ledger_decision(d->ledger, a->key.session, a->key.sequence);
@@ -71,11 +59,12 @@ void asks_proposed(struct driver *d, uint64_t ticket, bool committed)
     }
 }
 
-/* Inquiries */
+/* Questions to agents */
 
 static struct wire_work_item inquiry_item(const struct driver *d, const struct work *w)
 {
-    const struct inquiry *i = (const struct inquiry *)((const char *)w - offsetof(struct inquiry, work));
+    const struct open_inquiry *i =
+        (const struct open_inquiry *)((const char *)w - offsetof(struct open_inquiry, work));
 
     return (struct wire_work_item){.kind = WORK_INQUIRE,
                                    .id = {.group = d->group, .sequence = i->number},
@@ -83,18 +72,18 @@ static struct wire_work_item inquiry_item(const struct driver *d, const struct w
                                    .text = i->question};
 }
 
-static void queue_inquiry(struct driver *d, struct inquiry *i)
+static void queue_inquiry(struct driver *d, struct open_inquiry *i)
 {
     i->work.for_whom = i->agent[0] != '\0' ? FOR_NAMED : FOR_FIRST;
     i->work.who = i->agent;
     i->work.resource = i->resource;
     i->work.item = inquiry_item;
-    agents_queue(d, &i->work);
+    queues_add(d, &i->work);
 }
 
 void asks_inquire(struct driver *d, const struct driver_inquiry *q, driver_answer_cb answer, void *arg)
 {
-    struct inquiry *i = driver_alloc(1, sizeof *i);
+    struct open_inquiry *i = driver_alloc(1, sizeof *i);
 
     i->number = ++d->inquiry_number;
     i->since_ms = d->now;
@@ -109,9 +98,9 @@ void asks_inquire(struct driver *d, const struct driver_inquiry *q, driver_answe
     queue_inquiry(d, i);
 }
 
-static void inquiry_end(struct driver *d, struct inquiry *i, bool tell, const char *json)
+static void inquiry_end(struct driver *d, struct open_inquiry *i, bool tell, const char *json)
 {
-    agents_cancel(&i->work);
+    queues_cancel(&i->work);
     DL_DELETE(d->inquiries, i);
     if (tell)
         i->answer(i->arg, json);
@@ -119,7 +108,7 @@ static void inquiry_end(struct driver *d, struct inquiry *i, bool tell, const ch
     free(i);
 }
 
-static bool was_asked(const struct inquiry *i, const struct agent *a, const struct wire_report *r)
+static bool was_asked(const struct open_inquiry *i, const struct known_agent *a, const struct wire_report *r)
 {
     const struct seat *seat;
 
@@ -133,9 +122,9 @@ static bool was_asked(const struct inquiry *i, const struct agent *a, const stru
     return false;
 }
 
-void asks_answered(struct driver *d, const struct agent *a, const struct wire_report *r)
+void asks_answered(struct driver *d, const struct known_agent *a, const struct wire_report *r)
 {
-    struct inquiry *i, *next;
+    struct open_inquiry *i, *next;
 
     DL_FOREACH_SAFE(d->inquiries, i, next)
     {
@@ -148,13 +137,13 @@ void asks_answered(struct driver *d, const struct agent *a, const struct wire_re
 
 void asks_tick(struct driver *d)
 {
-    struct inquiry *i, *next;
+    struct open_inquiry *i, *next;
 
     DL_FOREACH_SAFE(d->inquiries, i, next)
     {
         if (d->now - i->since_ms >= i->timeout_ms)
             inquiry_end(d, i, true, NULL);
-        else if (agents_due(d, &i->work))
+        else if (queues_due(d, &i->work))
             queue_inquiry(d, i);
     }
 }

@@ -1,29 +1,25 @@
-/* asks: what operators wait for: proposals of theirs that are under way, and inquiries to agents. Each is
- * called back once.
- *
- * Called by driver_operator (to add), driver (entries, time) and reports (agents' answers); calls agents.
- */
+/* asks: operators' requests that wait for something: proposals that are under way, and questions to agents.
+ * The callback of each is called once. */
 #ifndef ASSENT_ASKS_H
 #define ASSENT_ASKS_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* A change of the keys is under way. */
-bool asks_change_keys(const struct driver *d);
-/* As many as may be are under way. */
+/* Returns whether ASK_LIMIT is reached. */
 bool asks_full(const struct driver *d);
-/* Calls back when the entry `ticket` is applied, or lost. The caller may still fill in what stands. */
+/* Calls `done` when the entry `ticket` is applied or lost. In the result, the caller may still fill in which
+ * verdict `done` gets. */
 struct ask *asks_add(struct driver *d, uint64_t ticket, driver_done_cb done, void *arg);
 void asks_proposed(struct driver *d, uint64_t ticket, bool committed);
 
-/* Sends the question to the agent that it names, or to the first one of the resource. */
+/* Sends the question to the agent that it names, or to the resource's first one. */
 void asks_inquire(struct driver *d, const struct driver_inquiry *q, driver_answer_cb answer, void *arg);
-/* From an agent of whom it was asked: the others are not believed. */
-void asks_answered(struct driver *d, const struct agent *a, const struct wire_report *r);
-/* Asks again, or gives up. */
+/* Handles an agent's answer. Answers from agents that were not asked are ignored. */
+void asks_answered(struct driver *d, const struct known_agent *a, const struct wire_report *r);
+/* Repeats questions, and gives up those that are too old. */
 void asks_tick(struct driver *d);
 
-/* Ends all; calls back, where `tell`. */
+/* Removes everything. Calls the callbacks if `tell` is set. */
 void asks_clear(struct driver *d, bool tell);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-enum { DEFINITION_NONE = 1 /* the mark of there being none */ };
+enum { DEFINITION_NONE = 1 /* the mark that stands for no definition */ };
 
 /* FNV-1a (Fowler, Noll, Vo), 64 bits. */
 static uint64_t hash_text(uint64_t h, const char *s)
@@ -21,8 +21,8 @@ static uint64_t mark_of(const struct ledger_resource *r)
     return h > DEFINITION_NONE ? h : h + 2;
 }
 
-/* What the agent in this seat is to be told of its resource. Settings of its own count, but not for another
- * kind than the registry's. */
+/* Returns the definition that the agent in this seat must have. An agent's own settings take precedence,
+ * unless it opened the resource as another kind than the registry's. */
 static struct wire_definition definition_for(const struct driver *d, const struct seat *seat)
 {
     const struct ledger_resource *r = ledger_resource(d->ledger, seat->served->name);
@@ -44,7 +44,7 @@ void definitions_judge(struct driver *d, struct seat *seat)
     d->work_dirty = d->work_dirty || seat->define;
 }
 
-bool definitions_due(const struct agent *a)
+bool definitions_due(const struct known_agent *a)
 {
     const struct seat *seat;
 
@@ -56,7 +56,7 @@ bool definitions_due(const struct agent *a)
     return false;
 }
 
-size_t definitions_take(struct driver *d, struct agent *a)
+size_t definitions_take(struct driver *d, struct known_agent *a)
 {
     struct seat *seat;
     size_t n = 0;

@@ -1,17 +1,16 @@
-/* definitions: what the registry says of the resources that an agent serves: which agents are to be told, what,
- * and who may work there. Called by agents and seats.
- */
+/* definitions: what the registry says about the resources that an agent serves: which agents must be sent a
+ * definition, and which of them may work there. */
 #ifndef ASSENT_DEFINITIONS_H
 #define ASSENT_DEFINITIONS_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* Whether the agent in this seat may be given work there, and is to be told of the definition; to be called
- * whenever one of the two says something new. */
+/* Decides whether the agent in this seat may get work there, and whether it must be sent the definition. Call
+ * it whenever the agent or the registry has changed. */
 void definitions_judge(struct driver *d, struct seat *seat);
-bool definitions_due(const struct agent *a);
-/* Puts those that are due into d->definitions; how many. Lost on the way they are due again when the agent
- * tells its resources the next time. */
-size_t definitions_take(struct driver *d, struct agent *a);
+bool definitions_due(const struct known_agent *a);
+/* Puts the definitions that the agent must be sent into d->definitions, and returns how many there are. If
+ * the message is lost, they are due again when the agent next sends its resources. */
+size_t definitions_take(struct driver *d, struct known_agent *a);
 
 #endif

@@ -1,19 +1,19 @@
 /* namesakes: see namesakes.h.
  *
- * An agent that was restarted has its name back at once, so a start that was not heard of before takes the
- * name. An earlier one that is heard again afterwards is no restart: both run, and would take the name from
- * each other for ever, each with half of the other's work. While the newer one is alive the older one is
- * refused.
+ * An agent that was restarted must have its name back at once, so an instance that was never heard before
+ * takes the name. If an earlier instance is heard again after that, there was no restart: both are running.
+ * They would take the name from each other forever, and each would get half of the other's work. So the older
+ * one is refused as long as the newer one is alive.
  */
 #include "coordinator/leader/agents/namesakes.h"
 
 #include <string.h>
 
-#include "coordinator/leader/agents/agents.h"
-
 enum {
-    NAMESAKE_LATE_MS = 2000, /* a message of a start that is over may come so long after the next one's first */
-    NAMESAKE_HEARD_MS = 60000, /* no longer ago: they are still two */
+    /* Messages of an ended instance may still arrive this long after the first one of its successor. */
+    NAMESAKE_LATE_MS = 2000,
+    /* Two agents count as running until the older one was silent for this long. */
+    NAMESAKE_HEARD_MS = 60000,
 };
 
 static bool namesakes_had_it(const struct namesakes *n, uint64_t instance)
@@ -25,7 +25,7 @@ static bool namesakes_had_it(const struct namesakes *n, uint64_t instance)
     return false;
 }
 
-static void namesakes_heard(struct driver *d, struct agent *a)
+static void namesakes_heard(struct driver *d, struct known_agent *a)
 {
     struct namesakes *n = &a->namesakes;
 
@@ -38,11 +38,11 @@ static void namesakes_heard(struct driver *d, struct agent *a)
     n->heard_ms = d->now;
 }
 
-bool namesakes_take_over(struct driver *d, struct agent *a, uint64_t instance)
+bool namesakes_take_over(struct driver *d, struct known_agent *a, uint64_t instance)
 {
     struct namesakes *n = &a->namesakes;
 
-    if (!agents_alive(d, a)) {
+    if (!driver_hears(d, a)) {
         memset(n, 0, sizeof *n);
     } else if (namesakes_had_it(n, instance)) {
         namesakes_heard(d, a);
@@ -57,14 +57,14 @@ bool namesakes_take_over(struct driver *d, struct agent *a, uint64_t instance)
     return true;
 }
 
-bool namesakes_are(const struct driver *d, const struct agent *a)
+bool namesakes_are(const struct driver *d, const struct known_agent *a)
 {
     return a->namesakes.heard_ms != 0 && d->now - a->namesakes.heard_ms < NAMESAKE_HEARD_MS;
 }
 
 bool driver_take_namesake(struct driver *d, struct driver_namesake *out)
 {
-    struct agent *a, *next;
+    struct known_agent *a, *next;
 
     if (!d->namesakes_untold)
         return false;

@@ -1,14 +1,14 @@
-/* namesakes: two agents under one name. Called by agents.c and driver_view.c; implements what driver.h says of
- * them for the log. */
+/* namesakes: two running agents that use one name. */
 #ifndef ASSENT_NAMESAKES_H
 #define ASSENT_NAMESAKES_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* A PULL of another start of agent `a` than the newest. True: it takes the name over. False: it is one from
- * whom the name was taken, so two agents run under it, and the one that was started first is to be refused. */
-bool namesakes_take_over(struct driver *d, struct agent *a, uint64_t instance);
-/* Two have been heard under this name lately. */
-bool namesakes_are(const struct driver *d, const struct agent *a);
+/* A PULL came from another instance of agent `a` than the newest. Returns true if that instance gets the
+ * name, because it was started later. Returns false if it had the name before: then two agents run under one
+ * name, and the older one must be refused. */
+bool namesakes_take_over(struct driver *d, struct known_agent *a, uint64_t instance);
+/* Returns whether two agents were heard under this name lately. */
+bool namesakes_are(const struct driver *d, const struct known_agent *a);
 
 #endif

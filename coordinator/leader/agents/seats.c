@@ -5,20 +5,20 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/agents.h"
+#include "coordinator/access/access.h"
 #include "coordinator/leader/agents/definitions.h"
 
-static struct served *seats_find(const struct driver *d, const char *name)
+static struct served_resource *seats_find(const struct driver *d, const char *name)
 {
-    struct served *s;
+    struct served_resource *s;
 
     HASH_FIND_STR(d->served, name, s);
     return s;
 }
 
-struct served *seats_of(struct driver *d, const char *name)
+struct served_resource *seats_of(struct driver *d, const char *name)
 {
-    struct served *s = seats_find(d, name);
+    struct served_resource *s = seats_find(d, name);
 
     if (s != NULL)
         return s;
@@ -28,13 +28,13 @@ struct served *seats_of(struct driver *d, const char *name)
     return s;
 }
 
-struct seat *seats_first_of(const struct driver *d, const struct served *s)
+struct seat *seats_first_of(const struct driver *d, const struct served_resource *s)
 {
     struct seat *seat, *silent = NULL;
 
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        if (!agents_alive(d, seat->agent) || !seat->fit)
+        if (!driver_hears(d, seat->agent) || !seat->fit)
             continue;
         if (seat->agent->address[0] != '\0')
             return seat;
@@ -46,19 +46,20 @@ struct seat *seats_first_of(const struct driver *d, const struct served *s)
 
 const struct seat *seats_first(const struct driver *d, const char *resource)
 {
-    const struct served *s = seats_find(d, resource);
+    const struct served_resource *s = seats_find(d, resource);
 
     return s == NULL ? NULL : seats_first_of(d, s);
 }
 
 static void seat_free(struct seat *seat)
 {
+    seat->served->changes++;
     DL_DELETE(seat->agent->seats, seat);
     DL_DELETE2(seat->served->seats, seat, mate_prev, mate_next);
     free(seat);
 }
 
-static struct seat *seat_get(struct driver *d, struct agent *a, const char *resource)
+static struct seat *seat_get(struct driver *d, struct known_agent *a, const char *resource)
 {
     struct seat *seat;
 
@@ -75,13 +76,13 @@ static struct seat *seat_get(struct driver *d, struct agent *a, const char *reso
     return seat;
 }
 
-void seats_leave(struct agent *a)
+void seats_leave(struct known_agent *a)
 {
     while (a->seats != NULL)
         seat_free(a->seats);
 }
 
-void seats_step_back(struct agent *a)
+void seats_step_back(struct known_agent *a)
 {
     struct seat *seat;
 
@@ -92,14 +93,16 @@ void seats_step_back(struct agent *a)
     }
 }
 
-/* What an agent tells */
+/* What agents report */
 
-bool seats_agree(struct driver *d, const struct reply_to *from, const struct wire_pull *m)
+bool seats_agree(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                 const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct ledger_resource *known = ledger_resource(d->ledger, m->resources[i].name);
 
-        if (m->resources[i].by_registry || known == NULL || known->declared)
+        if (m->resources[i].by_registry || known == NULL || known->declared ||
+            !access_serves(caller, known->name))
             continue;
         if (strcmp(known->kind, m->resources[i].kind) != 0) {
             driver_reply_error(d, from, TX_EREFUSED,
@@ -114,7 +117,7 @@ bool seats_agree(struct driver *d, const struct reply_to *from, const struct wir
 
 static void add_resource(struct driver *d, const struct wire_resource *r)
 {
-    struct served *s = seats_of(d, r->name);
+    struct served_resource *s = seats_of(d, r->name);
     struct record record = {.type = RECORD_ADD_RESOURCE};
 
     if (s->adding || ledger_resource(d->ledger, r->name) != NULL)
@@ -127,6 +130,8 @@ static void add_resource(struct driver *d, const struct wire_resource *r)
 
 static void seat_take(struct driver *d, struct seat *seat, const struct wire_resource *r)
 {
+    if (!seat->up || r->definition != seat->definition)
+        seat->served->changes++;
     seat->told = true;
     seat->up = r->up != 0;
     seat->by_registry = r->by_registry != 0;
@@ -141,7 +146,7 @@ static void seat_take(struct driver *d, struct seat *seat, const struct wire_res
     definitions_judge(d, seat);
 }
 
-void seats_take(struct driver *d, struct agent *a, const struct wire_pull *m)
+void seats_take(struct driver *d, struct known_agent *a, const struct caller *caller, const struct wire_pull *m)
 {
     struct seat *seat, *next;
 
@@ -154,6 +159,8 @@ void seats_take(struct driver *d, struct agent *a, const struct wire_pull *m)
     for (size_t i = 0; i < m->n_resources; i++) {
         const struct wire_resource *r = &m->resources[i];
 
+        if (!access_serves(caller, r->name))
+            continue;
         if (r->by_registry == 0)
             add_resource(d, r);
         seat_take(d, seat_get(d, a, r->name), r);
@@ -170,7 +177,7 @@ void seats_take(struct driver *d, struct agent *a, const struct wire_pull *m)
 
 void seats_resource_added(struct driver *d, const char *name)
 {
-    struct served *s = seats_find(d, name);
+    struct served_resource *s = seats_find(d, name);
 
     if (s != NULL)
         s->adding = false;
@@ -179,7 +186,7 @@ void seats_resource_added(struct driver *d, const char *name)
 
 void seats_resource_removed(struct driver *d, const char *name)
 {
-    struct served *s = seats_find(d, name);
+    struct served_resource *s = seats_find(d, name);
     struct seat *seat;
 
     if (s == NULL)
@@ -194,7 +201,7 @@ void seats_resource_removed(struct driver *d, const char *name)
 
 void seats_resource_changed(struct driver *d, const char *name)
 {
-    struct served *s = seats_find(d, name);
+    struct served_resource *s = seats_find(d, name);
     struct seat *seat;
 
     if (s == NULL)
@@ -207,7 +214,7 @@ void seats_resource_changed(struct driver *d, const char *name)
 
 void seats_lost(struct driver *d, uint64_t ticket)
 {
-    struct served *s, *next;
+    struct served_resource *s, *next;
 
     HASH_ITER(hh, d->served, s, next)
     {
@@ -218,11 +225,13 @@ void seats_lost(struct driver *d, uint64_t ticket)
 
 void seats_clear(struct driver *d)
 {
-    struct served *s, *next;
+    struct served_resource *s, *next;
 
     HASH_ITER(hh, d->served, s, next)
     {
         HASH_DEL(d->served, s);
+        free(s->identity);
+        free(s->moment);
         free(s);
     }
 }

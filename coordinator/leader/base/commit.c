@@ -3,7 +3,7 @@
  *            ASKED, votes needed             all VOTED
  *      NEW ─────────────────────▶ PREPARING ───────────▶ DECIDING
  *       │ │                         │     REFUSED,          │ │
- *       │ │ ASKED, all prepared;    │     OVERDUE, CHOSEN   │ │ LOST: those who asked ask again
+ *       │ │ ASKED, all prepared;    │     OVERDUE, CHOSEN   │ │ LOST: the callers ask again
  *       │ │ CHOSEN                  │   ─────────────────▶  │ └──────────────────────────────────▶ OVER
  *       │ └─────────────────────────┼──────────────────────▶│                                       ▲
  *       │                           │ PRESUMED              │ PRESUMED                              │
@@ -14,7 +14,8 @@
  *                                            └──────────────▶ ENDING ───────────────────────────────┘
  *                                                                     ENDED
  *
- * Parallel commit, where the branches are prepared while this is logged (HELD: staged, and no verdict stands):
+ * Parallel commit: the branches are prepared while the log takes this path. HELD means that the ledger has the
+ * transaction as staged, and no verdict yet.
  *
  *      NEW ──STAGE──▶ STAGING ──HELD──▶ STAGED ──DOUBTED──▶ INSPECTING
  *       │               │              ▲ │  ▲                │
@@ -22,9 +23,9 @@
  *                       │ ASKED, CHOSEN  ▼  │                │ REFUSED, all VOTED
  *                       └─────────────▶ DECIDING ◀───────────┘
  *
- * The verdict is open in NEW and PREPARING, and there any doubt makes it ABORT. It is open in STAGED and
- * INSPECTING too, but there the client may already know that it is COMMIT: only who knows that a branch is not
- * prepared, or may decide for it, can make it ABORT. From DECIDING on it is the log that says what it is.
+ * In NEW and PREPARING the verdict is open, and any doubt makes it ABORT. In STAGED and INSPECTING it is open
+ * too, but the client may already know that it is COMMIT. So only those can make it ABORT who know that a
+ * branch is not prepared, or who may decide for the client. From DECIDING on, the log says what the verdict is.
  */
 #include "coordinator/leader/base/commit.h"
 
@@ -170,9 +171,9 @@ static bool guard_holds(const struct commit *c, enum guard guard)
 {
     switch (guard) {
     case VOTES_MISSING:
-        return in_state(c, BRANCH_PREPARING);
+        return in_state(c, BRANCH_VOTING);
     case VOTES_IN:
-        return !in_state(c, BRANCH_PREPARING);
+        return !in_state(c, BRANCH_VOTING);
     case BRANCHES_LEFT:
         return in_state(c, BRANCH_FINISHING);
     case BRANCHES_DONE:
@@ -217,7 +218,8 @@ unsigned commit_step(struct commit *c, enum commit_event event)
     const struct transition *t = find_transition(c, event);
 
     assert(t != NULL);
-    /* The last yes leaves the votes with a commit, and so does the word of the client that has them all. */
+    /* When the last branch votes yes, or the client says that all branches are prepared, the verdict is
+     * COMMIT. Every other way out of the vote is an abort. */
     if (c->state != COMMIT_NEW && c->state != COMMIT_DECIDING && t->next == COMMIT_DECIDING)
         c->verdict = event == COMMIT_VOTED || event == COMMIT_ASKED ? VERDICT_COMMIT : VERDICT_ABORT;
     c->state = t->next;
@@ -260,16 +262,16 @@ bool commit_staged(const struct commit *c)
 unsigned commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
                      const char *proof)
 {
-    assert(vote == BRANCH_PREPARED || vote == BRANCH_READ_ONLY || vote == BRANCH_REFUSED);
-    if (c->state == COMMIT_RESOLVING && c->verdict == VERDICT_ABORT && vote != BRANCH_PREPARED)
-        return commit_report(c, b); /* it holds nothing any more */
+    assert(vote == BRANCH_VOTED_YES || vote == BRANCH_VOTED_READ_ONLY || vote == BRANCH_VOTED_NO);
+    if (c->state == COMMIT_RESOLVING && c->verdict == VERDICT_ABORT && vote != BRANCH_VOTED_YES)
+        return commit_report(c, b); /* the branch holds nothing any more */
     if (c->state == COMMIT_PREPARING || commit_staged(c)) {
-        if (b->state != BRANCH_PREPARING)
-            return 0; /* the first vote counts; this is a double of it */
+        if (b->state != BRANCH_VOTING)
+            return 0; /* a duplicate; the first vote counts */
         b->state = (uint8_t)vote;
         b->proof = proof;
     }
-    return commit_step(c, vote == BRANCH_REFUSED ? COMMIT_REFUSED : COMMIT_VOTED);
+    return commit_step(c, vote == BRANCH_VOTED_NO ? COMMIT_REFUSED : COMMIT_VOTED);
 }
 
 unsigned commit_report(struct commit *c, struct commit_branch *b)
@@ -305,7 +307,7 @@ size_t commit_decided_branches(const struct commit *c, struct branch_ref *out)
     for (size_t i = 0; i < c->n; i++) {
         const struct commit_branch *b = &c->branches[i];
 
-        if (b->state != BRANCH_READ_ONLY && b->state != BRANCH_REFUSED)
+        if (b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO)
             out[n++] = (struct branch_ref){
                 .number = b->number, .kind = b->kind, .resource = b->resource, .proof = b->proof};
     }

@@ -1,12 +1,16 @@
-/* driver: the leader's work. Requests of applications and agents come in, records go into the log, answers and
- * work go out.
+/* driver: the leader's work. It receives requests from applications and agents, appends records to the log,
+ * and sends answers and work.
  *
- * server.c hands it decoded requests and sends what it answers; replog calls it back with committed entries. It
- * owns the ledger and one struct commit for each transaction in flight, and turns their steps into messages and
- * records. Everything proposed in a loop turn goes into one log entry (driver_flush). What it holds beside the
- * ledger is lost with leadership and told again by clients and agents. No I/O, clock or log in it: time comes
- * as an argument, in milliseconds; `now` is monotonic, `wall` is since 1970. (The daemon and a simulator run
- * the same code.)
+ * The driver owns the ledger, and one struct commit for each transaction in flight, whose steps it turns into
+ * messages and log records. All records that it proposes in one turn of the event loop go into one log entry
+ * (driver_flush()). The server passes it decoded requests and sends its answers; the replicated log calls it
+ * with committed entries.
+ *
+ * Apart from the ledger, everything here is lost when this node stops leading. Clients and agents send it
+ * again to the next leader.
+ *
+ * The driver does no I/O, reads no clock and writes no log lines, so the daemon and the simulator run the
+ * same code. Time is an argument, in milliseconds: `now` is monotonic, `wall` counts since 1970.
  */
 #ifndef ASSENT_DRIVER_H
 #define ASSENT_DRIVER_H
@@ -24,208 +28,289 @@
 struct driver;
 
 struct driver_options {
-    unsigned vote_timeout_ms;    /* an agent's vote on a remote branch [10000] */
-    unsigned grace_ms;           /* a client's report on its direct branches, before agents get them [1000] */
-    unsigned agent_timeout_ms;   /* silence after which an agent is taken for gone [10000] */
-    unsigned retention_ms;       /* unacknowledged commits of an expired session are kept [1 day] */
-    size_t max_sessions;         /* open at once; and so many that have ended are kept for look-ups [10000] */
-    size_t max_sessions_per_key; /* open at once by the keys of one name [1000] */
-    size_t max_transactions;     /* decided and not finished, or preparing [100000] */
-    size_t max_agents;           /* [1000] */
-    uint64_t node_id;            /* this node's */
-    const char *address;         /* where it listens for clients, as they are told; borrowed */
-    const struct keyring *bootstrap; /* this node's keys file, for what the ledger has never heard of; borrowed;
-                                        NULL: none */
+    /* How long to wait for an agent's vote on a remote branch [10000]. */
+    unsigned vote_timeout_ms;
+    /* How long a client may take to finish its direct branches before agents get them [1000]. */
+    unsigned grace_ms;
+    /* An agent that is silent for longer counts as gone [10000]. */
+    unsigned agent_timeout_ms;
+    /* How long to keep the commits of an expired session that its client has not acknowledged [1 day]. */
+    unsigned retention_ms;
+    /* Limit of open sessions. The ledger also keeps up to this many ended ones for look-ups [10000]. */
+    size_t max_sessions;
+    /* Limit of open sessions for all keys of one name together [1000]. */
+    size_t max_sessions_per_key;
+    /* Limit of transactions that are being prepared, decided or finished [100000]. */
+    size_t max_transactions;
+    size_t max_agents; /* [1000] */
+    uint64_t node_id;
+    /* Where this node listens for clients; clients are sent this address. Borrowed. */
+    const char *address;
+    /* This node's keys file, for keys that the ledger does not know; NULL: none. Borrowed. */
+    const struct keyring *bootstrap;
 };
 
 struct driver_ops {
     void *ctx;
-    /* Sends an answer, now or never: the caller repeats a request whose answer is lost. */
+    /* Sends an answer, or drops it if that is not possible now: a caller that gets no answer repeats its
+     * request. */
     void (*reply)(void *ctx, const struct reply_to *to, const struct wire_message *m);
-    /* Proposes one entry (takes it); driver_proposed(ticket) must follow, after driver_apply() where it was
-     * committed. */
+    /* Proposes one log entry and takes ownership of it. The caller must report the end of the proposal with
+     * driver_proposed(ticket); if the entry was committed, only after driver_apply(). */
     void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t ticket);
 };
 
-/* Zero fields of options get the defaults. group 0: not known yet; driver_name() then comes before anything is
- * applied or restored. */
+/* Options that are 0 get their defaults. If the group is not known yet, pass 0 and call driver_name() before
+ * anything is applied or restored. */
 int driver_new(struct driver **out, uint64_t group, const struct driver_options *options,
                const struct driver_ops *ops, struct tx_error *e);
 void driver_free(struct driver *d);
 void driver_name(struct driver *d, uint64_t group);
 
-/* Driven by server and replog */
+/* For the server and the replicated log */
 
-/* Any request but WIRE_ADMIN, that the caller may send (access_check()). Where this node does not lead:
- * WIRE_ERROR TX_ENOTLEADER with the leader's address, but for a WIRE_OUTCOME that the applied log answers for
- * ever. */
+/* Handles any request except WIRE_ADMIN. The caller must have checked the permission (access_check()). A node
+ * that does not lead answers WIRE_ERROR TX_ENOTLEADER with the leader's address; it answers WIRE_OUTCOME
+ * itself if the log that it has applied contains the decision, because that never changes. */
 void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m);
-/* Timeouts, resends, expiry. Call it every 100 ms or so. */
+/* Handles timeouts, resends and expiry. Call it about every 100 ms. */
 void driver_tick(struct driver *d, uint64_t now, uint64_t wall);
-/* End of a loop turn: proposes what has gathered as one entry, and answers parked PULLs that have work. */
+/* Ends a turn of the event loop: proposes the gathered records as one entry, and sends work to agents whose
+ * PULL is waiting for it. */
 void driver_flush(struct driver *d, uint64_t now);
-/* A committed entry, on every node. TX_ECORRUPT, TX_EPROTO, TX_ENOMEM: the node must stop. */
+/* Applies a committed entry. Every node calls this. After TX_ECORRUPT, TX_EPROTO or TX_ENOMEM the node must
+ * stop. */
 int driver_apply(struct driver *d, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e);
-/* How the proposal `ticket` ended: committed (and applied just before), or not known / refused. */
+/* The proposal `ticket` has ended. committed: its entry was applied just before. Otherwise it was refused, or
+ * its outcome is unknown. */
 void driver_proposed(struct driver *d, uint64_t now, uint64_t ticket, bool committed);
 void driver_snapshot(const struct driver *d, struct buf *out);
 int driver_restore(struct driver *d, const void *data, size_t len, struct tx_error *e);
-/* Leading from now on (every session gets a fresh lease, every unfinished decision is driven on), or no longer.
- * leader_id: 0 where not known. */
-void driver_role(struct driver *d, uint64_t now, bool leading, uint64_t leader_id);
-/* The group's members now; the leader takes others off the ledger. */
+/* Says whether this node leads now. A new leader gives every session a fresh lease and continues every
+ * unfinished decision. leader_id: 0 if unknown. */
+void driver_role(struct driver *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id);
+/* Sets the group's members. The leader removes the addresses of other nodes from the ledger. */
 void driver_members(struct driver *d, uint64_t now, const uint64_t *ids, size_t n);
-/* A node has told where it listens for clients; the leader has the ledger say so where it is a member. */
+/* Node `id` has reported where it listens for clients. If it is a member, the leader writes the address into
+ * the ledger. */
 void driver_node_told(struct driver *d, uint64_t now, uint64_t id, const char *address);
+/* Node `id` has reported the newest version of log records that it can read (record.h). */
+void driver_node_reads(struct driver *d, uint64_t id, unsigned version);
 
-/* For admin */
+/* For operators */
 
 const struct ledger *driver_ledger(const struct driver *d);
 bool driver_leading(const struct driver *d);
-const char *driver_leader(const struct driver *d); /* its address for clients; "" where not known */
-uint64_t driver_leader_id(const struct driver *d); /* 0 where not known */
+/* The leader's address for clients; "" if unknown. */
+const char *driver_leader(const struct driver *d);
+/* 0 if unknown. */
+uint64_t driver_leader_id(const struct driver *d);
 
-/* A branch of a transaction as far as the leader knows. */
+/* A branch of a transaction, as far as the leader knows it. */
 struct driver_branch {
     uint16_t number;
     uint8_t kind;      /* enum branch_kind */
     uint8_t heuristic; /* enum heuristic */
     const char *resource;
-    const char *state;   /* "preparing", "voted yes", "read-only", "prepared" (seen by its agent), "committing",
-                            "committed",   "rolling back", "rolled back", "heuristic …" */
-    const char *problem; /* last error an agent reported; may be NULL */
-    uint64_t prepared_ms; /* age as its agent's scan saw it; 0: not seen */
+    /* "preparing", "voted yes", "read-only", "prepared" (an agent has seen it so), "committing", "committed",
+     * "rolling back", "rolled back", "heuristic …" */
+    const char *state;
+    /* The last error that an agent reported for it; may be NULL. */
+    const char *problem;
+    /* How long it has been prepared, by its agent's last scan; 0: no scan has seen it. */
+    uint64_t prepared_ms;
 };
 
-/* A transaction: one that is preparing, staged or deciding, one with a record in the ledger, or one that agents
- * found prepared without any (in doubt, waiting for its client). Borrowed during the callback. */
+/* A transaction. It is in flight, or has a record in the ledger, or agents have found it prepared without
+ * either: then it is in doubt and waits for its client. Borrowed during the callback. */
 struct driver_transaction {
     struct txid id;
-    const char
-        *state; /* "preparing", "staging", "staged", "inspecting" (staged, and agents find out what of it is
-                   prepared), "deciding", "in doubt", "committing", "aborting", "finished", "heuristic" */
-    enum verdict verdict; /* NONE: not decided; never STAGED */
+    /* "preparing", "staging", "staged", "inspecting" (staged, and agents are checking which branches are
+     * prepared), "deciding", "in doubt", "committing", "aborting", "finished", "heuristic" */
+    const char *state;
+    enum verdict verdict; /* VERDICT_NONE if undecided; never VERDICT_STAGED */
     enum origin origin;
     enum heuristic heuristic;
     uint64_t age_ms;
-    const char *reason;      /* of an abort; may be NULL */
-    const char *application; /* the session's; may be NULL */
+    const char *reason;      /* why it was aborted; may be NULL */
+    const char *application; /* the name that its client gave; may be NULL */
     enum session_state session_state;
     bool session_known;
-    const char *next; /* what will happen next and who does it, one sentence */
+    /* One sentence: what will happen next, and who does it. */
+    const char *next;
     size_t n_branches;
-    const struct driver_branch *branches; /* by number */
+    const struct driver_branch *branches; /* sorted by number */
+    /* The group was restored from a backup, and the decision may have been in the part of the log that is
+     * lost. */
+    bool left_to_operator;
 };
 
-/* By session and sequence number, from the first one behind `after` (NULL: from the first); stops when the
- * callback returns false. */
+/* Calls f for each transaction, ordered by session and sequence number, starting behind `after` (NULL: from
+ * the first), until f returns false. */
 void driver_each_transaction(struct driver *d, uint64_t now, uint64_t wall, const struct txid *after,
                              bool (*f)(void *arg, const struct driver_transaction *t), void *arg);
-/* That one alone; false where nothing is known of it. */
+/* Calls f for this transaction only. Returns false if nothing is known of it. */
 bool driver_show(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id,
                  void (*f)(void *arg, const struct driver_transaction *t), void *arg);
 
 struct driver_resource {
-    const char *name, *kind, *settings, *agent, *address,
-        *error;                    /* agent NULL: none has told of it since this node leads */
-    bool listed, declared;         /* in the ledger at all; by an operator */
-    bool by_registry;              /* the agent serves it as the registry defines it */
-    uint64_t added_ms, altered_ms; /* wall clock; altered 0: never */
+    /* `agent` is NULL if no agent has reported this resource to the present leader. */
+    const char *name, *kind, *settings, *agent, *address, *error;
+    /* listed: it is in the ledger. declared: an operator added or altered it. */
+    bool listed, declared;
+    /* The agent opened it with the settings from the registry, not with its own. */
+    bool by_registry;
+    /* Wall clock; altered_ms is 0 if it was never altered. */
+    uint64_t added_ms, altered_ms;
     bool alive, up;
-    uint32_t agents; /* that are alive and serve it; `agent` is the first of them */
+    /* How many living agents serve it; `agent` is the first of them. */
+    uint32_t agents;
     uint32_t in_doubt;
-    uint64_t oldest_ms, heard_ms;   /* heard: since the agent's last message */
-    uint32_t found, resolved, rate; /* of the recovery under way, see struct wire_resource */
-    size_t unfinished;              /* branches this leader has work for and no report on */
+    /* heard_ms: time since the agent's last message. */
+    uint64_t oldest_ms, heard_ms;
+    /* Progress of the running recovery, see struct wire_resource. */
+    uint32_t found, resolved, rate;
+    /* Branches that agents must prepare or finish, and have not reported on. */
+    size_t unfinished;
+    /* Why an agent that offers this resource may not serve it; NULL if there is no such agent. */
+    const char *denied;
 };
-/* What has to be started to serve a resource of this kind (NULL: not known), for messages: «start %s». */
+/* What a user must start to serve a resource of this kind, to complete the message "start %s". kind: NULL if
+ * unknown. */
 const char *driver_server_of(const char *kind);
-/* A name that two agents use at once; NULL: none. */
+/* The name of an agent that two running agents use; NULL if there is none. */
 const char *driver_namesake(struct driver *d, uint64_t now);
 struct driver_namesake {
-    const char *name, *address; /* of the newer one; until the driver is called again */
+    /* Those of the agent that started later. Valid until the next call of the driver. */
+    const char *name, *address;
 };
-/* The next such name that is to be logged; each is given once, until there was one agent of the name for a
- * while. False: none. */
+/* Returns the next duplicate name to log, or false. Each name is returned once, and again only if a single
+ * agent had used it for a while in between. */
 bool driver_take_namesake(struct driver *d, struct driver_namesake *out);
+/* A resource that an agent offers although its key does not permit it. */
+struct driver_denial {
+    /* Valid until the next call of the driver. */
+    const char *resource, *key_name, *text;
+    const uint8_t *key;
+};
+/* Returns the next denial to write to the audit, or false. Each is returned once, and again only if its agent
+ * had been silent for a while in between. */
+bool driver_take_denial(struct driver *d, struct driver_denial *out);
 void driver_each_resource(struct driver *d, uint64_t now, bool (*f)(void *arg, const struct driver_resource *r),
                           void *arg);
 
-/* Milliseconds since a session was last heard of by this leader. */
-uint64_t driver_session_silence(const struct driver *d, uint64_t now, uint64_t session);
+/* Adds the key of an operator who is named in another node's keys file to the group's keys. Returns true if
+ * it has proposed that. Returns false if the ledger already has the key, if the name belongs to a key with
+ * other rights, if another change of the keys is under way, or if this node does not lead. */
+bool driver_add_operator(struct driver *d, uint64_t now, const struct key_entry *entry);
 
-/* Operator's decision. `done` comes once, later: TX_OK with the verdict that stands (maybe not the one asked
- * for), or TX_EUNKNOWN. Refused at once (return value, done is not called): TX_EREFUSED where the ledger
- * already knows the decision or the transaction is still being worked on by its living client, TX_ENOTFOUND,
- * TX_ENOTLEADER. */
+/* A living session or agent that has not been sent the coordinators' keys since the ledger's keys reached a
+ * given version. It does not trust a node that uses a newer key. */
+struct driver_untold {
+    uint64_t session; /* 0 for an agent */
+    const char *name; /* the application's or the agent's name */
+};
+void driver_each_untold(struct driver *d, uint64_t now, uint64_t version,
+                        void (*f)(void *arg, const struct driver_untold *u), void *arg);
+
+/* Milliseconds since this leader last heard of the session. */
+uint64_t driver_session_silence(const struct driver *d, uint64_t now, uint64_t session);
+/* The limit because of which this node refused a request within the last `within_ms`; NULL if it refused
+ * none. Borrowed until the next call of the driver. */
+const char *driver_limit_reached(const struct driver *d, uint64_t now, uint64_t within_ms);
+
+/* Proposes an operator's decision. `done` is called once, later: with TX_OK and the verdict that stands,
+ * which may differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is
+ * not called. TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also
+ * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
 typedef void (*driver_done_cb)(void *arg, int rc, enum verdict stands);
 int driver_resolve(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    driver_done_cb done, void *arg, struct tx_error *e);
-/* Forgets a heuristic outcome. TX_ENOTFOUND, TX_EREFUSED (no heuristic outcome stands), TX_ENOTLEADER. */
+/* Deletes the record of a heuristic outcome. TX_EREFUSED: the transaction has no heuristic outcome. Also
+ * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
 int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, driver_done_cb done,
                   void *arg, struct tx_error *e);
 
-/* The registry of resources. `declaration` is borrowed for the call; its strings are checked by the caller. */
+/* The registry of resources. The declaration is borrowed for the call; the caller has checked its strings. */
 struct driver_declaration {
-    const char *name, *kind, *settings; /* kind: to add only */
+    /* `kind` is only used by driver_add_resource(). */
+    const char *name, *kind, *settings;
 };
-/* TX_EREFUSED: there is one of this name. */
+/* TX_EREFUSED: a resource of this name exists. */
 int driver_add_resource(struct driver *d, uint64_t now, uint64_t wall,
                         const struct driver_declaration *declaration, driver_done_cb done, void *arg,
                         struct tx_error *e);
-/* Other settings; what an agent brought is the registry's from then on. TX_ENOTFOUND. */
+/* Changes a resource's settings. A resource that was registered by an agent counts as declared from then on.
+ * TX_ENOTFOUND. */
 int driver_alter_resource(struct driver *d, uint64_t now, uint64_t wall,
                           const struct driver_declaration *declaration, driver_done_cb done, void *arg,
                           struct tx_error *e);
-/* Agents that serve it as the registry defines it close it. TX_EREFUSED: one serves it by its own
- * configuration, or it has branches that are not finished; TX_ENOTFOUND. */
+/* Removes a resource; agents that opened it with the registry's settings close it. TX_EREFUSED: an agent
+ * serves it by its own configuration, or it has unfinished branches. TX_ENOTFOUND. */
 int driver_remove_resource(struct driver *d, uint64_t now, uint64_t wall, const char *name, driver_done_cb done,
                            void *arg, struct tx_error *e);
 
-/* The group's keys; one change at a time (TX_EBUSY). The entry is borrowed for the call; its strings are
- * checked by the caller. TX_EREFUSED: the key is there, or was revoked, or another key of its name has other
- * roles or another grant; TX_EBUSY: KEY_LIMIT. */
+/* Adds a key to the group's keys, one change at a time. The entry is borrowed for the call; the caller has
+ * checked its strings. If an agent's key exists, this adds the missing resources to it and to all keys of the
+ * same name.
+ * TX_EREFUSED: the key exists and lacks nothing, or was revoked, or another key of this name has other roles
+ * or resources, or a node is too old to read the record. TX_EBUSY: another change of the keys is under way,
+ * or KEY_LIMIT is reached. */
 int driver_add_key(struct driver *d, uint64_t now, uint64_t wall, const struct key_entry *entry,
                    driver_done_cb done, void *arg, struct tx_error *e);
 
+/* A node that is up, and the key that it uses towards other nodes. */
+struct driver_speaker {
+    uint64_t node;
+    uint8_t key[KEY_SIZE];
+};
+
 struct driver_revocation {
     const uint8_t *key; /* KEY_SIZE bytes */
-    const char *name;   /* for a key that the ledger has never heard of; NULL or "": what it is called then is
-                           the key as text */
+    /* A name for a key that the ledger does not know; NULL or "": the key itself, as text. */
+    const char *name;
     bool force;
+    /* The key of the operator who requests this; NULL if unknown. */
+    const uint8_t *asker;
+    const struct driver_speaker *speakers;
+    size_t n_speakers;
 };
-/* For good; sessions opened with it expire, and an agent that has it is cut off. TX_EREFUSED: it is revoked;
- * or, but for `force`, it is the last one of an operator, or one that leaves fewer coordinators' keys than
- * members; or fewer than a majority of them, whatever is forced. TX_EBUSY: KEY_LIMIT. */
+/* Revokes a key for good. Sessions that were opened with it expire, and its agents are disconnected.
+ * TX_EREFUSED: the key is revoked already, or the group still needs it (key_guard.h). TX_EBUSY: another
+ * change of the keys is under way, or KEY_LIMIT is reached. */
 int driver_revoke_key(struct driver *d, uint64_t now, uint64_t wall, const struct driver_revocation *revocation,
                       driver_done_cb done, void *arg, struct tx_error *e);
 
-/* Asks an agent of the resource (WORK_INQUIRE). `answer` comes once, later: the agent's JSON, or NULL where
- * none came in time. TX_ENOTFOUND: no living agent serves it, and answer is not called. */
+/* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the
+ * agent's JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not
+ * called. TX_ENOTFOUND: no living agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
 typedef void (*driver_answer_cb)(void *arg, const char *json);
 struct driver_inquiry {
     const char *resource, *question;
-    const char *agent;   /* NULL: the first one */
+    const char *agent;   /* its name; NULL: the resource's first agent */
     unsigned timeout_ms; /* 0: 3 s */
 };
 int driver_inquire(struct driver *d, uint64_t now, const struct driver_inquiry *q, driver_answer_cb answer,
                    void *arg, struct tx_error *e);
 
-/* A living agent that serves it by its own configuration; NULL: none does. */
+/* The name of a living agent that serves the resource by its own configuration; NULL if there is none. */
 const char *driver_local_agent(struct driver *d, uint64_t now, const char *resource);
-/* Calls f with the name of each living agent that serves the resource, or tries to. */
+/* Calls f with the name of each living agent that serves the resource or tries to. */
 void driver_each_agent(struct driver *d, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg);
 
 struct driver_counters {
+    /* A transaction that was staged counts in `staged`, and again in `committed` or `aborted`. */
     uint64_t requests, lookups, staged, committed, aborted, entries, records, sessions_opened, sessions_expired,
-        recovered, heuristic;           /* staged: and committed or aborted afterwards */
-    uint64_t strangers, stranger_group; /* who spoke of transactions of another group, and of which one last */
+        recovered, heuristic;
+    /* strangers: messages about transactions of another group. stranger_group: the group of the last one. */
+    uint64_t strangers, stranger_group;
     size_t in_flight, agents;
     uint64_t answers;
-    uint64_t agent_requests, agent_answers; /* of these, about work, and whether anybody is there */
+    /* The part of `requests` and `answers` that concerns PULL and LOCATE. */
+    uint64_t agent_requests, agent_answers;
 };
 void driver_count(const struct driver *d, struct driver_counters *out);
 

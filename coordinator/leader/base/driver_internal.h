@@ -1,23 +1,40 @@
-/* driver_internal: what the leader holds beside the ledger, for driver.c and the files it is made of:
+/* driver_internal: what the leader keeps in memory beside the ledger. It is shared by driver.c and these
+ * files:
  *
- *   flights   transactions that are being decided or finished   decide   requests about transactions
- *   staged    those of them that wait for what their branches become (parallel commit)
- *   sessions  who lives, and what clients tell by the way        agents   who they are; work for them
- *   seats     which agents serve which resource                  namesakes   two agents of one name
- *   found     branches that agents saw prepared                  reports  what agents report
- *   asks      what operators wait for                            driver_operator, driver_view   for admin
- *   nodes     where the group's coordinators listen              lookups   questions for outcomes
- *   trust     keys: who is to be believed, told to others        definitions   of resources, for agents
+ *   flights     transactions that are being decided or finished; `flight` has the memory of one
+ *   staged      those of them that are staged (parallel commit)
+ *   shares      how many of them each client and each resource may have
+ *   found       branches that agents' scans saw prepared
+ *   moments     which transactions began after the group was restored from a backup
+ *   lookups     questions for outcomes that wait for the log
+ *   sessions    which clients are alive, and the acknowledgements that they send along
+ *   owners      clients, by the names of their keys
+ *   decide      requests about transactions
+ *   reports     what agents report
+ *   agents      which agents are alive, and the answers to their PULLs
+ *   seats       which agents serve which resource
+ *   queues      work that waits for agents or is being done by them
+ *   definitions resources' settings from the registry, for agents
+ *   denials     resources that agents offer and may not serve
+ *   namesakes   two agents that use one name
+ *   asks        operators' proposals, and questions to agents
+ *   identities  which database a resource is, for clients
+ *   nodes       where the group's coordinators listen
+ *   trust       the group's keys, and who is sent them
+ *   readers     which log records every node can read
  *
- * Everything is lost with leadership (driver_role) and is told again by clients and agents, or made again from
- * the ledger. Tables are walked in the order in which their items came, so that the same input gives the same
- * output. Out of memory ends the program: another node then leads, and nothing here is missed.
+ * driver_operator and driver_view implement what driver.h offers to operators.
+ *
+ * All of this is lost when the node stops leading (driver_role()). The next leader gets it from clients and
+ * agents again, or rebuilds it from the ledger. Tables are walked in the order in which their items were
+ * added, so the same input always gives the same output. When memory runs out the program ends: another node
+ * then leads, and loses nothing by that.
  */
 #ifndef ASSENT_DRIVER_INTERNAL_H
 #define ASSENT_DRIVER_INTERNAL_H
 
-/* uthash would call exit(), without a word. */
-#define uthash_fatal(message) memory_gone("what the leader keeps")
+/* Without this, uthash would call exit() and log nothing. */
+#define uthash_fatal(message) memory_exhausted("what the leader keeps")
 #include <uthash.h>
 #include <utlist.h>
 
@@ -26,60 +43,76 @@
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/util/memory.h"
 
-/* Bounds, and times in milliseconds that no option sets. */
+/* Limits, and times in milliseconds that no option sets. */
 enum {
-    WAITER_LIMIT = 4,         /* requests that wait for one transaction; the newest count */
-    LOOKUP_LIMIT = 1024,      /* questions for outcomes that wait for the log */
-    ASK_LIMIT = 256,          /* operator's proposals, and inquiries to agents, under way */
-    ENTRY_LIMIT = 1 << 17,    /* bytes gathered after which an entry is proposed at once */
-    LAZY_MS = 100,            /* ends and acknowledgements wait for an entry to ride on */
-    RESEND_MS = 1000,         /* work that nobody reported on is handed out again */
-    KEEPALIVE_MS = 1000,      /* a parked PULL is answered without work */
-    PULL_OPEN_MS = 2500,      /* an agent that hangs is sent no more; it renews its PULL every 2 s */
-    APPEAR_MS = 3000,         /* by then every living agent has found a new leader */
-    INQUIRY_MS = 3000,        /* an agent's answer to an inquiry */
-    FOUND_MS = 30000,         /* a found branch that no scan sees any more is forgotten */
-    STANDSTILL_MS = 2000,     /* between two ticks: the process was stopped, or its machine slept */
-    RETENTION_LOOK_MS = 1000, /* between two looks for sessions whose retention is over */
+    /* Requests that wait for the same transaction; a newer one replaces the oldest. */
+    WAITER_LIMIT = 4,
+    LOOKUP_LIMIT = 1024,   /* questions for outcomes that wait for the log */
+    ASK_LIMIT = 256,       /* operators' proposals and questions to agents, together */
+    ENTRY_LIMIT = 1 << 17, /* bytes in the gathered entry after which it is proposed at once */
+    /* How long ends and acknowledgements wait for an entry that is proposed anyway. */
+    LAZY_MS = 100,
+    RESEND_MS = 1000,    /* work without a report is handed out again after this time */
+    KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without work */
+    /* An agent that has sent no PULL for this long gets no more work. A healthy one renews it every 2 s. */
+    PULL_OPEN_MS = 2500,
+    APPEAR_MS = 3000,  /* by then every living agent has found a new leader */
+    INQUIRY_MS = 3000, /* how long an agent may take to answer a question */
+    FOUND_MS = 30000,  /* a found branch is forgotten when no scan has seen it for this long */
+    /* A longer pause between two ticks means that the process was stopped, or its machine slept. */
+    STANDSTILL_MS = 2000,
+    /* How often the leader looks for sessions whose retention time is over. */
+    RETENTION_LOOK_MS = 1000,
 };
 
-/* Which agents of its resource may take it. */
+/* Which agents of the resource may take the work. */
 enum work_for {
-    FOR_ANY,    /* at first only the first one */
-    FOR_FIRST,  /* only the first one */
-    FOR_HOLDER, /* that at this address, which has the branch in a connection; where it is gone, the first one
-                 */
-    FOR_NAMED,  /* only that of this name */
+    FOR_ANY,   /* the first one; after a failed try, any of them */
+    FOR_FIRST, /* the first one only */
+    /* The agent at the address in `who`, whose connection has the branch; if it is gone, the first one. */
+    FOR_HOLDER,
+    FOR_NAMED, /* only the agent whose name is in `who` */
 };
 
-/* An errand for an agent: waits in its resource's queue, is sent, and is queued again by its owner where no
- * report came. Strings are its owner's. */
+/* Where the work is now, see queues.h. */
+enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLACES };
+
+/* One piece of work for an agent. It waits in its resource's queue and is sent; if no report comes, its owner
+ * queues it again. The owner also owns the strings. */
 struct work {
-    struct work *prev, *next;
-    struct served *served; /* where it is queued; NULL: it is not */
+    struct work *prev, *next; /* in served->work[place] */
+    /* The resource in whose list it is; NULL if it is neither queued nor under way. */
+    struct served_resource *served;
     const char *resource;
-    const char *who; /* an address or a name, for whom that counts; may be NULL */
-    /* What is to be told, when it is sent. Borrows from its owner and the ledger. */
+    const char *who; /* an agent's address or name, depending on `for_whom`; may be NULL */
+    /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
+     * ledger. */
     struct wire_work_item (*item)(const struct driver *d, const struct work *w);
-    uint64_t sent_ms, sent_to; /* last, and to which agent's instance, */
-    uint32_t sent_for;         /* in answer to its PULL of this number (the low bits) */
-    unsigned tries;            /* times sent */
+    uint64_t sent_ms, sent_to; /* when it was last sent, and to which agent's instance */
+    uint32_t sent_for;         /* the number of the PULL that it was sent in answer to (the low bits) */
+    unsigned tries;            /* how often it was sent */
     uint8_t for_whom;          /* enum work_for */
+    enum work_place place;
+    bool urgent; /* somebody waits for it */
+    bool stuck;  /* its agent last reported that it cannot finish it now */
+    bool silent; /* it waits to be sent again because no report came */
 };
 
-struct waiter {
+struct flight_waiter {
     struct reply_to to;
     uint8_t wait; /* enum wire_wait */
 };
 
-/* What belongs to a branch of a flight beside struct commit_branch. */
+/* What the leader keeps for a branch of a flight, beside struct commit_branch. */
 struct errand {
-    struct work work; /* its `who` is owned: the address of the agent that has its connection */
+    /* Here `work.who` is owned: the address of the agent whose connection has the branch. */
+    struct work work;
     struct flight *flight;
     char *problem; /* as last reported; may be NULL */
-    char *proof;   /* as its vote brought it; may be NULL */
+    char *proof;   /* as it came with the vote; may be NULL */
     uint8_t kind;  /* enum work_kind */
-    bool noted;    /* a heuristic outcome is proposed for the log, and not again until the work is */
+    /* A heuristic outcome is proposed for the log. This is not repeated until the work is handed out again. */
+    bool noted;
 };
 
 struct flight_key {
@@ -88,132 +121,170 @@ struct flight_key {
 
 /* A transaction that is being decided or finished. */
 struct flight {
-    struct txid id; /* the table's key is its session and sequence, one behind the other */
+    /* The table's key is the session and the sequence number, which are adjacent in memory. */
+    struct txid id;
     struct commit commit;
-    struct errand *errands; /* one a branch; NULL: agents have nothing to do so far (flight.h) */
+    /* One for each branch; NULL as long as agents have nothing to do (flight.h). */
+    struct errand *errands;
     enum origin origin;
-    char *reason;        /* of a proposed abort; may be NULL */
-    uint64_t started_ms; /* by `now` */
-    uint64_t since_ms;   /* when it was asked for; then when its decision was seen to stand */
+    char *reason;        /* why an abort is proposed; may be NULL */
+    uint64_t started_ms; /* on the clock of `now` */
+    /* When it was requested; once the decision stands, when this leader saw that. */
+    uint64_t since_ms;
     uint64_t due_ms;     /* when to look at it again */
     uint64_t ticket;     /* of its last proposal */
     struct lease *lease; /* its session's; NULL: the session is over */
-    struct owner *owner; /* whose share it is of; NULL: nobody's */
-    bool recovers;       /* it is recovery's */
-    bool ending_queued;  /* is in driver.ends */
+    struct owner *owner; /* the client whose share it counts in */
+    /* One bit for each branch that counts in its resource's share, see shares.h. */
+    uint64_t counted;
+    bool ending_queued; /* it is in driver.ends */
+    bool seldom;        /* it is in driver.due_seldom instead of driver.due */
     size_t n_waiters;
-    struct waiter *waiters;               /* at most WAITER_LIMIT */
-    struct flight *prev, *next;           /* driver.due */
-    struct flight *end_prev, *end_next;   /* driver.ends */
-    struct flight *mate_prev, *mate_next; /* lease.flights */
+    struct flight_waiter *waiters;        /* at most WAITER_LIMIT */
+    struct flight *prev, *next;           /* in driver.due or driver.due_seldom */
+    struct flight *end_prev, *end_next;   /* in driver.ends */
+    struct flight *mate_prev, *mate_next; /* in lease.flights */
     UT_hash_handle hh;
 };
 
-/* An open session as this leader hears of it. */
+/* What this leader knows of an open session. */
 struct lease {
     uint64_t id, nonce;
     uint64_t heard_ms;
     uint32_t timeout_ms;
-    struct owner *owner; /* NULL: nobody was asked */
+    /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
+    uint64_t nodes_told;
+    struct owner *owner; /* NULL: opened without a key */
     struct flight *flights;
-    struct ranges news; /* acknowledged numbers that are not proposed yet */
-    bool in_news;       /* is in driver.news */
+    /* Numbers that the client has acknowledged and that are not proposed for the log yet. */
+    struct ranges news;
+    bool in_news; /* it is in driver.news */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
-    uint64_t ticket;           /* of EXPIRE or CLOSE */
-    uint64_t heartbeat_ticket; /* where heartbeat_sent: of the entry its news is in */
+    uint64_t ticket; /* of the proposed EXPIRE or CLOSE */
+    /* If heartbeat_sent: the entry with the acknowledgements that came with the heartbeat. */
+    uint64_t heartbeat_ticket;
     struct reply_to closer, heartbeat;
+    /* The last request that was answered with a list of the coordinators; len 0: none. */
+    struct reply_to listed;
+    bool listed_at_opening; /* that request opened the session */
     struct lease *news_prev, *news_next;
-    struct lease *beat_prev, *beat_next; /* driver.heartbeats */
+    struct lease *beat_prev, *beat_next; /* in driver.heartbeats */
     UT_hash_handle hh;
 };
 
-/* A client, by the name of its keys, and what it has. */
+/* A client, identified by the name of its keys, and how much it uses. */
 struct owner {
     char name[NAME_LIMIT + 1];
-    size_t n;       /* sessions that are open, or being opened */
-    size_t flights; /* transactions under way, of sessions that are over, too */
+    size_t n;       /* sessions that are open or being opened */
+    size_t flights; /* transactions under way, including those of ended sessions */
+    struct share *shares;
     UT_hash_handle hh;
 };
 
-/* A session whose opening is proposed. */
+/* What a client uses in one resource. */
+struct share {
+    const char *name; /* the resource's name */
+    struct served_resource *served;
+    size_t n; /* flights with an unfinished branch there; never 0 */
+    UT_hash_handle hh;
+};
+
+/* A session that is proposed for the log and not open yet. */
 struct opening {
     uint64_t nonce, ticket;
-    uint8_t key[KEY_SIZE]; /* zeros: nobody was asked */
+    uint8_t key[KEY_SIZE]; /* zeros: opened without a key */
     struct owner *owner;
     struct reply_to to;
     UT_hash_handle hh;
 };
 
-/* An agent's seat at a resource. */
+/* An agent's place among the agents of one resource. */
 struct seat {
-    struct agent *agent;
-    struct served *served;
-    bool up, told;             /* told: still among the agent's resources */
-    bool by_registry;          /* served as the registry defines it */
-    bool fit;                  /* open there as a resource of the kind that the registry knows it as */
-    bool define;               /* the agent is to be given the definition */
-    char kind[NAME_LIMIT + 1]; /* as it is open there; "": not open */
-    uint64_t definition;       /* the mark of what it was given last */
+    struct known_agent *agent;
+    struct served_resource *served;
+    bool up, told;             /* told: the agent's newest list of resources contains this one */
+    bool by_registry;          /* the agent opened it with the settings from the registry */
+    bool fit;                  /* the agent opened it as the kind of resource that the registry says it is */
+    bool define;               /* the agent must be sent the registry's definition */
+    char kind[NAME_LIMIT + 1]; /* the kind that the agent opened it as; "": not open */
+    uint64_t definition;       /* the mark of the definition that the agent has */
     uint32_t in_doubt;
     uint64_t oldest_ms;
-    uint32_t found, resolved, rate; /* of the recovery under way, see struct wire_resource */
+    uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
-    struct seat *prev, *next;           /* agent.seats */
-    struct seat *mate_prev, *mate_next; /* served.seats, in the order of registration */
+    struct seat *prev, *next;           /* in agent.seats */
+    struct seat *mate_prev, *mate_next; /* in served.seats, in the order in which the agents came */
 };
 
 enum { NAMESAKE_LIMIT = 4 };
 
 /* See namesakes.h. */
 struct namesakes {
-    uint64_t earlier[NAMESAKE_LIMIT]; /* instances that had the name, the newest first; 0: none */
-    uint64_t since_ms;                /* when the present one took it */
-    uint64_t heard_ms;                /* when an earlier one was last heard; 0: never */
-    bool untold;                      /* heard, and not taken for the log yet */
+    /* Instances that used the name before, the newest first; 0: none. */
+    uint64_t earlier[NAMESAKE_LIMIT];
+    uint64_t since_ms; /* when the present instance took the name */
+    uint64_t heard_ms; /* when an earlier one was last heard; 0: never */
+    /* An earlier one was heard, and driver_take_namesake() has not returned that yet. */
+    bool untold;
 };
 
-struct agent {
+struct known_agent {
     char name[NAME_LIMIT + 1], address[ADDRESS_LIMIT + 1];
     uint64_t instance, number; /* number: of its newest PULL */
-    bool keyed;                /* it was asked for its key: */
+    bool keyed;                /* it identified itself by a key */
     uint8_t key[KEY_SIZE];
     char key_name[NAME_LIMIT + 1]; /* "": not keyed */
-    uint64_t keys_version,
-        keys_told; /* of the clients' keys: what it says that it has; what it was sent last */
+    /* Versions of the clients' keys: the one that the agent says it has, and the one that it was last sent. */
+    uint64_t keys_version, keys_told;
+    uint64_t nodes_told; /* as in struct lease */
     uint64_t heard_ms;
-    bool introduced; /* its resources are known */
-    bool parked;     /* its PULL is open for work */
+    bool introduced; /* it has sent its resources */
+    bool parked;     /* its PULL waits for work */
     struct reply_to to;
-    uint64_t due_ms; /* when the parked PULL is answered even without work */
+    uint64_t due_ms; /* when the waiting PULL is answered even without work */
     struct seat *seats;
     struct namesakes namesakes;
     UT_hash_handle hh;
 };
 
-/* A resource as agents serve it. */
-struct served {
-    char name[NAME_LIMIT + 1];
-    bool adding; /* RECORD_ADD_RESOURCE is under way */
-    uint64_t ticket;
-    struct seat *seats;
-    struct work *first; /* for the first living agent */
-    struct work *any;   /* tried before: for whoever comes */
-    size_t unfinished;  /* counted for a view */
-    size_t found;       /* entries of driver.found */
+/* See denials.h. */
+struct denial {
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
+    uint8_t key[KEY_SIZE];
+    uint64_t heard_ms;
+    bool untold; /* driver_take_denial() has not returned it yet */
     UT_hash_handle hh;
 };
 
-/* The resource belongs to it: what an agent says of a branch in its own resource must not pass for a branch of
- * that number in another's. */
+/* A resource, and the agents that serve it. */
+struct served_resource {
+    char name[NAME_LIMIT + 1];
+    bool adding; /* a RECORD_ADD_RESOURCE is under way */
+    uint64_t ticket;
+    struct seat *seats;
+    struct work *work[WORK_PLACES];
+    size_t n_under_way, n_silent;
+    size_t unfinished;                /* unfinished branches; counted anew for each view */
+    size_t found;                     /* its entries in driver.found */
+    size_t flights;                   /* with an unfinished branch in it */
+    unsigned changes;                 /* counts changes of its agents and of what they serve */
+    struct served_identity *identity; /* belongs to identities.c; NULL: nobody has asked */
+    struct served_moment *moment;     /* belongs to moments.c; NULL: it was not asked for */
+    UT_hash_handle hh;
+};
+
+/* The key includes the resource. Otherwise an agent's report on a branch in its own resource could pass for
+ * one on a branch of the same number in another resource. */
 struct found_key {
     struct txid id;
     uint64_t branch;
-    char resource[NAME_LIMIT + 1]; /* all bytes behind it are 0 */
+    char resource[NAME_LIMIT + 1]; /* padded with zeros */
 };
 
-/* A transaction of which scans saw branches prepared. */
+/* A transaction of which agents' scans have seen prepared branches. */
 struct doubt {
     struct txid id;
+    uint64_t since_ms; /* when this leader first heard of it */
     struct found *branches;
     UT_hash_handle hh;
 };
@@ -222,12 +293,15 @@ struct doubt {
 struct found {
     struct found_key key;
     struct doubt *doubt;
-    struct found *prev, *next; /* doubt.branches */
-    uint64_t age_ms, heard_ms; /* age: when it was reported */
+    struct found *prev, *next;             /* in doubt.branches */
+    struct found *heard_prev, *heard_next; /* in driver.heard */
+    uint64_t age_ms, heard_ms;             /* age_ms: as it was at heard_ms */
     char *problem;
-    uint8_t kind;                /* of its work */
-    char proof[PROOF_LIMIT + 1]; /* for it; the record may be gone when it is sent */
-    struct work work;            /* where no flight takes care of it */
+    uint8_t began; /* enum began; only for a session from before a restore */
+    uint8_t kind;  /* enum work_kind */
+    /* A copy for the work, because the ledger's record may be gone when the work is sent. */
+    char proof[PROOF_LIMIT + 1];
+    struct work work; /* used if no flight handles the branch */
     UT_hash_handle hh;
 };
 
@@ -235,7 +309,7 @@ struct found {
 struct ask {
     uint64_t ticket;
     bool changes_keys;
-    bool resolve; /* the verdict is looked up when it is applied */
+    bool resolve; /* the verdict is looked up when the entry is applied */
     struct flight_key key;
     enum verdict stands;
     driver_done_cb done;
@@ -243,7 +317,7 @@ struct ask {
     struct ask *prev, *next;
 };
 
-/* A question for an outcome, and the entry whose commit lets it be answered. */
+/* A question for an outcome. It is answered when the entry `ticket` is committed. */
 struct lookup {
     uint64_t ticket;
     struct txid id;
@@ -251,15 +325,22 @@ struct lookup {
     struct lookup *prev, *next;
 };
 
-struct inquiry {
+struct open_inquiry {
     uint64_t number, since_ms;
-    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1]; /* agent "": the first */
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1]; /* agent "": the resource's first one */
     unsigned timeout_ms;
     char *question;
     driver_answer_cb answer;
     void *arg;
     struct work work;
-    struct inquiry *prev, *next;
+    struct open_inquiry *prev, *next;
+};
+
+/* A node of the group, whether it is up or not. */
+struct member {
+    uint64_t id;
+    /* The newest version of log records that it can read; 0: it has not reported that yet. */
+    unsigned reads;
 };
 
 struct driver {
@@ -268,42 +349,52 @@ struct driver {
     struct driver_ops ops;
     struct ledger *ledger;
     struct driver_counters counters;
+    char limit[TEXT_LIMIT + 1]; /* the last limit that a request has reached; "": none */
+    uint64_t limit_ms;
 
     bool leading;
     uint64_t leader_id;
-    uint64_t members[NODE_LIMIT];
+    struct member members[NODE_LIMIT];
     size_t n_members;
-    const char *nodes[NODE_LIMIT]; /* of the message being made */
+    const char *nodes[NODE_LIMIT]; /* for the message that is being made */
     uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
     size_t n_node_keys;
-    uint64_t node_keys_version;       /* of the ledger's keys, when those above were gathered; 0: never */
-    bool trust_due;                   /* keys of this node's file may be missing in the ledger */
-    uint64_t trust_first, trust_last; /* tickets of those that are proposed; 0: none are */
+    /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
+    bool nodes_changed;
+    uint64_t node_keys_version; /* ledger_keys_version() when node_keys was filled; 0: never */
+    bool trust_due;             /* the ledger may lack keys from this node's keys file */
+    /* Tickets of the first and last of those keys that are proposed; 0: none. */
+    uint64_t trust_first, trust_last;
     uint64_t leading_since, ticked;
-    uint64_t now, wall, wall_seen; /* wall: as of `now` == wall_seen */
+    uint64_t now, wall, wall_seen; /* `wall` was read when `now` was wall_seen */
 
-    struct buf entry; /* being gathered */
+    struct buf entry; /* the log entry that is being gathered */
     size_t n_records;
-    uint64_t ticket;     /* that it will have */
-    uint64_t lazy_since; /* since when something lazy waits; 0: nothing does */
+    uint64_t ticket;     /* the ticket that `entry` will get */
+    uint64_t lazy_since; /* since when ends or acknowledgements wait for an entry; 0: none wait */
 
-    struct flight *flights, *due, *ends;
+    struct flight *flights, *due, *due_seldom, *ends;
     struct lease *leases, *news, *heartbeats;
     struct opening *openings;
     struct owner *owners;
-    size_t n_recovering; /* flights that are recovery's */
+    /* Owners of the flights that no client began, and of those of clients without a key. */
+    struct owner recovery, nobody;
     uint64_t retention_looked;
-    size_t ended_too_many; /* ended sessions above the bound, while they are looked at */
-    struct agent *agents;
-    struct served *served;
-    bool work_dirty;       /* a queue or a parked PULL is new */
-    bool namesakes_untold; /* an agent has some */
-    struct found *found;
+    /* By how many the ended sessions exceed the limit; used while they are checked. */
+    size_t ended_too_many;
+    struct known_agent *agents;
+    struct served_resource *served;
+    bool work_dirty;       /* there is new work, or a new PULL that waits for it */
+    bool namesakes_untold; /* some agent's namesakes are `untold` */
+    struct denial *denials;
+    bool denials_untold;         /* some denial is `untold` */
+    struct found *found, *heard; /* `heard` has the same items, ordered by their newest report */
     struct doubt *doubts;
+    struct later *later; /* belongs to moments.c; may be NULL */
     struct ask *asks;
     struct lookup *lookups;
     size_t n_lookups;
-    struct inquiry *inquiries;
+    struct open_inquiry *inquiries;
     uint64_t inquiry_number;
 
     struct record_reader reader;
@@ -313,25 +404,33 @@ struct driver {
     struct wire_client_key clients[KEY_LIMIT];
 };
 
-/* driver.c: what all of them use */
+/* driver_base.c: for all parts of the leader */
 
-/* The transaction is of this group. Else it is noted that somebody thinks so. */
+/* Returns whether the transaction belongs to this group. If not, counts the mistake for the operator. */
 bool driver_ours(struct driver *d, const struct txid *id);
 
-/* Zeroed memory; never NULL. */
+/* Returns whether the agent was heard from lately, and so counts as alive. */
+bool driver_hears(const struct driver *d, const struct known_agent *a);
+/* Returns zeroed memory, never NULL. */
 void *driver_alloc(size_t n, size_t size);
-/* Adds a record to the entry being gathered; gives its ticket. Fills in at_ms. */
+/* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */
 uint64_t driver_log(struct driver *d, struct record *r);
-/* The entry being gathered is proposed, with records or without; gives its ticket. */
+/* The records that are logged next, of together at most ENTRY_LIMIT / 2 bytes, come into one entry: nobody sees
+ * the first of them applied without the others. */
+void driver_keep_together(struct driver *d);
+/* Has the gathered entry proposed at the end of this turn even if it has no records. Returns its ticket. */
 uint64_t driver_barrier(struct driver *d);
-/* Something waits that need not hurry. */
+/* Proposes the gathered entry now. */
+void driver_propose(struct driver *d);
+/* Notes that a record waits which may take up to LAZY_MS. */
 void driver_lazily(struct driver *d);
-/* Wall clock at d->now. */
+/* The wall clock at d->now. */
 uint64_t driver_wall(const struct driver *d);
 void driver_reply(struct driver *d, const struct reply_to *to, const struct wire_message *m);
 void driver_reply_error(struct driver *d, const struct reply_to *to, int code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
-/* What it asked for was proposed, and nobody knows whether it is in the log: it is to ask again. */
+/* Answers that the request was proposed, and that nobody knows whether it is in the log. The caller must ask
+ * again. */
 void driver_reply_unknown(struct driver *d, const struct reply_to *to);
 
 #endif

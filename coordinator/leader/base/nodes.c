@@ -8,7 +8,7 @@
 static bool is_member(const struct driver *d, uint64_t id)
 {
     for (size_t i = 0; i < d->n_members; i++) {
-        if (d->members[i] == id)
+        if (d->members[i].id == id)
             return true;
     }
     return false;
@@ -32,17 +32,33 @@ void nodes_begin(struct driver *d)
         driver_node_told(d, d->now, d->options.node_id, d->options.address);
 }
 
+/* Keeps what the node has reported, if it was a member before. */
+static struct member member_make(const struct driver *d, uint64_t id)
+{
+    for (size_t i = 0; i < d->n_members; i++) {
+        if (d->members[i].id == id)
+            return d->members[i];
+    }
+    return (struct member){.id = id};
+}
+
 void driver_members(struct driver *d, uint64_t now, const uint64_t *ids, size_t n)
 {
+    struct member members[NODE_LIMIT];
+
     d->now = now;
-    d->n_members = n < NODE_LIMIT ? n : NODE_LIMIT;
+    n = n < NODE_LIMIT ? n : NODE_LIMIT;
+    for (size_t i = 0; i < n; i++)
+        members[i] = member_make(d, ids[i]);
     if (n > 0)
-        memcpy(d->members, ids, d->n_members * sizeof *ids);
+        memcpy(d->members, members, n * sizeof *members);
+    d->n_members = n;
     if (d->leading)
         nodes_begin(d);
 }
 
-/* Told again while it is being logged: logged twice, which changes nothing. */
+/* If a node reports its address again while the record is on its way to the log, the log gets it twice. That
+ * changes nothing. */
 void driver_node_told(struct driver *d, uint64_t now, uint64_t id, const char *address)
 {
     const struct ledger_node *n = ledger_node(d->ledger, id);
@@ -54,14 +70,14 @@ void driver_node_told(struct driver *d, uint64_t now, uint64_t id, const char *a
     (void)driver_log(d, &r);
 }
 
-struct listing {
+struct node_listing {
     struct driver *d;
     size_t n;
 };
 
 static bool list_node(void *arg, const struct ledger_node *n)
 {
-    struct listing *l = arg;
+    struct node_listing *l = arg;
 
     l->d->nodes[l->n++] = n->address;
     return l->n < NODE_LIMIT;
@@ -69,7 +85,7 @@ static bool list_node(void *arg, const struct ledger_node *n)
 
 struct wire_nodes nodes_list(struct driver *d)
 {
-    struct listing l = {.d = d};
+    struct node_listing l = {.d = d};
     struct wire_nodes nodes;
 
     ledger_each_node(d->ledger, list_node, &l);

@@ -1,17 +1,17 @@
-/* nodes: where the group's coordinators listen for clients: kept in the ledger, told to clients and agents.
+/* nodes: where the group's coordinators listen for clients. The ledger has the list, and clients and agents
+ * get it with their answers, together with the coordinators' keys (trust.h).
  *
- * Every node tells every other one its address again and again (main); here the leader compares that with the
- * ledger and has it corrected. Called by driver; sessions and agents put the list into their answers. With it
- * go the coordinators' keys (trust).
+ * Every node keeps reporting its address to the others. The leader compares it with the ledger and corrects
+ * the ledger.
  */
 #ifndef ASSENT_NODES_H
 #define ASSENT_NODES_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* This node leads from now on. */
+/* Call it when this node becomes the leader. */
 void nodes_begin(struct driver *d);
-/* For a message; borrowed until the next one. */
+/* The list for a message; valid until the next call. */
 struct wire_nodes nodes_list(struct driver *d);
 
 #endif

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* What the key is called; as text where nobody here knows it. */
+/* Gives the key's name, or the key itself as text if this node does not know it. */
 static void name_key(const struct driver *d, const uint8_t key[KEY_SIZE], char name[NAME_LIMIT + 1])
 {
     const struct ledger_key *known = ledger_key(d->ledger, key);
@@ -50,51 +50,8 @@ struct owner *owners_get(struct driver *d, const uint8_t key[KEY_SIZE])
 
 void owners_tidy(struct driver *d, struct owner *o)
 {
-    if (o->n > 0 || o->flights > 0)
+    if (o->n > 0 || o->flights > 0 || o == &d->recovery || o == &d->nobody)
         return;
     HASH_DEL(d->owners, o);
     free(o);
-}
-
-/* Shares */
-
-/* Whoever it is may have as much as is left to all others, so that there is room for another one always. */
-static bool has_share(const struct driver *d, size_t n)
-{
-    size_t all = HASH_COUNT(d->flights);
-
-    return all < d->options.max_transactions && n < d->options.max_transactions - all;
-}
-
-bool owners_full(const struct driver *d, const struct owner *o)
-{
-    return o != NULL && !has_share(d, o->flights);
-}
-
-bool owners_recovery_full(const struct driver *d)
-{
-    return !has_share(d, d->n_recovering);
-}
-
-void owners_join(struct driver *d, struct flight *f)
-{
-    const struct session *s = ledger_session(d->ledger, f->id.session);
-
-    f->recovers = f->origin == ORIGIN_RECOVERY;
-    if (f->recovers) {
-        d->n_recovering++;
-    } else if (s != NULL && ledger_session_owned(s)) {
-        f->owner = f->lease != NULL ? f->lease->owner : owners_get(d, s->owner);
-        f->owner->flights++;
-    }
-}
-
-void owners_leave(struct driver *d, struct flight *f)
-{
-    if (f->recovers)
-        d->n_recovering--;
-    if (f->owner == NULL)
-        return;
-    f->owner->flights--;
-    owners_tidy(d, f->owner);
 }

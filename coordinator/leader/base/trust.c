@@ -3,25 +3,26 @@
 
 #include <string.h>
 
-#include "coordinator/leader/agents/asks.h"
+/* Keys from this node's file */
 
-/* This node's file */
-
-static void propose(struct driver *d, const struct key_entry *entry)
+/* Returns false if the ledger has the key, or if its name belongs to a key with other rights. */
+static bool propose(struct driver *d, const struct key_entry *entry)
 {
     struct record r = {.type = RECORD_ADD_KEY,
                        .key = {.name = entry->name, .roles = (uint8_t)entry->roles, .grant = entry->grant}};
 
     if (ledger_key(d->ledger, entry->key) != NULL ||
         !ledger_key_fits(d->ledger, entry->name, entry->roles, entry->grant))
-        return;
+        return false;
     memcpy(r.key.key, entry->key, KEY_SIZE);
     d->trust_last = driver_log(d, &r);
     if (d->trust_first == 0)
         d->trust_first = d->trust_last;
+    return true;
 }
 
-/* Coordinators first: who is told of some of them believes no others, so they must come in one entry. */
+/* The coordinators' keys go first, so that they are in one log entry: whoever has been sent some of the
+ * coordinators' keys trusts no other coordinator. */
 void trust_begin(struct driver *d)
 {
     const struct keyring *file = d->options.bootstrap;
@@ -29,10 +30,16 @@ void trust_begin(struct driver *d)
     d->trust_due = false;
     for (size_t i = 0; file != NULL && i < file->n; i++)
         if (file->entries[i].roles & ROLE_COORDINATOR)
-            propose(d, &file->entries[i]);
+            (void)propose(d, &file->entries[i]);
     for (size_t i = 0; file != NULL && i < file->n; i++)
         if ((file->entries[i].roles & ROLE_COORDINATOR) == 0)
-            propose(d, &file->entries[i]);
+            (void)propose(d, &file->entries[i]);
+}
+
+bool driver_add_operator(struct driver *d, uint64_t now, const struct key_entry *entry)
+{
+    d->now = now;
+    return d->leading && !trust_busy(d) && propose(d, entry);
 }
 
 void trust_tick(struct driver *d)
@@ -63,12 +70,24 @@ void trust_restored(struct driver *d)
     d->work_dirty = true;
 }
 
-bool trust_busy(const struct driver *d)
+static bool operator_changes_them(const struct driver *d)
 {
-    return d->trust_last != 0 || asks_change_keys(d);
+    const struct ask *a;
+
+    DL_FOREACH(d->asks, a)
+    {
+        if (a->changes_keys)
+            return true;
+    }
+    return false;
 }
 
-/* Told */
+bool trust_busy(const struct driver *d)
+{
+    return d->trust_last != 0 || operator_changes_them(d);
+}
+
+/* Keys that clients and agents are sent */
 
 static bool take_node(void *arg, const struct ledger_key *k)
 {
@@ -91,14 +110,35 @@ void trust_nodes(struct driver *d, struct wire_nodes *nodes)
     nodes->keys = d->node_keys;
 }
 
-struct clients {
+void driver_each_untold(struct driver *d, uint64_t now, uint64_t version,
+                        void (*f)(void *arg, const struct driver_untold *u), void *arg)
+{
+    struct lease *lease, *next;
+    struct known_agent *a, *next_agent;
+
+    d->now = now;
+    HASH_ITER(hh, d->leases, lease, next)
+    {
+        const struct session *s = ledger_session(d->ledger, lease->id);
+
+        if (lease->nodes_told < version && s != NULL)
+            f(arg, &(struct driver_untold){lease->id, s->name});
+    }
+    HASH_ITER(hh, d->agents, a, next_agent)
+    {
+        if (a->nodes_told < version && driver_hears(d, a))
+            f(arg, &(struct driver_untold){0, a->name});
+    }
+}
+
+struct client_list {
     struct driver *d;
     size_t n;
 };
 
 static bool take_client(void *arg, const struct ledger_key *k)
 {
-    struct clients *c = arg;
+    struct client_list *c = arg;
 
     if (!k->revoked && (k->roles & ROLE_CLIENT) != 0)
         c->d->clients[c->n++] = (struct wire_client_key){k->key, k->name};
@@ -107,7 +147,7 @@ static bool take_client(void *arg, const struct ledger_key *k)
 
 size_t trust_clients(struct driver *d)
 {
-    struct clients c = {.d = d};
+    struct client_list c = {.d = d};
 
     ledger_each_key(d->ledger, take_client, &c);
     return c.n;

@@ -1,27 +1,25 @@
-/* trust: the group's keys at work. Those of this node's own file go into the ledger when it leads; who is to be
- * believed is told to clients and agents.
- *
- * Called by driver (time, entries), driver_operator, nodes and agents.
- */
+/* trust: puts the group's keys to use. A new leader writes the keys from its own keys file into the ledger.
+ * Clients and agents are sent the keys that they must trust. */
 #ifndef ASSENT_TRUST_H
 #define ASSENT_TRUST_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* This node leads from now on. */
+/* Call it when this node becomes the leader. */
 void trust_begin(struct driver *d);
 void trust_tick(struct driver *d);
 void trust_proposed(struct driver *d, uint64_t ticket, bool committed);
 void trust_clear(struct driver *d);
-/* The keys are other ones now, all at once (RECORD_RESTORE). */
+/* A backup has replaced all keys at once (RECORD_RESTORE). */
 void trust_restored(struct driver *d);
-/* A change of the keys is under way, an operator's or this node's. What is decided by looking at them waits:
- * two at once might each take an operator's key for not the last. */
+/* Returns whether a change of the keys is under way, by an operator or by this node. Another change must
+ * wait: each of the two could revoke an operator's key because the other one is still there. */
 bool trust_busy(const struct driver *d);
 
-/* Adds the coordinators' keys; borrowed until the ledger's keys change. */
+/* Adds the coordinators' keys to the message. They are borrowed until the ledger's keys change. */
 void trust_nodes(struct driver *d, struct wire_nodes *nodes);
-/* Puts all clients' keys into d->clients; how many. Borrowed until the next record is applied. */
+/* Puts all clients' keys into d->clients and returns how many there are. They are borrowed until the next
+ * record is applied. */
 size_t trust_clients(struct driver *d);
 
 #endif

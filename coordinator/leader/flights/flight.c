@@ -4,7 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/agents.h"
+#include "coordinator/leader/agents/queues.h"
+#include "coordinator/leader/flights/shares.h"
 
 static char *copy_text(const char *text)
 {
@@ -24,7 +25,7 @@ void flight_set_text(char **to, const char *text)
 static void release_errands(struct flight *f)
 {
     for (size_t i = 0; f->errands != NULL && i < f->commit.n; i++) {
-        agents_cancel(&f->errands[i].work);
+        queues_cancel(&f->errands[i].work);
         free(f->errands[i].problem);
         free((void *)(uintptr_t)f->errands[i].work.who);
         free(f->errands[i].proof);
@@ -49,7 +50,7 @@ static const char *put_text(char **at, const char *text)
     return copy;
 }
 
-/* The branches and their strings in one piece of memory. */
+/* Copies the branches and their strings into one allocation. */
 static struct commit_branch *copy_branches(const struct branch_ref *branches, size_t n)
 {
     size_t size = n * sizeof(struct commit_branch);
@@ -67,7 +68,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
 
         ref.resource = put_text(&at, ref.resource);
         ref.proof = put_text(&at, ref.proof);
-        commit_branch_init(&copies[i], &ref, ref.kind == BRANCH_REMOTE ? BRANCH_PREPARING : BRANCH_PREPARED);
+        commit_branch_init(&copies[i], &ref, ref.kind == BRANCH_REMOTE ? BRANCH_VOTING : BRANCH_VOTED_YES);
     }
     return copies;
 }
@@ -76,6 +77,7 @@ void flight_set_branches(struct flight *f, const struct branch_ref *branches, si
 {
     struct commit_branch *copies = copy_branches(branches, n);
 
+    shares_forget(f);
     release_errands(f);
     free(f->commit.branches);
     f->commit.branches = copies;
@@ -103,7 +105,7 @@ const struct errand *flight_has_errand(const struct flight *f, const struct comm
 void flight_cancel(struct flight *f, const struct commit_branch *b)
 {
     if (f->errands != NULL)
-        agents_cancel(&flight_errand(f, b)->work);
+        queues_cancel(&flight_errand(f, b)->work);
 }
 
 const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, const char *proof)
@@ -118,11 +120,11 @@ const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, c
     return errand->proof;
 }
 
-/* Who waits */
+/* Waiting callers */
 
 void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait)
 {
-    struct waiter *grown;
+    struct flight_waiter *grown;
 
     if (f->n_waiters == WAITER_LIMIT) {
         memmove(&f->waiters[0], &f->waiters[1], (WAITER_LIMIT - 1) * sizeof f->waiters[0]);
@@ -134,7 +136,7 @@ void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait)
         free(f->waiters);
         f->waiters = grown;
     }
-    f->waiters[f->n_waiters++] = (struct waiter){.to = *to, .wait = wait};
+    f->waiters[f->n_waiters++] = (struct flight_waiter){.to = *to, .wait = wait};
 }
 
 void flight_keep_waiters(struct flight *f, size_t n)

@@ -1,38 +1,35 @@
-/* flight: what one transaction in flight keeps in memory: its branches, what agents have to do for them, and
- * who waits for an answer. There may be a hundred thousand, so what a transaction of direct branches does
- * without is not there.
- *
- * Used by flights, staged and reports; calls agents, to take back work.
- */
+/* flight: the memory of one transaction in flight: its branches, agents' work on them, and the callers that
+ * wait for an answer. There may be a hundred thousand flights, so parts that a transaction with only direct
+ * branches does not need are allocated on demand. */
 #ifndef ASSENT_FLIGHT_H
 #define ASSENT_FLIGHT_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* These branches take the place of those that it had: PREPARED, or if remote PREPARING, with copies of their
- * strings. */
+/* Replaces the flight's branches by copies of these. Direct branches start as PREPARED, remote ones as
+ * PREPARING. */
 void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n);
 
-/* The branch's errand, made where there is none; and the one that there is, or NULL. Until the branches are
- * exchanged. */
+/* Returns the branch's errand. The first function creates it if necessary, the second returns NULL then.
+ * Valid until the branches are replaced. */
 struct errand *flight_errand(struct flight *f, const struct commit_branch *b);
 const struct errand *flight_has_errand(const struct flight *f, const struct commit_branch *b);
-/* Takes back what agents have not been told yet of the branch. */
+/* Cancels the work on the branch. An agent that has received it may still do it. */
 void flight_cancel(struct flight *f, const struct commit_branch *b);
 
-/* A copy of the proof that came with the branch's vote, as long as the branch; of the first one, where there
- * are more. */
+/* Copies the proof that came with the branch's vote, and returns the copy. If there were several votes, the
+ * first proof stays. Valid until the branches are replaced. */
 const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, const char *proof);
 
-/* A copy of the text in the place of *to; NULL: none. */
+/* Frees *to and replaces it by a copy of the text, or by NULL. */
 void flight_set_text(char **to, const char *text);
 
-/* Remembers whom to answer; the newest WAITER_LIMIT count. */
+/* Adds a caller that must be answered later. If there are WAITER_LIMIT already, the oldest is dropped. */
 void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait);
-/* The first n of those who wait are left. */
+/* Keeps the first n waiting callers and removes the others. */
 void flight_keep_waiters(struct flight *f, size_t n);
 
-/* Frees what it has, not itself. */
+/* Frees everything that the flight owns, but not the flight. */
 void flight_release(struct flight *f);
 
 #endif

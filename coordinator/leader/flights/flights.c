@@ -8,9 +8,10 @@
 #include <string.h>
 
 #include "coordinator/leader/agents/agents.h"
+#include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/flights/flight.h"
-#include "coordinator/leader/flights/found.h"
-#include "coordinator/leader/base/owners.h"
+#include "coordinator/leader/flights/moments.h"
+#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 #include "libtx/shared/log/crash.h"
 
@@ -30,18 +31,38 @@ bool flights_full(const struct driver *d)
     return HASH_COUNT(d->flights) >= d->options.max_transactions;
 }
 
-/* Looks at it again after a quarter of the shortest time that anything may be due in. One constant for all
- * keeps driver.due sorted by appending. */
+/* Returns the shortest time after which anything can be due. */
+static uint64_t shortest(const struct driver *d)
+{
+    uint64_t ms = RESEND_MS;
+
+    if (d->options.grace_ms < ms)
+        ms = d->options.grace_ms;
+    if (d->options.vote_timeout_ms < ms)
+        ms = d->options.vote_timeout_ms;
+    return ms;
+}
+
+/* Returns whether agents have all branches, and nobody waits for the transaction. Then only one thing can
+ * become due: handing out the work again. After a long outage nearly all flights are in this state, and there
+ * may be a hundred thousand, so they are looked at less often. */
+static bool is_left_to_agents(const struct driver *d, const struct flight *f)
+{
+    return f->commit.state == COMMIT_RESOLVING && f->n_waiters == 0 &&
+           d->now - f->since_ms >= d->options.grace_ms;
+}
+
+static struct flight **schedule_of(struct driver *d, const struct flight *f)
+{
+    return f->seldom ? &d->due_seldom : &d->due;
+}
+
+/* All flights in a list are due after the same time, so appending keeps the list sorted. */
 static void schedule(struct driver *d, struct flight *f)
 {
-    uint64_t step = RESEND_MS;
-
-    if (d->options.grace_ms < step)
-        step = d->options.grace_ms;
-    if (d->options.vote_timeout_ms < step)
-        step = d->options.vote_timeout_ms;
-    f->due_ms = d->now + step / 4;
-    DL_APPEND(d->due, f);
+    f->seldom = is_left_to_agents(d, f);
+    f->due_ms = d->now + (f->seldom ? RESEND_MS : shortest(d) / 4);
+    DL_APPEND(*schedule_of(d, f), f);
 }
 
 struct flight *flights_add(struct driver *d, const struct flight_start *start)
@@ -60,7 +81,7 @@ struct flight *flights_add(struct driver *d, const struct flight_start *start)
     f->lease = lease;
     if (lease != NULL)
         DL_APPEND2(lease->flights, f, mate_prev, mate_next);
-    owners_join(d, f);
+    shares_join(d, f);
     return f;
 }
 
@@ -74,8 +95,8 @@ static void leave_lease(struct flight *f)
 static void drop(struct driver *d, struct flight *f)
 {
     leave_lease(f);
-    owners_leave(d, f);
-    DL_DELETE(d->due, f);
+    shares_leave(d, f);
+    DL_DELETE(*schedule_of(d, f), f);
     if (f->ending_queued)
         DL_DELETE2(d->ends, f, end_prev, end_next);
     HASH_DEL(d->flights, f);
@@ -109,17 +130,17 @@ static const char *over_reason(const struct driver *d, uint64_t session)
 {
     const struct session *s = ledger_session(d->ledger, session);
 
-    /* One that was closed may be gone from the ledger at once. */
+    /* A closed session may leave the ledger at once, so a missing one counts as closed. */
     return s != NULL && s->state == SESSION_EXPIRED ? "session expired" : "session closed";
 }
 
-/* What stands for it; f may be NULL. Without record or flight it is presumed. */
+/* Returns the verdict that stands. f may be NULL. Without a record and a flight, it is the presumed abort. */
 static enum verdict what_stands(const struct decision *decision, const struct flight *f)
 {
     if (decision != NULL)
         return decision->verdict;
     if (f != NULL && (f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING))
-        return f->commit.verdict; /* an operator has just forgotten its record */
+        return f->commit.verdict; /* an operator has just had the record deleted */
     return VERDICT_ABORT;
 }
 
@@ -140,7 +161,7 @@ void flights_answer(struct driver *d, const struct txid *id, const struct flight
     crash_point(CRASH_COORD_ANSWERED);
 }
 
-/* Those who waited for the decision, and the others too where it is completed. */
+/* Answers callers that wait for the decision. If the transaction is completed, answers all others, too. */
 static void answer_waiters(struct driver *d, struct flight *f)
 {
     bool completed = commit_completed(&f->commit);
@@ -157,9 +178,9 @@ static void answer_waiters(struct driver *d, struct flight *f)
 
 /* Work */
 
-/* A remote branch is to be prepared with what its client told of it; what was decided, or staged, is in the
- * record, which stays until every branch is finished: an operator's FORGET, too, ends it only where all are
- * heuristic, and flights_heuristic() has finished those. */
+/* A remote branch is prepared with the proof that its client sent. All other work gets the proof from the
+ * transaction's record. That record stays until every branch is finished. An operator's FORGET can end it
+ * earlier only if all branches are heuristic, and flights_heuristic() has finished those. */
 static struct wire_work_item errand_item(const struct driver *d, const struct work *w)
 {
     const struct errand *errand = (const struct errand *)((const char *)w - offsetof(struct errand, work));
@@ -180,19 +201,23 @@ void flights_queue(struct driver *d, struct flight *f, struct commit_branch *b, 
     struct errand *errand = flight_errand(f, b);
     struct work *w = &errand->work;
 
-    if (!agents_due(d, w))
+    if (!queues_due(d, w))
         return;
     errand->noted = false;
+    if (errand->kind != (uint8_t)kind)
+        w->stuck = false;
     errand->kind = (uint8_t)kind;
+    w->urgent = f->n_waiters > 0;
     w->for_whom = FOR_ANY;
-    if (kind == WORK_PREPARE) /* the branch is in that agent's connection */
+    if (kind == WORK_PREPARE) /* that agent's connection has the branch */
         w->for_whom = w->who != NULL ? FOR_HOLDER : FOR_FIRST;
     w->resource = b->resource;
     w->item = errand_item;
-    agents_queue(d, w);
+    queues_add(d, w);
 }
 
-/* A direct branch is its client's for a while: it is faster, having the connection. */
+/* Returns whether agents may finish the branch. A direct branch is left to its client for a while, which is
+ * faster because it has the connection. */
 static bool for_agents(const struct driver *d, const struct flight *f, const struct commit_branch *b)
 {
     return b->kind == BRANCH_REMOTE || f->commit.agents_finish || f->lease == NULL ||
@@ -214,7 +239,7 @@ static void hand_out(struct driver *d, struct flight *f)
 static void ask_votes(struct driver *d, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++)
-        if (f->commit.branches[i].state == BRANCH_PREPARING)
+        if (f->commit.branches[i].state == BRANCH_VOTING)
             flights_queue(d, f, &f->commit.branches[i], WORK_PREPARE);
 }
 
@@ -233,8 +258,8 @@ void flights_seen(struct driver *d, struct flight *f, struct commit_branch *b)
 
 /* Proposals */
 
-/* Nobody would ever report on a branch of a resource without agents, and its record could not go. Should one
- * turn up later, its scan asks. */
+/* Removes branches in resources that are not registered. Nobody would ever report on them, so the record
+ * could not go. If such a resource gets an agent later, that agent's scan asks what to do. */
 static size_t leave_unknown_out(struct driver *d, size_t n)
 {
     size_t left = 0;
@@ -287,21 +312,20 @@ void flights_flush(struct driver *d)
     }
 }
 
-/* Where too many are kept already the transaction goes on, and counts as its client's, until some are
- * forgotten: a client that has branches committed which it never prepared makes a heuristic outcome with each.
- */
+/* If too many heuristic outcomes are kept already, the transaction stays unfinished and counts in its
+ * client's share until an operator has deleted some. Otherwise a client could fill the ledger by having
+ * branches committed that it never prepared: each of them leaves a heuristic outcome. */
 void flights_note_heuristic(struct driver *d, struct flight *f, struct commit_branch *b, enum heuristic kind,
                             const char *text)
 {
     struct errand *errand = flight_errand(f, b);
     struct record r = {.type = RECORD_HEURISTIC, .session = f->id.session, .sequence = f->id.sequence};
-    struct ledger_counts c;
 
     if (errand->noted || b->state != BRANCH_FINISHING)
         return;
-    ledger_count(d->ledger, &c);
-    if (c.heuristic >= d->options.max_transactions) {
-        flights_problem(f, b, "too many heuristic outcomes are kept to keep this one: txadmin forget some");
+    if (!shares_keep_heuristic(d, b->resource)) {
+        flights_problem(
+            f, b, "too many heuristic outcomes are kept already: forget some of them with txadmin forget");
         return;
     }
     errand->noted = true;
@@ -321,6 +345,7 @@ void flights_problem(struct flight *f, const struct commit_branch *b, const char
 
 void flights_do(struct driver *d, struct flight *f, unsigned actions)
 {
+    shares_update(d, f);
     if (actions & COMMIT_DO_PREPARE)
         ask_votes(d, f);
     if (actions & COMMIT_DO_SETTLE)
@@ -344,8 +369,8 @@ static void step(struct driver *d, struct flight *f, enum commit_event event)
     flights_do(d, f, commit_step(&f->commit, event));
 }
 
-/* What stands replaces what was asked for: the branches, too, may be another proposal's. Proofs stay in the
- * record. */
+/* Replaces what was requested by the decision that stands. Even the branches may be those of another
+ * proposal. Proofs stay in the record. */
 static void take_over(struct driver *d, struct flight *f, const struct decision *decision)
 {
     for (size_t i = 0; i < decision->n_branches; i++) {
@@ -364,7 +389,7 @@ static void take_over(struct driver *d, struct flight *f, const struct decision 
     f->since_ms = d->now;
 }
 
-/* What was staged before the backup that this ledger was restored from is an operator's. */
+/* A transaction that was staged before the group was restored from a backup is left to an operator. */
 void flights_adopt(struct driver *d, const struct decision *decision)
 {
     struct flight_start start = {
@@ -400,28 +425,33 @@ void flights_decided(struct driver *d, const struct record *r, const struct ledg
         return;
     }
     if (result->verdict == VERDICT_NONE)
-        flight_keep_waiters(f, 0); /* acknowledged: nobody waits for it any more */
+        flight_keep_waiters(f, 0); /* its client has acknowledged it, so nobody waits */
     if (result->verdict == VERDICT_NONE || decision == NULL) {
         step(d, f, COMMIT_PRESUMED);
         return;
     }
+    moments_decided(d, &f->id, decision);
     take_over(d, f, decision);
     step(d, f, COMMIT_STANDS);
 }
 
-void flights_ended(struct driver *d, const struct record *r)
+struct flight *flights_ending(const struct driver *d, const struct record *r)
 {
     struct flight *f = flights_find(d, r->session, r->sequence);
 
-    if (f == NULL || (f->commit.state != COMMIT_RESOLVING && f->commit.state != COMMIT_ENDING))
-        return;
-    for (size_t i = 0; i < f->commit.n; i++)
-        (void)found_done(d, &f->id, f->commit.branches[i].number, f->commit.branches[i].resource);
-    step(d, f, COMMIT_ENDED);
+    return f != NULL && (f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING) ? f : NULL;
 }
 
-/* What the log has finishes the branch, as it does for the next leader, also where it came so late that the
- * work was handed out again. */
+void flights_ended(struct driver *d, const struct record *r)
+{
+    struct flight *f = flights_ending(d, r);
+
+    if (f != NULL)
+        step(d, f, COMMIT_ENDED);
+}
+
+/* The branch is finished once its heuristic outcome is in the log. This is also true for the next leader, and
+ * if the entry came so late that the work was handed out again. */
 void flights_heuristic(struct driver *d, const struct record *r)
 {
     const struct decision *decision = ledger_decision(d->ledger, r->session, r->sequence);
@@ -442,8 +472,9 @@ void flights_heuristic(struct driver *d, const struct record *r)
 
 /* Sessions */
 
-/* Nobody else finishes its branches now. One that is not decided never will be committed: the fence. It spares
- * one that is staged, of which nobody else will say now that its branches are prepared. */
+/* The client is gone, so agents must finish its branches. A transaction without a decision will never be
+ * committed: the end of the session is in the log (the fence). A staged transaction is not affected by that.
+ * Its client will not say any more whether the branches are prepared, so agents must find out. */
 void flights_session_over(struct driver *d, struct lease *lease)
 {
     struct flight *f, *next;
@@ -470,7 +501,7 @@ static void resolved(struct driver *d, struct flight *f)
     flights_do(d, f, commit_report_direct(&f->commit));
 }
 
-/* By whichever is shorter, the range or the session's flights. */
+/* Walks through the range or through the session's flights, whichever is shorter. */
 void flights_resolved(struct driver *d, struct lease *lease, const struct range *range)
 {
     struct flight *f, *next;
@@ -495,7 +526,7 @@ void flights_resolved(struct driver *d, struct lease *lease, const struct range 
 static const char *voteless(const struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++)
-        if (f->commit.branches[i].state == BRANCH_PREPARING)
+        if (f->commit.branches[i].state == BRANCH_VOTING)
             return f->commit.branches[i].resource;
     return "";
 }
@@ -517,18 +548,24 @@ static void look(struct driver *d, struct flight *f)
     }
 }
 
-void flights_tick(struct driver *d)
+static void look_at_due(struct driver *d, struct flight **list)
 {
-    while (d->due != NULL && d->due->due_ms <= d->now) {
-        struct flight *f = d->due;
+    while (*list != NULL && (*list)->due_ms <= d->now) {
+        struct flight *f = *list;
 
-        DL_DELETE(d->due, f);
+        DL_DELETE(*list, f);
         schedule(d, f);
         look(d, f);
     }
 }
 
-/* Those who asked ask again; but what is staged is driven on without them. */
+void flights_tick(struct driver *d)
+{
+    look_at_due(d, &d->due);
+    look_at_due(d, &d->due_seldom);
+}
+
+/* The callers must ask again. But a staged transaction goes on without them. */
 static void lost(struct driver *d, struct flight *f)
 {
     flights_ask_again(d, f);

@@ -1,9 +1,7 @@
-/* flights: the transactions that this leader is deciding or finishing. Does what struct commit says: asks for
- * votes, proposes, answers, hands work out, ends.
+/* flights: the transactions that this leader is deciding or finishing. It carries out the steps of struct
+ * commit: asks for votes, proposes decisions, answers clients, hands out work, logs the end.
  *
- * Called by decide (requests), reports (agents), sessions and found (recovery), driver (applied records, time);
- * calls flight for their memory, agents for work, and staged for those that are staged. Any call that takes a
- * flight may free it, unless it says otherwise.
+ * Any function that takes a flight may free it, unless its comment says otherwise.
  */
 #ifndef ASSENT_FLIGHTS_H
 #define ASSENT_FLIGHTS_H
@@ -19,49 +17,52 @@ struct flight_start {
     const struct branch_ref *branches;
 };
 
-/* NULL where there is none. */
+/* Returns NULL if there is none. */
 struct flight *flights_find(const struct driver *d, uint64_t session, uint64_t sequence);
 bool flights_full(const struct driver *d);
-/* A new one, in COMMIT_NEW: follow with flights_do(). There is none of that number yet. */
+/* Adds a flight in state COMMIT_NEW. No flight with this number may exist. The caller must follow up with
+ * flights_do(). */
 struct flight *flights_add(struct driver *d, const struct flight_start *start);
-/* Sets the reason of an abort that will be proposed; the first one stays. */
+/* Sets the reason for an abort that will be proposed, unless it has one already. */
 void flights_reason(struct flight *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* Does what a step of its commit gave. */
+/* Carries out the actions that a commit_step() returned. */
 void flights_do(struct driver *d, struct flight *f, unsigned actions);
 
-/* Tells those who wait to ask again. Frees nothing. */
+/* Tells the waiting callers to ask again. Frees nothing. */
 void flights_ask_again(struct driver *d, struct flight *f);
-/* Agents are to finish its direct branches too, from now on. Frees nothing. */
+/* From now on, agents finish the direct branches, too. Frees nothing. */
 void flights_agents_finish(struct driver *d, struct flight *f);
-/* What stands for it, to one who asks. f may be NULL. */
+/* Answers with the verdict that stands. f may be NULL. */
 void flights_answer(struct driver *d, const struct txid *id, const struct flight *f, const struct reply_to *to);
 
-/* Has an agent do this with the branch, unless that was asked for lately. Frees nothing. */
+/* Queues this work on the branch for an agent, unless that happened lately. Frees nothing. */
 void flights_queue(struct driver *d, struct flight *f, struct commit_branch *b, enum work_kind kind);
-/* Hands out the branch again, now if it was never sent, as the decision says. For a scan that sees it prepared.
- */
+/* A scan has seen the branch prepared: queues what the decision says, unless that happened lately. */
 void flights_seen(struct driver *d, struct flight *f, struct commit_branch *b);
-/* A heuristic outcome is logged first and finishes the branch then. Frees nothing. */
+/* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
 void flights_note_heuristic(struct driver *d, struct flight *f, struct commit_branch *b, enum heuristic kind,
                             const char *text);
 void flights_problem(struct flight *f, const struct commit_branch *b, const char *text);
 
-/* What a leader's log brings. */
+/* The leader has applied these records. */
 void flights_decided(struct driver *d, const struct record *r, const struct ledger_result *result);
+/* Returns the transaction of this RECORD_END if its branches were being finished, or NULL. */
+struct flight *flights_ending(const struct driver *d, const struct record *r);
 void flights_ended(struct driver *d, const struct record *r);
 void flights_heuristic(struct driver *d, const struct record *r);
-/* The decision has no flight yet and is not ended: drives it on, if anybody but an operator may. */
+/* Creates a flight for a decision that has none and is not ended, and drives it on. Does nothing if only an
+ * operator may continue it. */
 void flights_adopt(struct driver *d, const struct decision *decision);
-/* The session of the lease is over. */
+/* The session of this lease is over. */
 void flights_session_over(struct driver *d, struct lease *lease);
-/* Direct branches of these transactions are finished by their client. */
+/* The client has finished the direct branches of the transactions in this range. */
 void flights_resolved(struct driver *d, struct lease *lease, const struct range *range);
 
 void flights_tick(struct driver *d);
-/* Appends the ends that wait. */
+/* Adds the waiting ends to the log entry. */
 void flights_flush(struct driver *d);
 void flights_lost(struct driver *d, uint64_t ticket);
-/* Frees all; tells those who wait that this node does not lead, where `tell`. */
+/* Frees all flights. If `tell` is set, answers the waiting callers that this node does not lead. */
 void flights_clear(struct driver *d, bool tell);
 
 #endif

@@ -6,16 +6,19 @@
 #include <string.h>
 
 #include "coordinator/leader/agents/agents.h"
-#include "coordinator/leader/flights/flights.h"
-#include "coordinator/leader/base/owners.h"
+#include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/base/readers.h"
+#include "coordinator/leader/flights/flights.h"
+#include "coordinator/leader/flights/moments.h"
+#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 
 static struct found_key key_of(const struct txid *id, uint16_t branch, const char *resource)
 {
     struct found_key key = {.id = *id, .branch = branch};
 
-    strncpy(key.resource, resource, NAME_LIMIT); /* pads */
+    strncpy(key.resource, resource, NAME_LIMIT); /* pads with zeros */
     return key;
 }
 
@@ -50,6 +53,7 @@ static void join_doubt(struct driver *d, struct found *f)
     if (doubt == NULL) {
         doubt = driver_alloc(1, sizeof *doubt);
         doubt->id = f->key.id;
+        doubt->since_ms = d->now;
         HASH_ADD(hh, d->doubts, id, sizeof doubt->id, doubt);
     }
     f->doubt = doubt;
@@ -65,9 +69,10 @@ static void leave_doubt(struct driver *d, struct found *f)
     free(f->doubt);
 }
 
-/* The table's bound is the flights'; a resource may have as many places in it as it leaves to all others, so
- * that an agent that names branches without end keeps none of another's from being finished. What has no place
- * is told by the next scan again. */
+/* Returns whether there is room for another branch of the resource. The table has as many places as there may
+ * be flights. One resource may use as many of them as it leaves free for the others. So an agent that reports
+ * branches without end cannot keep those of other agents from being finished. The next scan reports again
+ * what found no room. */
 static bool has_room(struct driver *d, const char *resource)
 {
     size_t n = HASH_COUNT(d->found);
@@ -87,7 +92,10 @@ static struct found *note(struct driver *d, const struct wire_report *r)
         f->key = key_of(&r->id, r->branch, r->resource);
         HASH_ADD(hh, d->found, key, sizeof f->key, f);
         join_doubt(d, f);
+    } else {
+        DL_DELETE2(d->heard, f, heard_prev, heard_next);
     }
+    DL_APPEND2(d->heard, f, heard_prev, heard_next);
     f->age_ms = r->age_ms;
     f->heard_ms = d->now;
     return f;
@@ -95,9 +103,10 @@ static struct found *note(struct driver *d, const struct wire_report *r)
 
 static void found_free(struct driver *d, struct found *f)
 {
-    agents_cancel(&f->work);
+    queues_cancel(&f->work);
     seats_of(d, f->key.resource)->found--;
     leave_doubt(d, f);
+    DL_DELETE2(d->heard, f, heard_prev, heard_next);
     HASH_DEL(d->found, f);
     free(f->problem);
     free(f);
@@ -110,6 +119,14 @@ bool found_done(struct driver *d, const struct txid *id, uint16_t branch, const 
     if (f != NULL)
         found_free(d, f);
     return f != NULL;
+}
+
+void found_ended(struct driver *d, const struct record *r)
+{
+    const struct flight *f = flights_ending(d, r);
+
+    for (size_t i = 0; f != NULL && i < f->commit.n; i++)
+        (void)found_done(d, &f->id, f->commit.branches[i].number, f->commit.branches[i].resource);
 }
 
 size_t found_collect(const struct driver *d, const struct txid *id, struct branch_ref *out)
@@ -135,40 +152,86 @@ static struct wire_work_item found_item(const struct driver *d, const struct wor
                                    .proof = *f->proof != '\0' ? f->proof : NULL};
 }
 
-/* The record may be gone when it is sent, for somebody else finished the branch meanwhile; the proof then tells
- * its agent so. */
+/* Copies the proof, because somebody else may finish the branch, and the record may be gone when the work is
+ * sent. From the proof the agent can then tell that the branch was finished. */
 static void hand_out(struct driver *d, struct found *f, enum work_kind kind)
 {
     const char *proof = agents_proof(d, &f->key.id, (uint16_t)f->key.branch, f->key.resource);
 
-    if (!agents_due(d, &f->work))
+    if (!queues_due(d, &f->work))
         return;
     f->kind = (uint8_t)kind;
     snprintf(f->proof, sizeof f->proof, "%s", proof != NULL ? proof : "");
     f->work.resource = f->key.resource;
     f->work.item = found_item;
-    agents_queue(d, &f->work);
+    queues_add(d, &f->work);
 }
 
-/* The client had its time and has not asked; it may still do so, and then gets what stands. */
+static void propose_abort(struct driver *d, const struct txid *id, enum origin origin, const char *reason)
+{
+    struct branch_ref branches[BRANCH_LIMIT];
+    const struct flight_start start = {.id = *id,
+                                       .verdict = VERDICT_ABORT,
+                                       .origin = origin,
+                                       .agents_finish = true,
+                                       .n = found_collect(d, id, branches),
+                                       .branches = branches};
+    struct flight *flight;
+
+    if (shares_check(d, &d->recovery, start.branches, start.n, NULL) != TX_OK)
+        return;
+    flight = flights_add(d, &start);
+    flights_reason(flight, "%s", reason);
+    flights_do(d, flight, commit_step(&flight->commit, COMMIT_CHOSEN));
+}
+
+/* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
+ * still does so later, it gets the decision that stands. */
 static void abort_old(struct driver *d, const struct found *f)
 {
     const struct session *s = ledger_session(d->ledger, f->key.id.session);
-    struct branch_ref branches[BRANCH_LIMIT];
-    struct flight_start start = {.id = f->key.id,
-                                 .verdict = VERDICT_ABORT,
-                                 .origin = ORIGIN_RECOVERY,
-                                 .agents_finish = true,
-                                 .branches = branches};
-    struct flight *flight;
+    char reason[TEXT_LIMIT + 1];
 
-    if (s == NULL || f->age_ms <= s->transaction_timeout_ms || owners_recovery_full(d))
+    if (s == NULL || f->age_ms <= s->transaction_timeout_ms)
         return;
-    start.n = found_collect(d, &f->key.id, branches);
-    flight = flights_add(d, &start);
-    flights_reason(flight, "prepared for %llu s without a commit; the transaction's timeout is %u ms",
-                   (unsigned long long)(f->age_ms / 1000), s->transaction_timeout_ms);
-    flights_do(d, flight, commit_step(&flight->commit, COMMIT_CHOSEN));
+    snprintf(reason, sizeof reason, "prepared for %llu s without a commit; the transaction's timeout is %u ms",
+             (unsigned long long)(f->age_ms / 1000), s->transaction_timeout_ms);
+    propose_abort(d, &f->key.id, ORIGIN_RECOVERY, reason);
+}
+
+/* ◆ Returns whether the transaction began after the restore.
+ *
+ * Normally one branch that began later proves it for all, because an application requests the commit only
+ * when every branch has done its work. But in a parallel commit it requests it while the branches prepare,
+ * and a branch that wrote nothing to its own server's tables gets its transaction number only then. So no
+ * branch may have begun earlier, and agents get time to report all of them.
+ */
+static bool began_later(const struct driver *d, const struct found *f)
+{
+    bool later = false;
+
+    if (moments_knows(d, &f->key.id))
+        return f->began != BEGAN_EARLIER;
+    for (const struct found *b = f->doubt->branches; b != NULL; b = b->next) {
+        if (b->began == BEGAN_EARLIER)
+            return false;
+        later = later || b->began == BEGAN_LATER;
+    }
+    return later && d->now - f->doubt->since_ms >= d->options.agent_timeout_ms;
+}
+
+/* Handles a branch whose session is from before a restore. An operator must decide about it, and may be doing
+ * so right now. But if the transaction began after the restore, nobody can have decided it, and its client is
+ * refused, so the leader aborts it. Nodes of an older version would not take this decision from the log, so
+ * all nodes must be new enough. */
+static void abort_later(struct driver *d, struct found *f, const struct wire_report *r)
+{
+    f->began = (uint8_t)moments_compare(d, r);
+    if (flights_find(d, r->id.session, r->id.sequence) != NULL || !began_later(d, f) ||
+        readers_check(d, RECORD_VERSION, NULL) != TX_OK)
+        return;
+    propose_abort(d, &r->id, ORIGIN_INSPECTION,
+                  "its session is from before the restore, and it began after that");
 }
 
 void found_report(struct driver *d, const struct wire_report *r)
@@ -180,9 +243,9 @@ void found_report(struct driver *d, const struct wire_report *r)
 
     if (f == NULL)
         return;
-    if (standing == STANDING_LOST && flight == NULL)
-        return; /* an operator's */
-    if (standing == STANDING_OPEN) {
+    if (standing == STANDING_LOST) {
+        abort_later(d, f, r);
+    } else if (standing == STANDING_OPEN) {
         if (flight == NULL)
             abort_old(d, f);
     } else if (standing == STANDING_STAGED) {
@@ -198,13 +261,8 @@ void found_report(struct driver *d, const struct wire_report *r)
 
 void found_tick(struct driver *d)
 {
-    struct found *f, *next;
-
-    HASH_ITER(hh, d->found, f, next)
-    {
-        if (d->now - f->heard_ms > FOUND_MS)
-            found_free(d, f);
-    }
+    while (d->heard != NULL && d->now - d->heard->heard_ms > FOUND_MS)
+        found_free(d, d->heard);
 }
 
 void found_clear(struct driver *d)

@@ -1,24 +1,23 @@
-/* found: branches that agents' scans saw prepared, and what is to become of them (docs/architecture.md,
- * «Recovery»).
- *
- * Called by reports (scans) and driver; read by views and the operator's verbs; calls flights and agents.
- */
+/* found: branches that agents' scans saw prepared, and what happens to them (docs/architecture.md,
+ * "Recovery"). */
 #ifndef ASSENT_FOUND_H
 #define ASSENT_FOUND_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
-/* A scan saw this branch: hands out what the ledger says, or proposes ABORT where it is too old. Of one that is
- * staged it is as good as a vote. */
+/* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
+ * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
 void found_report(struct driver *d, const struct wire_report *r);
-/* NULL where no scan saw it. */
+/* Returns NULL if no scan saw the branch. */
 struct found *found_get(const struct driver *d, const struct txid *id, uint16_t branch, const char *resource);
-/* It is finished. True: it was here. */
+/* The branch is finished. Returns whether a scan had seen it. */
 bool found_done(struct driver *d, const struct txid *id, uint16_t branch, const char *resource);
-/* All of the transaction, linked by `next`. */
+/* All branches of this RECORD_END's transaction are finished. Call it before flights_ended(). */
+void found_ended(struct driver *d, const struct record *r);
+/* Returns all branches of the transaction, linked by `next`; may be NULL. */
 struct found *found_of(const struct driver *d, const struct txid *id);
-/* Branches of the transaction that were seen, as direct ones; at most BRANCH_LIMIT. Borrowed until one of them
- * is finished. */
+/* Lists the branches of the transaction that scans saw, as direct ones, at most BRANCH_LIMIT. Returns how
+ * many there are. Their strings are borrowed until one of the branches is finished. */
 size_t found_collect(const struct driver *d, const struct txid *id, struct branch_ref *out);
 
 void found_tick(struct driver *d);

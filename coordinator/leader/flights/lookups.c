@@ -3,8 +3,6 @@
 
 #include <stdlib.h>
 
-#include "coordinator/leader/decide.h"
-
 void lookups_add(struct driver *d, const struct reply_to *from, const struct txid *id)
 {
     struct lookup *l;
@@ -29,7 +27,7 @@ static void lookup_free(struct driver *d, struct lookup *l)
     free(l);
 }
 
-void lookups_proposed(struct driver *d, uint64_t ticket, bool committed)
+void lookups_proposed(struct driver *d, uint64_t ticket, bool committed, lookups_answer_cb answer)
 {
     struct lookup *l, *next;
 
@@ -38,7 +36,7 @@ void lookups_proposed(struct driver *d, uint64_t ticket, bool committed)
         if (l->ticket != ticket)
             continue;
         if (committed)
-            decide_answer_outcome(d, &l->to, &l->id);
+            answer(d, &l->to, &l->id);
         else
             driver_reply_unknown(d, &l->to);
         lookup_free(d, l);

@@ -1,16 +1,18 @@
-/* lookups: questions for the outcome of a transaction that may still change: answered when an entry that was
- * proposed behind the question is committed, so that a leader that is one no more, and does not know it yet,
- * calls nothing pending that another has decided (linearizable reads; Ongaro 2014, 6.4).
- *
- * Called by decide (questions) and driver (ends of proposals).
- */
+/* lookups: questions for the outcome of a transaction that may still change. The leader answers them when an
+ * entry that it proposed after the question is committed. Otherwise a node that has lost the lead without
+ * knowing it could answer "pending" although another leader has decided (linearizable reads; Ongaro 2014,
+ * 6.4). */
 #ifndef ASSENT_LOOKUPS_H
 #define ASSENT_LOOKUPS_H
 
 #include "coordinator/leader/base/driver_internal.h"
 
+typedef void (*lookups_answer_cb)(struct driver *d, const struct reply_to *to, const struct txid *id);
+
 void lookups_add(struct driver *d, const struct reply_to *from, const struct txid *id);
-void lookups_proposed(struct driver *d, uint64_t ticket, bool committed);
+/* The proposal `ticket` has ended. Calls `answer` for each question that waited for it. If the end is
+ * unknown, tells the callers to ask again. */
+void lookups_proposed(struct driver *d, uint64_t ticket, bool committed, lookups_answer_cb answer);
 void lookups_clear(struct driver *d, bool tell);
 
 #endif

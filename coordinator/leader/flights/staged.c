@@ -12,7 +12,8 @@ static void step(struct driver *d, struct flight *f, enum commit_event event)
 
 /* The log */
 
-/* The record has no proofs of outcomes, but what staged_settle() needs. */
+/* The copies have no proofs. What a staged record has in that place only serves staged_settle(), and proves
+ * no outcome. */
 static void take_over(struct driver *d, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -23,7 +24,7 @@ static void take_over(struct driver *d, struct flight *f, const struct decision 
                                           .resource = decision->branches[i].resource};
     flight_set_branches(f, branches, decision->n_branches);
     for (size_t i = 0; i < f->commit.n; i++)
-        f->commit.branches[i].state = BRANCH_PREPARING;
+        f->commit.branches[i].state = BRANCH_VOTING;
     f->commit.verdict = VERDICT_STAGED;
     f->commit.agents_finish = decision->agents_finish;
     f->origin = decision->origin;
@@ -33,14 +34,14 @@ static void take_over(struct driver *d, struct flight *f, const struct decision 
 void staged_hold(struct driver *d, struct flight *f)
 {
     take_over(d, f, ledger_decision(d->ledger, f->id.session, f->id.sequence));
-    flight_set_text(&f->reason, NULL); /* of an abort that came to nothing */
+    flight_set_text(&f->reason, NULL); /* the reason for an abort that did not happen */
     step(d, f, COMMIT_HELD);
     if (f->lease == NULL)
         step(d, f, COMMIT_DOUBTED);
 }
 
-/* Where its verdict is proposed it goes by that one. But an abort that was refused is over: it was proposed
- * before this leader knew of the stage. */
+/* If a verdict is proposed, the flight waits for that one. But an abort may have been refused, because it was
+ * proposed before this leader knew of the stage. Then the transaction is staged again. */
 void staged_applied(struct driver *d, struct flight *f, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && f->commit.verdict == VERDICT_ABORT;
@@ -50,13 +51,13 @@ void staged_applied(struct driver *d, struct flight *f, const struct record *r)
     if (f->commit.state == COMMIT_STAGING)
         crash_point(CRASH_COORD_STAGED);
     else
-        flights_ask_again(d, f); /* they did not ask for this */
+        flights_ask_again(d, f); /* this is not what they requested */
     staged_hold(d, f);
 }
 
 /* Who decides */
 
-/* Each is one of those that were staged, and none is there twice. */
+/* Returns whether each of these branches was staged, and none is named twice. */
 static bool were_staged(const struct flight *f, const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches; i++) {
@@ -93,12 +94,12 @@ void staged_resolve(struct driver *d, struct flight *f, enum verdict verdict)
     step(d, f, verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
 }
 
-/* A client that is gone finishes nothing, and one that is there asked for its answer with the decision. */
+/* Agents finish all branches from now on: the client is gone, or will get its answer with the decision. */
 void staged_vote(struct driver *d, struct flight *f, struct commit_branch *b, const struct wire_report *r)
 {
     bool refused = r->kind == REPORT_REFUSED;
 
-    if (b->state != BRANCH_PREPARING)
+    if (b->state != BRANCH_VOTING)
         return;
     f->origin = ORIGIN_INSPECTION;
     f->commit.agents_finish = true;
@@ -106,19 +107,19 @@ void staged_vote(struct driver *d, struct flight *f, struct commit_branch *b, co
         flights_reason(f, "branch %u on %s is not prepared, and cannot become so any more: %s",
                        (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
     flights_do(d, f,
-               commit_vote(&f->commit, b, refused ? BRANCH_REFUSED : BRANCH_PREPARED,
+               commit_vote(&f->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
                            flight_keep_proof(f, b, r->proof)));
 }
 
 /* Inspection */
 
-/* No answer is no vote: it is asked for again, for ever. */
+/* If an agent does not answer, that is no vote. It is asked again until it does. */
 void staged_settle(struct driver *d, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++) {
         struct commit_branch *b = &f->commit.branches[i];
 
-        if (b->state == BRANCH_PREPARING)
+        if (b->state == BRANCH_VOTING)
             flights_queue(d, f, b, WORK_SETTLE);
     }
     crash_point(CRASH_COORD_INSPECTING);

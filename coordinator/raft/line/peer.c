@@ -1,33 +1,51 @@
 /* peer: see peer.h.
  *
- * A message: 'R', version, kind, 0; sender's number (u64), sender's address, then what the kind has: Raft's
- * bytes, or a greeting's group, log, last index (u64 each), whether its receiver is not heard (u8), and address
- * for clients.
+ * A message begins with 'R', version, kind, newest version (u8 each), the sender's number (u64) and the
+ * sender's address. The rest depends on its kind:
+ *
+ *   Raft:      the bytes of replog's message
+ *   greeting:  group, log, last index (u64 each), whether the sender does not hear the receiver (u8), address
+ *              for clients, and from version 4 on the version of log records that the sender reads (u8)
+ *   note:      the bytes of the note
+ *
+ * Messages of unknown kinds are ignored.
+ *
+ * Every message names the newest version that its sender speaks, and nodes write to each other in the newest
+ * version that both speak. A node starts with its own oldest version, and returns to it after each new
+ * connection, since an older program may run there now. A program that speaks only version 3 names no newest
+ * version. The beginning of a message is the same in every version, so that nodes without a common version can
+ * report it.
  */
 #include "coordinator/raft/line/peer.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "libtx/shared/util/buf.h"
+#include "libtx/shared/log/log.h"
 #include "libtx/shared/secure/security.h"
+#include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/words.h"
 
 enum {
-    PEER_VERSION = 3,
+    PEER_OLDEST = 3, /* version of the previous release */
+    PEER_NEWEST = 4,
+    PEER_READS_AT_3 = 4, /* record version that a program reads if it speaks only version 3 */
     PEER_KIND_RAFT = 1,
     PEER_KIND_GREETING = 2,
-    PEER_MESSAGE_LIMIT = 2 << 20, /* bytes; replog's stay below one MiB */
-    PEER_BUFFER = 16 << 20,       /* bytes that wait for one peer; replog has a quarter of it on the way */
+    PEER_KIND_NOTE = 3,
+    PEER_MESSAGE_LIMIT = 2 << 20, /* bytes; replog's messages stay below 1 MiB */
+    PEER_BUFFER = 16 << 20, /* bytes that may wait for one node; replog has at most a quarter of it in flight */
     PEER_RETRY_MS = 1,
-    PEER_KEEP_MS = 50,   /* between two looks at handshakes */
-    PEER_STALE_MS = 500, /* what waits for longer is not worth sending: nobody is there */
-    PEER_REQUEST = 1,    /* number of each, for none is answered */
-    PEER_BATCH = 256,    /* messages taken in one loop turn */
-    /* A connection through a network that was cut waits for TCP's next attempt, which is up to two minutes
-     * away. So after this silence, and again after as much, a peer is dialled anew. */
+    PEER_KEEPALIVE_MS = 50, /* between two checks of the handshakes */
+    PEER_STALE_MS = 500,    /* drops messages that have waited longer: the node is probably down */
+    PEER_REQUEST = 1,       /* number of every request, since none is answered */
+    PEER_BATCH = 256,       /* messages received in one loop turn */
+    /* After a cut in the network, TCP may wait up to two minutes before it tries again. So after this silence,
+     * and again after the same time, the connection is replaced by a new one. */
     PEER_SILENCE_MS = 1000,
-    PEER_DEAF_MS = 2000, /* between two dials for one who does not hear what is sent */
+    PEER_DEAF_MS = 2000, /* between two new connections to a node that reports that it does not hear this one */
+    PEER_REFUSAL_MS = 5000, /* how long the reason for a refusal is remembered */
 };
 
 struct peer_message {
@@ -38,26 +56,36 @@ struct peer_message {
 };
 
 struct peer_node {
-    uint64_t id; /* 0: free */
+    uint64_t id; /* 0: this entry is free */
     uint64_t heard_ms, dialled_ms;
-    struct channel channel;            /* closed: not dialled */
-    uv_poll_t *poll;                   /* of it; NULL: likewise */
-    struct peer_message *first, *last; /* wait until the channel takes them; NULL: none */
-    size_t waiting;                    /* bytes of these */
+    struct channel channel;            /* closed: no connection */
+    uv_poll_t *poll;                   /* watches `channel`; NULL: no connection */
+    struct peer_message *first, *last; /* messages that wait until the channel takes them; NULL: none */
+    size_t waiting;                    /* size of these messages in bytes */
+    uint8_t newest; /* newest version that the node speaks; 0: not heard since the last new connection */
     bool has_key;
-    uint8_t key[KEY_SIZE]; /* by which it was heard */
+    uint8_t key[KEY_SIZE]; /* the key with which it was last heard */
     char address[ADDRESS_LIMIT + 1];
+};
+
+/* Why a node was refused. Kept apart from struct peer_node, which is cleared when the node is no longer a
+ * member. */
+struct peer_refusal {
+    uint64_t id, seen_ms;
+    char why[TEXT_LIMIT + 1];
+    uint64_t unread_ms, unread_since_ms; /* last and first message of a version that this program lacks */
 };
 
 struct peers {
     struct peer_options options;
     uv_loop_t *loop;
     uv_poll_t poll;
-    uv_timer_t retry; /* runs while something waits */
+    uv_timer_t retry; /* runs while messages wait */
     uv_timer_t keep;
-    int handles;             /* to be closed */
-    struct channel listener; /* closed: there is no line */
+    int handles;             /* not closed yet */
+    struct channel listener; /* closed: no connections to other nodes */
     struct peer_node nodes[PEER_NODES];
+    struct peer_refusal refusals[PEER_NODES]; /* index: the node's number modulo the size */
     struct buf out;
     struct peer_traffic traffic;
 };
@@ -105,7 +133,7 @@ static void node_clear(struct peer_node *n)
     *n = (struct peer_node){.channel.socket = -1};
 }
 
-/* The one that was silent for longest makes room. */
+/* Returns a free entry. If there is none, frees that of the node that has been silent for the longest time. */
 static struct peer_node *node_room(struct peers *p)
 {
     struct peer_node *oldest = &p->nodes[0];
@@ -120,7 +148,7 @@ static struct peer_node *node_room(struct peers *p)
     return oldest;
 }
 
-/* At this address from now on. */
+/* Returns the node's entry, and notes this address in it. Closes its connection if the address has changed. */
 static struct peer_node *node_at(struct peers *p, uint64_t id, const char *address)
 {
     struct peer_node *n = node_find(p, id);
@@ -136,7 +164,7 @@ static struct peer_node *node_at(struct peers *p, uint64_t id, const char *addre
     return n;
 }
 
-/* A message is none to them: what the other end says is the handshake's, and ends in channel. */
+/* Nodes never answer a message. Only the handshake uses this direction, and channel handles that itself. */
 static void on_answer(uv_poll_t *poll, int status, int events)
 {
     struct peer_node *n = poll->data;
@@ -148,11 +176,12 @@ static void on_answer(uv_poll_t *poll, int status, int events)
         channel_release(&m);
 }
 
-/* Clear text never leaves the machine, wherever the address comes from: a log that was written when there were
- * keys, a greeting. */
+/* Opens a connection. In clear text it connects only to this machine, wherever the address comes from: it may
+ * be from a greeting, or from a log that was written when there were keys. */
 static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
 {
     n->dialled_ms = now;
+    n->newest = 0;
     if (p->options.security == NULL && !security_is_local(n->address))
         return;
     if (channel_dial(&n->channel, n->address, PEER_MESSAGE_LIMIT, p->options.security, NULL) != TX_OK)
@@ -168,29 +197,66 @@ static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
     uv_poll_start(n->poll, UV_READABLE, on_answer);
 }
 
-/* Lines are ready before they are needed. */
+static void note_refusal(struct peers *p, uint64_t id, const char *why)
+{
+    struct peer_refusal *r = &p->refusals[id % PEER_NODES];
+
+    if (*why == '\0')
+        return;
+    r->id = id;
+    r->seen_ms = uv_now(p->loop);
+    snprintf(r->why, sizeof r->why, "%s", why);
+}
+
+/* Continues the handshakes, so that connections are ready before they are needed. */
 static void on_keep(uv_timer_t *timer)
 {
     struct peers *p = timer->data;
 
-    for (size_t i = 0; i < PEER_NODES; i++)
+    for (size_t i = 0; i < PEER_NODES; i++) {
         channel_keep(&p->nodes[i].channel);
+        note_refusal(p, p->nodes[i].id, channel_why(&p->nodes[i].channel));
+    }
+}
+
+const char *peers_refusal(const struct peers *p, uint64_t id)
+{
+    const struct peer_refusal *r = &p->refusals[id % PEER_NODES];
+
+    return r->id == id && uv_now(p->loop) - r->seen_ms <= PEER_REFUSAL_MS ? r->why : "";
+}
+
+const uint8_t *peers_key(const struct peers *p, uint64_t id)
+{
+    for (size_t i = 0; i < PEER_NODES; i++) {
+        if (p->nodes[i].id == id && p->nodes[i].has_key)
+            return p->nodes[i].key;
+    }
+    return NULL;
 }
 
 /* Sending */
 
-static void message_begin(struct peers *p, uint8_t kind)
+/* Writes the beginning of a message to `out`. Returns the version of the message. */
+static uint8_t message_begin(struct peers *p, uint64_t to, uint8_t kind)
 {
+    const struct peer_node *n = node_find(p, to);
+    uint8_t version = n == NULL || n->newest < PEER_OLDEST ? PEER_OLDEST
+                      : n->newest < PEER_NEWEST            ? n->newest
+                                                           : PEER_NEWEST;
+
     buf_reset(&p->out);
     buf_put_u8(&p->out, 'R');
-    buf_put_u8(&p->out, PEER_VERSION);
+    buf_put_u8(&p->out, version);
     buf_put_u8(&p->out, kind);
-    buf_put_u8(&p->out, 0);
+    buf_put_u8(&p->out, PEER_NEWEST);
     buf_put_u64(&p->out, p->options.node_id);
     buf_put_str(&p->out, p->options.address);
+    return version;
 }
 
-/* nanomsg takes a message when the one before has left for the kernel, whose buffer is smaller than a burst. */
+/* Often fails during a burst: nanomsg takes a message only after the previous one is in the kernel's buffer,
+ * which is smaller than a burst. */
 static bool send_now(struct peers *p, struct peer_node *n, const void *data, size_t len)
 {
     if (channel_send(&n->channel, PEER_REQUEST, data, len) != TX_OK)
@@ -200,7 +266,7 @@ static bool send_now(struct peers *p, struct peer_node *n, const void *data, siz
     return true;
 }
 
-/* Sends what waits, as far as the socket takes it. */
+/* Sends the waiting messages until the socket takes no more. */
 static void queue_flush(struct peers *p, struct peer_node *n)
 {
     while (n->first != NULL) {
@@ -224,7 +290,7 @@ static void on_retry(uv_timer_t *timer)
         uv_timer_stop(timer);
 }
 
-/* Without a connection, room or memory it is a message lost. */
+/* The message is lost if there is no connection, room or memory. */
 static void queue_add(struct peers *p, struct peer_node *n)
 {
     bool room = n->waiting + p->out.len <= PEER_BUFFER && channel_connected(&n->channel);
@@ -246,7 +312,8 @@ static void queue_add(struct peers *p, struct peer_node *n)
         uv_timer_start(&p->retry, on_retry, PEER_RETRY_MS, PEER_RETRY_MS);
 }
 
-/* To where it was heard from last: `address` is as old as the membership's last change. */
+/* Sends the message in `out`. Prefers the address from which the node was last heard: `address` comes from the
+ * configuration, which may be older. */
 static void message_send(struct peers *p, uint64_t to, const char *address)
 {
     struct peer_node *n = node_find(p, to);
@@ -258,6 +325,8 @@ static void message_send(struct peers *p, uint64_t to, const char *address)
         return;
     if (n == NULL || (n->heard_ms == 0 && address != NULL && strlen(address) <= ADDRESS_LIMIT))
         n = node_at(p, to, address);
+    if (channel_state(&n->channel).looking_up || channel_state(&n->channel).moving)
+        n->dialled_ms = now;
     if (n->poll != NULL && now - n->heard_ms >= PEER_SILENCE_MS && now - n->dialled_ms >= PEER_SILENCE_MS)
         node_close(n);
     if (n->poll == NULL)
@@ -266,14 +335,26 @@ static void message_send(struct peers *p, uint64_t to, const char *address)
         queue_add(p, n);
 }
 
-void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len)
+static void bytes_send(struct peers *p, uint8_t kind, uint64_t to, const char *address, const void *data,
+                       size_t len)
 {
-    message_begin(p, PEER_KIND_RAFT);
+    (void)message_begin(p, to, kind);
     buf_put_bytes(&p->out, data, len);
     message_send(p, to, address);
 }
 
-/* Messages are not answered, so who sends cannot know that nothing arrives: who hears nothing says so. */
+void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len)
+{
+    bytes_send(p, PEER_KIND_RAFT, to, address, data, len);
+}
+
+void peer_note(struct peers *p, uint64_t to, const char *address, const void *data, size_t len)
+{
+    bytes_send(p, PEER_KIND_NOTE, to, address, data, len);
+}
+
+/* Whether this node has not heard the other one for a while. Messages are never answered, so a sender cannot
+ * notice that they do not arrive. Instead, each greeting says whether its sender hears the receiver. */
 static bool is_silent(struct peers *p, uint64_t id)
 {
     const struct peer_node *n = node_find(p, id);
@@ -283,12 +364,15 @@ static bool is_silent(struct peers *p, uint64_t id)
 
 void peer_greet(struct peers *p, uint64_t to, const char *address, const struct peer_greeting *greeting)
 {
-    message_begin(p, PEER_KIND_GREETING);
+    uint8_t version = message_begin(p, to, PEER_KIND_GREETING);
+
     buf_put_u64(&p->out, greeting->group);
     buf_put_u64(&p->out, greeting->log);
     buf_put_u64(&p->out, greeting->last_index);
     buf_put_u8(&p->out, is_silent(p, to));
     buf_put_str(&p->out, greeting->clients);
+    if (version >= 4)
+        buf_put_u8(&p->out, greeting->reads);
     message_send(p, to, address);
 }
 
@@ -312,28 +396,41 @@ void peers_keep(struct peers *p, const uint64_t *ids, size_t n)
 
 /* Receiving */
 
-/* The line there passes nothing on, though the one from there does. */
+/* Handles a greeting which says that its sender does not hear this node. Their messages arrive here, so only
+ * the connection to them is broken, and is replaced. It is kept while a large message is still on its way. */
 static void node_deaf(struct peers *p, uint64_t id)
 {
     struct peer_node *n = node_find(p, id);
 
-    if (n != NULL && n->poll != NULL && uv_now(p->loop) - n->dialled_ms >= PEER_DEAF_MS)
+    if (n != NULL && n->poll != NULL && !channel_state(&n->channel).moving &&
+        uv_now(p->loop) - n->dialled_ms >= PEER_DEAF_MS)
         node_close(n);
 }
 
-static bool take_greeting(struct peers *p, struct cur *c, uint64_t from, const char *address)
+/* The beginning of every message. */
+struct head {
+    uint8_t version, kind, newest;
+    uint64_t from;
+    const char *address;
+};
+
+static bool take_greeting(struct peers *p, struct cur *c, const struct head *h)
 {
-    struct peer_greeting g = {.id = from, .address = address, .group = cur_u64(c)};
+    struct peer_greeting g = {.id = h->from, .address = h->address, .group = cur_u64(c)};
     bool deaf;
 
     g.log = cur_u64(c);
     g.last_index = cur_u64(c);
     deaf = cur_u8(c) != 0;
     g.clients = cur_str_required(c, ADDRESS_LIMIT);
+    if (h->version >= 4)
+        g.reads = cur_u8(c);
+    else if (h->newest == 0)
+        g.reads = PEER_READS_AT_3;
     if (!cur_done(c) || *g.clients == '\0' || !p->options.greeted(p->options.ctx, &g))
         return false;
     if (deaf)
-        node_deaf(p, from);
+        node_deaf(p, h->from);
     return true;
 }
 
@@ -342,7 +439,14 @@ static bool is_believed(const struct peers *p, const uint8_t *key)
     return p->options.security->accept(p->options.security->ctx, key);
 }
 
-/* In clear text everybody is who he says. */
+static bool is_of_node(const struct peers *p, const struct peer_node *n, const uint8_t *key)
+{
+    if (!n->has_key || key_equal(n->key, key) || !is_believed(p, n->key))
+        return true;
+    return p->options.one_node != NULL && p->options.one_node(p->options.ctx, n->key, key);
+}
+
+/* Whether the key may send messages as node `from`. In clear text the number alone is trusted. */
 static bool is_by(struct peers *p, const uint8_t *key, uint64_t from)
 {
     const struct peer_node *n = node_find(p, from);
@@ -351,47 +455,82 @@ static bool is_by(struct peers *p, const uint8_t *key, uint64_t from)
         return true;
     if (!is_believed(p, key))
         return false;
-    if (n == NULL || !n->has_key || key_equal(n->key, key) || !is_believed(p, n->key))
+    if (n == NULL || is_of_node(p, n, key))
         return true;
     if (p->options.impersonated != NULL)
         p->options.impersonated(p->options.ctx, from, key);
     return false;
 }
 
-static void node_heard(struct peers *p, uint64_t from, const char *address, const uint8_t *key)
+static void node_heard(struct peers *p, const struct head *h, const uint8_t *key)
 {
-    struct peer_node *n = node_at(p, from, address);
+    struct peer_node *n = node_at(p, h->from, h->address);
 
     n->heard_ms = uv_now(p->loop);
+    n->newest = h->newest;
     n->has_key = key != NULL;
     if (key != NULL)
         memcpy(n->key, key, KEY_SIZE);
 }
 
+static bool take_head(struct cur *c, struct head *h)
+{
+    bool is_message = cur_u8(c) == 'R';
+
+    h->version = cur_u8(c);
+    h->kind = cur_u8(c);
+    h->newest = cur_u8(c);
+    h->from = cur_u64(c);
+    h->address = cur_str_required(c, ADDRESS_LIMIT);
+    return is_message && !c->bad && h->from != 0 && *h->address != '\0';
+}
+
+/* Reports a node whose version this program does not speak, but only after a second of such messages. A node
+ * may use another version for a moment, if it has not heard this one yet or if a newer program ran here before.
+ */
+static void refuse_version(struct peers *p, const struct head *h)
+{
+    struct peer_refusal *r = &p->refusals[h->from % PEER_NODES];
+    uint64_t now = uv_now(p->loop);
+    char why[TEXT_LIMIT + 1];
+
+    if (now - r->unread_ms > PEER_REFUSAL_MS)
+        r->unread_since_ms = now;
+    r->unread_ms = now;
+    if (now - r->unread_since_ms < PEER_SILENCE_MS)
+        return;
+    snprintf(
+        why, sizeof why,
+        "it speaks version %u of the nodes' protocol, and this node %d to %d: upgrade %s, one release after "
+        "the other",
+        (unsigned)h->version, PEER_OLDEST, PEER_NEWEST, h->version < PEER_OLDEST ? "that node" : "this node");
+    if (strcmp(peers_refusal(p, h->from), why) != 0)
+        log_line(LOG_ERROR, "version", "node=%" PRIu64 " address=%s error=\"%s\"", h->from, h->address, why);
+    note_refusal(p, h->from, why);
+}
+
 static void message_take(struct peers *p, const struct channel_message *m)
 {
-    uint64_t from;
-    const char *address;
+    struct head h;
     struct cur c;
-    uint8_t kind;
     bool taken = false;
 
     cur_init(&c, m->data, m->len);
-    if (cur_u8(&c) != 'R' || cur_u8(&c) != PEER_VERSION)
+    if (!take_head(&c, &h) || h.from == p->options.node_id || !is_by(p, m->key, h.from))
         return;
-    kind = cur_u8(&c);
-    (void)cur_u8(&c);
-    from = cur_u64(&c);
-    address = cur_str_required(&c, ADDRESS_LIMIT);
-    if (c.bad || from == 0 || from == p->options.node_id || *address == '\0' || !is_by(p, m->key, from))
+    if (h.version < PEER_OLDEST || h.version > PEER_NEWEST) {
+        refuse_version(p, &h);
         return;
-    if (kind == PEER_KIND_RAFT)
-        taken = p->options.receive(p->options.ctx, from, c.p, (size_t)(c.end - c.p));
-    else if (kind == PEER_KIND_GREETING)
-        taken = take_greeting(p, &c, from, address);
-    /* A stranger's address must not take the place of a member's. */
+    }
+    if (h.kind == PEER_KIND_RAFT)
+        taken = p->options.receive(p->options.ctx, h.from, c.p, (size_t)(c.end - c.p));
+    else if (h.kind == PEER_KIND_GREETING)
+        taken = take_greeting(p, &c, &h);
+    else if (h.kind == PEER_KIND_NOTE && p->options.noted != NULL)
+        taken = p->options.noted(p->options.ctx, h.from, m->key, c.p, (size_t)(c.end - c.p));
+    /* Only now, since a node of another group must not replace a member's address. */
     if (taken)
-        node_heard(p, from, address, m->key);
+        node_heard(p, &h, m->key);
 }
 
 static void on_readable(uv_poll_t *poll, int status, int events)
@@ -416,7 +555,7 @@ void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE])
     channel_drop(&p->listener, key);
 }
 
-/* Life */
+/* Opening and closing */
 
 static int listen_at(struct peers *p, struct tx_error *e)
 {
@@ -462,7 +601,7 @@ int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *o
     uv_timer_init(loop, &p->retry);
     uv_timer_init(loop, &p->keep);
     p->retry.data = p->keep.data = p;
-    uv_timer_start(&p->keep, on_keep, PEER_KEEP_MS, PEER_KEEP_MS);
+    uv_timer_start(&p->keep, on_keep, PEER_KEEPALIVE_MS, PEER_KEEPALIVE_MS);
     *out = p;
     return TX_OK;
 }

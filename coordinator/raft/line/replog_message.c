@@ -8,20 +8,20 @@
 enum {
     VERSION = 2,
     FLAG_TO_VOTER = 1,
-    /* As libraft's own network sends them. */
+    /* The versions that libraft's own network code uses. */
     REQUEST_VOTE_VERSION = 2,
     RESULT_VERSION = 2,
-    /* Bits of a vote's request and result. */
+    /* Flags of a request for a vote, and of its result. */
     VOTE_DISRUPT = 1,
     VOTE_PRE = 2,
     VOTE_GRANTED = 4,
-    FEATURES = 1, /* capacity is reported */
+    FEATURES = 1, /* the message reports a capacity */
     ENTRY_MIN = 8 + 1 + 4,
 };
 
-#define NUMBER_LIMIT (UINT64_C(1) << 60) /* of terms and indexes: sums cannot overflow */
+#define NUMBER_LIMIT (UINT64_C(1) << 60) /* for terms and indexes, so that sums cannot overflow */
 
-/* Out */
+/* Encoding */
 
 static void put_append_entries(struct buf *b, const struct raft_append_entries *a)
 {
@@ -117,7 +117,7 @@ void replog_message_encode(struct buf *out, const struct replog_message *m)
     }
 }
 
-/* In */
+/* Decoding */
 
 static uint64_t get_number(struct cur *c)
 {
@@ -142,7 +142,7 @@ static void get_entry(struct cur *c, struct raft_entry *e)
     e->term = get_positive(c);
     e->type = cur_u8(c);
     e->buf.len = cur_u32(c);
-    /* libraft has no const; nobody writes to it. */
+    /* libraft's type has no const, but nobody writes to the data. */
     e->buf.base = (void *)(uintptr_t)cur_bytes(c, e->buf.len);
     if (e->type < RAFT_COMMAND || e->type > RAFT_CHANGE)
         c->bad = true;
@@ -150,7 +150,7 @@ static void get_entry(struct cur *c, struct raft_entry *e)
         c->bad = true;
 }
 
-/* Terms never go down along a log, and none is above the leader's. */
+/* Checks that terms never decrease along the log, and that none is higher than the leader's. */
 static void get_entries(struct cur *c, struct raft_append_entries *a)
 {
     raft_term last = a->prev_log_term;

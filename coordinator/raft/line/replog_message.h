@@ -1,10 +1,9 @@
-/* replog_message: what coordinators of a group say to each other: libraft's messages and a few of our own.
- * Pure.
+/* replog_message: the format of the messages between the coordinators of a group: libraft's messages and a few
+ * additional ones. Pure functions.
  *
- * Called by replog_net, replog_ship and the tests. A message is version u8, type u8, flags u8, group u64, log
- * u64, from u64, to u64, address of the sender, then what the type has; little-endian. Every length and number
- * is checked on the way in: what libraft takes for granted (and would abort at) holds for each message that was
- * decoded.
+ * A message has version u8, type u8, flags u8, group u64, log u64, from u64, to u64 and the sender's address;
+ * the rest depends on the type. Numbers are little-endian. Decoding checks every length and number, so a
+ * decoded message meets all of libraft's assumptions. libraft would abort the process otherwise.
  */
 #ifndef ASSENT_REPLOG_MESSAGE_H
 #define ASSENT_REPLOG_MESSAGE_H
@@ -16,18 +15,18 @@
 #include "libtx/shared/util/buf.h"
 
 enum {
-    REPLOG_MESSAGE_ADDRESS = 127,     /* bytes of an address */
-    REPLOG_MESSAGE_NODES = 16,        /* of a configuration */
-    REPLOG_MESSAGE_ENTRIES = 1 << 16, /* of a message */
-    REPLOG_MESSAGE_CHUNK = 256 << 10, /* bytes of a chunk at most */
+    REPLOG_MESSAGE_ADDRESS = 127,     /* longest address, in bytes */
+    REPLOG_MESSAGE_NODES = 16,        /* in a configuration */
+    REPLOG_MESSAGE_ENTRIES = 1 << 16, /* in a message */
+    REPLOG_MESSAGE_CHUNK = 256 << 10, /* largest piece of a snapshot, in bytes */
 };
 
 /* Types 1 to 6 are enum raft_message_type. */
 enum {
-    REPLOG_MESSAGE_PIECE = 16, /* of a snapshot's file: stands for RAFT_INSTALL_SNAPSHOT */
+    REPLOG_MESSAGE_PIECE = 16, /* a piece of a snapshot's file; replaces RAFT_INSTALL_SNAPSHOT */
     REPLOG_MESSAGE_PIECE_ACK,
-    REPLOG_MESSAGE_REMOVED,  /* the receiver is not a member any more */
-    REPLOG_MESSAGE_STRANGER, /* what the receiver said is of another log than the sender's; says no more */
+    REPLOG_MESSAGE_REMOVED,  /* the receiver is no longer a member */
+    REPLOG_MESSAGE_STRANGER, /* the receiver has sent a message of another log; has no further content */
 };
 
 /* Bytes [offset, offset + len) of a snapshot's file of `total` bytes. */
@@ -37,7 +36,7 @@ struct replog_piece {
     size_t len;
 };
 
-/* The first `received` bytes have come. */
+/* Acknowledges the first `received` bytes of a snapshot's file. */
 struct replog_piece_ack {
     uint64_t term, index, received;
 };
@@ -46,23 +45,24 @@ struct replog_message {
     int type;
     uint64_t group, log, from, to;
     const char *address; /* the sender's; borrowed */
-    bool to_voter;       /* the receiver votes, as the sender knows the configuration */
+    bool to_voter;       /* the sender's configuration gives the receiver a vote */
     union {
-        struct raft_message raft; /* its append_entries.entries is owned, their data and no batch borrowed */
+        struct raft_message raft; /* owns append_entries.entries, but borrows their data; sets no `batch` */
         struct replog_piece piece;
         struct replog_piece_ack ack;
-        uint64_t removed_index; /* of the configuration without the receiver, committed */
+        uint64_t removed_index; /* index of the committed configuration without the receiver */
     };
 };
 
-/* Appends to `out`. RAFT_INSTALL_SNAPSHOT has no form: see REPLOG_MESSAGE_PIECE. */
+/* Appends the message to `out`. There is no format for RAFT_INSTALL_SNAPSHOT: see REPLOG_MESSAGE_PIECE. */
 void replog_message_encode(struct buf *out, const struct replog_message *m);
 
-/* Borrows from the input. False: not a message; then nothing is to be released. */
+/* Decodes a message, which borrows from `data`. Release it with replog_message_release(). Returns false if it
+ * is malformed; then there is nothing to release. */
 bool replog_message_decode(const void *data, size_t len, struct replog_message *m);
 void replog_message_release(struct replog_message *m);
 
-/* A configuration entry as libraft decodes it, which checks less than it should. */
+/* Whether libraft can safely decode this configuration. libraft itself checks too little. */
 bool replog_message_check_config(const void *data, size_t len);
 
 #endif

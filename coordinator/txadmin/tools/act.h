@@ -1,16 +1,18 @@
-/* act: verbs that are several, told apart by their first operand: resource add, node remove, key list. */
+/* act: a verb with several actions, which its first operand selects: resource add, node remove, key list. */
 #ifndef ASSENT_TXADMIN_ACT_H
 #define ASSENT_TXADMIN_ACT_H
 
 #include "coordinator/txadmin/tools/txadmin.h"
 
 struct act {
-    const char *name, *operands; /* as usage shows what follows the name; NULL name ends a table */
-    int min, max;                /* operands, its name among them */
+    const char *name,
+        *operands; /* operands: what the usage text shows after the name. A NULL name ends the table */
+    int min, max;  /* number of operands, including the name of the action */
     enum exit_status (*run)(const struct arguments *a);
 };
 
-/* Runs the one that is named; EXIT_USAGE: there is none, or not with so many operands. */
+/* Runs the action that a->operands[0] names. Returns EXIT_USAGE if there is none, or if the number of operands
+ * is wrong. */
 enum exit_status act_run(const struct arguments *a, const char *verb, const struct act *acts);
 
 #endif

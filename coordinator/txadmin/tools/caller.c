@@ -1,7 +1,7 @@
-/* caller: one question to the coordinator group: finds the leader, repeats until somebody answers. See
- * txadmin.h.
+/* caller: sends one question to the coordinator group. It finds the leader, and repeats the question until
+ * somebody answers. See txadmin.h.
  *
- * A question may be asked twice: every verb of the coordinator allows that.
+ * The group may receive a question twice. Every verb of the coordinator allows that.
  */
 #include <poll.h>
 #include <stdio.h>
@@ -11,42 +11,45 @@
 
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/line/channel.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
 #include "libtx/shared/wire/wire.h"
 
 enum {
     NODES = 16,
-    CONNECT_MS = 1000, /* for a node to be connected, before the next is tried */
-    ANSWER_MS = 5000,  /* for an answer; those that need agents take up to 3 s; see caller.patient */
+    CONNECT_MS = 1000, /* waits this long for a connection before it tries the next node … */
+    AHEAD_MS = 100,    /* … or only this long if another node is already connected */
+    ANSWER_MS = 5000,  /* waits this long for an answer; agents may need 3 s of it. See also `patient` */
     PAUSE_MS = 20,     /* between two attempts to send */
-    KEEP_MS = 100,     /* between two looks at a line while an answer is awaited */
-    PROBE_MS = 1000,   /* between two probes of a node that is waited for patiently */
-    AGAIN_MS = 200,    /* before a question is asked again that was refused for now */
+    KEEP_MS = 100,     /* between two checks of the connection while it waits for an answer */
+    PROBE_MS = 1000,   /* between two probes of a node whose answer may take minutes */
+    AGAIN_MS = 200,    /* before it repeats a question that was refused for the moment */
 };
 
-struct node {
+struct asked_node {
     char address[ADDRESS_LIMIT + 1];
     struct channel channel;
     bool dialed;
-    bool outside;   /* it takes no part in any group */
-    bool distrust;  /* it does not believe this program, or the other way round */
-    bool has_early; /* an answer that came while something was to be sent */
+    bool outside;   /* this node is not part of any group */
+    bool distrust;  /* one side does not trust the other's key */
+    bool has_early; /* `early` has an answer that came before the present request was sent */
     struct channel_message early;
-    char said[TEXT_LIMIT + 1]; /* how the last attempt there ended; "": there was none */
+    char said[TEXT_LIMIT + 1]; /* how the last attempt at this node ended; "": none yet */
 };
 
-struct caller {
+struct asking {
     const struct channel_security *security; /* NULL: clear text */
-    struct node nodes[NODES];
+    struct asked_node nodes[NODES];
     size_t n, current;
     uint64_t deadline;
-    uint32_t id; /* of the newest request */
+    uint32_t id; /* number of the newest request */
     bool connected;
-    bool leaderless; /* a node has said that nobody leads */
-    /* A change of the group's nodes takes its time: its answer is waited for as long as allowed, and as the
-     * node answers other questions. */
+    bool leaderless; /* a node has reported that the group has no leader */
+    /* The question changes the group's nodes, which may take minutes. Waits for its answer until the deadline,
+     * as long as the node answers other questions. */
     bool patient;
     struct buf request, probe;
-    int code; /* why it failed, an enum tx_err */
+    int code; /* enum tx_err: why the question failed */
 };
 
 /* How an attempt ended. */
@@ -65,8 +68,9 @@ static void pause_ms(int ms)
     poll(NULL, 0, ms);
 }
 
-/* Index of the node with this address, added where it is new; c->n where there is no room. */
-static size_t caller_node(struct caller *c, const char *address)
+/* Returns the index of the node with this address, and adds the node if it is new. Returns c->n if there is no
+ * room. */
+static size_t caller_node(struct asking *c, const char *address)
 {
     size_t i;
 
@@ -81,7 +85,7 @@ static size_t caller_node(struct caller *c, const char *address)
     return i;
 }
 
-static int caller_parse(struct caller *c, const char *list)
+static int caller_parse(struct asking *c, const char *list)
 {
     char *copy = strdup(list), *rest = copy, *address;
     int rc = 0;
@@ -100,7 +104,7 @@ static int caller_parse(struct caller *c, const char *list)
     return rc;
 }
 
-static int caller_dial(const struct caller *c, struct node *node)
+static int caller_dial(const struct asking *c, struct asked_node *node)
 {
     struct tx_error e;
 
@@ -114,8 +118,8 @@ static int caller_dial(const struct caller *c, struct node *node)
     return 0;
 }
 
-/* All at once, so that the next one to be tried is connected already. */
-static int caller_dial_all(struct caller *c)
+/* Connects to all nodes at once, so that the next one is ready when the first fails. */
+static int caller_dial_all(struct asking *c)
 {
     for (size_t i = 0; i < c->n; i++) {
         if (caller_dial(c, &c->nodes[i]) < 0)
@@ -124,7 +128,7 @@ static int caller_dial_all(struct caller *c)
     return 0;
 }
 
-static void caller_hang_up(struct caller *c)
+static void caller_hang_up(struct asking *c)
 {
     for (size_t i = 0; i < c->n; i++) {
         if (c->nodes[i].has_early)
@@ -136,8 +140,8 @@ static void caller_hang_up(struct caller *c)
 
 /* One attempt */
 
-/* Drives the handshake on; an answer that comes meanwhile is kept. */
-static void attempt_wait(struct node *node)
+/* Continues the handshake. Keeps an answer that arrives meanwhile. */
+static void attempt_wait(struct asked_node *node)
 {
     struct pollfd p = {.fd = channel_fd(&node->channel), .events = POLLIN};
     struct channel_message in;
@@ -151,8 +155,8 @@ static void attempt_wait(struct node *node)
     }
 }
 
-/* Notes why one end does not believe the other, where that is known by now. */
-static bool is_distrusted(struct caller *c, struct node *node)
+/* Whether one side has refused the other's key, as far as known by now. Notes the reason. */
+static bool is_distrusted(struct asking *c, struct asked_node *node)
 {
     const char *why = channel_why(&node->channel);
 
@@ -164,15 +168,27 @@ static bool is_distrusted(struct caller *c, struct node *node)
     return true;
 }
 
-static bool attempt_send(struct caller *c, struct node *node, const struct buf *request)
+/* Whether another node is connected that may be able to answer. */
+static bool another_waits(struct asking *c, const struct asked_node *node)
 {
-    uint64_t until = now_ms() + CONNECT_MS;
+    for (size_t i = 0; i < c->n; i++) {
+        struct asked_node *other = &c->nodes[i];
+
+        if (other != node && other->dialed && !other->outside && channel_ready(&other->channel))
+            return true;
+    }
+    return false;
+}
+
+static bool attempt_send(struct asking *c, struct asked_node *node, const struct buf *request)
+{
+    uint64_t begun = now_ms(), until = begun + CONNECT_MS;
 
     c->id = (c->id + 1) & 0x7fffffff;
     if (until > c->deadline)
         until = c->deadline;
     while (channel_send(&node->channel, c->id, request->data, request->len) != TX_OK) {
-        if (now_ms() >= until)
+        if (now_ms() >= until || (now_ms() >= begun + AHEAD_MS && another_waits(c, node)))
             return false;
         attempt_wait(node);
         if (is_distrusted(c, node))
@@ -182,7 +198,7 @@ static bool attempt_send(struct caller *c, struct node *node, const struct buf *
     return true;
 }
 
-static bool next_message(struct node *node, struct channel_message *in)
+static bool next_message(struct asked_node *node, struct channel_message *in)
 {
     if (!node->has_early)
         return channel_receive(&node->channel, in) == 1;
@@ -191,8 +207,8 @@ static bool next_message(struct node *node, struct channel_message *in)
     return true;
 }
 
-/* Waits for an answer to either of two requests. */
-static bool receive(struct caller *c, struct node *node, const uint32_t ids[2], uint64_t ms,
+/* Waits up to `ms` for an answer to either of two requests. */
+static bool receive(struct asking *c, struct asked_node *node, const uint32_t ids[2], uint64_t ms,
                     struct channel_message *in)
 {
     uint64_t until = now_ms() + ms, now;
@@ -214,8 +230,11 @@ static bool receive(struct caller *c, struct node *node, const uint32_t ids[2], 
     }
 }
 
-/* A node that stands still, or is gone, must not be waited for: another one leads by then. */
-static bool receive_patiently(struct caller *c, struct node *node, uint32_t asked, struct channel_message *in)
+/* Waits for an answer that may take minutes. Meanwhile it keeps asking the node a short question, the probe. If
+ * the probe stays unanswered, the node hangs or is gone; then another node may lead by now, and this returns
+ * false. */
+static bool receive_patiently(struct asking *c, struct asked_node *node, uint32_t asked,
+                              struct channel_message *in)
 {
     const uint32_t only[2] = {asked, asked};
 
@@ -237,7 +256,7 @@ static bool receive_patiently(struct caller *c, struct node *node, uint32_t aske
 }
 
 /* Waits for the answer to the newest request. */
-static bool attempt_receive(struct caller *c, struct node *node, struct channel_message *in)
+static bool attempt_receive(struct asking *c, struct asked_node *node, struct channel_message *in)
 {
     const uint32_t ids[2] = {c->id, c->id};
 
@@ -246,31 +265,31 @@ static bool attempt_receive(struct caller *c, struct node *node, struct channel_
     return receive(c, node, ids, ANSWER_MS, in);
 }
 
-/* «tcp://a:7401: cannot be reached; tcp://b:7401: node 2 has no leader: …» */
-static void list_attempts(const struct caller *c, char *text, size_t size)
+/* Writes, for example, "tcp://a:7401: cannot be reached; tcp://b:7401: node 2 has no leader: …". */
+static void list_attempts(const struct asking *c, char *text, size_t size)
 {
     size_t at = 0;
 
     *text = '\0';
     for (size_t i = 0; i < c->n && at < size; i++) {
-        const struct node *n = &c->nodes[i];
+        const struct asked_node *n = &c->nodes[i];
 
         at += (size_t)snprintf(text + at, size - at, "%s%s: %s", i > 0 ? "; " : "", n->address,
                                *n->said != '\0' ? n->said : "not asked");
     }
 }
 
-static bool is_outside(const struct node *n)
+static bool is_outside(const struct asked_node *n)
 {
     return n->outside;
 }
 
-static bool is_strange(const struct node *n)
+static bool is_strange(const struct asked_node *n)
 {
     return n->distrust;
 }
 
-static bool all_nodes(const struct caller *c, bool (*is)(const struct node *n))
+static bool all_nodes(const struct asking *c, bool (*is)(const struct asked_node *n))
 {
     for (size_t i = 0; i < c->n; i++) {
         if (!is(&c->nodes[i]))
@@ -279,8 +298,8 @@ static bool all_nodes(const struct caller *c, bool (*is)(const struct node *n))
     return true;
 }
 
-/* It is in vain with every node that is known: complained about. */
-static enum attempt next_unless_all(struct caller *c, bool (*in_vain)(const struct node *n), int code)
+/* Continues with the next node, unless it is in vain with every known node. Then it complains and gives up. */
+static enum attempt next_unless_all(struct asking *c, bool (*in_vain)(const struct asked_node *n), int code)
 {
     char attempts[4 * TEXT_LIMIT];
 
@@ -292,7 +311,7 @@ static enum attempt next_unless_all(struct caller *c, bool (*in_vain)(const stru
     return ATTEMPT_FAILED;
 }
 
-static enum attempt take_error(struct caller *c, const struct wire_error *error)
+static enum attempt take_error(struct asking *c, const struct wire_error *error)
 {
     size_t leader;
 
@@ -319,10 +338,11 @@ static enum attempt take_error(struct caller *c, const struct wire_error *error)
     }
 }
 
-/* Of a node that takes part in no group: good enough where no other one is named. */
-static enum attempt take_outside(struct caller *c, cJSON **answer)
+/* Takes the answer of a node outside of any group only if all known nodes are outside. Otherwise continues with
+ * the next node. */
+static enum attempt take_outside(struct asking *c, cJSON **answer)
 {
-    struct node *node = &c->nodes[c->current];
+    struct asked_node *node = &c->nodes[c->current];
 
     node->outside = true;
     snprintf(node->said, sizeof node->said, "%s", text_of(*answer, "outside"));
@@ -333,33 +353,48 @@ static enum attempt take_outside(struct caller *c, cJSON **answer)
     return ATTEMPT_NEXT;
 }
 
-static enum attempt take_reply(struct caller *c, const struct channel_message *in, cJSON **answer)
+static enum attempt ask_in_older(struct asking *c, uint8_t version, struct wire_scratch *scratch)
+{
+    const char *address = c->nodes[c->current].address;
+    struct tx_error e;
+
+    if (wire_rewrite(&c->request, version, address, scratch, &e) == TX_OK &&
+        wire_rewrite(&c->probe, version, address, scratch, &e) == TX_OK)
+        return ATTEMPT_AGAIN;
+    complain("%s", e.msg);
+    return ATTEMPT_FAILED;
+}
+
+static enum attempt take_reply(struct asking *c, const struct channel_message *in, cJSON **answer)
 {
     static struct wire_scratch wire_scratch;
+    uint8_t older = wire_wants_older(wire_version_of(c->request.data, c->request.len), in->data, in->len);
     struct wire_message m;
     struct tx_error e;
 
+    if (older != 0)
+        return ask_in_older(c, older, &wire_scratch);
     if (wire_decode(&m, in->data, in->len, &wire_scratch, &e) != TX_OK) {
-        complain("%s sent what is no answer: %s", c->nodes[c->current].address, e.msg);
+        complain("%s sent an invalid answer: %s", c->nodes[c->current].address, e.msg);
         return ATTEMPT_FAILED;
     }
     if (m.type == WIRE_ERROR)
         return take_error(c, &m.error);
-    *answer = m.type == WIRE_ADMIN_REPLY ? cJSON_Parse(m.admin.json) : NULL;
+    *answer = m.type == WIRE_ADMIN_REPLY ? json_parse(m.admin.json) : NULL;
     if (*answer != NULL)
         return *text_of(*answer, "outside") != '\0' ? take_outside(c, answer) : ATTEMPT_ANSWERED;
-    complain("%s sent what is no answer", c->nodes[c->current].address);
+    complain("%s sent an invalid answer", c->nodes[c->current].address);
     return ATTEMPT_FAILED;
 }
 
-static enum attempt caller_attempt(struct caller *c, cJSON **answer)
+static enum attempt caller_attempt(struct asking *c, cJSON **answer)
 {
-    struct node *node = &c->nodes[c->current];
+    struct asked_node *node = &c->nodes[c->current];
     struct channel_message in;
     enum attempt result;
     bool sent;
 
-    /* The leader's address may be a new one. */
+    /* Another node may just have named this one as the leader, so there may be no connection yet. */
     if (caller_dial(c, node) < 0)
         return ATTEMPT_FAILED;
     sent = attempt_send(c, node, &c->request);
@@ -376,7 +411,7 @@ static enum attempt caller_attempt(struct caller *c, cJSON **answer)
 
 /* A question */
 
-static enum exit_status give_up(const struct caller *c, const struct arguments *a)
+static enum exit_status give_up(const struct asking *c, const struct arguments *a)
 {
     char attempts[4 * TEXT_LIMIT];
 
@@ -390,7 +425,7 @@ static enum exit_status give_up(const struct caller *c, const struct arguments *
     return EXIT_SILENCE;
 }
 
-static enum exit_status caller_run(struct caller *c, const struct arguments *a, cJSON **answer)
+static enum exit_status caller_run(struct asking *c, const struct arguments *a, cJSON **answer)
 {
     while (now_ms() < c->deadline) {
         switch (caller_attempt(c, answer)) {
@@ -433,10 +468,10 @@ void caller_print_failure(int code)
     (void)caller_print_answer(answer);
 }
 
-/* The answer may be {"ok": false, …}. */
+/* Sends a question and returns its answer, which may be {"ok": false, …}. */
 static enum exit_status caller_exchange(const struct arguments *a, cJSON *question, cJSON **answer)
 {
-    static struct caller c;
+    static struct asking c;
     enum exit_status status;
 
     memset(&c, 0, sizeof c);
@@ -445,7 +480,8 @@ static enum exit_status caller_exchange(const struct arguments *a, cJSON *questi
     buf_init(&c.probe);
     c.code = TX_EPROTO;
     c.deadline = now_ms() + a->timeout_ms;
-    /* Replies to an earlier question of this process must not be taken for this one's. */
+    /* Start at another number than the previous question of this process, so that a late answer to that one is
+     * not mistaken for an answer to this one. */
     c.id = (uint32_t)now_ms() & 0x7fffffff;
     c.patient = strncmp(text_of(question, "verb"), "node_", 5) == 0;
     if (caller_encode(question, &c.request) != TX_OK ||
@@ -472,6 +508,8 @@ enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **
 {
     enum exit_status status = caller_exchange(a, question, answer);
 
+    if (!a->json)
+        clean_texts(*answer);
     if (status != EXIT_DONE || truth_of(*answer, "ok"))
         return status;
     if (a->json) {
@@ -490,8 +528,10 @@ enum exit_status caller_print_answer(cJSON *answer)
     char *text = cJSON_Print(answer);
     enum exit_status status = truth_of(answer, "ok") ? EXIT_DONE : EXIT_REFUSED;
 
+    if (text != NULL)
+        utf8_repair(text);
     puts(text != NULL ? text : "{}");
-    /* What doctor exits with does not depend on how it prints. */
+    /* The verb doctor must return the same exit status with and without --json. */
     if (status == EXIT_DONE && number_of(answer, "errors") > 0)
         status = EXIT_FINDINGS;
     cJSON_free(text);
@@ -507,23 +547,23 @@ enum exit_status caller_print(const struct arguments *a, cJSON *question)
     return status == EXIT_DONE ? caller_print_answer(answer) : status;
 }
 
+enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, const char *done)
+{
+    if (a->json)
+        return caller_print_answer(answer);
+    printf("%s\n", done);
+    if (*text_of(answer, "note") != '\0')
+        printf("%s\n", text_of(answer, "note"));
+    cJSON_Delete(answer);
+    return EXIT_DONE;
+}
+
 enum exit_status caller_act(const struct arguments *a, cJSON *question, const char *done)
 {
     cJSON *answer;
-    enum exit_status status;
+    enum exit_status status = caller_ask(a, question, &answer);
 
-    if (a->json)
-        return caller_print(a, question);
-    status = caller_ask(a, question, &answer);
-    if (status != EXIT_DONE)
-        return status;
-    printf("%s\n", done);
-    if (*text_of(answer, "note") != '\0') {
-        print_clean(text_of(answer, "note"));
-        printf("\n");
-    }
-    cJSON_Delete(answer);
-    return EXIT_DONE;
+    return status == EXIT_DONE ? caller_print_act(a, answer, done) : status;
 }
 
 cJSON *caller_question(const char *verb)

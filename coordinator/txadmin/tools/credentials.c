@@ -1,4 +1,4 @@
-/* credentials: as whom txadmin speaks to coordinators, and which of them it believes. See txadmin.h. */
+/* credentials: txadmin's own key, and the coordinators' keys that it trusts. See txadmin.h. */
 #include <stdio.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
@@ -17,7 +17,7 @@ static bool is_coordinator(void *ctx, const uint8_t key[KEY_SIZE])
     return k != NULL && (k->roles & ROLE_COORDINATOR) != 0;
 }
 
-/* Once: one run asks many questions. */
+/* Reads the files only once, since one run may ask many questions. */
 static int open_once(const struct arguments *a, struct tx_error *e)
 {
     struct security_options options = {

@@ -1,18 +1,21 @@
 /* list: see list.h. */
 #include "coordinator/txadmin/tools/list.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 
-/* One page: what is behind `after` (NULL: from the first), at most `room`. */
+#include "libtx/shared/util/json.h"
+
+/* Fetches one page: the items that follow `after` (NULL: from the beginning), at most `room` (0: no limit). */
 static enum exit_status fetch_page(const struct arguments *a, const cJSON *question, const char *after,
-                                   double room, cJSON **page)
+                                   uint64_t room, cJSON **page)
 {
     cJSON *q = cJSON_Duplicate(question, true);
 
     if (after != NULL)
         cJSON_AddStringToObject(q, "after", after);
     if (room > 0)
-        cJSON_AddNumberToObject(q, "limit", room);
+        json_add_number(q, "limit", room);
     return caller_ask(a, q, page);
 }
 
@@ -30,12 +33,12 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
 {
     enum exit_status status = fetch_page(a, question, NULL, a->limit, answer);
     cJSON *items, *page, *next;
-    double n;
+    uint64_t n;
 
     if (status != EXIT_DONE)
         return status;
     items = cJSON_GetObjectItemCaseSensitive(*answer, name);
-    n = cJSON_GetArraySize(items);
+    n = (uint64_t)cJSON_GetArraySize(items);
     next = cJSON_DetachItemFromObjectCaseSensitive(*answer, "next");
     while (next != NULL && (a->limit == 0 || n < a->limit)) {
         status = fetch_page(a, question, next->valuestring, a->limit == 0 ? 0 : a->limit - n, &page);
@@ -44,7 +47,7 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
             cJSON_Delete(*answer);
             return status;
         }
-        n += cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(page, name));
+        n += (uint64_t)cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(page, name));
         move_items(cJSON_GetObjectItemCaseSensitive(page, name), items);
         next = cJSON_DetachItemFromObjectCaseSensitive(page, "next");
         cJSON_Delete(page);
@@ -77,7 +80,7 @@ enum exit_status list_print(const struct arguments *a, cJSON *question, const st
         printf("%s\n", l->none);
     table_print(&table);
     if (truth_of(answer, "truncated"))
-        printf("(the first %d of %.0f)\n", cJSON_GetArraySize(items), number_of(answer, "total"));
+        printf("(the first %d of %" PRIu64 ")\n", cJSON_GetArraySize(items), number_of(answer, "total"));
     cJSON_Delete(answer);
     return EXIT_DONE;
 }

@@ -1,4 +1,4 @@
-/* list: what the verbs that print a table of everything have in common. */
+/* list: fetches and prints a list page by page, for the verbs that print a table. */
 #ifndef ASSENT_TXADMIN_LIST_H
 #define ASSENT_TXADMIN_LIST_H
 
@@ -7,15 +7,16 @@
 
 struct list {
     const char *name;    /* of the array in the answer */
-    const char *columns; /* as table_init() takes them */
+    const char *columns; /* in the format of table_init() */
     void (*add_row)(struct table *table, const cJSON *item);
-    const char *none; /* the sentence where there is nothing */
+    const char *none; /* printed if the list is empty */
 };
 
-/* Asks page by page, up to a->limit. With EXIT_DONE the answer is the first page, with all items in it. */
+/* Fetches all pages, up to a->limit items. After EXIT_DONE the caller frees *answer: the first page, with the
+ * items of all pages in it. */
 enum exit_status list_fetch(const struct arguments *a, const cJSON *question, const char *name, cJSON **answer);
-/* Asks (takes the question), page by page up to a->limit, and prints the table, or the JSON where that is
- * wanted. */
+/* Fetches the list as list_fetch() does, and prints it as a table, or as JSON with --json. Frees the question.
+ */
 enum exit_status list_print(const struct arguments *a, cJSON *question, const struct list *l);
 
 #endif

@@ -1,15 +1,18 @@
 /* table: see table.h. */
 #include "coordinator/txadmin/tools/table.h"
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <unistd.h>
 
+#include "libtx/shared/util/utf8.h"
+
 enum { GAP = 2 };
 
-/* Characters of UTF-8, taken as one column each. */
+/* Returns the number of UTF-8 characters. Each counts as one column. */
 static size_t width_of(const char *s)
 {
     size_t n = 0;
@@ -19,7 +22,7 @@ static size_t width_of(const char *s)
     return n;
 }
 
-/* Bytes of the first n characters. */
+/* Returns the size in bytes of the first n characters. */
 static size_t bytes_of(const char *s, size_t n)
 {
     size_t i = 0;
@@ -31,7 +34,7 @@ static size_t bytes_of(const char *s, size_t n)
     return i;
 }
 
-/* 0: as wide as need be. */
+/* Returns 0 if the output is not a terminal: then lines may have any length. */
 static size_t terminal_width(void)
 {
     struct winsize w;
@@ -62,19 +65,15 @@ void table_add(struct table *t, const char *cell)
     }
     if (copy == NULL || t->text == NULL)
         abort();
-    /* Names and errors come from far: nothing of them may steer the terminal. */
-    for (char *p = copy; *p != '\0'; p++) {
-        if ((unsigned char)*p < 0x20 || *p == 0x7f)
-            *p = ' ';
-    }
+    utf8_make_line(copy);
     t->text[t->cells++] = copy;
 }
 
-void table_add_number(struct table *t, double v)
+void table_add_number(struct table *t, uint64_t v)
 {
     char text[32];
 
-    snprintf(text, sizeof text, "%.0f", v);
+    snprintf(text, sizeof text, "%" PRIu64, v);
     table_add(t, text);
 }
 
@@ -83,7 +82,8 @@ bool table_empty(const struct table *t)
     return t->cells <= t->columns;
 }
 
-/* Prints one cell in its column; `room` is what the terminal has left, 0 for no end. Returns what it took. */
+/* Prints one cell. `room` is the number of columns left on the terminal, 0 if there is no limit. Returns how
+ * many columns it took. */
 static size_t print_cell(const char *cell, size_t width, bool right, bool last, size_t room)
 {
     size_t n = width_of(cell), pad = width > n ? width - n : 0;

@@ -1,27 +1,29 @@
-/* table: columns for people. Cells are collected, then printed aligned; on a terminal what is too wide for it
- * is cut, never wrapped. Used by txadmin's verbs. */
+/* table: collects cells, then prints them in aligned columns. On a terminal, lines that are too wide are cut,
+ * not wrapped. */
 #ifndef ASSENT_TABLE_H
 #define ASSENT_TABLE_H
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 enum { TABLE_COLUMNS = 12 };
 
 struct table {
     size_t columns, cells, cap;
-    char **text;               /* row by row, the headings first */
-    bool right[TABLE_COLUMNS]; /* aligned so */
+    char **text;               /* row by row, starting with the headings */
+    bool right[TABLE_COLUMNS]; /* whether the column is aligned right */
 };
 
-/* Headings separated by «|»; one that starts with «>» is aligned right. */
+/* Starts a table. The headings are separated by "|"; a column whose heading starts with ">" is aligned right.
+ */
 void table_init(struct table *t, const char *headings);
-/* Copies; control characters become blanks. Rows end by themselves. */
+/* Adds a copy of the cell. Replaces characters that could control the terminal by blanks. A row is complete
+ * when it has as many cells as there are headings. */
 void table_add(struct table *t, const char *cell);
-/* A number without fraction. */
-void table_add_number(struct table *t, double v);
+void table_add_number(struct table *t, uint64_t v);
 bool table_empty(const struct table *t);
-/* Prints it to standard output, where it has rows, and frees it. */
+/* Prints the table to standard output, unless it has no rows, and frees it. */
 void table_print(struct table *t);
 
 #endif

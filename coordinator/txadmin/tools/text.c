@@ -1,26 +1,44 @@
-/* text: what txadmin's verbs say to people, and read from them. See txadmin.h. */
+/* text: how txadmin talks to its user: complaints, formatted values, confirmations. See txadmin.h. */
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
 
 static char last_complaint[1024];
 
 void complain(const char *format, ...)
 {
+    char line[sizeof last_complaint];
     va_list args;
 
     va_start(args, format);
-    vsnprintf(last_complaint, sizeof last_complaint, format, args);
+    utf8_vformat(last_complaint, sizeof last_complaint, format, args);
     va_end(args);
-    fprintf(stderr, "txadmin: %s\n", last_complaint);
+    memcpy(line, last_complaint, sizeof line);
+    utf8_make_line(line);
+    fprintf(stderr, "txadmin: %s\n", line);
 }
 
 const char *complaint(void)
 {
     return last_complaint;
+}
+
+void clean_texts(cJSON *answer)
+{
+    cJSON *child;
+
+    if (cJSON_IsString(answer))
+        utf8_make_line(answer->valuestring);
+    cJSON_ArrayForEach(child, answer)
+    {
+        clean_texts(child);
+    }
 }
 
 const char *text_of(const cJSON *o, const char *name)
@@ -30,11 +48,9 @@ const char *text_of(const cJSON *o, const char *name)
     return text != NULL ? text : "";
 }
 
-double number_of(const cJSON *o, const char *name)
+uint64_t number_of(const cJSON *o, const char *name)
 {
-    const cJSON *item = cJSON_GetObjectItemCaseSensitive(o, name);
-
-    return cJSON_IsNumber(item) ? item->valuedouble : 0;
+    return json_number(cJSON_GetObjectItemCaseSensitive(o, name), 0);
 }
 
 bool truth_of(const cJSON *o, const char *name)
@@ -47,7 +63,7 @@ const char *or_dash(const char *text)
     return *text != '\0' ? text : "-";
 }
 
-/* Room for a result that a caller uses within one printf. */
+/* Returns one of eight buffers in turn, so that one printf can use several results. */
 static char *scratch(size_t *size)
 {
     static char texts[8][64];
@@ -57,34 +73,31 @@ static char *scratch(size_t *size)
     return texts[next++ % 8];
 }
 
-/* Anybody's number may stand where an age should. */
-#define AGE_MOST_MS 1000000000000000ULL
-
-const char *age_text(double ms)
+const char *age_text(uint64_t ms)
 {
-    unsigned long long s = ms < 0 ? 0 : ms < AGE_MOST_MS ? (unsigned long long)(ms / 1000) : AGE_MOST_MS / 1000;
+    uint64_t s = ms / 1000;
     size_t size;
     char *out = scratch(&size);
 
     if (ms < 1000)
-        snprintf(out, size, "%.0fms", ms);
+        snprintf(out, size, "%" PRIu64 "ms", ms);
     else if (s < 60)
-        snprintf(out, size, "%llus", s);
+        snprintf(out, size, "%" PRIu64 "s", s);
     else if (s < 3600)
-        snprintf(out, size, "%llum%02llus", s / 60, s % 60);
+        snprintf(out, size, "%" PRIu64 "m%02" PRIu64 "s", s / 60, s % 60);
     else if (s < 86400)
-        snprintf(out, size, "%lluh%02llum", s / 3600, s / 60 % 60);
+        snprintf(out, size, "%" PRIu64 "h%02" PRIu64 "m", s / 3600, s / 60 % 60);
     else
-        snprintf(out, size, "%llud%lluh", s / 86400, s / 3600 % 24);
+        snprintf(out, size, "%" PRIu64 "d%" PRIu64 "h", s / 86400, s / 3600 % 24);
     return out;
 }
 
-const char *count_text(double n, const char *what)
+const char *count_text(uint64_t n, const char *what)
 {
     size_t size;
     char *out = scratch(&size);
 
-    snprintf(out, size, "%.0f %s%s", n, what, n == 1 ? "" : "s");
+    snprintf(out, size, "%" PRIu64 " %s%s", n, what, n == 1 ? "" : "s");
     return out;
 }
 
@@ -92,24 +105,24 @@ enum exit_status confirm_possible(void)
 {
     if (isatty(STDIN_FILENO))
         return EXIT_DONE;
-    complain("this asks before it acts, and there is no terminal to ask on; say --yes");
+    complain("this verb asks for confirmation, and there is no terminal to ask on; add --yes");
     return EXIT_USAGE;
 }
 
-enum exit_status confirm(const char *question)
+enum exit_status confirm_word(const char *question, const char *word)
 {
     char answer[16] = "";
 
-    printf("\n%s\nType «yes» to go on: ", question);
+    printf("\n%s\nType «%s» to go on: ", question, word);
     fflush(stdout);
-    if (fgets(answer, sizeof answer, stdin) != NULL && strcmp(answer, "yes\n") == 0)
+    if (fgets(answer, sizeof answer, stdin) != NULL && strcspn(answer, "\n") == strlen(word) &&
+        strncmp(answer, word, strlen(word)) == 0 && strchr(answer, '\n') != NULL)
         return EXIT_DONE;
     complain("nothing was done");
     return EXIT_REFUSED;
 }
 
-void print_clean(const char *text)
+enum exit_status confirm(const char *question)
 {
-    for (; *text != '\0'; text++)
-        putchar((unsigned char)*text < 0x20 || *text == 0x7f ? ' ' : *text);
+    return confirm_word(question, "yes");
 }

@@ -1,43 +1,45 @@
-/* txadmin: the operator's command line. What its files share.
+/* txadmin: the operator's command line. This header has what its files share.
  *
- * txadmin.c reads the arguments and runs a verb from its table; a verb (verb_*.c) asks the coordinator
- * (caller.c) and prints the answer (table.c, text.c). Nothing else prints.
+ * txadmin.c reads the arguments and runs a verb from its table. A verb (verb_*.c) asks the coordinator
+ * (caller.c) and prints the answer (table.c, text.c).
  */
 #ifndef ASSENT_TXADMIN_H
 #define ASSENT_TXADMIN_H
 
 #include <cjson/cJSON.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 enum exit_status {
     EXIT_DONE = 0,
     EXIT_REFUSED = 1,  /* the coordinator refused, or the operation failed */
-    EXIT_USAGE = 2,    /* nothing was asked */
-    EXIT_FINDINGS = 3, /* doctor found errors */
+    EXIT_USAGE = 2,    /* wrong arguments; nothing was sent */
+    EXIT_FINDINGS = 3, /* doctor has found errors, or resolve --all has left transactions */
     EXIT_SILENCE = 4,  /* no coordinator answered in time */
-    EXIT_DENIED = 5,   /* the key that it asks with may not, or is not known; or no coordinator is believed */
+    EXIT_DENIED = 5,   /* the operator's key is unknown or lacks the role, or the keys file lists none of the
+                          coordinators */
 };
 
-enum { OPERAND_LIMIT = 6 /* one more than any verb takes, so that too many are noticed */ };
+enum { OPERAND_LIMIT = 6 /* one more than any verb takes, to detect too many */ };
 
 struct arguments {
-    /* all verbs */
+    /* for all verbs */
     char *coordinators;
     unsigned timeout_ms;
-    bool timeout_given; /* or it is the default */
+    bool timeout_given; /* false: timeout_ms is the default */
     bool json;
-    char *identity, *keys; /* NULL: as security.h has them */
+    char *identity, *keys; /* NULL: the defaults in security.h */
     bool insecure;
-    /* some */
+    /* for some verbs */
     bool all, in_doubt, yes, force, wait;
     unsigned older_ms, limit;
     char *resource, *resources, *name, *role;
-    /* what follows the verb */
+    /* the words that follow the verb */
     int n_operands;
     const char *operands[OPERAND_LIMIT];
 };
 
-/* verb_*.c: each asks, prints, and returns the program's exit status */
+/* verb_*.c: each function asks the coordinator, prints the answer, and returns the program's exit status */
 
 enum exit_status verb_status(const struct arguments *a);
 enum exit_status verb_transactions(const struct arguments *a);
@@ -53,63 +55,75 @@ enum exit_status verb_node(const struct arguments *a);
 enum exit_status verb_keygen(const struct arguments *a);
 enum exit_status verb_key(const struct arguments *a);
 
-/* Prints a transaction as `show` does. Used also before an operator's decision. */
+/* Prints a transaction as the verb show does. Also used before an operator decides a transaction. */
 void show_print(const cJSON *transaction);
-/* Prints the group's nodes, and what is to be mended about them. */
+/* Prints the group's nodes, and a warning if something is wrong with the group. */
 void nodes_print(const cJSON *answer);
-/* node list --wait. EXIT_REFUSED: not all came within a->timeout_ms, or two minutes where none was given. */
+/* Runs node list --wait. Returns EXIT_REFUSED if not all nodes are up and caught up within a->timeout_ms, or
+ * within two minutes if no timeout was given. */
 enum exit_status nodes_wait(const struct arguments *a);
+
+/* Call this with the answer to `key add` for a coordinator's key. Waits until all sessions and agents have
+ * received the key, at most for a->timeout_ms, or 15 s if no timeout was given. Adds "untold" to the answer,
+ * the number of those that have not received it, and complains about them. */
+void key_await_told(const struct arguments *a, cJSON *answer);
 
 /* credentials.c */
 
 struct channel_security;
-/* As whom it speaks, and whom it believes; *out NULL: in clear text. EXIT_USAGE: complained about. */
+/* Reads this program's key and the keys of the coordinators that it trusts. Sets *out to NULL for clear text.
+ * Returns EXIT_USAGE after it has complained about an error. */
 enum exit_status credentials_open(const struct arguments *a, const struct channel_security **out);
-/* At the end. */
+/* Call this once, at the end of the program. */
 void credentials_close(void);
 
 /* caller.c */
 
-/* Sends a question and waits for the answer, at most a->timeout_ms. Takes the question. With EXIT_DONE the
- * caller frees *answer; else what went wrong has been printed: with --json as an answer that is a refusal. */
+/* Sends a question and waits for the answer, at most for a->timeout_ms. Frees the question. After EXIT_DONE the
+ * caller frees *answer; unless --json was given, its texts are safe to print on a terminal. After any other
+ * status the error is already printed, with --json as an answer with "ok": false. */
 enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer);
-/* The same for a verb with --json: prints the answer as it came. */
+/* Does the same for a verb with --json: prints the answer unchanged. */
 enum exit_status caller_print(const struct arguments *a, cJSON *question);
-/* Prints an answer as JSON; what the program is to exit with. Takes the answer. */
+/* Prints an answer as JSON and frees it. Returns the exit status that follows from the answer. */
 enum exit_status caller_print_answer(cJSON *answer);
-/* For those who read the answer with a program: the last complaint in the form of a refusal. */
+/* For --json: prints the last complaint as an answer with "ok": false. */
 void caller_print_failure(int code);
-/* A question with its verb. */
+/* Makes a question for this verb. */
 cJSON *caller_question(const char *verb);
-/* For a verb that changes something: asks, and prints the answer with --json, else `done` and what the
- * coordinator notes. */
+/* For a verb that changes something: sends the question, then prints `done` and the coordinator's note. With
+ * --json it prints the answer instead. */
 enum exit_status caller_act(const struct arguments *a, cJSON *question, const char *done);
+/* The second half of caller_act(), for a verb that must read the answer first. Frees the answer. */
+enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, const char *done);
 
 /* text.c */
 
-/* «txadmin: …» on standard error. */
+/* Prints "txadmin: …" as one line on standard error. */
 void complain(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* What complain() said last. */
+/* Returns the last text of complain(). */
 const char *complaint(void);
 
-/* Members of an answer; what is missing or of another type is "" or 0. */
+/* Replaces characters that could control the terminal, or break a table, in all texts of an answer. */
+void clean_texts(cJSON *answer);
+/* Members of an answer. One that is missing or has another type is returned as "", 0 or false. */
 const char *text_of(const cJSON *o, const char *name);
-double number_of(const cJSON *o, const char *name);
+uint64_t number_of(const cJSON *o, const char *name);
 bool truth_of(const cJSON *o, const char *name);
 
-/* "3m12s", "250ms", "2d4h". Valid until the eighth next call. */
-const char *age_text(double ms);
-/* "-" for an empty text. */
+/* "3m12s", "250ms", "2d4h". The result stays valid for the next seven calls of this function and count_text().
+ */
+const char *age_text(uint64_t ms);
+/* Returns "-" for an empty text. */
 const char *or_dash(const char *text);
-/* "1 session", "2 sessions". Valid until the eighth next call. */
-const char *count_text(double n, const char *what);
+/* "1 session", "2 sessions". Valid as long as the result of age_text(). */
+const char *count_text(uint64_t n, const char *what);
 
-/* EXIT_DONE where there is a terminal to ask on; else says to use --yes. */
+/* Returns EXIT_DONE if there is a terminal to ask on. Otherwise tells the user to pass --yes. */
 enum exit_status confirm_possible(void);
-/* Puts the question on the terminal. EXIT_DONE: the operator typed «yes». */
+/* Asks the question on the terminal. EXIT_DONE: the operator has typed "yes". */
 enum exit_status confirm(const char *question);
-
-/* Text that came from far, without what could steer the terminal. */
-void print_clean(const char *text);
+/* The same with another word instead of "yes". */
+enum exit_status confirm_word(const char *question, const char *word);
 
 #endif

@@ -14,7 +14,7 @@
 
 #define LOCK_NAME "lock"
 
-/* What an operator does about it. */
+/* Says what an operator can do about the error. */
 static const char *remedy_of(int error)
 {
     switch (error) {
@@ -39,7 +39,7 @@ int wal_dir_error(const struct wal_dir *d, const char *name, struct tx_error *e)
 {
     int saved = errno;
 
-    /* The directory comes last: a long path must not push the advice out of the message. */
+    /* The directory comes last, so that a long path cannot push the advice out of the message. */
     return err_set(e, TX_EIO, "%s: %s; %s (%s)", name == NULL ? "data_dir" : name, strerror(saved),
                    remedy_of(saved), d->path);
 }
@@ -63,7 +63,7 @@ static int lock_busy(const struct wal_dir *d, struct tx_error *e)
                    d->path);
 }
 
-/* The pid in the file is for people; the lock itself is the kernel's and goes with the process. */
+/* The pid in the file is only for people. The kernel holds the lock, and releases it when the process ends. */
 static int lock_take(struct wal_dir *d, struct tx_error *e)
 {
     char pid[32];
@@ -112,7 +112,7 @@ void wal_dir_name(char out[WAL_DIR_NAME_SIZE], const char *prefix, uint64_t numb
     snprintf(out, WAL_DIR_NAME_SIZE, "%s%08" PRIu64, prefix, number);
 }
 
-/* Only a name that wal_dir_name() writes counts. */
+/* Accepts only names that wal_dir_name() makes. */
 static bool parse_name(const char *name, const char *prefix, uint64_t *number)
 {
     char again[WAL_DIR_NAME_SIZE];
@@ -190,7 +190,7 @@ static int read_all(int fd, uint8_t *data, size_t len)
         if (n < 0 && errno == EINTR)
             continue;
         if (n == 0)
-            errno = EIO; /* shorter than a moment ago: nobody else may write here */
+            errno = EIO; /* the file has become shorter; no other program may write here */
         if (n <= 0)
             return -1;
         done += (size_t)n;

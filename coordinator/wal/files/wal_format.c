@@ -12,7 +12,7 @@
 #define SEGMENT_VERSION 1
 #define FRAME_MAGIC 0x4d415246U /* "FRAM" */
 
-enum { HEADER_SIZE = 56 };
+enum { SEGMENT_HEADER_SIZE = 56 };
 enum { KIND_ENTRIES = 1, KIND_END = 2 };
 
 static void put32(uint8_t *p, uint32_t v)
@@ -52,12 +52,12 @@ void wal_format_put_header(uint8_t out[WAL_FORMAT_START], const struct wal_segme
     put64(out + 32, h->sequence);
     put64(out + 40, h->salt);
     put64(out + 48, h->size);
-    put64(out, XXH3_64bits(out + 8, HEADER_SIZE - 8));
+    put64(out, XXH3_64bits(out + 8, SEGMENT_HEADER_SIZE - 8));
 }
 
 bool wal_format_get_header(const uint8_t *segment, size_t len, struct wal_segment_header *h)
 {
-    if (len < HEADER_SIZE || get64(segment) != XXH3_64bits(segment + 8, HEADER_SIZE - 8))
+    if (len < SEGMENT_HEADER_SIZE || get64(segment) != XXH3_64bits(segment + 8, SEGMENT_HEADER_SIZE - 8))
         return false;
     if (get64(segment + 8) != SEGMENT_MAGIC || get32(segment + 16) != SEGMENT_VERSION)
         return false;
@@ -80,7 +80,7 @@ uint64_t wal_format_entry_size(uint32_t len)
 
 uint64_t wal_format_room(uint64_t size, uint64_t offset)
 {
-    /* The end frame and the blank behind it must still fit. */
+    /* The end frame and the blank behind it must still fit in. */
     const uint64_t taken = 2 * WAL_FORMAT_FRAME + WAL_FORMAT_BLANK;
 
     return offset + taken >= size ? 0 : (size - offset - taken) & ~(uint64_t)7;
@@ -120,7 +120,7 @@ size_t wal_format_put_frame(uint8_t *out, const struct wal_entry *entries, uint3
     return size;
 }
 
-/* The entries fill their frame exactly. */
+/* Returns whether the entries fill their frame exactly. */
 static bool entries_fit(const uint8_t *p, uint64_t left, uint32_t count)
 {
     uint64_t size;
@@ -142,6 +142,16 @@ static bool is_blank(const uint8_t *p)
     static const uint8_t zero[WAL_FORMAT_BLANK];
 
     return memcmp(p, zero, sizeof zero) == 0;
+}
+
+uint64_t wal_format_frame_end(const uint8_t *segment, uint64_t size, uint64_t offset)
+{
+    uint64_t length;
+
+    if (offset > size || size - offset < WAL_FORMAT_FRAME)
+        return size;
+    length = get32(segment + offset + 8) == FRAME_MAGIC ? get32(segment + offset + 12) : 0;
+    return offset + WAL_FORMAT_FRAME + (length <= size - offset - WAL_FORMAT_FRAME ? length : 0);
 }
 
 enum wal_frame_kind wal_format_get_frame(const uint8_t *segment, uint64_t size, uint64_t offset, uint64_t salt,

@@ -9,10 +9,11 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+/* Version 1 has no fields from base_index on, version 2 has no identity.log. */
 #define META_NAME "meta"
 #define META_TMP "meta.tmp"
 #define META_MAGIC 0x4154454d544e5341ULL /* "ASNTMETA" */
-#define META_VERSION 3                   /* version 1 ends before base_index, version 2 before identity.log */
+#define META_VERSION 3
 
 int wal_meta_write(const struct wal_dir *d, const struct wal_meta *m, struct tx_error *e)
 {

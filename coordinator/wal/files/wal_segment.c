@@ -19,7 +19,7 @@ static void name_of(char out[WAL_DIR_NAME_SIZE], uint64_t sequence)
     wal_dir_name(out, WAL_SEGMENT_PREFIX, sequence);
 }
 
-/* Zeroes [offset, size), unsynced; returns errno. */
+/* Fills [offset, size) with zeros and does not sync. Returns 0 or errno. */
 static int fill(int fd, uint64_t offset, uint64_t size)
 {
     uint8_t *zero = calloc(1, FILL_BYTES);
@@ -34,7 +34,7 @@ static int fill(int fd, uint64_t offset, uint64_t size)
     return failed;
 }
 
-/* Opens the file that becomes the segment: `name` is what it is called until it is published. */
+/* Opens the file that will become the segment. `name` is its name until then. */
 static int open_raw(const struct wal_dir *d, const char *name, bool fresh, uint64_t size, struct tx_error *e)
 {
     int fd = openat(d->fd, name, O_RDWR | O_CLOEXEC | (fresh ? O_CREAT | O_TRUNC : 0), 0600);
@@ -109,7 +109,7 @@ int wal_segment_clear(const struct wal_dir *d, const struct wal_segment *s, uint
     return wal_dir_error(d, name, e);
 }
 
-/* Whether the file may become a spare; *bytes is its size. */
+/* Sets *fit to whether the file can become a spare, and *bytes to its size. */
 static int judge_spare(const struct wal_dir *d, const char *name, const struct wal_spares *spares,
                        uint64_t size, uint64_t *bytes, bool *fit, struct tx_error *e)
 {

@@ -1,9 +1,12 @@
-/* pg_query: see pg_query.h. PostgreSQL 15 manual, libpq, «Asynchronous Command Processing». */
+/* pg_query: see pg_query.h. PostgreSQL 15 manual, libpq, "Asynchronous Command Processing". */
 #include "libtx/postgresql/connection/pg_query.h"
 
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
+
+#include "libtx/shared/databases/pg_proof.h"
 
 static void pg_take_error(struct pg_reply *r, const PGresult *res)
 {
@@ -42,8 +45,43 @@ static void pg_take(struct pg_reply *r, PGresult *res)
     PQclear(res);
 }
 
+/* libpq does not return the argument with which it calls a notice receiver. So a receiver that the application
+ * has set could not be restored, and is not replaced. libpq's own receiver has no argument. */
+static PQnoticeReceiver own_receiver;
+
+static void find_own_receiver(void)
+{
+    PGconn *none = PQconnectStart("="); /* an invalid string, so it connects nowhere */
+
+    own_receiver = PQsetNoticeReceiver(none, NULL, NULL);
+    PQfinish(none);
+}
+
+static void query_notice(void *arg, const PGresult *res)
+{
+    struct pg_query *q = arg;
+    const char *function = PQresultErrorField(res, PG_DIAG_SOURCE_FUNCTION);
+
+    if (function != NULL && strcmp(function, PG_SYNCHRONOUS_WAIT) == 0)
+        q->reply.early = true;
+    else
+        q->receiver(NULL, res);
+}
+
+static void query_listen(struct pg_query *q)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+    pthread_once(&once, find_own_receiver);
+    q->reply.unheard = PQsetNoticeReceiver(q->conn, NULL, NULL) != own_receiver;
+    if (!q->reply.unheard)
+        q->receiver = PQsetNoticeReceiver(q->conn, query_notice, q);
+}
+
 static bool pg_query_over(struct pg_query *q)
 {
+    if (q->receiver != NULL)
+        PQsetNoticeReceiver(q->conn, q->receiver, NULL);
     q->reply.lost = PQstatus(q->conn) != CONNECTION_OK;
     if (q->reply.lost && *q->reply.text == '\0')
         pg_first_line(q->reply.text, sizeof q->reply.text, PQerrorMessage(q->conn));
@@ -61,13 +99,31 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql)
     q->conn = conn;
     q->was_nonblocking = PQisnonblocking(conn);
     (void)PQsetnonblocking(conn, 1);
+    query_listen(q);
     if (PQsendQuery(conn, sql) == 0) {
         pg_first_line(q->reply.text, sizeof q->reply.text, PQerrorMessage(conn));
-        return; /* nothing is on the way, so the first step reads «no more results» */
+        return; /* nothing was sent, so the first step reads "no more results" */
     }
     left = PQflush(conn);
     q->unsent = left == 1;
     q->just_sent = left >= 0;
+}
+
+/* A transaction waits for the standby only if it has written to the log. This one writes only to catalogs,
+ * which consumers of logical decoding do not receive. */
+void pg_query_start_confirming(struct pg_query *q, PGconn *conn)
+{
+    pg_query_start(
+        q, conn,
+        "SELECT pg_catalog.set_config('synchronous_commit', 'on', true),"
+        " pg_catalog.set_config('client_min_messages', 'warning', true),"
+        " CASE WHEN pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
+        " THEN pg_catalog.lo_unlink(pg_catalog.lo_create(0)) END");
+}
+
+bool pg_query_has_confirmed(const struct pg_query *q)
+{
+    return q->reply.rows && *q->reply.sqlstate == '\0' && !q->reply.early && !q->reply.lost;
 }
 
 bool pg_query_step(struct pg_query *q)
@@ -82,7 +138,7 @@ bool pg_query_step(struct pg_query *q)
     if (q->unsent)
         q->unsent = PQflush(q->conn) == 1;
     lost = PQconsumeInput(q->conn) == 0 || PQstatus(q->conn) != CONNECTION_OK;
-    /* On a lost connection PQgetResult() gives what came before, then the error, and never blocks. */
+    /* On a lost connection PQgetResult() returns what came before, then the error, and never blocks. */
     while (lost || PQisBusy(q->conn) == 0) {
         res = PQgetResult(q->conn);
         if (res == NULL)

@@ -1,5 +1,6 @@
-/* pg_query: one string of SQL on a PGconn, without blocking. Leaves the connection as it found it: all results
- * read, blocking mode restored. Used by pg and pg_status; the only user of libpq's asynchronous calls.
+/* pg_query: executes one string of SQL on a PGconn without blocking. It leaves the connection as it found it:
+ * all results are read, and blocking mode and notice receiver are restored. Only this file uses libpq's
+ * asynchronous calls.
  */
 #ifndef LIBTX_PG_QUERY_H
 #define LIBTX_PG_QUERY_H
@@ -12,17 +13,24 @@
 struct pg_query {
     PGconn *conn; /* borrowed; NULL: idle */
     bool was_nonblocking, unsent;
-    bool just_sent; /* there cannot be an answer yet */
+    bool just_sent;            /* just sent, so there cannot be an answer yet */
+    PQnoticeReceiver receiver; /* the connection's own receiver; NULL: it was not replaced */
     struct pg_reply reply;
 };
 
-/* Sends. What goes wrong comes out of pg_query_step(). */
+/* Sends the SQL. pg_query_step() reports errors. */
 void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql);
-/* True: over; q->reply is complete and the connection free. */
+/* Sends a small transaction that waits for the synchronous standby, if there is one. When it is over, the
+ * standby also has everything that the server had committed before. */
+void pg_query_start_confirming(struct pg_query *q, PGconn *conn);
+/* Returns whether the answer confirms this. */
+bool pg_query_has_confirmed(const struct pg_query *q);
+/* Returns true when the query is over: then q->reply is complete and the connection is free. */
 bool pg_query_step(struct pg_query *q);
-/* What step() waits for. */
+/* Says what pg_query_step() waits for. */
 void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
-/* Breaks the connection, for nobody knows when, and as what, its answer would come. Then as after step(). */
+/* Breaks the connection, because its answer could come at any later time and be taken for another one's.
+ * Afterwards the state is the same as when pg_query_step() has returned true. */
 void pg_query_abandon(struct pg_query *q);
 
 #endif

@@ -12,7 +12,7 @@ void pg_first_line(char *out, size_t size, const char *text)
     out[strcspn(out, "\n")] = '\0';
 }
 
-/* The tag that means «done»; NULL where a row does. */
+/* Returns the tag that means "done"; NULL if a row means that. */
 static const char *pg_tag(enum branch_op op)
 {
     switch (op) {
@@ -41,20 +41,23 @@ enum branch_answer pg_judge(enum branch_op op, const struct pg_reply *r)
 {
     const char *tag = pg_tag(op);
     bool finishing = op == OP_COMMIT_PREPARED || op == OP_ROLLBACK_PREPARED;
+    bool lasts = op == OP_PREPARE || op == OP_COMMIT || op == OP_COMMIT_PREPARED;
 
     if (tag != NULL && strcmp(r->tag, tag) == 0)
-        return ANSWER_YES;
+        return r->early && lasts ? ANSWER_LOST : ANSWER_YES;
     if (op == OP_ASK && r->rows && !r->lost)
         return *r->column[0] != '\0' ? ANSWER_YES : ANSWER_READ_ONLY;
     if (r->lost)
         return ANSWER_LOST;
     if (finishing && pg_is(r, "55000"))
         return ANSWER_BUSY;
-    /* 42704, too: the branch had voted yes, and what has become of it the text does not tell. */
+    /* Includes 42704 (not found): the branch had voted yes, and the text does not show what has become of it.
+     */
     return ANSWER_NO;
 }
 
-/* The first row whose SQLSTATE begins so counts; OP_NONE stands for any operation. */
+/* The first row that matches counts. `sqlstate` matches every code that begins with it; OP_NONE matches any
+ * operation. */
 static const struct {
     enum branch_op op;
     const char *sqlstate, *remedy;
@@ -88,11 +91,25 @@ const char *pg_remedy(enum branch_op op, const char *sqlstate)
     return NULL;
 }
 
+/* The server's text contains this name in every language. */
+static const char *pg_remedy_of(enum branch_op op, const struct pg_reply *r)
+{
+    if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)
+        return "enlist a connection to the foreign table's own server instead";
+    return pg_remedy(op, r->sqlstate);
+}
+
 void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_reply *r)
 {
-    const char *remedy = pg_remedy(op, r->sqlstate), *what = branch_op_name(op);
+    const char *remedy = pg_remedy_of(op, r), *what = branch_op_name(op);
 
-    if (*r->sqlstate != '\0')
+    if (r->early)
+        err_set(e, TX_EROLLBACK,
+                "%s: %s: its synchronous standby has not confirmed it: the server stopped waiting "
+                "(statement_timeout, "
+                "a cancel or a shutdown)",
+                resource, what);
+    else if (*r->sqlstate != '\0')
         err_set(e, TX_EROLLBACK, "%s: %s: %s %s%s%s", resource, what, r->sqlstate, r->text,
                 remedy != NULL ? "; " : "", remedy != NULL ? remedy : "");
     else if (r->lost)

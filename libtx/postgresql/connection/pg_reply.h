@@ -1,5 +1,5 @@
-/* pg_reply: what PostgreSQL answered to one operation, and what it means. Pure, so that the tables can be
- * tested without a server. Used by pg and pg_query.
+/* pg_reply: what PostgreSQL answered to one operation, and what the answer means. Pure, so that the tables can
+ * be tested without a server.
  */
 #ifndef LIBTX_PG_REPLY_H
 #define LIBTX_PG_REPLY_H
@@ -9,28 +9,34 @@
 
 #include "libtx/branch/txn_branch.h"
 
-enum { PG_COLUMNS = 6, PG_COLUMN_SIZE = 64 };
+enum { PG_COLUMNS = 12, PG_COLUMN_SIZE = 64 };
 
 struct pg_reply {
-    bool lost; /* the connection is gone */
-    bool rows; /* a row came; its first columns, "" for null: */
+    bool lost;    /* the connection is lost */
+    bool unheard; /* the application receives the notices itself, so `early` is unknown */
+    bool early;   /* the server stopped waiting for its synchronous standby: the operation is done, but the
+                     standby may lack it */
+    bool rows;    /* a row came; these are its first columns, "" for null: */
     char column[PG_COLUMNS][PG_COLUMN_SIZE];
-    char tag[32];     /* of the last command that succeeded: "PREPARE TRANSACTION" */
+    char tag[32];     /* of the last successful command, for example "PREPARE TRANSACTION" */
     char sqlstate[6]; /* of the first error; "" for none */
-    char text[160];   /* its message */
+    char text[160];   /* the error's message */
 };
 
-/* The first line of a message of libpq's or the server's, cut to size. NULL is allowed, and empty. */
+/* Copies the first line of a message of libpq or the server, cut to size. `text` may be NULL, which gives "".
+ */
 void pg_first_line(char *out, size_t size, const char *text);
 
-/* What the reply says to an operation. A vote is yes on the exact tag alone: PREPARE TRANSACTION in a failed
- * transaction answers «success» with the tag ROLLBACK (PostgreSQL 15 manual, PREPARE TRANSACTION, Notes). */
+/* Returns what the reply means for an operation. If the synchronous standby may lack the result, the answer is
+ * LOST. A vote is "yes" only with the exact tag: in a failed transaction, PREPARE TRANSACTION succeeds with the
+ * tag ROLLBACK (PostgreSQL 15 manual, PREPARE TRANSACTION, Notes). */
 enum branch_answer pg_judge(enum branch_op op, const struct pg_reply *r);
 
-/* «bank_a: prepare: 40001 could not serialize access …; retry the transaction», with code TX_EROLLBACK. */
+/* Writes an error text like "bank_a: prepare: 40001 could not serialize access …; retry the transaction", with
+ * code TX_EROLLBACK. */
 void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_reply *r);
 
-/* What to do about an error at this operation; NULL where the server's own text must do. */
+/* Returns what to do about an error of this operation; NULL if only the server's own text explains it. */
 const char *pg_remedy(enum branch_op op, const char *sqlstate);
 
 #endif

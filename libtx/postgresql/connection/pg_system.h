@@ -1,51 +1,42 @@
-/* pg_system: the system identifiers of the servers that a client's connections lead to, and the backends that
- * work for them there, for a while.
+/* pg_system: which server a connection leads to, and which backend serves it there.
  *
- * The server reads its control file for it, which is a few per cent of a transaction; and a connection leads to
- * one server, but for one through a pooler, which may go on to another behind our back. So it is asked for
- * again every minute. An identifier that is too old can make a branch pass for one of another server, which is
- * reported as a hazard, and not as its success.
+ * The server reads its control file to answer this, which costs a few per cent of a transaction. A connection
+ * normally leads to the same server all the time, but a pooler in between may silently switch to another one.
+ * So libtx asks again every minute. An identifier that is too old can make a branch look as if it were on
+ * another server. That is reported as a hazard, never as success.
  *
- * A backend is believed where the connection was told the same pid at its beginning: a pooler between tells one
- * of its own, and behind it the next transaction may be another backend's.
- *
- * Used by pg, which keeps them with the client (client_memory()). Not locked: the client's mutex is held by the
- * caller.
+ * The backend counts only if its pid is the one that the connection got when it began. A pooler reports a pid
+ * of its own, and may use another backend for the next transaction.
  */
 #ifndef LIBTX_PG_SYSTEM_H
 #define LIBTX_PG_SYSTEM_H
 
 #include <stdbool.h>
 
+#include "libtx/shared/databases/identity.h"
 #include "libtx/shared/databases/pg_backend.h"
 #include "libtx/shared/databases/pg_proof.h"
 
-enum {
-    PG_SYSTEMS = 256,     /* connections */
-    PG_SYSTEMS_NEAR = 16, /* slots in which one may be; where these are taken, the newer ones stay */
-    PG_SYSTEM_MS = 60000,
-};
+enum { PG_SYSTEM_MS = 60000 };
 
 struct pg_system {
-    const void *conn; /* not followed: may be gone */
-    int pid, fd;      /* tell it from a later one at the same place: a server that was restarted, or another, */
-    uint64_t inode;   /* may give out the same pid; but a socket's number comes again after all others */
-    uint64_t until_ms;
-    char system[PG_SYSTEM_SIZE];   /* "": not known */
-    char backend[PG_BACKEND_SIZE]; /* pg_backend.h; "": not known, or not to be believed */
-    uint32_t timeline; /* of the server's log, which no backend that can prepare sees change; 0: as backend */
+    uint64_t until_ms;               /* when it must be asked for again */
+    char system[PG_SYSTEM_SIZE];     /* "": unknown */
+    char identity[PG_IDENTITY_SIZE]; /* of the database, identity.h; "": unknown */
+    char backend[PG_BACKEND_SIZE];   /* pg_backend.h; "": unknown, or a pooler's */
+    bool standby;                    /* the server has synchronous standbys; only valid if `system` is known */
+    uint32_t timeline; /* of the server's log; it cannot change while a backend lives that can prepare; 0: like
+                          `backend` */
 };
 
-struct pg_systems {
-    struct pg_system slots[PG_SYSTEMS];
+/* Drops the data if it is too old. */
+void pg_system_age(struct pg_system *s, uint64_t now_ms);
+/* The server's answer, for pg_system_learn(). `pid` there is the connection's own. */
+struct pg_system_answer {
+    const char *system, *backend, *database_number, *database_name;
+    uint32_t timeline;
+    bool standby;
 };
-
-/* Fills in key->system, key->backend and key->timeline; empty where they have to be asked for. */
-void pg_system_find(struct pg_systems *s, struct pg_system *key, uint64_t now_ms);
-/* What the server answered, if it is to be believed; key->pid is what the connection was told. */
-void pg_system_backend(struct pg_system *key, const char *text, uint32_t timeline);
-/* The connection is lost: whatever comes at its place is another's. */
-void pg_system_forget(struct pg_systems *s, const struct pg_system *of);
-void pg_system_note(struct pg_systems *s, const struct pg_system *of, uint64_t now_ms);
+void pg_system_learn(struct pg_system *s, const struct pg_system_answer *a, int pid, uint64_t now_ms);
 
 #endif

@@ -1,22 +1,24 @@
-/* conf: see conf.h. Every program's main() calls it once; conf_value.c reads the single value. */
+/* conf: see conf.h. conf_value.c converts the single values. */
 #include "libtx/shared/conf/conf.h"
 
 #include <assert.h>
-#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "libtx/shared/conf/conf_line.h"
 #include "libtx/shared/conf/conf_value.h"
 #include "libtx/shared/conf/secret.h"
 #include "libtx/shared/conf/textfile.h"
+#include "libtx/shared/util/utf8.h"
 
-/* A key as somebody wrote it, found in the table. */
+/* A setting as somebody wrote it, with its key in the table. */
 struct conf_entry {
     const struct conf_key *key;
-    char *rest;        /* CONF_EACH: what follows the dot; else NULL; owned */
-    const char *value; /* borrowed; of a file's entry only while its line is read */
+    char *rest;        /* CONF_EACH: the part after the dot; else NULL; owned */
+    const char *value; /* borrowed; for a file's entry it is valid only while its line is read */
     unsigned line;     /* in the file; 0 for a flag */
 };
 
@@ -28,16 +30,16 @@ struct conf_entries {
 struct conf_run {
     const struct conf_key *keys;
     const char *program, *summary, *default_file;
-    const char *file; /* of --config; else NULL */
+    const char *file; /* from --config; else NULL */
     struct conf_entries flags;
-    struct conf_entries lines; /* of the file, to know doubles */
+    struct conf_entries lines; /* of the file, to find duplicates */
     int fd;                    /* of the file, while it is read */
     struct tx_error *e;
 };
 
 /* names */
 
-/* Flags may write - for _. The two are of one length. */
+/* Flags may use - instead of _. */
 static bool same_letter(char want, char have, bool is_flag)
 {
     return want == have || (is_flag && want == '_' && have == '-');
@@ -63,7 +65,8 @@ static size_t min3(size_t a, size_t b, size_t c)
     return m < c ? m : c;
 }
 
-/* How many letters to insert, drop or change (Levenshtein); large where a name is too long to be worth it. */
+/* Returns how many letters to insert, delete or change (Levenshtein); a large number if a name is too long for
+ * this. */
 static size_t edit_distance(const char *a, size_t n_a, const char *b, size_t n_b)
 {
     size_t row[64];
@@ -87,8 +90,8 @@ static size_t edit_distance(const char *a, size_t n_a, const char *b, size_t n_b
     return row[n_b];
 }
 
-/* The key that was probably meant, or NULL. Of resource.bank_a only resource. is compared with a CONF_EACH key.
- */
+/* Returns the key that was probably meant, or NULL. For a CONF_EACH key such as "resource.", compares only the
+ * part up to the dot. */
 static const struct conf_key *closest_key(const struct conf_run *c, const char *name, size_t n)
 {
     const struct conf_key *best = NULL;
@@ -120,7 +123,7 @@ static int unknown_key(const struct conf_run *c, const char *name, size_t n, boo
                    dashes, meant->name, meant->type == CONF_EACH ? "NAME" : "");
 }
 
-/* Finds the key of the n bytes at `name`; entry->rest is the caller's to free. */
+/* Finds the key for the n bytes at `name`. The caller must free entry->rest. */
 static int find_key(const struct conf_run *c, const char *name, size_t n, bool is_flag,
                     struct conf_entry *entry)
 {
@@ -144,7 +147,7 @@ static bool same_setting(const struct conf_entry *a, const struct conf_entry *b)
 
 /* lists of entries */
 
-/* Takes entry->rest, whatever it returns. */
+/* Takes over entry->rest in any case. */
 static int entries_take(struct conf_entries *list, const struct conf_entry *entry, struct tx_error *e)
 {
     struct conf_entry *items = reallocarray(list->items, list->n + 1, sizeof *items);
@@ -158,7 +161,7 @@ static int entries_take(struct conf_entries *list, const struct conf_entry *entr
     return 0;
 }
 
-/* The first entry from index `from` that sets the same; NULL when there is none. */
+/* Returns the first entry from index `from` on with the same key; NULL if there is none. */
 static const struct conf_entry *entries_find(const struct conf_entries *list, size_t from,
                                              const struct conf_entry *entry)
 {
@@ -188,7 +191,7 @@ static const char *argument_of(const struct conf_key *k)
     return k->argument != NULL ? k->argument : by_type[k->type];
 }
 
-/* As --help shows the flag; returns its length. */
+/* Writes the flag as in --help, and returns its length. */
 static int format_flag(const struct conf_key *k, char *out, size_t size)
 {
     if (k->type == CONF_EACH)
@@ -215,10 +218,9 @@ static void print_help(const struct conf_run *c)
         width = n > width ? n : width;
     }
     printf("Usage: %s [--FLAG VALUE]...\n\n%s\n\n", c->program, c->summary);
-    printf("Flags, with their defaults. A file takes the same names, one «name = value» a line; a line that\n"
-           "begins with # is a comment; a flag wins over the file. Times are written as 250ms, 30s, 5min, 24h, "
-           "2d,\n"
-           "sizes as 64k, 16M, 1G.\n\n");
+    printf("Flags, with their defaults. A file takes the same names, one «name = value» a line; #\n"
+           "begins a comment, except in a value that stands in quotes; a flag wins over the file. Times are\n"
+           "written as 250ms, 30s, 5min, 24h, 2d, sizes as 64k, 16M, 1G.\n\n");
     for (const struct conf_key *k = c->keys; k->name != NULL; k++) {
         (void)format_flag(k, flag, sizeof flag);
         print_flag(width, flag, k->help, k->initial);
@@ -230,7 +232,8 @@ static void print_help(const struct conf_run *c)
 
 /* flags */
 
-/* The value of argv[*at], after its = or in the next argument; then *at is there. */
+/* Returns the value of argv[*at]: after its =, or in the next argument. In the second case it moves *at there.
+ */
 static int flag_value(const struct conf_run *c, int argc, char **argv, int *at, const char **value)
 {
     char *equals = strchr(argv[*at], '=');
@@ -285,7 +288,7 @@ static int read_flags(struct conf_run *c, int argc, char **argv)
     return rc;
 }
 
-/* Whoever is logged in reads the arguments of all processes. */
+/* Refuses passwords, because every user can see the arguments of all processes. */
 static int apply_flag(const struct conf_run *c, const struct conf_entry *f)
 {
     if (secret_within(f->value))
@@ -302,7 +305,7 @@ static int apply_flags(const struct conf_run *c)
         int rc;
 
         if (entries_find(&c->flags, i + 1, f) != NULL)
-            continue; /* of a flag given twice the last counts */
+            continue; /* if a flag is given twice, the last one counts */
         rc = apply_flag(c, f);
         if (rc != 0)
             return err_wrap(c->e, rc, "--%s%s", f->key->name, f->rest != NULL ? f->rest : "");
@@ -312,21 +315,24 @@ static int apply_flags(const struct conf_run *c)
 
 /* file */
 
-/* Cuts whitespace off both ends, in place. */
-static char *trim(char *s)
+static bool is_utf8(const char *text)
 {
     size_t n;
 
-    while (isspace((unsigned char)*s))
-        s++;
-    n = strlen(s);
-    while (n > 0 && isspace((unsigned char)s[n - 1]))
-        n--;
-    s[n] = '\0';
-    return s;
+    while (*text != '\0' && (n = utf8_length(text)) > 0)
+        text += n;
+    return *text == '\0';
 }
 
-/* Knows the key, is no double, and is set unless a flag sets the same. */
+/* Stores a file's value. A value that is not UTF-8 is valid only if it is the name of an existing file. */
+static int set_from_file(const struct conf_entry *entry, struct tx_error *e)
+{
+    if (entry->key->type == CONF_STRING && !is_utf8(entry->value) && access(entry->value, F_OK) != 0)
+        return err_set(e, TX_EINVAL, "the value isn't in UTF-8; save the file in UTF-8");
+    return conf_value_set(entry->key, entry->rest, entry->value, e);
+}
+
+/* Checks the key, refuses duplicates, and stores the value unless there is a flag for the same key. */
 static int apply_entry(struct conf_run *c, const char *name, const char *value, unsigned line)
 {
     struct conf_entry entry = {.value = value, .line = line};
@@ -343,7 +349,7 @@ static int apply_entry(struct conf_run *c, const char *name, const char *value, 
     if (secret_within(value) && secret_check_file(c->fd, c->e) != TX_OK)
         rc = TX_EINVAL;
     else if (entries_find(&c->flags, 0, &entry) == NULL)
-        rc = conf_value_set(entry.key, entry.rest, value, c->e);
+        rc = set_from_file(&entry, c->e);
     if (rc != 0) {
         free(entry.rest);
         return err_wrap(c->e, rc, "%.60s", name);
@@ -353,16 +359,10 @@ static int apply_entry(struct conf_run *c, const char *name, const char *value, 
 
 static int apply_line(void *arg, char *text, unsigned line, struct tx_error *e)
 {
-    struct conf_run *c = arg;
-    char *start = trim(text), *equals;
+    char *name, *value;
+    int rc = conf_line_split(text, &name, &value, e);
 
-    if (*start == '\0' || *start == '#')
-        return 0;
-    equals = strchr(start, '=');
-    if (equals == NULL || equals == start)
-        return err_set(e, TX_EINVAL, "«%.60s» is not «key = value»", start);
-    *equals = '\0';
-    return apply_entry(c, trim(start), trim(equals + 1), line);
+    return rc != TX_OK || name == NULL ? rc : apply_entry(arg, name, value, line);
 }
 
 static int apply_file(struct conf_run *c)
@@ -381,13 +381,13 @@ static int apply_file(struct conf_run *c)
     c->fd = fileno(f);
     rc = textfile_each_line(f, path, apply_line, c, c->e);
     fclose(f);
-    /* As one that cannot be opened: it is the setting --config that is wrong. */
+    /* Treat this like a file that cannot be opened: the setting --config is wrong. */
     if (rc == TX_EIO)
         c->e->code = rc = TX_EINVAL;
     return rc;
 }
 
-/* the whole */
+/* everything together */
 
 static int apply_defaults(const struct conf_run *c)
 {

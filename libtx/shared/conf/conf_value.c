@@ -13,14 +13,14 @@ struct conf_unit {
     unsigned long factor;
 };
 
-/* Each list ends with NULL, smallest first. */
+/* Each list ends with NULL and begins with the smallest unit. */
 static const struct conf_unit no_units[] = {{"", 1}, {NULL, 0}};
 static const struct conf_unit duration_units[] = {{"ms", 1},      {"s", 1000},     {"min", 60000},
                                                   {"h", 3600000}, {"d", 86400000}, {NULL, 0}};
 static const struct conf_unit size_units[] = {
     {"", 1}, {"k", 1UL << 10}, {"M", 1UL << 20}, {"G", 1UL << 30}, {NULL, 0}};
 
-/* What a type of number is made of. */
+/* The properties of a numeric type. */
 struct conf_number {
     const struct conf_unit *units;
     unsigned long most;
@@ -54,7 +54,8 @@ void conf_value_clear(const struct conf_key *k)
     }
 }
 
-/* Digits and a unit. False: malformed. What is too large for the type comes out as ULONG_MAX. */
+/* Parses digits and a unit. Returns false if the text is malformed. A number that is too large becomes
+ * ULONG_MAX. */
 static bool parse_number(const char *text, const struct conf_unit *units, unsigned long *v)
 {
     unsigned long n = 0;
@@ -76,7 +77,7 @@ static bool parse_number(const char *text, const struct conf_unit *units, unsign
     return true;
 }
 
-/* In the largest unit that leaves no remainder. */
+/* Uses the largest unit that leaves no remainder. */
 static void format_number(unsigned long v, const struct conf_unit *units, char out[32])
 {
     const struct conf_unit *best = units;

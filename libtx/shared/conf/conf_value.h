@@ -1,15 +1,14 @@
-/* conf_value: one setting's value, from its text into the program's variable. Used by conf.c, and by
- * what reads settings within a setting. */
+/* conf_value: converts the text of one setting and stores it in the program's variable. */
 #ifndef ASSENT_CONF_VALUE_H
 #define ASSENT_CONF_VALUE_H
 
 #include "libtx/shared/conf/conf.h"
 
-/* Gives the variable the value that stands for «not set»: NULL, 0 or false. Frees nothing. */
+/* Sets the variable to the value that means "not set": NULL, 0 or false. Frees nothing. */
 void conf_value_clear(const struct conf_key *k);
 
-/* Reads `text` into the variable; a string that was there is freed. `rest` is a CONF_EACH key's, else NULL.
- * TX_EINVAL with a message that says what would be right, and does not name the key; TX_ENOMEM; what `each`
+/* Converts `text` and stores it in the variable; frees the variable's old string. `rest` is for CONF_EACH keys,
+ * else NULL. TX_EINVAL: the message says what is right, but does not name the key; TX_ENOMEM; or what `each`
  * returns. */
 int conf_value_set(const struct conf_key *k, const char *rest, const char *text, struct tx_error *e);
 

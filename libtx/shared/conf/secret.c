@@ -15,7 +15,7 @@ static int hex_digit(char c)
     return at == NULL ? -1 : (int)(at - digits);
 }
 
-/* The letter at *text, which moves behind it; in a URI it may be written as %70. */
+/* Returns the letter at *text, in lower case, and moves *text after it. A URI may encode the letter as %70. */
 static int letter(const char **text)
 {
     const char *p = *text;
@@ -25,7 +25,7 @@ static int letter(const char **text)
     return tolower(coded ? hex_digit(p[1]) * 16 + hex_digit(p[2]) : (unsigned char)p[0]);
 }
 
-/* What stands behind the word; NULL: another one stands there. */
+/* Returns the text after `word`; NULL if `text` does not begin with it. */
 static const char *behind_word(const char *text, const char *word)
 {
     for (; *word != '\0'; word++) {
@@ -35,8 +35,8 @@ static const char *behind_word(const char *text, const char *word)
     return text;
 }
 
-/* A keyword and its «=», with or without blanks between, as libpq and its like read them; also as the end of a
- * longer keyword (sslpassword). */
+/* Returns whether the settings contain the keyword followed by "=", with or without blanks between, as libpq
+ * and similar libraries accept it. The end of a longer keyword counts too (sslpassword). */
 static bool has_keyword(const char *settings, const char *keyword)
 {
     for (const char *p = settings; *p != '\0'; p++) {
@@ -48,7 +48,7 @@ static bool has_keyword(const char *settings, const char *keyword)
     return false;
 }
 
-/* scheme://user:secret@host; the secret may have anything in it but a slash. */
+/* Finds scheme://user:secret@host. The secret may contain anything except a slash. */
 static bool has_login(const char *settings)
 {
     const char *at, *colon;

@@ -1,4 +1,5 @@
-/* textfile: files that people write, line by line. Called by conf, keys and the agent's named statements. */
+/* textfile: reads files that people write, line by line, as any editor may have saved them.
+ */
 #ifndef ASSENT_TEXTFILE_H
 #define ASSENT_TEXTFILE_H
 
@@ -6,12 +7,22 @@
 
 #include "libtx/shared/util/err.h"
 
-/* `line` ends with its newline, has no NUL byte before its end, and may be changed. What it returns is 0, or
- * ends the reading. */
+enum { TEXTFILE_LIMIT = 16 << 20 /* bytes of a file */ };
+
+/* Called for each line. `line` has no line end, and may be changed. Returns 0 to continue; any other value ends
+ * the reading. */
 typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct tx_error *e);
 
-/* Whole lines, however long: the rest of one must not pass for another. What `take` refuses is told with
- * «path:number: » before it. TX_EINVAL: a NUL byte; TX_EIO: cannot be read. */
+/* Calls `take` for each line. Accepts the line ends of Unix and Windows, and skips a byte-order mark at the
+ * beginning. If `take` returns an error, puts "path:number: " in front of its message. TX_EINVAL: not UTF-8
+ * text, or larger than TEXTFILE_LIMIT; TX_EIO: cannot be read; TX_ENOMEM. */
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
+
+/* Checks a file that another library reads and would misread. TX_EINVAL: it is in UTF-16 or begins with a
+ * byte-order mark. Returns TX_OK if it cannot open the file, because that library reports this itself. */
+int textfile_check_plain(const char *path, struct tx_error *e);
+
+/* Removes blanks, tabs and no-break spaces from both ends, in place. */
+char *textfile_trim(char *s);
 
 #endif

@@ -1,17 +1,19 @@
 /* connections: see connections.h.
  *
- * The kernel gives out the lowest descriptor that is free. So a connection whose number is above the bound is
- * one too many, and everything above stays for files. It is closed before nanomsg sees it; ECONNABORTED says to
- * nanomsg (and by accept(2) to anybody) that the connection was gone already, and that the next one may come.
+ * nanomsg closes connections without notice. So when there seem to be too many, this file counts which ones
+ * still exist. It closes an excess connection before nanomsg sees it. ECONNABORTED means to nanomsg (and, by
+ * accept(2), to every program) that the connection was already gone, and that it can accept the next one.
  *
- * It will come: nanomsg's callers dial again. To have room for it then, those are ended that were taken and
- * have said nothing: by shutdown(), which nanomsg sees as any other end of a connection. Whoever is ended
- * unjustly dials again, too.
+ * The caller will come back, because nanomsg's callers connect again. To have room by then, this file ends
+ * accepted connections that are silent. It uses shutdown(), which nanomsg handles like any other end of a
+ * connection. If that hits an honest caller, it also connects again.
  */
 #include "libtx/shared/daemon/connections.h"
 
 #include <errno.h>
 #include <inttypes.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdlib.h>
@@ -27,21 +29,27 @@
 
 enum {
     WATCH_MS = 1000,
-    FILES_MIN = 256, /* nanomsg gives up with less than its own */
-    FILES_OWN = 128, /* descriptors for the daemon's own files, databases and peers */
-    GREETING = 8,    /* bytes that a caller of nanomsg's begins with; then comes his handshake */
-    ROOM_MS = 500,   /* between two looks for silent ones, as each looks at all */
-    /* Silence that costs a place which somebody else wants: of who has said no more than that greeting, and of
-     * whoever it is. Agents, nodes, and callers with a session speak more often. */
+    FILES_MIN = 256,      /* nanomsg does not work with fewer */
+    FILES_OWN = 128,      /* descriptors for the daemon's own files, databases and peers: at least … */
+    FILES_MOST = 1 << 16, /* … and at most */
+    GREETING = 8,         /* bytes with which a nanomsg caller begins; its handshake follows */
+    COUNT_MS = 20,        /* pause between two counts, because each checks all connections */
+    ROOM_MS = 500,        /* pause between two searches for silent connections, for the same reason */
+    /* When connections are needed, one is closed after so long a silence: the first limit is for callers that
+     * have sent only the greeting, the second for all. Agents, nodes and callers with a session send something
+     * more often. */
     STRANGER_MS = 2000,
     SILENT_MS = 60000,
 };
 
-static atomic_int bound;               /* of descriptors; 0: none yet */
-static _Atomic ino_t *taken;           /* by descriptor, so many: the connection taken last under it; 0: none */
+static unsigned most;        /* connections; 0: no limit yet */
+static int bound;            /* connections get only lower descriptors, so that some remain for files */
+static _Atomic ino_t *taken; /* for each descriptor, the inode of its last accepted connection; 0: none */
+static atomic_uint n_taken;  /* how many of these there are; some may be gone */
+static atomic_uint_fast64_t counted_ms;
 static atomic_uint_fast64_t refused;   /* since the start */
-static atomic_uint_fast64_t ended;     /* since that was logged */
-static atomic_uint_fast64_t looked_ms; /* when somebody was looked for who may be ended */
+static atomic_uint_fast64_t ended;     /* since that was last logged */
+static atomic_uint_fast64_t looked_ms; /* last search for silent connections */
 static uv_timer_t watch;
 static bool watching;
 
@@ -62,10 +70,13 @@ int connections_limit(unsigned max, struct tx_error *e)
                        (unsigned long)files.rlim_max, strerror(errno));
     if (files.rlim_max - FILES_OWN < max)
         max = (unsigned)files.rlim_max - FILES_OWN;
-    taken = calloc(max + FILES_OWN / 2, sizeof *taken);
+    bound = (int)max + FILES_MOST;
+    if (files.rlim_max - FILES_OWN / 2 < (rlim_t)bound)
+        bound = (int)files.rlim_max - FILES_OWN / 2;
+    taken = calloc((size_t)bound, sizeof *taken);
     if (taken == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    bound = (int)max + FILES_OWN / 2;
+    most = max;
     return TX_OK;
 }
 
@@ -78,9 +89,9 @@ static void on_watch(uv_timer_t *timer)
     if (now > told)
         log_line(LOG_WARN, "connections",
                  "refused=%" PRIuFAST64 " ended=%" PRIuFAST64
-                 " text=\"as many are open as max_connections, or the limit of open files, "
+                 " text=\"%u are open, which is what max_connections, or the limit of open files, "
                  "allows; silent ones make room\"",
-                 now - told, atomic_exchange(&ended, 0));
+                 now - told, atomic_exchange(&ended, 0), most);
     told = now;
 }
 
@@ -99,8 +110,6 @@ void connections_unwatch(void)
     watching = false;
 }
 
-/* Room */
-
 static ino_t socket_number(int fd)
 {
     struct stat st;
@@ -108,7 +117,38 @@ static ino_t socket_number(int fd)
     return fstat(fd, &st) == 0 ? st.st_ino : 0;
 }
 
-/* None on a socket file, of whose silence nothing is known: they are this machine's own. */
+/* Returns true at most once in pause_ms; `last` is the time of the last true. */
+static bool is_time(atomic_uint_fast64_t *last, uint_fast64_t pause_ms)
+{
+    uint_fast64_t now = uv_hrtime() / 1000000, before = *last;
+
+    return now - before >= pause_ms && atomic_compare_exchange_strong(last, &before, now);
+}
+
+/* Counting */
+
+static void forget_gone(void)
+{
+    for (int fd = 0; fd < bound; fd++) {
+        ino_t number = taken[fd];
+
+        if (number != 0 && number != socket_number(fd) &&
+            atomic_compare_exchange_strong(&taken[fd], &number, 0))
+            n_taken--;
+    }
+}
+
+static bool has_room(void)
+{
+    if (n_taken >= most && is_time(&counted_ms, COUNT_MS))
+        forget_gone();
+    return n_taken < most;
+}
+
+/* Making room */
+
+/* Returns whether the connection may be closed because it is silent. For a Unix socket nothing is known about
+ * that, and its caller is on this machine, so it stays. */
 static bool may_be_ended(int fd)
 {
     struct silence s;
@@ -119,9 +159,7 @@ static bool may_be_ended(int fd)
 
 static void make_room(void)
 {
-    uint_fast64_t now = uv_hrtime() / 1000000, before = looked_ms;
-
-    if (now - before < ROOM_MS || !atomic_compare_exchange_strong(&looked_ms, &before, now))
+    if (!is_time(&looked_ms, ROOM_MS))
         return;
     for (int fd = 0; fd < bound; fd++) {
         if (may_be_ended(fd) && shutdown(fd, SHUT_RDWR) == 0)
@@ -129,15 +167,30 @@ static void make_room(void)
     }
 }
 
+/* Sets TCP_NODELAY. nanomsg does this for connections that it makes, but not for those that it accepts. Without
+ * it, the second of two answers on a connection waits until the caller has acknowledged the first, which takes
+ * up to 40 ms. */
+static void send_at_once(int fd)
+{
+    const int on = 1;
+
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on,
+                     sizeof on); /* fails on a Unix socket, which does not need it */
+}
+
 __attribute__((visibility("default"))) int accept4(int listener, struct sockaddr *address, socklen_t *size,
                                                    int flags)
 {
     int fd = (int)syscall(SYS_accept4, listener, address, size, flags);
 
-    if (fd < 0 || bound == 0)
+    if (fd < 0 || most == 0)
         return fd;
-    if (fd < bound) {
+    if (fd < bound && atomic_exchange(&taken[fd], 0) != 0)
+        n_taken--; /* that connection is gone, because its descriptor was reused */
+    if (fd < bound && has_room()) {
         taken[fd] = socket_number(fd);
+        n_taken++;
+        send_at_once(fd);
         return fd;
     }
     close(fd);

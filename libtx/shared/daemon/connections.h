@@ -1,7 +1,8 @@
-/* connections: how many of others' a daemon takes, so that descriptors are left for its own files.
+/* connections: limits the number of connections that a daemon accepts, so that it keeps enough descriptors for
+ * its own files.
  *
- * nanomsg takes every connection that comes, and has no limit. Linked into txcoordd and txagentd alone, for it
- * puts itself in the place of accept4().
+ * nanomsg accepts every connection and has no limit. So this file replaces accept4() in the whole process. Only
+ * txcoordd and txagentd link it.
  */
 #ifndef ASSENT_CONNECTIONS_H
 #define ASSENT_CONNECTIONS_H
@@ -10,14 +11,14 @@
 
 #include "libtx/shared/util/err.h"
 
-/* Raises the limit of open files as far as may be, and takes so many connections, or as many fewer as that
- * limit leaves room for. Where all are taken, silent ones are ended for those to come. Once, before the first
- * listener. TX_EIO: the system allows too few files. */
+/* Raises the limit of open files as far as possible, and then accepts up to `max` connections, or fewer if that
+ * limit leaves no room for them. When all are in use, it closes silent ones to make room. Call it once, before
+ * the first listener. TX_EIO: the system allows too few files. */
 int connections_limit(unsigned max, struct tx_error *e);
 
-/* Logs, once a second at most, that some were closed at once for being too many; keeps no loop running. */
+/* Logs refused connections, at most once a second. It does not keep the loop running. */
 void connections_watch(uv_loop_t *loop);
-/* Allowed where nothing is watched. */
+/* May be called without connections_watch(). */
 void connections_unwatch(void);
 
 #endif

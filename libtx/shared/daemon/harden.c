@@ -20,7 +20,7 @@ struct capabilities {
     uint64_t effective, permitted, inheritable;
 };
 
-/* glibc has no function for the two system calls. */
+/* glibc has no functions for these two system calls. */
 static int capabilities_get(struct capabilities *c)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -34,7 +34,7 @@ static int capabilities_get(struct capabilities *c)
     return 0;
 }
 
-/* Effective and permitted; nothing can be inherited. */
+/* Sets the effective and permitted capabilities, and clears the inheritable ones. */
 static int capabilities_keep(uint64_t kept)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -48,8 +48,8 @@ static int capabilities_keep(uint64_t kept)
     return (int)syscall(SYS_capset, &header, half);
 }
 
-/* Without CAP_SETPCAP the bounding set stays as it is, and is of no use to anybody: nothing is gained by exec.
- */
+/* Without CAP_SETPCAP the process cannot change the bounding set. That does no harm, because exec cannot gain
+ * rights. */
 static int bounding_drop(uint64_t kept)
 {
     for (unsigned long cap = 0; prctl(PR_CAPBSET_READ, cap, 0, 0, 0) >= 0; cap++) {
@@ -59,7 +59,7 @@ static int bounding_drop(uint64_t kept)
     return 0;
 }
 
-/* A process that has none makes no call for it: a system call filter may forbid these. */
+/* If there is nothing to drop, this makes no system call for it, because a filter may forbid that call. */
 static int capabilities_drop(bool low_ports)
 {
     struct capabilities c;
@@ -72,7 +72,7 @@ static int capabilities_drop(bool low_ports)
         return -1;
     if (c.effective == kept && c.permitted == kept && c.inheritable == 0)
         return 0;
-    return capabilities_keep(kept); /* and with them goes what was ambient */
+    return capabilities_keep(kept); /* this also clears the ambient ones */
 }
 
 int harden(bool low_ports, struct tx_error *e)
@@ -96,7 +96,7 @@ void harden_warn(const char *program)
     if (geteuid() != 0)
         return;
     log_line(LOG_WARN, "privileged",
-             "user=root text=\"it has no need of root: give it a user of its own, as its systemd unit does "
+             "user=root text=\"it does not need root: give it a user of its own, as its systemd unit does "
              "(systemctl enable --now %s)\"",
              program);
 }

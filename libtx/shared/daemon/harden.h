@@ -1,7 +1,7 @@
-/* harden: a daemon gives up what it has no need of, so that whoever takes it over gets no more than it has to
- * have.
+/* harden: a daemon gives up all rights that it does not need, so that an attacker who takes it over gets as
+ * little as possible.
  *
- * Called by the mains of txcoordd and txagentd, and by nothing that is a library: all of it is the process's.
+ * Only the main() functions of the daemons may call this, because it affects the whole process.
  */
 #ifndef ASSENT_HARDEN_H
 #define ASSENT_HARDEN_H
@@ -10,16 +10,19 @@
 
 #include "libtx/shared/util/err.h"
 
-/* Once the settings are read, and before the first thread, since capabilities are a thread's own
- * (capabilities(7)): no core dumps and no reading of its memory by others, for there are keys in it; nothing
- * gained by exec; new files for its user alone; no capability but the right to bind ports below 1024, where
- * `low_ports` and it has that. TX_EIO: the system refuses, and nothing is to be relied on. */
+/* Call it after reading the settings and before starting the first thread, because each thread has its own
+ * capabilities (capabilities(7)). It disables core dumps and prevents other processes from reading the daemon's
+ * memory, which contains keys. It prevents exec from gaining rights, and makes new files accessible only to the
+ * daemon's user. It drops all capabilities except the right to bind ports below 1024, which stays if
+ * `low_ports` is set and the process has it. TX_EIO: the system refused a step, so do not rely on any of this.
+ */
 int harden(bool low_ports, struct tx_error *e);
 
-/* A warning where it runs as root, once it runs. `program`: also the name of its systemd unit. */
+/* Logs a warning if the daemon runs as root. `program` is also the name of its systemd unit. */
 void harden_warn(const char *program);
 
-/* Whether one of the addresses, with commas between, has a port below 1024. NULL has none. */
+/* Returns whether one of the addresses, separated by commas, has a port below 1024. `addresses` may be NULL:
+ * none. */
 bool harden_has_low_port(const char *addresses);
 
 #endif

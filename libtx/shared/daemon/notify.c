@@ -12,7 +12,8 @@
 
 enum { MESSAGE_SIZE = 512 };
 
-/* A path, or with @ in front a name of the abstract namespace (unix(7)). 0: not to be used. */
+/* Finds the socket: a path, or a name in the abstract namespace (unix(7)) if it begins with @. Returns 0 if
+ * there is none that is valid. */
 static socklen_t find_socket(struct sockaddr_un *to)
 {
     const char *path = getenv("NOTIFY_SOCKET");
@@ -41,7 +42,7 @@ void notify(const char *format, ...)
     fd = length == 0 || n < 0 ? -1 : socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return;
-    /* It waits for a manager that is slow to read: a READY that is lost would never be sent again. */
+    /* This blocks if the manager is slow to read. If a READY were lost, nobody would send it again. */
     (void)sendto(fd, message, n < MESSAGE_SIZE ? (size_t)n : MESSAGE_SIZE - 1, MSG_NOSIGNAL,
                  (struct sockaddr *)&to, length);
     close(fd);

@@ -1,10 +1,11 @@
-/* notify: tells a service manager how far the daemon is, by the protocol of sd_notify(3): a datagram of lines
- * «NAME=value» to the socket that NOTIFY_SOCKET names. Called by the mains of txcoordd and txagentd.
+/* notify: reports the daemon's state to a service manager, with the protocol of sd_notify(3): a datagram with
+ * lines "NAME=value" to the socket that NOTIFY_SOCKET names.
  */
 #ifndef ASSENT_NOTIFY_H
 #define ASSENT_NOTIFY_H
 
-/* notify("READY=1\nSTATUS=leads"). Does nothing where nobody is to be told, or nobody listens. */
+/* Example: notify("READY=1\nSTATUS=leads"). Does nothing if NOTIFY_SOCKET is not set, or if nobody listens
+ * there. */
 void notify(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 #endif

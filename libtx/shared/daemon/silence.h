@@ -1,5 +1,5 @@
-/* silence: how long a connection has heard nothing from its other end. Apart from connections.c, for the
- * kernel's own header, which alone has all of tcp_info, and libuv's do not go together.
+/* silence: how long a connection has received nothing. This is separate from connections.c because it needs the
+ * kernel's own header, the only one with the complete tcp_info, and that header conflicts with libuv's.
  */
 #ifndef ASSENT_SILENCE_H
 #define ASSENT_SILENCE_H
@@ -8,11 +8,11 @@
 #include <stdint.h>
 
 struct silence {
-    uint32_t ms;    /* since something came, or since the beginning */
-    uint64_t bytes; /* that have come at all */
+    uint32_t ms;    /* since something was last received, or since the connection began */
+    uint64_t bytes; /* received in total */
 };
 
-/* False: it is no TCP connection. */
+/* Returns false if `fd` is not a TCP connection. */
 bool silence_of(int fd, struct silence *out);
 
 #endif

@@ -18,7 +18,8 @@ bool pg_backend_parse(const char *text, struct pg_backend *b)
         sscanf(text, "pid=%10" SCNd32 " start=%19" SCNd64, &b->pid, &b->start) != 2 || b->pid <= 0 ||
         b->start <= 0)
         return false;
-    /* A number too large, or written otherwise: what was read is written again and compared. */
+    /* Formats the result again and compares it. This rejects numbers that are too large or written differently.
+     */
     pg_backend_format(b, again);
     return strcmp(again, text) == 0;
 }

@@ -1,12 +1,10 @@
-/* pg_backend: the text that names the backend which works in a branch of a staged transaction
- * (docs/architecture.md, «Parallel commit»), so that whoever has to settle the branch can first end that
- * backend: as long as it lives it may still prepare.
+/* pg_backend: a text that identifies the backend that works in a branch of a staged transaction
+ * (docs/architecture.md, "Parallel commit"). Before an agent can settle such a branch, it must end this
+ * backend, because the backend may still prepare the branch.
  *
- * A pid alone is given out again; with the time at which its backend began, to the microsecond, it is not. The
- * text is made by the server and compared by the server, with one expression for both: a time in seconds since
- * 1970 as a whole number is the same whatever time zone or style of dates a session has set.
- *
- * Used by libtx's driver pg and by the agent's rm_pg*; calls nothing. Pure.
+ * A pid alone is not enough, because the system reuses pids. So the text also contains the backend's start time
+ * in microseconds. The server itself creates and compares the text, with the same expression. The time is a
+ * whole number since 1970, so it does not depend on a session's time zone or date style. Pure.
  */
 #ifndef ASSENT_PG_BACKEND_H
 #define ASSENT_PG_BACKEND_H
@@ -14,12 +12,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* SQL: when the backend of this row of pg_stat_get_activity() began, in microseconds since 1970. */
-#define PG_BACKEND_START "(extract(epoch FROM backend_start) * 1000000)::int8"
-/* SQL, one column: the text of the session that asks. NULL where it may not be told its own time, as after SET
- * ROLE: then it is not named, and the transaction not staged. */
-#define PG_BACKEND_COLUMN                                     \
-    "(SELECT 'pid=' || pid || ' start=' || " PG_BACKEND_START \
+/* SQL: start time of the backend in this row of pg_stat_get_activity(), in microseconds since 1970. */
+#define PG_BACKEND_START "(extract(epoch FROM backend_start) OPERATOR(pg_catalog.*) 1000000)::bigint"
+/* SQL, one column: the text for the present session. It is NULL if the role may not see its own start time, for
+ * example after SET ROLE; then the transaction cannot be staged. Numbers are converted to text first. Up to
+ * PostgreSQL 13, the operator that joins a number and a text is written in SQL, and finds other operators by
+ * the search path. */
+#define PG_BACKEND_COLUMN                                                                            \
+    "(SELECT 'pid=' OPERATOR(pg_catalog.||) pid::pg_catalog.text OPERATOR(pg_catalog.||) ' start=' " \
+    "OPERATOR(pg_catalog.||) " PG_BACKEND_START "::pg_catalog.text"                                  \
     " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
 
 /* "pid=<10 digits> start=<19 digits>" */
@@ -31,7 +32,7 @@ struct pg_backend {
 };
 
 void pg_backend_format(const struct pg_backend *b, char out[PG_BACKEND_SIZE]);
-/* False: NULL, or not such a text. */
+/* Returns false if `text` is NULL or has another format. */
 bool pg_backend_parse(const char *text, struct pg_backend *b);
 
 #endif

@@ -1,10 +1,34 @@
-/* pg_proof: see pg_proof.h. PostgreSQL 15 manual, «System Administration Functions», «WAL Internals». */
+/* pg_proof: see pg_proof.h. PostgreSQL 15 manual, "System Administration Functions", "WAL Internals". */
 #include "libtx/shared/databases/pg_proof.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+
+/* The start of the server's statistics, and its timeline. Every crash resets the statistics, and every failover
+ * changes the timeline. The timeline is necessary because a copy of a data directory inherits the statistics.
+ */
+#define SINCE_CRASH                                                         \
+    "extract(epoch FROM pg_catalog.pg_stat_get_bgwriter_stat_reset_time())" \
+    " OPERATOR(pg_catalog.||) '/' OPERATOR(pg_catalog.||)"                  \
+    " pg_catalog.substr(" PG_PROOF_TIMELINE ", 1, 8)"
+/* Up to PostgreSQL 14, a separate process keeps the statistics, and a query must wait until this process has
+ * written them to a file. So this uses the postmaster's start time, and the position up to which the last
+ * recovery has replayed the log. That position is higher after each recovery. (As a numeric, a float keeps 15
+ * digits whatever the session's settings are.) With this expression, an orderly restart also changes the
+ * incarnation. */
+#define SINCE_START                                                                                  \
+    "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.numeric::pg_catalog.text" \
+    " OPERATOR(pg_catalog.||) '/' OPERATOR(pg_catalog.||)"                                           \
+    " coalesce(pg_catalog.pg_last_wal_replay_lsn()::pg_catalog.text, '')"
+
+enum { PG_KEEPS_STATISTICS = 150000 };
+
+const char *pg_incarnation(int version)
+{
+    return version >= PG_KEEPS_STATISTICS ? SINCE_CRASH : SINCE_START;
+}
 
 void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1])
 {
@@ -22,7 +46,7 @@ void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1])
                  (uint32_t)p->lsn);
 }
 
-/* A number behind "key="; false: something else stands there. *text moves behind it. */
+/* Parses a number after "key=", and moves *text to its end. Returns false if there is something else. */
 static bool proof_field(const char **text, const char *key, const char *digits, char *out, size_t max)
 {
     size_t k = strlen(key), n;
@@ -55,9 +79,18 @@ bool pg_proof_parse(const char *text, struct pg_proof *p)
     p->timeline = (uint32_t)strtoul(timeline, NULL, 10);
     if (*text != '\0' && proof_field(&text, " lsn=", "0123456789ABCDEF/", lsn, 17))
         p->lsn = pg_lsn_parse(lsn);
-    /* A number too large, or none: what was read is written again and compared. */
+    /* Formats the result again and compares it. This rejects numbers that are too large or missing. */
     pg_proof_format(p, again);
     return strcmp(again, whole) == 0;
+}
+
+/* The xids of transactions that run at the same time differ by less than 2^31. */
+bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b)
+{
+    uint64_t distance = strtoull(a->xid, NULL, 10) - strtoull(b->xid, NULL, 10);
+
+    return a->xid[0] != '\0' && b->xid[0] != '\0' && a->timeline != 0 && a->timeline == b->timeline &&
+           strcmp(a->system, b->system) == 0 && distance > 0 && distance < (uint64_t)1 << 31;
 }
 
 uint64_t pg_lsn_parse(const char *text)

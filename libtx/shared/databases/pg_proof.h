@@ -1,14 +1,22 @@
-/* pg_proof: the text that a PostgreSQL branch's vote carries, so that «not found» at COMMIT PREPARED can be
- * told apart later: which transaction it was, on which server, and how far its log had come.
+/* pg_proof: a text that comes with the vote of a PostgreSQL branch. If COMMIT PREPARED later returns "not
+ * found", the proof helps to find out what became of the branch. It names the transaction, its server, and a
+ * position in the server's log.
  *
- * pg_xact_status(xid) tells what became of a transaction as long as the xid is its own. After a failover to a
- * standby that lacked the end of the log, or on another server under the same name, the xid may have been given
- * out again. So the vote says whose log it stands in: the system identifier of the server, its timeline, and
- * the place in that log behind which the xid is on record. A timeline that comes from this one inherits the log
- * up to its fork: if the place lies before the fork the xid is the branch's there, too; else the branch, which
- * was prepared behind that place, is not there at all.
+ * pg_xact_status(xid) returns the outcome of a transaction, but only as long as the xid still belongs to it.
+ * After a failover to a standby that lacked the end of the log, or on another server under the same name, the
+ * xid may belong to another transaction. So the proof contains the server's system identifier, its timeline,
+ * and a position in its log. The branch was prepared after this position.
  *
- * Used by libtx's driver pg and by the agent's rm_pg*; calls nothing. Pure.
+ * A later timeline inherits the log up to the point where it forked:
+ * - If it forked before the position, the branch does not exist there.
+ * - If it forked after it, the log up to the position exists there, with everything that the branch had
+ *   written. Every record names its xid, so the server does not issue this xid again.
+ *
+ * A branch without any record has written only to unlogged tables. A failover empties these, whatever becomes
+ * of the branch. (One case remains undetected: deferred triggers write to other tables during PREPARE, and the
+ * fork lies between the position and these writes.)
+ *
+ * Pure.
  */
 #ifndef ASSENT_PG_PROOF_H
 #define ASSENT_PG_PROOF_H
@@ -20,41 +28,69 @@
 
 enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
 
-/* Columns of the question that goes with PREPARE TRANSACTION: the xid if it had one (else it has written
- * nothing so far), its xid, and the end of a record of this transaction in the log. The record is written for
- * this: work on unlogged tables alone leaves none. Every role may call all of these functions. */
+/* Columns to select together with PREPARE TRANSACTION: the xid if there was one already, the xid, and the end
+ * of the log. PREPARE writes its record after this position. The query writes nothing else to the log, because
+ * consumers of logical decoding would receive it. Every role may call these functions. */
 #define PG_PROOF_COLUMNS                                                             \
     "pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(), " \
-    "pg_catalog.pg_logical_emit_message(true, '', '')"
-/* The name of the current file of the log, which begins with the timeline, and the system identifier. Not in
- * recovery. */
+    "pg_catalog.pg_current_wal_insert_lsn()"
+
+/* Columns to select with them. They make the session wait for the synchronous standby until its transaction
+ * ends, so PREPARE waits too. They also make the server send its warning if it stops waiting early. */
+#define PG_SYNCHRONOUS                                          \
+    "pg_catalog.set_config('synchronous_commit', 'on', true), " \
+    "pg_catalog.set_config('client_min_messages', 'warning', true)"
+/* PG_DIAG_SOURCE_FUNCTION of that warning. (The warning's text depends on the server's language.) */
+#define PG_SYNCHRONOUS_WAIT "SyncRepWaitForLSN"
+
+/* A boolean column: whether the transaction holds something that must end together with the other branches.
+ * Without an xid it has written nothing here. But it may hold an advisory lock, or a table lock that no query
+ * takes, or it may have written to a foreign table or locked rows there. COMMIT would release all that.
+ *
+ * The list of locks also contains what a serializable transaction has read (SIReadLock), which holds nothing.
+ * The server reads the locks only if there is no xid. That takes 60 µs with max_connections = 100, and 150 µs
+ * with 600. 1259 is pg_class. Every role may run this, on a standby too. */
+#define PG_HOLDS                                                                                     \
+    "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL OR EXISTS (SELECT"                     \
+    " FROM pg_catalog.pg_lock_status() l WHERE CASE"                                                 \
+    " WHEN l.pid OPERATOR(pg_catalog.=) pg_catalog.pg_backend_pid()"                                 \
+    " AND l.locktype OPERATOR(pg_catalog.<>) 'virtualxid'"                                           \
+    " AND l.mode OPERATOR(pg_catalog.<>) ALL ('{AccessShareLock,SIReadLock}')"                       \
+    " THEN l.mode OPERATOR(pg_catalog.<>) ALL ('{RowShareLock,RowExclusiveLock}')"                   \
+    " OR (pg_catalog.pg_identify_object(1259, l.relation, 0)).type OPERATOR(pg_catalog.=) 'foreign " \
+    "table' END))"
+/* The name of the log's current file, which begins with the timeline; and the system identifier. These fail
+ * during recovery. */
 #define PG_PROOF_TIMELINE "pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn())"
 #define PG_PROOF_SYSTEM "(pg_catalog.pg_control_system()).system_identifier"
 
-/* For a COMMIT in one phase, whose xid may not have reached the disk: the server's incarnation as text,
- * PostgreSQL 15 and later: when its statistics began, which every crash sets anew, but which a copy of a data
- * directory inherits, and its timeline, which every failover sets anew. «Committed» is believed in the
- * incarnation that the xid is from, and in no other. «Aborted» is true in any. */
-#define PG_INCARNATION                                                                \
-    "extract(epoch FROM pg_catalog.pg_stat_get_bgwriter_stat_reset_time()) || '/' ||" \
-    " pg_catalog.substr(" PG_PROOF_TIMELINE ", 1, 8)"
+/* Returns an SQL expression for the server's incarnation as text, for a server of this version
+ * (PQserverVersion()). It is needed for a COMMIT in one phase, whose xid may not have reached the disk. The
+ * incarnation changes with every failover and every crash, even if the postmaster restarts everything by
+ * itself. "committed" is only reliable in the incarnation that issued the xid. "aborted" is always reliable.
+ * The expression fails during recovery. */
+const char *pg_incarnation(int version);
 enum { PG_INCARNATION_SIZE = 40 };
 
 struct pg_proof {
     char xid[PG_XID_SIZE];       /* decimal, 64 bits; "": none */
-    char system[PG_SYSTEM_SIZE]; /* decimal; "": not known, and then the next two are not either */
-    uint32_t timeline;           /* 0: not known */
-    uint64_t lsn;                /* the xid is on record up to here, PREPARE is behind; 0: not known */
+    char system[PG_SYSTEM_SIZE]; /* decimal; "": unknown, and then so are the next two */
+    uint32_t timeline;           /* 0: unknown */
+    uint64_t lsn;                /* PREPARE's record comes after this position; 0: unknown */
 };
 
-/* "xid=… sys=… tli=… lsn=…", what is not known left out; "" without an xid. */
+/* Writes "xid=… sys=… tli=… lsn=…" without the unknown fields; "" without an xid. */
 void pg_proof_format(const struct pg_proof *p, char out[PROOF_LIMIT + 1]);
-/* False: NULL, or not such a text. */
+/* Returns false if `text` is NULL or has another format. */
 bool pg_proof_parse(const char *text, struct pg_proof *p);
 
-/* "0/16B3748" as a number; 0 where it is none. NULL is allowed. */
+/* Returns true if the transaction of `a` got its xid after that of `b`, in the same server's log. Returns false
+ * if it was earlier, or if that is unknown. */
+bool pg_proof_is_later(const struct pg_proof *a, const struct pg_proof *b);
+
+/* Converts "0/16B3748" to a number; 0 if it is no log position. `text` may be NULL. */
 uint64_t pg_lsn_parse(const char *text);
-/* The timeline in the name of a file of the log; 0 where it is none. NULL is allowed. */
+/* Returns the timeline in the name of a log file; 0 if it is no such name. `file` may be NULL. */
 uint32_t pg_timeline_parse(const char *file);
 
 #endif

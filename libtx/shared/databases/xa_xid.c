@@ -30,7 +30,7 @@ static void key_bytes(const struct txid *id, unsigned branch, unsigned char key[
     key[XA_GTRID_SIZE + 1] = (unsigned char)branch;
 }
 
-/* Two digits a byte; no NUL behind. Returns where it ends. */
+/* Writes two digits for each byte, without a NUL. Returns the end. */
 static char *put_hex(char *to, const unsigned char *bytes, size_t n)
 {
     static const char digits[] = "0123456789abcdef";

@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
+#include "libtx/shared/line/endpoint.h"
 #include "libtx/shared/util/words.h"
 
 const char *address_told(const struct address *a)
@@ -11,16 +12,18 @@ const char *address_told(const struct address *a)
     return a->listen == NULL || a->advertise == NULL ? a->listen : a->advertise;
 }
 
-/* One end of a connection can listen everywhere, but the other cannot call everywhere. */
+/* A process can listen on all addresses, but others cannot connect to "all addresses". */
 static bool address_is_everywhere(const char *address)
 {
-    static const char *const hosts[] = {"//*:", "//0.0.0.0:", "//[::]:"};
+    struct endpoint p;
 
-    for (size_t i = 0; i < sizeof hosts / sizeof *hosts; i++) {
-        if (strstr(address, hosts[i]) != NULL)
-            return true;
-    }
-    return false;
+    if (strstr(address, "//*:") != NULL)
+        return true;
+    if (!endpoint_parse(&p, address) || p.n == 0)
+        return false;
+    return p.found[0].any.sa_family == AF_INET6
+               ? IN6_IS_ADDR_UNSPECIFIED(&p.found[0].in6.sin6_addr)
+               : p.found[0].any.sa_family == AF_INET && p.found[0].in.sin_addr.s_addr == htonl(INADDR_ANY);
 }
 
 int address_check(const struct address *a, struct tx_error *e)

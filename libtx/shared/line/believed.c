@@ -30,7 +30,8 @@ void believed_init(struct believed *b, const struct security *security)
 {
     *b = (struct believed){.security = security != NULL && !security->insecure ? security : NULL};
     if (b->security != NULL)
-        b->channel = (struct channel_security){.self = &security->self, .accept = accept, .ctx = b};
+        b->channel = (struct channel_security){
+            .self = &security->self, .accept = accept, .ctx = b, .own_group = &b->group};
 }
 
 const struct channel_security *believed_channel(const struct believed *b)
@@ -38,7 +39,7 @@ const struct channel_security *believed_channel(const struct believed *b)
     return b->security != NULL ? &b->channel : NULL;
 }
 
-/* Whether one that is believed now is not on the list. */
+/* Returns true if a key that is trusted now is not on the list. */
 static bool loses(const struct believed *b, const struct wire_nodes *nodes)
 {
     const struct keyring *file = &b->security->ring;

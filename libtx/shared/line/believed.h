@@ -1,8 +1,6 @@
-/* believed: by which keys a program knows its group's coordinators: at first those that its keys file gives
- * this role, and as soon as a coordinator has told the group's own list, exactly these. So a coordinator that
- * was added later is believed without a new file, and one that was revoked is not.
- *
- * Used by libtx's calls and by the agent's pull; uses security and channel.
+/* believed: the keys by which a program recognizes its group's coordinators. At first it trusts the
+ * coordinators in its keys file. When a coordinator has sent the group's own list, it trusts exactly the keys
+ * on that list. So a coordinator that was added later is trusted without a new file, and a revoked one is not.
  */
 #ifndef ASSENT_BELIEVED_H
 #define ASSENT_BELIEVED_H
@@ -15,20 +13,21 @@
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/wire/wire.h"
 
-/* Does not move between believed_init() and the end of its channels. */
+/* Must not move in memory between believed_init() and the end of the channels that use it. */
 struct believed {
-    const struct security *security; /* borrowed; NULL: clear text */
+    const struct security *security; /* borrowed; NULL: no encryption */
     struct channel_security channel;
-    size_t n; /* keys told; 0: none yet, the file counts */
+    uint64_t group; /* the group that this program works with; 0: not known yet */
+    size_t n;       /* number of keys that a coordinator has sent; 0: none yet, so the file counts */
     uint8_t keys[NODE_KEY_LIMIT * KEY_SIZE];
 };
 
-/* `security` NULL, or insecure: everybody is believed, in clear text. */
+/* `security` NULL or insecure: no encryption, and every coordinator is trusted. */
 void believed_init(struct believed *b, const struct security *security);
-/* What to dial coordinators with. */
+/* Returns the security with which to connect to coordinators. */
 const struct channel_security *believed_channel(const struct believed *b);
-/* A believed coordinator's list. True: somebody is believed no longer, and lines to others are to be dialled
- * anew. */
+/* Takes the list that a trusted coordinator has sent. Returns true if a key is no longer trusted: then the
+ * caller must connect anew to the other coordinators. */
 bool believed_learn(struct believed *b, const struct wire_nodes *nodes);
 
 #endif

@@ -1,69 +1,34 @@
 /* channel: see channel.h. */
 #include "libtx/shared/line/channel.h"
 
-#include <nanomsg/nn.h>
-#include <nanomsg/reqrep.h>
-#include <nanomsg/tcp.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "libtx/shared/line/listener.h"
+#include "libtx/shared/line/stream.h"
 #include "libtx/shared/secure/secure_inside.h"
 
 enum {
-    CHANNEL_RECONNECT_MS = 20,
-    CHANNEL_RECONNECT_MAX_MS = 200,
-    CHANNEL_BUFFER = 4 << 20,
-    CHANNEL_HANDSHAKE_MS = 250,             /* without an answer, until a handshake is begun anew; doubled */
-    CHANNEL_HANDSHAKE_MAX_MS = 4000,        /* each time up to this, for the way may be long, */
-    CHANNEL_REFUSED_MS = 1000,              /* after one that ended in a refusal, */
-    CHANNEL_REKEY_MS = 3600000,             /* and of a session this old: what is on the way survives it */
-    CHANNEL_HEADERS = 64 + SECURE_OVERHEAD, /* bytes of a message beside its content */
-    CHANNEL_LARGE = 4096,                   /* bytes that are not encrypted on trial */
+    CHANNEL_HANDSHAKE_MS = 250, /* repeat a handshake after so long without an answer. The time doubles … */
+    CHANNEL_HANDSHAKE_MAX_MS = 4000,        /* … up to this, because the connection may be slow */
+    CHANNEL_REFUSED_MS = 1000,              /* after a refusal, wait so long */
+    CHANNEL_REKEY_MS = 3600000,             /* renew a session at this age; messages under way survive it */
+    CHANNEL_HEADERS = 64 + SECURE_OVERHEAD, /* bytes of a message besides its content */
+    CHANNEL_LARGE = 4096,                   /* encrypt larger messages only if there is room to send them */
     CHANNEL_BATCH = 64,                     /* messages of handshakes taken at once */
-    HANDSHAKE_REQUEST = 0,                  /* number of its messages; callers count from 1 */
+    HANDSHAKE_REQUEST = 0,                  /* number of handshake messages; requests count from 1 */
 };
 
 struct channel_caller {
     struct secure_caller secure;
-    uint64_t begun_ms;    /* the last handshake, or its second half; 0: at once */
-    unsigned patience_ms; /* with it */
-    uint64_t opened_ms;   /* the session that is open */
-    bool refused;         /* so the last one ended */
-    unsigned lost;        /* sessions that ended without this end's doing */
+    uint64_t begun_ms;    /* start of the last handshake, or of its second half; 0: begin one at once */
+    unsigned patience_ms; /* timeout of the present handshake */
+    uint64_t opened_ms;   /* start of the open session … */
+    unsigned connection;  /* … and the stream's connection on which it was opened */
+    bool refused;         /* the last handshake ended with a refusal */
+    unsigned lost;        /* sessions that this end has not ended itself */
 };
-
-/* Room for the one control message that carries the header. */
-union control {
-    struct nn_cmsghdr align;
-    uint8_t bytes[128];
-};
-
-static int channel_option(int socket, int level, int option, int value)
-{
-    return nn_setsockopt(socket, level, option, &value, sizeof value);
-}
-
-static int channel_open(struct channel *c, int protocol, size_t max_bytes, struct tx_error *e)
-{
-    int s = nn_socket(AF_SP_RAW, protocol);
-
-    *c = (struct channel){.socket = s, .pid = getpid()};
-    if (s < 0)
-        return err_set(e, TX_EIO, "cannot open a message socket: %s", nn_strerror(nn_errno()));
-    if (channel_option(s, NN_TCP, NN_TCP_NODELAY, 1) < 0 ||
-        channel_option(s, NN_SOL_SOCKET, NN_RCVMAXSIZE, (int)max_bytes + CHANNEL_HEADERS) < 0 ||
-        channel_option(s, NN_SOL_SOCKET, NN_SNDBUF, CHANNEL_BUFFER) < 0 ||
-        channel_option(s, NN_SOL_SOCKET, NN_RCVBUF, CHANNEL_BUFFER) < 0 ||
-        channel_option(s, NN_SOL_SOCKET, NN_RECONNECT_IVL, CHANNEL_RECONNECT_MS) < 0 ||
-        channel_option(s, NN_SOL_SOCKET, NN_RECONNECT_IVL_MAX, CHANNEL_RECONNECT_MAX_MS) < 0) {
-        err_set(e, TX_EIO, "cannot set up a message socket: %s", nn_strerror(nn_errno()));
-        channel_close(c);
-        return TX_EIO;
-    }
-    return TX_OK;
-}
 
 static int caller_new(struct channel *c, const struct channel_security *security, struct tx_error *e)
 {
@@ -73,20 +38,21 @@ static int caller_new(struct channel *c, const struct channel_security *security
         return err_set(e, TX_ENOMEM, "out of memory");
     c->caller->patience_ms = CHANNEL_HANDSHAKE_MS;
     secure_caller_init(&c->caller->secure, security->self, security->accept, security->ctx);
+    c->caller->secure.group = security->own_group;
     return TX_OK;
 }
 
 int channel_dial(struct channel *c, const char *address, size_t max_bytes,
                  const struct channel_security *security, struct tx_error *e)
 {
-    int rc = channel_open(c, NN_REQ, max_bytes, e);
+    int rc;
 
+    *c = (struct channel){.socket = -1, .pid = getpid()};
+    rc = stream_open(&c->stream, address, max_bytes + CHANNEL_HEADERS, e);
     if (rc != TX_OK)
         return rc;
-    if (nn_connect(c->socket, address) < 0)
-        rc = err_set(e, TX_EINVAL, "cannot connect to «%s»: %s; write tcp://host:port or ipc:///path", address,
-                     nn_strerror(nn_errno()));
-    if (rc == TX_OK && security != NULL)
+    c->socket = stream_fd(c->stream);
+    if (security != NULL)
         rc = caller_new(c, security, e);
     if (rc != TX_OK)
         channel_close(c);
@@ -98,23 +64,21 @@ static int server_new(struct channel *c, const struct channel_security *security
     c->security = security;
     c->server = secure_server_new(security->self, &security->limits, security->accept, security->refused,
                                   security->ctx);
-    return c->server != NULL ? TX_OK : err_set(e, TX_ENOMEM, "out of memory");
+    if (c->server == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    secure_server_set_group(c->server, security->group);
+    return TX_OK;
 }
 
 int channel_listen(struct channel *c, const char *address, size_t max_bytes,
                    const struct channel_security *security, struct tx_error *e)
 {
-    int rc = channel_open(c, NN_REP, max_bytes, e), code;
+    int rc;
 
-    if (rc != TX_OK)
-        return rc;
-    if (security != NULL)
+    *c = (struct channel){.socket = -1, .pid = getpid()};
+    rc = listener_open(&c->socket, address, max_bytes + CHANNEL_HEADERS, e);
+    if (rc == TX_OK && security != NULL)
         rc = server_new(c, security, e);
-    if (rc == TX_OK && nn_bind(c->socket, address) < 0) {
-        code = nn_errno() == EINVAL || nn_errno() == EPROTONOSUPPORT ? TX_EINVAL : TX_EIO;
-        rc = err_set(e, code, "cannot listen on %s: %s%s", address, nn_strerror(nn_errno()),
-                     code == TX_EINVAL ? "; write tcp://host:port or ipc:///path" : "");
-    }
     if (rc != TX_OK)
         channel_close(c);
     return rc;
@@ -122,9 +86,16 @@ int channel_listen(struct channel *c, const char *address, size_t max_bytes,
 
 void channel_close(struct channel *c)
 {
+    bool inherited = c->pid != getpid();
+
     if (c->socket < 0)
         return;
-    nn_close(c->socket);
+    if (c->stream != NULL && inherited)
+        stream_abandon(c->stream);
+    else if (c->stream != NULL)
+        stream_close(c->stream);
+    else if (!inherited)
+        listener_close(c->socket);
     secure_server_free(c->server);
     if (c->caller != NULL)
         secure_caller_wipe(&c->caller->secure);
@@ -134,30 +105,18 @@ void channel_close(struct channel *c)
 
 int channel_fd(const struct channel *c)
 {
-    int fd = -1;
-    size_t size = sizeof fd;
-
-    if (nn_getsockopt(c->socket, NN_SOL_SOCKET, NN_RCVFD, &fd, &size) < 0)
-        return -1;
-    return fd;
+    return c->stream != NULL || c->socket < 0 ? c->socket : listener_fd(c->socket);
 }
 
 bool channel_connected(const struct channel *c)
 {
-    return nn_get_statistic(c->socket, NN_STAT_CURRENT_CONNECTIONS) > 0;
-}
-
-static bool has_room(const struct channel *c)
-{
-    struct nn_pollfd p = {.fd = c->socket, .events = NN_POLLOUT};
-
-    return nn_poll(&p, 1, 0) > 0 && (p.revents & NN_POLLOUT) != 0;
+    return c->stream != NULL && stream_connected(c->stream);
 }
 
 bool channel_ready(struct channel *c)
 {
     channel_keep(c);
-    return (c->caller == NULL || c->caller->secure.open) && has_room(c);
+    return c->stream != NULL && (c->caller == NULL || c->caller->secure.open) && stream_is_up(c->stream);
 }
 
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE])
@@ -168,47 +127,23 @@ void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE])
 
 /* Sending */
 
-/* Takes the chunk, sent or not. */
-static int channel_send_chunk(struct channel *c, const uint8_t *header, size_t header_len, void *chunk)
+static int channel_reply_clear(struct channel *c, const struct reply_to *to, const void *data, size_t len)
 {
-    union control control;
-    struct nn_iovec iov = {&chunk, NN_MSG};
-    struct nn_msghdr hdr = {&iov, 1, &control, NN_CMSG_SPACE(sizeof(size_t) + header_len)};
-    unsigned char *p;
-    int code;
-
-    memset(&control, 0, sizeof control);
-    control.align.cmsg_len = hdr.msg_controllen;
-    control.align.cmsg_level = PROTO_SP;
-    control.align.cmsg_type = SP_HDR;
-    p = NN_CMSG_DATA(&control.align);
-    memcpy(p, &header_len, sizeof header_len);
-    memcpy(p + sizeof header_len, header, header_len);
-    if (nn_sendmsg(c->socket, &hdr, NN_DONTWAIT) >= 0)
-        return TX_OK;
-    code = nn_errno() == EAGAIN || nn_errno() == EINTR ? TX_EBUSY : TX_EIO;
-    nn_freemsg(chunk);
-    return code;
-}
-
-static int channel_send_clear(struct channel *c, const uint8_t *header, size_t header_len, const void *data,
-                              size_t len)
-{
-    void *chunk = nn_allocmsg(len, 0);
+    void *chunk = listener_alloc(len);
 
     if (chunk == NULL)
         return TX_EBUSY;
     memcpy(chunk, data, len);
-    return channel_send_chunk(c, header, header_len, chunk);
+    return listener_send(c->socket, to->header, to->len, chunk);
 }
 
-/* The top bit marks the last entry of the header's stack (nanomsg RFC, sp-request-reply-01). */
-static void request_header(uint8_t header[4], uint32_t id)
+/* The top bit marks the last entry in the header's stack (nanomsg RFC, sp-request-reply-01). */
+static int channel_request(struct channel *c, uint32_t id, const void *data, size_t len)
 {
-    header[0] = (uint8_t)(id >> 24 | 0x80);
-    header[1] = (uint8_t)(id >> 16);
-    header[2] = (uint8_t)(id >> 8);
-    header[3] = (uint8_t)id;
+    const uint8_t header[STREAM_HEADER] = {(uint8_t)(id >> 24 | 0x80), (uint8_t)(id >> 16), (uint8_t)(id >> 8),
+                                           (uint8_t)id};
+
+    return stream_send(c->stream, header, data, len);
 }
 
 static uint32_t request_of(const uint8_t *header, size_t len)
@@ -220,52 +155,45 @@ static uint32_t request_of(const uint8_t *header, size_t len)
 
 int channel_send(struct channel *c, uint32_t id, const void *data, size_t len)
 {
-    uint8_t header[4];
-    void *chunk;
+    void *sealed;
+    int rc;
 
-    request_header(header, id);
-    if (c->caller == NULL)
-        return channel_send_clear(c, header, sizeof header, data, len);
-    if (c->pid != getpid())
+    if (c->stream == NULL || c->pid != getpid())
         return TX_EIO;
+    if (c->caller == NULL)
+        return channel_request(c, id, data, len);
     channel_keep(c);
-    if (!c->caller->secure.open || (len >= CHANNEL_LARGE && !has_room(c)))
+    if (!c->caller->secure.open || (len >= CHANNEL_LARGE && !stream_has_room(c->stream)))
         return TX_EBUSY;
-    chunk = nn_allocmsg(len + SECURE_OVERHEAD, 0);
-    if (chunk == NULL)
+    sealed = malloc(len + SECURE_OVERHEAD);
+    if (sealed == NULL)
         return TX_EBUSY;
-    secure_caller_seal(&c->caller->secure, id, data, len, chunk);
-    return channel_send_chunk(c, header, sizeof header, chunk);
+    secure_caller_seal(&c->caller->secure, id, data, len, sealed);
+    rc = channel_request(c, id, sealed, len + SECURE_OVERHEAD);
+    free(sealed);
+    return rc;
 }
 
-/* To a caller whose session has ended nothing is said: it asks again in another. */
+/* If the caller's session has ended, sends nothing: the caller repeats its request in a new session. */
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len)
 {
     void *chunk;
 
-    if (c->server == NULL)
-        return channel_send_clear(c, to->header, to->len, data, len);
     if (c->pid != getpid())
         return TX_EIO;
-    chunk = nn_allocmsg(len + SECURE_OVERHEAD, 0);
+    if (c->server == NULL)
+        return channel_reply_clear(c, to, data, len);
+    chunk = listener_alloc(len + SECURE_OVERHEAD);
     if (chunk == NULL)
         return TX_EBUSY;
     if (secure_server_seal(c->server, to->session, request_of(to->header, to->len), data, len, chunk) == 0) {
-        nn_freemsg(chunk);
+        listener_free(chunk);
         return TX_OK;
     }
-    return channel_send_chunk(c, to->header, to->len, chunk);
+    return listener_send(c->socket, to->header, to->len, chunk);
 }
 
 /* The caller's handshake */
-
-static uint64_t now_ms(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 static bool handshake_due(const struct channel_caller *k, uint64_t now)
 {
@@ -278,20 +206,25 @@ const char *channel_why(const struct channel *c)
 {
     if (c->mismatch)
         return c->caller != NULL ? "it speaks in clear text; is it insecure?"
-                                 : "it takes no clear text; give an identity, and leave insecure out";
+                                 : "it requires encryption; give an identity, and leave insecure out";
     return c->caller != NULL ? c->caller->secure.why : "";
 }
 
 struct channel_state channel_state(const struct channel *c)
 {
     const struct channel_caller *k = c->caller;
-    bool idle;
+    struct channel_state state = {.open = !c->mismatch, .refused = c->mismatch};
 
+    if (c->stream != NULL) {
+        state.looking_up = stream_is_looking_up(c->stream);
+        state.moving = stream_is_moving(c->stream);
+    }
     if (k == NULL)
-        return (struct channel_state){.open = !c->mismatch, .refused = c->mismatch};
-    idle = !k->secure.greeting && !k->secure.authenticating;
-    return (struct channel_state){
-        .open = k->secure.open, .refused = c->mismatch || (k->refused && idle), .lost = k->lost};
+        return state;
+    state.open = k->secure.open;
+    state.refused = c->mismatch || (k->refused && !k->secure.greeting && !k->secure.authenticating);
+    state.lost = k->lost;
+    return state;
 }
 
 /* Receiving */
@@ -301,12 +234,30 @@ static bool is_mismatch(const void *data, size_t len)
     return secure_kind_of(data, len) == SECURE_KIND_MISMATCH;
 }
 
-/* True: content. */
+static void caller_lost_session(struct channel_caller *k)
+{
+    k->lost++;
+    k->begun_ms = 0;
+}
+
+/* A new connection may lead to another process, which does not know the session. Messages in that session would
+ * be lost, and the sender could not distinguish this from a lost answer. So the session ends with its
+ * connection. */
+static void caller_keep_session(struct channel *c)
+{
+    struct channel_caller *k = c->caller;
+
+    if (!k->secure.open || stream_connections(c->stream) == k->connection)
+        return;
+    secure_caller_end(&k->secure);
+    caller_lost_session(k);
+}
+
+/* Returns true if the message has content for the caller. */
 static bool caller_take(struct channel *c, struct channel_message *m)
 {
     struct channel_caller *k = c->caller;
     struct secure_result r;
-    uint8_t header[4];
 
     switch (secure_caller_take(&k->secure, m->id, m->data, m->len, &r)) {
     case SECURE_DATA:
@@ -314,12 +265,12 @@ static bool caller_take(struct channel *c, struct channel_message *m)
         m->len = r.len;
         return true;
     case SECURE_ANSWER:
-        request_header(header, HANDSHAKE_REQUEST);
-        (void)channel_send_clear(c, header, sizeof header, r.out, r.out_len);
-        k->begun_ms = now_ms();
+        (void)channel_request(c, HANDSHAKE_REQUEST, r.out, r.out_len);
+        k->begun_ms = stream_now_ms();
         break;
     case SECURE_OPENED:
-        k->opened_ms = now_ms();
+        k->opened_ms = stream_now_ms();
+        k->connection = stream_connections(c->stream);
         k->patience_ms = CHANNEL_HANDSHAKE_MS;
         k->refused = c->mismatch = false;
         break;
@@ -327,8 +278,7 @@ static bool caller_take(struct channel *c, struct channel_message *m)
         k->refused = true;
         break;
     case SECURE_CLOSED:
-        k->lost++;
-        k->begun_ms = 0;
+        caller_lost_session(k);
         channel_keep(c);
         break;
     case SECURE_NOTHING:
@@ -338,13 +288,14 @@ static bool caller_take(struct channel *c, struct channel_message *m)
     return false;
 }
 
-/* Whoever speaks another way than this end is told so, in four bytes that bind nobody. */
+/* One end uses encryption and the other does not. Reports this to the other end in four bytes, which are not
+ * authenticated. */
 static void tell_mismatch(struct channel *c, const struct reply_to *to)
 {
     uint8_t message[HEAD];
 
     secure_head(message, SECURE_KIND_MISMATCH);
-    (void)channel_send_clear(c, to->header, to->len, message, sizeof message);
+    (void)channel_reply_clear(c, to, message, sizeof message);
 }
 
 static bool server_take(struct channel *c, struct channel_message *m)
@@ -353,7 +304,7 @@ static bool server_take(struct channel *c, struct channel_message *m)
     uint32_t connection = (uint32_t)h[0] << 24 | (uint32_t)h[1] << 16 | (uint32_t)h[2] << 8 | h[3];
     struct secure_result r;
 
-    switch (secure_server_take(c->server, now_ms(), connection, m->id, m->data, m->len, &r)) {
+    switch (secure_server_take(c->server, stream_now_ms(), connection, m->id, m->data, m->len, &r)) {
     case SECURE_DATA:
         m->data = r.data;
         m->len = r.len;
@@ -361,7 +312,7 @@ static bool server_take(struct channel *c, struct channel_message *m)
         m->origin.session = r.session;
         return true;
     case SECURE_ANSWER:
-        (void)channel_send_clear(c, m->origin.header, m->origin.len, r.out, r.out_len);
+        (void)channel_reply_clear(c, &m->origin, r.out, r.out_len);
         return false;
     default:
         if (secure_kind_of(m->data, m->len) == 0)
@@ -372,7 +323,7 @@ static bool server_take(struct channel *c, struct channel_message *m)
 
 static bool clear_take(struct channel *c, struct channel_message *m)
 {
-    if (secure_kind_of(m->data, m->len) == SECURE_KIND_HELLO) {
+    if (c->stream == NULL && secure_kind_of(m->data, m->len) == SECURE_KIND_HELLO) {
         tell_mismatch(c, &m->origin);
         return false;
     }
@@ -387,55 +338,57 @@ static bool channel_take(struct channel *c, struct channel_message *m)
     return c->server != NULL ? server_take(c, m) : clear_take(c, m);
 }
 
-/* The header out of the control message; false where it is not one of ours to understand. */
-static bool channel_header(const struct nn_msghdr *hdr, struct reply_to *out)
+/* Takes the next message of the caller's end. Returns 0 if there is none. */
+static int caller_next(struct channel *c, struct channel_message *m)
 {
-    struct nn_cmsghdr *cmsg = NN_CMSG_FIRSTHDR(hdr);
-    unsigned char *p;
-    size_t n;
+    uint8_t header[STREAM_HEADER];
 
-    if (cmsg == NULL || cmsg->cmsg_level != PROTO_SP || cmsg->cmsg_type != SP_HDR)
-        return false;
-    p = NN_CMSG_DATA(cmsg);
-    memcpy(&n, p, sizeof n);
-    if (n < 4 || n > sizeof out->header)
-        return false;
-    memcpy(out->header, p + sizeof n, n);
-    out->len = (uint8_t)n;
-    out->session = 0;
-    out->part = 0;
-    return true;
+    *m = (struct channel_message){.listened = false};
+    if (!stream_receive(c->stream, header, &m->chunk, &m->len))
+        return 0;
+    m->data = m->chunk;
+    m->id = request_of(header, sizeof header);
+    return 1;
+}
+
+/* Does the same for the server's end; also returns TX_EIO. */
+static int server_next(struct channel *c, struct channel_message *m)
+{
+    size_t header = sizeof m->origin.header;
+    int rc = listener_receive(c->socket, m->origin.header, &header, &m->chunk, &m->len);
+
+    if (rc != 1)
+        return rc;
+    m->listened = true;
+    m->data = m->chunk;
+    m->key = NULL;
+    m->origin.len = (uint8_t)header;
+    m->origin.session = 0;
+    m->origin.part = 0;
+    m->origin.version = 0;
+    m->id = header > 0 ? request_of(m->origin.header, header) : 0;
+    return 1;
 }
 
 int channel_receive(struct channel *c, struct channel_message *m)
 {
-    union control control;
-    struct nn_iovec iov = {&m->chunk, NN_MSG};
-    struct nn_msghdr hdr = {&iov, 1, &control, sizeof control};
-    int n;
+    int rc;
 
-    /* What waits behind so much that is no content wakes the loop again. */
+    if (c->socket < 0)
+        return TX_EIO;
+    /* If more messages wait after so many without content, they wake the loop again. */
     for (int i = 0; i < CHANNEL_BATCH; i++) {
-        hdr.msg_controllen = sizeof control;
-        n = nn_recvmsg(c->socket, &hdr, NN_DONTWAIT);
-        if (n < 0 && nn_errno() == EINTR)
-            continue;
-        if (n < 0)
-            return nn_errno() == EAGAIN ? 0 : TX_EIO;
-        m->data = m->chunk;
-        m->len = (size_t)n;
-        m->key = NULL;
-        if (channel_header(&hdr, &m->origin)) {
-            m->id = request_of(m->origin.header, m->origin.len);
-            if (channel_take(c, m))
-                return 1;
-        }
+        rc = c->stream != NULL ? caller_next(c, m) : server_next(c, m);
+        if (rc != 1)
+            return rc;
+        if ((c->stream != NULL || m->origin.len > 0) && channel_take(c, m))
+            return 1;
         channel_release(m);
     }
     return 0;
 }
 
-/* While no session is open nothing else can come. */
+/* While no session is open, only handshake messages can arrive. */
 static void take_handshake(struct channel *c)
 {
     struct channel_message m;
@@ -444,7 +397,7 @@ static void take_handshake(struct channel *c)
         channel_release(&m);
 }
 
-/* Each that comes to nothing is given twice the time of the one before. */
+/* After each failed handshake, the next one gets twice the time. */
 static void handshake_begun(struct channel_caller *k, uint64_t now)
 {
     if (k->begun_ms != 0 && !k->refused && k->patience_ms < CHANNEL_HANDSHAKE_MAX_MS)
@@ -454,26 +407,31 @@ static void handshake_begun(struct channel_caller *k, uint64_t now)
 
 void channel_keep(struct channel *c)
 {
-    uint8_t header[4], hello[SECURE_HANDSHAKE_MAX];
+    uint8_t hello[SECURE_HANDSHAKE_MAX];
     uint64_t now;
     size_t len;
 
+    if (c->stream != NULL)
+        stream_keep(c->stream);
     if (c->caller == NULL)
         return;
+    caller_keep_session(c);
     if (!c->caller->secure.open)
         take_handshake(c);
-    now = now_ms();
+    now = stream_now_ms();
     if (!handshake_due(c->caller, now))
         return;
     len = secure_caller_hello(&c->caller->secure, hello);
-    request_header(header, HANDSHAKE_REQUEST);
-    if (channel_send_clear(c, header, sizeof header, hello, len) == TX_OK)
+    if (channel_request(c, HANDSHAKE_REQUEST, hello, len) == TX_OK)
         handshake_begun(c->caller, now);
 }
 
 void channel_release(struct channel_message *m)
 {
-    nn_freemsg(m->chunk);
+    if (m->listened)
+        listener_free(m->chunk);
+    else
+        free(m->chunk);
     m->data = m->chunk = NULL;
 }
 
@@ -481,7 +439,8 @@ bool channel_part(const struct channel_message *whole, const void *data, size_t 
                   struct channel_message *out)
 {
     *out = *whole;
-    out->data = out->chunk = nn_allocmsg(len, 0);
+    out->data = out->chunk = malloc(len + 1);
+    out->listened = false;
     out->len = len;
     if (out->chunk == NULL)
         return false;

@@ -1,14 +1,16 @@
-/* channel: requests and late replies over nanomsg. The only file that knows nanomsg.
+/* channel: carries requests and replies, in the wire format of nanomsg's REQ and REP sockets.
  *
- * Both ends use REQ/REP in raw mode: a caller numbers its requests and may have many open on one socket,
- * nothing is resent behind its back, and a server answers each whenever it can (nn_reqrep(7)). Requests and
- * replies may be lost, doubled or late; the caller repeats with the same content, which every request allows.
+ * The server's end uses nanomsg (listener.h). The caller's end is a stream (stream.h), because nanomsg does not
+ * work in a child process that was forked while a socket was open. A caller numbers its requests and may have
+ * many open on one connection. A server may answer them in any order. The channel itself never resends
+ * anything. Requests and replies may be lost, duplicated or late; the caller then repeats the request with the
+ * same content, and every request allows this.
  *
- * Nothing blocks: everything is «now or TX_EBUSY»; wait on channel_fd().
+ * Nothing blocks: a function does its work now or returns TX_EBUSY. Wait with poll() on channel_fd().
  *
- * With a struct channel_security every message is encrypted and authenticated (secure.h), and a server knows by
- * whose key; the handshake goes on by itself inside of these functions. A caller's end is ready when it is
- * over.
+ * With a struct channel_security, every message is encrypted and authenticated (secure.h), and the server knows
+ * the caller's key. The functions below do the handshake by themselves. The caller's end is ready when the
+ * handshake is over.
  */
 #ifndef ASSENT_CHANNEL_H
 #define ASSENT_CHANNEL_H
@@ -17,98 +19,111 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libtx/shared/util/err.h"
 #include "libtx/shared/secure/keys.h"
 #include "libtx/shared/secure/secure.h"
+#include "libtx/shared/util/err.h"
 
-/* As whom a program speaks, and whom it believes. Borrowed until its channels are closed. */
+/* The program's own identity, and whom it trusts. Must exist until its channels are closed. */
 struct channel_security {
     const struct identity *self;
-    /* Whether whoever has proved to have this key is to be believed. */
+    /* Returns whether to trust a peer that has proved to own this key. */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
-    /* Server: told of those who were not; may be NULL. False: it may become known, and the caller, who is told
-     * nothing, asks again. */
+    /* Server: called for each key that was not accepted; may be NULL. Returns false if the key may still become
+     * known; then the caller gets no refusal, and tries again. */
     bool (*refused)(void *ctx, const uint8_t key[KEY_SIZE]);
     void *ctx;
-    struct secure_limits limits; /* server */
+    struct secure_limits limits;             /* server */
+    struct secure_group (*group)(void *ctx); /* server: the group to report to refused callers; may be NULL */
+    const uint64_t *own_group;               /* caller: see struct secure_caller */
 };
 
 struct channel {
-    int socket;                              /* -1: closed */
-    const struct channel_security *security; /* NULL: clear text */
-    struct secure_server *server;            /* listening; NULL: clear text */
-    struct channel_caller *caller;           /* dialled; NULL: clear text */
-    bool mismatch;                           /* clear text, and the other end takes none */
-    int pid;                                 /* whose it is */
+    int socket;                              /* the listener, or the stream's descriptor; -1: closed */
+    struct stream *stream;                   /* caller's end */
+    const struct channel_security *security; /* NULL: no encryption */
+    struct secure_server *server;            /* server's end; NULL: no encryption */
+    struct channel_caller *caller;           /* caller's end; NULL: no encryption */
+    bool mismatch;                           /* one end uses encryption, and the other does not */
+    int pid;                                 /* the process that opened it */
 };
 
-/* Whom to answer: nanomsg's header of the request, kept as it came. Plain data, may be copied and kept. */
+/* Identifies a request for its answer: nanomsg's header, unchanged. Plain data that may be copied and stored.
+ */
 struct reply_to {
-    uint64_t session; /* 0: clear text */
-    uint32_t part;    /* of a message of many (wire_many.h); 0: the whole */
+    uint64_t session; /* 0: no encryption */
+    uint32_t part;    /* of a message with several parts (wire_many.h); 0: the whole message */
+    uint8_t version;  /* protocol version of the answer (wire_version.h); 0: the newest */
     uint8_t len;
     uint8_t header[63];
 };
 
-/* One received message; data is nanomsg's memory: channel_release() it. */
+/* One received message. Free it with channel_release(). */
 struct channel_message {
     void *data;
     size_t len;
     uint32_t id;            /* caller: number of the request that this answers */
     struct reply_to origin; /* server */
-    const uint8_t *key; /* server: the caller's; NULL: clear text. Borrowed until the next one is received */
-    void *chunk;        /* nanomsg's */
+    const uint8_t *key;     /* server: the caller's; NULL: no encryption. Valid until the next message */
+    void *chunk;            /* the memory that contains `data` */
+    bool listened;          /* `chunk` belongs to nanomsg */
 };
 
-/* Caller's end. The connection is made, and made again whenever it breaks, in the background. max_bytes bounds
- * what is received. `security` NULL: clear text. TX_EINVAL: not an address («tcp://host:port», «ipc:///path»);
- * TX_ENOMEM. */
+/* Opens the caller's end. The functions below make the connection, and make it again whenever it breaks. So
+ * while the caller waits for anything, it must poll the descriptor and receive when it is readable. max_bytes
+ * limits the size of a received message. `security` NULL: no encryption. TX_EINVAL: not an address
+ * ("tcp://host:port", "ipc:///path"); TX_ENOMEM. */
 int channel_dial(struct channel *c, const char *address, size_t max_bytes,
                  const struct channel_security *security, struct tx_error *e);
 
-/* Server's end. TX_EINVAL: not an address; TX_EIO: taken, or not this machine's; TX_ENOMEM. */
+/* Opens the server's end. TX_EINVAL: not an address; TX_EIO: the address is in use or not this machine's, or
+ * this process was forked from one that has used nanomsg; TX_ENOMEM. */
 int channel_listen(struct channel *c, const char *address, size_t max_bytes,
                    const struct channel_security *security, struct tx_error *e);
 
-/* Closes and sets to -1; allowed when it is closed. */
+/* Closes the channel. It may be closed already. In a forked child, the parent's channel stays open. */
 void channel_close(struct channel *c);
 
-/* Readable while a message waits (level-triggered). For poll() and uv_poll; never read from it. */
+/* Returns a descriptor for poll() and uv_poll, which is readable (level-triggered) while a message waits or the
+ * connection has something to do. Never read from it. */
 int channel_fd(const struct channel *c);
 
-/* Caller's end: there is a connection, whoever is at its other end. */
+/* Caller's end: returns whether there is a connection, with any peer. */
 bool channel_connected(const struct channel *c);
-/* Connected, and believed by each other, with room for a request. */
+/* Caller's end: returns whether it is connected and both ends trust each other. There may still be no room for
+ * the next request, if a large one is being sent. */
 bool channel_ready(struct channel *c);
-/* Caller's end: does what is due of its handshake. channel_send() and channel_ready() do the same; who has
- * nothing to send calls it every 100 ms or so, so that the line is ready when it is needed. */
+/* Caller's end: continues the handshake. channel_send() and channel_ready() do this too. If there is nothing to
+ * send, call it about every 100 ms, so that the connection is ready when it is needed. */
 void channel_keep(struct channel *c);
-/* Caller's end: why the other end is not believed, or does not believe; "" where nothing is known. Borrowed
- * until the next call on this channel. */
+/* Caller's end: returns why one end does not trust the other; "" if unknown. Valid until the next call on this
+ * channel. */
 const char *channel_why(const struct channel *c);
-/* Caller's end: how far it is with the other one. */
+/* Caller's end: the state of the connection. */
 struct channel_state {
-    bool open;     /* they believe each other; clear text: nothing speaks against it */
-    bool refused;  /* one of them does not, and no other handshake is under way: channel_why() */
-    unsigned lost; /* sessions that the other end has forgotten: what was sent in them is not answered */
+    bool open;       /* both ends trust each other; without encryption: nothing indicates a problem */
+    bool refused;    /* one end rejects the other, and no new handshake has begun; see channel_why() */
+    unsigned lost;   /* number of sessions that the server has forgotten; requests sent in them get no answer */
+    bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
+    bool moving;     /* a part of a message was just sent or received; a new channel would begin it again */
 };
 struct channel_state channel_state(const struct channel *c);
-/* Server's end: nobody is believed by this key any more. */
+/* Server's end: ends all sessions of this key. */
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
 
-/* Sends one request. 0; TX_EBUSY: not connected yet, or the peer's buffers are full; TX_EIO, also from a child
- * of the process whose channel it is: two messages under one number would tell what is in them. That it went
- * says nothing about its arrival. */
+/* Sends one request. Returns 0, which does not mean that it arrives. TX_EBUSY: not connected yet, or the peer's
+ * buffers are full. TX_EIO: also in a child of the process that opened the channel: two different messages with
+ * the same number would reveal their content. */
 int channel_send(struct channel *c, uint32_t id, const void *data, size_t len);
 
-/* Answers one request. 0 even where the peer is gone; TX_EBUSY: dropped for full buffers, the caller will ask
- * again. */
+/* Answers one request. Returns 0 even if the peer is gone. TX_EBUSY: buffers are full, so the answer is
+ * dropped, and the caller will repeat its request. */
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len);
 
-/* Takes one message, if there is one: 1, 0 (none), TX_EIO. */
+/* Takes one message. Returns 1, 0 (there is none), or TX_EIO. */
 int channel_receive(struct channel *c, struct channel_message *m);
 void channel_release(struct channel_message *m);
-/* A part of a message as one of its own, to be released for itself. False: out of memory. */
+/* Copies a part of a message into a message of its own, which the caller releases separately. Returns false if
+ * memory runs out. */
 bool channel_part(const struct channel_message *whole, const void *data, size_t len,
                   struct channel_message *out);
 

@@ -1,4 +1,4 @@
-/* crash: see crash.h. An empty file in a release build. */
+/* crash: see crash.h. It compiles to nothing in a release build. */
 #include "libtx/shared/log/crash.h"
 
 #ifdef ASSENT_CRASH_POINTS
@@ -21,7 +21,8 @@ static enum crash_point crash_at = CRASH_POINT_COUNT;
 static int crash_signal = SIGKILL;
 static int crash_countdown = 1;
 
-/* A name that is not in the list ends the process loudly: a test must not pass because it asked for nothing. */
+/* Aborts if the name is not in the list. Otherwise a test with a misspelled name would pass without any crash.
+ */
 static void crash_read_environment(void)
 {
     const char *want = getenv("ASSENT_CRASH");
@@ -50,7 +51,7 @@ void crash_point(enum crash_point point)
     if (point != crash_at || __atomic_sub_fetch(&crash_countdown, 1, __ATOMIC_SEQ_CST) != 0)
         return;
     fprintf(stderr, "crash point %s\n", crash_names[point]);
-    raise(crash_signal); /* kill() would let this thread run on for a moment */
+    raise(crash_signal); /* kill() would let this thread continue for a moment */
     if (crash_signal == SIGKILL) {
         for (;;)
             pause();

@@ -1,13 +1,13 @@
-/* crash: named points of the protocol at which a test lets a process die or stop.
+/* crash: named points of the protocol at which a test can kill or stop a process.
  *
- * Nothing of it is in a release build. In a build with -DASSENT_CRASH_POINTS the environment variable
- * ASSENT_CRASH, "name[:n]=kill|stop", makes the n-th passage (default the first) of that point send SIGKILL or
- * SIGSTOP to the process. The list below is all of them; tests/e2e walks through it.
+ * A release build does not contain them. In a build with -DASSENT_CRASH_POINTS, the environment variable
+ * ASSENT_CRASH has the form "name[:n]=kill|stop". It sends SIGKILL or SIGSTOP to the process when that point is
+ * passed for the n-th time (default: the first). The list below is complete; tests/e2e goes through all of it.
  */
 #ifndef ASSENT_CRASH_H
 #define ASSENT_CRASH_H
 
-/* X(symbol, "process.point"): each once, in the order in which a commit passes them. */
+/* X(symbol, "process.point"), in the order in which a commit passes them. */
 #define CRASH_POINT_LIST(X)                             \
     X(CLIENT_BEFORE_PREPARE, "client.before_prepare")   \
     X(CLIENT_ONE_PREPARED, "client.one_prepared")       \

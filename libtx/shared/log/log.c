@@ -6,12 +6,17 @@
 #include <string.h>
 #include <time.h>
 
-enum { SHARE_A_SECOND = 5 };
+#include "libtx/shared/log/log_format.h"
+
+enum {
+    SHARE_A_SECOND = 5,
+    LINE_SIZE = LOG_TEXT_SIZE + 256, /* a whole audit line, and the text before it */
+};
 
 static const char *const level_names[] = {"error", "warn", "info", "debug", "audit"};
 static const char *log_program = "assent";
 static int log_max = -1;
-/* Of a thread, since a program may embed several participants, and they know nothing of each other. */
+/* These belong to one thread, because a program may embed several participants that do not know each other. */
 static _Thread_local void (*log_sink)(void *arg, const char *line);
 static _Thread_local void *log_sink_arg;
 
@@ -36,15 +41,6 @@ int log_level_parse(const char *name)
     return -1;
 }
 
-/* A server's error, say, may have several lines, and what a terminal takes for a command. */
-static void make_one_line(char *line)
-{
-    for (; *line != '\0'; line++) {
-        if ((unsigned char)*line < 0x20 || *line == 0x7f)
-            *line = ' ';
-    }
-}
-
 static bool is_written(enum log_level level)
 {
     int most = log_sink != NULL ? (int)LOG_INFO : log_max;
@@ -56,7 +52,7 @@ void log_line(enum log_level level, const char *event, const char *format, ...)
 {
     struct timespec now;
     struct tm utc;
-    char line[1024], when[32];
+    char line[LINE_SIZE], when[32];
     va_list args;
     int n;
 
@@ -68,9 +64,8 @@ void log_line(enum log_level level, const char *event, const char *format, ...)
     n = snprintf(line, sizeof line, "%s.%03ldZ %s %s event=%s ", when, now.tv_nsec / 1000000, log_program,
                  level_names[level], event);
     va_start(args, format);
-    vsnprintf(line + n, sizeof line - (size_t)n, format, args);
+    log_vformat(line + n, sizeof line - (size_t)n, format, args);
     va_end(args);
-    make_one_line(line);
     if (log_sink != NULL)
         log_sink(log_sink_arg, line);
     else

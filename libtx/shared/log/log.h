@@ -1,32 +1,37 @@
-/* log: one line an event, key=value: on a daemon's standard error, or to whoever embeds a participant. Nothing
- * is written before log_init() or log_divert(), so the library is silent by itself. */
+/* log: writes one line of key=value pairs for each event. A daemon writes to standard error; a program that
+ * embeds a participant gets the lines itself. Before log_init() or log_divert() nothing is written, so the
+ * library alone is silent. */
 #ifndef ASSENT_LOG_H
 #define ASSENT_LOG_H
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* LOG_AUDIT is no degree of detail: it is written whatever level is asked for. */
+/* LOG_AUDIT is not a degree of detail: audit lines are written at every level. */
 enum log_level { LOG_ERROR, LOG_WARN, LOG_INFO, LOG_DEBUG, LOG_AUDIT };
 
-/* Program name in front of each line (borrowed for ever) and the most detailed level that is written. */
+/* Sets the program's name, which begins each line and must stay valid, and the most detailed level to write. */
 void log_init(const char *program, enum log_level level);
-/* From here on lines of this thread, up to LOG_INFO, and LOG_AUDIT, go to `sink`, without a newline, and not to
- * standard error; NULL: no longer. */
+/* Sends this thread's lines to `sink` instead of standard error, without a newline: levels up to LOG_INFO, and
+ * LOG_AUDIT. NULL: back to standard error. */
 void log_divert(void (*sink)(void *arg, const char *line), void *arg);
-/* "error", "warn", "info", "debug"; -1 where it is none of them ("audit" neither: nothing turns that off). */
+/* Parses "error", "warn", "info" or "debug". Returns -1 for anything else, including "audit", which cannot be
+ * switched off. */
 int log_level_parse(const char *name);
-/* log_line(LOG_INFO, "role", "state=leader term=%llu", term): time, level, event, then the pairs. */
+/* Writes a line with time, level and event, and then the pairs, as in log_line(LOG_INFO, "role", "state=leader
+ * term=%llu", term). A text among the arguments cannot forge a pair or a line; log_format.h explains this, and
+ * lists the valid conversions. */
 void log_line(enum log_level level, const char *event, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Lines whose number is up to others, so that nobody can fill a disk with them. Zeroed is new. */
+/* Limits the rate of log lines that other programs can cause, so that nobody can fill a disk with them. All
+ * zero is a new one. */
 struct log_share {
-    uint64_t second_ms;         /* when the present second began */
-    unsigned written, left_out; /* in it; since the last line */
+    uint64_t second_ms;         /* start of the present second */
+    unsigned written, left_out; /* written: in this second; left_out: since the last line */
 };
-/* Whether there is room for another one in this second; false counts it in left_out, which is the caller's to
- * tell and to clear. */
+/* Returns whether another line may be written in this second. If not, counts it in left_out. The caller logs
+ * that number and resets it. */
 bool log_share_take(struct log_share *s, uint64_t now_ms);
 
 #endif

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/conf/textfile.h"
-#include "libtx/shared/wire/wire.h"
+#include "libtx/shared/util/words.h"
 
 enum { KEY_LINE = 1024, BASE64 = sodium_base64_VARIANT_URLSAFE_NO_PADDING };
 
@@ -62,7 +62,8 @@ int identity_write(const struct identity *i, const char *path, struct tx_error *
     return err_set(e, TX_EIO, "%s: %s", path, strerror(failed));
 }
 
-/* `what` others could do whose bits are in `mask`. */
+/* Refuses a file if other users have one of the rights in `mask`. `what` says for the message what these rights
+ * allow. */
 static int check_mode(int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
 {
     struct stat st;
@@ -77,42 +78,63 @@ static int check_mode(int fd, const char *path, mode_t mask, const char *what, s
     return TX_OK;
 }
 
-static bool parse_secret(char *text, struct identity *i)
+struct secret_search {
+    struct identity *identity;
+    bool found;
+};
+
+static int secret_line(void *arg, char *line, unsigned number, struct tx_error *e)
 {
     const size_t skip = sizeof secret_word - 1;
+    struct secret_search *search = arg;
     uint8_t seed[crypto_sign_SEEDBYTES];
-    char *line, *rest = text;
-    bool found = false;
 
-    while (!found && (line = strsep(&rest, "\r\n")) != NULL)
-        found = strncmp(line, secret_word, skip) == 0 && key_parse(line + skip, seed);
-    if (found)
-        crypto_sign_seed_keypair(i->public_key, i->secret_key, seed);
+    (void)number;
+    (void)e;
+    line = textfile_trim(line);
+    if (search->found || strncmp(line, secret_word, skip) != 0 || !key_parse(textfile_trim(line + skip), seed))
+        return TX_OK;
+    crypto_sign_seed_keypair(search->identity->public_key, search->identity->secret_key, seed);
     sodium_memzero(seed, sizeof seed);
-    return found;
+    search->found = true;
+    return TX_OK;
+}
+
+/* Opens a stream on fd, which comes from open_text(), and takes fd over. Sets *f if it returns TX_OK. `mask`
+ * and `what` are for check_mode(). */
+static int open_checked(FILE **f, int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
+{
+    int rc = check_mode(fd, path, mask, what, e);
+
+    *f = rc == TX_OK ? fdopen(fd, "r") : NULL;
+    if (*f != NULL)
+        return TX_OK;
+    rc = rc == TX_OK ? err_set(e, TX_EIO, "%s: %s", path, strerror(errno)) : rc;
+    close(fd);
+    return rc;
+}
+
+/* O_NONBLOCK, because the path may not be a regular file, and opening it could block forever. */
+static int open_text(const char *path)
+{
+    return open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
 }
 
 int identity_load(struct identity *i, const char *path, struct tx_error *e)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc; /* it may be no file, and wait for ever */
-    char text[KEY_LINE];
-    ssize_t n = -1;
+    struct secret_search search = {.identity = i};
+    int fd = open_text(path), rc;
+    FILE *f;
 
     if (fd < 0)
         return err_set(e, errno == EACCES ? TX_EREFUSED : TX_EIO, "%s: %s", path, strerror(errno));
-    rc = check_mode(fd, path, 077, "read this secret", e);
-    if (rc == TX_OK) {
-        n = read(fd, text, sizeof text - 1);
-        if (n < 0)
-            rc = err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
-    }
-    close(fd);
+    rc = open_checked(&f, fd, path, 077, "read this secret", e);
     if (rc != TX_OK)
         return rc;
-    text[n] = '\0';
-    if (!parse_secret(text, i))
+    rc = textfile_each_line(f, path, secret_line, &search, e);
+    fclose(f);
+    if (rc == TX_OK && !search.found)
         rc = err_set(e, TX_EINVAL, "%s: is not a key file; make one with: txadmin keygen FILE", path);
-    sodium_memzero(text, sizeof text);
     return rc;
 }
 
@@ -123,7 +145,7 @@ void key_format(const uint8_t key[KEY_SIZE], char out[KEY_TEXT_SIZE])
     sodium_bin2base64(out, KEY_TEXT_SIZE, key, KEY_SIZE, BASE64);
 }
 
-/* libsodium takes some bytes that are no ASCII for letters. */
+/* libsodium accepts some bytes as letters that are not ASCII. */
 static bool is_ascii(const char *text)
 {
     uint8_t all = 0;
@@ -209,6 +231,32 @@ bool grant_has(const char *grant, const char *name)
     }
 }
 
+static int grant_too_long(struct tx_error *e)
+{
+    return err_set(e, TX_EINVAL, "an agent's resources take more than %d bytes; write * for all",
+                   KEY_GRANT_LIMIT);
+}
+
+int grant_join(const char *a, const char *b, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e)
+{
+    size_t at = strlen(a), n;
+    char name[NAME_LIMIT + 1];
+
+    if (strcmp(a, "*") == 0 || strcmp(b, "*") == 0)
+        a = b = "*";
+    snprintf(out, KEY_GRANT_LIMIT + 1, "%s", a);
+    for (; *b != '\0'; b += n + (b[n] == ',')) {
+        n = strcspn(b, ",");
+        snprintf(name, sizeof name, "%.*s", (int)n, b);
+        if (grant_has(out, name))
+            continue;
+        if (at + 1 + n > KEY_GRANT_LIMIT)
+            return grant_too_long(e);
+        at += (size_t)snprintf(out + at, KEY_GRANT_LIMIT + 1 - at, "%s%s", at > 0 ? "," : "", name);
+    }
+    return TX_OK;
+}
+
 int grant_check(const char *grant, struct tx_error *e)
 {
     char name[NAME_LIMIT + 2];
@@ -217,8 +265,7 @@ int grant_check(const char *grant, struct tx_error *e)
     if (strcmp(grant, "*") == 0 || *grant == '\0')
         return TX_OK;
     if (strlen(grant) > KEY_GRANT_LIMIT)
-        return err_set(e, TX_EINVAL, "an agent's resources take more than %d bytes; write * for all",
-                       KEY_GRANT_LIMIT);
+        return grant_too_long(e);
     for (;; grant += n + 1) {
         n = strcspn(grant, ",");
         snprintf(name, sizeof name, "%.*s", (int)n, grant);
@@ -321,8 +368,9 @@ static int keyring_line(void *arg, char *line, unsigned number, struct tx_error 
     int rc;
 
     (void)number;
-    line[strcspn(line, "#\n")] = '\0';
-    if (line[strspn(line, " \t\r")] == '\0')
+    line[strcspn(line, "#")] = '\0';
+    line = textfile_trim(line);
+    if (*line == '\0')
         return TX_OK;
     rc = key_entry_parse(line, &entry, e);
     if (rc == TX_OK && keyring_find(r, entry.key) != NULL)
@@ -332,19 +380,16 @@ static int keyring_line(void *arg, char *line, unsigned number, struct tx_error 
 
 int keyring_load(struct keyring *r, const char *path, struct tx_error *e)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK), rc;
-    FILE *f = fd >= 0 ? fdopen(fd, "r") : NULL;
+    int fd = open_text(path), rc;
+    FILE *f;
 
     *r = (struct keyring){0};
-    if (f == NULL) {
-        rc = err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
-        if (fd >= 0)
-            close(fd);
+    if (fd < 0)
+        return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
+    rc = open_checked(&f, fd, path, 022, "write this file, and with it who is believed", e);
+    if (rc != TX_OK)
         return rc;
-    }
-    rc = check_mode(fd, path, 022, "write this file, and with it who is believed", e);
-    if (rc == TX_OK)
-        rc = textfile_each_line(f, path, keyring_line, r, e);
+    rc = textfile_each_line(f, path, keyring_line, r, e);
     fclose(f);
     if (rc != TX_OK)
         keyring_release(r);

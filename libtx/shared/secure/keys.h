@@ -1,13 +1,13 @@
-/* keys: who is who. A program's own key pair, and the public keys of others with a name and roles.
+/* keys: a program's own key pair, and the public keys of others with their names and roles.
  *
- * A key pair is Ed25519 (RFC 8032); as text a public key is 43 characters of URL-safe base64. The pair stands
- * in a file that only its owner may read. Whom a program believes stands in a keys file, a line each:
+ * A key pair is Ed25519 (RFC 8032). A public key is written as 43 characters of URL-safe base64. The key pair
+ * is in a file that only its owner may read. A keys file lists whom a program trusts, one a line:
  *
  *     # name    roles        key                                           resources
  *     node1     coordinator  pJ0vXX…
  *     bank_a    agent        9gk2Qm…                                       bank_a,bank_b
  *
- * Read by every program at its start (security.h); the group's own list is the ledger's.
+ * Every program reads its files when it starts (security.h). The group's own list of keys is in the ledger.
  */
 #ifndef ASSENT_KEYS_H
 #define ASSENT_KEYS_H
@@ -21,13 +21,13 @@
 
 enum {
     KEY_SIZE = 32,         /* bytes of a public key */
-    KEY_TEXT_SIZE = 44,    /* of its text, with the terminating NUL */
-    KEY_LIMIT = 4096,      /* keys of a group, the revoked ones among them */
+    KEY_TEXT_SIZE = 44,    /* size of its text, including the terminating NUL */
+    KEY_LIMIT = 4096,      /* keys of a group, including revoked ones */
     KEY_GRANT_LIMIT = 511, /* bytes of an agent's list of resources */
     ROLES_TEXT_SIZE = 64,
 };
 
-/* What the owner of a key may be; or'ed. docs/security.md has the table of what each may do. */
+/* What the owner of a key may act as; combined with |. docs/security.md lists what each role may do. */
 enum role {
     ROLE_CLIENT = 1,
     ROLE_AGENT = 2,
@@ -39,52 +39,54 @@ enum role {
 
 struct identity {
     uint8_t public_key[KEY_SIZE];
-    uint8_t secret_key[64]; /* libsodium's form: seed and public key */
+    uint8_t secret_key[64]; /* libsodium's format: seed and public key */
 };
 
 void identity_generate(struct identity *i);
-/* Makes the file, mode 0600. TX_EIO: cannot be written, or is there already. */
+/* Creates the file with mode 0600. TX_EIO: cannot write it, or it already exists. */
 int identity_write(const struct identity *i, const char *path, struct tx_error *e);
-/* TX_EREFUSED: others than its owner may read it; TX_EIO; TX_EINVAL: not a key file. */
+/* TX_EREFUSED: other users may read the file; TX_EIO; TX_EINVAL: not a key file. */
 int identity_load(struct identity *i, const char *path, struct tx_error *e);
-/* Overwrites the secret. */
+/* Overwrites the secret key in memory. */
 void identity_wipe(struct identity *i);
 
 void key_format(const uint8_t key[KEY_SIZE], char out[KEY_TEXT_SIZE]);
-/* False where the text is no key; nothing but zeros is none. */
+/* Returns false if the text is not a key. All zeros are not a key either. */
 bool key_parse(const char *text, uint8_t key[KEY_SIZE]);
 bool key_equal(const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
 
 /* "client,agent" */
 void roles_format(unsigned roles, char out[ROLES_TEXT_SIZE]);
-/* 0 where a word is no role, or there is none. */
+/* Returns 0 if a word is not a role, or if there is none. */
 unsigned roles_parse(const char *text);
-/* "*", or names with commas: whether `name` is among them. NULL: none. */
+/* Returns whether `grant` contains `name`. `grant` is "*" (all), or names separated by commas; NULL: none. */
 bool grant_has(const char *grant, const char *name);
-/* TX_EINVAL: not "*" and not names with commas, or too long. */
+/* Writes all of `a`, and then the names that only `b` has. TX_EINVAL: longer than KEY_GRANT_LIMIT. */
+int grant_join(const char *a, const char *b, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e);
+/* TX_EINVAL: neither "*" nor names separated by commas, or too long. */
 int grant_check(const char *grant, struct tx_error *e);
 
 struct key_entry {
     uint8_t key[KEY_SIZE];
     unsigned roles;
     char name[NAME_LIMIT + 1];
-    char grant[KEY_GRANT_LIMIT + 1]; /* an agent's resources, as grant_has() takes them; "": none */
+    char grant[KEY_GRANT_LIMIT + 1]; /* an agent's resources, in the format of grant_has(); "": none */
 };
 
-/* Zeroed is empty. */
+/* All zero means empty. */
 struct keyring {
     size_t n;
     struct key_entry *entries; /* owned */
 };
 
-/* TX_EIO; TX_EREFUSED: others than its owner may write it; TX_EINVAL names file, line and what would be right;
- * TX_EBUSY: more than KEY_LIMIT; TX_ENOMEM. */
+/* Reads a keys file. TX_EIO; TX_EREFUSED: other users may write the file; TX_EINVAL: the message names file and
+ * line and says what is right; TX_EBUSY: more than KEY_LIMIT keys; TX_ENOMEM. */
 int keyring_load(struct keyring *r, const char *path, struct tx_error *e);
 /* TX_EBUSY, TX_ENOMEM. */
 int keyring_add(struct keyring *r, const struct key_entry *entry, struct tx_error *e);
 const struct key_entry *keyring_find(const struct keyring *r, const uint8_t key[KEY_SIZE]);
 void keyring_release(struct keyring *r);
-/* A line as a keys file has it, without the newline. */
+/* Writes the entry as a line of a keys file, without the newline. */
 void key_entry_format(const struct key_entry *entry, char *out, size_t size);
 /* TX_EINVAL. */
 int key_entry_parse(const char *line, struct key_entry *out, struct tx_error *e);

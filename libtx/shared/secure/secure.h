@@ -1,30 +1,33 @@
-/* secure: authenticated and encrypted messages. Pure: no I/O, no clock; channel.c carries what it makes.
+/* secure: authenticated and encrypted messages. Pure: no I/O and no clock; channel.c transports the messages.
  *
- * Handshake, after SIGMA-I (Krawczyk, «SIGMA: the ‹SIGn-and-MAc› approach to authenticated Diffie-Hellman»,
- * CRYPTO 2003), of libsodium's documented constructions: crypto_kx (X25519, BLAKE2b), crypto_sign (Ed25519),
- * crypto_aead_xchacha20poly1305_ietf, crypto_kdf.
+ * The handshake follows SIGMA-I (Krawczyk, "SIGMA: the 'SIGn-and-MAc' approach to authenticated
+ * Diffie-Hellman", CRYPTO 2003). It uses libsodium's documented constructions: crypto_kx (X25519, BLAKE2b),
+ * crypto_sign (Ed25519), crypto_aead_xchacha20poly1305_ietf, crypto_kdf.
  *
- *     caller                                            server
+ *     caller                                          server
  *     HELLO    caller's ephemeral key            ──▶
- *                                                ◀──   WELCOME  server's ephemeral key, handshake;
- *                                                               encrypted: server's key, its signature
+ *                                                ◀──  WELCOME  server's ephemeral key, handshake;
+ *                                                              encrypted: server's key, its signature
  *     AUTH     handshake;                        ──▶
- *              encrypted: caller's key, its signature, session that this one replaces
- *                                                ◀──   READY    encrypted: session, or why not
- *     DATA     session, number; encrypted        ◀─▶   DATA
- *                                                ◀──   RESET    session: not known here (any more)
+ *              encrypted: caller's key, its
+ *              signature, session to replace
+ *                                                ◀──  READY    encrypted: the session; or a refusal and
+ *                                                              the group that refuses
+ *     DATA     session, number; encrypted        ◀─▶  DATA
+ *                                                ◀──  RESET    session: not known here (any more)
  *
- * Signatures cover both ephemeral keys, the signer's role and the server's key (the caller's both). Every
- * handshake has keys of its own, each direction another; what was recorded cannot be read with the long-term
- * keys. A handshake can be answered once.
+ * A signature covers both ephemeral keys, the signer's role and the server's key; the caller's signature also
+ * covers the caller's key. Every handshake has its own keys, with a different one in each direction. So nobody
+ * can decrypt recorded messages with the long-term keys. A handshake can be answered only once.
  *
- * DATA is numbered in each direction; a window of SECURE_WINDOW numbers (as RFC 6479) takes each number once,
- * and nothing that is older. Its header, and the number of the request that it belongs to, are authenticated
- * with it: an answer cannot be put under another question.
+ * DATA messages are numbered in each direction. A window of SECURE_WINDOW numbers (like RFC 6479) accepts each
+ * number once, and nothing older. A message is authenticated together with its header and the number of its
+ * request. So nobody can attach an answer to another question.
  *
- * RESET and HELLO are in clear text and can be forged by whoever can drop messages, too: they cost a handshake.
+ * RESET and HELLO are not encrypted. Somebody who can drop messages can also forge these, which costs the two
+ * ends one more handshake.
  *
- * First bytes of a message: 'S', version, kind, 0.
+ * The first bytes of a message are 'S', version, kind, 0.
  */
 #ifndef ASSENT_SECURE_H
 #define ASSENT_SECURE_H
@@ -33,85 +36,89 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "libtx/shared/util/err.h"
 #include "libtx/shared/secure/keys.h"
+#include "libtx/shared/util/err.h"
 
 enum {
-    SECURE_OVERHEAD = 36,       /* bytes of DATA beside its content */
+    SECURE_OVERHEAD = 36,       /* bytes of a DATA message besides its content */
     SECURE_HANDSHAKE_MAX = 512, /* bytes of any other message */
     SECURE_WINDOW = 1024,
 };
 
-/* What became of a message that came. */
+/* The result of a received message. */
 enum secure_event {
-    SECURE_NOTHING, /* malformed, forged, a double, or none of this end's business: dropped */
-    SECURE_ANSWER,  /* `out` is to be sent back */
-    SECURE_OPENED,  /* caller: the session is there */
-    SECURE_DATA,    /* content */
-    SECURE_CLOSED,  /* caller: the session is not known at the other end any more */
-    SECURE_REFUSED, /* caller: the other end is not believed, or refuses; why is told */
+    SECURE_NOTHING, /* dropped: malformed, forged, a duplicate, or not for this end */
+    SECURE_ANSWER,  /* `out` must be sent back */
+    SECURE_OPENED,  /* caller: the session is open */
+    SECURE_DATA,    /* the message has content */
+    SECURE_CLOSED,  /* caller: the other end does not know the session any more */
+    SECURE_REFUSED, /* caller: the other end is not trusted, or refuses; `why` says more */
 };
 
-/* Numbers seen; zeroed is empty. */
+/* The numbers already received. All zero means empty. */
 struct secure_window {
     uint64_t top, bits[SECURE_WINDOW / 64 + 1];
 };
 
-/* A session, at either end. */
+/* One end of a session. */
 struct secure_link {
     uint64_t id, sent;
     uint8_t rx[32], tx[32];
     struct secure_window seen;
 };
 
-/* The caller's end of one line */
+/* The caller's end of a connection */
 
 struct secure_caller {
     const struct identity *self; /* borrowed */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     void *ctx;
-    bool greeting, authenticating; /* under way: HELLO, then AUTH is sent */
+    bool greeting, authenticating; /* HELLO was sent; then AUTH was sent */
     bool open;
-    bool has_old; /* answers to what was sent in the session before */
+    bool has_old; /* `old` is valid: it decrypts answers to requests of the previous session */
     struct secure_link link, old;
     uint8_t public_key[32], secret_key[32]; /* of the handshake under way */
     uint8_t rx[32], tx[32];
-    uint8_t peer[KEY_SIZE]; /* who answered */
-    char why[128];          /* why the last handshake failed; "" */
+    uint8_t peer[KEY_SIZE]; /* the key of the server that answered */
+    char why[192];          /* why the last handshake failed; "": it did not */
+    const uint64_t *group;  /* this program's group, 0: not known yet; NULL: it never has one */
 };
 
-/* accept says whom to believe at the other end. */
+/* accept() returns whether to trust the key at the other end. */
 void secure_caller_init(struct secure_caller *c, const struct identity *self,
                         bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx);
 void secure_caller_wipe(struct secure_caller *c);
-/* Begins a handshake; a session that is open stays so meanwhile. Bytes of the HELLO in `out`. */
+/* Ends the session, if one is open. Call it if the other end does not know it any more. */
+void secure_caller_end(struct secure_caller *c);
+/* Begins a handshake; an open session stays open meanwhile. Writes the HELLO to `out` and returns its size. */
 size_t secure_caller_hello(struct secure_caller *c, uint8_t out[SECURE_HANDSHAKE_MAX]);
-/* Bytes in `out`, which has room for len + SECURE_OVERHEAD; 0: no session is open. `request`: its number. */
+/* Encrypts a message for request number `request`. `out` needs len + SECURE_OVERHEAD bytes. Returns the size;
+ * 0: no session is open. */
 size_t secure_caller_seal(struct secure_caller *c, uint32_t request, const void *data, size_t len,
                           uint8_t *out);
 
-/* What a message that came has brought. */
+/* The content of a received message. */
 struct secure_result {
-    uint8_t *data; /* SECURE_DATA: content, inside the message, which is decrypted in place */
+    uint8_t *data; /* SECURE_DATA: the content; it points into the message, which is decrypted in place */
     size_t len;
     uint8_t out[SECURE_HANDSHAKE_MAX]; /* SECURE_ANSWER */
     size_t out_len;
-    uint64_t session;   /* server, SECURE_DATA: whose */
-    const uint8_t *key; /* server, SECURE_DATA: the caller's; borrowed until the next call */
+    uint64_t session;   /* server, SECURE_DATA: the session */
+    const uint8_t *key; /* server, SECURE_DATA: the caller's key; valid until the next call */
 };
 enum secure_event secure_caller_take(struct secure_caller *c, uint32_t request, uint8_t *message, size_t len,
                                      struct secure_result *r);
 
-/* The server's end of all its lines */
+/* The server's end of all its connections */
 
 struct secure_server;
 
-/* Zero: the default in brackets. */
+/* Zero means the default, given in [brackets]. */
 struct secure_limits {
-    unsigned handshakes; /* begun in a second, of all [1000] */
-    unsigned of_one;     /* begun in a second on one connection [20] */
-    unsigned sessions;   /* open at once; the one that was silent for longest makes room [20000] */
-    unsigned per_key;    /* open at once with one key, likewise [1000] */
+    unsigned handshakes; /* handshakes begun per second, in total [1000] */
+    unsigned of_one;     /* handshakes begun per second on one connection [20] */
+    unsigned sessions;   /* open sessions; beyond that, the one that was silent longest is closed [20000] */
+    unsigned per_key;    /* open sessions with one key, likewise [1000] */
 };
 
 struct secure_counts {
@@ -119,16 +126,24 @@ struct secure_counts {
     size_t sessions;
 };
 
-/* `refused` is told of each key that has proved itself and is not accepted; may be NULL. NULL: out of memory.
- */
+/* `refused` is called for each key that was proved but is not accepted; may be NULL. Returns NULL if memory
+ * runs out. */
 struct secure_server *secure_server_new(const struct identity *self, const struct secure_limits *limits,
                                         bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]),
                                         bool (*refused)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx);
 void secure_server_free(struct secure_server *s);
-/* `connection`: on which it came. now: milliseconds, monotonic. */
+
+/* What a server reports to a caller that it refuses. */
+struct secure_group {
+    uint64_t number; /* 0: it reports no group */
+    bool young;      /* the group is so new that somebody may have created it by mistake */
+};
+/* `group` is called at each refusal, with the server's ctx. */
+void secure_server_set_group(struct secure_server *s, struct secure_group (*group)(void *ctx));
+/* Takes a message that came on `connection`. now_ms is a monotonic clock. */
 enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, uint32_t connection,
                                      uint32_t request, uint8_t *message, size_t len, struct secure_result *r);
-/* As secure_caller_seal(); 0: there is no such session any more. */
+/* Like secure_caller_seal(). Returns 0 if the session no longer exists. */
 size_t secure_server_seal(struct secure_server *s, uint64_t session, uint32_t request, const void *data,
                           size_t len, uint8_t *out);
 /* Ends every session of this key. */

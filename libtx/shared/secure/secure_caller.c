@@ -1,4 +1,4 @@
-/* secure_caller: the caller's end of a line. See secure.h. */
+/* secure_caller: the caller's end of a connection. See secure.h. */
 #include <stdio.h>
 #include <string.h>
 
@@ -40,7 +40,7 @@ static enum secure_event give_up(struct secure_caller *c, const char *why)
     return SECURE_REFUSED;
 }
 
-/* The session before the present one goes: its answers have come, or never will. */
+/* Drops the keys of the session before the present one: its answers have arrived, or never will. */
 static void authenticate(struct secure_caller *c, const uint8_t *welcome, struct secure_result *r)
 {
     const struct secure_parties parties = {.caller_ephemeral = c->public_key,
@@ -60,8 +60,8 @@ static void authenticate(struct secure_caller *c, const uint8_t *welcome, struct
     c->authenticating = true;
 }
 
-/* What is not by the holder of the ephemeral key is no answer; what is, and not believed, ends the handshake.
- */
+/* Ignores a message that does not come from the holder of the ephemeral key. If it does, but the key is not
+ * trusted, the handshake ends. */
 static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *message, size_t len,
                                       struct secure_result *r)
 {
@@ -89,14 +89,29 @@ static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *me
     return SECURE_ANSWER;
 }
 
+static const char *why_refused(const struct secure_caller *c, const uint8_t secret[READY_SECRET])
+{
+    uint64_t group = secure_get_u64(secret + 1), own = c->group != NULL ? *c->group : 0;
+
+    if (group != 0 && own != 0 && group != own)
+        return "it is of another group than before: has it lost its data directory? Then stop it, and bring "
+               "that "
+               "back, or restore a backup";
+    if (secret[0] == READY_REFUSED_YOUNG)
+        return "it does not know this program's key; an operator can add it: txadmin key add. But if its group "
+               "should "
+               "not be a new one, it has lost its data directory";
+    return "it does not know this program's key; an operator can add it: txadmin key add";
+}
+
 static enum secure_event take_ready(struct secure_caller *c, const uint8_t *message, size_t len)
 {
     uint8_t secret[READY_SECRET];
 
     if (!c->authenticating || len != READY_BYTES || !secure_unwrap(message, HEAD, secret, READY_SECRET, c->rx))
         return SECURE_NOTHING;
-    if (secret[0] != 1)
-        return give_up(c, "it does not know this program's key; an operator adds it: txadmin key add");
+    if (secret[0] != READY_OPEN)
+        return give_up(c, why_refused(c, secret));
     if (c->open) {
         c->old = c->link;
         c->has_old = true;
@@ -123,13 +138,18 @@ static enum secure_event take_data(struct secure_caller *c, uint32_t request, ui
     return SECURE_DATA;
 }
 
+void secure_caller_end(struct secure_caller *c)
+{
+    c->open = c->has_old = false;
+    sodium_memzero(&c->link, sizeof c->link);
+    sodium_memzero(&c->old, sizeof c->old);
+}
+
 static enum secure_event take_reset(struct secure_caller *c, const uint8_t *message, size_t len)
 {
     if (len != RESET_BYTES || !c->open || secure_get_u64(message + HEAD) != c->link.id)
         return SECURE_NOTHING;
-    c->open = c->has_old = false;
-    sodium_memzero(&c->link, sizeof c->link);
-    sodium_memzero(&c->old, sizeof c->old);
+    secure_caller_end(c);
     return SECURE_CLOSED;
 }
 

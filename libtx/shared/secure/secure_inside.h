@@ -1,5 +1,5 @@
-/* secure_inside: what secure_caller.c and secure_server.c share, and nobody else sees: messages, keys and
- * signatures of the handshake, and DATA. See secure.h.
+/* secure_inside: what secure_caller.c and secure_server.c share: the messages, keys and signatures of the
+ * handshake, and the DATA messages. See secure.h.
  */
 #ifndef ASSENT_SECURE_INSIDE_H
 #define ASSENT_SECURE_INSIDE_H
@@ -13,14 +13,17 @@ enum { SECURE_VERSION = 1 };
 enum secure_kind {
     SECURE_KIND_HELLO = 1, /* ephemeral key */
     SECURE_KIND_WELCOME,   /* handshake, ephemeral key; encrypted: key, signature */
-    SECURE_KIND_AUTH,      /* handshake; encrypted: key, signature, session to be forgotten */
-    SECURE_KIND_READY,     /* encrypted: 1 or 0, session */
+    SECURE_KIND_AUTH,      /* handshake; encrypted: key, signature, session to forget */
+    SECURE_KIND_READY,     /* encrypted: enum secure_ready, and the session or the group that refuses */
     SECURE_KIND_DATA,      /* session, number; encrypted: content */
     SECURE_KIND_RESET,     /* session */
-    SECURE_KIND_MISMATCH,  /* one end speaks in clear text, and the other does not: channel.c's alone */
+    SECURE_KIND_MISMATCH,  /* one end uses encryption and the other does not; only channel.c sends this */
 };
 
-/* Bytes. */
+/* Older callers treat everything except READY_OPEN as a refusal, and ignore the group. */
+enum secure_ready { READY_REFUSED = 0, READY_OPEN = 1, READY_REFUSED_YOUNG = 2 };
+
+/* Sizes in bytes. */
 enum {
     HEAD = 4, /* 'S', version, kind, 0 */
     EPHEMERAL = crypto_kx_PUBLICKEYBYTES,
@@ -44,33 +47,34 @@ _Static_assert((int)WELCOME_BYTES <= (int)SECURE_HANDSHAKE_MAX, "what secure.h p
 _Static_assert((int)EPHEMERAL == (int)KEY_SIZE && crypto_sign_PUBLICKEYBYTES == (int)KEY_SIZE,
                "keys of one size");
 
-/* What both ends have sworn to. */
+/* What a signature covers. */
 struct secure_parties {
     const uint8_t *caller_ephemeral, *server_ephemeral;
     const uint8_t *server_key;
-    const uint8_t *caller_key; /* NULL: not yet, the server signs */
+    const uint8_t *caller_key; /* NULL: not known yet, when the server signs */
 };
 void secure_sign(uint8_t out[SIGNATURE], const struct secure_parties *p, const struct identity *self);
 bool secure_verify(const uint8_t signature[SIGNATURE], const struct secure_parties *p);
 
 void secure_head(uint8_t *out, enum secure_kind kind);
-/* The kind of a message of this version; 0: it is none. */
+/* Returns the kind of a message of this version; 0: it is none. */
 unsigned secure_kind_of(const uint8_t *message, size_t len);
 void secure_put_u64(uint8_t *out, uint64_t v);
 uint64_t secure_get_u64(const uint8_t *in);
 
-/* A handshake's message: `clear` bytes of it are there, `secret` ones are put behind them, encrypted. */
+/* Completes a message of the handshake. The caller has written its first `clear` bytes; this appends `secret`,
+ * encrypted. */
 void secure_wrap(uint8_t *message, size_t clear, const uint8_t *secret, size_t len, const uint8_t key[32]);
-/* And back, into `secret`. False: not by the holder of the key. */
+/* Decrypts into `secret`. Returns false if the sender does not have the key. */
 bool secure_unwrap(const uint8_t *message, size_t clear, uint8_t *secret, size_t len, const uint8_t key[32]);
 
-/* A session from the keys that the handshake has agreed upon. */
+/* Begins a session with the keys from the handshake. */
 void secure_link_begin(struct secure_link *l, uint64_t id, const uint8_t rx[32], const uint8_t tx[32]);
 size_t secure_link_seal(struct secure_link *l, uint32_t request, const void *data, size_t len, uint8_t *out);
 
-/* How a message of the session was found. */
+/* The result of checking a DATA message. */
 enum secure_opened { SECURE_GENUINE, SECURE_DOUBLE, SECURE_FORGED };
-/* In place: the content is at message + DATA_CLEAR, *n bytes. */
+/* Decrypts in place. The content is then at message + DATA_CLEAR and has *n bytes. */
 enum secure_opened secure_link_open(struct secure_link *l, uint32_t request, uint8_t *message, size_t len,
                                     size_t *n);
 

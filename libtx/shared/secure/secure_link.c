@@ -1,8 +1,8 @@
 /* secure_link: see secure_inside.h. */
 #include <string.h>
 
-#include "libtx/shared/util/buf.h"
 #include "libtx/shared/secure/secure_inside.h"
+#include "libtx/shared/util/buf.h"
 
 /* Bytes */
 
@@ -35,7 +35,8 @@ unsigned secure_kind_of(const uint8_t *message, size_t len)
 
 enum { SWORN_MAX = 16 + 4 * KEY_SIZE };
 
-/* Fields of fixed length, and the signer's role first, so that no signature serves as another. */
+/* All fields have a fixed length, and the signer's role comes first. So no signature is valid for another
+ * purpose. */
 static size_t sworn(uint8_t out[SWORN_MAX], const struct secure_parties *p)
 {
     size_t n = 16;
@@ -71,8 +72,8 @@ bool secure_verify(const uint8_t signature[SIGNATURE], const struct secure_parti
     return crypto_sign_verify_detached(signature, text, n, signer) == 0;
 }
 
-/* Encryption. A key of the handshake encrypts one message of a kind, a session's key each number once: no nonce
- * is used twice. */
+/* Encryption. A handshake's key encrypts one message of each kind, and a session's key encrypts each number
+ * once. So no nonce is ever used twice with the same key. */
 
 enum { NONCE = crypto_aead_xchacha20poly1305_ietf_NPUBBYTES };
 
@@ -110,7 +111,8 @@ void secure_link_begin(struct secure_link *l, uint64_t id, const uint8_t rx[32],
     crypto_kdf_derive_from_key(l->tx, sizeof l->tx, SECURE_KIND_DATA, "assentDT", tx);
 }
 
-/* What is authenticated with the content: the message's clear part, and the request that it belongs to. */
+/* Writes the data that is authenticated together with the content: the message's clear part and the number of
+ * its request. */
 static void bind(uint8_t out[DATA_CLEAR + 4], const uint8_t *clear, uint32_t request)
 {
     memcpy(out, clear, DATA_CLEAR);
@@ -134,7 +136,7 @@ size_t secure_link_seal(struct secure_link *l, uint32_t request, const void *dat
 
 enum { WORDS = sizeof((struct secure_window *)0)->bits / sizeof(uint64_t) };
 
-/* Not seen, and not older than the window. Numbers count from 1. */
+/* Returns whether the number was not received yet and is not older than the window. Numbers count from 1. */
 static bool is_new(const struct secure_window *w, uint64_t number)
 {
     if (number == 0 || number + SECURE_WINDOW <= w->top)
@@ -142,9 +144,8 @@ static bool is_new(const struct secure_window *w, uint64_t number)
     return number > w->top || (w->bits[number / 64 % WORDS] >> (number % 64) & 1) == 0;
 }
 
-/* The window is one word shorter than the ring, so that the word which the top enters can be emptied (RFC
- * 6479).
- */
+/* The window is one word shorter than the ring of words. So the word that the highest number enters can be
+ * cleared (RFC 6479). */
 static void note(struct secure_window *w, uint64_t number)
 {
     if (number > w->top) {

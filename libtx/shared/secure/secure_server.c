@@ -1,12 +1,12 @@
-/* secure_server: the server's end of all lines: handshakes that are under way, and sessions. See secure.h.
+/* secure_server: the server's end of all connections: handshakes under way, and sessions. See secure.h.
  *
- * Whoever has not proved who he is costs a place in a ring of fixed size, which the next ones take from him,
- * and as much work as the limits of handshakes allow.
+ * A caller that has not proved its identity costs little: one place in a ring of fixed size, which later
+ * callers reuse, and the work that the limits on handshakes allow.
  */
 #include <stdlib.h>
 #include <string.h>
 
-/* uthash then leaves hh.tbl NULL where memory ran out, instead of calling exit(). */
+/* If memory runs out, uthash then sets hh.tbl to NULL instead of calling exit(). */
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 #include <utlist.h>
@@ -14,8 +14,8 @@
 #include "libtx/shared/secure/secure_inside.h"
 
 enum {
-    IDLE_MS = 2 * 3600000, /* of a session, until it ends; callers begin another every hour */
-    PENDING = 4096,        /* handshakes begun and not ended */
+    IDLE_MS = 2 * 3600000, /* end a session so long silent; callers begin a new one every hour */
+    PENDING = 4096,        /* handshakes that have begun and not ended */
     CONNECTIONS = 1024,    /* counters of handshakes; connections may share one */
     FIRST_SESSIONS = 64,
     DEFAULT_HANDSHAKES = 1000,
@@ -27,23 +27,23 @@ enum {
 struct pending {
     uint64_t id;                        /* 0: free */
     uint8_t public_key[32], caller[32]; /* both ephemeral keys */
-    uint8_t rx[32], tx[32];             /* what they have agreed upon */
+    uint8_t rx[32], tx[32];             /* the keys that both ends derived from them */
 };
 
-/* One whose key is believed. */
+/* A trusted key with its sessions. */
 struct holder {
     uint8_t key[KEY_SIZE];
-    struct session *sessions; /* the one that was silent for longest first */
+    struct secure_session *sessions; /* the one that was silent longest comes first */
     size_t n;
     UT_hash_handle hh;
 };
 
-struct session {
+struct secure_session {
     struct secure_link link; /* id 0: free */
     struct holder *holder;
     uint64_t heard_ms;
-    struct session *prev, *next;           /* server.sessions */
-    struct session *mate_prev, *mate_next; /* holder.sessions */
+    struct secure_session *prev, *next;           /* in server.sessions */
+    struct secure_session *mate_prev, *mate_next; /* in holder.sessions */
 };
 
 struct counter {
@@ -56,13 +56,14 @@ struct secure_server {
     struct secure_limits limits;
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     bool (*refused)(void *ctx, const uint8_t key[KEY_SIZE]);
+    struct secure_group (*group)(void *ctx); /* may be NULL */
     void *ctx;
     struct pending pending[PENDING];
     size_t next_pending;
     struct counter all, of_one[CONNECTIONS];
-    struct session **slots;
+    struct secure_session **slots;
     size_t n_slots, free_hint;
-    struct session *sessions; /* the one that was silent for longest first */
+    struct secure_session *sessions; /* the one that was silent longest comes first */
     size_t n_sessions;
     struct holder *holders;
     struct secure_counts counts;
@@ -92,9 +93,10 @@ struct secure_server *secure_server_new(const struct identity *self, const struc
     return s;
 }
 
-/* Sessions. An id is a random number above the slot's, so that nobody's is another's after a restart. */
+/* Sessions. An id is the slot's number with a random number above it, so that it does not refer to another
+ * session after a restart. */
 
-static void session_end(struct secure_server *s, struct session *n)
+static void session_end(struct secure_server *s, struct secure_session *n)
 {
     struct holder *h = n->holder;
 
@@ -111,22 +113,23 @@ static void session_end(struct secure_server *s, struct session *n)
     free(h);
 }
 
-static struct session *session_find(const struct secure_server *s, uint64_t id)
+static struct secure_session *session_find(const struct secure_server *s, uint64_t id)
 {
     uint32_t slot = (uint32_t)id - 1;
-    struct session *n = slot < s->n_slots ? s->slots[slot] : NULL;
+    struct secure_session *n = slot < s->n_slots ? s->slots[slot] : NULL;
 
     return n != NULL && n->link.id == id ? n : NULL;
 }
 
-/* What was recorded can be read with keys that are still there: those of callers that are gone go. */
+/* Ends sessions that were silent for too long, because recorded messages can be decrypted as long as their keys
+ * exist. */
 static void sessions_age(struct secure_server *s, uint64_t now_ms)
 {
     while (s->sessions != NULL && now_ms - s->sessions->heard_ms >= IDLE_MS)
         session_end(s, s->sessions);
 }
 
-static void session_touch(struct secure_server *s, struct session *n, uint64_t now_ms)
+static void session_touch(struct secure_server *s, struct secure_session *n, uint64_t now_ms)
 {
     n->heard_ms = now_ms;
     if (n->next != NULL) {
@@ -139,11 +142,11 @@ static void session_touch(struct secure_server *s, struct session *n, uint64_t n
     }
 }
 
-/* n_slots where there is none, and no memory for more. */
+/* Returns a free slot; n_slots if there is none and no memory for more. */
 static size_t slot_find(struct secure_server *s)
 {
     size_t n = s->n_slots == 0 ? FIRST_SESSIONS : s->n_slots * 2;
-    struct session **more;
+    struct secure_session **more;
 
     for (size_t i = 0; s->n_sessions < s->n_slots && i < s->n_slots; i++) {
         size_t at = (s->free_hint + i) % s->n_slots;
@@ -151,10 +154,10 @@ static size_t slot_find(struct secure_server *s)
         if (s->slots[at] == NULL)
             return at;
     }
-    more = realloc(s->slots, n * sizeof(struct session *));
+    more = realloc(s->slots, n * sizeof(struct secure_session *));
     if (more == NULL)
         return s->n_slots;
-    memset(more + s->n_slots, 0, (n - s->n_slots) * sizeof(struct session *));
+    memset(more + s->n_slots, 0, (n - s->n_slots) * sizeof(struct secure_session *));
     s->slots = more;
     s->free_hint = s->n_slots;
     s->n_slots = n;
@@ -180,9 +183,9 @@ static struct holder *holder_get(struct secure_server *s, const uint8_t key[KEY_
     return h;
 }
 
-static struct session *session_add(struct secure_server *s, struct holder *h)
+static struct secure_session *session_add(struct secure_server *s, struct holder *h)
 {
-    struct session *n = calloc(1, sizeof *n);
+    struct secure_session *n = calloc(1, sizeof *n);
     size_t slot = slot_find(s);
 
     if (n == NULL || slot == s->n_slots) {
@@ -199,11 +202,12 @@ static struct session *session_add(struct secure_server *s, struct holder *h)
     return n;
 }
 
-/* The one silent for longest, of its key or of all, makes room. NULL: out of memory. */
-static struct session *session_new(struct secure_server *s, const uint8_t key[KEY_SIZE])
+/* Opens a session. If a limit is reached, for the key or in total, closes the one that was silent longest.
+ * NULL: out of memory. */
+static struct secure_session *session_new(struct secure_server *s, const uint8_t key[KEY_SIZE])
 {
     struct holder *h;
-    struct session *n;
+    struct secure_session *n;
 
     HASH_FIND(hh, s->holders, key, KEY_SIZE, h);
     if (h != NULL && h->n >= s->limits.per_key)
@@ -226,6 +230,11 @@ void secure_server_drop(struct secure_server *s, const uint8_t key[KEY_SIZE])
     HASH_FIND(hh, s->holders, key, KEY_SIZE, h);
     for (size_t n = h != NULL ? h->n : 0; n > 0; n--)
         session_end(s, h->sessions);
+}
+
+void secure_server_set_group(struct secure_server *s, struct secure_group (*group)(void *ctx))
+{
+    s->group = group;
 }
 
 void secure_server_free(struct secure_server *s)
@@ -257,8 +266,8 @@ static bool count_one(struct counter *c, uint64_t second, unsigned limit)
     return true;
 }
 
-/* Half of what all may begin is kept for those who have begun none in this second, so that a few who begin as
- * many as they may do not shut out everybody else. */
+/* Reserves half of the total limit for connections that have not begun any handshake in this second. Otherwise
+ * a few busy callers could shut out all others. */
 static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connection)
 {
     uint64_t second = now_ms / 1000 + 1;
@@ -271,9 +280,8 @@ static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connect
     return false;
 }
 
-/* The keys are agreed upon here, once: what comes under this handshake and is forged costs next to nothing.
- * NULL: the caller's is none.
- */
+/* Derives the keys here, once per handshake. So forged messages in this handshake cost almost nothing. NULL:
+ * the caller's ephemeral key is invalid. */
 static struct pending *pending_new(struct secure_server *s, const uint8_t *caller)
 {
     size_t at = s->next_pending++ % PENDING;
@@ -317,37 +325,44 @@ static enum secure_event take_hello(struct secure_server *s, const uint8_t *mess
     return SECURE_ANSWER;
 }
 
-/* The session that the caller names is his own, or it stays. */
+/* Ends the session that the caller names, but only if it has the same key. */
 static void session_replace(struct secure_server *s, const uint8_t key[KEY_SIZE], uint64_t id)
 {
-    struct session *n = session_find(s, id);
+    struct secure_session *n = session_find(s, id);
 
     if (n != NULL && key_equal(n->holder->key, key))
         session_end(s, n);
 }
 
-static void ready(struct secure_result *r, uint64_t session, const uint8_t tx[32])
+static void ready(struct secure_result *r, enum secure_ready answer, uint64_t number, const uint8_t tx[32])
 {
     uint8_t secret[READY_SECRET];
 
-    secret[0] = session != 0;
-    secure_put_u64(secret + 1, session);
+    secret[0] = (uint8_t)answer;
+    secure_put_u64(secret + 1, number);
     secure_head(r->out, SECURE_KIND_READY);
     secure_wrap(r->out, HEAD, secret, READY_SECRET, tx);
     r->out_len = READY_BYTES;
 }
 
-/* Who has proved to have a key. */
+static void refuse(const struct secure_server *s, struct secure_result *r, const uint8_t tx[32])
+{
+    struct secure_group group = s->group != NULL ? s->group(s->ctx) : (struct secure_group){0};
+
+    ready(r, group.young ? READY_REFUSED_YOUNG : READY_REFUSED, group.number, tx);
+}
+
+/* The caller has proved that it owns its key. */
 static enum secure_event admit(struct secure_server *s, uint64_t now_ms, const uint8_t secret[AUTH_SECRET],
                                const uint8_t rx[32], const uint8_t tx[32], struct secure_result *r)
 {
-    struct session *n;
+    struct secure_session *n;
 
     if (!s->accept(s->ctx, secret)) {
         s->counts.refused++;
         if (s->refused != NULL && !s->refused(s->ctx, secret))
             return SECURE_NOTHING;
-        ready(r, 0, tx);
+        refuse(s, r, tx);
         return SECURE_ANSWER;
     }
     session_replace(s, secret, secure_get_u64(secret + KEY_SIZE + SIGNATURE));
@@ -357,11 +372,11 @@ static enum secure_event admit(struct secure_server *s, uint64_t now_ms, const u
     s->counts.opened++;
     n->heard_ms = now_ms;
     secure_link_begin(&n->link, n->link.id, rx, tx);
-    ready(r, n->link.id, tx);
+    ready(r, READY_OPEN, n->link.id, tx);
     return SECURE_ANSWER;
 }
 
-/* Once: the handshake is used up by whoever has the keys. */
+/* A handshake accepts only one valid AUTH message. */
 static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, const uint8_t *message,
                                    struct secure_result *r)
 {
@@ -401,7 +416,7 @@ static enum secure_event take_data(struct secure_server *s, uint64_t now_ms, uin
                                    size_t len, struct secure_result *r)
 {
     uint64_t id = secure_get_u64(message + HEAD);
-    struct session *n = session_find(s, id);
+    struct secure_session *n = session_find(s, id);
 
     if (n == NULL)
         return reset(id, r);
@@ -443,7 +458,7 @@ enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, u
 size_t secure_server_seal(struct secure_server *s, uint64_t session, uint32_t request, const void *data,
                           size_t len, uint8_t *out)
 {
-    struct session *n = session_find(s, session);
+    struct secure_session *n = session_find(s, session);
 
     return n != NULL ? secure_link_seal(&n->link, request, data, len, out) : 0;
 }

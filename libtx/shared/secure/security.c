@@ -1,11 +1,12 @@
 /* security: see security.h. */
 #include "libtx/shared/secure/security.h"
 
+#include <arpa/inet.h>
 #include <sodium.h>
 #include <stdlib.h>
 #include <string.h>
 
-/* NULL: not set, or empty. */
+/* Returns NULL if the variable is not set or empty. */
 static const char *environment(const char *name)
 {
     const char *value = secure_getenv(name);
@@ -13,7 +14,7 @@ static const char *environment(const char *name)
     return value != NULL && *value != '\0' ? value : NULL;
 }
 
-/* A slip here must not turn encryption off, nor leave its author in the belief that it is. */
+/* A typing error must neither disable encryption, nor let the user believe that it is disabled. */
 static int insecure_environment(bool *out, struct tx_error *e)
 {
     static const char *const words[] = {"0", "1", "false", "true", "no", "yes", "off", "on"};
@@ -75,19 +76,21 @@ void security_release(struct security *s)
     keyring_release(&s->ring);
 }
 
-/* «tcp://[interface;]host:port» (nn_tcp(7)). A name that merely begins as an address is none. */
+/* Parses "tcp://[interface;]host:port" (nn_tcp(7)). Only numeric addresses and localhost are certain to stay on
+ * this machine. Any other name depends on a name server. */
 static bool is_loopback(const char *host)
 {
-    size_t n = strcspn(host, ", "), dots = 0;
+    size_t n = strcspn(host, ":, ");
+    char digits[INET_ADDRSTRLEN];
+    struct in_addr a;
 
-    if (memchr(host, ';', n) != NULL)
-        return false;
     if (strncmp(host, "localhost:", 10) == 0 || strncmp(host, "[::1]:", 6) == 0)
         return true;
-    n = strspn(host, "0123456789.");
-    for (size_t i = 0; i < n; i++)
-        dots += host[i] == '.';
-    return strncmp(host, "127.", 4) == 0 && dots == 3 && host[n] == ':';
+    if (host[n] != ':' || n >= sizeof digits)
+        return false;
+    memcpy(digits, host, n);
+    digits[n] = '\0';
+    return inet_pton(AF_INET, digits, &a) == 1 && ntohl(a.s_addr) >> 24 == IN_LOOPBACKNET;
 }
 
 bool security_is_local(const char *address)
@@ -97,7 +100,7 @@ bool security_is_local(const char *address)
     return strncmp(address, "tcp://", 6) == 0 && is_loopback(address + 6);
 }
 
-/* Whoever opens what is no address at all says so, and better. */
+/* Ignores what is not an address at all: the function that opens it has a better error message. */
 static bool is_address(const char *text, size_t n)
 {
     const char *scheme = strstr(text, "://");

@@ -30,7 +30,7 @@ uint8_t *buf_detach(struct buf *b, size_t *len)
     return data;
 }
 
-/* Room for n more bytes, or NULL and failed. */
+/* Returns room for n more bytes. If memory runs out, returns NULL and sets `failed`. */
 static uint8_t *buf_room(struct buf *b, size_t n)
 {
     size_t cap = b->cap;
@@ -95,16 +95,22 @@ void buf_put_bytes(struct buf *b, const void *p, size_t n)
     b->len += n;
 }
 
-void buf_put_str(struct buf *b, const char *s)
+void buf_put_value(struct buf *b, const char *value, size_t n)
 {
-    size_t n = s == NULL ? 0 : strlen(s) + 1;
-
-    if (n > UINT32_MAX) {
+    if (n >= UINT32_MAX) {
         b->failed = true;
         return;
     }
-    buf_put_u32(b, (uint32_t)n);
-    buf_put_bytes(b, s, n);
+    buf_put_u32(b, value == NULL ? 0 : (uint32_t)n + 1);
+    if (value == NULL)
+        return;
+    buf_put_bytes(b, value, n);
+    buf_put_u8(b, 0);
+}
+
+void buf_put_str(struct buf *b, const char *s)
+{
+    buf_put_value(b, s, s == NULL ? 0 : strlen(s));
 }
 
 void buf_patch_u32(struct buf *b, size_t at, uint32_t v)
@@ -115,7 +121,9 @@ void buf_patch_u32(struct buf *b, size_t at, uint32_t v)
 
 void cur_init(struct cur *c, const void *p, size_t n)
 {
-    c->p = p;
+    static const uint8_t nothing[1]; /* C allows no arithmetic with NULL */
+
+    c->p = p != NULL ? p : nothing;
     c->end = c->p + n;
     c->bad = false;
 }
@@ -159,21 +167,34 @@ uint64_t cur_u64(struct cur *c)
     return cur_le(c, 8);
 }
 
-const char *cur_str(struct cur *c, size_t max)
+const char *cur_value(struct cur *c, size_t max, size_t *n)
 {
-    uint32_t n = cur_u32(c);
+    uint32_t size = cur_u32(c);
     const uint8_t *p;
 
-    if (c->bad || n == 0)
+    *n = 0;
+    if (c->bad || size == 0)
         return NULL;
-    p = cur_bytes(c, n);
+    p = cur_bytes(c, size);
     if (p == NULL)
         return NULL;
-    if (n - 1 > max || memchr(p, 0, n) != p + n - 1) {
+    if (size - 1 > max || p[size - 1] != 0) {
         c->bad = true;
         return NULL;
     }
+    *n = size - 1;
     return (const char *)p;
+}
+
+const char *cur_str(struct cur *c, size_t max)
+{
+    size_t n;
+    const char *s = cur_value(c, max, &n);
+
+    if (s == NULL || strlen(s) == n)
+        return s;
+    c->bad = true;
+    return NULL;
 }
 
 const char *cur_str_required(struct cur *c, size_t max)

@@ -1,5 +1,6 @@
-/* buf: a growing byte buffer to write to, a bounded cursor to read from. Little-endian, fixed width.
- * Both remember the first failure, so that a codec checks once at its end. */
+/* buf: a growing byte buffer for writing, and a cursor with bounds checks for reading. Numbers are
+ * little-endian and have a fixed width. Both remember the first error, so that an encoder or decoder needs to
+ * check only once, at its end. */
 #ifndef ASSENT_BUF_H
 #define ASSENT_BUF_H
 
@@ -7,7 +8,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* The lowest n bytes of v, at most 8, to memory of n bytes; and read from there. */
+/* le_put() writes the lowest n bytes of v, at most 8; le_get() reads them. */
 static inline void le_put(uint8_t *out, uint64_t v, size_t n)
 {
     for (size_t i = 0; i < n; i++)
@@ -24,16 +25,16 @@ static inline uint64_t le_get(const uint8_t *in, size_t n)
 }
 
 struct buf {
-    uint8_t *data; /* malloc'd; owned */
+    uint8_t *data; /* from malloc(); owned */
     size_t len, cap;
-    bool failed; /* out of memory, or a string too long: content is not to be used */
+    bool failed; /* out of memory, or a string was too long: do not use the content */
 };
 
 void buf_init(struct buf *b);
 void buf_release(struct buf *b);
-/* Empties it and keeps its memory. */
+/* Empties the buffer and keeps its memory. */
 void buf_reset(struct buf *b);
-/* Hands the memory over to the caller, who free()s it; the buffer is empty afterwards. */
+/* Gives the memory to the caller, who must free() it. The buffer is then empty. */
 uint8_t *buf_detach(struct buf *b, size_t *len);
 
 void buf_put_u8(struct buf *b, uint8_t v);
@@ -41,14 +42,17 @@ void buf_put_u16(struct buf *b, uint16_t v);
 void buf_put_u32(struct buf *b, uint32_t v);
 void buf_put_u64(struct buf *b, uint64_t v);
 void buf_put_bytes(struct buf *b, const void *p, size_t n);
-/* Length (u32, with the final NUL), bytes, NUL. NULL is written as length 0 and read back as NULL. */
+/* Writes the length (u32, including the terminating NUL), the bytes and a NUL. NULL is written as length 0 and
+ * read back as NULL. */
 void buf_put_str(struct buf *b, const char *s);
-/* Overwrites four bytes written before, for lengths known late. */
+/* Writes a value of `n` bytes in the same format. It may contain zero bytes, and may be NULL. */
+void buf_put_value(struct buf *b, const char *value, size_t n);
+/* Overwrites four bytes that were written before, for lengths that are known late. */
 void buf_patch_u32(struct buf *b, size_t at, uint32_t v);
 
 struct cur {
     const uint8_t *p, *end;
-    bool bad; /* something ran past the end or was malformed; every later read gives 0 or NULL */
+    bool bad; /* the input was too short or malformed; every later read returns 0 or NULL */
 };
 
 void cur_init(struct cur *c, const void *p, size_t n);
@@ -56,14 +60,17 @@ uint8_t cur_u8(struct cur *c);
 uint16_t cur_u16(struct cur *c);
 uint32_t cur_u32(struct cur *c);
 uint64_t cur_u64(struct cur *c);
-/* Borrowed from the input; NULL when too short. */
+/* Returns a pointer into the input; NULL if it is too short. */
 const uint8_t *cur_bytes(struct cur *c, size_t n);
-/* Borrowed from the input and NUL-terminated there; may be NULL (see buf_put_str). Longer than max, or with a
- * NUL inside: bad. */
+/* Returns a NUL-terminated string in the input; may be NULL (see buf_put_str()). If it is longer than max or
+ * contains a NUL, sets `bad`. */
 const char *cur_str(struct cur *c, size_t max);
-/* As cur_str, but NULL is malformed too: never NULL unless bad. */
+/* Like cur_str(), but the value may contain zero bytes. *n is its length without the terminating NUL; 0 for
+ * NULL. */
+const char *cur_value(struct cur *c, size_t max, size_t *n);
+/* Like cur_str(), but a NULL string is an error too. So it returns NULL only if `bad` is set. */
 const char *cur_str_required(struct cur *c, size_t max);
-/* All read, and nothing bad. */
+/* Returns whether everything was read without an error. */
 bool cur_done(const struct cur *c);
 
 #endif

@@ -2,10 +2,11 @@
 #include "libtx/shared/util/err.h"
 
 #include <stdarg.h>
-#include <stdio.h>
 #include <string.h>
 
-/* For analyzers they are macros, too (tests/lint/model/err.h). */
+#include "libtx/shared/util/utf8.h"
+
+/* Analyzers replace these functions by macros (tests/lint/model/err.h). */
 #undef err_set
 #undef err_wrap
 
@@ -30,7 +31,7 @@ int err_set(struct tx_error *e, int code, const char *format, ...)
         return code;
     e->code = code;
     va_start(args, format);
-    vsnprintf(e->msg, sizeof e->msg, format, args);
+    utf8_vformat(e->msg, sizeof e->msg, format, args);
     va_end(args);
     return code;
 }
@@ -46,9 +47,9 @@ int err_wrap(struct tx_error *e, int code, const char *format, ...)
     memcpy(inner, e->msg, sizeof inner);
     e->code = code;
     va_start(args, format);
-    vsnprintf(e->msg, sizeof e->msg, format, args);
+    utf8_vformat(e->msg, sizeof e->msg, format, args);
     va_end(args);
     n = strlen(e->msg);
-    snprintf(e->msg + n, sizeof e->msg - n, ": %s", inner);
+    utf8_format(e->msg + n, sizeof e->msg - n, ": %s", inner);
     return code;
 }

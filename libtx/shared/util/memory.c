@@ -1,12 +1,60 @@
 /* memory: see memory.h. */
 #include "libtx/shared/util/memory.h"
 
+#include <malloc.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 
-void memory_gone(const char *what)
+enum {
+    BLOCK_REUSED = 32 << 20, /* bytes; the largest value that glibc accepts */
+    FREE_MOST = 128 << 20,   /* free bytes at the end of the heap; more than that is returned at once */
+    REST_MS = 1000,          /* after the last large row. Doubled each time, up to … */
+    REST_MAX_MS = 600000, /* … this, because answers may still be leaving, and other programs need memory too */
+};
+
+/* Only a daemon's one thread writes these. A program that embeds a participant does not call memory_reuse(),
+ * and so only reads them. */
+static bool reuses, noted;
+static uint64_t since_ms, rest_ms = REST_MS;
+
+size_t memory_large_blocks(void)
 {
-    /* Not by log_line: not every program has begun one. */
+    struct mallinfo2 m = mallinfo2();
+
+    return m.hblkhd + (reuses ? m.uordblks : 0);
+}
+
+void memory_reuse(void)
+{
+    reuses = mallopt(M_MMAP_THRESHOLD, BLOCK_REUSED) == 1 && mallopt(M_TRIM_THRESHOLD, FREE_MOST) == 1;
+}
+
+void memory_note_large(void)
+{
+    if (reuses)
+        noted = true;
+}
+
+void memory_rest(uint64_t now_ms)
+{
+    if (!reuses)
+        return;
+    if (noted) {
+        since_ms = now_ms;
+        rest_ms = REST_MS;
+    }
+    noted = false;
+    if (now_ms - since_ms < rest_ms)
+        return;
+    since_ms = now_ms;
+    rest_ms = 2 * rest_ms < REST_MAX_MS ? 2 * rest_ms : REST_MAX_MS;
+    malloc_trim(0);
+}
+
+void memory_exhausted(const char *what)
+{
+    /* No log_line(), because not every program has started a log. */
     fprintf(stderr, "event=no_memory what=\"%s\"\n", what);
     abort();
 }

@@ -1,12 +1,30 @@
-/* memory: the end of a program that has none left, where what it has to do next can be neither refused nor put
- * off. Called by the coordinator's leader, in whose place another node then leads; and by the agent and a
- * participant, which owe an answer to what they were told and find the same work again when they are started.
+/* memory: ends a program that is out of memory in the middle of work that it can neither refuse nor postpone.
+ * If the coordinator's leader ends, another node takes over. An agent or a participant owes answers, but finds
+ * the same work again after its restart. Also reuses the memory of large rows.
  */
 #ifndef ASSENT_MEMORY_H
 #define ASSENT_MEMORY_H
 
-/* Says what there was no memory for, and aborts. The only end of this kind there is: the tests take every other
- * for a mistake. */
-_Noreturn void memory_gone(const char *what);
+#include <stddef.h>
+#include <stdint.h>
+
+/* For an agent: the rows of all statements, in answers under way and in stored ones. */
+enum { MEMORY_MOST = 512 << 20 };
+
+/* Returns the bytes in large blocks, which the system has provided one by one; after memory_reuse(), the bytes
+ * in all blocks. */
+size_t memory_large_blocks(void);
+
+/* For a daemon that handles large rows: makes malloc() reuse their memory for the next ones. Fresh memory costs
+ * more than the work itself, because each copy of a row causes thousands of page faults. */
+void memory_reuse(void);
+/* Call this while large rows are being handled. */
+void memory_note_large(void);
+/* Call this from time to time. It returns memory to the system if there were no large rows for some seconds. */
+void memory_rest(uint64_t now_ms);
+
+/* Logs what needed the memory, and aborts. Only this function may end a program in this way; the tests treat
+ * every other abort as a bug. */
+_Noreturn void memory_exhausted(const char *what);
 
 #endif

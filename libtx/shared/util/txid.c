@@ -20,7 +20,8 @@ void gid_format(const struct txid *id, unsigned branch, char out[GID_SIZE])
     snprintf(out, GID_SIZE, GID_PREFIX "%s-%u", text, branch);
 }
 
-/* Reads the fields loosely; the callers format again and compare, which leaves one spelling per name. */
+/* Reads the fields without strict checks. The callers format the result again and compare it, so each name has
+ * only one valid spelling. */
 static bool scan(const char *text, struct txid *id)
 {
     char *end;

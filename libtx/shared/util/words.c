@@ -1,6 +1,8 @@
 /* words: see words.h. */
 #include "libtx/shared/util/words.h"
 
+#include <string.h>
+
 const char *verdict_name(enum verdict v)
 {
     static const char *const names[] = {"none", "commit", "abort", "staged"};
@@ -27,4 +29,11 @@ const char *heuristic_name(enum heuristic h)
     static const char *const names[] = {"none", "heuristic commit", "heuristic rollback", "heuristic hazard"};
 
     return names[h];
+}
+
+bool wire_name_valid(const char *name)
+{
+    size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
+
+    return n >= 1 && n <= NAME_LIMIT && name[n] == '\0';
 }

@@ -19,7 +19,7 @@ void context_format(const struct context *c, char out[TXN_CONTEXT_SIZE])
     assert(n > 0 && n < TXN_CONTEXT_SIZE);
 }
 
-/* What was read is written again and compared, so that there is one text for each context. */
+/* Formats the result again and compares it, so that each context has only one valid text. */
 bool context_parse(const char *text, struct context *out)
 {
     char id[TXID_TEXT_SIZE], again[TXN_CONTEXT_SIZE];

@@ -33,7 +33,7 @@ static bool ranges_reserve(struct ranges *r, size_t n)
     return true;
 }
 
-/* The first interval that ends at or after v; n when there is none. */
+/* Returns the first interval that ends at or after v; n if there is none. */
 static size_t ranges_ending_from(const struct ranges *r, uint64_t v)
 {
     size_t low = 0, high = r->n;
@@ -49,7 +49,7 @@ static size_t ranges_ending_from(const struct ranges *r, uint64_t v)
     return low;
 }
 
-/* The first interval that begins after v; n when there is none. */
+/* Returns the first interval that begins after v; n if there is none. */
 static size_t ranges_beginning_after(const struct ranges *r, uint64_t v)
 {
     size_t low = 0, high = r->n;
@@ -65,7 +65,7 @@ static size_t ranges_beginning_after(const struct ranges *r, uint64_t v)
     return low;
 }
 
-/* Puts n_pieces in the place of the intervals first..end-1. */
+/* Replaces the intervals first..end-1 with n_pieces others. */
 static bool ranges_replace(struct ranges *r, size_t first, size_t end, const struct range *pieces,
                            size_t n_pieces)
 {
@@ -87,7 +87,7 @@ bool ranges_add(struct ranges *r, uint64_t from, uint64_t to)
     size_t first, end;
 
     assert(from <= to);
-    /* A neighbour that only touches is merged too; neither sum may wrap. */
+    /* Also finds neighbours that only touch. Neither the difference nor the sum may overflow. */
     first = ranges_ending_from(r, from == 0 ? 0 : from - 1);
     end = ranges_beginning_after(r, to == UINT64_MAX ? to : to + 1);
     if (first < end) {

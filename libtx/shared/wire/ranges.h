@@ -1,5 +1,5 @@
-/* ranges: a set of sequence numbers, kept as sorted closed intervals that never touch. A session's acknowledged
- * numbers are one of a handful of intervals however many transactions it ran. Used by ledger and client. */
+/* ranges: a set of sequence numbers, stored as sorted closed intervals that never touch. So a session's
+ * acknowledged numbers need only a few intervals, no matter how many transactions it has run. */
 #ifndef ASSENT_RANGES_H
 #define ASSENT_RANGES_H
 
@@ -15,9 +15,9 @@ struct ranges {
 
 void ranges_init(struct ranges *r);
 void ranges_release(struct ranges *r);
-/* Adds from..to; merges what touches. False: out of memory, nothing changed. */
+/* Adds from..to, and merges adjacent intervals. Returns false if memory runs out; then nothing has changed. */
 bool ranges_add(struct ranges *r, uint64_t from, uint64_t to);
-/* Takes the numbers away. False: out of memory, nothing changed. */
+/* Removes the numbers. Returns false if memory runs out; then nothing has changed. */
 bool ranges_remove(struct ranges *r, uint64_t from, uint64_t to);
 bool ranges_contains(const struct ranges *r, uint64_t v);
 

@@ -1,8 +1,8 @@
-/* wire: see wire.h. Used by library, agent, coordinator and txadmin; the fields themselves are wire_field.c's.
+/* wire: see wire.h. wire_field.c encodes and decodes the single fields.
  *
- * Each message has an encoder and a decoder that name the same fields in the same order; the table at the end
- * joins them to the message's type. A decoder goes on after a malformed field, on zeros; wire_decode() looks at
- * the end.
+ * Each message has an encoder and a decoder, which name the same fields in the same order. The table at the end
+ * assigns them to the message's type. After a malformed field a decoder continues with zeros; wire_decode()
+ * checks for errors at the end.
  */
 #include "libtx/shared/wire/wire.h"
 
@@ -11,10 +11,7 @@
 
 #include "libtx/shared/wire/wire_field.h"
 
-enum {
-    HEADER_SIZE = 4,
-    JSON_LIMIT = MESSAGE_LIMIT / 2, /* an operator's question or answer */
-};
+enum { HEADER_SIZE = 4 };
 
 /* application and coordinator */
 
@@ -154,6 +151,16 @@ static void decode_located(struct wire_reader *r, struct wire_message *m)
     m->located.key = wire_get_key(r, "key");
 }
 
+static void encode_identity(struct wire_writer *w, const struct wire_message *m)
+{
+    wire_put_optional(w, m->identity.identity, IDENTITY_LIMIT);
+}
+
+static void decode_identity(struct wire_reader *r, struct wire_message *m)
+{
+    m->identity.identity = wire_get_optional(r, "identity", IDENTITY_LIMIT);
+}
+
 /* agent and coordinator */
 
 static void encode_resource(struct wire_writer *w, const struct wire_resource *p)
@@ -197,7 +204,7 @@ static void encode_report(struct wire_writer *w, const struct wire_report *p)
     buf_put_u64(w->to, p->age_ms);
     wire_put_optional(w, p->proof, PROOF_LIMIT);
     if (p->kind == REPORT_ANSWER)
-        wire_put_optional(w, p->text, JSON_LIMIT);
+        wire_put_json(w, p->text);
     else
         wire_put_text(w, p->text);
 }
@@ -261,7 +268,7 @@ static void encode_item(struct wire_writer *w, const struct wire_work_item *p)
     wire_put_str(w, p->resource, NAME_LIMIT);
     wire_put_optional(w, p->proof, PROOF_LIMIT);
     if (p->kind == WORK_INQUIRE)
-        wire_put_str(w, p->text, JSON_LIMIT);
+        wire_put_json(w, p->text);
     else
         wire_put_optional(w, p->kind == WORK_PREPARE ? p->owner : NULL, NAME_LIMIT);
 }
@@ -347,7 +354,7 @@ static void decode_work(struct wire_reader *r, struct wire_message *m)
 
 static void encode_admin(struct wire_writer *w, const struct wire_message *m)
 {
-    wire_put_str(w, m->admin.json, JSON_LIMIT);
+    wire_put_json(w, m->admin.json);
 }
 
 static void decode_admin(struct wire_reader *r, struct wire_message *m)
@@ -413,7 +420,7 @@ static void decode_rows(struct wire_reader *r, struct wire_message *m)
     x->affected = wire_get_u64(r, "affected");
     x->n_rows = wire_get_u32(r, "rows");
     x->n_columns = wire_get_u16(r, "columns");
-    x->cells = wire_get_block(r, "cells", x->n_columns, (uint64_t)x->n_rows * x->n_columns, &x->cells_len);
+    x->cells = wire_get_cells(r, "cells", x->n_columns, (uint64_t)x->n_rows * x->n_columns, &x->cells_len);
     x->mark = wire_get_u64(r, "mark");
 }
 
@@ -451,7 +458,7 @@ static void decode_finished(struct wire_reader *r, struct wire_message *m)
     m->finished.proof = wire_get_optional(r, "proof", PROOF_LIMIT);
 }
 
-/* any answer, and answers that say nothing more than their type */
+/* the answer to any failed request, and answers that consist only of their type */
 
 static void encode_error(struct wire_writer *w, const struct wire_message *m)
 {
@@ -481,7 +488,7 @@ static void decode_nothing(struct wire_reader *r, struct wire_message *m)
     (void)m;
 }
 
-/* the table, and the way through it */
+/* the table, and the functions that use it */
 
 struct wire_codec {
     const char *name;
@@ -512,9 +519,12 @@ static const struct wire_codec wire_codecs[] = {
     [WIRE_FINISH] = {"finish", MESSAGE_LIMIT, encode_finish, decode_finish},
     [WIRE_FINISHED] = {"finished", MESSAGE_LIMIT, encode_finished, decode_finished},
     [WIRE_ERROR] = {"error", MESSAGE_LIMIT, encode_error, decode_error},
+    [WIRE_IDENTIFY] = {"identify", MESSAGE_LIMIT, encode_locate, decode_locate},
+    [WIRE_IDENTITY] = {"identity", MESSAGE_LIMIT, encode_identity, decode_identity},
+    [WIRE_EXEC_BINARY] = {"exec_binary", ROWS_LIMIT, encode_exec, decode_exec},
 };
 
-/* NULL for what is no type. */
+/* Returns NULL for an unknown type. */
 static const struct wire_codec *wire_codec(unsigned type)
 {
     if (type == 0 || type >= sizeof wire_codecs / sizeof *wire_codecs)
@@ -524,13 +534,18 @@ static const struct wire_codec *wire_codec(unsigned type)
 
 int wire_encode(const struct wire_message *m, struct buf *out)
 {
+    return wire_encode_in(0, m, out);
+}
+
+int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out)
+{
     const struct wire_codec *codec = wire_codec(m->type);
-    struct wire_writer w = {.to = out};
+    struct wire_writer w = {.to = out, .version = version != 0 ? version : wire_versions().newest};
     size_t start = out->len;
 
     assert(codec != NULL);
     buf_put_u8(out, 'A');
-    buf_put_u8(out, WIRE_VERSION);
+    buf_put_u8(out, w.version);
     buf_put_u8(out, (uint8_t)m->type);
     buf_put_u8(out, 0);
     codec->encode(&w, m);
@@ -542,7 +557,7 @@ int wire_encode(const struct wire_message *m, struct buf *out)
     return TX_ETOOBIG;
 }
 
-/* The codec of the type that the header names, or NULL with the error set. */
+/* Returns the codec for the type in the header, or NULL after setting the error. */
 static const struct wire_codec *decode_header(const uint8_t *p, size_t len, struct tx_error *e)
 {
     const struct wire_codec *codec;
@@ -551,11 +566,8 @@ static const struct wire_codec *decode_header(const uint8_t *p, size_t len, stru
         (void)err_set(e, TX_EPROTO, "not a message of Assent");
         return NULL;
     }
-    if (p[1] != WIRE_VERSION) {
-        (void)err_set(e, TX_EPROTO, "a message of protocol version %d; this program speaks version %d", p[1],
-                      WIRE_VERSION);
+    if (wire_check_version(p[1], e) != TX_OK)
         return NULL;
-    }
     codec = wire_codec(p[2]);
     if (codec == NULL) {
         (void)err_set(e, TX_EPROTO, "a message of unknown type %d", p[2]);
@@ -578,6 +590,7 @@ int wire_decode(struct wire_message *m, const void *data, size_t len, struct wir
     if (codec == NULL)
         return TX_EPROTO;
     memset(m, 0, sizeof *m);
+    r.version = ((const uint8_t *)data)[1];
     m->type = ((const uint8_t *)data)[2];
     cur_init(&r.from, (const uint8_t *)data + HEADER_SIZE, len - HEADER_SIZE);
     codec->decode(&r, m);
@@ -586,13 +599,6 @@ int wire_decode(struct wire_message *m, const void *data, size_t len, struct wir
     if (!cur_done(&r.from))
         return err_set(e, TX_EPROTO, "malformed %s message: bytes after its end", codec->name);
     return 0;
-}
-
-bool wire_name_valid(const char *name)
-{
-    size_t n = strspn(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_.-");
-
-    return n >= 1 && n <= NAME_LIMIT && name[n] == '\0';
 }
 
 const char *wire_type_name(enum wire_type t)

@@ -4,6 +4,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "libtx/shared/util/utf8.h"
+
 /* writing */
 
 void wire_put_optional(struct wire_writer *w, const char *s, size_t limit)
@@ -23,18 +25,20 @@ void wire_put_str(struct wire_writer *w, const char *s, size_t limit)
 
 void wire_put_text(struct wire_writer *w, const char *s)
 {
-    size_t n = s == NULL ? 0 : strnlen(s, TEXT_LIMIT + 1);
+    char text[TEXT_LIMIT + 1];
 
-    if (n <= TEXT_LIMIT) {
-        buf_put_str(w->to, s);
-        return;
-    }
-    n = TEXT_LIMIT;
-    while (n > TEXT_LIMIT - 4 && ((uint8_t)s[n] & 0xC0) == 0x80)
-        n--;
-    buf_put_u32(w->to, (uint32_t)n + 1);
-    buf_put_bytes(w->to, s, n);
-    buf_put_u8(w->to, 0);
+    if (s != NULL)
+        utf8_format(text, sizeof text, "%s", s);
+    buf_put_str(w->to, s != NULL ? text : NULL);
+}
+
+void wire_put_json(struct wire_writer *w, const char *s)
+{
+    size_t end = w->to->len;
+
+    wire_put_optional(w, s, JSON_LIMIT);
+    if (s != NULL && w->to->len > end && !w->to->failed)
+        utf8_repair((char *)w->to->data + end + sizeof(uint32_t)); /* the text begins after its length */
 }
 
 size_t wire_put_count(struct wire_writer *w, size_t n, size_t limit)
@@ -120,7 +124,7 @@ void wire_put_block(struct wire_writer *w, const uint8_t *p, size_t n)
 
 /* reading */
 
-/* Remembers the field at which the input first failed. */
+/* Stores the first field that failed. */
 static void note(struct wire_reader *r, const char *field)
 {
     if (r->from.bad && r->field == NULL)
@@ -273,8 +277,7 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
     return branches;
 }
 
-/* n of them, one behind the other. Zeros are nobody's key, and would say elsewhere that nobody is asked for
- * one. */
+/* Reads n keys. All zeros are not a key, and elsewhere would mean that no key is required. */
 static const uint8_t *get_keys(struct wire_reader *r, const char *field, size_t n)
 {
     static const uint8_t nobody[KEY_SIZE];
@@ -314,8 +317,20 @@ const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n)
     return clients;
 }
 
-const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t required, uint64_t optional,
-                              size_t *len)
+static void skip_str(struct cur *c)
+{
+    (void)cur_str(c, ROWS_LIMIT);
+}
+
+static void skip_value(struct cur *c)
+{
+    size_t n;
+
+    (void)cur_value(c, ROWS_LIMIT, &n);
+}
+
+static const uint8_t *get_block(struct wire_reader *r, const char *field, uint64_t required, uint64_t optional,
+                                void (*skip)(struct cur *c), size_t *len)
 {
     uint32_t n = wire_get_u32(r, field);
     const uint8_t *block = cur_bytes(&r->from, n);
@@ -324,14 +339,27 @@ const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t
     note(r, field);
     if (block == NULL)
         return NULL;
-    /* Each string takes four bytes or more, so the input's length bounds both loops, whatever was announced. */
+    /* Each string takes at least four bytes, so the input's length limits both loops, whatever counts the
+     * message contains. */
     cur_init(&inner, block, n);
     for (uint64_t i = 0; i < required && !inner.bad; i++)
         (void)cur_str_required(&inner, ROWS_LIMIT);
     for (uint64_t i = 0; i < optional && !inner.bad; i++)
-        (void)cur_str(&inner, ROWS_LIMIT);
+        skip(&inner);
     if (!cur_done(&inner))
         wire_spoil(r, field);
     *len = n;
     return block;
+}
+
+const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t required, uint64_t optional,
+                              size_t *len)
+{
+    return get_block(r, field, required, optional, skip_str, len);
+}
+
+const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,
+                              size_t *len)
+{
+    return get_block(r, field, names, values, skip_value, len);
 }

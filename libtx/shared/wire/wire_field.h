@@ -1,59 +1,66 @@
-/* wire_field: the fields that messages are made of. Only wire.c uses it.
+/* wire_field: the fields of which messages consist.
  *
- * A writer and a reader remember the first thing that went wrong, so that a message's functions run straight
- * through and wire.c looks once, at the end. A reader's functions take the field's name, for the error text.
+ * A writer and a reader remember the first error. So a message's functions need no checks, and wire.c checks
+ * once at the end. A reader's functions take the field's name for the error text.
  */
 #ifndef ASSENT_WIRE_FIELD_H
 #define ASSENT_WIRE_FIELD_H
 
 #include "libtx/shared/wire/wire.h"
 
+enum { JSON_LIMIT = MESSAGE_LIMIT / 2 /* bytes of an operator's question or answer */ };
+
 struct wire_writer {
     struct buf *to;
-    bool too_big; /* a bound of words.h is exceeded */
+    uint8_t version; /* of the message */
+    bool too_big;    /* a limit of words.h is exceeded */
 };
 
 struct wire_reader {
     struct cur from;
-    const char *field; /* the first that is malformed, or NULL */
+    uint8_t version;   /* of the message */
+    const char *field; /* the first malformed field, or NULL */
     struct wire_scratch *scratch;
 };
 
-/* writing: what must not be NULL is asserted */
+/* writing: an argument must not be NULL unless its comment allows that; this is asserted */
 
 void wire_put_str(struct wire_writer *w, const char *s, size_t limit);
-/* As wire_put_str, but NULL is allowed. */
+/* Like wire_put_str(), but `s` may be NULL. */
 void wire_put_optional(struct wire_writer *w, const char *s, size_t limit);
-/* A reason or an error, for people: what is longer than TEXT_LIMIT is cut, between two characters of UTF-8.
- * NULL is allowed. */
+/* Writes a reason or an error for people. The result is always valid UTF-8 (utf8.h). If it is longer than
+ * TEXT_LIMIT, it is cut between two characters. `s` may be NULL. */
 void wire_put_text(struct wire_writer *w, const char *s);
-/* How many elements follow: n, or 0 and too_big where n exceeds the limit. */
+/* Writes JSON of up to JSON_LIMIT bytes, also as valid UTF-8. `s` may be NULL. */
+void wire_put_json(struct wire_writer *w, const char *s);
+/* Writes and returns the number of elements that follow: n. If n exceeds the limit, writes 0 and sets too_big.
+ */
 size_t wire_put_count(struct wire_writer *w, size_t n, size_t limit);
 void wire_put_txid(struct wire_writer *w, const struct txid *id);
 void wire_put_news(struct wire_writer *w, const struct wire_news *news);
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n);
 void wire_put_nodes(struct wire_writer *w, const struct wire_nodes *nodes);
-/* NULL is allowed. */
+/* `key` may be NULL. */
 void wire_put_key(struct wire_writer *w, const uint8_t *key);
 void wire_put_clients(struct wire_writer *w, const struct wire_client_key *clients, size_t n);
-/* Strings that are encoded already. */
+/* Writes strings that are already encoded. */
 void wire_put_block(struct wire_writer *w, const uint8_t *p, size_t n);
 
-/* reading: 0 or NULL once anything was malformed */
+/* reading: every function returns 0 or NULL after an error */
 
 void wire_spoil(struct wire_reader *r, const char *field);
-/* A number from min to max. */
+/* Reads a number from min to max. */
 uint8_t wire_get_enum(struct wire_reader *r, const char *field, uint8_t min, uint8_t max);
 uint16_t wire_get_u16(struct wire_reader *r, const char *field);
 uint32_t wire_get_u32(struct wire_reader *r, const char *field);
 uint64_t wire_get_u64(struct wire_reader *r, const char *field);
-/* One of enum tx_err. */
+/* Reads one of enum tx_err. */
 int32_t wire_get_code(struct wire_reader *r);
 const char *wire_get_str(struct wire_reader *r, const char *field, size_t limit);
 const char *wire_get_optional(struct wire_reader *r, const char *field, size_t limit);
-/* Checked with wire_name_valid(). */
+/* Checks the name with wire_name_valid(). */
 const char *wire_get_name(struct wire_reader *r, const char *field);
-/* The text that belongs to `code`: NULL at most with TX_OK. */
+/* Reads the text that belongs to `code`. It returns NULL only with TX_OK. */
 const char *wire_get_text(struct wire_reader *r, int32_t code);
 size_t wire_get_count(struct wire_reader *r, const char *field, size_t limit);
 struct txid wire_get_txid(struct wire_reader *r);
@@ -62,8 +69,12 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n);
 void wire_get_nodes(struct wire_reader *r, struct wire_nodes *nodes);
 const uint8_t *wire_get_key(struct wire_reader *r, const char *field);
 const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n);
-/* As wire_put_block() wrote it: exactly `required` strings that are not NULL, then `optional` that may be. */
+/* Reads what wire_put_block() wrote: exactly `required` strings that are not NULL, then `optional` strings that
+ * may be NULL. */
 const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t required, uint64_t optional,
+                              size_t *len);
+/* Does the same for a statement's rows: names, then values that may contain zero bytes. */
+const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,
                               size_t *len);
 
 #endif

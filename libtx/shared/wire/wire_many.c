@@ -2,13 +2,13 @@
 #include "libtx/shared/wire/wire_many.h"
 
 #include "libtx/shared/util/err.h"
-#include "libtx/shared/wire/wire.h"
 
-enum { MANY_TYPE = 255, MANY_HEADER = 4 };
+/* MANY_VERSION is that of this envelope, whatever version the messages in it have. */
+enum { MANY_VERSION = 7, MANY_TYPE = 255, MANY_HEADER = 4 };
 
 void many_begin(struct buf *out)
 {
-    const uint8_t header[MANY_HEADER] = {'A', WIRE_VERSION, MANY_TYPE, 0};
+    const uint8_t header[MANY_HEADER] = {'A', MANY_VERSION, MANY_TYPE, 0};
 
     buf_put_bytes(out, header, sizeof header);
 }
@@ -24,7 +24,7 @@ bool many_is(const void *data, size_t len)
 {
     const uint8_t *p = data;
 
-    return len >= MANY_HEADER && p[0] == 'A' && p[1] == WIRE_VERSION && p[2] == MANY_TYPE && p[3] == 0;
+    return len >= MANY_HEADER && p[0] == 'A' && p[1] == MANY_VERSION && p[2] == MANY_TYPE && p[3] == 0;
 }
 
 void many_open(struct many *m, const void *data, size_t len)

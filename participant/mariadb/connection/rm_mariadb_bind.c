@@ -1,13 +1,11 @@
-/* rm_mariadb_bind: a prepared statement's parameters and columns, all of them strings; see rm_mariadb_impl.h.
- * Called by rm_mariadb_io.c.
- */
+/* rm_mariadb_bind: a prepared statement's parameters and columns, all as strings; see rm_mariadb_impl.h. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* Room for any number or time; longer values are fetched once more. */
+/* Enough for any number or time. Longer values are fetched again, into memory of their own. */
 enum { BIND_ROOM = 128 };
 
 static void *bind_alloc(size_t n, size_t size)
@@ -15,7 +13,7 @@ static void *bind_alloc(size_t n, size_t size)
     void *p = calloc(n + 1, size);
 
     if (p == NULL)
-        memory_gone("a statement");
+        memory_exhausted("a statement");
     return p;
 }
 
@@ -69,7 +67,7 @@ void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n)
     }
 }
 
-/* A value that had no room. */
+/* Fetches a value that did not fit. */
 static bool bind_fetch_big(struct maria_bind *b, MYSQL_STMT *stmt, unsigned i)
 {
     unsigned long length = b->lengths[i];

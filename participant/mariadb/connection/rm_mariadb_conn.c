@@ -1,10 +1,12 @@
 /* rm_mariadb_conn: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
- * rm_mariadb_impl.h. Called by the pool and by jobs; calls rm_mariadb_io.c.
+ * rm_mariadb_impl.h.
  *
- * host looked up ─▶ connect ─▶ the session is checked ─▶ idle ⇄ working for a job ─▶ cleaning ─▶ idle
- *                                                                └─▶ parked with a prepared branch ─▶ working
- * Whenever it breaks it goes, with its job dropped; the pool opens another. A parked one's branch stays
- * prepared.
+ *   look up the host ─▶ connect ─▶ check the session ─▶ idle ⇄ working for a job ─▶ cleaning ─▶ idle
+ *                                                                    └─▶ parked with a prepared branch ─▶
+ * working
+ *
+ * If a connection breaks, it is closed and its job is dropped. The pool opens another one. If it was parked,
+ * its branch stays prepared.
  */
 #include <assert.h>
 #include <fcntl.h>
@@ -46,7 +48,7 @@ static void conn_poll(uv_poll_t *handle, int status, int events)
     struct maria_conn *c = handle->data;
     bool connecting = c->state == MARIA_CONNECTING;
 
-    /* While it connects the library may close this socket and open another with the same number. */
+    /* While the library connects, it may close this socket and open another one with the same number. */
     if (connecting) {
         uv_poll_stop(c->poll);
         c->events = 0;
@@ -71,7 +73,8 @@ bool rm_mariadb_conn_watch(struct maria_conn *c, int events)
             c->poll = NULL;
             return false;
         }
-        /* Inherited by a child it would outlive the library's close, and the loop would hear of it for ever. */
+        /* If a child process inherited the socket, it would stay open after the library has closed it. Then the
+         * loop would get its events for ever. */
         fcntl(fd, F_SETFD, FD_CLOEXEC);
         c->rm->open_handles++;
         c->poll->data = c;
@@ -83,7 +86,7 @@ bool rm_mariadb_conn_watch(struct maria_conn *c, int events)
     return uv_poll_start(c->poll, events, conn_poll) == 0;
 }
 
-/* A server that is gone without a word is noticed within half a minute. */
+/* Makes sure that the agent notices within half a minute if the server is gone without a word. */
 static void conn_keep_alive(const struct maria_conn *c)
 {
     static const struct {
@@ -156,7 +159,7 @@ void rm_mariadb_conn_resolved(struct maria_conn *c, const char *address, const c
         rm_mariadb_io_connect(c, address);
 }
 
-void rm_mariadb_conn_lost(struct maria_conn *c, const char *why)
+static void conn_end(struct maria_conn *c, int code, const char *why)
 {
     bool connecting = conn_is_connecting(c);
     struct maria_job *job = c->state == MARIA_WORKING ? c->job : NULL;
@@ -168,8 +171,18 @@ void rm_mariadb_conn_lost(struct maria_conn *c, const char *why)
     if (connecting)
         rm_mariadb_pool_failed(rm, text);
     if (job != NULL)
-        job->dropped(job, TX_EUNKNOWN, text);
+        job->dropped(job, code, text);
     rm_mariadb_pool_kick(rm);
+}
+
+void rm_mariadb_conn_lost(struct maria_conn *c, const char *why)
+{
+    conn_end(c, TX_EUNKNOWN, why);
+}
+
+void rm_mariadb_conn_refuse(struct maria_conn *c, const char *why)
+{
+    conn_end(c, TX_ETOOBIG, why);
 }
 
 static void conn_connected(struct maria_conn *c)
@@ -192,7 +205,7 @@ void rm_mariadb_conn_ready(struct maria_conn *c)
 static void clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     (void)job;
-    if (rm_mariadb_failure(reply) != NULL || !rm_mariadb_writes(reply, 2, &c->writes)) {
+    if (rm_mariadb_failure(reply) != NULL || !rm_mariadb_counters(reply, 2, &c->before)) {
         rm_mariadb_conn_lost(c, "the session cannot be cleaned");
         return;
     }
@@ -201,12 +214,12 @@ static void clean_replied(struct maria_job *job, struct maria_conn *c, const str
     rm_mariadb_pool_kick(c->rm);
 }
 
-/* Variables, temporary tables, locks and the database of one application are none of the next one's. Without a
- * database in the settings there is no way back to none. */
+/* Variables, temporary tables, locks and the database of one application must not reach the next one. If the
+ * settings name no database, the session can't get back to none, so such a connection is closed instead. */
 static void conn_clean(struct maria_conn *c)
 {
     char use[272];
-    const char *const sql[] = {MARIA_SESSION_SQL, use, MARIA_WRITES_SQL};
+    const char *const sql[] = {MARIA_SESSION_SQL, use, MARIA_COUNTERS_SQL};
 
     snprintf(use, sizeof use, "USE `%.256s`", c->rm->settings.dbname);
     c->state = MARIA_CLEANING;
@@ -223,7 +236,8 @@ void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
         c->rm->n_held--;
     c->job = NULL;
     c->state = MARIA_IDLE;
-    c->broken = c->broken || c->cancelled || (!clean && c->rm->settings.dbname == NULL);
+    c->broken =
+        c->broken || c->cancelled || rm_mariadb_flood_is_bulky(c) || (!clean && c->rm->settings.dbname == NULL);
     if (clean || c->broken)
         rm_mariadb_pool_kick(c->rm);
     else
@@ -243,7 +257,7 @@ void rm_mariadb_conn_park(struct maria_conn *c, const char *gid)
 }
 
 struct maria_cancel {
-    struct maria_job job; /* first */
+    struct maria_job job; /* must be first, because it is cast to this struct */
     uint64_t thread;
 };
 
@@ -272,7 +286,7 @@ static void cancel_dropped(struct maria_job *job, int code, const char *text)
     free(job);
 }
 
-/* The agent's own session, so it needs no right for it. */
+/* The session belongs to the agent's own user, so KILL QUERY needs no further right. */
 void rm_mariadb_conn_cancel(struct maria_conn *c)
 {
     struct maria_cancel *k = calloc(1, sizeof *k);

@@ -1,13 +1,13 @@
-/* rm_mariadb_io: what is sent on a MariaDB connection and what comes back; see rm_mariadb_impl.h. Called by
- * rm_mariadb_conn.c and the jobs; the one file that calls the client library's functions that wait.
+/* rm_mariadb_io: sends requests on a MariaDB connection, and reads the answers; see rm_mariadb_impl.h. Only
+ * this file calls those functions of the client library that wait.
  *
- * Each of them is a pair, _start and _cont, that tells what it waits for. A request is a chain of them:
+ * Each of them is a pair, _start and _cont, which return what they wait for. A request is a chain of them:
  *
- *   RESET ─▶ QUERY ─▶ STORE ─▶ QUERY … one for each statement of our own, its rows kept
- *   QUERY ─▶ FETCH … ─▶ NEXT …        the application's statement without values: row by row to the job
- *   STMT_PREPARE ─▶ STMT_EXECUTE ─▶ STMT_FETCH … ─▶ STMT_CLOSE     with values
+ *   RESET ─▶ QUERY ─▶ STORE ─▶ QUERY … one for each of the agent's own statements, whose rows are kept
+ *   QUERY ─▶ FETCH … ─▶ NEXT …        the application's statement without values: the job gets row by row
+ *   STMT_PREPARE ─▶ STMT_EXECUTE ─▶ STMT_FETCH … ─▶ STMT_CLOSE     the same with values
  *
- * A request begins when the socket can be written, so never from inside the call that sends.
+ * A request begins when the socket can be written, and so never from inside the call that sends it.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -49,7 +49,7 @@ static int io_start(struct maria_conn *c, enum maria_op op)
         return mysql_stmt_next_result_start(&c->status, c->stmt);
     case MARIA_STMT_CLOSE:
         return mysql_stmt_close_start(&c->flag, c->stmt);
-    case MARIA_CONNECT: /* rm_mariadb_io_connect() */
+    case MARIA_CONNECT: /* begun by rm_mariadb_io_connect() */
     case MARIA_NOTHING:
         break;
     }
@@ -91,7 +91,8 @@ static int io_continue(struct maria_conn *c, int ready)
 
 /* results */
 
-/* Errors after which the session is not there any more: the library's own, and the server's farewells. */
+/* Whether the session is gone after this error: it is one of the library's own, or one with which the server
+ * ends a session. */
 static bool io_is_broken(unsigned error)
 {
     return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 || error == 4031;
@@ -103,14 +104,14 @@ static struct maria_result *io_result(struct maria_conn *c)
     return &c->reply.results[c->reply.n - 1];
 }
 
-/* Notes the error of the statement under way; marks the connection where there is none any more. */
+/* Notes the error of the present statement. If the session is gone, marks the connection as broken. */
 static void io_error(struct maria_conn *c, unsigned error, const char *text)
 {
     struct maria_result *r = io_result(c);
 
     r->error = error;
     snprintf(r->text, sizeof r->text, "%s", text);
-    c->broken = c->broken || io_is_broken(error);
+    c->broken = c->broken || io_is_broken(error) || rm_mariadb_flood_rose(c);
 }
 
 static void io_query_error(struct maria_conn *c)
@@ -136,7 +137,7 @@ static bool io_failed(struct maria_conn *c)
     return c->reply.n > 0 && io_result(c)->error != 0;
 }
 
-/* the chain: each says what comes next; MARIA_NOTHING: the request is done */
+/* the chain: each function returns the next call; MARIA_NOTHING: the request is done */
 
 static enum maria_op io_next_statement(struct maria_conn *c)
 {
@@ -156,11 +157,11 @@ static enum maria_op io_next_statement(struct maria_conn *c)
         return MARIA_QUERY;
     c->stmt = mysql_stmt_init(c->my);
     if (c->stmt == NULL)
-        memory_gone("a statement");
+        memory_exhausted("a statement");
     return MARIA_STMT_PREPARE;
 }
 
-/* The end of one statement of our own. */
+/* One of the agent's own statements is done. */
 static enum maria_op io_own_done(struct maria_conn *c)
 {
     free(c->request.sql[c->request.next]);
@@ -168,7 +169,7 @@ static enum maria_op io_own_done(struct maria_conn *c)
     return io_next_statement(c);
 }
 
-/* A further set of rows, of a procedure's, is read and not passed on. */
+/* A procedure can return several sets of rows. Only the first is passed on; the others are read and dropped. */
 static void io_columns(struct maria_conn *c, const MYSQL_FIELD *fields, unsigned n)
 {
     if (c->request.sets++ == 0)
@@ -180,7 +181,7 @@ static enum maria_op io_more(struct maria_conn *c)
     return !io_failed(c) && mysql_more_results(c->my) ? MARIA_NEXT : MARIA_NOTHING;
 }
 
-/* The application's statement, or a further result of it, was executed. */
+/* The application's statement was executed, or returns a further result. */
 static enum maria_op io_executed(struct maria_conn *c)
 {
     unsigned n = mysql_field_count(c->my);
@@ -224,7 +225,8 @@ static enum maria_op io_fetched(struct maria_conn *c)
 {
     if (c->row != NULL) {
         if (c->request.sets == 1)
-            c->job->row(c->job, (const char *const *)c->row, mysql_num_fields(c->rows));
+            c->job->row(c->job, (const char *const *)c->row, mysql_fetch_lengths(c->rows),
+                        mysql_num_fields(c->rows));
         return MARIA_FETCH;
     }
     if (mysql_errno(c->my) != 0)
@@ -234,7 +236,7 @@ static enum maria_op io_fetched(struct maria_conn *c)
     return io_more(c);
 }
 
-/* A result of a prepared statement. */
+/* Takes a result of a prepared statement. */
 static enum maria_op io_stmt_result(struct maria_conn *c)
 {
     MYSQL_RES *names = mysql_stmt_result_metadata(c->stmt);
@@ -292,11 +294,11 @@ static enum maria_op io_stmt_fetched(struct maria_conn *c)
         return MARIA_STMT_CLOSE;
     }
     if (c->request.sets == 1)
-        c->job->row(c->job, row, c->bind.n);
+        c->job->row(c->job, row, c->bind.lengths, c->bind.n);
     return MARIA_STMT_FETCH;
 }
 
-/* What follows when the call under way has ended. */
+/* The present call has ended. Returns the one that follows. */
 static enum maria_op io_ended(struct maria_conn *c)
 {
     switch (c->op) {
@@ -354,7 +356,7 @@ static void io_free_request(struct maria_conn *c)
     rm_mariadb_bind_release(&c->bind);
 }
 
-/* The job may send again, give the connection back or lose it from inside. */
+/* From inside replied() the job may send again, give the connection back or lose it. */
 static void io_complete(struct maria_conn *c)
 {
     struct maria_reply reply = c->reply;
@@ -374,18 +376,30 @@ static void io_broken(struct maria_conn *c)
 {
     char text[TEXT_LIMIT + 1];
 
-    snprintf(text, sizeof text, "%s", mysql_errno(c->my) != 0 ? mysql_error(c->my) : "connection lost");
+    if (rm_mariadb_flood_rose(c)) {
+        rm_mariadb_conn_refuse(c, "a row is more than a message may carry; ask for it in parts");
+        return;
+    }
+    snprintf(text, sizeof text, "%s%s", mysql_errno(c->my) != 0 ? mysql_error(c->my) : "connection lost",
+             mysql_errno(c->my) == MARIA_DENIED && rm_mariadb_settings_blank_behind(&c->rm->settings)
+                 ? "; the password in its passfile ends with a blank"
+                 : "");
     rm_mariadb_conn_lost(c, text);
 }
 
-/* status: what the library waits for. */
+/* `status`: what the library waits for. */
 static bool io_watch(struct maria_conn *c, int status)
 {
     return rm_mariadb_conn_watch(c, ((status & MYSQL_WAIT_READ) != 0 ? UV_READABLE : 0) |
                                         ((status & MYSQL_WAIT_WRITE) != 0 ? UV_WRITABLE : 0));
 }
 
-/* status: likewise; 0: the call under way has ended. */
+static bool io_fetches(const struct maria_conn *c)
+{
+    return c->op == MARIA_FETCH || c->op == MARIA_STMT_FETCH;
+}
+
+/* `status`: what the library waits for; 0: the present call has ended. */
 static void io_go_on(struct maria_conn *c, int status)
 {
     enum maria_op next;
@@ -402,7 +416,9 @@ static void io_go_on(struct maria_conn *c, int status)
         }
         status = io_start(c, next);
     }
-    if (!io_watch(c, status))
+    if (io_fetches(c) && rm_mariadb_flood_fills_memory(c->my->net.max_packet))
+        rm_mariadb_conn_refuse(c, MARIA_MEMORY_TEXT);
+    else if (!io_watch(c, status))
         rm_mariadb_conn_lost(c, "cannot watch its socket");
 }
 
@@ -418,7 +434,7 @@ void rm_mariadb_io_ready(struct maria_conn *c, int events)
 
     if (!c->in_flight)
         rm_mariadb_conn_lost(c, "the server closed the connection");
-    else if (c->op == MARIA_CONNECT && c->connected != NULL) /* at once */
+    else if (c->op == MARIA_CONNECT && c->connected != NULL) /* connected without waiting */
         io_go_on(c, 0);
     else if (c->op != MARIA_NOTHING)
         io_go_on(c, io_continue(c, ready));
@@ -436,7 +452,7 @@ static void io_send(struct maria_conn *c, const char *const *sql, unsigned n)
     for (unsigned i = 0; i < n; i++) {
         c->request.sql[i] = strdup(sql[i]);
         if (c->request.sql[i] == NULL)
-            memory_gone("a statement");
+            memory_exhausted("a statement");
     }
     if (!rm_mariadb_conn_watch(c, UV_WRITABLE)) {
         c->broken = true;
@@ -466,21 +482,22 @@ void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigne
 
 static void io_options(MYSQL *my, const struct maria_settings *s)
 {
-    my_bool verify = s->ssl_verify && s->ssl_ca != NULL, no = 0;
+    my_bool verify = s->ssl_verify && s->ssl_ca != NULL, tls = s->tls, no = 0;
 
     mysql_options(my, MYSQL_OPT_NONBLOCK, NULL);
     mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
     mysql_options(my, MYSQL_OPT_RECONNECT, &no);
     mysql_options(my, MYSQL_OPT_LOCAL_INFILE, &(unsigned){0});
+    rm_mariadb_flood_limit(my);
     mysql_options4(my, MYSQL_OPT_CONNECT_ATTR_ADD, "program_name", "txagentd");
     if (s->unix_socket != NULL)
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_SOCKET});
     else
         mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
-    if (!s->tls)
-        return;
-    mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
-    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &(my_bool){1});
+    if (tls)
+        mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
+    /* Unless it is told otherwise, Connector/C 3.4 demands TLS and a certificate that it can verify. */
+    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
     mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
 }
 
@@ -492,7 +509,7 @@ void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
 
     c->my = mysql_init(NULL);
     if (c->my == NULL)
-        memory_gone("a connection");
+        memory_exhausted("a connection");
     if (rm_mariadb_settings_password(s, c->password, &e) != TX_OK) {
         snprintf(c->why, sizeof c->why, "%.*s", TEXT_LIMIT, e.msg);
         c->broken = true;
@@ -514,8 +531,8 @@ void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
     rm_mariadb_pool_kick(c->rm);
 }
 
-/* The library would read the rest of what the server still sends, so the socket is shut and the rows are taken
- * out of its hands. A branch that is prepared stays so; another is rolled back by the server. */
+/* The library would first read everything that the server still sends. So this shuts the socket down, and takes
+ * the rows away from the library. A prepared branch stays prepared; the server rolls back any other. */
 void rm_mariadb_io_release(struct maria_conn *c)
 {
     int fd;

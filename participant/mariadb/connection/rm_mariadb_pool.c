@@ -1,12 +1,12 @@
-/* rm_mariadb_pool: a MariaDB resource's connections and the jobs that wait for one; see rm_mariadb_impl.h.
- * Called by every rm_mariadb file; calls rm_mariadb_conn.c.
+/* rm_mariadb_pool: the connections of a MariaDB resource, and the jobs that wait for one; see
+ * rm_mariadb_impl.h.
  *
- * Jobs start in pool_turn(), a timer of 0 ms, never from inside a call. A resource is up while it has a usable
- * connection; when the last one broke and no new one can be made it is down, waiting jobs are dropped, and it
- * is tried again for ever.
+ * Jobs start in pool_turn(), which runs on a timer of 0 ms, and never from inside a call. A resource is up
+ * while it has a usable connection. When the last one has broken and no new one can be opened, the resource is
+ * down. Then waiting jobs are dropped, and the pool keeps trying to connect.
  *
- * Prepared branches keep their connections. While they have all of those that works may hold, a new work waits,
- * and is told TX_EBUSY after MARIA_WAIT_TIMEOUT_MS. Finishing never waits for a work: a parked branch is
+ * Prepared branches keep their connections. While they occupy all those that works may hold, a new work waits,
+ * and gets TX_EBUSY after MARIA_WAIT_TIMEOUT_MS. Finishing a branch never waits for a work: a parked branch is
  * finished on its own connection, and others on the reserved ones.
  */
 #include <stdio.h>
@@ -37,10 +37,23 @@ static void pool_reject(struct rm *rm, struct maria_job *job, int code)
     DL_APPEND(rm->rejected, job);
 }
 
+/* Jobs with `first` go before all others, in the order in which they came. */
+static void pool_add_first(struct rm *rm, struct maria_job *job)
+{
+    struct maria_job *behind = rm->finishing;
+
+    while (behind != NULL && behind->first)
+        behind = behind->next;
+    if (behind != NULL)
+        DL_PREPEND_ELEM(rm->finishing, behind, job);
+    else
+        DL_APPEND(rm->finishing, job);
+}
+
 void rm_mariadb_pool_submit(struct rm *rm, struct maria_job *job)
 {
     if (!job->holds && job->first) {
-        DL_PREPEND(rm->finishing, job);
+        pool_add_first(rm, job);
     } else if (!job->holds) {
         DL_APPEND(rm->finishing, job);
     } else if (rm->n_waiting == MARIA_WAITING_LIMIT) {
@@ -130,23 +143,30 @@ static unsigned pool_holdable(const struct rm *rm)
     return taken < most ? most - taken : 0;
 }
 
+/* The two queues take turns, so that neither a recovery nor many applications can keep the other waiting. */
 static void pool_start_jobs(struct rm *rm)
 {
     struct maria_conn *c;
-    struct maria_job *job;
 
-    while ((job = rm->finishing) != NULL && (c = pool_idle(rm)) != NULL) {
-        DL_DELETE(rm->finishing, job);
-        pool_start(rm, c, job);
-    }
-    while ((job = rm->waiting) != NULL && pool_holdable(rm) > 0 && (c = pool_idle(rm)) != NULL) {
-        DL_DELETE(rm->waiting, job);
-        rm->n_waiting--;
+    while (rm->finishing != NULL || (rm->waiting != NULL && pool_holdable(rm) > 0)) {
+        bool works = rm->finishing == NULL || (rm->works_turn && rm->waiting != NULL && pool_holdable(rm) > 0);
+        struct maria_job *job = works ? rm->waiting : rm->finishing;
+
+        c = pool_idle(rm);
+        if (c == NULL)
+            return;
+        if (works) {
+            DL_DELETE(rm->waiting, job);
+            rm->n_waiting--;
+        } else {
+            DL_DELETE(rm->finishing, job);
+        }
+        rm->works_turn = !works;
         pool_start(rm, c, job);
     }
 }
 
-/* Works that have waited for too long. They stand in the order in which they came. */
+/* Rejects works that have waited for too long. The queue is in the order in which they came. */
 static void pool_reject_overdue(struct rm *rm)
 {
     while (rm->waiting != NULL && rm->waiting->deadline_ms <= pool_now(rm))
@@ -188,7 +208,7 @@ void rm_mariadb_pool_connected(struct rm *rm)
     rm_mariadb_pool_kick(rm);
 }
 
-/* A connection could not be made. Where others work, the server may only be out of slots. */
+/* A connection could not be opened. If others work, the server may only be out of slots. */
 void rm_mariadb_pool_failed(struct rm *rm, const char *why)
 {
     snprintf(rm->error, sizeof rm->error, "%s", why);
@@ -201,7 +221,7 @@ void rm_mariadb_pool_failed(struct rm *rm, const char *why)
     pool_reject_all(rm);
 }
 
-/* How many connections the queues could use at once, at least one in all. */
+/* How many connections the queues could use at once. If there is none yet, at least one. */
 static unsigned pool_wanted(const struct rm *rm)
 {
     const struct maria_job *job;
@@ -219,7 +239,7 @@ static void pool_connect(struct rm *rm)
 
     if (rm->retry_at_ms > pool_now(rm))
         return;
-    /* Only one knocks at a server that was not reached. */
+    /* Only one connection at a time tries a server that could not be reached. */
     if (!rm->up && wanted > 1)
         wanted = 1;
     while (rm->n_connecting < wanted && rm->n_conns < rm->options.connections) {
@@ -301,15 +321,25 @@ int rm_mariadb_pool_open(struct rm *rm)
     return uv_timer_start(&rm->tick, pool_tick, MARIA_TICK_MS, MARIA_TICK_MS) == 0 ? TX_OK : TX_EIO;
 }
 
+static void pool_closed(struct rm *rm)
+{
+    void (*closed)(void *arg) = rm->closed;
+    void *arg = rm->closed_arg;
+
+    rm_mariadb_settings_release(&rm->settings);
+    free(rm);
+    closed(arg);
+}
+
 static void pool_handle_closed(uv_handle_t *handle)
 {
     struct rm *rm = handle->data;
 
     if (--rm->open_handles == 0)
-        rm_mariadb_closed(rm);
+        pool_closed(rm);
 }
 
-/* Connections' own handles and cancels end at their own pace. */
+/* Waits for the connections' own handles to close. */
 static void pool_wait_closed(uv_timer_t *timer)
 {
     struct rm *rm = timer->data;

@@ -1,10 +1,12 @@
-/* rm_mariadb_receipt: the receipt of a commit in one phase; and old receipts go, in small batches; see
- * rm_mariadb_impl.h. Called by rm_mariadb_work.c, and by the pool once in a while.
+/* rm_mariadb_receipt: writes the receipt of a commit in one phase, and deletes old receipts in small batches;
+ * see rm_mariadb_impl.h.
  *
- * Before a batch is deleted the mark moves: the row with the empty key tells how old a receipt can be without
- * having been deleted. So one that is missing can be told from one that was never committed, and a deleted one
- * leads to a hazard, never to a wrong answer. Only what everybody sees is deleted, by its key, so that the
- * locks of branches in doubt hold nothing up.
+ * The row with the empty key is the mark: all receipts that are newer than it still exist. The mark is moved
+ * before a batch is deleted. So if a receipt is missing, the agent knows whether it may have been deleted or
+ * was never committed. A deleted receipt leads to a hazard, never to a wrong answer.
+ *
+ * Only receipts that everybody sees are deleted, each by its key. So the locks of branches in doubt hold
+ * nothing up.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -12,23 +14,25 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "libtx/shared/databases/mariadb_server.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size)
 {
     unsigned char token[MARIA_TOKEN_SIZE];
-    char *tail = key + strlen(key) - 1; /* at the quote */
+    char *tail = key + strlen(key) - 1; /* at the closing quote */
 
     if (getrandom(token, sizeof token, 0) != (ssize_t)sizeof token)
         abort();
     for (size_t i = 0; i < sizeof token; i++)
         tail += sprintf(tail, "%02x", token[i]);
     strcpy(tail, "'");
-    snprintf(sql, size, XA_RECEIPT_INSERT " RETURNING UNIX_TIMESTAMP(at)", key);
+    snprintf(sql, size, XA_RECEIPT_INSERT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE, key);
 }
 
-/* Not the empty key, which is the mark's: whoever asked about it would find that it is there. */
+/* If the proof names no receipt the key is NULL, and not the empty key: that is the mark's, so it would be
+ * found. */
 void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t *at)
 {
     char hex[97];
@@ -41,8 +45,25 @@ void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t
     *at = 0;
 }
 
+void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
+{
+    unsigned char bytes[XA_KEY_SIZE];
+    struct txid id;
+    unsigned branch;
+
+    xid[0] = '\0';
+    if (strlen(key) != MARIA_RECEIPT_SIZE - 1)
+        return;
+    for (size_t i = 0; i < sizeof bytes; i++) {
+        if (sscanf(key + 2 + 2 * i, "%2hhx", &bytes[i]) != 1)
+            return;
+    }
+    if (xa_xid_parse_key(bytes, sizeof bytes, &id, &branch))
+        xa_xid_format(&id, branch, xid);
+}
+
 struct maria_prune {
-    struct maria_job job; /* first */
+    struct maria_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     struct maria_conn *conn;
     bool deleting, more;
@@ -54,7 +75,7 @@ static void prune_end(struct maria_prune *p)
 
     rm->pruning = false;
     rm->prune_at_ms = uv_now(rm->options.loop) + (p->more ? 0 : MARIA_PRUNE_MS);
-    /* What it wrote is not to be taken for a write of the next branch there. */
+    /* Its writes must not be counted as those of the next branch on this connection. */
     if (p->conn != NULL)
         rm_mariadb_conn_release(p->conn, !p->deleting);
     free(p);
@@ -86,8 +107,8 @@ static void prune_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, batch, 2, false);
 }
 
-/* Joined, row by row in this order, so that each is found by its key, whatever the optimizer thinks: a scan
- * would wait for the receipts of branches in doubt. */
+/* The join in this order makes the server find each row by its key, whatever the optimizer thinks. A scan would
+ * wait for the receipts of branches in doubt. */
 static const char delete[] = "DELETE r FROM (SELECT NULL AS gid";
 static const char delete_end[] = ") k STRAIGHT_JOIN assent.receipt r ON r.gid = k.gid";
 
@@ -111,11 +132,13 @@ static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
     }
     buf_put_bytes(&sql, delete_end, sizeof delete_end);
     if (sql.failed)
-        memory_gone("a statement");
+        memory_exhausted("a statement");
     p->deleting = true;
     p->more = mysql_num_rows(rows) == MARIA_PRUNE_BATCH;
     batch[0] = mark;
-    batch[1] = "SET TRANSACTION ISOLATION LEVEL READ COMMITTED";
+    /* At READ COMMITTED a server with binlog_format=STATEMENT refuses the DELETE (1665). Here, too, only the
+     * rows themselves are locked, because they are found by their keys. */
+    batch[1] = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";
     batch[2] = (const char *)sql.data;
     rm_mariadb_send(p->conn, batch, 3, false);
     buf_release(&sql);

@@ -1,8 +1,8 @@
-/* rm_mariadb_resolve: the address of a server's host name, found by the loop's threads, for the client library
- * would block on it; see rm_mariadb_impl.h. Called by rm_mariadb_conn.c.
+/* rm_mariadb_resolve: looks up a server's host name in the loop's threads, because the client library would
+ * block; see rm_mariadb_impl.h.
  *
- * Where the server's certificate is to be verified the library needs the name, and looks it up once more: with
- * an answer that was had a moment ago, and is never asked for where it could not be had.
+ * If the server's certificate must be verified, the library needs the name, and looks it up once more. By then
+ * the look-up has just succeeded; if it fails here, the agent doesn't call the library at all.
  */
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -14,7 +14,7 @@
 struct maria_resolve {
     uv_getaddrinfo_t request;
     struct rm *rm;
-    struct maria_conn *conn; /* NULL: gone meanwhile */
+    struct maria_conn *conn; /* NULL: closed meanwhile */
 };
 
 static bool resolve_is_number(const char *host)
@@ -29,7 +29,7 @@ static bool resolve_needs_name(const struct maria_settings *s)
     return s->ssl_verify && s->ssl_ca != NULL;
 }
 
-/* Each attempt that failed moves on to the next address. */
+/* After each failed attempt, the next address is tried. */
 static const struct addrinfo *resolve_choose(const struct addrinfo *found, unsigned turn)
 {
     const struct addrinfo *a;

@@ -1,59 +1,64 @@
-/* rm_mariadb_session: what a new MariaDB session is asked before it is used, and why a server may not be fit;
- * see rm_mariadb_impl.h. Called by rm_mariadb_conn.c.
+/* rm_mariadb_session: what the agent asks a new MariaDB session before it uses it, and why a server may be
+ * unsuitable; see rm_mariadb_impl.h.
  *
- * Rights are tried rather than read: each statement touches no row.
+ * The agent tests its rights instead of reading them. None of the statements touches a row.
  */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/databases/mariadb_server.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 #define RECEIPT_REMEDY "run sql/setup-mariadb.sql"
 
-/* In the order in which they are sent; `remedy` where the statement itself fails. */
+/* In the order in which they are sent. `remedy` says what to do if the statement fails. */
 enum session_statement {
-    IN_SETTINGS,
-    IN_FACTS,
-    IN_UPTIME,
-    IN_RECEIPT,
-    IN_INSERT,
-    IN_DELETE,
-    IN_PROCESS,
-    IN_RECOVER,
-    IN_WRITES
+    SESSION_IN_SETTINGS,
+    SESSION_IN_FACTS,
+    SESSION_IN_UPTIME,
+    SESSION_IN_RECEIPT,
+    SESSION_IN_INSERT,
+    SESSION_IN_DELETE,
+    SESSION_IN_PROCESS,
+    SESSION_IN_RECOVER,
+    SESSION_IN_WRITES
 };
 
 static const struct {
     const char *sql, *remedy;
 } session_statements[] = {
-    [IN_SETTINGS] = {MARIA_SESSION_SQL, "the agent's session settings are refused"},
-    [IN_FACTS] = {"SELECT CONNECTION_ID(), SUBSTRING_INDEX(USER(), '@', 1), UNIX_TIMESTAMP(),"
-                  " @@innodb_flush_log_at_trx_commit, @@log_bin, @@sync_binlog",
-                  "the server's settings cannot be read"},
-    [IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
-    [IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
-    [IN_INSERT] = {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0 FROM DUAL WHERE FALSE"
-                   " ON DUPLICATE KEY UPDATE thread = 0",
-                   RECEIPT_REMEDY},
-    [IN_DELETE] = {"DELETE FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
-    [IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1",
-                    "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mariadb.sql does"},
-    [IN_RECOVER] = {"XA RECOVER", "the agent's user may not see what is prepared"},
-    [IN_WRITES] = {MARIA_WRITES_SQL, "the session's counters cannot be read"},
+    [SESSION_IN_SETTINGS] = {MARIA_SESSION_SQL, "the agent's session settings are refused"},
+    [SESSION_IN_FACTS] = {"SELECT CONNECTION_ID(), SUBSTRING_INDEX(USER(), '@', 1), UNIX_TIMESTAMP(),"
+                          " @@innodb_flush_log_at_trx_commit, " MARIADB_FORCES_LOG
+                          ", @@sync_binlog, " MARIADB_FORCES_BINLOG
+                          ", (SELECT VARIABLE_VALUE = 'ON' FROM information_schema.GLOBAL_VARIABLES"
+                          " WHERE VARIABLE_NAME = 'WSREP_ON')",
+                          "the server's settings cannot be read"},
+    [SESSION_IN_UPTIME] = {"SHOW GLOBAL STATUS LIKE 'Uptime'", "the server's uptime cannot be read"},
+    [SESSION_IN_RECEIPT] = {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
+    [SESSION_IN_INSERT] = {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0 FROM DUAL WHERE FALSE"
+                           " ON DUPLICATE KEY UPDATE thread = 0",
+                           RECEIPT_REMEDY},
+    [SESSION_IN_DELETE] = {"DELETE FROM assent.receipt WHERE FALSE", RECEIPT_REMEDY},
+    [SESSION_IN_PROCESS] = {"SELECT trx_id FROM information_schema.INNODB_TRX LIMIT 1",
+                            "GRANT PROCESS ON *.* TO the agent's user, as sql/setup-mariadb.sql does"},
+    [SESSION_IN_RECOVER] = {"XA RECOVER", "the agent's user may not see what is prepared"},
+    [SESSION_IN_WRITES] = {MARIA_COUNTERS_SQL, "the session's counters cannot be read"},
 };
 
 enum { SESSION_STATEMENTS = sizeof session_statements / sizeof *session_statements };
 _Static_assert(SESSION_STATEMENTS <= (int)MARIA_RESULTS, "sent at once");
 
-static bool session_is(const struct maria_reply *reply, unsigned column, const char *value)
+/* Whether this column of SESSION_IN_FACTS is true. */
+static bool session_is_true(const struct maria_reply *reply, unsigned column)
 {
-    const char *have = rm_mariadb_value(reply, IN_FACTS, column);
+    const char *value = rm_mariadb_value(reply, SESSION_IN_FACTS, column);
 
-    return have != NULL && strcmp(have, value) == 0;
+    return value != NULL && strcmp(value, "1") == 0;
 }
 
-/* Why this server cannot be used, into `out`. */
+/* Writes to `out` why this server can't be used. False: it can. */
 static bool session_refusal(struct maria_conn *c, const struct maria_reply *reply, char out[TEXT_LIMIT + 1])
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
@@ -67,16 +72,21 @@ static bool session_refusal(struct maria_conn *c, const struct maria_reply *repl
     else if (failed != NULL)
         snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)", session_statements[reply->n - 1].remedy, failed->error,
                  failed->text);
-    else if (!session_is(reply, 3, "1"))
+    else if (session_is_true(reply, 7))
+        snprintf(
+            out, TEXT_LIMIT + 1,
+            "the server is a node of a Galera cluster (wsrep_on), which has no XA: no branch can be prepared "
+            "there");
+    else if (!session_is_true(reply, 4))
         snprintf(out, TEXT_LIMIT + 1,
                  "innodb_flush_log_at_trx_commit is %s: prepared branches can be lost; set it to 1",
-                 rm_mariadb_value(reply, IN_FACTS, 3));
-    else if (session_is(reply, 4, "1") && !session_is(reply, 5, "1"))
+                 rm_mariadb_value(reply, SESSION_IN_FACTS, 3));
+    else if (!session_is_true(reply, 6))
         snprintf(out, TEXT_LIMIT + 1,
                  "the binary log is on and sync_binlog is %s: prepared branches can be lost; set it to 1",
-                 rm_mariadb_value(reply, IN_FACTS, 5));
-    else if (!rm_mariadb_writes(reply, IN_WRITES, &c->writes))
-        snprintf(out, TEXT_LIMIT + 1, "the session's counters of writes are missing");
+                 rm_mariadb_value(reply, SESSION_IN_FACTS, 5));
+    else if (!rm_mariadb_counters(reply, SESSION_IN_WRITES, &c->before))
+        snprintf(out, TEXT_LIMIT + 1, "the session's counters are missing");
     return out[0] != '\0';
 }
 
@@ -89,25 +99,25 @@ static void session_replied(struct maria_job *job, struct maria_conn *c, const s
         rm_mariadb_conn_lost(c, refusal);
         return;
     }
-    c->thread = strtoull(rm_mariadb_value(reply, IN_FACTS, 0), NULL, 10);
-    snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, IN_FACTS, 1));
-    c->server_since = strtoull(rm_mariadb_value(reply, IN_FACTS, 2), NULL, 10) -
-                      strtoull(rm_mariadb_value(reply, IN_UPTIME, 1), NULL, 10);
+    c->thread = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, 0), NULL, 10);
+    snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, 1));
+    c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, 2), NULL, 10) -
+                      strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
     rm_mariadb_conn_ready(c);
 }
 
-bool rm_mariadb_writes(const struct maria_reply *reply, unsigned i, uint64_t *n)
+bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n)
 {
     MYSQL_RES *rows = i < reply->n ? reply->results[i].rows : NULL;
     MYSQL_ROW row;
     unsigned counters = 0;
 
-    *n = 0;
+    *n = (struct maria_counters){0};
     while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
-        *n += strtoull(row[1], NULL, 10);
+        *(strcmp(row[0], "Com_xa_end") == 0 ? &n->xa_ends : &n->writes) += strtoull(row[1], NULL, 10);
         counters++;
     }
-    return counters == 3;
+    return counters == 4;
 }
 
 void rm_mariadb_session_begin(struct maria_conn *c)

@@ -1,6 +1,5 @@
-/* rm_mariadb_settings: what the operator wrote behind the kind «mariadb»; see rm_mariadb_impl.h. Called by
- * rm_mariadb.c when a resource is opened, and by rm_mariadb_io.c for the password.
- */
+/* rm_mariadb_settings: reads what the operator wrote after the kind "mariadb"; see rm_mariadb_impl.h. */
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,11 +7,12 @@
 
 #include "libtx/shared/conf/conf_value.h"
 #include "libtx/shared/conf/secret.h"
+#include "libtx/shared/conf/textfile.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 enum { KEYWORD_SIZE = 32, VALUE_SIZE = 1024, RECEIPTS_MIN_MS = 3600000 };
 
-/* Where a keyword's value goes. */
+/* Where the value of a keyword is stored. */
 static struct conf_key settings_key(struct maria_settings *s, const char *keyword)
 {
     const struct conf_key keys[] = {
@@ -38,7 +38,7 @@ static struct conf_key settings_key(struct maria_settings *s, const char *keywor
     return *k;
 }
 
-/* "keyword =", with blanks around it; *text moves behind. False: there is no such thing. */
+/* Reads "keyword =", with blanks around it, and moves *text behind it. False: there is no such thing. */
 static bool settings_keyword(const char **text, char keyword[KEYWORD_SIZE])
 {
     const char *p = *text + strspn(*text, " \t\n");
@@ -55,7 +55,8 @@ static bool settings_keyword(const char **text, char keyword[KEYWORD_SIZE])
     return true;
 }
 
-/* A value, quoted or not, with \\ before what is meant literally. False: without an end, or too long. */
+/* Reads a value, in quotes or not. A backslash makes the next character literal. False: the value has no end,
+ * or is too long. */
 static bool settings_value(const char **text, char value[VALUE_SIZE])
 {
     const char *p = *text + strspn(*text, " \t\n");
@@ -82,7 +83,8 @@ static int settings_one(struct maria_settings *s, const char *keyword, const cha
     struct conf_key k = settings_key(s, keyword);
     int rc;
 
-    if (k.name == NULL && behind_password) /* the keyword may be a piece of it */
+    /* The wrong keyword may be a part of the password, so the message doesn't show it. */
+    if (k.name == NULL && behind_password)
         return err_set(e, TX_EINVAL,
                        "the password is followed by what is no keyword; put a password with blanks into "
                        "single quotes, or into a passfile");
@@ -138,6 +140,20 @@ void rm_mariadb_settings_release(struct maria_settings *s)
         free(strings[i]);
 }
 
+/* The password is the first line. */
+static int take_password(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    char *out = arg;
+
+    if (number == 1 && strlen(line) >= MARIA_USER_SIZE)
+        return err_set(e, TX_EINVAL, "a password has at most %d bytes", MARIA_USER_SIZE - 1);
+    if (number == 1)
+        strcpy(out, line);
+    else if (*out == '\0' && *line != '\0')
+        return err_set(e, TX_EINVAL, "the password is expected in the first line, which is empty");
+    return TX_OK;
+}
+
 int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e)
 {
     const char *given = s->password != NULL ? s->password : getenv("MYSQL_PWD");
@@ -147,13 +163,24 @@ int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_
     snprintf(out, MARIA_USER_SIZE, "%s", given == NULL ? "" : given);
     if (s->passfile == NULL)
         return TX_OK;
+    out[0] = '\0';
     f = fopen(s->passfile, "re");
     if (f == NULL)
         return err_set(e, TX_EINVAL, "passfile %.100s: %s", s->passfile, strerror(errno));
     rc = secret_check_file(fileno(f), e);
-    if (rc != TX_OK || fgets(out, MARIA_USER_SIZE, f) == NULL)
-        out[0] = '\0';
-    out[strcspn(out, "\r\n")] = '\0';
+    rc = rc == TX_OK ? textfile_each_line(f, s->passfile, take_password, out, e)
+                     : err_wrap(e, rc, "%.100s", s->passfile);
     fclose(f);
-    return rc == TX_OK ? rc : err_wrap(e, rc, "passfile %.100s", s->passfile);
+    return rc == TX_OK ? rc : err_wrap(e, rc, "passfile");
+}
+
+bool rm_mariadb_settings_blank_behind(const struct maria_settings *s)
+{
+    char password[MARIA_USER_SIZE];
+    size_t n;
+
+    if (s->passfile == NULL || rm_mariadb_settings_password(s, password, NULL) != TX_OK)
+        return false;
+    n = strlen(password);
+    return n > 0 && isspace((unsigned char)password[n - 1]);
 }

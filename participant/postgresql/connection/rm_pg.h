@@ -1,87 +1,180 @@
-/* rm_pg: PostgreSQL (13 or later) as a resource manager; what its files share.
+/* rm_pg: PostgreSQL (13 or later) as a resource manager. This header has what its files share:
  *
- * rm_pg.c            the operations' table, opening and closing, listing
- * rm_pg_pool.c       struct rm: connections, jobs waiting for one, reconnecting
- * rm_pg_conn.c       one connection on the loop: connect, send, results, cancel
- * rm_pg_resolve.c    host names, without blocking
- * rm_pg_work.c       a branch's work: statements, prepare, one-phase commit, rollback
- * rm_pg_statement.c  statements that a branch may not have
- * rm_pg_finish.c     a prepared branch: look, commit, rollback, proof
- * rm_pg_settle.c     a staged branch: look, and end the session that may still prepare it
- * rm_pg_lineage.c    whether a vote's xid means the same on the server that is there now
- * rm_pg_inspect.c    for the operator
- * rm_pg_test.c       the same: a trial on a connection of its own
+ *   rm_pg.c            the table of operations, opening and closing, listing
+ *   rm_pg_pool.c       struct rm: connections, jobs that wait for one, reconnecting
+ *   rm_pg_growth.c     how many connections to open for prepared branches
+ *   rm_pg_conn.c       one connection on the loop: connect, send, results, cancel
+ *   rm_pg_result.c     helpers that read results
+ *   rm_pg_resolve.c    host names, without blocking
+ *   rm_pg_flood.c      rows that are too large
+ *   rm_pg_pooler.c     whether a pooler leaves the agent its sessions
+ *   rm_pg_work.c       a branch's work: statements, prepare, one-phase commit, rollback
+ *   rm_pg_statement.c  statements that a branch may not execute
+ *   rm_pg_finish.c     a prepared branch: look, commit, rollback, proof
+ *   rm_pg_settle.c     a staged branch: look, and end the session that may still prepare it
+ *   rm_pg_standby.c    whether the synchronous standby has what the server has done
+ *   rm_pg_lineage.c    whether a vote's xid means the same on the present server
+ *   rm_pg_inspect.c    answers for the operator
+ *   rm_pg_test.c       a test for the operator, on a connection of its own
+ *   rm_pg_identity.c   which database it is
+ *   rm_pg_blocking.c   a connection for a thread that waits for its answers
  *
- * A job is what has a connection to itself for a while. It waits in the pool; start() gets it a connection, on
- * which it sends; replied() sees the results, and sends again or gives the connection back; dropped() tells
- * that the connection broke, or that there was none. PostgreSQL 15 manual: libpq, «Asynchronous Command
- * Processing», «Pipeline Mode».
+ * A job is anything that needs a connection for itself for a while. It waits in the pool until start() gives it
+ * a connection, on which it sends something. replied() gets the results, and either sends again or gives the
+ * connection back. dropped() is called if the connection breaks, or if there is none. PostgreSQL 15 manual:
+ * libpq, "Asynchronous Command Processing", "Pipeline Mode".
  */
 #ifndef ASSENT_RM_PG_H
 #define ASSENT_RM_PG_H
 
 #include <libpq-fe.h>
 
-#include "libtx/shared/util/buf.h"
 #include "libtx/shared/databases/pg_proof.h"
+#include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/txid.h"
+#include "participant/postgresql/connection/rm_pg_growth.h"
 #include "participant/rm/rm.h"
 
 extern const struct rm_ops rm_pg_ops;
 
-/* All bounds in one block. */
+/* All limits. */
 enum {
-    PG_BATCH = 8,              /* branches that are finished in one round trip, where many wait */
-    PG_RESULTS = PG_BATCH + 2, /* results that are kept of one sending */
-    PG_RESERVED = 2,           /* connections that no branch's work may hold */
-    PG_WAITING_LIMIT = 256,    /* works that wait for a connection */
+    PG_BATCH = 8,              /* branches that are finished in one round trip if many wait */
+    PG_RESULTS = PG_BATCH + 2, /* results that are kept of one request */
+    PG_RESERVED = 2,           /* connections for finishing branches; the work of a branch can't hold them */
+    PG_WAITING_LIMIT = 4096,   /* works that wait for a connection */
     PG_CONNECTIONS_MIN = 4,
     PG_CONNECTIONS_MAX = 256,
     PG_BACKOFF_MS = 250,
     PG_BACKOFF_MAX_MS = 5000,
     PG_TICK_MS = 250,
     PG_CONNECT_TIMEOUT_MS = 10000,
-    PG_FINISH_TIMEOUT_MS = 60000, /* a job on prepared branches; its connection is closed then */
-    PG_ABANDON_TIMEOUT_MS = 5000, /* a rollback; likewise */
+    PG_FINISH_TIMEOUT_MS = 60000, /* time limit of a job on prepared branches; then its connection is closed */
+    PG_ABANDON_TIMEOUT_MS = 5000, /* time limit of a rollback; likewise */
     PG_USER_SIZE = 64,
-    PG_VERSION_MIN = 130000, /* pg_current_xact_id(), pg_xact_status(xid8) */
-    PG_VERSION_EPOCH = 150000,
+    PG_VERSION_MIN = 130000, /* the first with pg_current_xact_id() and pg_xact_status(xid8) */
+    PG_CONDITION_SIZE = 128, /* of the SQL condition that identifies one backend */
     PG_EPOCH_SIZE = PG_INCARNATION_SIZE,
 };
 
 struct pg_conn;
 
-/* Sessions that were named to be ended, and are not what they were said to be, in the present minute. */
+/* What the agent knows of a pooler between itself and the server. */
+enum pg_pooler {
+    PG_POOLER_UNKNOWN,
+    PG_POOLER_KEEPS,  /* each connection keeps a session of its own until it is closed */
+    PG_POOLER_SHARES, /* a connection has a session only for a transaction, or for a statement */
+};
+
+/* Counts the sessions that clients have named wrongly, within one minute (rm_pg_settle.c). */
 struct pg_wrong_names {
-    uint64_t minute_ms; /* when it began */
+    uint64_t minute_ms; /* when the minute began */
     unsigned n;
     bool told;
 };
 
-/* SQL: what the agent has to be towards a role, as pg_has_role() calls it, to become it. From PostgreSQL 16 on
- * not every member may. */
-#define PG_MAY_BECOME \
-    "CASE WHEN current_setting('server_version_num')::int >= 160000 THEN 'SET' ELSE 'MEMBER' END"
+/* SQL that can precede the agent's own statements. Other roles may create functions and operators, for example
+ * in the schema public. If one of them fits the arguments better than PostgreSQL's own, it would run with the
+ * agent's rights. So in each statement of its own the agent either qualifies all names, those of operators too,
+ * or puts this before it, in the same string for rm_pg_send(). It holds for that string, and has a result of
+ * its own, which comes first. Applications' statements run without it, as they would without an agent. */
+#define PG_OWN_NAMES "SET LOCAL search_path = pg_catalog, pg_temp; "
 
-/* SQL: the agent was given the right to see and end everybody's sessions but superusers'. (Up to PostgreSQL 15
- * it cannot use it where its role inherits nothing; then it ends those of the roles that it is a member of.) */
-#define PG_MAY_END                                                                                            \
-    "(SELECT bool_and(pg_has_role(r, CASE WHEN current_setting('server_version_num')::int >= 160000"          \
-    " THEN 'USAGE' ELSE 'MEMBER' END)) FROM unnest(ARRAY['pg_signal_backend', 'pg_read_all_stats']::name[]) " \
-    "r)"
+/* SQL: the privilege that pg_has_role() must confirm before the agent can take on a role. From PostgreSQL 16
+ * on, not every member may do that. */
+#define PG_MAY_BECOME                                                                                      \
+    "CASE WHEN pg_catalog.current_setting('server_version_num')::int OPERATOR(pg_catalog.>=) 160000 THEN " \
+    "'SET' ELSE 'MEMBER' END"
+
+/* SQL, after PG_OWN_NAMES: whether the agent may take on at least one role that can be an application's. */
+#define PG_MAY_BECOME_SOME                                                                                \
+    "EXISTS (SELECT FROM pg_roles WHERE NOT starts_with(rolname, 'pg_') AND rolname <> current_user AND " \
+    "pg_has_role(oid, " PG_MAY_BECOME "))"
+
+/* SQL, after PG_OWN_NAMES: whether the agent may see and end the sessions of all roles except superusers. If
+ * not, it can end only sessions of the roles that it may take on. */
+#define PG_MAY_END                                                                      \
+    "(SELECT bool_and(pg_has_role(r, 'USAGE')) FROM unnest(ARRAY['pg_signal_backend', " \
+    "'pg_read_all_stats']::name[]) r)"
+#define PG_MAY_END_SOME_TEXT "sessions of the applications whose roles it may take on can be ended"
 #define PG_MAY_END_TEXT                                                                                   \
     "sessions of roles that it is no member of cannot be ended: what such a session has staged, and not " \
     "prepared, is not decided before it ends"
-#define PG_MAY_END_REMEDY \
-    "GRANT pg_signal_backend, pg_read_all_stats TO %.100s, as sql/setup-postgresql.sql does"
+#define PG_MAY_END_REMEDY                                                                                    \
+    "make %.100s a member of the applications' roles; or GRANT pg_signal_backend, pg_read_all_stats TO it, " \
+    "as sql/setup-postgresql.sql does"
 
-/* SQL, to be ended by a gid: a row of pg_prepared_xacts, and the end of the snapshot that completes its 32-bit
- * xid. */
-#define PG_PREPARED_ROW                                                                                 \
-    "SELECT owner, transaction, pg_snapshot_xmax(pg_current_snapshot()), database = current_database()" \
-    " FROM pg_prepared_xacts WHERE gid = "
+/* SQL, after PG_OWN_NAMES: whether the agent may read the history of timelines, with the function that
+ * sql/setup-postgresql.sql creates. The owners of the function and of its schema must be allowed to read that
+ * file themselves. Otherwise somebody else may have made the function, and the agent never calls it, because it
+ * would run with the agent's rights. */
+#define PG_READS_HISTORY                                                                \
+    "EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace"       \
+    " WHERE n.nspname = 'assent' AND p.proname = 'timeline_history' AND p.pronargs = 0" \
+    " AND has_function_privilege(n.nspowner, 'pg_read_file(text)', 'EXECUTE')"          \
+    " AND has_function_privilege(p.proowner, 'pg_read_file(text)', 'EXECUTE')"          \
+    " AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE'))"
+/* SQL, likewise: whether the script was run here by a role that may not read the file, as on a managed
+ * server. */
+#define PG_HAS_NO_HISTORY                                                          \
+    "EXISTS (SELECT FROM pg_namespace n WHERE n.nspname = 'assent' AND NOT EXISTS" \
+    " (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'timeline_history'))"
+#define PG_NO_HISTORY_TEXT \
+    "cannot be read: after a failover, branches that were committed before it may be reported as hazards"
 
-/* Results of what was sent last, one a statement, in order. Cleared after replied(). */
+#define PG_HISTORY_REMEDY                                                                                    \
+    "run sql/setup-postgresql.sql in database %.100s as a superuser. A managed server has none: then check " \
+    "the "                                                                                                   \
+    "data of such a branch yourself"
+
+/* For snprintf: the role to grant, and the role that lacks it. */
+#define PG_GRANT_REMEDY "GRANT %.200s TO %.100s, as a superuser or as a role with ADMIN OPTION on it"
+
+/* SQL: whether the role is a superuser, or may become one. The agent must never become a member of such a
+ * role. */
+#define PG_MAY_BE_SUPERUSER(role)                                     \
+    "EXISTS (SELECT FROM pg_catalog.pg_roles s WHERE s.rolsuper AND " \
+    "pg_catalog.pg_has_role(" role ", s.oid, 'MEMBER'))"
+#define PG_SUPERUSERS_REMEDY                                                                               \
+    "finish them as a superuser: txadmin show has the statement for each. Let applications work as roles " \
+    "that are no superusers"
+
+/* SQL, after PG_OWN_NAMES and "WITH mine", which has the group's rows of pg_prepared_xacts. It gives two
+ * columns with the owners whose branches the agent can't finish: roles that can be granted to it, and
+ * superusers. */
+#define PG_FOREIGN_OWNER "NOT pg_has_role(owner, " PG_MAY_BECOME ") AND "
+#define PG_FOREIGN_OWNERS                                                                                  \
+    "(SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine"                                      \
+    " WHERE " PG_FOREIGN_OWNER                                                                             \
+    "NOT " PG_MAY_BE_SUPERUSER("owner") "),"                                                               \
+                                        " (SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine" \
+                                        " WHERE " PG_FOREIGN_OWNER PG_MAY_BE_SUPERUSER("owner") ")"
+
+/* For a resource that is a standby. */
+#define PG_STANDBY_TEXT "the server is a standby, and a standby prepares no transactions"
+#define PG_STANDBY_REMEDY                                                                               \
+    "name the primary in the resource's settings, or all servers and target_session_attrs=read-write; " \
+    "read from a standby on a connection that is not enlisted"
+
+/* SQL, after PG_OWN_NAMES: whether the settings of the agent's role keep this session from waiting for a
+ * synchronous standby, or from getting a warning when the server stops waiting. */
+#define PG_IS_HASTY                                                        \
+    "(current_setting('synchronous_commit') NOT IN ('on', 'remote_apply')" \
+    " OR current_setting('client_min_messages') IN ('error', 'fatal', 'panic'))"
+
+/* SQL that must be followed by a gid: the row of a prepared transaction. Its columns are the owner, the 32-bit
+ * xid, the end of the snapshot, which completes the xid, whether it is in this database, and whether the owner
+ * may be a superuser. */
+#define PG_PREPARED_ROW                                                                         \
+    "SELECT owner, transaction, pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())," \
+    " database OPERATOR(pg_catalog.=) pg_catalog.current_database(), " PG_MAY_BE_SUPERUSER(     \
+        "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
+
+/* The name of the empty branch that waits for the standby (rm_pg_standby.c) begins with the group's prefix and
+ * this. For snprintf, with TXID_TRIAL. */
+#define PG_WAIT_NAME "2-%" PRIu64 "-"
+
+/* The results of the last request, one for each statement, in order. They are cleared after replied(). */
 struct pg_reply {
     int n;
     PGresult *results[PG_RESULTS];
@@ -90,24 +183,28 @@ struct pg_reply {
 struct pg_request {
     bool begin;
     const struct rm_statement *statement; /* may be NULL */
-    /* The gid: asks for PG_PROOF_COLUMNS, PREPARE TRANSACTION, and then, whatever became of that, DISCARD ALL.
-     * NULL: the branch is not prepared. */
+    /* The gid, if the branch must be prepared. The request then also asks for PG_PROOF_COLUMNS, sends PREPARE
+     * TRANSACTION, and whatever its result, DISCARD ALL. NULL: the branch is not prepared. */
     const char *prepare;
 };
 
 struct pg_job {
-    struct pg_job *prev, *next; /* the pool's, while it waits */
-    bool holds;                 /* a branch's work: keeps its connection long, so not one of the reserved */
-    bool first;                 /* is short and somebody waits for it: goes before what waits already */
-    bool sets_role;             /* may find its connection with any role set, and leave it so */
-    int code;                   /* why it is to be dropped */
-    uint64_t deadline_ms;       /* loop time; the connection is closed then; 0: none */
+    struct pg_job *prev, *next; /* for the pool, while the job waits */
+    bool holds;         /* a branch's work: it keeps its connection for long, so it can't have a reserved one */
+    bool first;         /* short, and somebody waits for it: goes before the jobs that wait already */
+    bool sets_role;     /* accepts a connection with any role, and may leave it with any role */
+    int code;           /* for dropped() */
+    uint64_t queued_ms; /* in loop time */
+    uint64_t deadline_ms; /* in loop time; the connection is closed then; 0: never */
     void (*start)(struct pg_job *job, struct pg_conn *c);
     void (*replied)(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply);
-    /* TX_EUNKNOWN: the connection broke, whatever was under way may or may not have happened. TX_EUNREACHABLE,
-     * TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing was begun. */
+    /* The job has lost its connection, or gets none.
+     *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
+     *   TX_ETOOBIG: the same, because a row was too large.
+     *   TX_EUNREACHABLE, TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing had begun. */
     void (*dropped)(struct pg_job *job, int code, const char *text);
-    void (*row)(struct pg_job *job, const PGresult *row); /* one at a time, where that was asked for */
+    /* Gets one row at a time, if the request asks for that. */
+    void (*row)(struct pg_job *job, const PGresult *row);
 };
 
 /* the pool: rm_pg_pool.c */
@@ -117,41 +214,49 @@ struct rm {
     char *settings; /* libpq's connection string; owned */
     uv_timer_t kick, tick;
     struct pg_conn *conns;
-    unsigned n_conns, n_connecting, n_held; /* held: by works */
-    struct pg_job *finishing, *waiting;     /* two queues: reserved connections are for the first */
-    struct pg_job *rejected;                /* to be dropped at the next turn */
+    unsigned n_conns, n_connecting, n_held; /* n_held: those that hold a branch's work */
+    struct pg_job *finishing, *waiting;     /* two queues; only `finishing` may use reserved connections */
+    struct pg_job *last_first;              /* the last job in `finishing` that has `first` set; NULL: none */
+    struct pg_job *rejected;                /* these are dropped at the next turn */
     unsigned n_finishing, n_waiting;
+    bool works_turn; /* the next connection goes to `waiting` */
+    struct pg_growth growth;
     bool up, told, closing;
-    char error[TEXT_LIMIT + 1];      /* why no connection could be made */
-    char told_error[TEXT_LIMIT + 1]; /* as last told */
-    uint64_t retry_at_ms;            /* not to be connected before */
+    char error[TEXT_LIMIT + 1];      /* why no connection could be opened */
+    char told_error[TEXT_LIMIT + 1]; /* the error that was reported last */
+    uint64_t retry_at_ms;            /* no new connection before this time */
     unsigned backoff_ms;
-    bool writes; /* the last branch that was prepared here had written: the next one probably has, too */
     unsigned open_handles;
     void (*closed)(void *arg);
     void *closed_arg;
     struct pg_wrong_names wrong_names;
-    /* As told by the server at the newest connection. */
-    char user[PG_USER_SIZE], owner[PG_USER_SIZE]; /* owner: of the application's last branch finished here */
-    bool superuser;
+    char prefix[GID_SIZE]; /* of the group's gids, from the newest list(); "": not known yet */
+    /* `user`: the agent's role, according to the newest connection. `owner`: the role that prepared the
+     * application's branch that was finished last. */
+    char user[PG_USER_SIZE], owner[PG_USER_SIZE];
+    char sole_owner[PG_USER_SIZE]; /* the only other role with prepared transactions here; "": not known */
+    bool by_superuser;             /* that role may be a superuser */
+    uint64_t sole_owner_ms;        /* when that was found out */
+    bool superuser, reads_history, hasty; /* see PG_READS_HISTORY, PG_IS_HASTY */
     int version;
+    enum pg_pooler pooler; /* valid while there are connections; UNKNOWN also if there is no pooler */
+    bool pooler_looks;     /* a thread is finding out */
+    uint64_t pooler_at_ms; /* when the agent last found out */
 };
 
 int rm_pg_pool_open(struct rm *rm);
 void rm_pg_pool_close(struct rm *rm);
-/* Puts the job into its queue; it starts, or is dropped, at the next turn of the loop. */
+/* Queues the job. It starts, or is dropped, at a later turn of the loop. */
 void rm_pg_pool_submit(struct rm *rm, struct pg_job *job);
-/* A waiting job is dropped at the next turn with this code. */
+/* Takes a job out of the queue `waiting`. At the next turn it is dropped with this code. */
 void rm_pg_pool_withdraw(struct rm *rm, struct pg_job *job, int code);
-/* The next job that waits to be started on any connection, taken out of its queue; NULL: none waits. */
+/* Takes the next job out of the queue `finishing`; it can start on any connection. NULL: none waits. */
 struct pg_job *rm_pg_pool_take(struct rm *rm);
-/* Looks at the queues soon. */
+/* Makes the pool look at its queues at the next turn. */
 void rm_pg_pool_kick(struct rm *rm);
-/* What conn tells the pool: usable; or failed to become so; or gone. */
+/* A connection reports to the pool that it can be used, or that it could not be opened. */
 void rm_pg_pool_connected(struct rm *rm, struct pg_conn *c);
 void rm_pg_pool_failed(struct rm *rm, const char *why);
-/* The pool is closed: frees rm and tells. In rm_pg.c. */
-void rm_pg_closed(struct rm *rm);
 
 /* a connection: rm_pg_conn.c */
 
@@ -161,99 +266,186 @@ struct pg_conn {
     struct pg_conn *prev, *next;
     struct rm *rm;
     PGconn *pg;
-    uv_poll_t *poll; /* its own memory: it outlives the connection until closed */
-    int fd, events;  /* what poll watches */
+    uv_poll_t *poll; /* in memory of its own, because it outlives the connection until it is closed */
+    int fd, events;  /* what `poll` watches */
     enum pg_conn_state state;
-    struct pg_job *job; /* when WORKING; else &own or NULL */
+    struct pg_job *job; /* PG_WORKING: the job that has the connection; else &own or NULL */
     struct pg_job own;
     bool in_flight, broken, one_row;
-    char role[PG_USER_SIZE];    /* that it speaks as; "": its own */
+    char role[PG_USER_SIZE];    /* the role that is set; "": the agent's own */
     bool cancelled;             /* a cancel request may still be on its way, and must not hit another job */
-    unsigned syncs, statements; /* of a pipeline: still to come */
+    bool gave_up;               /* the server stopped waiting for its standby too early */
+    unsigned syncs, statements; /* how many the pipeline still has to bring */
     struct pg_reply reply;
-    uint64_t since_ms;          /* when connecting, or cleaning, began */
-    struct pg_resolve *resolve; /* its host is being looked up; NULL: not */
-    char backend[80];           /* SQL condition that tells this backend from every other: pid and start */
-    /* The server's. A primary keeps both for as long as a connection to it lasts. */
+    /* For rm_pg_flood.c. `result_at`: bytes received up to the last result. `waited`: bytes received in all, on
+     * a local socket. */
+    uint64_t result_at, waited;
+    size_t blocks; /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
+    bool bulky;    /* libpq has allocated much memory for it */
+    uint64_t since_ms;          /* when connecting or cleaning began */
+    struct pg_resolve *resolve; /* the look-up of its host name; NULL: none is under way */
+    bool asks_pooler;           /* PG_PREPARING_SESSION: waits until the agent knows what the pooler does */
+    char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
+    /* The server's system identifier and timeline. On a primary, both stay the same while the connection
+     * lasts. */
     char system[PG_SYSTEM_SIZE];
     uint32_t timeline;
 };
 
-/* NULL: out of memory or handles; then nothing is left behind. */
+/* Opens a connection. NULL: out of memory. */
 struct pg_conn *rm_pg_conn_open(struct rm *rm);
-/* Closes and drops its job: the world's fault. */
+/* Closes a connection that was lost, and drops its job with TX_EUNKNOWN. */
 void rm_pg_conn_lost(struct pg_conn *c, const char *why);
+/* All facts about the session are known, so jobs may use the connection. */
+void rm_pg_conn_ready(struct pg_conn *c);
 
-/* A failure to send makes the connection break at the next turn. */
-void rm_pg_send(struct pg_conn *c, const char *sql); /* simple protocol */
+/* If sending fails, the connection breaks at the next turn. */
+void rm_pg_send(struct pg_conn *c, const char *sql); /* uses the simple protocol */
 void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s);
-/* Several, each a transaction of its own (a sync after each), in one round trip; at most PG_RESULTS. */
+/* Sends up to PG_RESULTS statements in one round trip. Each is a transaction of its own, since a sync follows
+ * it. */
 void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
-/* What a branch's work asks for, in one round trip. A result for each command, and the statement's row by row.
- */
+/* Sends what a branch's work needs, in one round trip. There is a result for each command, and the statement's
+ * rows come one at a time. */
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
 
-/* The job is done with its connection. clean: nothing of a session's state was touched, but for the role. */
+/* The job no longer needs its connection. `clean`: it has changed nothing in the session, except perhaps the
+ * role. */
 void rm_pg_conn_release(struct pg_conn *c, bool clean);
-/* An idle connection that speaks as another role becomes itself again; it is not idle until then. */
+/* Gives an idle connection the agent's own role again. Until that is done, the connection is not idle. */
 void rm_pg_conn_reset_role(struct pg_conn *c);
-/* Asks the server to give up the statement under way; in a thread, for libpq has no other way. */
+/* Asks the server to stop the present statement. This is done in a thread, because libpq blocks there. */
 void rm_pg_conn_cancel(struct pg_conn *c);
+
+/* large rows: rm_pg_flood.c */
+
+/* To be called before input is read. True: since the last result, more has arrived than a message can carry. */
+bool rm_pg_flood_rises(struct pg_conn *c);
+/* To be called after input was read. True: the row that is arriving is too large, or the unfinished results of
+ * all statements together are. */
+bool rm_pg_flood_fills_memory(const struct pg_conn *c);
+/* To be called when a result was taken, and when a statement is sent. */
+void rm_pg_flood_ebbs(struct pg_conn *c);
 
 /* host names: rm_pg_resolve.c */
 
-/* Looks the server's name up; rm_pg_conn_resolved() follows. False: there is none to look up. */
+/* Looks the server's name up, and then calls rm_pg_conn_resolved(). False: there is no name to look up. */
 bool rm_pg_resolve(struct pg_conn *c);
-/* The connection goes; its look-up is forgotten. */
+/* The connection is closed, so the result of its look-up is ignored. */
 void rm_pg_resolve_cancel(struct pg_conn *c);
-/* Lists with commas, for libpq's host and hostaddr; or why not. */
+/* `hosts` and `addresses` are lists with commas, for libpq's host and hostaddr. `error`: why there are none;
+ * else NULL. */
 void rm_pg_conn_resolved(struct pg_conn *c, const char *hosts, const char *addresses, const char *error);
 
-/* small helpers: rm_pg.c */
+/* poolers: rm_pg_pooler.c */
 
-/* "SQLSTATE: message" without a newline. r may be NULL. */
+#define PG_POOLER_TEXT \
+    "a pooler between agent and server hands out sessions by the transaction, and the agent needs its own"
+#define PG_POOLER_REMEDY                                                                                \
+    "name the server's own address in the settings, or a pool in session mode (PgBouncer: pool_mode = " \
+    "session)"
+
+/* Whether a pooler stands between: the server says that the session's pid is `pid`, and libpq was told
+ * another. */
+bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
+/* Finds out what the pooler does. It blocks for some seconds at most. Unless `again` is set, it ends one of its
+ * own sessions. `text` is the result, for people. */
+enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, size_t size);
+/* Whether the connection may be used now. False: the agent is still finding out, and will call
+ * rm_pg_conn_ready() or rm_pg_conn_lost(). */
+bool rm_pg_pooler_clears(struct pg_conn *c, const char *pid);
+/* Must be called several times a second. From time to time it examines the pooler again. If the pooler shares
+ * sessions by now, all connections are closed. */
+void rm_pg_pooler_tick(struct rm *rm);
+
+/* a thread's own connection: rm_pg_blocking.c */
+
+struct pg_blocking {
+    PGconn *pg; /* the caller must PQfinish() it */
+    unsigned within_ms;
+    uint64_t deadline_ms; /* for everything that is done with it */
+};
+
+struct pg_blocking rm_pg_blocking_new(unsigned within_ms);
+/* `name`: what the server's list of sessions shows. */
+bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const char *name);
+/* Returns the statement's last result, which the caller must PQclear(). NULL: no answer in time, or the
+ * connection is lost. */
+PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql);
+/* Writes why connecting failed (`r` NULL), or why a statement did not do what it should. */
+void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *out, size_t size);
+/* Writes libpq's message without newlines. */
+void rm_pg_one_line(const char *said, char *out, size_t size);
+
+/* small helpers: rm_pg_result.c */
+
+/* Writes "SQLSTATE: message", without a newline. `r` may be NULL. */
 void rm_pg_error_text(const PGresult *r, char *out, size_t size);
 bool rm_pg_is_sqlstate(const PGresult *r, const char *state);
-/* Command done, with this tag. */
+/* Whether the command has succeeded, with this tag. */
 bool rm_pg_is_tag(const PGresult *r, const char *tag);
-/* A value of the first row; NULL for null, no row or no result. */
+/* A value of the first row. NULL: it is null, or there is no row or no result. */
 const char *rm_pg_value(const PGresult *r, int column);
-/* The proof of a vote out of a row of PG_PROOF_COLUMNS. */
+/* Makes the proof for a vote from a row of PG_PROOF_COLUMNS. */
 void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1]);
-/* The proof of a commit in one phase, "xid=<n> epoch=<when>"; without an epoch where that is NULL, and empty
- * for an xid of NULL. Not one of a prepared branch: whose xid is on the disk and needs no epoch. */
+/* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". If `epoch` is NULL that part is missing;
+ * if `xid` is NULL the proof is empty. Prepared branches have other proofs: their xid is on the disk, and needs
+ * no epoch. */
 void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[PROOF_LIMIT + 1]);
-/* Its parts; the epoch is empty where there is none. False: it is none of ours. */
+/* Reads such a proof; `epoch` becomes empty if it has none. False: it is no such proof. */
 bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
-/* The proof of a PG_PREPARED_ROW, or its like: the 32-bit xid, made whole by the snapshot's end. Without a
- * place in the log: where it was prepared nobody knows any more. */
+/* Makes the proof for a row like PG_PREPARED_ROW. `snapshot_end` completes the 32-bit xid. The proof has no
+ * place in the log, because nobody knows any more where the branch was prepared. */
 void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
                              char out[PROOF_LIMIT + 1]);
 
+/* the synchronous standby: rm_pg_standby.c */
+
+/* libpq calls this for each notice on a connection. */
+void rm_pg_standby_notice(void *conn, const PGresult *r);
+/* Whether the server has stopped waiting for its standby too early since the last call of this function. */
+bool rm_pg_standby_gave_up(struct pg_conn *c);
+
+enum pg_standby {
+    PG_STANDBY_ASKED, /* another reply will come */
+    PG_STANDBY_HAS,   /* it has all that the server had written when asked; or there is no standby */
+    PG_STANDBY_LACKS, /* it may lack something */
+};
+#define PG_STANDBY_LACKS_TEXT "the server has it, its synchronous standby may not have it yet"
+/* Finds out whether the standby has everything. The connection must not be in a transaction. The caller must
+ * pass each reply to rm_pg_standby_replied(). */
+void rm_pg_standby_ask(struct pg_conn *c);
+enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply);
+
 /* failover: rm_pg_lineage.c */
 
-/* NULL: an xid of this vote is its own on the server that c is connected to, as far as timelines tell. Else why
- * it is not, as text, or *ask: the answer to rm_pg_lineage_question() decides. */
+/* Whether the xid of this vote is still that of the branch on the server that `c` is connected to, as far as
+ * the timelines show. NULL: yes. If not, returns the reason. If *ask is set, the answer to
+ * rm_pg_lineage_question() decides. */
 const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, bool *ask,
                           char text[TEXT_LIMIT + 1]);
-/* SQL of the history of the timeline that c's server is on. */
+/* The SQL that asks for the history of the timeline that the server is on. */
 void rm_pg_lineage_question(const struct pg_conn *c, char sql[96]);
-/* Its answer: as rm_pg_lineage(); *again: it could not be asked now, for the reason in text. */
+/* Takes the answer, and returns the same as rm_pg_lineage(). *again: the server could not answer now, for the
+ * reason in `text`. */
 const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1]);
-/* Where a timeline was left, by the history of one that comes from it (PostgreSQL 15 manual, «Timelines»).
- * False: it does not come from it. */
+/* Finds where a timeline was left, in the history of a later one (PostgreSQL 15 manual, "Timelines"). False:
+ * the later one does not descend from it. */
 bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn);
 
 /* statements: rm_pg_statement.c */
 
 enum pg_statement {
     PG_STATEMENT_PLAIN,
-    PG_STATEMENT_SAVEPOINT, /* rolls back to one; savepoints are the application's own */
+    PG_STATEMENT_SAVEPOINT, /* rolls back to a savepoint; applications may use savepoints */
     PG_STATEMENT_ENDS,      /* would end the transaction behind the agent's back, or begin another */
 };
 enum pg_statement rm_pg_statement(const char *sql);
-/* By the command tag of its answer a statement that was let pass has ended the transaction all the same. */
+/* Whether the statement changes data, judging by its text, if it finds any to change. */
+bool rm_pg_statement_writes(const char *sql);
+/* Whether the tag of its answer shows that the statement ended the transaction, though its text was
+ * accepted. */
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 
 /* the operations */
@@ -267,11 +459,11 @@ void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_pg_work_end(struct rm_work *w);
-/* SQL condition for pg_stat_activity; "" where it never had a connection. */
+/* SQL condition for pg_stat_activity; "": the work never had a connection. */
 const char *rm_pg_work_backend(const struct rm_work *w);
 
 void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
-/* Of rm_pg_look(), what is to be settled. */
+/* The part of rm_pg_look() that settles a branch. */
 void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
@@ -280,5 +472,8 @@ void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg
 void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
+void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
+/* A proof for the present moment; see rm.h. */
+void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

@@ -1,8 +1,8 @@
-/* rm_pg_conn: one PostgreSQL connection on the loop; see rm_pg.h. Called by the pool and by jobs; calls libpq
- * and libuv.
+/* rm_pg_conn: one PostgreSQL connection on the loop; see rm_pg.h.
  *
- * connect ──▶ the session's facts are asked ──▶ idle ⇄ working for a job (⇄ cleaning after a branch's work)
- * Whenever it breaks it goes, with its job dropped; the pool opens another.
+ *   connect ──▶ ask for facts about the session ──▶ idle ⇄ working for a job (⇄ cleaning after a branch's work)
+ *
+ * If a connection breaks, it is closed and its job is dropped. The pool opens another one.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -16,14 +16,8 @@ static void conn_poll(uv_poll_t *handle, int status, int events);
 
 /* opening and closing */
 
-static void conn_ignore_notice(void *arg, const char *message)
-{
-    (void)arg;
-    (void)message;
-}
-
-/* What stands before "dbname" can be overridden by the operator's settings, what stands behind cannot. hosts,
- * addresses: as looked up; NULL: as the settings say. */
+/* The operator's settings can override what stands before "dbname", but not what stands after it. `hosts` and
+ * `addresses` come from a look-up; NULL: the settings say where to connect. */
 static PGconn *conn_start(const char *settings, const char *hosts, const char *addresses)
 {
     const char *keys[] = {"fallback_application_name",
@@ -59,7 +53,7 @@ static void conn_poll_close(struct pg_conn *c)
     c->events = 0;
 }
 
-/* Listens on the socket that libpq uses now, which can be another after each step of connecting. */
+/* Watches the socket that libpq uses now. After each step of connecting it can be another one. */
 static bool conn_watch(struct pg_conn *c, int events)
 {
     int fd = PQsocket(c->pg);
@@ -101,7 +95,8 @@ static void conn_free(struct pg_conn *c)
     if (c->job != NULL && c->job->holds)
         rm->n_held--;
     DL_DELETE(rm->conns, c);
-    rm->n_conns--;
+    if (--rm->n_conns == 0)
+        rm->pooler = PG_POOLER_UNKNOWN; /* the next connection may meet another pooler, or another mode */
     free(c);
 }
 
@@ -109,7 +104,7 @@ static void conn_connect(struct pg_conn *c, const char *hosts, const char *addre
 {
     c->pg = conn_start(c->rm->settings, hosts, addresses);
     if (c->pg != NULL)
-        PQsetNoticeProcessor(c->pg, conn_ignore_notice, NULL);
+        PQsetNoticeReceiver(c->pg, rm_pg_standby_notice, c);
     if (c->pg != NULL && PQstatus(c->pg) != CONNECTION_BAD && conn_watch(c, UV_WRITABLE))
         return;
     c->broken = true;
@@ -142,24 +137,15 @@ void rm_pg_conn_resolved(struct pg_conn *c, const char *hosts, const char *addre
         conn_connect(c, hosts, addresses);
 }
 
-/* libpq's message in one line; `why` where it has none. */
+/* Writes libpq's message in one line, or `why` if there is none. */
 static void conn_message(const struct pg_conn *c, const char *why, char *out, size_t size)
 {
     const char *said = c->pg == NULL ? "" : PQerrorMessage(c->pg);
-    size_t n = 0;
 
-    for (said = *said == '\0' ? why : said; *said != '\0' && n + 1 < size; said++) {
-        char ch = *said == '\n' || *said == '\t' ? ' ' : *said;
-
-        if (ch != ' ' || (n > 0 && out[n - 1] != ' '))
-            out[n++] = ch;
-    }
-    while (n > 0 && out[n - 1] == ' ')
-        n--;
-    out[n] = '\0';
+    rm_pg_one_line(*said == '\0' ? why : said, out, size);
 }
 
-void rm_pg_conn_lost(struct pg_conn *c, const char *why)
+static void conn_end(struct pg_conn *c, int code, const char *why)
 {
     bool connecting = c->state == PG_CONNECTING || c->state == PG_PREPARING_SESSION;
     struct pg_job *job = c->state == PG_WORKING ? c->job : NULL;
@@ -171,25 +157,38 @@ void rm_pg_conn_lost(struct pg_conn *c, const char *why)
     if (connecting)
         rm_pg_pool_failed(rm, text);
     if (job != NULL)
-        job->dropped(job, TX_EUNKNOWN, text);
+        job->dropped(job, code, text);
     rm_pg_pool_kick(rm);
 }
 
-/* the session's facts */
+void rm_pg_conn_lost(struct pg_conn *c, const char *why)
+{
+    conn_end(c, TX_EUNKNOWN, why);
+}
 
-/* Why this server cannot be used, or NULL. */
+/* facts about the session */
+
+/* Why this server can't be used; NULL: it can. */
 static const char *session_refusal(const PGresult *r)
 {
     if (PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) != 1)
         return PQresultErrorMessage(r);
     if (strcmp(PQgetvalue(r, 0, 4), "t") == 0)
-        return "the server is a standby (in recovery); name the primary";
+        return PG_STANDBY_TEXT ": " PG_STANDBY_REMEDY;
     return NULL;
+}
+
+void rm_pg_conn_ready(struct pg_conn *c)
+{
+    c->job = NULL;
+    c->state = PG_IDLE;
+    c->rm->n_connecting--;
+    rm_pg_pool_connected(c->rm, c);
 }
 
 static void session_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    const PGresult *r = reply->n > 0 ? reply->results[0] : NULL;
+    const PGresult *r = reply->n > 0 ? reply->results[reply->n - 1] : NULL;
     const char *refusal = session_refusal(r);
 
     (void)job;
@@ -197,17 +196,18 @@ static void session_replied(struct pg_job *job, struct pg_conn *c, const struct 
         rm_pg_conn_lost(c, refusal);
         return;
     }
-    snprintf(c->backend, sizeof c->backend, "pid = %s AND backend_start = '%s'", PQgetvalue(r, 0, 0),
+    snprintf(c->backend, sizeof c->backend,
+             "pid OPERATOR(pg_catalog.=) %s AND backend_start OPERATOR(pg_catalog.=) '%s'", PQgetvalue(r, 0, 0),
              PQgetvalue(r, 0, 1));
     snprintf(c->rm->user, sizeof c->rm->user, "%s", PQgetvalue(r, 0, 2));
     c->rm->superuser = strcmp(PQgetvalue(r, 0, 3), "t") == 0;
+    c->rm->reads_history = strcmp(PQgetvalue(r, 0, 7), "t") == 0;
+    c->rm->hasty = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
     c->rm->version = PQserverVersion(c->pg);
     snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
     c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
-    c->job = NULL;
-    c->state = PG_IDLE;
-    c->rm->n_connecting--;
-    rm_pg_pool_connected(c->rm, c);
+    if (rm_pg_pooler_clears(c, PQgetvalue(r, 0, 0)))
+        rm_pg_conn_ready(c);
 }
 
 static void conn_connected(struct pg_conn *c)
@@ -223,15 +223,16 @@ static void conn_connected(struct pg_conn *c)
     c->state = PG_PREPARING_SESSION;
     c->own.replied = session_replied;
     c->job = &c->own;
-    rm_pg_send(c, "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
-                  " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
-                  " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE " END"
-                  " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
+    rm_pg_send(c, PG_OWN_NAMES
+               "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
+               " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
+               " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE " END, " PG_READS_HISTORY
+               ", " PG_IS_HASTY " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 
 static void conn_connect_step(struct pg_conn *c)
 {
-    /* libpq may close this socket and open another with the same number, unseen by the loop. */
+    /* libpq may close this socket and open another one with the same number. The loop would not notice that. */
     uv_poll_stop(c->poll);
     c->events = 0;
     switch (PQconnectPoll(c->pg)) {
@@ -253,7 +254,8 @@ static void conn_connect_step(struct pg_conn *c)
 
 /* results */
 
-/* All results are there. The job may send again, give the connection back or lose it from inside. */
+/* All results have arrived. From inside replied() the job may send again, give the connection back or lose
+ * it. */
 static void conn_complete(struct pg_conn *c)
 {
     struct pg_reply reply = c->reply;
@@ -272,7 +274,7 @@ static void conn_keep(struct pg_conn *c, PGresult *r)
     c->reply.results[c->reply.n++] = r;
 }
 
-/* One result. False: there was none to be had now, or the connection is gone. */
+/* Takes one result. False: none is available now, or the connection is gone. */
 static bool conn_take(struct pg_conn *c)
 {
     PGresult *r = PQgetResult(c->pg);
@@ -318,8 +320,12 @@ static void conn_read(struct pg_conn *c)
 {
     PGnotify *notify;
 
+    if (rm_pg_flood_rises(c)) {
+        conn_end(c, TX_ETOOBIG, "a row is more than a message may carry; ask for it in parts");
+        return;
+    }
     if (!PQconsumeInput(c->pg)) {
-        /* What came before the end may hold the answer that matters: take it first. */
+        /* The input before the end may contain the answer that matters, so take it first. */
         if (!c->in_flight || PQisBusy(c->pg)) {
             rm_pg_conn_lost(c, "connection lost");
             return;
@@ -335,10 +341,13 @@ static void conn_read(struct pg_conn *c)
     while (!PQisBusy(c->pg)) {
         if (!conn_take(c))
             return;
+        rm_pg_flood_ebbs(c);
     }
+    if (rm_pg_flood_fills_memory(c))
+        conn_end(c, TX_ETOOBIG, "the rows are more than the agent has memory for; ask for fewer at a time");
 }
 
-/* Sends what libpq holds back; watches for room where the socket is full. */
+/* Sends what libpq has in its buffer. If the socket is full, waits until there is room. */
 static bool conn_flush(struct pg_conn *c)
 {
     int rc = PQflush(c->pg);
@@ -385,13 +394,13 @@ void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s)
     conn_sent(c, PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0));
 }
 
-/* Into a pipeline. */
+/* Adds a statement to a pipeline. */
 static int conn_put(struct pg_conn *c, const char *sql)
 {
     return PQsendQueryParams(c->pg, sql, 0, NULL, NULL, NULL, NULL, 0);
 }
 
-/* What was put since the last one is a transaction of its own. */
+/* Ends a transaction in a pipeline. It has everything that was added since the last sync. */
 static int conn_put_sync(struct pg_conn *c)
 {
     c->syncs++;
@@ -413,19 +422,19 @@ static int conn_put_statement(struct pg_conn *c, const struct rm_statement *s, b
 {
     int ok = PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0);
 
-    c->one_row = !first; /* set as soon as it is its turn */
+    c->one_row = !first; /* it is set when the statement's turn comes */
     c->statements = 2;
     return ok == 1 && first ? PQsetSingleRowMode(c->pg) : ok;
 }
 
-/* DISCARD ALL has to be alone in its transaction. */
+/* DISCARD ALL must be alone in its transaction. */
 static int conn_put_prepare(struct pg_conn *c, const char *gid)
 {
     char sql[GID_SIZE + 32];
 
     snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", gid);
-    return conn_put(c, "SELECT " PG_PROOF_COLUMNS) == 1 && conn_put(c, sql) == 1 && conn_put_sync(c) == 1 &&
-           conn_put(c, "DISCARD ALL") == 1;
+    return conn_put(c, "SELECT " PG_PROOF_COLUMNS ", " PG_SYNCHRONOUS) == 1 && conn_put(c, sql) == 1 &&
+           conn_put_sync(c) == 1 && conn_put(c, "DISCARD ALL") == 1;
 }
 
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
@@ -434,6 +443,7 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
 
     c->one_row = false;
     c->syncs = 0;
+    rm_pg_flood_ebbs(c);
     if (ok == 1 && r->begin)
         ok = conn_put(c, "BEGIN");
     if (ok == 1 && r->statement != NULL)
@@ -481,14 +491,14 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean)
     if (c->job->holds)
         c->rm->n_held--;
     c->job = NULL;
-    if (PQtransactionStatus(c->pg) != PQTRANS_IDLE || c->cancelled)
+    if (PQtransactionStatus(c->pg) != PQTRANS_IDLE || c->cancelled || c->bulky)
         c->broken = true;
     if (clean || c->broken) {
         c->state = PG_IDLE;
         rm_pg_pool_kick(c->rm);
         return;
     }
-    /* SET, temporary tables, LISTEN and session locks of one application are none of the next one's. */
+    /* SET, temporary tables, LISTEN and session locks of one application must not reach the next one. */
     conn_clean(c, "DISCARD ALL");
 }
 

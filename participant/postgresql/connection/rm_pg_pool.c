@@ -1,9 +1,8 @@
-/* rm_pg_pool: a PostgreSQL resource's connections and the jobs that wait for one; see rm_pg.h. Called by every
- * rm_pg file; calls rm_pg_conn.c.
+/* rm_pg_pool: the connections of a PostgreSQL resource, and the jobs that wait for one; see rm_pg.h.
  *
- * Jobs start in pool_turn(), a timer of 0 ms, never from inside a call. A resource is up while it has a usable
- * connection; when the last one broke and no new one can be made it is down, waiting jobs are dropped, and it
- * is tried again for ever.
+ * Jobs start in pool_turn(), which runs on a timer of 0 ms, and never from inside a call. A resource is up
+ * while it has a usable connection. When the last one has broken and no new one can be opened, the resource is
+ * down. Then waiting jobs are dropped, and the pool keeps trying to connect.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -33,14 +32,26 @@ static void pool_reject(struct rm *rm, struct pg_job *job, int code)
     DL_APPEND(rm->rejected, job);
 }
 
+/* Jobs with `first` go before all others, in the order in which they came. */
+static void pool_queue_finishing(struct rm *rm, struct pg_job *job)
+{
+    rm->n_finishing++;
+    if (!job->first) {
+        DL_APPEND(rm->finishing, job);
+        return;
+    }
+    if (rm->last_first == NULL)
+        DL_PREPEND(rm->finishing, job);
+    else
+        DL_APPEND_ELEM(rm->finishing, rm->last_first, job);
+    rm->last_first = job;
+}
+
 void rm_pg_pool_submit(struct rm *rm, struct pg_job *job)
 {
+    job->queued_ms = pool_now(rm);
     if (!job->holds) {
-        rm->n_finishing++;
-        if (job->first)
-            DL_PREPEND(rm->finishing, job);
-        else
-            DL_APPEND(rm->finishing, job);
+        pool_queue_finishing(rm, job);
     } else if (rm->n_waiting == PG_WAITING_LIMIT) {
         pool_reject(rm, job, TX_EBUSY);
     } else {
@@ -58,6 +69,8 @@ struct pg_job *rm_pg_pool_take(struct rm *rm)
         return NULL;
     DL_DELETE(rm->finishing, job);
     rm->n_finishing--;
+    if (rm->last_first == job)
+        rm->last_first = NULL;
     return job;
 }
 
@@ -105,7 +118,8 @@ static void pool_reject_all(struct rm *rm)
     rm->n_waiting = 0;
 }
 
-/* One that is fit for the job. On the way those that speak as somebody else, and so are not, are sent to be. */
+/* Finds an idle connection that suits the job. Connections that have another role don't; on the way, they are
+ * given the agent's own role again. */
 static struct pg_conn *pool_idle(struct rm *rm, const struct pg_job *job)
 {
     struct pg_conn *c;
@@ -121,7 +135,7 @@ static struct pg_conn *pool_idle(struct rm *rm, const struct pg_job *job)
     return NULL;
 }
 
-/* None waits idly with another's rights. */
+/* No connection may be idle with another role's rights. */
 static void pool_reset_roles(struct rm *rm)
 {
     struct pg_conn *c;
@@ -149,16 +163,27 @@ static unsigned pool_holdable(const struct rm *rm)
     return rm->n_held < most ? most - rm->n_held : 0;
 }
 
+/* The two queues take turns, so that neither a recovery nor many applications can keep the other waiting. */
+static struct pg_job *pool_next(const struct rm *rm)
+{
+    struct pg_job *waiting = pool_holdable(rm) > 0 ? rm->waiting : NULL;
+
+    return rm->finishing == NULL || (waiting != NULL && rm->works_turn) ? waiting : rm->finishing;
+}
+
 static void pool_start_jobs(struct rm *rm)
 {
     struct pg_conn *c;
     struct pg_job *job;
 
-    while ((job = rm->finishing) != NULL && (c = pool_idle(rm, job)) != NULL)
-        pool_start(rm, c, rm_pg_pool_take(rm));
-    while ((job = rm->waiting) != NULL && pool_holdable(rm) > 0 && (c = pool_idle(rm, job)) != NULL) {
-        DL_DELETE(rm->waiting, job);
-        rm->n_waiting--;
+    while ((job = pool_next(rm)) != NULL && (c = pool_idle(rm, job)) != NULL) {
+        rm->works_turn = !job->holds;
+        if (job->holds) {
+            DL_DELETE(rm->waiting, job);
+            rm->n_waiting--;
+        } else {
+            rm_pg_pool_take(rm);
+        }
         pool_start(rm, c, job);
     }
     pool_reset_roles(rm);
@@ -178,14 +203,14 @@ static void pool_tell(struct rm *rm, bool up, const char *error)
 
 void rm_pg_pool_connected(struct rm *rm, struct pg_conn *c)
 {
-    (void)c;
+    pg_growth_connected(&rm->growth, pool_now(rm), pool_now(rm) - c->since_ms);
     rm->backoff_ms = PG_BACKOFF_MS;
     rm->retry_at_ms = 0;
     pool_tell(rm, true, NULL);
     rm_pg_pool_kick(rm);
 }
 
-/* A connection could not be made. Where others work, the server may only be out of slots. */
+/* A connection could not be opened. If others work, the server may only be out of slots. */
 void rm_pg_pool_failed(struct rm *rm, const char *why)
 {
     snprintf(rm->error, sizeof rm->error, "%s", why);
@@ -197,12 +222,20 @@ void rm_pg_pool_failed(struct rm *rm, const char *why)
     pool_reject_all(rm);
 }
 
-/* How many connections the queues could use at once, at least one in all. */
-static unsigned pool_wanted(const struct rm *rm)
+static uint64_t pool_waited(const struct rm *rm, const struct pg_job *first)
 {
-    unsigned wanted = rm->n_waiting < pool_holdable(rm) ? rm->n_waiting : pool_holdable(rm);
+    return first == NULL ? 0 : pool_now(rm) - first->queued_ms;
+}
 
-    wanted += rm->n_finishing;
+/* How many more connections are worth their cost. If there is none yet, at least one. */
+static unsigned pool_wanted(struct rm *rm)
+{
+    unsigned have = rm->n_conns - rm->n_connecting - rm->n_held, most = pool_holdable(rm), wanted;
+
+    wanted = pg_growth_wanted_to_work(&rm->growth, have, rm->n_waiting < most ? rm->n_waiting : most,
+                                      pool_waited(rm, rm->waiting));
+    wanted +=
+        pg_growth_wanted(&rm->growth, pool_now(rm), have, rm->n_finishing, pool_waited(rm, rm->finishing));
     return wanted == 0 && rm->n_conns == 0 ? 1 : wanted;
 }
 
@@ -212,7 +245,7 @@ static void pool_connect(struct rm *rm)
 
     if (rm->retry_at_ms > pool_now(rm))
         return;
-    /* Only one knocks at a server that was not reached. */
+    /* Only one connection at a time tries a server that could not be reached. */
     if (!rm->up && wanted > 1)
         wanted = 1;
     while (rm->n_connecting < wanted && rm->n_conns < rm->options.connections) {
@@ -274,6 +307,7 @@ static void pool_tick(uv_timer_t *timer)
         if (conn_overdue(c, pool_now(rm)))
             c->broken = true;
     }
+    rm_pg_pooler_tick(rm);
     rm_pg_pool_kick(rm);
 }
 
@@ -291,15 +325,25 @@ int rm_pg_pool_open(struct rm *rm)
     return uv_timer_start(&rm->tick, pool_tick, PG_TICK_MS, PG_TICK_MS) == 0 ? TX_OK : TX_EIO;
 }
 
+static void pool_closed(struct rm *rm)
+{
+    void (*closed)(void *arg) = rm->closed;
+    void *arg = rm->closed_arg;
+
+    free(rm->settings);
+    free(rm);
+    closed(arg);
+}
+
 static void pool_handle_closed(uv_handle_t *handle)
 {
     struct rm *rm = handle->data;
 
     if (--rm->open_handles == 0)
-        rm_pg_closed(rm);
+        pool_closed(rm);
 }
 
-/* Connections' own handles and cancels end at their own pace. */
+/* Waits for the connections' own handles, and for cancel requests that are still running. */
 static void pool_wait_closed(uv_timer_t *timer)
 {
     struct rm *rm = timer->data;

@@ -1,8 +1,7 @@
-/* rm_pg_resolve: the addresses of a server's host name, found by the loop's threads, for libpq would block on
- * it; see rm_pg.h. Called by rm_pg_conn.c.
+/* rm_pg_resolve: looks up a server's host name in the loop's threads, because libpq would block; see rm_pg.h.
  *
- * Only what the settings themselves say is looked up: one host by name. Socket directories and numbers need no
- * look-up; a list of hosts, or a host out of a service file, is left to libpq.
+ * It looks up only a single host name in the settings. Socket directories and numeric addresses need no
+ * look-up. Lists of hosts, and hosts from a service file, are left to libpq.
  */
 #include <arpa/inet.h>
 #include <netdb.h>
@@ -16,7 +15,7 @@ enum { RESOLVE_ADDRESSES = 8 };
 struct pg_resolve {
     uv_getaddrinfo_t request;
     struct rm *rm;
-    struct pg_conn *conn; /* NULL: gone meanwhile */
+    struct pg_conn *conn; /* NULL: closed meanwhile */
     char host[256];
 };
 
@@ -36,7 +35,7 @@ static bool is_number(const char *host)
     return inet_pton(AF_INET, host, &any) == 1 || inet_pton(AF_INET6, host, &any) == 1;
 }
 
-/* The one name to look up; false: none. */
+/* Finds the name that must be looked up. False: there is none. */
 static bool host_to_resolve(const char *settings, char *out, size_t size)
 {
     PQconninfoOption *options = PQconninfoParse(settings, NULL);
@@ -57,7 +56,7 @@ static void list_add(char *list, size_t size, const char *item)
     strncat(list, item, size - strlen(list) - 1);
 }
 
-/* libpq tries addresses in their order, each with a host of its own. */
+/* libpq tries the addresses in their order, and needs a host name for each. */
 static void resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
 {
     struct pg_resolve *q = request->data;

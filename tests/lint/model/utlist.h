@@ -10,6 +10,8 @@ void *lint_list_some(const void *head);
 #define DL_APPEND2(head, add, prev, next) (lint_list_keeps(&(head), add), (head) = lint_list_some(&(head)))
 #define DL_APPEND(head, add) DL_APPEND2(head, add, prev, next)
 #define DL_PREPEND(head, add) (lint_list_keeps_first(&(head), add), (head) = (add))
+#define DL_APPEND_ELEM(head, before, add) ((void)(before), DL_APPEND(head, add))
+#define DL_PREPEND_ELEM(head, behind, add) ((void)(behind), DL_APPEND(head, add))
 #define DL_DELETE2(head, element, prev, next) \
     (lint_list_gives_back(&(head), element), (head) = lint_list_some(&(head)))
 #define DL_DELETE(head, element) DL_DELETE2(head, element, prev, next)

@@ -1,0 +1,162 @@
+/* admin_advise: advises an operator on a transaction that only an operator can decide. It asks an agent of
+ * every resource what it knows about the transaction (participant/agent/inquire.h); advice.h draws the
+ * conclusion. The verb look is also here.
+ */
+#include <string.h>
+
+#include "coordinator/access/advice.h"
+#include "coordinator/admin/admin_task.h"
+
+enum { WITNESS_LIMIT = 200 /* resources asked; leaves room for other inquiries below driver's limit */ };
+
+static const cJSON *member(const cJSON *o, const char *name)
+{
+    return cJSON_GetObjectItemCaseSensitive(o, name);
+}
+
+static const char *text_of(const cJSON *o, const char *name)
+{
+    const char *text = cJSON_GetStringValue(member(o, name));
+
+    return text != NULL ? text : "";
+}
+
+static void add_advice(cJSON *transaction, const char *action, const char *reason, const char *risk)
+{
+    cJSON *advice = cJSON_AddObjectToObject(transaction, "advice");
+
+    cJSON_AddStringToObject(advice, "action", action);
+    cJSON_AddStringToObject(advice, "reason", reason);
+    admin_add_text(advice, "risk", risk);
+}
+
+/* Conclusions */
+
+static uint64_t bit_of(const cJSON *number)
+{
+    uint64_t n = json_number(number, 0);
+
+    return n >= 1 && n <= BRANCH_LIMIT ? UINT64_C(1) << (n - 1) : 0;
+}
+
+static uint64_t set_of(const cJSON *numbers)
+{
+    const cJSON *number;
+    uint64_t set = 0;
+
+    cJSON_ArrayForEach(number, numbers)
+    {
+        set |= bit_of(number);
+    }
+    return set;
+}
+
+static struct advice_witness witness_of(const cJSON *item)
+{
+    const cJSON *trace = member(item, "trace");
+    const char *told = text_of(trace, "told");
+
+    return (struct advice_witness){.resource = text_of(item, "resource"),
+                                   .unanswered = trace == NULL ? text_of(item, "unanswered") : NULL,
+                                   .prepared = set_of(member(trace, "prepared")),
+                                   .committed = set_of(member(trace, "committed")),
+                                   .begun = set_of(member(trace, "begun")),
+                                   .told = strcmp(told, "commit") == 0  ? VERDICT_COMMIT
+                                           : strcmp(told, "abort") == 0 ? VERDICT_ABORT
+                                                                        : VERDICT_NONE};
+}
+
+/* Reads the transaction's branches: which ones a staged record lists, and how long ago the last one was
+ * prepared. */
+static void read_branches(const cJSON *transaction, struct advice_case *c)
+{
+    bool staged = strcmp(text_of(transaction, "state"), "staged") == 0;
+    const cJSON *branch;
+
+    cJSON_ArrayForEach(branch, member(transaction, "branches"))
+    {
+        uint64_t age_ms = json_number(member(branch, "prepared_ms"), 0);
+
+        if (staged)
+            c->staged |= bit_of(member(branch, "branch"));
+        if (age_ms > 0 && (c->age_ms == 0 || age_ms < c->age_ms))
+            c->age_ms = age_ms;
+    }
+}
+
+static void conclude(struct admin_task *t)
+{
+    cJSON *transaction = cJSON_GetObjectItemCaseSensitive(t->answer, "transaction");
+    struct advice_witness witnesses[WITNESS_LIMIT];
+    struct advice_case c = {.witnesses = witnesses};
+    struct advice advice;
+    const cJSON *item;
+
+    cJSON_ArrayForEach(item, member(transaction, "witnesses"))
+    {
+        witnesses[c.n++] = witness_of(item);
+    }
+    read_branches(transaction, &c);
+    advise(&c, &advice);
+    add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk);
+}
+
+/* Questions */
+
+/* Skips a resource that is not in the registry and whose only agent may not serve it: it can't have any
+ * branches. */
+static bool add_witness(void *arg, const struct driver_resource *r)
+{
+    cJSON *witnesses = arg, *item;
+
+    if (!r->listed && r->agent == NULL)
+        return true;
+    item = cJSON_CreateObject();
+    cJSON_AddStringToObject(item, "resource", r->name);
+    cJSON_AddItemToArray(witnesses, item);
+    return cJSON_GetArraySize(witnesses) < WITNESS_LIMIT;
+}
+
+/* Asks an agent of every resource. `about` NULL: the question is about the resource itself. */
+static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *question, const char *about,
+                         struct tx_error *e)
+{
+    cJSON *witness;
+    int rc = TX_OK;
+
+    driver_each_resource(t->with->driver, t->now, add_witness, witnesses);
+    cJSON_ArrayForEach(witness, witnesses)
+    {
+        const char *resource = text_of(witness, "resource");
+        struct admin_inquiry q = {
+            .resource = resource, .name = question, .question = cJSON_CreateObject(), .into = witness};
+
+        cJSON_AddStringToObject(q.question, question, about != NULL ? about : resource);
+        cJSON_AddStringToObject(q.question, "resource", resource);
+        rc = admin_inquire(t, &q, e);
+        if (rc != TX_OK)
+            return rc;
+    }
+    return rc;
+}
+
+/* Adds to the transaction: witnesses: [{resource, trace | unanswered}], and advice: {action, reason, risk}. */
+int admin_advise(struct admin_task *t, cJSON *transaction, struct tx_error *e)
+{
+    bool decided = strcmp(text_of(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
+
+    if (!cJSON_IsTrue(member(transaction, "left_to_operator"))) {
+        add_advice(transaction, decided ? "none" : "wait", text_of(transaction, "next"), NULL);
+        return TX_OK;
+    }
+    t->finish = conclude;
+    return ask_witnesses(t, cJSON_AddArrayToObject(transaction, "witnesses"), "trace",
+                         text_of(transaction, "id"), e);
+}
+
+/* look: {} -> resources: [{resource, scan | unanswered}]. Has agents look for prepared branches now. When the
+ * answer arrives, the lists of transactions contain what they found. */
+int admin_look(struct admin_task *t, struct tx_error *e)
+{
+    return ask_witnesses(t, cJSON_AddArrayToObject(t->answer, "resources"), "scan", NULL, e);
+}

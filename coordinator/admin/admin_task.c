@@ -1,0 +1,239 @@
+/* admin_task: see admin_task.h. From the arrival of a question to its answer. */
+#include "coordinator/admin/admin_task.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+/* Answers */
+
+void admin_reply_error(struct admin *a, const struct reply_to *to, int code, const char *text,
+                       const char *leader)
+{
+    struct wire_message m = {.type = WIRE_ERROR, .error = {.code = code, .text = text, .leader = leader}};
+
+    a->with.reply(a->with.ctx, to, &m);
+}
+
+/* A node outside of any group knows nothing about the group, so its answer says that it is outside. txadmin
+ * then asks another node. */
+static void add_outside(struct admin_task *t)
+{
+    const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
+    char text[TEXT_LIMIT + 1];
+
+    if (outside == NULL)
+        return;
+    snprintf(text, sizeof text, "%s: %s", outside, remedy);
+    cJSON_AddStringToObject(t->answer, "outside", text);
+}
+
+static void task_answer(struct admin_task *t)
+{
+    struct wire_message m = {.type = WIRE_ADMIN_REPLY};
+    char *text;
+
+    add_outside(t);
+
+    if (t->error.code != TX_OK) {
+        cJSON_ReplaceItemInObjectCaseSensitive(t->answer, "ok", cJSON_CreateFalse());
+        cJSON_AddNumberToObject(t->answer, "code", t->error.code);
+        cJSON_AddStringToObject(t->answer, "error", t->error.msg);
+    }
+    text = cJSON_PrintUnformatted(t->answer);
+    if (text == NULL) {
+        admin_reply_error(t->admin, &t->from, TX_ENOMEM, "no memory for the answer", NULL);
+        return;
+    }
+    m.admin.json = text;
+    t->with->reply(t->with->ctx, &t->from, &m);
+    cJSON_free(text);
+}
+
+/* Tasks */
+
+static void awaited_free(struct admin_awaited *w)
+{
+    struct admin_awaited *next;
+
+    for (; w != NULL; w = next) {
+        next = w->next;
+        free(w);
+    }
+}
+
+struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from)
+{
+    struct admin_task *t = calloc(1, sizeof *t);
+
+    if (t == NULL)
+        return NULL;
+    t->answer = cJSON_CreateObject();
+    cJSON_AddTrueToObject(t->answer, "ok");
+    t->admin = a;
+    t->with = &a->with;
+    t->from = *from;
+    t->holds = 1;
+    t->next = a->tasks;
+    if (t->next != NULL)
+        t->next->prev = t;
+    a->tasks = t;
+    a->n_tasks++;
+    return t;
+}
+
+void admin_task_free(struct admin_task *t)
+{
+    struct admin *a = t->admin;
+
+    if (t->next != NULL)
+        t->next->prev = t->prev;
+    if (t->prev != NULL)
+        t->prev->next = t->next;
+    else
+        a->tasks = t->next;
+    a->n_tasks--;
+    awaited_free(t->awaited);
+    cJSON_Delete(t->answer);
+    cJSON_Delete(t->noted);
+    free(t);
+}
+
+void admin_task_hold(struct admin_task *t)
+{
+    t->holds++;
+}
+
+bool admin_task_is_act(const struct admin_task *t)
+{
+    return (t->verb->roles & ROLE_OBSERVER) == 0;
+}
+
+static enum audit_outcome outcome_of(int code)
+{
+    return code == TX_OK ? AUDIT_OK : code == TX_EUNKNOWN ? AUDIT_UNKNOWN : AUDIT_REFUSED;
+}
+
+void admin_task_release(struct admin_task *t)
+{
+    if (--t->holds > 0)
+        return;
+    if (t->finish != NULL)
+        t->finish(t);
+    if (admin_task_is_act(t) && (!t->quiet || t->error.code != TX_OK))
+        admin_act_audit(t, outcome_of(t->error.code));
+    task_answer(t);
+    admin_task_free(t);
+}
+
+/* The audit */
+
+void admin_act_tell(struct admin_task *t, const char *name, const char *value)
+{
+    cJSON_AddStringToObject(t->noted, name, value);
+}
+
+void admin_act_audit(const struct admin_task *t, enum audit_outcome outcome)
+{
+    struct audit_entry entry = {.name = t->asker.known ? t->asker.name : NULL,
+                                .key = t->asker.known ? t->asker.key : NULL,
+                                .act = t->verb->name,
+                                .outcome = outcome,
+                                .error = t->error.code != TX_OK ? t->error.msg : NULL};
+    const cJSON *note;
+    size_t n = 0;
+
+    cJSON_ArrayForEach(note, t->noted)
+    {
+        if (strcmp(note->string, "what") == 0)
+            entry.what = note->valuestring;
+        else if (n < AUDIT_MORE)
+            entry.more[n++] = (struct audit_pair){note->string, note->valuestring};
+    }
+    audit_write(t->with->audit, t->now, &entry);
+}
+
+/* The question */
+
+struct admin_backup *admin_task_backup(const struct admin_task *t)
+{
+    return &t->admin->backup;
+}
+
+int admin_task_string(const struct admin_task *t, const char *name, const char **out, struct tx_error *e)
+{
+    *out = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, name));
+    return *out != NULL ? TX_OK : err_set(e, TX_EINVAL, "the question lacks «%s»", name);
+}
+
+uint64_t admin_task_number(const struct admin_task *t, const char *name, uint64_t missing)
+{
+    return json_number(cJSON_GetObjectItemCaseSensitive(t->question, name), missing);
+}
+
+int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *e)
+{
+    const char *text;
+    int rc = admin_task_string(t, "id", &text, e);
+
+    if (rc != TX_OK)
+        return rc;
+    return txid_parse(text, id) ? TX_OK : err_set(e, TX_EINVAL, "«%s» is not a transaction's id", text);
+}
+
+/* Changes */
+
+int admin_act_note(struct admin_task *t, const char *verb, const char *name, const char *value,
+                   struct tx_error *e)
+{
+    return cJSON_AddStringToObject(t->answer, "verb", verb) != NULL &&
+                   cJSON_AddStringToObject(t->answer, name, value) != NULL
+               ? TX_OK
+               : err_set(e, TX_ENOMEM, "no memory for the answer");
+}
+
+int admin_act_begin(struct admin_task *t, int rc)
+{
+    if (rc == TX_OK)
+        admin_task_hold(t);
+    return rc;
+}
+
+void admin_act_end(struct admin_task *t, int rc)
+{
+    if (rc != TX_OK && t->error.code == TX_OK)
+        err_set(&t->error, rc, "%s: leadership changed meanwhile; look, and ask again", tx_strerror(rc));
+    admin_task_release(t);
+}
+
+/* The group */
+
+const char *admin_outside(const struct replog *r, const char **remedy)
+{
+    struct replog_status log;
+
+    replog_status(r, &log);
+    if (replog_group(r) == 0) {
+        *remedy = "begin a group with it (txadmin node init), or have a group take it in (txadmin node add, "
+                  "there)";
+        return "this node belongs to no group yet";
+    }
+    *remedy = "stop it; ask the other nodes";
+    return log.removed ? "this node is no member of its group any more" : NULL;
+}
+
+const char *admin_group_warning(const struct group *g)
+{
+    size_t n, alive = 0, voters = group_voters(g);
+    const struct group_node *nodes = group_nodes(g, &n);
+
+    for (size_t i = 0; i < n; i++)
+        alive += nodes[i].voter && group_alive(g, &nodes[i]);
+    if (alive <= voters / 2 && voters > 0)
+        return "no majority: nothing can be committed until more of its nodes are up";
+    if (voters > 1 && alive == voters / 2 + 1 && alive < voters)
+        return "no node more may fail: bring back or replace the one that is down";
+    if (voters % 2 == 0 && voters > 0)
+        return "an even number of nodes survives no more failures than one node less: add or remove one";
+    return NULL;
+}

@@ -1,0 +1,40 @@
+/* told_keys: a list of the coordinators' keys, as nodes send it to each other.
+ *
+ * A node that was down when a coordinator's key was added does not trust that coordinator. If that coordinator
+ * leads now, the node never receives the entry that adds the key. So nodes send each other the coordinators'
+ * keys of their applied ledger. A node may rely on such a list, since it trusts the sender with everything
+ * else, too. Two rules limit the list: it never brings back a key that the receiver knows as revoked, and it
+ * counts only as long as the receiver trusts the sender without any list.
+ *
+ * group sends and receives the lists; gate uses them.
+ */
+#ifndef ASSENT_TOLD_KEYS_H
+#define ASSENT_TOLD_KEYS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "coordinator/ledger/ledger.h"
+
+struct told_key {
+    uint8_t key[KEY_SIZE];
+    char name[NAME_LIMIT + 1];
+};
+
+/* All zeros: no list received yet. */
+struct told_keys {
+    uint64_t version;     /* ledger_keys_version() of the sender's ledger */
+    uint8_t by[KEY_SIZE]; /* the sender's key */
+    size_t n;
+    struct told_key keys[NODE_KEY_LIMIT];
+};
+
+/* Appends this ledger's list, in the format of a message to another node. */
+void told_keys_write(const struct ledger *l, struct buf *out);
+/* Stores the list if it is newer than `t`. Returns false if it is malformed. */
+bool told_keys_read(struct told_keys *t, const uint8_t by[KEY_SIZE], const void *data, size_t len);
+/* The name of the key. NULL: the list does not have it. */
+const char *told_keys_name(const struct told_keys *t, const uint8_t key[KEY_SIZE]);
+
+#endif

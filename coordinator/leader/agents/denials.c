@@ -1,0 +1,175 @@
+/* denials: see denials.h. */
+#include "coordinator/leader/agents/denials.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/access/access.h"
+
+enum {
+    DENIAL_LIMIT = 256, /* Resources. Further denials are reported to the agent only. */
+    DENIAL_LIST = 120,  /* bytes for resources' names in a message */
+};
+
+static void denial_free(struct driver *d, struct denial *n)
+{
+    HASH_DEL(d->denials, n);
+    free(n);
+}
+
+void denials_clear(struct driver *d)
+{
+    struct denial *n, *next;
+
+    HASH_ITER(hh, d->denials, n, next)
+    {
+        denial_free(d, n);
+    }
+}
+
+/* Returns whether the agent still offers the resource: agents send their resources every few seconds. */
+static bool is_current(const struct driver *d, const struct denial *n)
+{
+    return d->now - n->heard_ms <= d->options.agent_timeout_ms;
+}
+
+static struct denial *denials_find(const struct driver *d, const char *resource)
+{
+    struct denial *n;
+
+    HASH_FIND_STR(d->denials, resource, n);
+    return n;
+}
+
+const char *denials_why(const struct driver *d, const char *resource)
+{
+    const struct denial *n = denials_find(d, resource);
+
+    return n != NULL && is_current(d, n) ? n->text : NULL;
+}
+
+static bool has_room(struct driver *d)
+{
+    struct denial *n, *next;
+
+    if (HASH_COUNT(d->denials) < DENIAL_LIMIT)
+        return true;
+    HASH_ITER(hh, d->denials, n, next)
+    {
+        if (!is_current(d, n))
+            denial_free(d, n);
+    }
+    return HASH_COUNT(d->denials) < DENIAL_LIMIT;
+}
+
+static void denial_new(struct driver *d, const struct caller *caller, const char *agent, const char *resource)
+{
+    struct denial *n;
+
+    if (!has_room(d))
+        return;
+    n = driver_alloc(1, sizeof *n);
+    n->heard_ms = d->now;
+    n->untold = d->denials_untold = true;
+    memcpy(n->key, caller->key, KEY_SIZE);
+    snprintf(n->resource, sizeof n->resource, "%s", resource);
+    snprintf(n->agent, sizeof n->agent, "%s", agent);
+    snprintf(n->key_name, sizeof n->key_name, "%s", caller->name);
+    snprintf(n->text, sizeof n->text, "agent %s may not serve it: its key \"%s\" does not name this resource",
+             agent, caller->name);
+    HASH_ADD_STR(d->denials, resource, n);
+}
+
+/* If several agents offer the resource, the first one is noted until it falls silent. */
+static void denials_note(struct driver *d, const struct caller *caller, const char *agent, const char *resource)
+{
+    struct denial *n = denials_find(d, resource);
+
+    if (n != NULL && is_current(d, n) && strcmp(n->agent, agent) != 0)
+        return;
+    if (n != NULL && is_current(d, n) && key_equal(n->key, caller->key)) {
+        n->heard_ms = d->now;
+        return;
+    }
+    if (n != NULL)
+        denial_free(d, n);
+    denial_new(d, caller, agent, resource);
+}
+
+/* Removes the denial, because the agent may serve the resource by now. */
+static void denials_lift(struct driver *d, const char *agent, const char *resource)
+{
+    struct denial *n = denials_find(d, resource);
+
+    if (n != NULL && strcmp(n->agent, agent) == 0)
+        denial_free(d, n);
+}
+
+/* Returns whether the agent may not serve the resource, and notes that. */
+static bool denials_judge(struct driver *d, const struct caller *caller, const char *agent,
+                          const char *resource)
+{
+    if (access_serves(caller, resource)) {
+        denials_lift(d, agent, resource);
+        return false;
+    }
+    denials_note(d, caller, agent, resource);
+    return true;
+}
+
+/* Names every resource that the agent may not serve, not only the one that it has just offered, because the
+ * agent logs each different text once. */
+static void denials_tell(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                         const char *agent, const char *resource)
+{
+    struct denial *n, *next;
+    char list[DENIAL_LIST];
+    size_t at = 0;
+
+    HASH_ITER(hh, d->denials, n, next)
+    {
+        if (strcmp(n->agent, agent) == 0 && is_current(d, n) && at < sizeof list)
+            at += (size_t)snprintf(list + at, sizeof list - at, "%s%s", at > 0 ? ", " : "", n->resource);
+    }
+    driver_reply_error(d, from, TX_EDENIED,
+                       "agent \"%s\" may not serve resource %s; an operator grants it: "
+                       "txadmin key add %s agent KEY RESOURCE",
+                       caller->name, at > 0 ? list : resource, caller->name);
+}
+
+void denials_take(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                  const struct wire_pull *m)
+{
+    const char *denied = NULL;
+
+    for (size_t i = 0; i < m->n_resources; i++) {
+        if (denials_judge(d, caller, m->name, m->resources[i].name))
+            denied = m->resources[i].name;
+    }
+    for (size_t i = 0; i < m->n_reports; i++) {
+        if (denials_judge(d, caller, m->name, m->reports[i].resource))
+            denied = m->reports[i].resource;
+    }
+    /* This answer does not end the PULL: work for the agent's other resources follows in later answers. */
+    if (denied != NULL)
+        denials_tell(d, caller, from, m->name, denied);
+}
+
+bool driver_take_denial(struct driver *d, struct driver_denial *out)
+{
+    struct denial *n, *next;
+
+    if (!d->denials_untold)
+        return false;
+    HASH_ITER(hh, d->denials, n, next)
+    {
+        if (n->untold) {
+            n->untold = false;
+            *out = (struct driver_denial){n->resource, n->key_name, n->text, n->key};
+            return true;
+        }
+    }
+    d->denials_untold = false;
+    return false;
+}

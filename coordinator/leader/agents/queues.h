@@ -1,0 +1,29 @@
+/* queues: the work that waits for agents, by resource, and the work that they are doing.
+ *
+ * Each resource has three queues. The first is for work that somebody waits for or that only one agent can
+ * do. Then comes work for the resource's first living agent, and last, work that was tried before, which any
+ * of its agents may take.
+ *
+ * For the last two queues the amount of work under way is limited. So an agent that comes back after an
+ * outage gets work as fast as it finishes it, and none of its resources waits for another. Work counts as
+ * under way until an agent reports on it, or until it was handed out several times without a report.
+ */
+#ifndef ASSENT_QUEUES_H
+#define ASSENT_QUEUES_H
+
+#include "coordinator/leader/base/driver_internal.h"
+
+/* Queues w, or does nothing if it is queued. The owner has filled it in, and keeps it until queues_cancel(). */
+void queues_add(struct driver *d, struct work *w);
+/* Takes the work out of the queue, or stops counting it as under way. */
+void queues_cancel(struct work *w);
+/* Returns whether the work can be queued: it is not queued, and it was never sent or its report is overdue. */
+bool queues_due(const struct driver *d, const struct work *w);
+/* The agent has reported that it cannot finish the work now, and keeps trying by itself. The work makes room
+ * for other work. It is handed out again after a while, or as soon as another agent is the resource's first. */
+void queues_stuck(struct work *w);
+
+/* Takes the agent's next work out of the queues, at most REPORT_LIMIT items, and returns how many there are. */
+size_t queues_take(struct driver *d, const struct known_agent *a, struct wire_work_item items[REPORT_LIMIT]);
+
+#endif

@@ -1,0 +1,121 @@
+/* key_guard: see key_guard.h. */
+#include "coordinator/leader/base/key_guard.h"
+
+struct key_count {
+    unsigned role;
+    const uint8_t *but;
+    size_t n;
+};
+
+static bool count_key(void *arg, const struct ledger_key *k)
+{
+    struct key_count *c = arg;
+
+    c->n += !k->revoked && (k->roles & c->role) != 0 && (c->but == NULL || !key_equal(k->key, c->but));
+    return true;
+}
+
+size_t key_guard_count(const struct driver *d, unsigned role, const uint8_t *but)
+{
+    struct key_count c = {.role = role, .but = but};
+
+    ledger_each_key(d->ledger, count_key, &c);
+    return c.n;
+}
+
+/* An operator who asks with another key certainly has that one. Nobody knows whether the remaining operators'
+ * keys are still in anybody's hands. */
+static int leaves_operators(const struct driver *d, const struct driver_revocation *r, const char *name,
+                            struct tx_error *e)
+{
+    if (r->force || (r->asker != NULL && !key_equal(r->asker, r->key)))
+        return TX_OK;
+    if (key_guard_count(d, ROLE_OPERATOR, r->key) == 0)
+        return err_set(
+            e, TX_EREFUSED,
+            "this key, of %s, is the last one of an operator: add another first, or force it, and every "
+            "node will need a new key in its keys file",
+            name);
+    if (r->asker == NULL)
+        return TX_OK;
+    return err_set(
+        e, TX_EREFUSED,
+        "this key, of %s, is the one that you use: revoke it with another operator's key (--identity), "
+        "which shows that somebody has one; or force it",
+        name);
+}
+
+/* What would become of the nodes without the key. */
+struct nodes_left {
+    uint64_t user; /* a node that uses it; 0: none */
+    size_t up;     /* nodes that are up and use another one */
+    /* Those, and the nodes that are down and could come back with a key that no other node uses. */
+    size_t able;
+};
+
+static bool is_active(const struct driver *d, const uint8_t *key)
+{
+    const struct ledger_key *k = ledger_key(d->ledger, key);
+
+    return k != NULL && !k->revoked;
+}
+
+static struct nodes_left count_nodes(const struct driver *d, const struct driver_revocation *r)
+{
+    size_t spare = key_guard_count(d, ROLE_COORDINATOR, r->key), down;
+    struct nodes_left left = {0};
+
+    for (size_t i = 0; i < r->n_speakers; i++) {
+        if (key_equal(r->speakers[i].key, r->key))
+            left.user = r->speakers[i].node;
+        else
+            left.up += is_active(d, r->speakers[i].key);
+    }
+    spare -= left.up < spare ? left.up : spare;
+    down = d->n_members - (r->n_speakers < d->n_members ? r->n_speakers : d->n_members);
+    left.able = left.up + (down < spare ? down : spare);
+    if (r->n_speakers == 0)
+        left.up = left.able; /* which nodes are up is not known */
+    return left;
+}
+
+/* If no majority of the nodes can speak to each other, nothing can be committed any more, not even a new
+ * key. */
+static int leaves_coordinators(const struct driver *d, const struct driver_revocation *r, const char *name,
+                               struct tx_error *e)
+{
+    struct nodes_left left = count_nodes(d, r);
+
+    if (left.up < d->n_members / 2 + 1)
+        return err_set(
+            e, TX_EREFUSED,
+            "without this key, of %s, only %zu of the group's %zu nodes could speak to each other: no "
+            "majority could commit anything, for good. First add the node's new key, and restart "
+            "the node with it",
+            name, left.up, d->n_members);
+    if (left.able >= d->n_members || r->force)
+        return TX_OK;
+    if (left.user != 0)
+        return err_set(
+            e, TX_EREFUSED,
+            "node %llu uses this key, of %s: first add the node's new key, and restart the node with it; "
+            "or remove the node (txadmin node remove), or force it",
+            (unsigned long long)left.user, name);
+    return err_set(
+        e, TX_EREFUSED,
+        "without this key, of %s, the group's %zu nodes would have %zu keys: first add the node's new "
+        "key, or remove the node (txadmin node remove), or force it",
+        name, d->n_members, left.able);
+}
+
+int key_guard(const struct driver *d, const struct ledger_key *key, const struct driver_revocation *revocation,
+              struct tx_error *e)
+{
+    int rc = TX_OK;
+
+    if ((key->roles & ROLE_COORDINATOR) != 0 && d->n_members > 0)
+        rc = leaves_coordinators(d, revocation, key->name, e);
+    if (rc == TX_OK && (key->roles & ROLE_OPERATOR) != 0)
+        rc = leaves_operators(d, revocation, key->name, e);
+    return rc;
+}

@@ -1,0 +1,16 @@
+/* key_guard: decides whether a key may be revoked. The nodes must keep the keys that they need to speak to
+ * each other, and an operator must be left. A key that nobody uses does not make up for one that is in use.
+ * Pure: it looks only at the ledger and at the request. */
+#ifndef ASSENT_KEY_GUARD_H
+#define ASSENT_KEY_GUARD_H
+
+#include "coordinator/leader/base/driver_internal.h"
+
+/* Counts the active keys with this role, except `but` (NULL: all count). */
+size_t key_guard_count(const struct driver *d, unsigned role, const uint8_t *but);
+/* TX_EREFUSED: without this key no majority of the nodes could speak to each other; `force` does not help
+ * then. Without `force` also: one node could not speak to the others, or perhaps no operator would be left. */
+int key_guard(const struct driver *d, const struct ledger_key *key, const struct driver_revocation *revocation,
+              struct tx_error *e);
+
+#endif

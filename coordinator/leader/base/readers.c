@@ -1,0 +1,29 @@
+/* readers: see readers.h. */
+#include "coordinator/leader/base/readers.h"
+
+#include <inttypes.h>
+
+void driver_node_reads(struct driver *d, uint64_t id, unsigned version)
+{
+    for (size_t i = 0; i < d->n_members; i++) {
+        if (d->members[i].id == id)
+            d->members[i].reads = version;
+    }
+}
+
+int readers_check(const struct driver *d, unsigned version, struct tx_error *e)
+{
+    for (size_t i = 0; i < d->n_members; i++) {
+        const struct member *m = &d->members[i];
+
+        if (m->id == d->options.node_id || m->reads >= version)
+            continue;
+        if (m->reads != 0)
+            return err_set(e, TX_EREFUSED, "node %" PRIu64 " runs an older version: upgrade it first", m->id);
+        return err_set(e, TX_EREFUSED,
+                       "node %" PRIu64 " has not said yet which version it runs: start it, or remove it "
+                       "(txadmin node remove), and try again",
+                       m->id);
+    }
+    return TX_OK;
+}

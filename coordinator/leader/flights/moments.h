@@ -1,0 +1,34 @@
+/* moments: finds out which branches began after this group was restored from a backup, although their
+ * sessions are from before that.
+ *
+ * The group that was lost may have decided every transaction whose commit was requested by then. An
+ * application requests that only when all branches have done their work. So nobody has decided a transaction
+ * that had written nothing when the present leader began to serve. Clocks cannot show this, because they may
+ * be set anew after a disaster. But PostgreSQL numbers transactions in the order in which they begin to
+ * write. So the leader asks the agent of each resource for the present number, and compares it with the
+ * branches that scans find later.
+ *
+ * Only the leader of a restored group does this.
+ */
+#ifndef ASSENT_MOMENTS_H
+#define ASSENT_MOMENTS_H
+
+#include "coordinator/leader/base/driver_internal.h"
+
+enum began {
+    BEGAN_UNKNOWN, /* this kind of resource does not number its transactions */
+    BEGAN_EARLIER, /* or nobody can tell now */
+    BEGAN_LATER,
+};
+
+void moments_tick(struct driver *d);
+/* Returns when the branch of this report began to write. */
+enum began moments_compare(struct driver *d, const struct wire_report *r);
+/* The log has this decision of the transaction. If it was aborted because it began later, this remembers it:
+ * another branch that cannot prove that may be found at any time. */
+void moments_decided(struct driver *d, const struct txid *id, const struct decision *decision);
+/* Returns whether the transaction was aborted lately because it began later. */
+bool moments_knows(const struct driver *d, const struct txid *id);
+void moments_clear(struct driver *d);
+
+#endif

@@ -1,0 +1,89 @@
+/* identities: see identities.h. */
+#include "coordinator/leader/identities.h"
+
+#include <cjson/cJSON.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/agents/asks.h"
+#include "coordinator/leader/agents/seats.h"
+
+enum {
+    IDENTITY_FRESH_MS = 10000,
+    IDENTITY_WAIT_MS = 1000,     /* a commit waits for this */
+    IDENTITY_WAITERS_LIMIT = 64, /* the others ask again with their next commit */
+};
+
+/* What is known about one resource. */
+struct served_identity {
+    struct driver *driver;
+    const struct served_resource *served;
+    unsigned changes;              /* served->changes when the agent answered */
+    char text[IDENTITY_LIMIT + 1]; /* "": unknown */
+    uint64_t known_ms;             /* when the agent answered; 0: never */
+    bool asking;
+    size_t n_waiters;
+    struct reply_to waiters[IDENTITY_WAITERS_LIMIT];
+};
+
+static void identity_reply(struct driver *d, const struct reply_to *to, const char *text)
+{
+    const struct wire_message m = {.type = WIRE_IDENTITY, .identity = {*text != '\0' ? text : NULL}};
+
+    driver_reply(d, to, &m);
+}
+
+/* An older agent does not know this question, and its answer has no identity. */
+static void identity_answered(void *arg, const char *json)
+{
+    struct served_identity *i = arg;
+    cJSON *answer = json != NULL ? cJSON_Parse(json) : NULL;
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(answer, "identity"));
+
+    snprintf(i->text, sizeof i->text, "%s", text != NULL && strlen(text) <= IDENTITY_LIMIT ? text : "");
+    cJSON_Delete(answer);
+    i->known_ms = i->text[0] != '\0' ? i->driver->now : 0;
+    i->changes = i->served->changes;
+    i->asking = false;
+    for (size_t w = 0; w < i->n_waiters; w++)
+        identity_reply(i->driver, &i->waiters[w], i->text);
+    i->n_waiters = 0;
+}
+
+static struct served_identity *identity_of(struct driver *d, struct served_resource *s)
+{
+    if (s->identity == NULL) {
+        s->identity = driver_alloc(1, sizeof *s->identity);
+        s->identity->driver = d;
+        s->identity->served = s;
+    }
+    return s->identity;
+}
+
+static void identity_ask_agent(struct driver *d, struct served_identity *i, const char *resource)
+{
+    char question[NAME_LIMIT + 32];
+    const struct driver_inquiry q = {
+        .resource = resource, .question = question, .timeout_ms = IDENTITY_WAIT_MS};
+
+    i->asking = true;
+    snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
+    asks_inquire(d, &q, identity_answered, i);
+}
+
+void identities_ask(struct driver *d, const struct reply_to *from, const char *resource)
+{
+    const struct seat *seat = seats_first(d, resource);
+    struct served_identity *i = seat != NULL ? identity_of(d, seat->served) : NULL;
+    bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
+                 d->now - i->known_ms < IDENTITY_FRESH_MS;
+
+    if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && asks_full(d))) {
+        identity_reply(d, from, fresh ? i->text : "");
+        return;
+    }
+    i->waiters[i->n_waiters++] = *from;
+    if (!i->asking)
+        identity_ask_agent(d, i, resource);
+}

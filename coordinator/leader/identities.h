@@ -1,0 +1,16 @@
+/* identities: which database the agent of a resource serves. Clients that commit on their own connections ask
+ * for it, so that they do not take one resource for another.
+ *
+ * The leader asks the resource's first agent, once for all clients that want to know at the same time. The
+ * answer is valid for a few seconds, or until the resource's agents change.
+ */
+#ifndef ASSENT_IDENTITIES_H
+#define ASSENT_IDENTITIES_H
+
+#include "coordinator/leader/base/driver_internal.h"
+
+/* Answers with WIRE_IDENTITY, at once or after the agent's answer. The identity is missing if nobody can name
+ * it now. */
+void identities_ask(struct driver *d, const struct reply_to *from, const char *resource);
+
+#endif

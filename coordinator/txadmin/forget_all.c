@@ -1,0 +1,118 @@
+/* forget_all: see batch.h. */
+#include <stdio.h>
+#include <string.h>
+
+#include "coordinator/txadmin/tools/batch.h"
+
+/* Whether an operator has decided the transaction, and every branch ended that way. Then there is no data to
+ * repair. */
+static bool ended_as_decided(const cJSON *t)
+{
+    const char *as = strcmp(text_of(t, "verdict"), "commit") == 0 ? "heuristic commit" : "heuristic rollback";
+    const cJSON *branch;
+
+    if (strcmp(text_of(t, "origin"), "operator") != 0 || strcmp(text_of(t, "state"), "heuristic") != 0)
+        return false;
+    cJSON_ArrayForEach(branch, cJSON_GetObjectItemCaseSensitive(t, "branches"))
+    {
+        if (strcmp(text_of(branch, "state"), as) != 0)
+            return false;
+    }
+    return true;
+}
+
+/* Refuses if an agent has not answered. It may know a prepared branch, and once the transaction is forgotten,
+ * that branch would be rolled back. */
+static enum exit_status all_have_answered(const cJSON *fetched)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(fetched, "resources"))
+    {
+        if (*text_of(r, "unanswered") == '\0')
+            continue;
+        complain("%s may still have a branch of what would be forgotten, and cannot be asked: %s",
+                 text_of(r, "resource"), text_of(r, "unanswered"));
+        return EXIT_REFUSED;
+    }
+    return EXIT_DONE;
+}
+
+static enum exit_status forget(const struct arguments *a, const char *id)
+{
+    cJSON *question = caller_question("forget"), *answer;
+    enum exit_status status;
+
+    cJSON_AddStringToObject(question, "id", id);
+    status = caller_ask(a, question, &answer);
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
+}
+
+static enum exit_status ask_once(const struct arguments *a, size_t n)
+{
+    char question[256];
+    enum exit_status status;
+
+    if (a->yes || n == 0)
+        return EXIT_DONE;
+    status = confirm_possible();
+    snprintf(question, sizeof question,
+             "This drops the records of %s that an operator has decided, and that ended so in every branch.\n"
+             "Applications that ask for the outcome are not told any more.",
+             count_text(n, "transaction"));
+    return status == EXIT_DONE ? confirm(question) : status;
+}
+
+static enum exit_status print_forgotten(const struct arguments *a, size_t n)
+{
+    cJSON *answer;
+
+    if (!a->json) {
+        printf("Forgotten: %s.\n", count_text(n, "transaction"));
+        return EXIT_DONE;
+    }
+    answer = cJSON_CreateObject();
+    cJSON_AddTrueToObject(answer, "ok");
+    cJSON_AddNumberToObject(answer, "forgotten", (double)n);
+    return caller_print_answer(answer);
+}
+
+static enum exit_status forget_them(const struct arguments *a, const cJSON *transactions)
+{
+    struct arguments quiet = batch_arguments(a);
+    enum exit_status status = EXIT_DONE;
+    size_t n = 0, of = 0;
+    const cJSON *t;
+
+    cJSON_ArrayForEach(t, transactions)
+    {
+        of += ended_as_decided(t);
+    }
+    status = ask_once(a, of);
+    cJSON_ArrayForEach(t, transactions)
+    {
+        if (status != EXIT_DONE || !ended_as_decided(t))
+            continue;
+        batch_progress("Forgetting", n + 1, of);
+        status = forget(&quiet, text_of(t, "id"));
+        n += status == EXIT_DONE;
+    }
+    batch_progress("", 0, 0);
+    return status == EXIT_DONE ? print_forgotten(a, n) : status;
+}
+
+enum exit_status forget_all(const struct arguments *a)
+{
+    cJSON *fetched;
+    enum exit_status status = batch_fetch(a, false, &fetched);
+
+    if (status != EXIT_DONE)
+        return batch_end(a, status);
+    status = all_have_answered(fetched);
+    if (status == EXIT_DONE)
+        status = forget_them(a, cJSON_GetObjectItemCaseSensitive(fetched, "transactions"));
+    cJSON_Delete(fetched);
+    return batch_end(a, status);
+}

@@ -1,0 +1,331 @@
+/* resolve_all: see batch.h. The coordinator's advice (coordinator/access/advice.h) says what to do with each
+ * transaction. txadmin asks for the advice again right before it acts, since somebody else may have changed
+ * something meanwhile.
+ */
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "coordinator/txadmin/tools/batch.h"
+#include "coordinator/txadmin/tools/list.h"
+#include "coordinator/txadmin/tools/table.h"
+#include "libtx/shared/util/json.h"
+
+enum { FINISH_LOOK_MS = 200 };
+
+struct batch {
+    struct arguments a; /* without --json */
+    cJSON *fetched;     /* the answer of batch_fetch() */
+    cJSON *items;       /* [{id, age_ms, application, action, reason, risk, done, problem}] */
+    size_t n, n_acts, n_done;
+};
+
+static bool is_act(const cJSON *item)
+{
+    const char *action = text_of(item, "action");
+
+    return strcmp(action, "commit") == 0 || strcmp(action, "abort") == 0 || strcmp(action, "forget") == 0;
+}
+
+static void replace_text(cJSON *o, const char *name, const char *text)
+{
+    cJSON_DeleteItemFromObjectCaseSensitive(o, name);
+    cJSON_AddStringToObject(o, name, text);
+}
+
+/* The plan */
+
+/* Asks the coordinator what to do with the transaction, and notes its advice in `item`. */
+static enum exit_status take_advice(const struct arguments *a, cJSON *item)
+{
+    static const char *const names[] = {"action", "reason", "risk"};
+    cJSON *question = caller_question("show"), *answer;
+    const cJSON *advice;
+    enum exit_status status;
+
+    cJSON_AddStringToObject(question, "id", text_of(item, "id"));
+    cJSON_AddTrueToObject(question, "brief");
+    status = caller_ask(a, question, &answer);
+    if (status != EXIT_DONE) {
+        replace_text(item, "action", "none");
+        replace_text(item, "reason", complaint());
+        return status;
+    }
+    advice =
+        cJSON_GetObjectItemCaseSensitive(cJSON_GetObjectItemCaseSensitive(answer, "transaction"), "advice");
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        replace_text(item, names[i], text_of(advice, names[i]));
+    cJSON_Delete(answer);
+    return EXIT_DONE;
+}
+
+static enum exit_status make_plan(struct batch *b)
+{
+    const cJSON *transactions = cJSON_GetObjectItemCaseSensitive(b->fetched, "transactions"), *t;
+    size_t of = (size_t)cJSON_GetArraySize(transactions);
+    enum exit_status status = EXIT_DONE;
+
+    cJSON_ArrayForEach(t, transactions)
+    {
+        cJSON *item = cJSON_CreateObject();
+
+        cJSON_AddStringToObject(item, "id", text_of(t, "id"));
+        json_add_number(item, "age_ms", number_of(t, "age_ms"));
+        cJSON_AddStringToObject(item, "application", text_of(t, "application"));
+        cJSON_AddItemToArray(b->items, item);
+        batch_progress("Looking at its databases", ++b->n, of);
+        status = take_advice(&b->a, item);
+        if (status != EXIT_DONE && status != EXIT_REFUSED)
+            break;
+        b->n_acts += is_act(item);
+    }
+    batch_progress("", 0, 0);
+    return status == EXIT_REFUSED ? EXIT_DONE : status;
+}
+
+static void print_plan(const struct batch *b)
+{
+    struct table table;
+    const cJSON *item;
+
+    table_init(&table, "TRANSACTION|>AGE|APPLICATION|TO DO|WHY");
+    cJSON_ArrayForEach(item, b->items)
+    {
+        table_add(&table, text_of(item, "id"));
+        table_add(&table, age_text(number_of(item, "age_ms")));
+        table_add(&table, or_dash(text_of(item, "application")));
+        table_add(&table, text_of(item, "action"));
+        table_add(&table, text_of(item, "reason"));
+    }
+    table_print(&table);
+}
+
+/* Changes */
+
+static enum exit_status act(const struct arguments *a, const cJSON *item)
+{
+    bool forget = strcmp(text_of(item, "action"), "forget") == 0;
+    cJSON *question = caller_question(forget ? "forget" : "resolve"), *answer;
+    enum exit_status status;
+
+    cJSON_AddStringToObject(question, "id", text_of(item, "id"));
+    if (!forget)
+        cJSON_AddStringToObject(question, "verdict", text_of(item, "action"));
+    status = caller_ask(a, question, &answer);
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
+}
+
+/* Returns false if no coordinator answers any more. */
+static bool do_item(struct batch *b, cJSON *item)
+{
+    char planned[16];
+    enum exit_status status;
+
+    snprintf(planned, sizeof planned, "%s", text_of(item, "action"));
+    status = take_advice(&b->a, item);
+    if (status != EXIT_DONE)
+        return status == EXIT_REFUSED;
+    if (strcmp(planned, text_of(item, "action")) != 0)
+        return true; /* the advice has changed; its new reason is printed at the end */
+    status = act(&b->a, item);
+    if (status == EXIT_DONE) {
+        cJSON_ReplaceItemInObjectCaseSensitive(item, "done", cJSON_CreateTrue());
+        b->n_done++;
+    } else {
+        replace_text(item, "reason", complaint());
+    }
+    return status == EXIT_DONE || status == EXIT_REFUSED;
+}
+
+static void do_plan(struct batch *b)
+{
+    bool answers = true;
+    size_t n = 0;
+    cJSON *item;
+
+    cJSON_ArrayForEach(item, b->items)
+    {
+        cJSON_AddFalseToObject(item, "done");
+        if (!answers || !is_act(item))
+            continue;
+        batch_progress("Resolving", ++n, b->n_acts);
+        answers = do_item(b, item);
+    }
+    batch_progress("", 0, 0);
+}
+
+/* What is left */
+
+static bool is_unfinished(const cJSON *transaction)
+{
+    const cJSON *branch;
+
+    if (strcmp(text_of(transaction, "origin"), "operator") != 0)
+        return false;
+    cJSON_ArrayForEach(branch, cJSON_GetObjectItemCaseSensitive(transaction, "branches"))
+    {
+        const char *state = text_of(branch, "state");
+
+        if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Returns the transactions that an operator has decided and agents have not finished yet: [{id, next}]. */
+static cJSON *unfinished(const struct arguments *a)
+{
+    cJSON *question = caller_question("transactions"), *list, *out = cJSON_CreateArray();
+    const cJSON *t;
+
+    if (list_fetch(a, question, "transactions", &list) == EXIT_DONE) {
+        cJSON_ArrayForEach(t, cJSON_GetObjectItemCaseSensitive(list, "transactions"))
+        {
+            cJSON *item;
+
+            if (!is_unfinished(t))
+                continue;
+            item = cJSON_CreateObject();
+            cJSON_AddStringToObject(item, "id", text_of(t, "id"));
+            cJSON_AddStringToObject(item, "next", text_of(t, "next"));
+            cJSON_AddItemToArray(out, item);
+        }
+        cJSON_Delete(list);
+    }
+    cJSON_Delete(question);
+    return out;
+}
+
+/* Waits for agents to finish these transactions. Gives up if their number has not fallen for a->timeout_ms.
+ * Returns those that are left. */
+static cJSON *await_finished(const struct arguments *a)
+{
+    const struct timespec pause = {.tv_nsec = FINISH_LOOK_MS * 1000000};
+    cJSON *left = unfinished(a);
+    int n = cJSON_GetArraySize(left), before = n;
+
+    for (unsigned waited_ms = 0; n > 0 && waited_ms < a->timeout_ms; waited_ms += FINISH_LOOK_MS) {
+        batch_progress("Agents finish the branches of", (size_t)n, (size_t)before);
+        nanosleep(&pause, NULL);
+        cJSON_Delete(left);
+        left = unfinished(a);
+        waited_ms = cJSON_GetArraySize(left) < n ? 0 : waited_ms;
+        n = cJSON_GetArraySize(left);
+    }
+    batch_progress("", 0, 0);
+    return left;
+}
+
+/* Returns the resources that could not be asked: [{resource, unanswered}]. */
+static cJSON *unanswered(const struct batch *b)
+{
+    cJSON *out = cJSON_CreateArray();
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(b->fetched, "resources"))
+    {
+        if (*text_of(r, "unanswered") != '\0')
+            cJSON_AddItemToArray(out, cJSON_Duplicate(r, true));
+    }
+    return out;
+}
+
+static void add_left(struct table *table, const char *what, const char *why)
+{
+    table_add(table, what);
+    table_add(table, why);
+}
+
+static void print_left(const struct batch *b, const cJSON *answer)
+{
+    struct table table;
+    const cJSON *item;
+
+    table_init(&table, "LEFT|WHY");
+    cJSON_ArrayForEach(item, b->items)
+    {
+        if (!truth_of(item, "done"))
+            add_left(&table, text_of(item, "id"), text_of(item, "reason"));
+    }
+    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(answer, "unfinished"))
+    {
+        add_left(&table, text_of(item, "id"), text_of(item, "next"));
+    }
+    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(answer, "unanswered"))
+    {
+        char why[512];
+
+        snprintf(why, sizeof why, "what is prepared there cannot be seen: %s", text_of(item, "unanswered"));
+        add_left(&table, text_of(item, "resource"), why);
+    }
+    if (b->n_done > 0)
+        printf("Resolved %s. Applications can ask for the outcomes until txadmin forget --all.\n",
+               count_text(b->n_done, "transaction"));
+    if (table_empty(&table))
+        printf("Nothing is left to an operator.\n");
+    table_print(&table);
+}
+
+/* Prints what was done and what is left. */
+static enum exit_status report(const struct arguments *a, struct batch *b)
+{
+    cJSON *answer = cJSON_CreateObject(), *still, *silent = unanswered(b);
+    size_t left;
+
+    still = b->n_done > 0 ? await_finished(&b->a) : cJSON_CreateArray();
+    left = b->n - b->n_done + (size_t)cJSON_GetArraySize(still) + (size_t)cJSON_GetArraySize(silent);
+    cJSON_AddTrueToObject(answer, "ok");
+    json_add_number(answer, "left", left);
+    cJSON_AddItemToObject(answer, "unfinished", still);
+    cJSON_AddItemToObject(answer, "unanswered", silent);
+    if (!a->json) {
+        print_left(b, answer);
+        cJSON_Delete(answer);
+    } else {
+        cJSON_AddItemToObject(answer, "transactions", cJSON_Duplicate(b->items, true));
+        (void)caller_print_answer(answer);
+    }
+    return left == 0 ? EXIT_DONE : EXIT_FINDINGS;
+}
+
+/* Shows the plan, and asks for a confirmation if one is needed. EXIT_DONE: go on. */
+static enum exit_status ask_once(const struct arguments *a, const struct batch *b)
+{
+    char question[256];
+    enum exit_status status;
+
+    if (a->json || b->n_acts == 0)
+        return EXIT_DONE;
+    print_plan(b);
+    if (a->yes)
+        return EXIT_DONE;
+    status = confirm_possible();
+    snprintf(
+        question, sizeof question,
+        "This does with %s what the table says. It cannot be taken back.\nWhat is to wait, or to be looked at, "
+        "stays as it is.",
+        count_text(b->n_acts, "transaction"));
+    return status == EXIT_DONE ? confirm(question) : status;
+}
+
+enum exit_status resolve_all(const struct arguments *a)
+{
+    struct batch b = {.a = batch_arguments(a), .items = cJSON_CreateArray()};
+    enum exit_status status = batch_fetch(a, true, &b.fetched);
+
+    if (status == EXIT_DONE) {
+        status = make_plan(&b);
+        if (status == EXIT_DONE)
+            status = ask_once(a, &b);
+        /* With --json but without --yes, only report what would be done. */
+        if (status == EXIT_DONE && (a->yes || !a->json))
+            do_plan(&b);
+        if (status == EXIT_DONE)
+            status = report(a, &b);
+        cJSON_Delete(b.fetched);
+    }
+    cJSON_Delete(b.items);
+    return batch_end(a, status);
+}

@@ -1,0 +1,68 @@
+/* txn_branches: finds, adds, removes and poisons the branches of a transaction. See txn.h. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/branch/txn.h"
+#include "libtx/shared/util/words.h"
+
+struct txn_branch *txn_find_branch(const struct txn *t, const char *resource)
+{
+    for (size_t i = 0; i < t->n_branches; i++) {
+        if (strcmp(t->branches[i]->resource, resource) == 0)
+            return t->branches[i];
+    }
+    return NULL;
+}
+
+static int txn_check_branch(const struct txn *t, const char *resource, struct tx_error *e)
+{
+    if (t->over)
+        return err_set(e, TX_EINVAL, "the transaction is over already");
+    if (resource == NULL || !wire_name_valid(resource))
+        return err_set(e, TX_EINVAL, "resource «%.80s»: write 1 to %d of a-z A-Z 0-9 _ . -",
+                       resource != NULL ? resource : "", NAME_LIMIT);
+    if (txn_find_branch(t, resource) != NULL)
+        return err_set(e, TX_EINVAL, "%s has a branch in this transaction already", resource);
+    if (t->n_branches == BRANCH_LIMIT)
+        return err_set(e, TX_EREFUSED, "a transaction has at most %d branches; use fewer resources in it",
+                       BRANCH_LIMIT);
+    return TX_OK;
+}
+
+int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
+                   const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e)
+{
+    int rc = txn_check_branch(t, resource, e);
+    struct txn_branch *b;
+
+    if (rc != TX_OK)
+        return rc;
+    b = calloc(1, sizeof *b);
+    if (b == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    strcpy(b->resource, resource);
+    b->txn = t;
+    b->kind = (uint8_t)kind;
+    b->driver = driver;
+    b->link = link;
+    t->branches[t->n_branches++] = b;
+    b->number = (uint16_t)t->n_branches;
+    *out = b;
+    return TX_OK;
+}
+
+void txn_drop_branch(struct txn *t, struct txn_branch *b)
+{
+    assert(t->branches[t->n_branches - 1] == b);
+    t->n_branches--;
+    free(b);
+}
+
+void txn_poison(struct txn_branch *b, const struct tx_error *e)
+{
+    if (b->poisoned)
+        return;
+    b->poisoned = true;
+    b->cause = *e;
+}

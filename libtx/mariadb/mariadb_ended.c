@@ -1,0 +1,36 @@
+/* mariadb_ended: handles a branch that its session has left before txn_commit() or txn_rollback(); see
+ * mariadb_inside.h.
+ *
+ * Inside a branch the server refuses COMMIT, ROLLBACK and every statement that commits implicitly. But XA with
+ * the branch's name, mysql_reset_connection(), mysql_change_user() and a new connection under the old handle do
+ * end the branch, and the application may not notice. Whatever it writes after that is outside of any branch,
+ * and usually commits by itself. So libtx must not report it as rolled back. It does not touch that work
+ * either, because it may belong to somebody else by now.
+ *
+ * The session's counters show what happened: they start again with a new session, and the marker is then
+ * missing.
+ */
+#include <string.h>
+
+#include "libtx/mariadb/mariadb_inside.h"
+#include "libtx/shared/util/err.h"
+
+#define HOW "the connection left its branch before the end (reset, reconnected, or XA was sent on it)"
+
+void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply *r)
+{
+    const struct mariadb_link *l = b->link;
+    const struct mariadb_counts now = mariadb_counts(r), none = {0};
+    const struct mariadb_counts begun = strcmp(r->column[2], "1") == 0 ? l->begun : none;
+    bool open = strcmp(r->column[3], "0") != 0;
+
+    if (!r->rows)
+        err_set(&b->cause, TX_EHAZARD, "%s: " HOW ", and the server does not say what was committed: %u %s",
+                b->resource, r->error, r->text);
+    else if (now.writes == begun.writes)
+        err_set(&b->cause, TX_EROLLBACK, "%s: " HOW, b->resource);
+    else if (now.undone == begun.undone && !open)
+        err_set(&b->cause, TX_EHEURISTIC, "%s: " HOW "; what it wrote is committed", b->resource);
+    else
+        err_set(&b->cause, TX_EHAZARD, "%s: " HOW "; some of what it wrote may be committed", b->resource);
+}

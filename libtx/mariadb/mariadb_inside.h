@@ -1,0 +1,73 @@
+/* mariadb_inside: what the files of the MariaDB driver share: mariadb_enlist.c (enlisting), mariadb.c (the
+ * driver), mariadb_sql.c (statements) and mariadb_ended.c (branches that somebody else has ended).
+ */
+#ifndef LIBTX_MARIADB_INSIDE_H
+#define LIBTX_MARIADB_INSIDE_H
+
+#include "libtx/branch/txn.h"
+#include "libtx/libtx_mariadb.h"
+#include "libtx/mariadb/mariadb_query.h"
+#include "libtx/mariadb/mariadb_status.h"
+#include "libtx/shared/databases/identity.h"
+
+enum { MARIADB_SQL_SIZE = 2048 };
+
+/* How much a session has written since it began, and how often a storage engine has undone a statement or a
+ * transaction in it. */
+struct mariadb_counts {
+    uint64_t writes, undone;
+};
+
+struct mariadb_link {
+    MYSQL *conn;      /* the application's connection */
+    bool no_binlog;   /* the server writes no binary log */
+    bool over;        /* the answer is known without asking the server */
+    unsigned tries;   /* further statements that this operation tried after the first one failed */
+    bool rolled_back; /* OP_COMMIT failed and has rolled the branch back */
+    bool counted;     /* OP_ASK has found that the branch wrote, and that no statement failed */
+    bool held;        /* a statement has shown that the session is in the branch */
+    bool asking;      /* asks what became of the branch, see mariadb_ended.c */
+    struct mariadb_query query;
+    struct mariadb_reply failure; /* OP_COMMIT: why the branch was rolled back */
+    struct mariadb_reply last;    /* the error of the application's last call before txn_commit(), if any */
+    struct mariadb_origin origin;
+    struct mariadb_counts begun; /* at the begin of the branch */
+    char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
+    char identity[MARIADB_IDENTITY_SIZE]; /* of the server, see identity.h */
+    struct mariadb_status *status;        /* OP_STATUS */
+};
+
+/* mariadb.c */
+
+extern const struct branch_driver mariadb_driver;
+
+/* mariadb_sql.c: each function writes one statement. */
+
+/* Begins the branch. The server returns the counts (mariadb_counts()), then the columns from BEGUN_SERVER_ID
+ * on. */
+enum begun_column {
+    BEGUN_SERVER_ID = 2,
+    BEGUN_FORCES_LOG, /* mariadb_server.h */
+    BEGUN_FORCES_BINLOG,
+    BEGUN_NO_BINLOG,
+    BEGUN_WHEREABOUTS, /* identity.h */
+};
+
+void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
+/* For OP_ASK this is the same as mariadb_sql_ask(). */
+void mariadb_sql_operation(const struct mariadb_link *l, enum branch_op op, char sql[MARIADB_SQL_SIZE]);
+/* Prepares a branch that has written, or that must be prepared anyway. */
+void mariadb_sql_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
+/* The server returns the counts, whether the branch began in this session, and whether the session is in a
+ * transaction. */
+void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
+
+struct mariadb_counts mariadb_counts(const struct mariadb_reply *r);
+
+/* mariadb_ended.c */
+
+/* Call this if the session is not in the branch. The reply to mariadb_sql_ask() shows what became of the data
+ * that was written on the connection. Sets b->cause accordingly. */
+void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply *r);
+
+#endif

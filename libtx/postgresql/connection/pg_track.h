@@ -1,0 +1,60 @@
+/* pg_track: what has become of an enlisted transaction, according to the results on its connection. It sees
+ * every result that libpq returns, no matter who sent the statement: the application, its driver or its pool.
+ * Pure.
+ *
+ * COMMIT and PREPARE TRANSACTION end the transaction, even if they fail. ROLLBACK is ambiguous: its tag is the
+ * same whether it ends the transaction or returns to a savepoint. If there may be a savepoint, libtx must ask
+ * the server for the transaction's marker (PG_MARKER in pg_inside.h).
+ *
+ * See the PostgreSQL 15 manual, "Frontend/Backend Protocol", "CommandComplete".
+ */
+#ifndef LIBTX_PG_TRACK_H
+#define LIBTX_PG_TRACK_H
+
+#include <libpq-fe.h>
+#include <stdbool.h>
+
+enum pg_fate {
+    PG_HELD,        /* the connection is in the transaction, which may have failed */
+    PG_DOUBTFUL,    /* somebody sent ROLLBACK, perhaps to a savepoint: only the marker shows which */
+    PG_ROLLED_BACK, /* nothing of it is left; the connection may be in another transaction */
+    PG_COMMITTED,   /* as ROLLED_BACK, but what was done until then is committed */
+    PG_UNKNOWN,     /* as ROLLED_BACK, but nobody can find out whether it is committed */
+};
+
+struct pg_track {
+    enum pg_fate fate;
+    /* These describe the connection's present transaction, enlisted or not. */
+    bool in_block;  /* BEGIN was seen */
+    bool savepoint; /* there may be a savepoint */
+    bool wrote;     /* INSERT, UPDATE, DELETE or MERGE has changed rows, and nothing was undone since */
+    bool notified;  /* NOTIFY was sent; it writes only at the commit */
+
+    bool uses_savepoints; /* the connection has set a savepoint at any time */
+    bool begun_again;     /* BEGIN came after the doubtful ROLLBACK */
+    bool unmarked; /* the transaction may lack a marker: it got none, or lost it by RESET ALL, or by ROLLBACK to
+                      a savepoint from before it was enlisted */
+    bool failed;   /* a statement failed, with this error: */
+    char sqlstate[6], text[160];
+};
+
+/* Returns whether a transaction that the application itself has begun needs a marker, which costs a round trip.
+ * It does so only if the connection uses savepoints. */
+bool pg_track_needs_marker(const struct pg_track *t);
+/* A transaction was enlisted. in_block: the application had begun it. */
+void pg_track_begin(struct pg_track *t, bool in_block);
+/* A command succeeded with this tag ("": none). */
+void pg_track_command(struct pg_track *t, const char *tag);
+/* The server answered with an error. */
+void pg_track_error(struct pg_track *t, const char *sqlstate, const char *text);
+/* The connection was closed, or now leads to another session. */
+void pg_track_lost(struct pg_track *t);
+
+/* Returns the transaction's fate, given the connection's present status (idle, in a transaction, or in a failed
+ * one). DOUBTFUL: ask the server for the marker. */
+enum pg_fate pg_track_fate(const struct pg_track *t, PGTransactionStatusType status);
+/* Returns the fate after the server's answer about the marker. DOUBTFUL: nobody can find out whose transaction
+ * it is. */
+enum pg_fate pg_track_marked(const struct pg_track *t, bool marked);
+
+#endif

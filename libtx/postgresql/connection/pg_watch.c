@@ -1,0 +1,94 @@
+/* pg_watch: see pg_watch.h. */
+#include "libtx/postgresql/connection/pg_watch.h"
+
+#include <libpq-events.h>
+#include <stdlib.h>
+
+static void watch_result(struct pg_watch *w, const PGresult *res)
+{
+    const char *sqlstate;
+
+    switch (PQresultStatus(res)) {
+    case PGRES_COMMAND_OK:
+    case PGRES_TUPLES_OK:
+        pg_track_command(&w->track, PQcmdStatus((PGresult *)(uintptr_t)res));
+        break;
+    case PGRES_FATAL_ERROR:
+        sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE); /* NULL: libpq's own error */
+        if (sqlstate != NULL)
+            pg_track_error(&w->track, sqlstate, PQresultErrorField(res, PG_DIAG_MESSAGE_PRIMARY));
+        break;
+    default:
+        break;
+    }
+}
+
+/* The connection has a new session, perhaps on another server. The old session has ended, and its transaction
+ * with it. */
+static void watch_reset(struct pg_watch *w)
+{
+    pg_track_lost(&w->track);
+    w->system = (struct pg_system){.until_ms = 0};
+}
+
+static void watch_closed(struct pg_watch *w)
+{
+    watch_reset(w);
+    w->conn = NULL;
+    if (w->branch == NULL)
+        free(w);
+}
+
+static int watch_event(PGEventId id, void *info, void *unused)
+{
+    struct pg_watch *w;
+
+    (void)unused;
+    if (id == PGEVT_RESULTCREATE) {
+        const PGEventResultCreate *e = info;
+
+        w = PQinstanceData(e->conn, watch_event);
+        if (w != NULL)
+            watch_result(w, e->result);
+    } else if (id == PGEVT_CONNRESET) {
+        w = PQinstanceData(((PGEventConnReset *)info)->conn, watch_event);
+        if (w != NULL)
+            watch_reset(w);
+    } else if (id == PGEVT_CONNDESTROY) {
+        w = PQinstanceData(((PGEventConnDestroy *)info)->conn, watch_event);
+        if (w != NULL)
+            watch_closed(w);
+    }
+    return 1;
+}
+
+struct pg_watch *pg_watch_of(PGconn *conn)
+{
+    struct pg_watch *w = PQinstanceData(conn, watch_event);
+
+    if (w != NULL)
+        return w;
+    w = calloc(1, sizeof *w);
+    if (w == NULL)
+        return NULL;
+    w->conn = conn;
+    w->track.savepoint = true; /* unknown, so assume the worst */
+    if (PQregisterEventProc(conn, watch_event, "libtx", NULL) && PQsetInstanceData(conn, watch_event, w))
+        return w;
+    free(w);
+    return NULL;
+}
+
+void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b)
+{
+    w->branch = b;
+}
+
+void pg_watch_let_go(struct pg_watch *w)
+{
+    if (w == NULL)
+        return;
+    w->branch = NULL;
+    if (w->conn == NULL)
+        free(w);
+}

@@ -1,0 +1,31 @@
+/* pg_watch: what libtx knows about one of the application's libpq connections: the transaction in which it is
+ * enlisted, what has happened to that transaction (pg_track.h), and the server (pg_system.h). A watch lives as
+ * long as its connection.
+ *
+ * libpq calls an event procedure for each result that it returns, and when the connection is closed or reset
+ * (PostgreSQL 15 manual, libpq, "Event System"). A procedure cannot be unregistered.
+ *
+ * Threads: a watch belongs to the thread that uses the connection. A transaction releases it as soon as it is
+ * over, because another thread may use the connection before the transaction is freed.
+ */
+#ifndef LIBTX_PG_WATCH_H
+#define LIBTX_PG_WATCH_H
+
+#include "libtx/branch/txn_branch.h"
+#include "libtx/postgresql/connection/pg_system.h"
+#include "libtx/postgresql/connection/pg_track.h"
+
+struct pg_watch {
+    PGconn *conn;                    /* NULL: the application has closed it */
+    const struct txn_branch *branch; /* the branch that is enlisted with it; NULL: none */
+    struct pg_track track;
+    struct pg_system system;
+};
+
+/* Returns the connection's watch, and creates it if necessary. NULL: out of memory. */
+struct pg_watch *pg_watch_of(PGconn *conn);
+void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b);
+/* Frees the watch if the connection is closed. `w` may be NULL. */
+void pg_watch_let_go(struct pg_watch *w);
+
+#endif

@@ -1,0 +1,19 @@
+/* identify: refuses a connection that was enlisted under another resource's name. Otherwise the branch would be
+ * prepared in one database, and the agent that finishes abandoned branches would look for it in another.
+ *
+ * The driver knows which database a connection leads to. The group knows which one the resource's agent serves;
+ * the client asks it once a minute. If nobody can answer, the transaction continues without this check.
+ */
+#ifndef LIBTX_IDENTIFY_H
+#define LIBTX_IDENTIFY_H
+
+#include "libtx/branch/txn.h"
+
+/* Asks for the identities of the resources that the client does not know. Call it before the end of the
+ * transaction. Waits for a coordinator for at most a second. */
+void identify_resources(struct txn *t);
+/* Returns true if the branch's connection leads to another database than the one that the resource's agent
+ * serves; then b->cause says so. Before that it asks the coordinator once more, as above. */
+bool identify_mistaken(struct txn_branch *b);
+
+#endif

@@ -1,0 +1,107 @@
+/* pg_enlist: enlists the application's libpq connections. See libtx_pg.h. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "libtx/postgresql/pg_inside.h"
+#include "libtx/shared/util/err.h"
+
+enum { PG_OLDEST = 130000, PG_BEGIN_SIZE = GID_SIZE + 64 };
+
+static int pg_check_free(const PGconn *conn, struct tx_error *e)
+{
+    if (conn == NULL || PQstatus(conn) != CONNECTION_OK)
+        return err_set(e, TX_EINVAL, "the connection is closed");
+    if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
+        return err_set(e, TX_EINVAL, "the connection is in pipeline mode; leave it with PQexitPipelineMode()");
+    if (PQserverVersion(conn) < PG_OLDEST)
+        return err_set(e, TX_EINVAL, "the server is older than PostgreSQL 13");
+    switch (PQtransactionStatus(conn)) {
+    case PQTRANS_IDLE:
+    case PQTRANS_INTRANS:
+        return TX_OK;
+    case PQTRANS_INERROR:
+        return err_set(e, TX_EINVAL, "the connection's transaction has failed; send ROLLBACK first");
+    case PQTRANS_ACTIVE:
+        return err_set(e, TX_EINVAL, "the connection is busy: read its results, or end its COPY, first");
+    default:
+        return err_set(e, TX_EINVAL, "the connection is lost");
+    }
+}
+
+/* Refuses a connection that is already enlisted, in this transaction or another: the end of one would end the
+ * work of both. */
+static int pg_check_enlisted(const struct txn *t, PGconn *conn, struct pg_watch **w, struct tx_error *e)
+{
+    *w = pg_watch_of(conn);
+    if (*w == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
+    if ((*w)->branch != NULL)
+        return err_set(e, TX_EINVAL, "the connection is enlisted already, for %s%s", (*w)->branch->resource,
+                       (*w)->branch->txn == t ? "" : " in another transaction that is not over");
+    return TX_OK;
+}
+
+/* Begins a transaction block if there is none, and marks it with the branch's name. */
+static int pg_begin(const struct txn_branch *b, struct tx_error *e)
+{
+    struct pg_watch *w = ((struct pg_link *)b->link)->watch;
+    bool in_block = PQtransactionStatus(w->conn) == PQTRANS_INTRANS;
+    char gid[GID_SIZE], sql[PG_BEGIN_SIZE], why[200];
+    PGresult *res;
+    int rc = TX_OK;
+
+    if (in_block && !pg_track_needs_marker(&w->track)) {
+        pg_track_begin(&w->track, in_block);
+        return TX_OK;
+    }
+    gid_format(&b->txn->id, b->number, gid);
+    snprintf(sql, sizeof sql, "%sSET LOCAL " PG_MARKER " = '%s'", in_block ? "" : "BEGIN; ", gid);
+    res = PQexec(w->conn, sql);
+    if (PQresultStatus(res) != PGRES_COMMAND_OK) {
+        pg_first_line(why, sizeof why, PQerrorMessage(w->conn));
+        rc = err_set(e, TX_EINVAL, "%s failed: %s", in_block ? "SET LOCAL " PG_MARKER : "BEGIN", why);
+    }
+    PQclear(res);
+    if (rc != TX_OK && !in_block && PQtransactionStatus(w->conn) != PQTRANS_IDLE)
+        PQclear(PQexec(w->conn, "ROLLBACK"));
+    pg_track_begin(&w->track, in_block);
+    return rc;
+}
+
+/* The marker contains the branch's number, so the branch joins the transaction before its block begins. If that
+ * fails, the branch is removed again. */
+static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struct tx_error *e)
+{
+    struct txn_branch *b;
+    int rc = txn_add_branch(t, BRANCH_DIRECT, resource, &pg_driver, l, &b, e);
+
+    if (rc != TX_OK)
+        return rc;
+    rc = pg_begin(b, e);
+    if (rc == TX_OK)
+        pg_watch_hold(l->watch, b);
+    else
+        txn_drop_branch(t, b);
+    return rc;
+}
+
+int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)
+{
+    struct pg_watch *watch = NULL;
+    struct pg_link *l = NULL;
+    int rc = client_check_process(t->client, error);
+
+    if (rc == TX_OK)
+        rc = pg_check_free(conn, error);
+    if (rc == TX_OK)
+        rc = pg_check_enlisted(t, conn, &watch, error);
+    if (rc == TX_OK && (l = calloc(1, sizeof *l)) == NULL)
+        rc = err_set(error, TX_ENOMEM, "out of memory");
+    if (rc == TX_OK) {
+        l->watch = watch;
+        rc = pg_join(t, resource, l, error);
+    }
+    if (rc != TX_OK)
+        free(l);
+    return rc != TX_OK ? err_wrap(error, rc, "enlist %.63s", resource != NULL ? resource : "NULL") : TX_OK;
+}

@@ -1,0 +1,116 @@
+/* pg_hold: checks before a transaction ends whether each connection still holds its branch. The application,
+ * its driver or its pool may have sent COMMIT or ROLLBACK on it. Somebody else may then be in a transaction on
+ * the same connection, and libtx must neither prepare nor end that one. See pg_track.h.
+ */
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include "libtx/postgresql/pg_inside.h"
+#include "libtx/shared/util/err.h"
+
+#define PG_LEAVE_IT "; leave COMMIT and ROLLBACK to libtx"
+
+static enum pg_fate pg_fate(const struct txn_branch *b)
+{
+    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    bool lost = PQstatus(w->conn) != CONNECTION_OK;
+
+    if (lost && w->track.fate == PG_DOUBTFUL)
+        return PG_ROLLED_BACK;
+    return lost ? w->track.fate : pg_track_fate(&w->track, PQtransactionStatus(w->conn));
+}
+
+bool pg_holds(struct txn_branch *b)
+{
+    const PGconn *conn = pg_conn(b);
+
+    return PQtransactionStatus(conn) != PQTRANS_ACTIVE && PQpipelineStatus(conn) == PQ_PIPELINE_OFF &&
+           pg_fate(b) == PG_HELD;
+}
+
+/* Makes a connection ready for a statement if the application left it in the middle of something. Blocks until
+ * the server has cancelled the statement. */
+static void pg_quiesce(PGconn *conn)
+{
+    PGcancel *cancel = PQgetCancel(conn);
+    bool pipeline = PQpipelineStatus(conn) != PQ_PIPELINE_OFF;
+    char why[256];
+
+    if (cancel != NULL)
+        (void)PQcancel(cancel, why, sizeof why);
+    PQfreeCancel(cancel);
+    if (!pipeline) {
+        PQclear(PQexec(conn, "")); /* first ends a COPY and reads all results */
+        return;
+    }
+    (void)PQpipelineSync(conn);
+    while (PQexitPipelineMode(conn) == 0 && PQstatus(conn) == CONNECTION_OK)
+        PQclear(PQgetResult(conn)); /* everything up to the synchronisation point */
+}
+
+/* Returns true if the connection was in the middle of something. It no longer is then, and the cause says what
+ * it was. */
+static bool pg_interrupt(struct txn_branch *b)
+{
+    PGconn *conn = pg_conn(b);
+
+    if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
+        pg_no(b, "the connection is in pipeline mode; leave it before the commit");
+    else if (PQtransactionStatus(conn) == PQTRANS_ACTIVE)
+        pg_no(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
+    else
+        return false;
+    pg_quiesce(conn);
+    return true;
+}
+
+static void pg_tell(struct txn_branch *b, enum pg_fate fate)
+{
+    struct pg_link *l = b->link;
+
+    l->gone = fate != PG_HELD;
+    b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
+    if (fate == PG_COMMITTED)
+        err_set(&b->cause, TX_EHEURISTIC,
+                "%s: its part is committed, for COMMIT was sent on its connection" PG_LEAVE_IT, b->resource);
+    else if (fate == PG_UNKNOWN)
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: its part may be committed, for COMMIT or PREPARE TRANSACTION was sent on its "
+                "connection" PG_LEAVE_IT,
+                b->resource);
+    else if (l->gone)
+        pg_no(b, "its part is rolled back, for ROLLBACK or a COMMIT that failed was sent on its connection, or "
+                 "that was closed" PG_LEAVE_IT);
+}
+
+bool pg_look(struct txn_branch *b)
+{
+    struct pg_link *l = b->link;
+    char gid[GID_SIZE], sql[GID_SIZE + 128];
+    enum pg_fate fate;
+
+    l->interrupted = pg_interrupt(b);
+    fate = pg_fate(b);
+    if (fate != PG_DOUBTFUL) {
+        pg_tell(b, fate);
+        return true;
+    }
+    gid_format(&b->txn->id, b->number, gid);
+    snprintf(sql, sizeof sql,
+             "SELECT pg_catalog.current_setting('" PG_MARKER "', true) OPERATOR(pg_catalog.=) '%s'", gid);
+    pg_query_start(&l->query, pg_conn(b), sql);
+    return false;
+}
+
+/* If nobody can find out whether the transaction is the branch or somebody else's, closes the connection. Then
+ * at least neither is committed by mistake. */
+void pg_looked(struct txn_branch *b, const struct pg_reply *r)
+{
+    const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
+    enum pg_fate fate = r->rows ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_fate(b);
+
+    if (fate == PG_DOUBTFUL)
+        (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
+    pg_tell(b, fate);
+}

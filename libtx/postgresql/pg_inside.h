@@ -1,0 +1,60 @@
+/* pg_inside: what the files of the PostgreSQL driver share: pg_enlist.c (enlisting), pg_hold.c (does the
+ * connection still hold the branch?), pg_sql.c (statements) and pg.c (the driver).
+ */
+#ifndef LIBTX_PG_INSIDE_H
+#define LIBTX_PG_INSIDE_H
+
+#include "libtx/branch/txn.h"
+#include "libtx/libtx_pg.h"
+#include "libtx/postgresql/connection/pg_query.h"
+#include "libtx/postgresql/connection/pg_watch.h"
+#include "libtx/postgresql/pg_status.h"
+
+/* A parameter that marks an enlisted transaction: libtx sets it to the branch's name with SET LOCAL. It lasts
+ * exactly as long as the transaction, whatever happens to savepoints. And unlike a SELECT, it leaves the
+ * application free to choose the isolation level afterwards. */
+#define PG_MARKER "assent.branch"
+
+struct pg_link {
+    struct pg_watch *watch; /* of the application's connection; NULL: the transaction is over */
+    bool over;              /* the answer is known without asking the server */
+    bool gone;              /* the connection no longer holds the branch; libtx leaves it alone */
+    bool interrupted;       /* the connection was busy when the transaction was to end */
+    struct pg_query query;
+    bool confirming; /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
+    bool unheard; /* COMMIT PREPARED would not wait for the synchronous standby, or nobody would see the warning
+                     that the server stopped waiting */
+    char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see pg_proof.h */
+    struct pg_status *status;         /* OP_STATUS */
+};
+
+extern const struct branch_driver pg_driver;
+
+enum { PG_SQL_SIZE = 2048 };
+
+/* Returns the application's connection, or NULL if the application has closed it. libpq's functions accept
+ * NULL. */
+PGconn *pg_conn(const struct txn_branch *b);
+/* Sets the branch's cause to `why` and returns false. */
+bool pg_no(struct txn_branch *b, const char *why);
+
+/* pg_sql.c */
+
+/* Returns what is known about the connection's server. Drops it first if it is too old. */
+struct pg_system *pg_system(const struct txn_branch *b);
+/* Writes the SQL of an operation. Not for OP_LOOK and OP_STATUS. */
+void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
+/* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and the
+ * server. */
+void pg_learn(struct txn_branch *b, const struct pg_reply *r);
+
+/* pg_hold.c */
+
+/* Returns true if the connection is certainly in the branch's transaction, or was when it was lost. */
+bool pg_holds(struct txn_branch *b);
+/* Begins OP_LOOK. Returns true if the answer is known already, so that nothing was sent. */
+bool pg_look(struct txn_branch *b);
+/* Takes the server's answer to OP_LOOK. */
+void pg_looked(struct txn_branch *b, const struct pg_reply *r);
+
+#endif

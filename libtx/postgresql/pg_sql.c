@@ -1,0 +1,134 @@
+/* pg_sql: the SQL for each operation on a direct branch, and the meaning of its columns. One operation is one
+ * string of SQL. The string with PREPARE TRANSACTION also fetches the branch's proof (pg_proof.h), which is
+ * valid only if the PREPARE succeeds.
+ *
+ * With a synchronous standby, a branch counts as prepared or committed only when the standby has it too. So
+ * PREPARE waits for the standby whatever the session's settings say, and makes sure that libtx sees the warning
+ * if the server stops waiting. COMMIT PREPARED cannot change the session's settings. If they are not
+ * sufficient, libtx leaves the commit to the agent.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/postgresql/pg_inside.h"
+
+/* True if the session does not wait for a synchronous standby, or would not get the warning. */
+#define PG_CARELESS                                                                                            \
+    "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local,remote_write}')" \
+    " OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
+#define PG_HEAR                                                                                  \
+    "CASE WHEN pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'" \
+    " THEN pg_catalog.set_config('client_min_messages', 'warning', true) END"
+#define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
+#define PG_STANDBY "pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
+
+/* Columns of the SELECT before PREPARE: first the proof, then these. */
+enum { PROOF_COLUMNS = 3, CAREFUL_COLUMNS = 3 };
+
+struct pg_system *pg_system(const struct txn_branch *b)
+{
+    struct pg_system *system = &((const struct pg_link *)b->link)->watch->system;
+
+    pg_system_age(system, call_now_ms());
+    return system;
+}
+
+static bool pg_may_have_standby(const struct pg_system *system)
+{
+    return *system->system == '\0' || system->standby;
+}
+
+/* Returns the further columns that a PREPARE must ask for, if they are not known for this connection. */
+static const char *pg_unknown(const struct pg_system *system)
+{
+    if (*system->system == '\0')
+        return ", " PG_PROOF_TIMELINE ", " PG_PROOF_SYSTEM ", " PG_BACKEND_COLUMN ", " PG_DATABASE_NUMBER
+               ", pg_catalog.current_database(), " PG_STANDBY;
+    return system->timeline == 0 ? ", " PG_PROOF_TIMELINE : "";
+}
+
+/* A prepared branch gets an xid if it has none; PREPARE would assign one too. */
+static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
+{
+    const struct pg_system *system = pg_system(b);
+
+    snprintf(out, PG_SQL_SIZE, "SELECT " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'",
+             pg_may_have_standby(system) ? ", " PG_CARELESS ", " PG_WAIT ", " PG_HEAR : "", pg_unknown(system),
+             gid);
+}
+
+/* A branch with an xid has written. Some branches have no xid but still hold something, for example after a
+ * write through a foreign table or a lock; they get one here. A standby cannot assign an xid. If the
+ * transaction has only this branch, that does no harm, because the lock ends with the whole transaction. */
+static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
+{
+    const struct pg_track *t = &((const struct pg_link *)b->link)->watch->track;
+    const char *standby = PQparameterStatus(pg_conn(b), "in_hot_standby"); /* NULL: before PostgreSQL 14 */
+    bool recovers = standby != NULL && strcmp(standby, "on") == 0;
+
+    snprintf(out, PG_SQL_SIZE, "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_HEAR,
+             t->wrote || t->notified ? "true" : PG_HOLDS,
+             b->txn->n_branches == 1 ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
+             recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_conn(b))));
+}
+
+void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE])
+{
+    char gid[GID_SIZE];
+
+    gid_format(&b->txn->id, b->number, gid);
+    if (op == OP_ASK)
+        pg_ask_sql(b, out);
+    else if (op == OP_PREPARE)
+        pg_prepare_sql(b, gid, out);
+    else if (op == OP_COMMIT_PREPARED || op == OP_ROLLBACK_PREPARED)
+        snprintf(out, PG_SQL_SIZE, "%s PREPARED '%s'", op == OP_COMMIT_PREPARED ? "COMMIT" : "ROLLBACK", gid);
+    else
+        snprintf(out, PG_SQL_SIZE, "%s", op == OP_ROLLBACK ? "ROLLBACK" : "COMMIT");
+}
+
+/* Reads the columns that pg_unknown() asked for. */
+static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*column)[PG_COLUMN_SIZE])
+{
+    const struct pg_system_answer a = {.system = column[1],
+                                       .backend = column[2],
+                                       .database_number = column[3],
+                                       .database_name = column[4],
+                                       .timeline = timeline,
+                                       .standby = *column[5] == 't'};
+
+    pg_system_learn(&w->system, &a, PQbackendPID(w->conn), call_now_ms());
+}
+
+static void pg_learn_prepare(struct txn_branch *b, const struct pg_reply *r, struct pg_proof *p)
+{
+    struct pg_link *l = b->link;
+    const struct pg_system *system = &l->watch->system;
+    bool careful = pg_may_have_standby(system);
+    const char(*unknown)[PG_COLUMN_SIZE] = &r->column[PROOF_COLUMNS + (careful ? CAREFUL_COLUMNS : 0)];
+
+    snprintf(p->xid, sizeof p->xid, "%.20s", r->column[1]);
+    p->lsn = pg_lsn_parse(r->column[2]);
+    p->timeline = system->timeline != 0 ? system->timeline : pg_timeline_parse(*unknown);
+    if (*system->system == '\0')
+        pg_learn_system(l->watch, p->timeline, unknown);
+    memcpy(p->system, system->system, sizeof p->system);
+    l->unheard = system->standby && (r->unheard || *r->column[PROOF_COLUMNS] == 't');
+}
+
+void pg_learn(struct txn_branch *b, const struct pg_reply *r)
+{
+    struct pg_link *l = b->link;
+    struct pg_proof p = {.timeline = 0};
+
+    if (!r->rows || (b->op != OP_ASK && b->op != OP_PREPARE))
+        return;
+    b->wrote = *r->column[0] != '\0';
+    if (b->op == OP_ASK) {
+        memcpy(l->incarnation, r->column[1], sizeof l->incarnation);
+        snprintf(p.xid, sizeof p.xid, "%.20s", r->column[0]);
+    } else {
+        pg_learn_prepare(b, r, &p);
+    }
+    pg_proof_format(&p, b->proof);
+}

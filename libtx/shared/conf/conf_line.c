@@ -1,0 +1,103 @@
+/* conf_line: see conf_line.h. */
+#include "libtx/shared/conf/conf_line.h"
+
+#include <ctype.h>
+#include <stdbool.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "libtx/shared/conf/textfile.h"
+
+/* Returns the # of a comment in a value that is not in quotes; NULL: there is none. A resource's settings may
+ * contain quoted parts after a =, and backslashes before literal characters. *open: a quote is not closed, and
+ * a # follows it. */
+static char *find_comment(char *value, bool *open)
+{
+    char *passed = NULL;
+    bool quoted = false;
+
+    for (char *p = value; *p != '\0'; p++) {
+        bool begins = *p == '#' && (p == value || isblank((unsigned char)p[-1]));
+
+        if (*p == '\\' && p[1] != '\0')
+            p++;
+        else if (*p == '\'')
+            quoted = !quoted && p > value && strchr("= \t", p[-1]) != NULL;
+        else if (begins && !quoted)
+            return p;
+        else if (begins)
+            passed = p;
+    }
+    *open = quoted && passed != NULL;
+    return NULL;
+}
+
+/* Returns whether the value may be a file name that contains the #. Such names were always valid, so they must
+ * not be cut without notice. */
+static bool may_be_a_path(const char *value, const char *comment)
+{
+    return *value == '/' && (!isblank((unsigned char)comment[1]) || access(value, F_OK) == 0);
+}
+
+static int cut_comment(const char *key, char *value, struct tx_error *e)
+{
+    bool open = false;
+    char *comment = find_comment(value, &open);
+
+    if (open || (comment != NULL && comment != value && may_be_a_path(value, comment)))
+        return err_set(e, TX_EINVAL,
+                       "%.60s: the # may be a part of the value, or begin a comment; put the value into double "
+                       "quotes, or the comment into a line of its own",
+                       key);
+    if (comment != NULL)
+        *comment = '\0';
+    (void)textfile_trim(value);
+    return TX_OK;
+}
+
+/* Removes the quotes. */
+static int unquote(const char *key, char **value, struct tx_error *e)
+{
+    char *text = *value + 1, *end = strchr(text, **value), *behind;
+
+    if (end == NULL)
+        return err_set(e, TX_EINVAL, "%.60s: the quote before the value has none behind it", key);
+    behind = textfile_trim(end + 1);
+    if (*behind != '\0' && *behind != '#')
+        return err_set(e, TX_EINVAL, "%.60s: there is more behind the quoted value; a comment begins with #",
+                       key);
+    *end = '\0';
+    *value = text;
+    return TX_OK;
+}
+
+/* Quotes that word processors insert. */
+static bool is_typographic_quote(const char *value)
+{
+    static const char *const quotes[] = {"“", "”", "„", "‘", "’", "‚", "«", "»"};
+
+    for (size_t i = 0; i < sizeof quotes / sizeof *quotes; i++) {
+        if (strncmp(value, quotes[i], strlen(quotes[i])) == 0)
+            return true;
+    }
+    return false;
+}
+
+int conf_line_split(char *line, char **key, char **value, struct tx_error *e)
+{
+    char *start = textfile_trim(line), *equals = strchr(start, '=');
+
+    *key = NULL;
+    if (*start == '\0' || *start == '#')
+        return TX_OK;
+    if (equals == NULL || equals == start)
+        return err_set(e, TX_EINVAL, "«%.60s» is not «key = value»", start);
+    *equals = '\0';
+    *key = textfile_trim(start);
+    *value = textfile_trim(equals + 1);
+    if (**value == '"' || **value == '\'')
+        return unquote(*key, value, e);
+    if (is_typographic_quote(*value))
+        return err_set(e, TX_EINVAL, "%.60s: a typographic quote; write \" instead, or none", *key);
+    return cut_comment(*key, *value, e);
+}

@@ -1,0 +1,48 @@
+/* endpoint: the peer of a connection: an address as in the settings, and the socket addresses behind it.
+ *
+ * A separate thread looks up a name. Nobody ever waits for this thread; an answer that comes too late is
+ * dropped.
+ */
+#ifndef ASSENT_ENDPOINT_H
+#define ASSENT_ENDPOINT_H
+
+#include <netinet/in.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+
+enum { ENDPOINT_LIMIT = 8 /* socket addresses of one name */ };
+
+union socket_address {
+    struct sockaddr any;
+    struct sockaddr_in in;
+    struct sockaddr_in6 in6;
+    struct sockaddr_un un;
+};
+
+socklen_t socket_address_size(const union socket_address *a);
+
+struct endpoint {
+    char host[256];     /* a name to look up; "": `found` is complete */
+    char interface[64]; /* name or address of the local interface to connect from; "": any */
+    uint16_t port;
+    size_t n;
+    union socket_address found[ENDPOINT_LIMIT];
+};
+
+/* Parses "tcp://[interface;]host:port" or "ipc:///path". Returns false if it is neither. */
+bool endpoint_parse(struct endpoint *out, const char *address);
+
+/* Begins to look up the name. Returns a descriptor that becomes readable when this is done; -1: out of memory
+ * or descriptors. The caller may close it at any time. */
+int endpoint_look_up(const struct endpoint *p);
+/* Takes the result from that descriptor into `found`, IPv4 addresses first. Returns false if it is not there
+ * yet. */
+bool endpoint_take(struct endpoint *p, int fd);
+
+/* Binds the socket to the endpoint's interface, if it has one. Returns false if there is no such interface. */
+bool endpoint_bind(const struct endpoint *p, int socket, sa_family_t family);
+
+#endif

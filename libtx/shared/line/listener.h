@@ -1,0 +1,34 @@
+/* listener: the server's end of all connections to one address. It is a nanomsg REP socket in raw mode, so it
+ * can answer requests in any order (nn_reqrep(7)). Only this file knows nanomsg.
+ *
+ * A listener is identified by the number of its nanomsg socket. Nothing blocks.
+ */
+#ifndef ASSENT_LISTENER_H
+#define ASSENT_LISTENER_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/util/err.h"
+
+/* Listens on "tcp://host:port" or "ipc:///path". The host is an IPv4 address, an IPv6 address in brackets, *
+ * (all IPv4 addresses), or a name. Looking up a name may block for some seconds. TX_EINVAL: not an address;
+ * TX_EIO: the address is in use or not this machine's, or this process was forked from one that has listened.
+ */
+int listener_open(int *out, const char *address, size_t max_bytes, struct tx_error *e);
+void listener_close(int listener);
+/* Returns a descriptor that is readable while a message waits. */
+int listener_fd(int listener);
+
+/* Allocates memory for a message. NULL: out of memory. */
+void *listener_alloc(size_t len);
+void listener_free(void *message);
+
+/* Sends an answer with the header of its request. Always takes over the message's memory. Returns TX_OK even if
+ * the caller is gone; TX_EBUSY: buffers are full, so the answer is dropped; TX_EIO. */
+int listener_send(int listener, const uint8_t *header, size_t header_len, void *message);
+/* Takes one message. Returns 1, 0 (there is none), or TX_EIO. *header_len is the size of `header`, and then the
+ * length of the received header; 0: the message has none that is valid. */
+int listener_receive(int listener, uint8_t *header, size_t *header_len, void **message, size_t *len);
+
+#endif

@@ -1,0 +1,55 @@
+/* stream: a caller's connection to a nanomsg REP socket, over TCP or a Unix socket, in nanomsg's wire format
+ * (RFC sp-tcp-mapping-01, sp-ipc-mapping-01).
+ *
+ * nanomsg's own sockets need threads and global state that a forked child lacks, so a client could not open
+ * them there. A stream has no thread. The functions below make the connection, and make it again whenever it
+ * breaks. Nothing blocks. The descriptor is readable whenever one of these functions has something to do. So to
+ * keep the connection alive, poll the descriptor and call stream_receive() when it is readable.
+ *
+ * Only one thread may use a stream at a time, but other threads may poll stream_fd() meanwhile.
+ */
+#ifndef ASSENT_STREAM_H
+#define ASSENT_STREAM_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/util/err.h"
+
+enum { STREAM_HEADER = 4 /* bytes of a request's header, which its answer returns */ };
+
+struct stream;
+
+/* Monotonic clock in milliseconds. */
+uint64_t stream_now_ms(void);
+
+/* Begins to connect. If a peer sends a message of more than max_bytes, the stream closes the connection.
+ * TX_EINVAL: not an address; TX_EIO: out of descriptors; TX_ENOMEM. */
+int stream_open(struct stream **out, const char *address, size_t max_bytes, struct tx_error *e);
+void stream_close(struct stream *s);
+/* In a forked child: frees the child's copy of its parent's stream. The parent's connection continues. */
+void stream_abandon(struct stream *s);
+
+/* Returns the stream's descriptor, which never changes. */
+int stream_fd(const struct stream *s);
+/* Continues connecting, if there is anything to do. */
+void stream_keep(struct stream *s);
+bool stream_connected(const struct stream *s);
+/* Returns how many connections the stream has had, including this one. */
+unsigned stream_connections(const struct stream *s);
+/* Returns true while it waits for the addresses of a name. Closing the stream now would start this again. */
+bool stream_is_looking_up(const struct stream *s);
+/* Returns true if a part of a message was just sent or received, and the rest is still missing. */
+bool stream_is_moving(struct stream *s);
+/* Returns true if the stream is connected and the other end has not closed the connection. */
+bool stream_is_up(struct stream *s);
+/* Like stream_is_up(), but the last message must also have been passed to the kernel. */
+bool stream_has_room(struct stream *s);
+
+/* Sends one message. TX_OK does not mean that it arrives. TX_EBUSY: not connected, or no room. */
+int stream_send(struct stream *s, const uint8_t header[STREAM_HEADER], const void *data, size_t len);
+/* Takes one message, if there is one. The caller must free() *data. */
+bool stream_receive(struct stream *s, uint8_t header[STREAM_HEADER], void **data, size_t *len);
+
+#endif

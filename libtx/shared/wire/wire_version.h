@@ -1,0 +1,53 @@
+/* wire_version: how programs of different releases communicate.
+ *
+ * A message contains the version in which it is written. A caller writes its request in the newest version that
+ * it speaks, and the server answers in the same one. If the request is too new for the server, the server does
+ * nothing except answer with WIRE_ERROR in its own newest version. The caller then writes the request again in
+ * that version. So both use the newest version that both speak, at the cost of one message per connection. A
+ * message's first four bytes and WIRE_ERROR are the same in every version, so that even programs without a
+ * common version can report this.
+ *
+ * To change a message in a release: raise WIRE_VERSION, let the message's encoder and decoder check the version
+ * of their writer or reader (wire_field.h), and set WIRE_OLDEST to what the previous release speaks.
+ */
+#ifndef ASSENT_WIRE_VERSION_H
+#define ASSENT_WIRE_VERSION_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/err.h"
+
+enum { WIRE_OLDEST = 7, WIRE_VERSION = 7 };
+
+struct wire_scratch;
+
+struct wire_versions {
+    uint8_t oldest, newest;
+};
+
+/* Returns the versions that this program speaks. In a build with crash points, ASSENT_WIRE=7-8 makes it claim
+ * others; their messages are the same. */
+struct wire_versions wire_versions(void);
+/* TX_EPROTO: the message says which side must be upgraded. */
+int wire_check_version(uint8_t version, struct tx_error *e);
+
+/* Server's end: returns the version in which to answer the request. */
+uint8_t wire_answer_version(const void *request, size_t len);
+/* Returns whether the request is too new for this program. That is no reason to log an error, because the
+ * caller will ask again. */
+bool wire_is_newer(const void *request, size_t len);
+
+/* Caller's end: `asked` is the version of the request (0: the newest). If the answer says that the request was
+ * too new, returns the version that the server wants; otherwise 0. */
+uint8_t wire_wants_older(uint8_t asked, const void *answer, size_t len);
+/* Returns the version in which a message is written; 0: it is no message. */
+uint8_t wire_version_of(const void *message, size_t len);
+/* Rewrites the request in this version (0: any) if it is newer. TX_EPROTO: the program at `address` is too old
+ * for this one; TX_ENOMEM. After an error the request is unchanged. */
+int wire_rewrite(struct buf *request, uint8_t version, const char *address, struct wire_scratch *scratch,
+                 struct tx_error *e);
+
+#endif

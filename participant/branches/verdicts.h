@@ -1,0 +1,32 @@
+/* verdicts: remembers the decisions that coordinators have sent to this agent, and the branches that
+ * applications have begun here. When it is full, the oldest ones go. After a restore from a backup the group's
+ * own record may be incomplete; then an operator asks for these. Pure but for its memory. */
+#ifndef ASSENT_VERDICTS_H
+#define ASSENT_VERDICTS_H
+
+#include <stddef.h>
+
+#include "libtx/shared/util/txid.h"
+#include "libtx/shared/wire/wire.h"
+
+enum { VERDICTS_LIMIT = 1 << 17 /* entries of 24 bytes each; a new one replaces the oldest */ };
+
+struct verdict_told;
+
+/* All zeros: nothing noted yet. */
+struct verdicts {
+    struct verdict_told *told; /* owned; a ring */
+    size_t n;                  /* number of all entries that were ever noted */
+};
+
+/* Notes a decision. Without memory for the ring, nothing is noted. */
+void verdicts_note(struct verdicts *v, const struct txid *id, enum verdict verdict);
+/* The newest decision noted for this transaction; VERDICT_NONE: not known. */
+enum verdict verdicts_find(const struct verdicts *v, const struct txid *id);
+/* Notes that an application has begun this branch here. */
+void verdicts_note_begun(struct verdicts *v, const struct txid *id, uint16_t branch);
+/* The branches of this transaction that were begun here, as a set of bits: 1 << (number - 1). */
+uint64_t verdicts_begun(const struct verdicts *v, const struct txid *id);
+void verdicts_release(struct verdicts *v);
+
+#endif

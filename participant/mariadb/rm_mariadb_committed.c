@@ -1,0 +1,87 @@
+/* rm_mariadb_committed: finds out from the receipts which branches of a transaction are committed in a MariaDB
+ * server; see rm_mariadb_impl.h. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
+
+struct maria_committed {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    struct rm *rm;
+    struct maria_conn *conn;
+    struct txid id;
+    rm_list_cb done;
+    void *arg;
+};
+
+/* `rows` NULL: the receipts could not be read. */
+static void committed_end(struct maria_committed *q, MYSQL_RES *rows)
+{
+    char gids[BRANCH_LIMIT][GID_SIZE];
+    struct rm_found found[BRANCH_LIMIT];
+    struct rm_list list = {.found = found, .n = rows == NULL ? -1 : 0};
+    struct txid id;
+    unsigned branch;
+    MYSQL_ROW row;
+
+    while (rows != NULL && list.n < BRANCH_LIMIT && (row = mysql_fetch_row(rows)) != NULL) {
+        if (!xa_xid_parse_key(row[0], mysql_fetch_lengths(rows)[0], &id, &branch))
+            continue;
+        gid_format(&id, branch, gids[list.n]);
+        found[list.n] = (struct rm_found){.gid = gids[list.n]};
+        list.n++;
+    }
+    if (q->conn != NULL)
+        rm_mariadb_conn_release(q->conn, true);
+    q->done(q->arg, &list);
+    free(q);
+}
+
+static void committed_dropped(struct maria_job *job, int code, const char *text)
+{
+    struct maria_committed *q = (struct maria_committed *)job;
+
+    (void)code;
+    (void)text;
+    q->conn = NULL;
+    committed_end(q, NULL);
+}
+
+/* The keys of a transaction's receipts all begin in the same way, and end with the branch's number. */
+static void committed_start(struct maria_job *job, struct maria_conn *c)
+{
+    struct maria_committed *q = (struct maria_committed *)job;
+    char first[XA_KEY_SQL_SIZE], last[XA_KEY_SQL_SIZE], sql[2 * XA_KEY_SQL_SIZE + 80];
+    const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
+
+    q->conn = c;
+    job->deadline_ms = uv_now(q->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
+    xa_xid_key(&q->id, 0, first);
+    xa_xid_key(&q->id, UINT16_MAX, last);
+    snprintf(sql, sizeof sql, "SELECT gid FROM assent.receipt WHERE gid BETWEEN %s AND %s", first, last);
+    rm_mariadb_send(c, batch, 2, false);
+}
+
+static void committed_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    (void)c;
+    committed_end((struct maria_committed *)job, rm_mariadb_all_done(reply, 2) ? reply->results[1].rows : NULL);
+}
+
+void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg)
+{
+    struct maria_committed *q = calloc(1, sizeof *q);
+
+    if (q == NULL)
+        memory_exhausted("an inquiry");
+    q->rm = rm;
+    q->id = *id;
+    q->done = done;
+    q->arg = arg;
+    q->job.first = true;
+    q->job.start = committed_start;
+    q->job.replied = committed_replied;
+    q->job.dropped = committed_dropped;
+    rm_mariadb_pool_submit(rm, &q->job);
+}

@@ -1,0 +1,128 @@
+/* rm_mariadb_status: establishes the outcome of a commit in one phase whose answer was lost; see
+ * rm_mariadb_impl.h.
+ *
+ * The receipt shows it. If the server had to prepare the branch first, it may have crashed, or the connection
+ * may have broken, before XA COMMIT. The application asks for the outcome only after it has asked for the
+ * commit, so the agent then completes the commit.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
+
+struct maria_status {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    struct rm *rm;
+    struct maria_conn *conn; /* NULL before start() */
+    bool committing;         /* XA COMMIT is sent */
+    bool tried;              /* XA COMMIT was sent before */
+    uint64_t written_at;     /* when the receipt was written, in the server's unix time */
+    rm_answer_cb done;
+    void *arg;
+    char key[PROOF_LIMIT], xid[XA_XID_SQL_SIZE];
+    char proof[PROOF_LIMIT + 1];
+};
+
+static void status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
+{
+    struct rm_answer a = {outcome, text, s->proof};
+
+    if (s->conn != NULL)
+        rm_mariadb_conn_release(s->conn, true);
+    s->done(s->arg, &a);
+    free(s);
+}
+
+static void status_dropped(struct maria_job *job, int code, const char *text)
+{
+    struct maria_status *s = (struct maria_status *)job;
+
+    (void)code;
+    s->conn = NULL;
+    status_end(s, RM_UNKNOWN, text);
+}
+
+/* When old receipts are deleted, the mark is moved first. So it must be read last. */
+static void status_ask(struct maria_status *s)
+{
+    struct maria_evidence_sql q;
+    const char *batch[MARIA_EVIDENCE];
+
+    s->committing = false;
+    rm_mariadb_evidence_sql(&q, s->key);
+    memcpy(batch, q.sql + 1, sizeof q.sql - sizeof *q.sql);
+    batch[MARIA_EVIDENCE - 1] = "SELECT UNIX_TIMESTAMP(at) FROM assent.receipt WHERE gid = ''";
+    rm_mariadb_send(s->conn, batch, MARIA_EVIDENCE, false);
+}
+
+static void status_start(struct maria_job *job, struct maria_conn *c)
+{
+    struct maria_status *s = (struct maria_status *)job;
+
+    s->conn = c;
+    job->deadline_ms = uv_now(s->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
+    status_ask(s);
+}
+
+/* The branch's session is gone. If the branch was not prepared, the server is rolling it back, and XA COMMIT
+ * does nothing to it. */
+static void status_commit(struct maria_status *s)
+{
+    char sql[XA_XID_SQL_SIZE + 16];
+    const char *const batch[] = {MARIA_PAUSE_SQL, sql};
+
+    s->committing = true;
+    s->tried = true;
+    snprintf(sql, sizeof sql, "XA COMMIT %s", s->xid);
+    rm_mariadb_send(s->conn, batch, 2, false);
+}
+
+static void status_known(struct maria_status *s, const struct maria_reply *reply)
+{
+    const char *mark = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
+    struct maria_evidence v;
+
+    if (!rm_mariadb_evidence(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
+        status_end(s, RM_UNKNOWN, "its receipt cannot be read");
+    else if (v.committed)
+        status_end(s, RM_DONE, NULL);
+    else if (v.written && !v.connected && !s->tried && s->xid[0] != '\0')
+        status_commit(s);
+    else if (v.written)
+        status_end(s, RM_UNKNOWN, "its transaction is still open");
+    else if (s->written_at == 0 || (mark != NULL && s->written_at <= strtoull(mark, NULL, 10)))
+        status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
+    else
+        status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
+}
+
+static void status_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_status *s = (struct maria_status *)job;
+
+    (void)c;
+    if (s->committing)
+        status_ask(s);
+    else
+        status_known(s, reply);
+}
+
+void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+{
+    struct maria_status *s = calloc(1, sizeof *s);
+
+    if (s == NULL)
+        memory_exhausted("a question");
+    s->rm = rm;
+    s->done = done;
+    s->arg = arg;
+    s->job.start = status_start;
+    s->job.replied = status_replied;
+    s->job.dropped = status_dropped;
+    snprintf(s->proof, sizeof s->proof, "%s", proof);
+    rm_mariadb_receipt_parse(proof, s->key, &s->written_at);
+    rm_mariadb_receipt_xid(s->key, s->xid);
+    rm_mariadb_pool_submit(rm, &s->job);
+}

@@ -1,0 +1,63 @@
+/* rm_pg_flood: notices rows that are too large, or too many at once; see rm_pg.h.
+ *
+ * libpq reads a whole row into memory before it hands it out, and keeps that memory until the connection is
+ * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
+ * that before the memory is filled. If a row was merely large, its connection is not used for another branch.
+ */
+#include <sys/ioctl.h>
+
+#include "libtx/shared/daemon/silence.h"
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/connection/rm_pg.h"
+
+enum {
+    ROW_MOST = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
+    ROW_LARGE = 1 << 20,
+    ROW_BEGUN = 4096, /* a row that arrives in parts begins with more bytes than this */
+    GROWTH_MOST =
+        24 << 20, /* libpq's buffer has 16 MiB for what a message can carry, and twice that for more */
+};
+
+/* How many bytes have arrived on the connection. On a local socket, adds up what was waiting at each call. */
+static uint64_t received(struct pg_conn *c)
+{
+    struct silence s;
+    int waiting = 0;
+
+    if (silence_of(c->fd, &s))
+        return s.bytes;
+    (void)ioctl(c->fd, FIONREAD, &waiting);
+    c->waited += (uint64_t)waiting;
+    return c->waited;
+}
+
+static bool brings_rows(const struct pg_conn *c)
+{
+    return c->in_flight && c->job->row != NULL;
+}
+
+bool rm_pg_flood_rises(struct pg_conn *c)
+{
+    uint64_t bytes = brings_rows(c) ? received(c) - c->result_at : 0;
+
+    if (bytes > ROW_LARGE) {
+        c->bulky = true;
+        memory_note_large();
+    }
+    c->blocks = bytes >= ROW_BEGUN ? memory_large_blocks() + 1 : 0;
+    return bytes > ROW_MOST;
+}
+
+bool rm_pg_flood_fills_memory(const struct pg_conn *c)
+{
+    size_t now = c->blocks != 0 && brings_rows(c) ? memory_large_blocks() : 0;
+
+    return now > MEMORY_MOST || now > c->blocks + GROWTH_MOST;
+}
+
+void rm_pg_flood_ebbs(struct pg_conn *c)
+{
+    c->blocks = 0; /* the memory that was added is the result's */
+    if (c->job != NULL && c->job->row != NULL)
+        c->result_at = received(c);
+}

@@ -1,0 +1,33 @@
+/* rm_pg_growth: decides how many connections to open, so that a PostgreSQL server finishes prepared branches as
+ * fast as possible. Pure.
+ *
+ * Several commits share a forced write. So on a slow disk each additional connection makes recovery faster, up
+ * to dozens. But if the server is short of processors, the connections only wait for each other's locks: with
+ * 20,000 prepared transactions, 16 connections take twice the processor time of 4. And the more is prepared,
+ * the longer it takes to start a session: up to a second with a hundred thousand, in which the server finishes
+ * no branch either. So after the first few, connections are opened one at a time, and the next one only if the
+ * last one was worth it.
+ */
+#ifndef ASSENT_RM_PG_GROWTH_H
+#define ASSENT_RM_PG_GROWTH_H
+
+#include <stdint.h>
+
+struct pg_growth {
+    uint64_t connect_ms; /* how long the newest connection took until it could be used */
+    uint64_t since_ms;   /* when it could be used, or when branches began to wait */
+    uint64_t waited_ms;  /* when branches last had to wait */
+    unsigned finished;   /* branches that were finished since `since_ms` */
+    unsigned rate;       /* branches per second before the newest connection was opened; 0: not known */
+};
+
+/* A new connection can be used; it took connect_ms to open. */
+void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms);
+/* How many connections to open now. `have` connections can be used, `waiting` branches have none, and the first
+ * of them has waited for wait_ms. */
+unsigned pg_growth_wanted(struct pg_growth *g, uint64_t now, unsigned have, unsigned waiting, uint64_t wait_ms);
+
+/* The same for branches in which applications work. They keep their connections for a while. */
+unsigned pg_growth_wanted_to_work(const struct pg_growth *g, unsigned have, unsigned waiting, uint64_t wait_ms);
+
+#endif

@@ -1,0 +1,287 @@
+/* rm_pg_pooler: finds out whether a connection pooler stands between the agent and PostgreSQL, and whether it
+ * gives each client a session of its own; see rm_pg.h.
+ *
+ * The agent relies on its session: SET ROLE, which lets it finish an application's branch, must hold for its
+ * next statement, and for nobody else's. A pooler that gives out sessions for one transaction breaks both, so
+ * the agent refuses it. No pooler says in which mode it works. So the agent opens two connections and watches
+ * what happens:
+ *
+ *     both have the same session, or one has another than before  shared
+ *     otherwise the agent ends the first one's session while it is idle, and
+ *       - the connection breaks, or its next statement fails      its own: no other takes its place
+ *       - the next statement works, in another session            shared
+ *
+ * The second step catches poolers that the first one misses: those with several processes that have one idle
+ * session each, and those that prefer to give a client the session that it had before.
+ */
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/connection/rm_pg.h"
+
+enum {
+    POOLER_MS = 5000, /* for the whole examination */
+    POOLER_TRIES = 3,
+    POOLER_NOTICES_MS = 500, /* by then a pooler has noticed that a session has ended */
+    POOLER_AGAIN_MS = 10000, /* between two examinations, since the mode of a running pooler can change */
+};
+
+/* SQL: this session's pid and start. The pid alone is not enough, because pids are given out again. */
+#define POOLER_SESSION \
+    "SELECT pid, backend_start FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
+
+/* the examination, in a thread */
+
+struct pooler_session {
+    char pid[12], start[40];
+};
+
+struct look {
+    const char *settings;
+    bool again;      /* the pooler kept sessions before, so none is ended now */
+    unsigned failed; /* tries in which only the next statement showed that the session had ended */
+    struct pg_blocking b[2];
+    struct pooler_session s[2]; /* the sessions that the two had at first */
+    char why[TEXT_LIMIT / 2];
+};
+
+/* `r`: the wrong answer, or NULL. */
+static enum pg_pooler look_fails(struct look *l, int i, const PGresult *r)
+{
+    rm_pg_blocking_why(&l->b[i], r, l->why, sizeof l->why);
+    return PG_POOLER_UNKNOWN;
+}
+
+static bool is_same(const struct pooler_session *a, const struct pooler_session *b)
+{
+    return strcmp(a->pid, b->pid) == 0 && strcmp(a->start, b->start) == 0;
+}
+
+/* PG_POOLER_KEEPS: nothing speaks against it so far. */
+static enum pg_pooler look_at_session(struct look *l, int i)
+{
+    PGresult *r = rm_pg_blocking_exec(&l->b[i], POOLER_SESSION);
+    enum pg_pooler verdict;
+    struct pooler_session now;
+
+    if (rm_pg_value(r, 0) == NULL || rm_pg_value(r, 1) == NULL) {
+        verdict = look_fails(l, i, r);
+    } else {
+        snprintf(now.pid, sizeof now.pid, "%s", rm_pg_value(r, 0));
+        snprintf(now.start, sizeof now.start, "%s", rm_pg_value(r, 1));
+        if (l->s[i].pid[0] == '\0')
+            l->s[i] = now;
+        verdict = is_same(&now, &l->s[i]) && !is_same(&now, &l->s[1 - i]) ? PG_POOLER_KEEPS : PG_POOLER_SHARES;
+    }
+    PQclear(r);
+    return verdict;
+}
+
+/* Asks on both connections in an irregular order. A pooler that gives out its sessions in turn might match a
+ * regular one. */
+static enum pg_pooler look_compares(struct look *l)
+{
+    static const unsigned char order[] = {0, 1, 1, 0, 1, 0, 0, 0, 1, 1};
+    enum pg_pooler verdict = PG_POOLER_KEEPS;
+
+    for (size_t i = 0; i < sizeof order && verdict == PG_POOLER_KEEPS; i++)
+        verdict = look_at_session(l, order[i]);
+    return verdict;
+}
+
+/* Ends the first connection's session. That must be idle, like its client; if it isn't, somebody else is using
+ * it. */
+static enum pg_pooler look_ends_session(struct look *l)
+{
+    enum pg_pooler verdict = PG_POOLER_KEEPS;
+    char sql[512];
+    PGresult *r;
+
+    snprintf(sql, sizeof sql,
+             "SELECT pg_catalog.pg_terminate_backend(pid) FROM pg_catalog.pg_stat_get_activity(%s)"
+             " WHERE backend_start OPERATOR(pg_catalog.=) '%s'::pg_catalog.timestamptz"
+             " AND (state OPERATOR(pg_catalog.=) 'idle' OR state OPERATOR(pg_catalog.=) 'disabled')",
+             l->s[0].pid, l->s[0].start);
+    r = rm_pg_blocking_exec(&l->b[1], sql);
+    if (PQresultStatus(r) != PGRES_TUPLES_OK)
+        verdict = look_fails(l, 1, r);
+    else if (PQntuples(r) == 0)
+        verdict = PG_POOLER_SHARES;
+    PQclear(r);
+    return verdict;
+}
+
+/* Whether the first connection goes on in another session. */
+static enum pg_pooler look_goes_on(struct look *l)
+{
+    struct pollfd idle = {.fd = PQsocket(l->b[0].pg), .events = POLLIN};
+    enum pg_pooler verdict = PG_POOLER_SHARES;
+    PGresult *r;
+
+    if (poll(&idle, 1, POOLER_NOTICES_MS) > 0)
+        return PG_POOLER_KEEPS;
+    r = rm_pg_blocking_exec(&l->b[0], "SELECT 1");
+    if (rm_pg_value(r, 0) == NULL) {
+        verdict = look_fails(l, 0, r);
+        l->failed += r != NULL || PQstatus(l->b[0].pg) != CONNECTION_OK;
+    }
+    PQclear(r);
+    return verdict;
+}
+
+static enum pg_pooler look_once(struct look *l)
+{
+    enum pg_pooler verdict;
+
+    for (int i = 0; i < 2; i++) {
+        if (!rm_pg_blocking_connect(&l->b[i], l->settings, "txagentd pooler"))
+            return look_fails(l, i, NULL);
+    }
+    verdict = look_compares(l);
+    if (verdict == PG_POOLER_KEEPS && !l->again)
+        verdict = look_ends_session(l);
+    return verdict == PG_POOLER_KEEPS && !l->again ? look_goes_on(l) : verdict;
+}
+
+/* If sessions are shared, another agent's examination may end a session that this one was just given. Then this
+ * one fails, and is repeated. If a pooler keeps sessions, but notices late that one has ended, every try
+ * fails. */
+static enum pg_pooler look_some_times(struct look *l)
+{
+    const struct pg_blocking new = rm_pg_blocking_new(POOLER_MS);
+    enum pg_pooler verdict = PG_POOLER_UNKNOWN;
+
+    for (int i = 0; i < POOLER_TRIES && verdict == PG_POOLER_UNKNOWN; i++) {
+        l->b[0] = l->b[1] = new;
+        l->s[0].pid[0] = l->s[1].pid[0] = '\0';
+        verdict = look_once(l);
+        PQfinish(l->b[0].pg);
+        PQfinish(l->b[1].pg);
+    }
+    return l->failed == POOLER_TRIES ? PG_POOLER_KEEPS : verdict;
+}
+
+enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, size_t size)
+{
+    struct look l = {.settings = settings, .again = again};
+    enum pg_pooler verdict = look_some_times(&l);
+
+    if (verdict == PG_POOLER_KEEPS)
+        snprintf(text, size, "a pooler stands between, and leaves the agent its sessions");
+    else if (verdict == PG_POOLER_SHARES)
+        snprintf(text, size, "%s", PG_POOLER_TEXT ": " PG_POOLER_REMEDY);
+    else
+        snprintf(
+            text, size,
+            "a pooler stands between, and whether it leaves the agent its sessions cannot be found out: %s",
+            l.why);
+    return verdict;
+}
+
+/* for the pool */
+
+struct pooler_look {
+    uv_work_t work;
+    struct rm *rm;
+    char *settings;
+    bool again;
+    enum pg_pooler verdict;
+    char text[TEXT_LIMIT + 1];
+};
+
+static void look_run(uv_work_t *work)
+{
+    struct pooler_look *l = work->data;
+
+    l->verdict = rm_pg_pooler_look(l->settings, l->again, l->text, sizeof l->text);
+}
+
+/* A connection that the verdict concerns: one that waits for it or, if sessions are shared, any. */
+static struct pg_conn *look_concerns(struct rm *rm)
+{
+    struct pg_conn *c;
+
+    DL_FOREACH(rm->conns, c)
+    {
+        if (c->asks_pooler || rm->pooler == PG_POOLER_SHARES)
+            return c;
+    }
+    return NULL;
+}
+
+static void look_judges(struct rm *rm, enum pg_pooler verdict, const char *text)
+{
+    struct pg_conn *c;
+
+    rm->pooler_at_ms = uv_now(rm->options.loop);
+    if (verdict != PG_POOLER_UNKNOWN) /* otherwise the last verdict still holds */
+        rm->pooler = verdict;
+    while ((c = look_concerns(rm)) != NULL) {
+        c->asks_pooler = false;
+        if (rm->pooler == PG_POOLER_KEEPS)
+            rm_pg_conn_ready(c);
+        else
+            rm_pg_conn_lost(c, text);
+    }
+}
+
+static void look_start(struct rm *rm);
+
+/* Since a repeated examination began, all connections may have been closed. New ones need a full
+ * examination. */
+static void look_ran(uv_work_t *work, int status)
+{
+    struct pooler_look *l = work->data;
+    struct rm *rm = l->rm;
+
+    (void)status;
+    rm->open_handles--;
+    rm->pooler_looks = false;
+    if (!l->again || rm->pooler == PG_POOLER_KEEPS)
+        look_judges(rm, l->verdict, l->text);
+    else if (look_concerns(rm) != NULL)
+        look_start(rm);
+    free(l->settings);
+    free(l);
+}
+
+static void look_start(struct rm *rm)
+{
+    struct pooler_look *l = calloc(1, sizeof *l);
+
+    if (l == NULL || (l->settings = strdup(rm->settings)) == NULL)
+        memory_exhausted("a look at the pooler");
+    l->rm = rm;
+    l->work.data = l;
+    l->again = rm->pooler == PG_POOLER_KEEPS;
+    rm->pooler_looks = true;
+    rm->open_handles++;
+    if (uv_queue_work(rm->options.loop, &l->work, look_run, look_ran) != 0)
+        abort();
+}
+
+bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid)
+{
+    return atoi(pid) != PQbackendPID(pg);
+}
+
+bool rm_pg_pooler_clears(struct pg_conn *c, const char *pid)
+{
+    if (c->rm->pooler == PG_POOLER_KEEPS || !rm_pg_pooler_is_between(c->pg, pid))
+        return true;
+    c->asks_pooler = true;
+    if (!c->rm->pooler_looks)
+        look_start(c->rm);
+    return false;
+}
+
+void rm_pg_pooler_tick(struct rm *rm)
+{
+    if (rm->pooler == PG_POOLER_KEEPS && !rm->pooler_looks &&
+        uv_now(rm->options.loop) - rm->pooler_at_ms >= POOLER_AGAIN_MS)
+        look_start(rm);
+}

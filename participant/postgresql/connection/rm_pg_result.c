@@ -1,0 +1,94 @@
+/* rm_pg_result: helpers that read PostgreSQL's answers; see rm_pg.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "participant/postgresql/connection/rm_pg.h"
+
+void rm_pg_error_text(const PGresult *r, char *out, size_t size)
+{
+    const char *state = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
+    const char *message = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_PRIMARY);
+    const char *hint = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_MESSAGE_HINT);
+
+    if (message == NULL)
+        snprintf(out, size, "unexpected answer %s", r == NULL ? "(none)" : PQresStatus(PQresultStatus(r)));
+    else
+        snprintf(out, size, "%s: %s%s%s", state == NULL ? "?????" : state, message,
+                 hint == NULL ? "" : "; hint: ", hint == NULL ? "" : hint);
+}
+
+bool rm_pg_is_sqlstate(const PGresult *r, const char *state)
+{
+    const char *have = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);
+
+    return have != NULL && strcmp(have, state) == 0;
+}
+
+bool rm_pg_is_tag(const PGresult *r, const char *tag)
+{
+    return r != NULL && PQresultStatus(r) == PGRES_COMMAND_OK &&
+           strcmp(PQcmdStatus((PGresult *)(uintptr_t)r), tag) == 0;
+}
+
+const char *rm_pg_value(const PGresult *r, int column)
+{
+    if (r == NULL || PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) == 0 || PQgetisnull(r, 0, column))
+        return NULL;
+    return PQgetvalue(r, 0, column);
+}
+
+static struct pg_proof proof_here(const struct pg_conn *c)
+{
+    struct pg_proof p = {.timeline = c->timeline};
+
+    snprintf(p.system, sizeof p.system, "%s", c->system);
+    return p;
+}
+
+void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1])
+{
+    struct pg_proof p = proof_here(c);
+    const char *xid = rm_pg_value(r, 1);
+
+    snprintf(p.xid, sizeof p.xid, "%s", xid == NULL ? "" : xid);
+    p.lsn = pg_lsn_parse(rm_pg_value(r, 2));
+    pg_proof_format(&p, out);
+}
+
+void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[PROOF_LIMIT + 1])
+{
+    out[0] = '\0';
+    if (xid != NULL)
+        snprintf(out, PROOF_LIMIT + 1, "xid=%.20s", xid);
+    if (xid != NULL && epoch != NULL)
+        snprintf(out + strlen(out), PG_EPOCH_SIZE + 8, " epoch=%.*s", PG_EPOCH_SIZE - 1, epoch);
+}
+
+bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE])
+{
+    int end = 0;
+
+    epoch[0] = '\0';
+    if (sscanf(proof, "xid=%20[0-9]%n epoch=%39[0-9./A-F]%n", xid, &end, epoch, &end) < 1)
+        return false;
+    return proof[end] == '\0';
+}
+
+void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
+                             char out[PROOF_LIMIT + 1])
+{
+    struct pg_proof p = proof_here(c);
+    uint64_t end, xid;
+
+    out[0] = '\0';
+    if (xid32 == NULL || snapshot_end == NULL)
+        return;
+    end = strtoull(snapshot_end, NULL, 10);
+    /* Every xid that is still running is less than 2^31 away from the snapshot's end. It may be greater than
+     * the end, which only says how far the finished transactions go. */
+    xid = end + (uint64_t)(int64_t)(int32_t)((uint32_t)strtoul(xid32, NULL, 10) - (uint32_t)end);
+    snprintf(p.xid, sizeof p.xid, "%" PRIu64, xid);
+    pg_proof_format(&p, out);
+}

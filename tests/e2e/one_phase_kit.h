@@ -1,0 +1,114 @@
+/* one_phase_kit: what the tests of commits in one phase share: banks that forget in a crash, a client, and a
+ * commit during which something can be done. Included by one file of a program.
+ */
+#ifndef ASSENT_TESTS_ONE_PHASE_KIT_H
+#define ASSENT_TESTS_ONE_PHASE_KIT_H
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+enum { COMMIT_MS = 60000 /* a server may crash and come back meanwhile */, BACKEND_SIZE = 24 };
+
+static struct kit kit;
+static tx_client *client;
+
+static inline int open_group(void **state)
+{
+    (void)state;
+    kit_open(&kit, "one_phase", NULL);
+    /* Nothing but a commit brings the log to the disk, so that an xid is forgotten in a crash. */
+    world_sql(kit.bank[0], "ALTER SYSTEM SET wal_writer_delay = '10s'");
+    world_sql(kit.bank[0], "SELECT pg_reload_conf()");
+    return 0;
+}
+
+static inline tx_client *open_client(unsigned transaction_ms, unsigned commit_ms)
+{
+    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                        .session_timeout_ms = 2000,
+                                        .transaction_timeout_ms = transaction_ms,
+                                        .commit_timeout_ms = commit_ms};
+    struct tx_error e;
+    tx_client *opened;
+
+    if (tx_client_open(&opened, &options, &e) != TX_OK)
+        fail_msg("tx_client_open: %s", e.msg);
+    return opened;
+}
+
+static inline int set_up(void **state)
+{
+    (void)state;
+    kit_settle(&kit);
+    client = open_client(4000, COMMIT_MS);
+    return 0;
+}
+
+static inline int tear_down(void **state)
+{
+    (void)state;
+    tx_client_close(client);
+    return 0;
+}
+
+/* A commit in a thread of its own: processes are started by the first thread only. */
+struct commit {
+    pthread_t thread;
+    txn *t;
+    int rc;
+    struct tx_error e;
+    uint64_t took_ms;
+};
+
+static inline void *run_commit(void *arg)
+{
+    struct commit *c = arg;
+    uint64_t start = world_now_ms();
+
+    c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
+    c->took_ms = world_now_ms() - start;
+    return NULL;
+}
+
+static inline void start_commit(struct commit *c, txn *t)
+{
+    c->t = t;
+    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
+}
+
+static inline int end_commit(struct commit *c)
+{
+    pthread_join(c->thread, NULL);
+    txn_free(c->t);
+    return c->rc;
+}
+
+static inline void restart_server(void)
+{
+    world_server_kill(kit.bank[0]);
+    world_server_start(kit.bank[0]);
+}
+
+static inline void assert_told(const struct commit *c, int want)
+{
+    if (c->rc != want)
+        fail_msg("told %s (%s), not %s", tx_strerror(c->rc), c->e.msg, tx_strerror(want));
+    assert_true(c->took_ms < COMMIT_MS);
+}
+
+/* The server has forgotten the branch's xid, and gives it to others, until one of them has committed. */
+static inline bool reuse_xid(const char *xid)
+{
+    for (int i = 0; i < 20; i++)
+        world_sql(kit.bank[0], "UPDATE accounts SET balance = balance WHERE id = 2");
+    return world_sql_number(kit.bank[0],
+                            "SELECT coalesce(pg_xact_status('%s'::xid8) = 'committed', false)::int", xid) == 1;
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+#endif

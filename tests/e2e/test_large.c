@@ -1,0 +1,217 @@
+/* test_large: statements and rows that are almost as large as a message may be: they arrive on a slow line, and
+ * the agent does not keep their memory.
+ */
+#include <netinet/in.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "tests/lib/kit.h"
+#include "tests/lib/slow.h"
+
+#ifdef __SANITIZE_ADDRESS__ /* it keeps 256 MiB of what was freed */
+enum { PEAK_MIB = 512, RESTING_MIB = 512 };
+#else
+/* What a quick server has sent by the time the agent notices: the row once at most, and none of its copies. */
+enum { PEAK_MIB = 400, RESTING_MIB = 40 };
+#endif
+
+enum {
+    READERS = 3,
+    LARGE = 3 << 20,
+    BYTES_PER_SECOND = 400000, /* so that it takes longer than an agent may be silent */
+};
+
+static struct kit kit;
+static struct slow *lines[2]; /* to each agent */
+
+static unsigned free_port(void)
+{
+    struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    int s = socket(AF_INET, SOCK_STREAM, 0);
+    socklen_t size = sizeof a;
+
+    assert_int_equal(bind(s, (struct sockaddr *)&a, size), 0);
+    assert_int_equal(getsockname(s, (struct sockaddr *)&a, &size), 0);
+    close(s);
+    return ntohs(a.sin_port);
+}
+
+static tx_client *open_client(void)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    struct tx_error e;
+    tx_client *client;
+
+    if (tx_client_open(&client, &options, &e) != TX_OK)
+        fail_msg("tx_client_open: %s", e.msg);
+    return client;
+}
+
+static void test_large_messages_take_their_time(void **state)
+{
+    char *text = malloc(LARGE + 1), size[16];
+    const char *const values[] = {text};
+    tx_client *client = open_client();
+    struct tx_error e = {0, ""};
+    txn_rows *rows;
+    txn *t;
+
+    (void)state;
+    memset(text, 'x', LARGE);
+    text[LARGE] = '\0';
+    snprintf(size, sizeof size, "%d", LARGE);
+    t = kit_begin(client);
+    if (txn_exec(t, "bank_a", "SELECT length($1)", 1, values, &rows, &e) != TX_OK)
+        fail_msg("a large value: %s", e.msg);
+    assert_string_equal(txn_rows_value(rows, 0, 0), size);
+    txn_rows_free(rows);
+    if (txn_exec(t, "bank_a", "SELECT repeat('x', $1::int)", 1, (const char *const[]){size}, &rows, &e) !=
+        TX_OK)
+        fail_msg("a large row: %s", e.msg);
+    assert_string_equal(txn_rows_value(rows, 0, 0), text);
+    txn_rows_free(rows);
+    kit_commit(t, TXN_COMPLETED);
+    assert_int_equal(slow_connections(lines[0]), 1);
+    tx_client_close(client);
+    free(text);
+}
+
+static long resident_mib(struct world_process *agent)
+{
+    char path[64], text[4096] = "";
+    FILE *f;
+
+    snprintf(path, sizeof path, "/proc/%d/status", world_process_pid(agent));
+    f = fopen(path, "r");
+    assert_non_null(f);
+    (void)!fread(text, 1, sizeof text - 1, f);
+    fclose(f);
+    assert_non_null(strstr(text, "VmRSS:"));
+    return strtol(strstr(text, "VmRSS:") + 6, NULL, 10) >> 10;
+}
+
+static bool has_given_memory_back(void *arg)
+{
+    return resident_mib(arg) < RESTING_MIB;
+}
+
+static void assert_memory_comes_back(struct world_process *agent)
+{
+    if (!world_wait(KIT_SETTLE_MS, has_given_memory_back, agent))
+        fail_msg("%s keeps %ld MiB", world_process_name(agent), resident_mib(agent));
+}
+
+struct reader {
+    tx_client *client;
+    pthread_t thread;
+    int rc;
+    struct tx_error error; /* checks belong to the main thread */
+};
+
+static void *read_row(void *arg)
+{
+    struct reader *r = arg;
+    txn_rows *rows;
+    txn *t;
+
+    r->rc = txn_begin(r->client, &t, &r->error);
+    if (r->rc != TX_OK)
+        return NULL;
+    r->rc = txn_exec(t, "bank_b", "SELECT repeat('x', 15000000)", 0, NULL, &rows, &r->error);
+    if (r->rc == TX_OK)
+        txn_rows_free(rows);
+    (void)txn_rollback(t, NULL);
+    txn_free(t);
+    return NULL;
+}
+
+/* The agent has the second answer while the first is still on its way on the same connection. */
+static void test_answers_meet(void **state)
+{
+    struct reader readers[READERS];
+    tx_client *client = open_client();
+
+    (void)state;
+    for (int i = 0; i < READERS; i++) {
+        readers[i] = (struct reader){.client = client};
+        assert_int_equal(pthread_create(&readers[i].thread, NULL, read_row, &readers[i]), 0);
+    }
+    for (int i = 0; i < READERS; i++)
+        pthread_join(readers[i].thread, NULL);
+    for (int i = 0; i < READERS; i++) {
+        if (readers[i].rc != TX_OK)
+            fail_msg("%s: %s", tx_strerror(readers[i].rc), readers[i].error.msg);
+    }
+    tx_client_close(client);
+    assert_memory_comes_back(kit.agent[1]);
+}
+
+/* A message of 16 MiB takes some copies; what is larger is not read to its end. n: values of the statement. */
+static void refuse_row(int bank, const char *sql, int n)
+{
+    const char *const values[] = {"300000000"};
+    tx_client *client = open_client();
+    struct tx_error e = {0, ""};
+    txn *t = kit_begin(client);
+
+    if (txn_exec(t, bank == 0 ? "bank_a" : "bank_b", sql, n, values, NULL, &e) != TX_ETOOBIG)
+        fail_msg("not refused for its size: %s: %s", tx_strerror(e.code), e.msg);
+    assert_int_equal(txn_rollback(t, &e), TX_OK);
+    txn_free(t);
+    assert_in_range(world_process_peak_kib(kit.agent[bank]) >> 10, 1, PEAK_MIB);
+    assert_memory_comes_back(kit.agent[bank]);
+    tx_client_close(client);
+}
+
+static void test_a_row_that_is_too_large(void **state)
+{
+    (void)state;
+    refuse_row(0, "SELECT repeat('x', 300000000)", 0);
+    refuse_row(1, "SELECT repeat('x', 300000000)", 0);
+    refuse_row(1, "SELECT repeat('x', ?)", 1);
+    kit_assert_sound(&kit);
+}
+
+static void open_agent(int i, const char *name, unsigned bytes_per_second)
+{
+    unsigned port = free_port();
+    char listen[64], advertise[96];
+
+    lines[i] = slow_new(port, bytes_per_second);
+    snprintf(listen, sizeof listen, "--listen=tcp://127.0.0.1:%u", port);
+    snprintf(advertise, sizeof advertise, "--advertise=%s", slow_address(lines[i]));
+    kit.agent[i] = world_agent_new(kit.world, name, &kit.bank[i], 1, WORLD_ARGS(listen, advertise));
+    world_process_start_ready(kit.agent[i], NULL);
+}
+
+static int open_group(void **state)
+{
+    const char *const settings[] = {"max_allowed_packet=1G", NULL};
+    const struct kit_options options = {.no_agents = true, .mariadb = true, .settings = settings};
+
+    (void)state;
+    kit_open(&kit, "large", &options);
+    open_agent(0, "agent_a", BYTES_PER_SECOND);
+    open_agent(1, "agent_b", 16 * BYTES_PER_SECOND);
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_large_messages_take_their_time),
+        cmocka_unit_test(test_a_row_that_is_too_large), /* before others that take memory */
+        cmocka_unit_test(test_answers_meet),
+    };
+    int failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests(tests, open_group, NULL);
+    for (int i = 0; i < 2; i++)
+        slow_free(lines[i]);
+    return kit_close(&kit, failed);
+}

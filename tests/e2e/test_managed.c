@@ -1,0 +1,144 @@
+/* test_managed: PostgreSQL as a managed service offers it, without a superuser: an administrator who may create
+ * databases and roles sets the agent up. What is claimed of the agent's rights is so, and what is advised can
+ * be done. A superuser, where there is one, completes it.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+enum { DONE, REFUSED, USAGE, FINDINGS };
+
+static struct kit kit; /* its world, a coordinator and an agent */
+static struct world_server *server;
+
+static void fail_test(const char *message)
+{
+    fail_msg("%s", message);
+}
+
+/* The administrator's database, which is the resource shop. */
+static const char *shop(const char *user, char out[WORLD_PATH_SIZE])
+{
+    char bank[WORLD_PATH_SIZE];
+
+    snprintf(out, WORLD_PATH_SIZE, "%.300s dbname=shop", world_server_conninfo(server, user, bank));
+    return out;
+}
+
+static void run_as(const char *user, const char *conninfo, const char *sql)
+{
+    PGconn *conn = conninfo == NULL ? world_server_connect(server, user) : PQconnectdb(conninfo);
+
+    assert_int_equal(PQstatus(conn), CONNECTION_OK);
+    kit_exec(conn, sql);
+    PQfinish(conn);
+}
+
+/* What it says remains to be done has this text, or (NULL) nothing but the number of slots. */
+static void set_up_as(const char *user, const char *left)
+{
+    char conninfo[WORLD_PATH_SIZE];
+    struct world_output o = world_psql(kit.world, shop(user, conninfo), "sql/setup-postgresql.sql",
+                                       WORLD_ARGS("agent=shop_agent", "applications=clerk,stranger"));
+
+    if (o.code != 0 || strstr(o.text, left == NULL ? "(1 row)" : left) == NULL)
+        fail_msg("%s: exit code %d: %s%s", user, o.code, o.text, o.error);
+    world_output_release(&o);
+}
+
+static int open_group(void **state)
+{
+    struct world_options options = {.name = "managed", .no_fsync = true, .fail = fail_test};
+    char conninfo[WORLD_PATH_SIZE], resource[WORLD_PATH_SIZE + 64];
+
+    (void)state;
+    kit.world = world_new(&options);
+    server = world_server_new(kit.world, "bank", NULL);
+    world_accounts(server, 1, 0);
+    world_sql(server, "CREATE ROLE admin LOGIN CREATEROLE CREATEDB");
+    world_sql(server, "CREATE ROLE stranger LOGIN");
+    run_as("admin", NULL, "CREATE DATABASE shop");
+    run_as("admin", NULL, "CREATE ROLE clerk LOGIN");
+    run_as("admin", shop("admin", conninfo), "CREATE TABLE orders (id int)");
+    run_as("admin", conninfo, "GRANT ALL ON orders TO clerk");
+    kit.coordinator = world_coordinator_new(kit.world, "coordinator", NULL);
+    snprintf(resource, sizeof resource, "--resource.shop=postgresql %s", shop("shop_agent", conninfo));
+    kit.agent[0] = world_agent_new(kit.world, "agent", &server, 1, WORLD_ARGS(resource));
+    world_process_start_ready(kit.coordinator, NULL);
+    world_process_start_ready(kit.agent[0], NULL);
+    return 0;
+}
+
+static void test_an_administrator_sets_it_up(void **state)
+{
+    bool needs_admin_option = world_sql_number(server, "SHOW server_version_num") >= 160000;
+
+    (void)state;
+    set_up_as("admin", "Only a superuser can let the agent read where a failover cut the log");
+    if (needs_admin_option)
+        set_up_as("admin", "shop_agent may not become stranger");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "prepare and roll back");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "cannot be read: after a failover");
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "the history of timelines cannot be read");
+}
+
+/* The agent finishes what the clerk has prepared. */
+static void test_its_agent_finishes_branches(void **state)
+{
+    tx_client *client = kit_client(&kit);
+    char conninfo[WORLD_PATH_SIZE];
+    PGconn *conn = PQconnectdb(shop("clerk", conninfo));
+    txn *t = kit_begin(client);
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(PQstatus(conn), CONNECTION_OK);
+    kit_enlist(t, "shop", conn);
+    kit_exec(conn, "INSERT INTO orders VALUES (1)");
+    if (txn_exec(t, "bank", "UPDATE accounts SET balance = 1", 0, NULL, NULL, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+    kit_commit(t, TXN_DECISION_LOGGED);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    PQfinish(conn);
+    tx_client_close(client);
+    assert_int_equal(world_sum_balances(kit.world), 1);
+}
+
+/* The schema's owner could have the agent run any function under this name. */
+static void test_a_function_of_the_administrator_is_not_called(void **state)
+{
+    char conninfo[WORLD_PATH_SIZE];
+
+    (void)state;
+    run_as("admin", shop("admin", conninfo),
+           "CREATE FUNCTION assent.timeline_history() RETURNS text LANGUAGE plpgsql"
+           " AS 'BEGIN RAISE LOG ''called by %'', current_user; RETURN ''''; END'");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), FINDINGS, "as a superuser");
+    assert_false(world_server_logged(server, "called by"));
+}
+
+static void test_a_superuser_completes_it(void **state)
+{
+    (void)state;
+    set_up_as("postgres", NULL);
+    set_up_as("admin", "max_prepared_transactions is");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "shop"), DONE, "can be read");
+    assert_false(world_server_logged(server, "called by"));
+}
+
+int main(int argc, char **argv)
+{
+    static const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_an_administrator_sets_it_up),
+        cmocka_unit_test(test_its_agent_finishes_branches),
+        cmocka_unit_test(test_a_function_of_the_administrator_is_not_called),
+        cmocka_unit_test(test_a_superuser_completes_it),
+    };
+    int failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests(tests, open_group, NULL);
+    return world_free(kit.world, failed != 0) && failed == 0 ? 0 : 1;
+}

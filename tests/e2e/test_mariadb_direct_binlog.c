@@ -1,0 +1,184 @@
+/* test_mariadb_direct_binlog: direct branches in a MariaDB server that writes a binary log, which dies right
+ * after it has answered, or in the middle. Without one it is test_mariadb_direct_lost.
+ */
+#include "tests/e2e/mariadb_direct_kit.h"
+
+enum { ROUNDS = 4 };
+
+static int open_binlog_group(void **state)
+{
+    static const char *const settings[] = {"log-bin=binlog", "sync-binlog=1", NULL};
+    struct kit_options options = {.mariadb = true, .settings = settings};
+
+    (void)state;
+    kit_open(&kit, "mariadb-binlog", &options);
+    return 0;
+}
+
+static void assert_nothing_prepared(void)
+{
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+}
+
+static void restart_bank(void)
+{
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    mysql_close(my);
+    connect_mariadb();
+}
+
+/* What txn_commit() has reported is there after a crash. */
+static void test_dies_after_the_answer(void **state)
+{
+    (void)state;
+    for (int i = 0; i < ROUNDS; i++) {
+        char receipt[32];
+        txn *t = kit_begin(client);
+
+        snprintf(receipt, sizeof receipt, "one %d", i);
+        enlist(t, "bank_b", my);
+        move(my, receipt, 0);
+        assert_committed(t);
+        restart_bank();
+        assert_int_equal(kit_receipts(&kit, receipt), 1);
+        snprintf(receipt, sizeof receipt, "both %d", i);
+        assert_committed(begin_both(receipt));
+        restart_bank();
+        assert_int_equal(kit_receipts(&kit, receipt), 2);
+    }
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM receipts"), 2 * ROUNDS);
+    assert_nothing_prepared();
+}
+
+/* With the value 3 it is committed in one phase. */
+static void test_flushes_at_commit(void **state)
+{
+    txn *t;
+
+    (void)state;
+    world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 3");
+    t = begin_single();
+    assert_committed(t);
+    restart_bank();
+    assert_int_equal(kit_receipts(&kit, "alone"), 1);
+    assert_nothing_prepared();
+}
+
+struct waiting {
+    const char *state, *statement; /* as the process list has them */
+};
+
+static bool is_waiting(void *arg)
+{
+    const struct waiting *w = arg;
+
+    return world_sql_number(kit.bank[1],
+                            "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%s%%'"
+                            " AND INFO LIKE '%s%%'",
+                            w->state, w->statement) > 0;
+}
+
+static void await(const char *state, const char *statement)
+{
+    struct waiting w = {state, statement};
+
+    if (!world_wait(KIT_SETTLE_MS, is_waiting, &w))
+        fail_msg("%s: nobody is «%s»", statement, state);
+}
+
+/* Commits and prepares are held up at this point, for a replica that does not come. */
+static void wait_for_replica(const char *point)
+{
+    world_sql(kit.bank[1],
+              "SET GLOBAL rpl_semi_sync_master_timeout = 60000, rpl_semi_sync_master_wait_no_slave = 1,"
+              " rpl_semi_sync_master_wait_point = %s, rpl_semi_sync_master_enabled = 1",
+              point);
+}
+
+static void *run_block(void *arg)
+{
+    query(arg, "BACKUP STAGE BLOCK_COMMIT");
+    return NULL;
+}
+
+/* Returns when the branch is prepared and its XA COMMIT waits for a backup, which was let in between the two.
+ * Closing the backup's connection lets the commit go on. */
+static MYSQL *start_held_commit(struct commit *c)
+{
+    MYSQL *backup = connect_root();
+    pthread_t thread;
+
+    wait_for_replica("AFTER_SYNC");
+    start_commit(c, begin_single());
+    await("Waiting for semi-sync ACK", "XA PREPARE");
+    query(backup, "BACKUP STAGE START");
+    assert_int_equal(pthread_create(&thread, NULL, run_block, backup), 0);
+    await("Waiting for backup lock", "BACKUP STAGE");
+    world_sql(kit.bank[1], "SET GLOBAL rpl_semi_sync_master_enabled = 0");
+    pthread_join(thread, NULL);
+    await("Waiting for backup lock", "XA COMMIT");
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    return backup;
+}
+
+/* Nobody has decided to commit it: the agent rolls it back, and that is what the application is told. */
+static void test_dies_between_prepare_and_commit(void **state)
+{
+    struct commit c;
+    MYSQL *backup = start_held_commit(&c);
+
+    (void)state;
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    mysql_close(backup);
+    assert_int_equal(end_commit(&c), TX_EROLLBACK);
+    assert_nothing_happened("alone");
+}
+
+/* It is committed, and the answer is lost: the receipt tells. */
+static void test_dies_before_the_answer(void **state)
+{
+    struct commit c;
+
+    (void)state;
+    wait_for_replica("AFTER_COMMIT");
+    start_commit(&c, begin_single());
+    await("Waiting for semi-sync ACK", "XA COMMIT");
+    world_server_kill(kit.bank[1]);
+    world_server_start(kit.bank[1]);
+    assert_int_equal(end_commit(&c), TX_OK);
+    assert_int_equal(kit_receipts(&kit, "alone"), 1);
+}
+
+static void test_killed_between_prepare_and_commit(void **state)
+{
+    static const char *const kills[] = {"KILL CONNECTION %lu", "KILL QUERY %lu"};
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        struct commit c;
+        MYSQL *backup = start_held_commit(&c);
+
+        world_sql(kit.bank[1], kills[i], mysql_thread_id(my));
+        mysql_close(backup);
+        assert_int_equal(end_commit(&c), TX_EROLLBACK);
+        assert_nothing_happened("alone");
+        mysql_close(my);
+        connect_mariadb();
+    }
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_dies_after_the_answer),
+        TEST(test_flushes_at_commit),
+        TEST(test_dies_between_prepare_and_commit),
+        TEST(test_dies_before_the_answer),
+        TEST(test_killed_between_prepare_and_commit),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_binlog_group, NULL));
+}

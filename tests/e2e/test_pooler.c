@@ -1,0 +1,160 @@
+/* test_pooler: PgBouncer between the programs and PostgreSQL. An agent takes a pool that leaves it its
+ * sessions, and refuses one that hands them out by the transaction or the statement; an application can have
+ * either of the first two.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+enum { DONE, REFUSED, USAGE, FINDINGS };
+
+static struct kit kit; /* its world, a coordinator and an agent */
+static struct world_server *bank, *other;
+
+static void fail_test(const char *message)
+{
+    fail_msg("%s", message);
+}
+
+static void add(const char *name, const struct world_server *s)
+{
+    char settings[WORLD_PATH_SIZE];
+
+    world_server_conninfo(s, "assent_agent", settings);
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", name, "postgresql", settings), DONE, "");
+}
+
+static int open_group(void **state)
+{
+    struct world_options options = {.name = "pooler", .no_fsync = true, .fail = fail_test};
+
+    (void)state;
+    kit.world = world_new(&options);
+    bank = world_server_new(kit.world, "bank", NULL);
+    other = world_server_new(kit.world, "other", NULL);
+    world_accounts(bank, 1, 0);
+    world_accounts(other, 1, 0);
+    kit.coordinator = world_coordinator_new(kit.world, "coordinator", NULL);
+    kit.agent[0] = world_agent_new(kit.world, "agent", NULL, 0, WORLD_ARGS("--serve", "bank,other"));
+    world_process_start_ready(kit.coordinator, NULL);
+    world_process_start_ready(kit.agent[0], NULL);
+    add("bank", bank);
+    add("other", other);
+    return 0;
+}
+
+/* The agent reaches its database by these settings. */
+static void serve(const char *settings)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "bank", settings), DONE, "");
+}
+
+static void assert_refused(const char *mode, int processes)
+{
+    char settings[WORLD_PATH_SIZE];
+    struct world_pooler pooler;
+
+    world_pooler_open(&pooler, bank, mode, mode, processes);
+    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "hands out sessions by the transaction");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank"), FINDINGS, "pool_mode = session");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "pool_mode = session");
+    world_pooler_close(&pooler);
+}
+
+static void test_agents_refuse_statement_pooling(void **state)
+{
+    (void)state;
+    assert_refused("statement", 1);
+}
+
+/* Each of the two processes has one session for whoever comes, so two connections may see two. */
+static void test_agents_refuse_transaction_pooling(void **state)
+{
+    (void)state;
+    assert_refused("transaction", 2);
+}
+
+/* One more for the account in each bank. `conn`: to bank; NULL: its branch works at the agent, too. */
+static void pay(tx_client *client, PGconn *conn, enum txn_return when)
+{
+    static const char sql[] = "UPDATE accounts SET balance = balance + 1";
+    txn *t = kit_begin(client);
+    struct tx_error e;
+
+    if (txn_exec(t, "other", sql, 0, NULL, NULL, &e) != TX_OK)
+        fail_msg("txn_exec: %s", e.msg);
+    if (conn != NULL) {
+        kit_enlist(t, "bank", conn);
+        kit_exec(conn, sql);
+    } else if (txn_exec(t, "bank", sql, 0, NULL, NULL, &e) != TX_OK) {
+        fail_msg("txn_exec: %s", e.msg);
+    }
+    kit_commit(t, when);
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+}
+
+/* With TXN_DECISION_LOGGED the agent finishes the branches: the application's as the application's role. */
+static void assert_pays(const char *conninfo)
+{
+    long long before = world_sum_balances(kit.world);
+    PGconn *conn = PQconnectdb(conninfo);
+    tx_client *client = kit_client(&kit);
+
+    assert_int_equal(PQstatus(conn), CONNECTION_OK);
+    for (int i = 0; i < 4; i++) {
+        pay(client, conn, TXN_COMPLETED);
+        pay(client, conn, TXN_DECISION_LOGGED);
+        pay(client, NULL, TXN_COMPLETED);
+    }
+    tx_client_close(client);
+    PQfinish(conn);
+    assert_int_equal(world_sum_balances(kit.world), before + 24);
+}
+
+static void test_session_pooling_serves_all(void **state)
+{
+    char settings[WORLD_PATH_SIZE];
+    struct world_pooler pooler;
+
+    (void)state;
+    world_pooler_open(&pooler, bank, "session", "session", 1);
+    serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "leaves the agent its sessions");
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "up");
+    assert_pays(world_pooler_conninfo(&pooler, "app", settings));
+    world_pooler_configure(&pooler, "transaction"); /* while the agent has connections */
+    kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "hands out sessions by the transaction");
+    serve(world_server_conninfo(bank, "assent_agent", settings));
+    world_pooler_close(&pooler);
+}
+
+static void test_transaction_pooling_serves_applications(void **state)
+{
+    char settings[WORLD_PATH_SIZE];
+    struct world_pooler pooler;
+
+    (void)state;
+    serve(world_server_conninfo(bank, "assent_agent", settings));
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "ok");
+    world_pooler_open(&pooler, bank, "applications", "transaction", 1);
+    assert_pays(world_pooler_conninfo(&pooler, "app", settings));
+    world_pooler_close(&pooler);
+}
+
+int main(int argc, char **argv)
+{
+    static const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_agents_refuse_statement_pooling),
+        cmocka_unit_test(test_agents_refuse_transaction_pooling),
+        cmocka_unit_test(test_session_pooling_serves_all),
+        cmocka_unit_test(test_transaction_pooling_serves_applications),
+    };
+    int failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests(tests, open_group, NULL);
+    return world_free(kit.world, failed != 0) && failed == 0 ? 0 : 1;
+}

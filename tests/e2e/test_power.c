@@ -1,0 +1,288 @@
+/* test_power: a group that was powered off comes back, whichever of its nodes are started, and in whatever
+ * order.
+ *
+ * It is set up as the manual says: a node's keys file has what there was when the node was made, and the key of
+ * each node that came later was added by an operator.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "libtx/libtx.h"
+#include "libtx/shared/secure/keys.h"
+#include "tests/lib/world.h"
+
+enum { NODES = 3, SPARE = 4, COME_BACK_MS = 20000, APART_MS = 1500 };
+
+static struct world *world;
+static struct world_process *node[SPARE + 1];
+
+static void fail_test(const char *message)
+{
+    fail_msg("%s", message);
+}
+
+static void assert_admin(const char *const *args)
+{
+    struct world_output o = world_admin(world, args);
+
+    if (o.code != 0)
+        fail_msg("txadmin %s %s ended with %d: %s%s", args[0], args[1], o.code, o.text, o.error);
+    world_output_release(&o);
+}
+
+static bool admin_succeeds(void *args)
+{
+    struct world_output o = world_admin(world, args);
+    bool ok = o.code == 0;
+
+    world_output_release(&o);
+    return ok;
+}
+
+/* A new leader writes down the keys of its own file first, and takes no others meanwhile. */
+static void await_admin(const char *const *args)
+{
+    if (!world_wait(COME_BACK_MS, admin_succeeds, (void *)(uintptr_t)args))
+        assert_admin(args);
+}
+
+static void new_node(unsigned id)
+{
+    char path[WORLD_PATH_SIZE];
+
+    node[id] = world_node_new(world, id, true,
+                              WORLD_ARGS("--keys", world_node_keys(world, id, path), "--snapshot_size", "64k"));
+}
+
+static void join(unsigned id)
+{
+    char name[16], text[KEY_TEXT_SIZE];
+
+    snprintf(name, sizeof name, "node_%u", id);
+    await_admin(WORLD_ARGS("key", "add", name, "coordinator", world_public_key(world, name, text)));
+    new_node(id);
+    world_node_add(world, node[id], id);
+}
+
+static int open_group(void **state)
+{
+    const struct world_options options = {.name = "power", .fail = fail_test};
+
+    (void)state;
+    world = world_new(&options);
+    memset(node, 0, sizeof node);
+    new_node(1);
+    world_node_begin(world, node[1], 1);
+    for (unsigned id = 2; id <= NODES; id++)
+        join(id);
+    return 0;
+}
+
+static void power_off(void)
+{
+    for (unsigned id = 1; id <= SPARE; id++) {
+        if (node[id] != NULL && world_process_running(node[id]))
+            world_process_kill(node[id]);
+    }
+}
+
+static bool has_leader(void *n)
+{
+    return world_group_leader(world, *(unsigned *)n) != 0;
+}
+
+/* Starts these nodes, numbers as digits in this order, `apart_ms` after each other, and waits for their leader.
+ */
+static void power_on(const char *order, unsigned apart_ms)
+{
+    unsigned n = (unsigned)strlen(order);
+
+    for (const char *c = order; *c != '\0'; c++) {
+        if (c != order)
+            world_sleep_ms(apart_ms);
+        world_process_start(node[*c - '0'], NULL);
+    }
+    if (!world_wait(COME_BACK_MS, has_leader, &n))
+        fail_msg("nodes %s were started, and none leads", order);
+}
+
+/* A key that comes and goes puts records behind the snapshot. */
+static void change_keys(void)
+{
+    static unsigned n;
+    char name[16], text[KEY_TEXT_SIZE];
+
+    snprintf(name, sizeof name, "passer-by_%u", ++n);
+    world_identity_make(world, name, text);
+    assert_admin(WORLD_ARGS("key", "add", name, "client", text));
+    assert_admin(WORLD_ARGS("key", "revoke", "--yes", text));
+}
+
+/* apart_ms: in the first of the orders. */
+static void go_through_every_order(unsigned apart_ms)
+{
+    static const char *const orders[] = {"123", "132", "213", "231", "312", "321"};
+
+    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++) {
+        power_off();
+        power_on(orders[i], i == 0 ? apart_ms : 0);
+    }
+}
+
+static void test_every_order(void **state)
+{
+    (void)state;
+    go_through_every_order(APART_MS);
+}
+
+static bool all_have_snapshots(void *arg)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(world)};
+    tx_client *client;
+    struct tx_error e;
+
+    (void)arg;
+    for (int i = 0; i < 50; i++) {
+        if (tx_client_open(&client, &options, &e) != TX_OK)
+            fail_msg("tx_client_open: %s", e.msg);
+        tx_client_close(client);
+    }
+    for (unsigned id = 1; id <= NODES; id++) {
+        if (!world_process_logged(node[id], "event=snapshot index="))
+            return false;
+    }
+    return true;
+}
+
+/* The peers' keys stand in the snapshot then, and no longer in the log. */
+static void test_after_a_snapshot(void **state)
+{
+    (void)state;
+    if (!world_wait(COME_BACK_MS, all_have_snapshots, NULL))
+        fail_msg("not every node has made a snapshot");
+    go_through_every_order(0);
+}
+
+/* As the manual says: one node begins anew from the backup, and the others join it with empty directories. */
+static void test_after_a_restore(void **state)
+{
+    char file[WORLD_PATH_SIZE + 16];
+
+    (void)state;
+    snprintf(file, sizeof file, "%s/backup", world_dir(world));
+    assert_admin(WORLD_ARGS("backup", file));
+    power_off();
+    world_node_restore(world, node[1], 1, file);
+    for (unsigned id = 2; id <= NODES; id++) {
+        world_node_wipe(world, id);
+        world_node_add(world, node[id], id);
+    }
+    go_through_every_order(0);
+}
+
+static void test_one_missing(void **state)
+{
+    static const char *const orders[] = {"23", "31", "12"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof orders / sizeof *orders; i++) {
+        power_off();
+        power_on(orders[i], 0);
+        change_keys();
+    }
+    power_off();
+    power_on("123", 0);
+}
+
+static bool says_how_to_move(void *arg)
+{
+    struct world_output o = world_admin(world, WORLD_ARGS("doctor"));
+    bool says = strstr(o.text, "old addresses again, and move one at a time") != NULL;
+
+    (void)arg;
+    world_output_release(&o);
+    return says;
+}
+
+/* Nodes that all have new addresses can't find each other, and say so. At the old ones they can. */
+static void test_all_get_new_addresses(void **state)
+{
+    struct world_process *old[NODES + 1];
+    char addresses[256] = "";
+
+    (void)state;
+    power_off();
+    for (unsigned id = 1; id <= NODES; id++) {
+        size_t n = strlen(addresses);
+
+        snprintf(addresses + n, sizeof addresses - n, "%s%s", n > 0 ? "," : "", world_node_address(world, id));
+        old[id] = node[id];
+        new_node(id);
+        world_process_start(node[id], NULL);
+    }
+    if (!world_wait(COME_BACK_MS, says_how_to_move, NULL))
+        fail_msg("txadmin doctor doesn't say what to do");
+    power_off();
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_start(old[id], NULL);
+    await_admin(WORLD_ARGS("--coordinators", addresses, "node", "list", "--wait", "--timeout", "20s"));
+}
+
+static void make_leader(unsigned id, unsigned nodes)
+{
+    char number[16];
+
+    snprintf(number, sizeof number, "%u", id);
+    for (int i = 0; i < 20 && world_group_leader(world, nodes) != id; i++) {
+        struct world_output o = world_admin(world, WORLD_ARGS("node", "transfer", number));
+
+        world_output_release(&o);
+        world_sleep_ms(100);
+    }
+    assert_int_equal(world_group_leader(world, nodes), id);
+}
+
+/* Node 1 is away while node 4 takes node 3's place, and then the lead: it has never heard of that key. */
+static void test_one_was_away_when_another_came(void **state)
+{
+    unsigned all = NODES;
+
+    (void)state;
+    make_leader(2, NODES);
+    world_process_kill(node[1]);
+    join(SPARE);
+    assert_admin(WORLD_ARGS("node", "remove", "3"));
+    world_process_kill(node[3]);
+    make_leader(SPARE, 2);
+    world_process_start(node[1], NULL);
+    if (!world_wait(COME_BACK_MS, has_leader, &all))
+        fail_msg("node 1 does not take part again");
+    assert_int_equal(world_group_leader(world, NODES), SPARE);
+    power_off();
+    power_on("41", 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_every_order),
+        cmocka_unit_test(test_one_missing),
+        cmocka_unit_test(test_after_a_snapshot),
+        cmocka_unit_test(test_after_a_restore),
+        cmocka_unit_test(test_one_was_away_when_another_came),
+    };
+    const struct CMUnitTest moves[] = {
+        cmocka_unit_test(test_all_get_new_addresses),
+    };
+    int failed = cmocka_run_group_tests(tests, open_group, NULL), code;
+
+    code = !world_free(world, failed != 0) || failed != 0;
+    failed = cmocka_run_group_tests_name("new addresses", moves, open_group, NULL);
+    return !world_free(world, failed != 0) || failed != 0 || code;
+}

@@ -1,0 +1,382 @@
+/* test_procedures: what the manual (docs/operations.md) has operators do with a group that is at work. Where
+ * the page has commands for it these are run as they stand there (manual.h); the tests about haste and mishaps
+ * do the same in another order.
+ *
+ * Each node's keys file has what there was when the node was made. One application makes transfers all the
+ * time: what it was told is compared with the databases in the end. Another one hears from the coordinators
+ * only every three seconds, which is longer than a restart takes.
+ */
+#include <cjson/cJSON.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "libtx/shared/secure/keys.h"
+#include "tests/lib/kit.h"
+#include "tests/lib/manual.h"
+
+enum { NODES = 3 };
+
+static struct kit kit;
+static tx_client *quiet;
+static char old_key[NODES + 1][KEY_TEXT_SIZE];
+
+/* The commands */
+
+static const char *node_name(unsigned id, char name[16])
+{
+    snprintf(name, 16, "node_%u", id);
+    return name;
+}
+
+static void move_identity(const char *from, const char *to)
+{
+    char from_path[WORLD_PATH_SIZE], to_path[WORLD_PATH_SIZE];
+
+    assert_int_equal(rename(world_identity(kit.world, from, from_path), world_identity(kit.world, to, to_path)),
+                     0);
+}
+
+/* ssh node$id txadmin keygen: to be its identity from the next start on. */
+static void make_identity(unsigned id, char text[KEY_TEXT_SIZE])
+{
+    char name[16];
+
+    world_public_key(kit.world, node_name(id, name), old_key[id]);
+    move_identity(name, "old");
+    world_identity_make(kit.world, name, text);
+}
+
+/* The line for the keys files of applications, agents and operators. */
+static void write_line(const char *file, const char *name, const char *role, const char *key)
+{
+    FILE *f = fopen(file, "a");
+
+    assert_non_null(f);
+    fprintf(f, "%s %s %s\n", name, role, key);
+    assert_int_equal(fclose(f), 0);
+}
+
+static void add_new_key(unsigned id)
+{
+    char name[16], text[KEY_TEXT_SIZE], keys[WORLD_PATH_SIZE];
+
+    make_identity(id, text);
+    write_line(world_keys(kit.world, keys), node_name(id, name), "coordinator", text);
+    kit_assert_admin(&kit, WORLD_ARGS("key", "add", name, "coordinator", text), 0, name);
+}
+
+static void revoke_old_key(unsigned id)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "--yes", old_key[id]), 0, "Revoked");
+}
+
+/* systemctl restart txcoordd */
+static void restart(unsigned id)
+{
+    assert_int_equal(world_process_stop(kit.node[id]), 0);
+    world_process_start(kit.node[id], NULL);
+}
+
+/* What the page says beside its commands, or has done by others. */
+static void act(void *arg, const char *host, const char *request)
+{
+    unsigned id = *(unsigned *)arg;
+    char name[16], next[24], text[KEY_TEXT_SIZE], keys[WORLD_PATH_SIZE], file[WORLD_PATH_SIZE];
+
+    (void)sscanf(host, "node_%u", &id);
+    snprintf(next, sizeof next, "%s-2", node_name(id, name));
+    if (strcmp(request, "systemctl restart txcoordd") == 0) {
+        restart(id);
+    } else if (strcmp(request, "systemctl start txcoordd") == 0) {
+        world_process_start(kit.node[id], NULL);
+    } else if (strncmp(request, "Put the line ", 13) == 0) {
+        write_line(world_keys(kit.world, keys), name, "coordinator", world_public_key(kit.world, next, text));
+    } else if (strncmp(request, "txcoordd --node_id=1 ", 21) == 0) {
+        assert_int_equal(sscanf(strstr(request, "--restore="), "--restore=%511s", file), 1);
+        world_node_restore(kit.world, kit.node[1], 1, file);
+    } else if (strncmp(request, "Write identity = ", 17) == 0) {
+        move_identity(name, "old");
+        move_identity(next, name);
+    } else {
+        fail_msg("who does «%s»?", request);
+    }
+}
+
+/* What the page does with node 1 is done with node `id`. */
+static void follow(const char *heading, unsigned id)
+{
+    char name[16], directory[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE], node4[128];
+    const char *const words[] = {"node4 coordinator KEY",
+                                 node4,
+                                 "/etc/assent/keys",
+                                 world_node_keys(kit.world, id, keys),
+                                 "/etc/assent/",
+                                 directory,
+                                 "/srv/backup/",
+                                 directory,
+                                 "node1 node2 node3",
+                                 "node_1 node_2 node_3",
+                                 "node1",
+                                 node_name(id, name),
+                                 "tcp://10.0.0.2:7402",
+                                 world_node_peer(kit.world, 2),
+                                 "tcp://10.0.0.4:7402",
+                                 world_node_peer(kit.world, 4),
+                                 NULL};
+    const struct manual m = {
+        .world = kit.world, .page = "docs/operations.md", .words = words, .act = act, .arg = &id};
+
+    snprintf(directory, sizeof directory, "%s/", world_dir(kit.world));
+    snprintf(node4, sizeof node4, "node_4 coordinator %s", world_public_key(kit.world, "node_4", text));
+    manual_follow(&m, heading);
+}
+
+static void await_all(void)
+{
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--timeout", "30s"), 0, "leader");
+}
+
+/* The group at work */
+
+static void assert_at_work(void)
+{
+    kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    kit_transfer(&kit, quiet);
+}
+
+static int begin_work(void **state)
+{
+    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                        .application_name = "quiet",
+                                        .session_timeout_ms = 12000,
+                                        .transaction_timeout_ms = 60000};
+    struct tx_error e;
+
+    (void)state;
+    kit_settle(&kit);
+    if (tx_client_open(&quiet, &options, &e) != TX_OK)
+        fail_msg("tx_client_open: %s", e.msg);
+    kit_load_begin(&kit, KIT_MIXED);
+    assert_at_work();
+    return 0;
+}
+
+static void end_work(void)
+{
+    kit_await_agents(&kit);
+    assert_at_work();
+    tx_client_close(quiet);
+    kit_load_end_mixed(&kit);
+}
+
+/* Keys: rotate a coordinator's */
+
+static void test_rotate_node_by_node(void **state)
+{
+    static const unsigned order[] = {2, 3, 1};
+
+    (void)state;
+    for (size_t i = 0; i < NODES; i++) {
+        follow("**Rotate a coordinator's key.**", order[i]);
+        assert_at_work();
+    }
+    end_work();
+}
+
+/* The node has been started with it by mistake, or somebody else has it. */
+static void test_a_revoked_key_stays_out(void **state)
+{
+    char refused[32];
+
+    (void)state;
+    add_new_key(3);
+    restart(3);
+    await_all();
+    revoke_old_key(3);
+    world_process_kill(kit.node[3]);
+    move_identity("node_3", "new");
+    move_identity("old", "node_3");
+    kit_await_admin(&kit, WORLD_ARGS("node", "list"), 0, "down");
+    world_process_start(kit.node[3], NULL);
+    snprintf(refused, sizeof refused, "key=%.8s act=handshake", old_key[3]);
+    world_process_await(kit.node[1], refused, KIT_SETTLE_MS);
+    assert_at_work();
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "down");
+    move_identity("new", "node_3");
+    restart(3);
+    await_all();
+    end_work();
+}
+
+static void test_rotate_all_at_once(void **state)
+{
+    (void)state;
+    for (unsigned id = 1; id <= NODES; id++)
+        add_new_key(id);
+    for (unsigned id = 1; id <= NODES; id++)
+        restart(id);
+    await_all();
+    for (unsigned id = 1; id <= NODES; id++)
+        revoke_old_key(id);
+    end_work();
+}
+
+static void test_power_fails_while_keys_are_rotated(void **state)
+{
+    (void)state;
+    for (unsigned id = 1; id <= NODES; id++)
+        add_new_key(id);
+    restart(2);
+    await_all();
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_kill(kit.node[id]);
+    for (unsigned id = NODES; id >= 1; id--)
+        world_process_start(kit.node[id], NULL);
+    await_all();
+    for (unsigned id = 1; id <= NODES; id++)
+        revoke_old_key(id);
+    end_work();
+}
+
+/* Keys: the last operator's is lost */
+
+/* One node is enough, whichever it is, and whoever leads. */
+static void test_the_last_operators_key_is_lost(void **state)
+{
+    char path[WORLD_PATH_SIZE];
+
+    (void)state;
+    for (unsigned id = 1; id <= NODES; id++) {
+        follow("**The last operator's key is lost.**", id);
+        kit_await_admin(&kit, WORLD_ARGS("key", "list", "--identity", world_identity(kit.world, "ops2", path)),
+                        0, "ops2");
+        assert_int_equal(unlink(path), 0); /* it is lost, too */
+    }
+    end_work();
+}
+
+/* An application that hangs, and whose session lasts for an hour. No key is added after this test: that would
+ * wait for it, too. */
+static void test_who_has_not_heard_of_a_key(void **state)
+{
+    struct world_process *hangs = kit_start_patient(&kit, "KIT_PAUSE_MS=600000");
+    char line[WORLD_LINE_SIZE], text[KEY_TEXT_SIZE];
+
+    (void)state;
+    assert_true(world_client_hear(hangs, line, KIT_SETTLE_MS)); /* what it tries, and then how that ended */
+    assert_true(world_client_hear(hangs, line, KIT_SETTLE_MS));
+    assert_memory_equal(line, "told 0 ", 7);
+    world_process_signal(hangs, SIGSTOP);
+    world_identity_make(kit.world, "spare", text);
+    kit_assert_admin(&kit, WORLD_ARGS("key", "add", "spare", "coordinator", text, "--timeout", "2s"), 0,
+                     "some programs have not received it yet: session");
+    end_work();
+}
+
+/* Three or five coordinators */
+
+static void test_restart_one_after_the_other(void **state)
+{
+    (void)state;
+    follow("**Restart a node, reboot.**", 1);
+    end_work();
+}
+
+/* «Look for what it changed elsewhere. If that is there, commit it; if not, abort it.» */
+static bool nothing_is_left(void *arg)
+{
+    int code;
+    cJSON *answer = world_admin_json(kit.world, WORLD_ARGS("resolve", "--all", "--yes"), &code), *t;
+
+    (void)arg;
+    cJSON_ArrayForEach(t, cJSON_GetObjectItem(answer, "transactions"))
+    {
+        const char *id = cJSON_GetStringValue(cJSON_GetObjectItem(t, "id"));
+        const char *action = cJSON_GetStringValue(cJSON_GetObjectItem(t, "action"));
+
+        if (strcmp(action, "look") == 0)
+            kit_assert_admin(
+                &kit, WORLD_ARGS("resolve", id, kit_receipts(&kit, id) > 0 ? "commit" : "abort", "--yes"), 0,
+                "Decided");
+    }
+    cJSON_Delete(answer);
+    return code == 0;
+}
+
+/* The data of every node is gone. */
+static void test_restore_from_a_backup(void **state)
+{
+    (void)state;
+    follow("## Backup and restore", 1);
+    assert_at_work();
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_kill(kit.node[id]);
+    follow("Stop all nodes that are left", 1);
+    for (unsigned id = 2; id <= NODES; id++) {
+        world_node_wipe(kit.world, id);
+        world_node_add(kit.world, kit.node[id], id);
+    }
+    await_all();
+    kit_await_agents(&kit);
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_is_left, NULL));
+    end_work();
+}
+
+static void test_a_node_is_dead_for_good(void **state)
+{
+    (void)state;
+    world_process_kill(kit.node[2]);
+    kit_new_node(&kit, 4, true);
+    world_process_start(kit.node[4], NULL);
+    follow("**A node is dead for good.**", 1);
+    await_all();
+    end_work();
+}
+
+static void test_nodes_move(void **state)
+{
+    (void)state;
+    for (unsigned id = 1; id <= NODES; id++) {
+        assert_int_equal(world_process_stop(kit.node[id]), 0);
+        kit_new_node(&kit, id, true); /* the same data, other ports */
+        world_process_start(kit.node[id], NULL);
+        await_all();
+        assert_at_work();
+    }
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_kill(kit.node[id]);
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_start(kit.node[id], NULL);
+    end_work();
+}
+
+static int open_group(void **state)
+{
+    struct kit_options options = {.nodes = NODES, .late_keys = true};
+
+    (void)state;
+    kit_open(&kit, "procedures", &options);
+    return 0;
+}
+
+#define PROCEDURE(f) cmocka_unit_test_setup(f, begin_work)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        PROCEDURE(test_rotate_node_by_node),
+        PROCEDURE(test_a_revoked_key_stays_out),
+        PROCEDURE(test_rotate_all_at_once),
+        PROCEDURE(test_power_fails_while_keys_are_rotated),
+        PROCEDURE(test_the_last_operators_key_is_lost),
+        PROCEDURE(test_who_has_not_heard_of_a_key),
+        PROCEDURE(test_restart_one_after_the_other),
+        PROCEDURE(test_nodes_move),
+        PROCEDURE(test_restore_from_a_backup),
+        PROCEDURE(test_a_node_is_dead_for_good),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}

@@ -1,0 +1,354 @@
+/* test_restore: the coordinator's data is lost, and restored from a backup that is too old to know of the
+ * newest decisions. The operator does what txadmin recommends and nothing else. What applications were told is
+ * compared with the databases at the end.
+ */
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+enum { TRANSFERS = 50, A_FEW = 5 };
+
+static struct kit kit;
+static char told[TRANSFERS][KIT_ID_SIZE]; /* committed, as the application was told */
+static int n_told;
+static struct kit_account heard; /* what a client program was told */
+static char backup[WORLD_PATH_SIZE + 32];
+
+static int back_up(void **state)
+{
+    (void)state;
+    kit_settle(&kit);
+    heard.n = 0;
+    snprintf(backup, sizeof backup, "%s/backup", world_dir(kit.world));
+    kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
+    return 0;
+}
+
+/* The disk is gone; the manual's command, and then the usual one. */
+static void lose_and_restore(void)
+{
+    static unsigned n;
+    static char program[WORLD_PATH_SIZE];
+    char name[32], data[WORLD_PATH_SIZE + 32], identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
+    const char *common[] = {world_program(kit.world, "txcoordd", program),
+                            "--data_dir",
+                            data,
+                            "--listen",
+                            world_coordinators(kit.world),
+                            "--identity",
+                            world_identity(kit.world, "node_0", identity),
+                            "--keys",
+                            world_keys(kit.world, keys),
+                            "--restore",
+                            backup,
+                            NULL};
+    struct world_process *restores;
+
+    world_process_kill(kit.coordinator);
+    snprintf(name, sizeof name, "restored_%u", ++n);
+    snprintf(data, sizeof data, "%s/%s.data", world_dir(kit.world), name);
+    restores = world_process_new(kit.world, name, common);
+    world_process_start_ready(restores, NULL);
+    assert_int_equal(world_process_stop(restores), 0);
+    common[sizeof common / sizeof *common - 3] = NULL;
+    snprintf(name, sizeof name, "coordinator_%u", n);
+    kit.coordinator = world_process_new(kit.world, name, common);
+    world_process_start_ready(kit.coordinator, NULL);
+}
+
+/* Each on an account of its own: what stays prepared keeps it locked. */
+static void commit(tx_client *client, PGconn *conn[2], int account)
+{
+    txn *t = kit_begin(client);
+    char sql[256];
+
+    for (int i = 0; i < 2; i++) {
+        kit_enlist(t, i == 0 ? "bank_a" : "bank_b", conn[i]);
+        snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + (%d) WHERE id = %d", i == 0 ? -1 : 1,
+                 account + 1);
+        kit_exec(conn[i], sql);
+        snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", txn_id(t));
+        kit_exec(conn[i], sql);
+    }
+    snprintf(told[account], KIT_ID_SIZE, "%s", txn_id(t));
+    kit_commit(t, TXN_DECISION_LOGGED);
+}
+
+static void commit_some(int n)
+{
+    tx_client *client = kit_client(&kit);
+    PGconn *conn[2];
+
+    n_told = n;
+    kit_connect_both(&kit, conn);
+    for (int i = 0; i < n; i++)
+        commit(client, conn, i);
+    kit_disconnect_both(conn);
+    tx_client_close(client);
+}
+
+/* Nothing in doubt is left, and every transfer that the application was told of is in both banks. */
+static void assert_nothing_undone(void)
+{
+    kit_assert_sound(&kit);
+    for (int i = 0; i < n_told; i++)
+        assert_int_equal(kit_receipts(&kit, told[i]), 2);
+}
+
+static void stop_agents(bool a, bool b)
+{
+    if (a)
+        assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    if (b)
+        assert_int_equal(world_process_stop(kit.agent[1]), 0);
+}
+
+static void start_agents(void)
+{
+    for (int i = 0; i < 2; i++) {
+        if (!world_process_running(kit.agent[i]))
+            world_process_start_ready(kit.agent[i], NULL);
+    }
+    kit_await_agents(&kit);
+}
+
+static bool nothing_prepared(void *arg)
+{
+    return world_prepared_count(arg) == 0;
+}
+
+static void await_finished_in_bank_a(void)
+{
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_prepared, kit.bank[0]));
+}
+
+/* A client program dies between its last PREPARE and the question for the decision. */
+static const char *leave_in_doubt(struct world_process *client)
+{
+    kit_hear(client, &heard, KIT_SETTLE_MS);
+    kit_await_crash(client, "client.all_prepared");
+    return heard.told[0].id;
+}
+
+static void assert_outcome(const char *id, enum tx_outcome expected)
+{
+    tx_client *client = kit_client(&kit);
+    enum tx_outcome outcome;
+
+    assert_int_equal(tx_client_outcome(client, id, &outcome, NULL), TX_OK);
+    assert_int_equal(outcome, expected);
+    tx_client_close(client);
+}
+
+static void resolve_all(void)
+{
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
+}
+
+/* The databases lag behind what applications were told: everything is prepared, and nothing is committed. */
+static void test_told_while_both_agents_were_away(void **state)
+{
+    (void)state;
+    stop_agents(true, true);
+    commit_some(TRANSFERS);
+    lose_and_restore();
+    start_agents();
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "wait for an operator: 50");
+    resolve_all();
+    assert_nothing_undone();
+    assert_outcome(told[0], TX_OUTCOME_COMMITTED);
+    kit_assert_admin(&kit, WORLD_ARGS("forget", "--all", "--yes"), 0, "Forgotten: 50 transactions");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "no heuristic outcome");
+    assert_outcome(told[0], TX_OUTCOME_FORGOTTEN);
+}
+
+/* One database has it, the other one doesn't: only the agent that has committed it can tell. */
+static void test_told_while_one_agent_was_away(void **state)
+{
+    (void)state;
+    stop_agents(false, true);
+    commit_some(A_FEW);
+    await_finished_in_bank_a();
+    lose_and_restore();
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "bank_b");
+    start_agents();
+    kit_await_admin(&kit, WORLD_ARGS("show", told[0]), 0,
+                    "Advice: commit: the agent of bank_a was told to commit it");
+    resolve_all();
+    assert_nothing_undone();
+}
+
+/* The same, and that agent was started anew: nobody knows, so nobody guesses. */
+static void test_nobody_remembers(void **state)
+{
+    static const char unproved[] = "nothing proves what became of its other branches";
+
+    (void)state;
+    stop_agents(false, true);
+    commit_some(1);
+    await_finished_in_bank_a();
+    stop_agents(true, false);
+    lose_and_restore();
+    start_agents();
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, unproved);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", told[0], "--yes"), 1, unproved);
+    assert_int_equal(world_prepared_count(kit.bank[1]), 1);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", told[0], "commit", "--yes"), 0, "Decided: commit");
+    assert_nothing_undone();
+}
+
+/* The application died before it asked for the commit, and one agent was told to roll back. */
+static void test_rolled_back_while_one_agent_was_away(void **state)
+{
+    const char *id;
+
+    (void)state;
+    stop_agents(false, true);
+    id = leave_in_doubt(kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.all_prepared=kill"));
+    await_finished_in_bank_a();
+    lose_and_restore();
+    start_agents();
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "Advice: abort: the agent of bank_a was told");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "--yes"), 0, "Decided: abort");
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, id), 0);
+}
+
+/* txadmin on a terminal, where somebody types this. */
+static void assert_typed(const char *typed, const char *command, int code, const char *part)
+{
+    char program[WORLD_PATH_SIZE], identity[WORLD_PATH_SIZE], line[3 * WORLD_PATH_SIZE];
+    struct world_output o;
+
+    snprintf(line, sizeof line, "echo %s | script -qec '%s --identity %s %s' /dev/null", typed,
+             world_program(kit.world, "txadmin", program), world_identity(kit.world, "operator", identity),
+             command);
+    o = world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", line));
+    if (o.code != code || strstr(o.text, part) == NULL)
+        fail_msg("txadmin %s, and «%s»: exit code %d: %s%s", command, typed, o.code, o.text, o.error);
+    world_output_release(&o);
+}
+
+/* A resource that nobody serves may have a branch. If it is gone for good, an operator says so. */
+static void test_resource_is_gone(void **state)
+{
+    char command[KIT_ID_SIZE + 32];
+
+    (void)state;
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "gone", "postgresql", "host=/nonexistent"), 0, "gone");
+    kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
+    stop_agents(true, true);
+    commit_some(1);
+    lose_and_restore();
+    start_agents();
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "gone may have a branch of it");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "remove", "gone"), 0, "gone");
+    snprintf(command, sizeof command, "resolve %s abort", told[0]);
+    kit_await_admin(&kit, WORLD_ARGS("show", told[0]), 0, "Advice: commit");
+    assert_typed("yes", command, 1, "abort may undo what its application was told is committed");
+    assert_typed("yes", "resolve --all", 0, "Nothing is left");
+    assert_nothing_undone();
+}
+
+/* Staged when the backup was made, and finished afterwards: its record is all that is left. */
+static void test_staged_in_the_backup(void **state)
+{
+    struct world_process *client =
+        kit_start_transfers(&kit, KIT_PARALLEL, 3, "ASSENT_CRASH=client.staged:2=stop");
+    uint64_t end = world_now_ms() + KIT_SETTLE_MS;
+
+    (void)state;
+    while (!world_process_stopped(client)) {
+        assert_true(world_now_ms() < end);
+        kit_hear(client, &heard, 5);
+    }
+    kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
+    world_process_signal(client, SIGCONT);
+    kit_hear(client, &heard, KIT_SETTLE_MS);
+    assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
+    kit_assert_sound(&kit);
+    lose_and_restore();
+    kit_await_agents(&kit);
+    kit_await_admin(&kit, WORLD_ARGS("--json", "resolve", "--all"), 3, "\"action\":\t\"forget\"");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Resolved 1 transaction. ");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all"), 0, "Nothing is left");
+    kit_assert_told(&kit, &heard);
+}
+
+/* It began after the restore, and its session lives: it will be resolved without an operator. */
+static void test_what_runs_is_left_alone(void **state)
+{
+    const char *id;
+
+    (void)state;
+    lose_and_restore();
+    kit_await_agents(&kit);
+    id = leave_in_doubt(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"));
+    kit_await_admin(&kit, WORLD_ARGS("transactions", "--in-doubt"), 0, id);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "--yes"), 1, "waits for the client");
+    assert_int_equal(world_prepared_count(kit.bank[0]), 1);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
+    kit_assert_sound(&kit);
+}
+
+/* Two of its three branches are prepared. The third one, a remote one, is prepared only when the commit is
+ * asked for, and nobody has asked: who commits the two keeps a part of the transaction. */
+static void test_a_remote_branch_was_never_prepared(void **state)
+{
+    const char *id = leave_in_doubt(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"));
+
+    (void)state;
+    lose_and_restore();
+    kit_await_agents(&kit);
+    stock_await(kit.world);
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "nothing proves");
+    assert_int_equal(world_prepared_count(kit.bank[0]), 1);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "abort", "--yes"), 0, "Decided: abort");
+    /* The third branch would wait an hour for its application. */
+    world_process_kill(kit.stock.process);
+    world_process_start_ready(kit.stock.process, NULL);
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, id), 0);
+}
+
+static int open_banks(void **state)
+{
+    (void)state;
+    kit_open(&kit, "restore", NULL);
+    return 0;
+}
+
+static int open_banks_and_stock(void **state)
+{
+    const struct kit_options options = {.stock = true};
+
+    (void)state;
+    kit_open(&kit, "restore_stock", &options);
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_told_while_both_agents_were_away, back_up),
+        cmocka_unit_test_setup(test_told_while_one_agent_was_away, back_up),
+        cmocka_unit_test_setup(test_nobody_remembers, back_up),
+        cmocka_unit_test_setup(test_rolled_back_while_one_agent_was_away, back_up),
+        cmocka_unit_test_setup(test_resource_is_gone, back_up),
+        cmocka_unit_test_setup(test_staged_in_the_backup, back_up),
+        cmocka_unit_test_setup(test_what_runs_is_left_alone, back_up),
+    };
+    const struct CMUnitTest with_stock[] = {
+        cmocka_unit_test_setup(test_a_remote_branch_was_never_prepared, back_up),
+    };
+    int code;
+
+    kit_main(argc, argv);
+    code = kit_close(&kit, cmocka_run_group_tests(tests, open_banks, NULL));
+    return code | kit_close(&kit, cmocka_run_group_tests_name("a service takes part", with_stock,
+                                                              open_banks_and_stock, NULL));
+}

@@ -1,0 +1,256 @@
+/* test_restore_running: a group is restored from a backup while applications run. What each of them was told is
+ * what happened, the first answer of the restored group ends its session, and nothing that began after the
+ * restore is left to an operator.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+static struct kit kit;
+static char backup[WORLD_PATH_SIZE];
+
+/* One application for each way that a commit can go. Their sessions last for an hour, and they send a heartbeat
+ * every five seconds, which is longer than a restore takes. */
+static struct app {
+    const char *name;
+    enum txn_return when;
+    int parallel;
+    bool remote[2]; /* else on a connection of its own */
+    bool last;      /* its statements are the last ones, and prepare their branches */
+    tx_client *client;
+    PGconn *conn[2];
+    txn *t;
+    char id[KIT_ID_SIZE];
+} apps[] = {
+    {.name = "direct"},
+    {.name = "mixed", .remote = {false, true}},
+    {.name = "remote", .remote = {true, true}},
+    {.name = "last", .remote = {true, true}, .last = true},
+    {.name = "logged", .when = TXN_DECISION_LOGGED},
+    {.name = "parallel", .when = TXN_DECISION_LOGGED, .parallel = 1},
+};
+
+enum {
+    APPS = sizeof apps / sizeof *apps,
+    MOMENT_MS = 2000, /* the leader has asked agents by then how far their databases are */
+};
+
+static const char *const banks[2] = {"bank_a", "bank_b"};
+
+static void open_app(struct app *a)
+{
+    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                        .application_name = a->name,
+                                        .session_timeout_ms = 3600000,
+                                        .transaction_timeout_ms = 3600000,
+                                        .parallel_commit = a->parallel != 0 ? 1 : -1};
+    struct tx_error e;
+
+    if (tx_client_open(&a->client, &options, &e) != TX_OK)
+        fail_msg("%s: tx_client_open: %s", a->name, e.msg);
+    kit_connect_both(&kit, a->conn);
+}
+
+static void close_app(struct app *a)
+{
+    tx_client_close(a->client);
+    kit_disconnect_both(a->conn);
+}
+
+/* A receipt in both banks; no account, so that no application waits for another one's locks. */
+static void work(struct app *a)
+{
+    char sql[2][KIT_ID_SIZE + 64];
+    struct txn_statement statements[2];
+    struct tx_error e;
+    size_t n = 0;
+
+    a->t = kit_begin(a->client);
+    snprintf(a->id, sizeof a->id, "%s", txn_id(a->t));
+    for (int i = 0; i < 2; i++) {
+        snprintf(sql[i], sizeof sql[i], "INSERT INTO receipts VALUES ('%s')", a->id);
+        if (a->remote[i]) {
+            statements[n++] = (struct txn_statement){.resource = banks[i], .text = sql[i]};
+            continue;
+        }
+        kit_enlist(a->t, banks[i], a->conn[i]);
+        kit_exec(a->conn[i], sql[i]);
+    }
+    if (n > 0 && txn_exec_all(a->t, statements, n, a->last, &e) != TX_OK)
+        fail_msg("%s: txn_exec_all: %s", a->name, e.msg);
+}
+
+static int commit(struct app *a, struct tx_error *e)
+{
+    int rc = txn_commit(a->t, a->when, e);
+
+    txn_free(a->t);
+    return rc;
+}
+
+static void assert_commits(struct app *a)
+{
+    struct tx_error e;
+
+    work(a);
+    if (commit(a, &e) != TX_OK)
+        fail_msg("%s: txn_commit: %s", a->name, e.msg);
+}
+
+/* Nobody had been asked to commit it before the restore. */
+static void assert_rolls_back(struct app *a)
+{
+    struct tx_error e;
+    int rc = commit(a, &e);
+
+    if (rc != TX_EROLLBACK || strstr(e.msg, "restored from a backup") == NULL)
+        fail_msg("%s: txn_commit: %s: %s", a->name, tx_strerror(rc), e.msg);
+}
+
+static void restore(void)
+{
+    world_process_kill(kit.node[1]);
+    world_node_restore(kit.world, kit.node[1], 1, backup);
+    kit_await_agents(&kit);
+}
+
+static void make_backup(void)
+{
+    remove(backup);
+    kit_assert_admin(&kit, WORLD_ARGS("backup", backup), 0, "log index");
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    kit_settle(&kit);
+    snprintf(backup, sizeof backup, "%.*s/backup", WORLD_PATH_SIZE - 8, world_dir(kit.world));
+    return 0;
+}
+
+/* Begun before the restore. The sessions are from before the backup, and then from behind it: those the
+ * restored ledger has never heard of. */
+static void test_commits_under_way(void **state)
+{
+    (void)state;
+    for (int later = 0; later < 2; later++) {
+        if (later)
+            make_backup();
+        for (size_t i = 0; i < APPS; i++) {
+            open_app(&apps[i]);
+            assert_commits(&apps[i]);
+        }
+        if (!later)
+            make_backup();
+        for (size_t i = 0; i < APPS; i++)
+            work(&apps[i]);
+        restore();
+        for (size_t i = 0; i < APPS; i++) {
+            assert_rolls_back(&apps[i]);
+            assert_int_equal(kit_receipts(&kit, apps[i].id), 0);
+            assert_commits(&apps[i]);
+            close_app(&apps[i]);
+        }
+        kit_assert_sound(&kit);
+    }
+}
+
+/* A transaction whose application is never heard of again. */
+static void leave_prepared(struct app *a, char id[KIT_ID_SIZE])
+{
+    txn *t = kit_begin(a->client);
+
+    snprintf(id, KIT_ID_SIZE, "%s", txn_id(t));
+    kit_prepare(&kit, id);
+    txn_free(t);
+}
+
+static bool one_is_left(void *arg)
+{
+    (void)arg;
+    return world_prepared_count(kit.bank[0]) == 1 && world_prepared_count(kit.bank[1]) == 1;
+}
+
+/* What began after the restore is rolled back, though its session is from before that; the other one is an
+ * operator's. */
+static void test_what_nobody_asks_for(void **state)
+{
+    char before[KIT_ID_SIZE], after[KIT_ID_SIZE];
+
+    (void)state;
+    make_backup();
+    open_app(&apps[0]);
+    leave_prepared(&apps[0], before);
+    restore();
+    world_sleep_ms(MOMENT_MS);
+    leave_prepared(&apps[0], after);
+    assert_false(one_is_left(NULL));
+    if (!world_wait(KIT_SETTLE_MS, one_is_left, NULL))
+        fail_msg("%s is not rolled back", after);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", before, "commit", "--yes"), 0, "commit");
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, before), 2);
+    assert_int_equal(kit_receipts(&kit, after), 0);
+    close_app(&apps[0]);
+}
+
+static size_t count_told(int rc)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < kit_load_told(&kit); i++)
+        n += kit.load.account.told[i].rc == rc;
+    return n;
+}
+
+/* Of each thread's transactions only the one that was with the group as it died is left to an operator, and
+ * keeps its locks until then. */
+static void test_under_load(void **state)
+{
+    (void)state;
+    kit_load_begin(&kit, KIT_CROWD);
+    make_backup();
+    kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    restore();
+    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
+    kit_load_progress(&kit, KIT_LOAD_PROGRESS);
+    assert_in_range(count_told(TX_EINDOUBT), 0, KIT_CROWD_THREADS);
+    kit_load_end_mixed(&kit);
+}
+
+static int open_group(void **state)
+{
+    const struct kit_options options = {.nodes = 1};
+
+    (void)state;
+    kit_open(&kit, "restore_running", &options);
+    return 0;
+}
+
+static int open_group_with_mariadb(void **state)
+{
+    const struct kit_options options = {.nodes = 1, .mariadb = true};
+
+    (void)state;
+    kit_open(&kit, "restore_running_mariadb", &options);
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_commits_under_way, set_up),
+        cmocka_unit_test_setup(test_what_nobody_asks_for, set_up),
+        cmocka_unit_test_setup(test_under_load, set_up),
+    };
+    const struct CMUnitTest with_mariadb[] = {
+        cmocka_unit_test_setup(test_under_load, set_up),
+    };
+    int code;
+
+    kit_main(argc, argv);
+    code = kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+    return code |
+           kit_close(&kit, cmocka_run_group_tests_name("MariaDB", with_mariadb, open_group_with_mariadb, NULL));
+}

@@ -1,0 +1,112 @@
+/* test_versions: programs that speak one version of the protocol more than others work with them in the one
+ * that all know; two that know none in common say which is to be upgraded. The newer messages are the same but
+ * for their version (wire_version.h).
+ */
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+enum { A_FEW = 5 };
+
+static struct kit kit;
+
+#define NEWER "ASSENT_WIRE=7-8"
+#define TOO_NEW "ASSENT_WIRE=8-9"
+
+static void restart(struct world_process *daemon, const char *env)
+{
+    assert_int_equal(world_process_stop(daemon), 0);
+    world_process_start_ready(daemon, env);
+}
+
+static void assert_transfers(enum kit_mode mode, const char *env)
+{
+    static struct kit_account account;
+
+    account.n = 0;
+    kit_hear(kit_start_transfers(&kit, mode, A_FEW, env), &account, KIT_SETTLE_MS);
+    assert_true(account.n > 0);
+    for (size_t i = 0; i < account.n; i++)
+        assert_int_equal(account.told[i].rc, TX_OK);
+    kit_assert_told(&kit, &account);
+}
+
+static void test_newer_applications(void **state)
+{
+    (void)state;
+    assert_transfers(KIT_DIRECT, NEWER);
+    assert_transfers(KIT_MIXED, NEWER);
+    assert_transfers(KIT_CROWD, NEWER);
+    assert_transfers(KIT_PARALLEL, NEWER);
+    assert_false(world_process_logged(kit.coordinator, "event=malformed"));
+    assert_false(world_process_logged(kit.agent[1], "event=refused"));
+}
+
+static void test_newer_agents(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++)
+        restart(kit.agent[i], NEWER);
+    kit_await_agents(&kit);
+    assert_transfers(KIT_REMOTE, NULL);
+    assert_transfers(KIT_REMOTE, NEWER);
+    assert_false(world_process_logged(kit.coordinator, "event=malformed"));
+}
+
+/* The agents speak it, too, and go on where the coordinator has become older. */
+static void test_a_newer_coordinator_is_taken_back(void **state)
+{
+    (void)state;
+    restart(kit.coordinator, NEWER);
+    kit_await_agents(&kit);
+    assert_transfers(KIT_REMOTE, NULL);
+    assert_transfers(KIT_REMOTE, NEWER);
+    restart(kit.coordinator, NULL);
+    kit_await_agents(&kit);
+    assert_transfers(KIT_REMOTE, NEWER);
+}
+
+static void test_newer_txadmin(void **state)
+{
+    (void)state;
+    setenv("ASSENT_WIRE", "7-8", 1);
+    kit_assert_admin(&kit, WORLD_ARGS("status"), 0, "Leader");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "leader");
+    setenv("ASSENT_WIRE", "8-9", 1);
+    kit_assert_admin(&kit, WORLD_ARGS("status"), 1, "this program 8 to 9: upgrade the program there first");
+    unsetenv("ASSENT_WIRE");
+}
+
+static void test_none_in_common(void **state)
+{
+    struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    tx_client *client;
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(world_process_stop(kit.agent[0]), 0);
+    world_process_start(kit.agent[0], TOO_NEW);
+    world_process_await(kit.agent[0], "protocol version 7 is too old: upgrade it first", KIT_SETTLE_MS);
+    restart(kit.coordinator, TOO_NEW);
+    kit_assert_admin(&kit, WORLD_ARGS("status"), 1, "upgrade the program that sent it first");
+    assert_int_equal(tx_client_open(&client, &options, &e), TX_EPROTO);
+    assert_non_null(strstr(e.msg, "upgrade the program that sent it first"));
+    restart(kit.coordinator, NULL);
+    restart(kit.agent[0], NULL);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_newer_applications),
+        cmocka_unit_test(test_newer_agents),
+        cmocka_unit_test(test_a_newer_coordinator_is_taken_back),
+        cmocka_unit_test(test_newer_txadmin),
+        cmocka_unit_test(test_none_in_common),
+    };
+
+    kit_main(argc, argv);
+    kit_open(&kit, "versions", NULL);
+    return kit_close(&kit, cmocka_run_group_tests(tests, NULL, NULL));
+}

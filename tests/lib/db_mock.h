@@ -1,0 +1,78 @@
+/* db_mock: a database server of the test's own, which answers each statement as the test says. It speaks as
+ * much of the protocol of PostgreSQL or MariaDB as their client libraries need, on a socket in a directory, and
+ * works on the test's loop.
+ *
+ * An answer is a text:
+ *     "=COMMIT PREPARED"   done: PostgreSQL's tag, or how many rows MariaDB has changed
+ *     "~COMMIT PREPARED"   likewise, but PostgreSQL stopped waiting for its standby, and warns
+ *     "(7|NULL|x)(8|y|z)"  rows of text columns; MariaDB's may be bytes, "0x00ff"
+ *     "()"                 no row
+ *     "!42704"             an error with this SQLSTATE, or with MariaDB's number
+ *     "lost"               the connection breaks
+ *     "silent"             no answer, now or later
+ */
+#ifndef ASSENT_TESTS_DB_MOCK_H
+#define ASSENT_TESTS_DB_MOCK_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <uv.h>
+
+struct db_mock;
+
+/* Called for each statement, with the number of its connection, from 1, and its parameters with commas between.
+ */
+typedef const char *(*db_mock_answer_cb)(void *arg, unsigned connection, const char *sql, const char *values);
+
+/* Ends the program where it cannot listen. `directory` is libpq's host; MariaDB's socket is directory/mariadb.
+ */
+struct db_mock *pg_mock_new(uv_loop_t *loop, const char *directory, db_mock_answer_cb answer, void *arg);
+struct db_mock *mariadb_mock_new(uv_loop_t *loop, const char *directory, db_mock_answer_cb answer, void *arg);
+/* Ends its connections; the loop must run once more. */
+void db_mock_free(struct db_mock *m);
+/* While it refuses, no new connection is served. */
+void db_mock_refuse(struct db_mock *m, bool refuse);
+/* Ends all connections, as a server that crashes. */
+void db_mock_hang_up(struct db_mock *m);
+/* So far, the refused ones among them; and now. */
+unsigned db_mock_connections(const struct db_mock *m);
+unsigned db_mock_open(const struct db_mock *m);
+
+/* For the protocols */
+
+enum { DB_MOCK_INPUT = 1 << 16, DB_MOCK_MESSAGE = 16384 };
+
+struct db_mock_client {
+    struct db_mock *mock;
+    uv_poll_t poll;
+    int fd; /* -1: gone */
+    unsigned number;
+    bool started, silent;
+    const char *answer; /* to the newest statement */
+    void *state;        /* the protocol's; freed with the client */
+    size_t len;
+    uint8_t input[DB_MOCK_INPUT];
+};
+
+struct db_mock_protocol {
+    const char *socket;
+    void (*greet)(struct db_mock_client *c);
+    /* Takes the first message from the input. Returns its bytes; 0: it is not complete. */
+    size_t (*take)(struct db_mock_client *c);
+};
+
+struct db_mock *db_mock_new(uv_loop_t *loop, const char *directory, const struct db_mock_protocol *protocol,
+                            db_mock_answer_cb answer, void *arg);
+/* Asks the test. */
+void db_mock_ask(struct db_mock_client *c, const char *sql, const char *values);
+void db_mock_send(struct db_mock_client *c, const uint8_t *bytes, size_t len);
+void db_mock_end(struct db_mock_client *c);
+bool db_mock_refuses(const struct db_mock_client *c);
+/* The next value of a row, which begins behind its bracket or bar; *row moves behind it. False: the row has
+ * ended. */
+bool db_mock_value(const char **row, const char **value, size_t *len);
+/* The values of the first row. */
+unsigned db_mock_columns(const char *rows);
+
+#endif

@@ -1,0 +1,257 @@
+/* mariadb_mock: MariaDB's side of db_mock.h, without prepared statements. MariaDB documentation, «Client/Server
+ * Protocol». */
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/db_mock.h"
+
+enum {
+    QUIT = 1,
+    QUERY = 3,
+    PING = 14,
+    RESET = 31,
+    CAPABILITIES =
+        0x8aa20d, /* of protocol 4.1, with a database, results of procedures, and authentication by plugin */
+    AUTOCOMMIT = 2,
+    IN_TRANSACTION = 1,
+
+    TEXT_COLUMN = 0xfd,
+    NULL_VALUE = 0xfb,
+};
+
+/* A session. */
+struct maria {
+    uint8_t next; /* packet's number */
+    bool in_transaction;
+};
+
+struct packet {
+    uint8_t bytes[DB_MOCK_MESSAGE];
+    size_t len;
+};
+
+static void put(struct packet *p, const void *bytes, size_t len)
+{
+    assert(p->len + len <= DB_MOCK_MESSAGE);
+    memcpy(p->bytes + p->len, bytes, len);
+    p->len += len;
+}
+
+/* The lowest byte first. */
+static void put_number(struct packet *p, uint64_t n, unsigned size)
+{
+    for (unsigned i = 0; i < size; i++) {
+        uint8_t byte = (uint8_t)(i < sizeof n ? n >> 8 * i : 0);
+
+        put(p, &byte, 1);
+    }
+}
+
+/* With its length in front; shorter than 251 bytes. */
+static void put_string(struct packet *p, const char *text, size_t len)
+{
+    assert(len < NULL_VALUE);
+    put_number(p, len, 1);
+    put(p, text, len);
+}
+
+/* "0x…" */
+static void put_bytes(struct packet *p, const char *hex, size_t len)
+{
+    unsigned byte;
+
+    put_number(p, len / 2 - 1, 1);
+    for (size_t i = 2; i + 1 < len && sscanf(hex + i, "%2x", &byte) == 1; i += 2)
+        put_number(p, byte, 1);
+}
+
+static void finish(struct db_mock_client *c, struct packet *p)
+{
+    struct maria *m = c->state;
+    const uint8_t head[4] = {(uint8_t)p->len, (uint8_t)(p->len >> 8), 0, m->next++};
+
+    db_mock_send(c, head, sizeof head);
+    db_mock_send(c, p->bytes, p->len);
+}
+
+static unsigned status(const struct db_mock_client *c)
+{
+    return AUTOCOMMIT | (((const struct maria *)c->state)->in_transaction ? IN_TRANSACTION : 0);
+}
+
+static void send_ok(struct db_mock_client *c, unsigned affected)
+{
+    struct packet p = {.len = 0};
+
+    put_number(&p, 0, 1);
+    put_number(&p, affected, 1);
+    put_number(&p, 0, 1);
+    put_number(&p, status(c), 2);
+    put_number(&p, 0, 2);
+    finish(c, &p);
+}
+
+static void send_error(struct db_mock_client *c, unsigned number)
+{
+    struct packet p = {.len = 0};
+
+    put_number(&p, 0xff, 1);
+    put_number(&p, number, 2);
+    put(&p, "#HY000as the test says", 22);
+    finish(c, &p);
+}
+
+static void send_end(struct db_mock_client *c)
+{
+    struct packet p = {.len = 0};
+
+    put_number(&p, 0xfe, 1);
+    put_number(&p, 0, 2);
+    put_number(&p, status(c), 2);
+    finish(c, &p);
+}
+
+static void send_column(struct db_mock_client *c)
+{
+    struct packet p = {.len = 0};
+
+    put_string(&p, "def", 3);
+    put_string(&p, "", 0);
+    put_string(&p, "", 0);
+    put_string(&p, "", 0);
+    put_string(&p, "column", 6);
+    put_string(&p, "", 0);
+    put_number(&p, 12, 1);
+    put_number(&p, 45, 2); /* utf8mb4 */
+    put_number(&p, 1024, 4);
+    put_number(&p, TEXT_COLUMN, 1);
+    put_number(&p, 0, 5);
+    finish(c, &p);
+}
+
+/* Returns what stands behind the row. */
+static const char *send_row(struct db_mock_client *c, const char *row)
+{
+    struct packet p = {.len = 0};
+    const char *value;
+    size_t len;
+
+    while (db_mock_value(&row, &value, &len)) {
+        if (value == NULL)
+            put_number(&p, NULL_VALUE, 1);
+        else if (strncmp(value, "0x", 2) == 0)
+            put_bytes(&p, value, len);
+        else
+            put_string(&p, value, len);
+    }
+    finish(c, &p);
+    return row;
+}
+
+static void send_rows(struct db_mock_client *c)
+{
+    unsigned n = db_mock_columns(c->answer);
+    struct packet p = {.len = 0};
+    const char *row = c->answer;
+
+    put_number(&p, n, 1);
+    finish(c, &p);
+    for (unsigned i = 0; i < n; i++)
+        send_column(c);
+    send_end(c);
+    while (*row == '(' && row[1] != ')')
+        row = send_row(c, row + 1);
+    send_end(c);
+}
+
+/* A branch's transaction is the session's from XA START to its end, which may come in a block. */
+static void follow(struct db_mock_client *c, const char *sql)
+{
+    struct maria *m = c->state;
+
+    if (*c->answer == '!')
+        return;
+    if (strncmp(sql, "XA START", 8) == 0)
+        m->in_transaction = true;
+    else if (strstr(sql, "XA PREPARE") != NULL || strstr(sql, "XA COMMIT") != NULL ||
+             strstr(sql, "XA ROLLBACK") != NULL)
+        m->in_transaction = false;
+}
+
+static void query(struct db_mock_client *c, const char *text, size_t len)
+{
+    char sql[DB_MOCK_INPUT];
+
+    snprintf(sql, sizeof sql, "%.*s", (int)len, text);
+    db_mock_ask(c, sql, "");
+    follow(c, sql);
+    if (*c->answer == '(')
+        send_rows(c);
+    else if (*c->answer == '!')
+        send_error(c, (unsigned)strtoul(c->answer + 1, NULL, 10));
+    else
+        send_ok(c, (unsigned)strtoul(c->answer + 1, NULL, 10));
+}
+
+static void take_command(struct db_mock_client *c, const uint8_t *body, size_t len)
+{
+    if (*body == QUIT)
+        db_mock_end(c);
+    else if (*body == QUERY)
+        query(c, (const char *)body + 1, len - 1);
+    else if (*body == PING || *body == RESET)
+        send_ok(c, 0);
+    else
+        send_error(c, 1295);
+}
+
+static void greet(struct db_mock_client *c)
+{
+    static const char version[] = "5.5.5-10.11.6-MariaDB", plugin[] = "mysql_native_password";
+    struct packet p = {.len = 0};
+
+    c->state = calloc(1, sizeof(struct maria));
+    assert(c->state != NULL);
+    if (db_mock_refuses(c)) {
+        db_mock_end(c);
+        return;
+    }
+    put_number(&p, 10, 1);
+    put(&p, version, sizeof version);
+    put_number(&p, c->number, 4);
+    put(&p, "01234567", 9);
+    put_number(&p, CAPABILITIES & 0xffff, 2);
+    put_number(&p, 45, 1);
+    put_number(&p, AUTOCOMMIT, 2);
+    put_number(&p, CAPABILITIES >> 16, 2);
+    put_number(&p, 21, 1);
+    put_number(&p, 0, 10);
+    put(&p, "012345678901", 13);
+    put(&p, plugin, sizeof plugin);
+    finish(c, &p);
+}
+
+/* The first message is the caller's name, and welcome. */
+static size_t take(struct db_mock_client *c)
+{
+    size_t len = c->len < 4 ? 0 : c->input[0] | (size_t)c->input[1] << 8 | (size_t)c->input[2] << 16;
+
+    if (c->len < 4 || c->len < 4 + len)
+        return 0;
+    ((struct maria *)c->state)->next = (uint8_t)(c->input[3] + 1);
+    if (c->started)
+        take_command(c, c->input + 4, len);
+    else
+        send_ok(c, 0);
+    c->started = true;
+    return 4 + len;
+}
+
+struct db_mock *mariadb_mock_new(uv_loop_t *loop, const char *directory, db_mock_answer_cb answer, void *arg)
+{
+    static const struct db_mock_protocol protocol = {"mariadb", greet, take};
+
+    return db_mock_new(loop, directory, &protocol, answer, arg);
+}

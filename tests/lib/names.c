@@ -1,0 +1,113 @@
+/* names: see names.h. */
+#include "tests/lib/names.h"
+
+#include <arpa/inet.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <net/if.h>
+#include <sched.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/mount.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/lib/world.h"
+
+static int hosts = -1, server = -1;
+static unsigned asked;
+static char why[256];
+
+static const char *cannot(const char *what)
+{
+    snprintf(why, sizeof why, "cannot %s: %s", what, strerror(errno));
+    return why;
+}
+
+/* A file of the test's own in the place of this one, for this process and its children. The file has no name
+ * any more, so nothing is left of it. */
+static int put_over(const char *path, const char *text)
+{
+    char name[] = "/tmp/assent-names-XXXXXX";
+    int fd = mkostemp(name, O_CLOEXEC);
+    bool done = fd >= 0 && fchmod(fd, 0644) == 0 && write(fd, text, strlen(text)) == (ssize_t)strlen(text) &&
+                mount(name, path, NULL, MS_BIND, NULL) == 0;
+
+    if (fd >= 0)
+        unlink(name);
+    return done ? fd : -1;
+}
+
+/* Tried in a child first: world_private_mounts() ends the program where it is forbidden. */
+static bool may_leave(void)
+{
+    int status = -1;
+    pid_t child = fork();
+
+    if (child == 0)
+        _exit(unshare(CLONE_NEWNS | CLONE_NEWNET | (geteuid() != 0 ? CLONE_NEWUSER : 0)) == 0 ? 0 : errno);
+    if (child < 0 || waitpid(child, &status, 0) != child || !WIFEXITED(status))
+        return false;
+    errno = WEXITSTATUS(status);
+    return errno == 0;
+}
+
+static bool raise_loopback(void)
+{
+    struct ifreq r = {.ifr_name = "lo", .ifr_flags = IFF_UP | IFF_RUNNING};
+    int s = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    bool done = s >= 0 && ioctl(s, SIOCSIFFLAGS, &r) == 0;
+
+    if (s >= 0)
+        close(s);
+    return done;
+}
+
+static bool open_server(void)
+{
+    const struct sockaddr_in a = {
+        .sin_family = AF_INET, .sin_port = htons(53), .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+
+    server = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    return server >= 0 && bind(server, (const struct sockaddr *)&a, sizeof a) == 0;
+}
+
+const char *names_open(void)
+{
+    char settings[128];
+
+    snprintf(settings, sizeof settings, "nameserver 127.0.0.1\noptions timeout:%d attempts:1\n", NAMES_ASKED_S);
+    if (!may_leave())
+        return cannot("make namespaces");
+    world_private_mounts();
+    if (unshare(CLONE_NEWNET) != 0)
+        return cannot("make a network namespace");
+    if (!raise_loopback())
+        return cannot("bring the loopback interface up");
+    if (!open_server())
+        return cannot("listen as a name server");
+    if (put_over("/etc/resolv.conf", settings) < 0 ||
+        put_over("/etc/nsswitch.conf", "passwd: files\ngroup: files\nhosts: files dns\n") < 0)
+        return cannot("replace the resolver's settings");
+    hosts = put_over("/etc/hosts", "");
+    return hosts >= 0 ? NULL : cannot("replace /etc/hosts");
+}
+
+void names_set(const char *lines)
+{
+    if (ftruncate(hosts, 0) != 0 || pwrite(hosts, lines, strlen(lines), 0) != (ssize_t)strlen(lines))
+        abort();
+}
+
+unsigned names_asked(void)
+{
+    char question[512];
+
+    while (recv(server, question, sizeof question, 0) > 0)
+        asked++;
+    return asked;
+}

@@ -1,0 +1,56 @@
+/* world_template: the data directory that a new server begins with. To install one and to set it up takes
+ * seconds, so it is done once, and copied. Called by world_server.c.
+ *
+ * Test programs that run together share it in the directory that ASSENT_TEMPLATES names (run-tests sets it).
+ * Without that each world has its own.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "tests/lib/world_impl.h"
+
+/* Who makes it holds the file, and others wait. */
+static int lock(struct world *w, const char *template)
+{
+    char path[WORLD_PATH_SIZE + 16];
+    int fd;
+
+    snprintf(path, sizeof path, "%s.lock", template);
+    fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0 || flock(fd, LOCK_EX) != 0)
+        world_fail(w, "%s: %s", path, strerror(errno));
+    return fd;
+}
+
+static void make(struct world *w, const struct world_engine *engine, const char *template)
+{
+    const struct world_server_options options = {.mariadb = engine == &world_mariadb};
+    struct world_server *s = world_server_make(w, "template", &options);
+
+    engine->make_data(w, s->data);
+    world_server_start(s);
+    engine->set_up(s);
+    world_server_stop(s);
+    if (rename(s->data, template) != 0)
+        world_fail(w, "%s: %s", template, strerror(errno));
+    w->n_servers--;
+    world_server_release(s);
+}
+
+void world_template(struct world *w, const struct world_engine *engine, char path[WORLD_PATH_SIZE])
+{
+    const char *shared = getenv("ASSENT_TEMPLATES");
+    int fd;
+
+    snprintf(path, WORLD_PATH_SIZE, "%.*s/template.%s", WORLD_PATH_SIZE - 32, shared != NULL ? shared : w->dir,
+             engine->kind);
+    fd = lock(w, path);
+    if (access(path, F_OK) != 0)
+        make(w, engine, path);
+    close(fd);
+}

@@ -1,0 +1,268 @@
+# What tests and measures the product. Included by the Makefile, whose variables and rules it uses.
+
+TLIB   := $(call obj,$(wildcard tests/lib/*.c))
+FUZZ   := $(call obj,$(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c)))
+UNITS  := $(patsubst %.c,$(B)/%,$(wildcard tests/unit/test_*.c))
+# The longest first, so that none of them is left running alone at the end.
+LONG   := $(patsubst %,tests/e2e/test_%.c,disturbed group crash soak standby partition disorder one_phase admin disk)
+E2ES   := $(patsubst %.c,$(B)/%,$(LONG) $(filter-out $(LONG),$(wildcard tests/e2e/test_*.c)))
+UPGRADES := $(patsubst %.c,$(B)/%,$(wildcard tests/upgrade/test_*.c))
+
+# A test is linked with everything but the mains, from archives, so that it takes just what it uses.
+# (q, not r: some files of different directories have one name.)
+PRODUCT := $(sort $(COORD) $(AGENT) $(LIBTX) $(filter-out %/connections.o,$(DAEMON)) $(filter-out %/txadmin.o,$(ADMIN)))
+$(B)/tests/all.a: $(PRODUCT) $(TLIB) $(FUZZ)
+$(B)/tests/lib.a: $(TLIB) $(FUZZ)
+$(B)/tests/product.a: $(PRODUCT)
+$(B)/tests/%.a:
+	$(say) AR $@
+	$(Q)rm -f $@ && ar qcs $@ $^
+$(E2ES) $(UPGRADES): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/all.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lcmocka -lraft $(AGENT_LIBS)
+
+# What a unit test has of the product allocates by functions that can fail when they are told to (tests/unit/countdown.h).
+$(B)/tests/counted.a: $(B)/tests/product.a tests/unit/countdown.names
+	$(say) AR $@
+	$(Q)objcopy --redefine-syms=tests/unit/countdown.names $< $@
+FUZZ_WRAP := channel_dial channel_listen channel_close channel_fd channel_connected channel_ready channel_keep channel_why \
+             channel_state channel_drop channel_send channel_reply channel_receive channel_release channel_part uv_now uv_timer_init \
+             uv_timer_start uv_timer_stop uv_prepare_init uv_prepare_start uv_poll_init uv_poll_start uv_close \
+             clock_gettime poll pthread_create pthread_join pthread_cond_wait pthread_cond_timedwait replog_status replog_group \
+             replog_found replog_add replog_remove replog_transfer group_has_line group_refusal group_traffic group_nodes group_find \
+             group_voters group_speakers group_alive group_state group_describe
+# Whole agents, clients and operators' questions are fuzzed without a network, a clock and a group: tests/fuzz/fuzz_net.h.
+$(B)/tests/unit/test_fuzz_corpus: ALL_LDFLAGS += $(FUZZ_WRAP:%=-Wl$(comma)--wrap=%)
+COUNTDOWN_WRAP := _cmocka_run_group_tests memory_exhausted abort
+# Their failures say what was compared, and who asked for it.
+$(B)/tests/unit/%.o: CPPFLAGS += -include tests/unit/compare.h
+$(UNITS): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/unit/countdown.o $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/counted.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) $(COUNTDOWN_WRAP:%=-Wl$(comma)--wrap=%) -o $@ $^ -lcmocka -lraft $(AGENT_LIBS)
+
+build-tests: all $(UNITS) $(E2ES) $(B)/tests/soak/soak $(B)/tests/sim/sim
+
+# Tests run in a make of their own, which has the variant, all cores to build with, and the libraries just installed.
+JOBS ?= $(shell nproc)
+build-test build-asan: build-%: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=$* build-tests
+test asan: %: build-% ; @$(MAKE) --no-print-directory V=$* run-tests
+
+run-tests run-mallocs: export ASAN_OPTIONS := detect_leaks=1:detect_stack_use_after_return=1
+run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
+# The simulator takes minutes, and goes on beside tests that wait.
+LONGEST := $(B)/tests/unit/test_sim
+# PART=2/3: of the e2e programs the second of three parts.
+PARTED = $(if $(PART),$(shell echo $(E2ES) | tr ' ' '\n' | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(E2ES))
+run-tests:
+	@tests/lib/run-tests $(B)/log $(LONGEST) $(filter-out $(LONGEST),$(PARTED) $(UNITS))
+# What speaks with PostgreSQL itself, against other versions than the machine's. In short: direct branches, the agent's
+# driver, the set-up without a superuser, and answers that are lost; TESTS=all has every program in which the version may
+# matter. The others are about coordinators, the network, MariaDB or the installation, with any PostgreSQL.
+POSTGRESQL ?= 13 16 17 18
+TESTS ?= commit one_phase_direct rm_pg managed
+TESTS_all := standby one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
+             roles tls pg_branches pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct
+test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresql
+run-postgresql:
+	@tests/lib/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' \
+	  $(patsubst %,$(B)/tests/e2e/test_%,$(if $(filter all,$(TESTS)),$(TESTS_all),$(TESTS)))
+# The released version and this one side by side: a group that is upgraded node by node and goes back, and what one version
+# leaves behind for the other. RELEASED is built from the repository's history.
+RELEASED := build/released
+build-upgrade: ; @tests/lib/install-deps && JOBS=$(JOBS) tests/upgrade/build-released $(RELEASED) && \
+	  $(MAKE) --no-print-directory -j$(JOBS) V=test all $(UPGRADES:$(B)/%=build/test/%)
+test-upgrade: build-upgrade ; @$(MAKE) --no-print-directory V=test run-upgrade
+run-upgrade: export ASSENT_RELEASED := $(CURDIR)/$(RELEASED)/build/test
+run-upgrade:
+	@tests/lib/run-tests $(B)/log-upgrade $(UPGRADES)
+# Memory that runs out, once in every test, at any allocation (tests/unit/countdown.h says what is right then): all of
+# them, or as many as MS milliseconds a test allow. The longest first; and not the two that run another program, or the
+# fuzzers' targets.
+MS ?= 0
+LONG_MALLOCS := $(patsubst %,$(B)/tests/unit/test_%,replog_group replog_raft peer wal_damage replog_faults)
+MALLOCS := $(LONG_MALLOCS) $(filter-out %/test_sim %/test_fuzz_corpus $(LONG_MALLOCS),$(UNITS))
+mallocs:
+	@tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=asan $(MALLOCS:$(B)/%=build/asan/%)
+	@$(MAKE) --no-print-directory V=asan run-mallocs
+run-mallocs: export ASSENT_COUNTDOWN := $(MS)
+run-mallocs: export ASSENT_SEED := $(or $(SEED),0)
+run-mallocs: export ASSENT_TEST_JOBS := 6
+run-mallocs: export ASSENT_TEST_SECONDS := 7200
+run-mallocs:
+	@echo "memory runs out: MS=$(MS) SEED=$$ASSENT_SEED"
+	@tests/lib/run-tests $(B)/log-mallocs $(MALLOCS)
+# What has threads: libtx's keeper of a session, threads that share a client, a participant's, the log's writers, the
+# drivers' look-ups; the e2e ones start both daemons in this variant, too. All else is one thread, in which TSan has
+# nothing to see; nor does it know the fibers of the simulator (test_sim).
+THREADED := $(patsubst %,$(B)/tests/e2e/test_%,threads exec_all service mariadb participant) \
+            $(patsubst %,$(B)/tests/unit/test_%,call call_many call_secure finish agent_secure service_open service_jobs wal replog replog_raft)
+build-tsan: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=tsan all $(THREADED:$(B)/%=build/tsan/%)
+tsan: build-tsan ; @$(MAKE) --no-print-directory V=tsan run-thread-tests
+run-thread-tests:
+	@tests/lib/run-tests $(B)/log $(THREADED)
+
+# What of the protocol's own code the unit tests and the simulator's short run reach, in branches (tests/COVERAGE.md says
+# why not all). An assert's other side is a bug of ours, and what the macros of uthash and utlist do inside is theirs.
+PURE := coordinator/leader/base/commit.c participant/branches/branch.c libtx/branch/txn_branch.c \
+        $(filter-out %/restore.c %/backup.c,$(wildcard coordinator/ledger/*.c)) \
+        $(wildcard libtx/shared/wire/*.c libtx/shared/secure/secure*.c libtx/shared/databases/pg_*.c)
+coverage:
+	@tests/lib/install-deps && tests/lib/install-deps coverage
+	@$(MAKE) --no-print-directory -j$(JOBS) V=cov run-coverage
+run-coverage: $(UNITS) $(B)/tests/sim/sim
+	@find $(B) -name '*.gcda' -delete
+	@tests/lib/run-tests $(B)/log $(UNITS) || echo 'coverage: some of these failed; what the rest reaches:'
+	@gcovr --root . $(PURE:%=--filter '%$$') --branches --exclude-unreachable-branches \
+	  --exclude-branches-by-pattern '.*\b(assert\(|HASH_|DL_)' $(B)/coordinator $(B)/participant $(B)/libtx
+
+# Small mistakes, one at a time, and which of them no test notices (tests/mutants/README.md): make mutants N=60 SEED=1
+# FILES='coordinator/wal/wal.c' AGAIN=1.
+MUTANT_TESTS := $(filter-out %/test_sim %/test_fuzz_corpus,$(UNITS)) $(B)/tests/sim/sim \
+                $(patsubst %,$(B)/tests/e2e/test_%,rm_pg rm_pg_settle resource pooler look_up large rm_mariadb rm_mariadb_recovery)
+mutants: build-mutants ; @$(MAKE) --no-print-directory V=test run-mutants
+build-mutants: deps ; @$(MAKE) --no-print-directory -j$(JOBS) V=test prepare-mutants
+prepare-mutants: $(PROGRAMS) $(MUTANT_TESTS) $(B)/tests/mutants/mistakes $(B)/tests/mutants/first.o
+run-mutants: export MUTANTS_COMPILE = $(CC) $(ALL_CFLAGS) -c
+run-mutants: export MUTANTS_LINK = $(CC) $(ALL_LDFLAGS) -Wl,--strip-debug
+run-mutants: export MUTANTS_UNIT_WRAPS = $(COUNTDOWN_WRAP:%=-Wl$(comma)--wrap=%)
+run-mutants: export MUTANTS_SIM_WRAPS = $(SIM_WRAP:%=-Wl$(comma)--wrap=%)
+run-mutants: export MUTANTS_LIBS = -lcmocka -lraft $(AGENT_LIBS)
+run-mutants: export MUTANTS_SIM_LIBS = -lraft -lcjson $(MSG_LIBS)
+run-mutants: ; @nice -n 10 tests/mutants/run $(B)
+$(B)/tests/mutants/mistakes: $(call obj,tests/mutants/mistakes.c tests/mutants/tokens.c)
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^
+
+# What readers of C, of shell scripts and of man pages find without running them; tests/lint/exceptions answers what is no
+# bug. (The flags come from packages that may have been installed just now.)
+LINTED := $(sort $(shell find coordinator participant libtx examples tests -name '*.c'))
+lint:
+	@tests/lib/install-deps && tests/lib/install-deps lint
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test all
+	@$(MAKE) --no-print-directory run-lint
+run-lint:
+	@CPPFLAGS='$(CPPFLAGS)' tests/lint/check $(LINTED)
+
+# What valgrind thinks of the programs that read bytes from outside and keep them, and of both daemons and their clients
+# at work: it knows of memory that was never written, which the sanitizers do not.
+MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,secure wire record ledger commit driver)
+VALGRIND := valgrind -q --error-exitcode=9 --leak-check=full --show-leak-kinds=definite --errors-for-leak-kinds=definite \
+            --child-silent-after-fork=yes
+memcheck:
+	@tests/lib/install-deps && tests/lib/install-deps memcheck
+	@$(MAKE) --no-print-directory -j$(JOBS) V=test run-memcheck
+run-memcheck: all $(MEMCHECKED) $(B)/tests/e2e/test_orderly
+	@check() { echo "memcheck $$1"; shift; "$$@" >$(B)/memcheck.log 2>&1 || { cat $(B)/memcheck.log; exit 1; }; }; \
+	for t in $(MEMCHECKED); do check $$t $(VALGRIND) $$t; done; \
+	check $(B)/tests/e2e/test_orderly env ASSENT_UNDER="$(VALGRIND)" $(B)/tests/e2e/test_orderly
+
+# The protocol as a model, checked with Spin: see tests/model/README.md.
+model:
+	@tests/lib/install-deps model && tests/model/check
+model-full:
+	@tests/lib/install-deps model && MODEL_SECONDS=3600 MODEL_MEMORY_MB=12000 tests/model/check --full
+
+# What a sceptic looks at first, a verdict a line: see docs/proof.md.
+proof: deps
+	@tests/lib/install-deps model && $(call build,test,soak/soak) build/test/tests/demo/demo build/test/tests/sim/sim
+	@tests/lib/prove
+
+# What shows, breaks and measures all of it together. (The archive comes last, whatever order make has them in.)
+HARNESSES := $(foreach h,demo soak failover recovery outage,$(B)/tests/$(h)/$(h))
+$(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/bench/bench_stats.o
+$(B)/tests/soak/soak: $(call obj,$(wildcard tests/soak/*.c))
+$(B)/tests/failover/failover: $(call obj,$(wildcard tests/failover/*.c))
+$(B)/tests/recovery/recovery: $(call obj,$(wildcard tests/recovery/*.c)) $(B)/tests/bench/bench_stats.o
+$(B)/tests/outage/outage: $(call obj,$(wildcard tests/outage/*.c))
+$(HARNESSES): $(B)/tests/all.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/all.a $(AGENT_LIBS)
+
+# Everything that reads bytes from outside, by libFuzzer: make fuzz SECONDS=60 TARGET=wire FUZZ_JOBS=2 SEED=1. Clang warns of
+# other things than gcc does, which is the judge.
+SECONDS ?= 60
+FUZZ_JOBS ?= 2
+FUZZ_CC ?= clang
+FUZZ_CFLAGS := -g -Wno-sign-conversion -Wno-string-conversion -Wno-gnu-variable-sized-type-not-at-end
+fuzzmake = tests/lib/install-deps fuzz && \
+           $(MAKE) --no-print-directory -j$(JOBS) V=fuzz CC=$(FUZZ_CC) CFLAGS="$(FUZZ_CFLAGS)" build/fuzz/fuzz
+build-fuzz: ; @$(fuzzmake)
+fuzz: build-fuzz ; @FUZZ_JOBS=$(FUZZ_JOBS) FUZZ_SEED=$(SEED) tests/fuzz/run $(SECONDS) $(TARGET)
+# What a fuzzer has found to be of use, and is not there yet, goes into the repository's corpus.
+fuzz-corpus: build-fuzz ; @tests/fuzz/run --keep $(TARGET)
+$(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(B)/tests/all.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) $(FUZZ_WRAP:%=-Wl$(comma)--wrap=%) -fsanitize=fuzzer -o $@ $^ -lraft $(AGENT_LIBS)
+
+# The simulator: the product's objects over a simulated loop, network, disk and clock (tests/sim/README.md). It defines
+# libuv's and channel.c's functions itself; these of the C library's and of the product's it looks at on the way.
+SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate flock fstat fstatat renameat unlinkat \
+            fdopendir readdir closedir poll eventfd clock_gettime getrandom pthread_create pthread_join pthread_cond_wait \
+            pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_step commit_vote commit_report \
+            commit_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
+            crash_point ledger_branch_standing ledger_outcome staged_vote staged_settle finish_enter finish_obey \
+            finish_step_confirm branches_knew
+comma := ,
+$(B)/tests/sim/sim: $(call obj,$(wildcard tests/sim/*.c)) $(B)/tests/all.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) $(SIM_WRAP:%=-Wl$(comma)--wrap=%) -o $@ $(filter %.o,$^) $(B)/tests/all.a -lraft -lcjson $(MSG_LIBS)
+
+# (What is built is told beside what is measured, which may go to a file.)
+build = $(MAKE) --no-print-directory -j$(JOBS) V=$(1) all build/$(1)/tests/$(2) >&2
+# The demonstration lets an application die between its PREPAREs, so it runs the build that has crash points.
+demo: deps
+	@$(call build,test,demo/demo) && tests/lib/in-temporary build/test/tests/demo/demo
+# Random faults under load: make soak MINUTES=10 SEED=1. More options: build/test/tests/soak/soak --help.
+MINUTES ?= 1
+soak: deps
+	@$(call build,test,soak/soak)
+	@build/test/tests/soak/soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(SOAK_ARGS)
+
+# The simulator: make sim MINUTES=2 SEED=1, and one that goes on through the night, from a seed of the day.
+sim: MINUTES := $(if $(filter command line environment,$(origin MINUTES)),$(MINUTES),2)
+sim: deps
+	@$(call build,test,sim/sim)
+	@build/test/tests/sim/sim --minutes $(MINUTES) $(if $(SEED),--from $(SEED)) $(SIM_ARGS)
+HOURS ?= 8
+sim-nightly: deps
+	@$(call build,test,sim/sim)
+	@build/test/tests/sim/sim --sabotage all
+	@build/test/tests/sim/sim --hours $(HOURS) --from $(or $(SEED),$(shell date +%Y%m%d000000)) $(SIM_ARGS)
+
+released = $(call build,release,$(1)) && tests/lib/in-temporary build/release/tests/$(1)
+run: deps ; @$(call released,demo/demo) --run
+bench: deps ; @$(call released,demo/demo) --bench $(BENCH_ARGS)
+bench-security: deps
+	@$(call released,demo/demo) --bench --modes=clear,direct --base=clear $(BENCH_ARGS)
+# Beside another transaction manager that Debian packages.
+bench-peers: deps
+	@tests/lib/install-deps peers
+	@$(call released,demo/demo) --bench --modes=floor,plain,journal,direct,remote,logged,parallel,peer --clients=1,2,4,8,16,32 \
+	  --peer=tests/bench/peers/bitronix --peer_name=bitronix $(BENCH_ARGS)
+# The picture of what that printed: make bench-peers BENCH_ARGS=--json=true > docs/bench.json
+RESULTS ?= docs/bench.json
+bench-plot:
+	@tests/lib/install-deps plot
+	@tests/bench/plot $(RESULTS) docs/bench.svg
+# A commit against the number of its branches, on two servers.
+bench-branches: deps
+	@$(call released,demo/demo) --bench --on-databases 16 --modes=floor,direct --clients=1 --branches=2,4,8,16 \
+	  --latency=commit $(BENCH_ARGS)
+# One transaction, step by step, and what it costs in messages and forced writes.
+bench-profile: deps
+	@$(call build,release,demo/demo) && for nodes in 1 3; do \
+	  tests/lib/in-temporary build/release/tests/demo/demo --bench --on-nodes $$nodes --profile=true --branches=1,2 \
+	  --modes=floor,plain,direct,logged,parallel $(BENCH_ARGS) || exit; done
+bench-group: deps ; @$(call released,demo/demo) --group
+ROUNDS ?= 5
+bench-etcd: deps
+	@$(call build,release,demo/demo) && ROUNDS=$(ROUNDS) tests/lib/in-temporary tests/bench/etcd
+bench-failover: deps ; @$(call released,failover/failover) $(BENCH_ARGS)
+bench-recovery: deps ; @$(call released,recovery/recovery) $(BENCH_ARGS)
+bench-outage: deps ; @$(call released,outage/outage) $(BENCH_ARGS)
+
+.PHONY: demo run soak sim sim-nightly fuzz fuzz-corpus bench bench-security bench-peers bench-plot bench-branches \
+        bench-profile bench-group bench-etcd bench-failover bench-recovery bench-outage build-tests build-test \
+        build-asan build-tsan build-fuzz test asan tsan run-tests run-thread-tests test-postgresql run-postgresql \
+        build-upgrade test-upgrade run-upgrade mallocs run-mallocs model model-full proof coverage run-coverage lint \
+        run-lint memcheck run-memcheck

@@ -1,0 +1,384 @@
+/* rm_kit: a database driver of the agent's with a server of the test's own (tests/lib/db_mock.h), on a clock
+ * that the test moves. So each answer can be chosen, what is sent is seen, and a pause of seconds takes no
+ * time.
+ */
+#ifndef ASSENT_TESTS_RM_KIT_H
+#define ASSENT_TESTS_RM_KIT_H
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "participant/rm/rm.h"
+#include "tests/lib/db_mock.h"
+
+/* The clock: these stand in front of libuv's own. */
+
+enum { KIT_TIMERS = 16 };
+
+static struct {
+    uint64_t now;
+    struct kit_timer {
+        uv_timer_t *timer;
+        uv_timer_cb cb;
+        uint64_t due, repeat;
+    } timers[KIT_TIMERS];
+} kit_clock = {.now = 1000000};
+
+uint64_t uv_now(const uv_loop_t *loop)
+{
+    (void)loop;
+    return kit_clock.now;
+}
+
+static inline struct kit_timer *kit_timer_of(const uv_timer_t *timer)
+{
+    struct kit_timer *t = kit_clock.timers;
+
+    while (t < kit_clock.timers + KIT_TIMERS && t->timer != timer)
+        t++;
+    return t < kit_clock.timers + KIT_TIMERS ? t : NULL;
+}
+
+int uv_timer_stop(uv_timer_t *timer)
+{
+    struct kit_timer *t = kit_timer_of(timer);
+
+    if (t != NULL)
+        t->timer = NULL;
+    return 0;
+}
+
+int uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout, uint64_t repeat)
+{
+    uv_timer_stop(timer);
+    *kit_timer_of(NULL) = (struct kit_timer){timer, cb, kit_clock.now + timeout, repeat};
+    return 0;
+}
+
+/* Runs one timer that is due; false: none is. */
+static inline bool kit_fire(void)
+{
+    for (struct kit_timer *t = kit_clock.timers; t < kit_clock.timers + KIT_TIMERS; t++) {
+        uv_timer_t *timer = t->timer;
+
+        if (timer == NULL || t->due > kit_clock.now)
+            continue;
+        t->due = kit_clock.now + t->repeat;
+        if (t->repeat == 0)
+            t->timer = NULL;
+        t->cb(timer);
+        return true;
+    }
+    return false;
+}
+
+/* The driver and its server */
+
+enum { KIT_LOG = 8192, KIT_QUIET = 20 /* turns of the loop without a timer that is due, or a statement */ };
+
+/* A database. */
+struct kit_kind {
+    const char *name, *before, *behind; /* the settings, before and behind the directory */
+    struct db_mock *(*serve)(uv_loop_t *loop, const char *directory, db_mock_answer_cb answer, void *arg);
+    /* The answer to a statement with which each session begins; NULL: it is none. */
+    const char *(*begin)(unsigned connection, const char *sql);
+    const char *gid; /* of a branch */
+};
+
+static const struct rm_ops *kit_ops; /* the driver's */
+static bool kit_refuses;             /* the server takes no connection in the beginning */
+
+struct kit {
+    uv_loop_t loop;
+    char dir[64];
+    const struct kit_kind *kind;
+    struct db_mock *server;
+    struct rm *rm;
+    bool closed, up, tried;
+    unsigned told;              /* how often the status was */
+    char error[256];            /* why it is down */
+    unsigned asked;             /* statements that the server has had */
+    unsigned batch, most;       /* statements that came in one turn of the loop, and the most in any */
+    const char *const *answers; /* to the statements behind a session's beginning, in their order; NULL ends */
+    /* Or the answer to this one. */
+    const char *(*answer)(const char *sql);
+    char log[KIT_LOG]; /* the beginnings of these statements, one a line, and what the test adds */
+};
+
+/* A session's pid is the connection's number; its user, no superuser, no standby; system 71, timeline 1; it
+ * can't read the timelines' history, and waits for a standby. */
+static inline const char *kit_begin_pg(unsigned connection, const char *sql)
+{
+    static char facts[128];
+
+    if (strstr(sql, "SELECT pid, backend_start AT ") == NULL)
+        return NULL;
+    snprintf(facts, sizeof facts, "(%u|2024-01-01|agent|f|f|71|000000010000000000000001|f|f)", connection);
+    return facts;
+}
+
+static const struct kit_kind kit_pg = {"postgresql", "host=",      " port=5432 user=agent dbname=bank",
+                                       pg_mock_new,  kit_begin_pg, "g"};
+
+/* User, time, whether the log and the binary log are forced, with their settings, and whether it is a Galera
+ * node. */
+static const char *kit_mariadb_facts = "agent|1000000|1|1|1|1|NULL";
+
+/* The statements of a session's beginning, and of its cleaning, from its settings to its counters. */
+static inline const char *kit_begin_mariadb(unsigned connection, const char *sql)
+{
+    static const char *const answers[][2] = {
+        {"SET autocommit = 1, NAMES", "=0"},
+        {"SHOW GLOBAL STATUS LIKE 'Uptime'", "(Uptime|5000)"},
+        {"SELECT gid, thread, at FROM assent.receipt WHERE FALSE", "()"},
+        {"INSERT INTO assent.receipt (gid, thread) SELECT '', 0", "=0"},
+        {"DELETE FROM assent.receipt WHERE FALSE", "=0"},
+        {"SELECT trx_id FROM information_schema.INNODB_TRX", "()"},
+        {"XA RECOVER", "()"},
+        {"USE `bank`", "=0"},
+        {"SHOW SESSION STATUS", "(Com_xa_end|0)(Handler_delete|0)(Handler_update|0)(Handler_write|0)"},
+    };
+    static bool begins[64];
+    static char facts[128];
+    bool begun = begins[connection];
+
+    begins[connection] =
+        begun ? strncmp(sql, "SHOW SESSION STATUS", 19) != 0 : strncmp(sql, answers[0][0], 25) == 0;
+    if (!begun && !begins[connection])
+        return NULL;
+    for (size_t i = 0; i < sizeof answers / sizeof *answers; i++)
+        if (strncmp(sql, answers[i][0], strlen(answers[i][0])) == 0)
+            return answers[i][1];
+    snprintf(facts, sizeof facts, "(%u|%s)", connection, kit_mariadb_facts);
+    return facts;
+}
+
+static const struct kit_kind kit_mariadb = {
+    "mariadb",        "unix_socket=",    "/mariadb user=agent dbname=bank",
+    mariadb_mock_new, kit_begin_mariadb, "assent-0000000000000001-2-3-0000000000000004-1"};
+
+static inline void kit_log(struct kit *k, const char *format, ...) __attribute__((format(printf, 2, 3)));
+static inline void kit_log(struct kit *k, const char *format, ...)
+{
+    size_t used = strlen(k->log);
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(k->log + used, sizeof k->log - used, format, args);
+    va_end(args);
+}
+
+static char kit_errors[4][8]; /* the last ones that the server has answered with */
+static unsigned kit_error;    /* the place of the next */
+
+static inline const char *kit_answer(void *arg, unsigned connection, const char *sql, const char *values)
+{
+    struct kit *k = arg;
+    const char *begins = k->kind->begin(connection, sql), *answer;
+
+    k->asked++;
+    k->batch++;
+    k->most = k->batch > k->most ? k->batch : k->most;
+    if (begins != NULL)
+        return begins;
+    kit_log(k, "%.44s%s%s\n", sql, *values == '\0' ? "" : " -- ", values);
+    answer = k->answer != NULL ? k->answer(sql) : *k->answers == NULL ? "!XX000" : *k->answers++;
+    if (*answer == '!')
+        snprintf(kit_errors[kit_error++ % 4], sizeof *kit_errors, "%s", answer + 1);
+    return answer;
+}
+
+/* For people: the server's own words with its error, or others, or none. */
+static inline const char *kit_why(const char *text)
+{
+    if (text == NULL)
+        return "";
+    if (*text == '\0')
+        return ", without a reason";
+    if (strstr(text, "as the test says") == NULL)
+        return ", why";
+    for (int i = 0; i < 4; i++)
+        if (*kit_errors[i] != '\0' && strstr(text, kit_errors[i]) != NULL)
+            return ", as the server says";
+    return ", without the error";
+}
+
+/* What a callback is told, behind what was sent: the outcome, the proof, and whether there is a reason. */
+static inline void kit_answered(void *arg, const struct rm_answer *a)
+{
+    static const char *const names[] = {"DONE",      "READ_ONLY",        "REFUSED",
+                                        "NOT_FOUND", "HEURISTIC_COMMIT", "HEURISTIC_ROLLBACK",
+                                        "HAZARD",    "UNKNOWN",          "FAILED"};
+
+    kit_log(arg, "%s%s%s%s\n", names[a->outcome], a->proof == NULL ? "" : " ", a->proof == NULL ? "" : a->proof,
+            kit_why(a->text));
+}
+
+/* The columns' names and then the rows' values, and nothing else. */
+static inline void kit_assert_cells(const struct wire_rows *rows)
+{
+    size_t cells = rows->n_columns == 0 ? 0 : (size_t)rows->n_columns * (1 + rows->n_rows);
+    struct cur c;
+
+    cur_init(&c, rows->cells, rows->cells_len);
+    while (cells-- > 0)
+        cur_str(&c, ROWS_LIMIT);
+    assert_true(cur_done(&c));
+}
+
+/* What a statement's callback is told: an error, or how many rows and changed ones; and whether the branch is
+ * over. */
+static inline void kit_rows(void *arg, const struct wire_rows *rows, bool lost)
+{
+    if (rows->code == TX_OK)
+        kit_assert_cells(rows);
+    if (rows->code != TX_OK)
+        kit_log(arg, "error %d%s%s\n", rows->code, kit_why(rows->text), lost ? ", lost" : "");
+    else if (rows->n_rows == 0 && rows->n_columns > 0)
+        kit_log(arg, "no rows of %u columns\n", (unsigned)rows->n_columns);
+    else
+        kit_log(arg, "rows %u, changed %u%s\n", (unsigned)rows->n_rows, (unsigned)rows->affected,
+                lost ? ", lost" : "");
+}
+
+static inline void kit_lost(void *arg, const char *why)
+{
+    kit_log(arg, "lost%s\n", why == NULL ? "" : ", why");
+}
+
+/* What becomes of a prepared branch. */
+enum kit_asked { COMMIT, ROLLBACK, COMMIT_APPLICATIONS, LOOK, SETTLE, STATUS };
+
+struct kit_question {
+    enum kit_asked asked;
+    const char *proof; /* SETTLE: the session */
+    const char *answers[20];
+    const char *expected; /* the beginning of each statement that is sent, and the outcome */
+};
+
+static inline void kit_ask(struct kit *k, const struct kit_question *q)
+{
+    const struct rm_finish finish = {
+        .gid = k->kind->gid, .proof = q->proof, .by_application = q->asked == COMMIT_APPLICATIONS};
+    const struct rm_look look = {.gid = k->kind->gid,
+                                 .backend = q->asked != SETTLE ? NULL
+                                            : q->proof == NULL ? ""
+                                                               : q->proof};
+
+    if (q->asked == COMMIT || q->asked == COMMIT_APPLICATIONS)
+        kit_ops->commit(k->rm, &finish, kit_answered, k);
+    else if (q->asked == ROLLBACK)
+        kit_ops->rollback(k->rm, &finish, kit_answered, k);
+    else if (q->asked == STATUS)
+        kit_ops->status(k->rm, q->proof, kit_answered, k);
+    else
+        kit_ops->look(k->rm, &look, kit_answered, k);
+}
+
+static inline struct rm_work *kit_work(struct kit *k)
+{
+    return kit_ops->begin(k->rm, k->kind->gid, kit_lost, k);
+}
+
+static inline int kit_exec(struct kit *k, struct rm_work *w, const char *sql, bool last)
+{
+    struct tx_error e;
+
+    return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last}, kit_rows, k, &e);
+}
+
+static inline void kit_status(void *arg, bool up, const char *error)
+{
+    struct kit *k = arg;
+
+    snprintf(k->error, sizeof k->error, "%s", error == NULL ? "" : error);
+    k->told++;
+    k->up = up;
+}
+
+/* Until nothing more happens at this time. */
+static inline void kit_settle(struct kit *k)
+{
+    for (int quiet = 0; quiet < KIT_QUIET; quiet++) {
+        unsigned asked = k->asked;
+
+        k->batch = 0;
+        uv_run(&k->loop, UV_RUN_NOWAIT);
+        while (kit_fire() || asked != k->asked) {
+            asked = k->asked;
+            quiet = 0;
+        }
+    }
+}
+
+/* Time goes on in small steps. */
+static inline void kit_pass(struct kit *k, uint64_t ms)
+{
+    for (uint64_t end = kit_clock.now + ms; kit_clock.now < end; kit_settle(k))
+        kit_clock.now += 10;
+}
+
+static inline void kit_begin(struct kit *k, const struct kit_kind *kind, unsigned connections,
+                             const char *const *answers)
+{
+    struct rm_options options = {.loop = &k->loop,
+                                 .name = "bank",
+                                 .settings = k->dir,
+                                 .connections = connections,
+                                 .status = kit_status,
+                                 .arg = k};
+    char settings[128];
+    struct tx_error e;
+
+    *k = (struct kit){.kind = kind, .answers = answers};
+    strcpy(k->dir, "/tmp/assent-rm-XXXXXX");
+    assert_non_null(mkdtemp(k->dir));
+    uv_loop_init(&k->loop);
+    k->server = kind->serve(&k->loop, k->dir, kit_answer, k);
+    db_mock_refuse(k->server, kit_refuses);
+    kit_ops = rm_find(kind->name);
+    snprintf(settings, sizeof settings, "%s%s%s", kind->before, k->dir, kind->behind);
+    options.settings = settings;
+    assert_int_equal(kit_ops->open(&k->rm, &options, &e), TX_OK);
+    kit_settle(k);
+}
+
+static inline void kit_closed(void *arg)
+{
+    struct kit *k = arg;
+
+    k->closed = true;
+}
+
+static inline void kit_end(struct kit *k)
+{
+    kit_ops->close(k->rm, kit_closed, k);
+    kit_pass(k, 100);
+    assert_true(k->closed);
+    db_mock_free(k->server);
+    uv_run(&k->loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&k->loop), 0);
+    assert_int_equal(rmdir(k->dir), 0);
+}
+
+static inline void kit_assert_question(const struct kit_kind *kind, const struct kit_question *q)
+{
+    struct kit k;
+
+    kit_begin(&k, kind, 4, q->answers);
+    assert_true(k.up);
+    kit_ask(&k, q);
+    kit_settle(&k);
+    assert_string_equal(k.log, q->expected);
+    kit_end(&k);
+}
+
+#endif

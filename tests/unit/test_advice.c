@@ -1,0 +1,287 @@
+/* test_advice: every row of advice's table, and what decides between them. */
+#include "coordinator/access/advice.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+enum { FIRST = 1, SECOND = 2, THIRD = 4, SILENT = 1 << 8, LONG_AGO = 60000 };
+
+/* What bank_a, bank_b and stock have of the transaction. */
+struct seen {
+    unsigned prepared, committed; /* SILENT: cannot be asked */
+    enum verdict told;
+    unsigned begun;
+};
+
+struct row {
+    const char *name;
+    struct seen a, b, stock;
+    unsigned staged, age_ms;
+    enum advice_action action;
+    const char *reason; /* a part of it */
+    const char *risk;   /* a part of it; NULL: there is none */
+};
+
+static const struct row rows[] = {
+    {"committed in one, prepared in the other",
+     {.committed = FIRST},
+     {.prepared = SECOND},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "committed in bank_a, so that was the decision",
+     "undo a part"},
+    {"committed in one, the other cannot be asked",
+     {.committed = FIRST},
+     {.prepared = SECOND},
+     {.prepared = SILENT},
+     0,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "committed in bank_a",
+     "undo a part"},
+    {"committed in one, and just prepared in the other",
+     {.committed = FIRST},
+     {.prepared = SECOND},
+     {0},
+     0,
+     10,
+     ADVICE_COMMIT,
+     "committed in bank_a",
+     "undo a part"},
+    {"committed by hand, against the decision",
+     {.committed = FIRST},
+     {SECOND, 0, VERDICT_ABORT, 0},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_LOOK,
+     "committed in bank_a, but an agent was told to roll it back",
+     "the wrong decision"},
+    {"an agent has committed its branch, and remembers",
+     {0, 0, VERDICT_COMMIT, 0},
+     {.prepared = SECOND},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "bank_a was told to commit",
+     "undo a part"},
+    {"an agent was told, and has not committed yet",
+     {.prepared = FIRST},
+     {SECOND, 0, VERDICT_COMMIT, 0},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "bank_b was told to commit",
+     "undo a part"},
+    {"an agent has rolled its branch back",
+     {0, 0, VERDICT_ABORT, 0},
+     {.prepared = SECOND},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_ABORT,
+     "bank_a was told to roll it back, so no application was told",
+     "rolled back"},
+    {"an agent was told to roll back; another one is away",
+     {.prepared = FIRST},
+     {SECOND, 0, VERDICT_ABORT, 0},
+     {.prepared = SILENT},
+     0,
+     LONG_AGO,
+     ADVICE_ABORT,
+     "bank_b was told to roll it back",
+     "rolled back"},
+    {"two agents were told otherwise",
+     {FIRST, 0, VERDICT_COMMIT, 0},
+     {SECOND, 0, VERDICT_ABORT, 0},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_LOOK,
+     "bank_b was told to roll it back, and another one to commit",
+     "the wrong decision"},
+    {"prepared everywhere, a moment ago",
+     {.prepared = FIRST},
+     {.prepared = SECOND},
+     {0},
+     0,
+     ADVICE_YOUNG_MS - 1,
+     ADVICE_WAIT,
+     "application may still be at work",
+     NULL},
+    {"prepared everywhere",
+     {.prepared = FIRST},
+     {.prepared = SECOND},
+     {0},
+     0,
+     ADVICE_YOUNG_MS,
+     ADVICE_COMMIT,
+     "every branch that is known is prepared and none is finished",
+     "told is committed"},
+    {"prepared in three",
+     {.prepared = FIRST},
+     {.prepared = THIRD},
+     {.prepared = SECOND},
+     0,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "every branch that is known is prepared",
+     "told is committed"},
+    {"prepared, and a resource cannot be asked",
+     {.prepared = FIRST},
+     {.prepared = SECOND},
+     {.prepared = SILENT},
+     0,
+     LONG_AGO,
+     ADVICE_WAIT,
+     "stock may have a branch of it, and cannot be asked: its agent is away. If it is gone for good: txadmin "
+     "resource remove stock",
+     NULL},
+    {"the only one that is prepared is not the first",
+     {0},
+     {.prepared = SECOND},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_LOOK,
+     "prepared in bank_b, and nothing proves",
+     "the wrong decision"},
+    {"one is prepared, and there may have been others",
+     {.prepared = FIRST},
+     {0},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_LOOK,
+     "prepared in bank_a, and nothing proves",
+     "the wrong decision"},
+    {"one between others is not prepared",
+     {.prepared = FIRST},
+     {.prepared = THIRD},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_LOOK,
+     "nothing proves",
+     "the wrong decision"},
+    {"an agent remembers one that is not prepared",
+     {.prepared = FIRST},
+     {.prepared = SECOND},
+     {.begun = THIRD},
+     0,
+     LONG_AGO,
+     ADVICE_LOOK,
+     "nothing proves",
+     "the wrong decision"},
+    {"an agent remembers the one that is prepared",
+     {.prepared = FIRST},
+     {.prepared = SECOND, .begun = SECOND},
+     {0},
+     0,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "every branch that is known is prepared",
+     "told is committed"},
+    {"staged, and all of it is prepared",
+     {.prepared = FIRST},
+     {.prepared = SECOND},
+     {0},
+     FIRST | SECOND,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "every branch that is known is prepared",
+     "told is committed"},
+    {"staged with one branch, which is prepared",
+     {.prepared = FIRST},
+     {0},
+     {0},
+     FIRST,
+     LONG_AGO,
+     ADVICE_COMMIT,
+     "every branch that is known is prepared",
+     "told is committed"},
+    {"staged, and a branch is not there",
+     {.prepared = FIRST},
+     {.prepared = SECOND},
+     {0},
+     FIRST | SECOND | THIRD,
+     LONG_AGO,
+     ADVICE_LOOK,
+     "nothing proves",
+     "the wrong decision"},
+    {"staged, and finished after the backup",
+     {0},
+     {0},
+     {0},
+     FIRST | SECOND,
+     LONG_AGO,
+     ADVICE_FORGET,
+     "only its record is left",
+     NULL},
+    {"staged, finished, and its agents remember",
+     {0, 0, VERDICT_COMMIT, 0},
+     {0, 0, VERDICT_COMMIT, 0},
+     {0},
+     FIRST | SECOND,
+     LONG_AGO,
+     ADVICE_FORGET,
+     "only its record is left",
+     NULL},
+    {"staged, and its resource cannot be asked",
+     {0},
+     {.prepared = SILENT},
+     {0},
+     FIRST | SECOND,
+     LONG_AGO,
+     ADVICE_WAIT,
+     "bank_b may have a branch",
+     NULL},
+};
+
+static struct advice_witness witness(const char *resource, const struct seen *s)
+{
+    bool silent = s->prepared == SILENT;
+
+    return (struct advice_witness){.resource = resource,
+                                   .unanswered = silent ? "its agent is away" : NULL,
+                                   .prepared = silent ? 0 : s->prepared,
+                                   .committed = s->committed,
+                                   .begun = s->begun,
+                                   .told = s->told};
+}
+
+static void test_rows(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        const struct row *r = &rows[i];
+        const struct advice_witness witnesses[] = {witness("bank_a", &r->a), witness("bank_b", &r->b),
+                                                   witness("stock", &r->stock)};
+        const struct advice_case c = {witnesses, 3, r->staged, r->age_ms};
+        struct advice out;
+
+        advise(&c, &out);
+        if (out.action != r->action || strstr(out.reason, r->reason) == NULL ||
+            (r->risk == NULL) != (out.risk == NULL) || (r->risk != NULL && strstr(out.risk, r->risk) == NULL))
+            fail_msg("%s: %s, %s; %s", r->name, advice_action_name(out.action), out.reason,
+                     out.risk != NULL ? out.risk : "no risk");
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_rows),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

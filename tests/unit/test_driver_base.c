@@ -1,0 +1,28 @@
+/* test_driver_base: what all parts of the leader use. */
+#include "coordinator/leader/base/driver_internal.h"
+#include "tests/unit/driver_kit.h"
+
+/* Some records must be applied at once, wherever the gathered entry reaches its size. */
+static void test_records_that_are_kept_together(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct record r = {.type = RECORD_FORGET, .session = k->session, .sequence = 1};
+
+    (void)state;
+    for (size_t bytes = 0; bytes < 4 * ENTRY_LIMIT; bytes += 3 * 16) {
+        uint64_t first;
+
+        (void)driver_log(k->d, &r);
+        driver_keep_together(k->d);
+        first = driver_log(k->d, &r);
+        assert_int_equal(driver_log(k->d, &r), first);
+    }
+    kit_free(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_records_that_are_kept_together)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,114 @@
+/* test_driver_restore: the leader of a group that was restored from a backup, and what is left to its operator.
+ */
+#include "coordinator/ledger/record.h"
+#include "tests/unit/staged_kit.h"
+
+/* The ledger is restored from a backup of itself, and the client's session is older. */
+static void restore(struct kit *k)
+{
+    struct record r = {.type = RECORD_RESTORE};
+    struct buf snapshot, entry;
+
+    buf_init(&snapshot);
+    buf_init(&entry);
+    driver_snapshot(k->d, &snapshot);
+    r.restore.total = r.restore.len = (uint32_t)snapshot.len;
+    r.restore.data = snapshot.data;
+    record_begin(&entry);
+    record_append(&entry, &r);
+    assert_int_equal(driver_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
+    buf_release(&snapshot);
+    buf_release(&entry);
+    kit_fail_over(k);
+    kit_agent(k);
+}
+
+static void on_done(void *arg, int rc, enum verdict stands)
+{
+    assert_int_equal(rc, TX_OK);
+    *(enum verdict *)arg = stands;
+}
+
+static int resolve(struct kit *k, enum verdict verdict, enum verdict *stands)
+{
+    struct txid id = kit_id(k, 1);
+
+    return driver_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, stands, NULL);
+}
+
+static int forget(struct kit *k, enum verdict *stands)
+{
+    struct txid id = kit_id(k, 1);
+
+    return driver_forget(k->d, k->now, KIT_WALL + k->now, &id, on_done, stands, NULL);
+}
+
+static void keep_left(void *arg, const struct driver_transaction *t)
+{
+    *(bool *)arg = t->left_to_operator;
+}
+
+static bool is_left(struct kit *k)
+{
+    struct txid id = kit_id(k, 1);
+    bool left = false;
+
+    (void)driver_show(k->d, k->now, KIT_WALL + k->now, &id, keep_left, &left);
+    return left;
+}
+
+/* A scan reports the branch again while the operator's commit is on its way into the log. */
+static void test_seen_while_the_operator_commits(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    enum verdict stands = VERDICT_NONE;
+    uint32_t pull;
+
+    (void)state;
+    restore(k);
+    pull = kit_found(k, 1, 1, 20000);
+    kit_pass(k, 2000);
+    assert_true(is_left(k));
+    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    assert_int_equal(resolve(k, VERDICT_COMMIT, &stands), 0);
+    pull = kit_found(k, 1, 1, 20000);
+    kit_flush(k);
+    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    kit_turn(k);
+    assert_int_equal(stands, VERDICT_COMMIT);
+    assert_null(kit_work(k, pull, WORK_ROLLBACK, 1));
+    kit_expect_work(k, pull, WORK_COMMIT, 1);
+    assert_false(is_left(k));
+    kit_free(k);
+}
+
+/* It was finished in the log that is lost: its record goes, and nobody is told that it was rolled back. */
+static void test_forget_what_was_staged(void **state)
+{
+    struct kit *k = staged();
+    enum verdict stands = VERDICT_NONE;
+
+    (void)state;
+    restore(k);
+    assert_true(is_left(k));
+    kit_expect_outcome(k, 1, TX_OUTCOME_FORGOTTEN);
+    (void)kit_found(k, 1, 1, 20000);
+    assert_int_equal(forget(k, &stands), TX_EREFUSED); /* a branch waits for its decision */
+    kit_pass(k, 31000);
+    assert_int_equal(forget(k, &stands), 0);
+    kit_turn(k);
+    assert_null(record_of(k));
+    kit_expect_outcome(k, 1, TX_OUTCOME_FORGOTTEN);
+    assert_false(is_left(k));
+    kit_free(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_seen_while_the_operator_commits),
+        cmocka_unit_test(test_forget_what_was_staged),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,251 @@
+/* Tests of the request for a decision: what a client does with the coordinator's answer, and if there is none.
+ * The coordinator and the branches answer as the test says.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "libtx/branch/txn.h"
+#include "tests/unit/coordinator_kit.h"
+
+enum { COMMITS = 3, SHORT_MS = 400, LONG_MS = 2200 };
+
+static struct kit *kit;
+
+/* Guarded by the kit's mutex. */
+static struct {
+    bool silent;      /* decisions are not answered, */
+    bool silent_once; /* or only those that wait for completion */
+    int abort_code;   /* what a request for ABORT is answered; 0: ABORT */
+    bool tells_outcomes;
+    char asked[8];          /* requests for decisions: what they wait for */
+    unsigned news[COMMITS]; /* how many transactions each of them acknowledged */
+    unsigned n;
+} play;
+
+/* the coordinator */
+
+static unsigned count_acknowledged(const struct wire_news *news)
+{
+    unsigned n = 0;
+
+    for (size_t i = 0; i < news->n_acknowledged; i++)
+        n += (unsigned)(news->acknowledged[i].to - news->acknowledged[i].from + 1);
+    return n;
+}
+
+/* A request that is sent again counts once. */
+static void note_request(char letter)
+{
+    size_t n = strlen(play.asked);
+
+    if ((n == 0 || play.asked[n - 1] != letter) && n + 1 < sizeof play.asked)
+        play.asked[n] = letter;
+}
+
+static int decide(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    (void)k;
+    kit_answer_well(in, out);
+    if (in->type == WIRE_OUTCOME) {
+        out->outcome_is.outcome = TX_OUTCOME_PENDING;
+        return play.tells_outcomes;
+    }
+    if (in->type != WIRE_DECIDE)
+        return 1;
+    note_request(in->decide.wait == WAIT_COMPLETED ? 'c' : 'd');
+    if (play.n < COMMITS)
+        play.news[play.n++] = count_acknowledged(&in->decide.news);
+    if (in->decide.verdict == VERDICT_ABORT && play.abort_code != 0)
+        return kit_error(out, play.abort_code, NULL);
+    return !play.silent && !(play.silent_once && in->decide.wait == WAIT_COMPLETED);
+}
+
+/* the driver: «lost» branches lose their votes, others vote yes */
+
+static bool ready(struct txn_branch *b)
+{
+    (void)b;
+    return true;
+}
+
+static void start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+{
+    (void)b;
+    (void)op;
+    (void)deadline_ms;
+}
+
+static bool step(struct txn_branch *b)
+{
+    b->answer = b->op == OP_PREPARE && strncmp(b->resource, "lost", 4) == 0 ? ANSWER_LOST : ANSWER_YES;
+    b->wrote = true;
+    if (b->answer == ANSWER_LOST)
+        err_set(&b->cause, TX_EROLLBACK, "%s: lost", b->resource);
+    return true;
+}
+
+static size_t wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+{
+    (void)b;
+    (void)fd;
+    *until_ms = call_now_ms() + 1;
+    return 0;
+}
+
+static void abandon(struct txn_branch *b)
+{
+    b->answer = ANSWER_LOST;
+}
+
+static void release(struct txn_branch *b)
+{
+    (void)b;
+}
+
+static const struct branch_driver driver = {
+    .ready = ready, .start = start, .step = step, .wants = wants, .abandon = abandon, .release = release};
+
+/* transactions */
+
+static struct tx_client *open_client(unsigned commit_timeout_ms)
+{
+    const struct tx_client_options o = {.coordinators = kit->address,
+                                        .commit_timeout_ms = commit_timeout_ms,
+                                        .application_name = "test",
+                                        .insecure = 1};
+    struct tx_client *client;
+    struct tx_error e;
+
+    assert_int_equal(tx_client_open(&client, &o, &e), TX_OK);
+    return client;
+}
+
+static int commit(struct tx_client *client, enum branch_kind kind, const char *first, const char *second,
+                  struct tx_error *e)
+{
+    struct txn_branch *b;
+    struct txn *t;
+    int rc;
+
+    assert_int_equal(txn_begin(client, &t, e), TX_OK);
+    assert_int_equal(txn_add_branch(t, kind, first, &driver, NULL, &b, e), TX_OK);
+    assert_int_equal(txn_add_branch(t, kind, second, &driver, NULL, &b, e), TX_OK);
+    rc = txn_commit(t, TXN_COMPLETED, e);
+    txn_free(t);
+    return rc;
+}
+
+static void assert_asked(const char *expected)
+{
+    char asked[sizeof play.asked];
+
+    pthread_mutex_lock(&kit->mutex);
+    memcpy(asked, play.asked, sizeof asked);
+    pthread_mutex_unlock(&kit->mutex);
+    assert_string_equal(asked, expected);
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    memset(&play, 0, sizeof play);
+    kit = kit_start(decide);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    kit_stop(kit);
+    return 0;
+}
+
+/* A coordinator keeps what nobody has acknowledged, so it must hear of each transaction; once is enough. */
+static void test_each_transaction_is_acknowledged_once(void **state)
+{
+    struct tx_client *client = open_client(SHORT_MS);
+    struct tx_error e;
+
+    (void)state;
+    for (int i = 0; i < COMMITS; i++)
+        assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
+    pthread_mutex_lock(&kit->mutex);
+    assert_int_equal(play.news[0], 0);
+    assert_int_equal(play.news[1], 1);
+    assert_int_equal(play.news[2], 1);
+    pthread_mutex_unlock(&kit->mutex);
+    tx_client_close(client);
+}
+
+/* It then asks for the decision alone, as long as there is time for that. */
+static void test_completion_takes_too_long(void **state)
+{
+    struct tx_client *client = open_client(LONG_MS);
+    struct tx_error e;
+
+    (void)state;
+    play.silent_once = true;
+    assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_OK);
+    assert_asked("cd");
+    tx_client_close(client);
+}
+
+/* A coordinator that answers questions, and no decision, waits for an agent. */
+static void test_an_agent_is_silent(void **state)
+{
+    struct tx_client *client = open_client(SHORT_MS);
+    struct tx_error e;
+
+    (void)state;
+    play.silent = true;
+    play.tells_outcomes = true;
+    assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_EINDOUBT);
+    assert_non_null(strstr(e.msg, "no answer from the agent of a or b"));
+    play.tells_outcomes = false;
+    assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_EINDOUBT);
+    assert_null(strstr(e.msg, "agent"));
+    tx_client_close(client);
+}
+
+/* The group does not know the session: it was restored from a backup, and presumes no abort. */
+static void test_nobody_can_roll_back(void **state)
+{
+    struct tx_client *client = open_client(SHORT_MS);
+    struct tx_error e;
+
+    (void)state;
+    play.abort_code = TX_ESESSION;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "lost_a", "lost_b", &e), TX_EINDOUBT);
+    assert_non_null(strstr(e.msg, "no branch of"));
+    tx_client_close(client);
+}
+
+static void test_one_branch_is_rolled_back(void **state)
+{
+    struct tx_client *client = open_client(SHORT_MS);
+    struct tx_error e;
+
+    (void)state;
+    play.abort_code = TX_ESESSION;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "a", "lost_b", &e), TX_EROLLBACK);
+    tx_client_close(client);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_each_transaction_is_acknowledged_once),
+        TEST(test_completion_takes_too_long),
+        TEST(test_an_agent_is_silent),
+        TEST(test_nobody_can_roll_back),
+        TEST(test_one_branch_is_rolled_back),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

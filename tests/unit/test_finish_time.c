@@ -1,0 +1,224 @@
+/* Tests of how long the end of a transaction waits: when a branch that is busy is tried again, when one that
+ * says nothing is given up, and what its user is told then. On a clock of the test's own, without a
+ * coordinator. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <string.h>
+#include <time.h>
+
+#include "libtx/finish_inside.h"
+
+enum { LOG = 4096, BEGAN_MS = 1000000 };
+
+static struct {
+    uint64_t now;
+    jmp_buf end; /* where a coordinator would be asked */
+    char log[LOG];
+} x;
+
+/* It stands in front of the C library's own. */
+int clock_gettime(clockid_t clock, struct timespec *t)
+{
+    (void)clock;
+    *t = (struct timespec){.tv_sec = (time_t)(x.now / 1000), .tv_nsec = (long)(x.now % 1000) * 1000000};
+    return 0;
+}
+
+static void note(const char *format, ...) __attribute__((format(printf, 1, 2)));
+static void note(const char *format, ...)
+{
+    size_t used = strlen(x.log);
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(x.log + used, LOG - used, format, args);
+    va_end(args);
+}
+
+/* The driver: a branch whose resource is called "busy" is, and others say nothing. */
+
+static bool ready(struct txn_branch *b)
+{
+    (void)b;
+    return true;
+}
+
+static void start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
+{
+    note("%u: %s %s, until %u\n", (unsigned)(x.now - BEGAN_MS), branch_op_name(op), b->resource,
+         (unsigned)(deadline_ms - BEGAN_MS));
+}
+
+static bool step(struct txn_branch *b)
+{
+    b->answer = ANSWER_BUSY;
+    return strcmp(b->resource, "busy") == 0;
+}
+
+static size_t wants(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms)
+{
+    (void)b;
+    (void)fd;
+    (void)until_ms;
+    return 0;
+}
+
+static void abandon(struct txn_branch *b)
+{
+    b->answer = ANSWER_LOST;
+    err_set(&b->cause, TX_EINDOUBT, "nobody knows");
+}
+
+static bool writes(struct txn_branch *b)
+{
+    (void)b;
+    return true;
+}
+
+static const struct branch_driver driver = {
+    .writes = writes, .ready = ready, .start = start, .step = step, .wants = wants, .abandon = abandon};
+
+static void entered(enum finish_phase phase)
+{
+    note("%u: phase %d\n", (unsigned)(x.now - BEGAN_MS), (int)phase);
+    if (phase == PHASE_HAND_OVER || phase == PHASE_AWAIT || phase == PHASE_DECIDE)
+        longjmp(x.end, 1);
+}
+
+struct situation {
+    enum finish_phase phase;
+    const char *resource;
+    enum branch_state state;
+    size_t branches; /* one, or two alike */
+    const char *expected;
+};
+
+/* Goes from one time that it wants to the next. */
+static void play(const struct situation *s)
+{
+    static struct tx_client client;
+    struct txn_branch branch = {.kind = BRANCH_DIRECT, .state = s->state, .driver = &driver}, other;
+    struct txn t = {
+        .client = &client, .begun_ms = BEGAN_MS, .n_branches = s->branches, .branches = {&branch, &other}};
+    static struct finish f;
+    struct pollfd fds[BRANCH_LIMIT];
+    bool calling;
+
+    memset(&x, 0, sizeof x);
+    x.now = BEGAN_MS;
+    client.transaction_timeout_ms = 60000;
+    client.commit_timeout_ms = 8000;
+    snprintf(branch.resource, sizeof branch.resource, "%s", s->resource);
+    other = branch;
+    f = (struct finish){.txn = &t, .verdict = VERDICT_ABORT};
+    finish_observe(entered);
+    if (setjmp(x.end) == 0) {
+        finish_enter(&f, s->phase);
+        while (!finish_step(&f))
+            finish_wants(&f, fds, &x.now, &calling);
+    }
+    note("state %d: %s", (int)branch.state, branch.cause.msg);
+    assert_string_equal(x.log, s->expected);
+}
+
+static const struct situation situations[] = {
+    {PHASE_ROLLBACK, "busy", BRANCH_PREPARED, 1,
+     "0: phase 9\n"
+     "0: rollback prepared busy, until 8000\n"
+     "10: rollback prepared busy, until 8000\n"
+     "30: rollback prepared busy, until 8000\n"
+     "70: rollback prepared busy, until 8000\n"
+     "150: rollback prepared busy, until 8000\n"
+     "310: rollback prepared busy, until 8000\n"
+     "630: rollback prepared busy, until 8000\n"
+     "1270: rollback prepared busy, until 8000\n"
+     "1270: phase 12\n"
+     "state 8: "},
+    {PHASE_ROLLBACK, "silent", BRANCH_PREPARED, 1,
+     "0: phase 9\n"
+     "0: rollback prepared silent, until 8000\n"
+     "8000: phase 12\n"
+     "state 8: silent: rollback prepared: no answer within 8000 ms, see commit_timeout_ms"},
+    {PHASE_ROLLBACK, "silent", BRANCH_ACTIVE, 1,
+     "0: phase 9\n"
+     "0: rollback silent, until 8000\n"
+     "8000: phase 12\n"
+     "state 7: silent: rollback: no answer within 8000 ms, see commit_timeout_ms"},
+    {PHASE_CARRY_OUT, "silent", BRANCH_PREPARED, 1,
+     "0: phase 7\n"
+     "0: commit prepared silent, until 4000\n"
+     "4000: phase 8\n"
+     "state 8: silent: commit prepared: no answer within 4000 ms, see commit_timeout_ms"},
+    {PHASE_VOTE, "silent", BRANCH_ACTIVE, 1,
+     "0: phase 1\n"
+     "0: ask silent, until 60000\n"
+     "60000: phase 9\n"
+     "60000: phase 12\n"
+     "state 7: silent: ask: no answer within 60000 ms, see transaction_timeout_ms"},
+    {PHASE_VOTE, "silent", BRANCH_ACTIVE, 2,
+     "0: phase 1\n"
+     "0: prepare silent, until 60000\n"
+     "0: prepare silent, until 60000\n"
+     "60000: phase 9\n"
+     "60000: phase 12\n"
+     "state 3: silent: prepare: no answer within 60000 ms, see transaction_timeout_ms"},
+    {PHASE_SINGLE, "silent", BRANCH_WRITER, 1,
+     "0: phase 5\n"
+     "0: commit silent, until 8000\n"
+     "8000: phase 12\n"
+     "state 9: no answer within 8000 ms, see commit_timeout_ms: nobody knows"},
+};
+
+static void test_patience(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
+        play(&situations[i]);
+}
+
+/* Whether it is staged has to be known soon, for what is asked else is the decision. */
+static void test_patience_with_staging(void **state)
+{
+    static struct tx_client client;
+    struct txn t = {.client = &client};
+    const struct finish f = {.txn = &t};
+
+    (void)state;
+    client.commit_timeout_ms = 8000;
+    assert_int_equal(finish_confirm_ms(&f), 250);
+    client.commit_timeout_ms = 100;
+    assert_int_equal(finish_confirm_ms(&f), 100);
+}
+
+/* Only the answers of agents and coordinators come through the client's own connections. */
+static void test_who_waits_for_connections(void **state)
+{
+    struct txn_branch branch = {.kind = BRANCH_REMOTE, .op = OP_PREPARE, .driver = &driver};
+    struct txn t = {.n_branches = 1, .branches = {&branch}};
+    struct finish f = {.txn = &t, .deadline_ms = BEGAN_MS};
+    struct pollfd fds[BRANCH_LIMIT];
+    uint64_t until_ms;
+    bool calling;
+
+    (void)state;
+    (void)finish_wants(&f, fds, &until_ms, &calling);
+    assert_true(calling);
+    branch.kind = BRANCH_DIRECT;
+    (void)finish_wants(&f, fds, &until_ms, &calling);
+    assert_false(calling);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_patience),
+                                       cmocka_unit_test(test_patience_with_staging),
+                                       cmocka_unit_test(test_who_waits_for_connections)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,201 @@
+/* test_gate: whose handshake a node takes, while it has not applied all of its log, and by what other nodes
+ * report.
+ */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <string.h>
+
+#include <cmocka.h>
+
+#include "coordinator/group/gate.h"
+#include "coordinator/ledger/record.h"
+
+enum { GROUP = 7, LAST = 9, FIRST = 1, SECOND, ADDED, CLIENT, STRANGER, RENEWED };
+
+static struct ledger *ledger; /* what is applied */
+static struct buf entry;      /* the only one that is not */
+
+/* In place of the driver's and the log's. */
+const struct ledger *driver_ledger(const struct driver *d)
+{
+    (void)d;
+    return ledger;
+}
+
+void replog_status(const struct replog *r, struct replog_status *out)
+{
+    (void)r;
+    *out = (struct replog_status){.last_index = LAST, .applied_index = LAST - 1};
+}
+
+void replog_each_ahead(const struct replog *r,
+                       void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg)
+{
+    (void)r;
+    f(arg, LAST, entry.data, entry.len);
+}
+
+static struct record key_record(enum record_type type, uint8_t number, unsigned roles)
+{
+    static const char *const names[] = {"", "first", "second", "added", "client", "stranger", "first"};
+
+    return (struct record){
+        .type = type, .key = {.key = {number}, .name = names[number], .roles = (uint8_t)roles, .grant = ""}};
+}
+
+static void apply(struct ledger *l, struct record r)
+{
+    static uint64_t index;
+    struct ledger_result result;
+
+    assert_int_equal(ledger_apply(l, ++index, &r, &result), 0);
+}
+
+static int open_gate(void **state)
+{
+    static struct gate gate;
+    static int driver; /* any address: driver_ledger() is this test's */
+    const struct gate_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
+
+    ledger = ledger_new(GROUP);
+    assert_non_null(ledger);
+    apply(ledger, key_record(RECORD_ADD_KEY, FIRST, ROLE_COORDINATOR));
+    apply(ledger, key_record(RECORD_ADD_KEY, SECOND, ROLE_COORDINATOR));
+    buf_init(&entry);
+    record_begin(&entry);
+    assert_int_equal(gate_open(&gate, &options, NULL), TX_OK);
+    gate.security.insecure = false;
+    gate.driver = (const struct driver *)&driver;
+    gate_settle(&gate, false, false);
+    *state = &gate;
+    return 0;
+}
+
+static int close_gate(void **state)
+{
+    gate_release(*state);
+    buf_release(&entry);
+    ledger_free(ledger);
+    return 0;
+}
+
+static void log_has(struct gate *g, struct record r)
+{
+    record_append(&entry, &r);
+    gate_look_ahead(g, NULL);
+}
+
+static bool accepts(const struct channel_security *s, uint8_t number)
+{
+    const uint8_t key[KEY_SIZE] = {number};
+
+    return s->accept(s->ctx, key);
+}
+
+/* Requests are judged by what is applied. So a client whose key is not must wait, and not be denied. */
+static void test_clients_wait_until_their_key_is_applied(void **state)
+{
+    const uint8_t client[KEY_SIZE] = {CLIENT};
+    struct gate *g = *state;
+
+    log_has(g, key_record(RECORD_ADD_KEY, CLIENT, ROLE_CLIENT));
+    log_has(g, key_record(RECORD_ADD_KEY, ADDED, ROLE_COORDINATOR));
+    assert_true(accepts(gate_nodes(g), ADDED));
+    assert_false(accepts(gate_nodes(g), CLIENT));
+    assert_false(accepts(gate_everybody(g), CLIENT));
+    assert_false(g->everybody.refused(g, client)); /* it may become known */
+    apply(ledger, key_record(RECORD_ADD_KEY, CLIENT, ROLE_CLIENT));
+    assert_true(accepts(gate_everybody(g), CLIENT));
+}
+
+/* A new leader may have replaced what was in the log. */
+static void test_an_applied_revocation_stands(void **state)
+{
+    struct gate *g = *state;
+
+    log_has(g, key_record(RECORD_ADD_KEY, ADDED, ROLE_COORDINATOR));
+    assert_true(accepts(gate_nodes(g), SECOND));
+    apply(ledger, key_record(RECORD_REVOKE_KEY, SECOND, 0));
+    apply(ledger, key_record(RECORD_REVOKE_KEY, ADDED, 0));
+    assert_false(accepts(gate_nodes(g), SECOND));
+    assert_false(accepts(gate_nodes(g), ADDED));
+    assert_true(accepts(gate_nodes(g), FIRST));
+}
+
+/* As node `by` sends it: these coordinators, at this version. */
+static void take_list(struct gate *g, uint8_t by, uint64_t version, uint8_t one, uint8_t other)
+{
+    const uint8_t sender[KEY_SIZE] = {by}, numbers[2] = {one, other};
+    struct buf list;
+
+    buf_init(&list);
+    buf_put_u64(&list, version);
+    buf_put_u16(&list, 2);
+    for (int i = 0; i < 2; i++) {
+        const struct record r = key_record(RECORD_ADD_KEY, numbers[i], ROLE_COORDINATOR);
+
+        buf_put_bytes(&list, r.key.key, KEY_SIZE);
+        buf_put_str(&list, r.key.name);
+    }
+    assert_true(gate_take_keys(g, sender, list.data, list.len));
+    buf_release(&list);
+}
+
+static void test_a_list_counts_as_long_as_its_sender(void **state)
+{
+    struct gate *g = *state;
+
+    take_list(g, FIRST, UINT64_MAX, STRANGER, FIRST);
+    assert_true(accepts(gate_nodes(g), STRANGER));
+    take_list(g, SECOND, 100, SECOND, ADDED);
+    assert_false(accepts(gate_nodes(g), ADDED)); /* an older list */
+    apply(ledger, key_record(RECORD_REVOKE_KEY, FIRST, 0));
+    assert_false(accepts(gate_nodes(g), STRANGER));
+    take_list(g, SECOND, 100, SECOND, ADDED);
+    assert_true(accepts(gate_nodes(g), ADDED));
+    assert_false(accepts(gate_nodes(g), STRANGER));
+    assert_false(accepts(gate_everybody(g), ADDED));
+}
+
+/* Else a key that is revoked could leave others behind. */
+static void test_a_node_from_a_list_sends_none(void **state)
+{
+    struct gate *g = *state;
+
+    take_list(g, FIRST, 100, FIRST, ADDED);
+    assert_true(accepts(gate_nodes(g), ADDED));
+    take_list(g, ADDED, 101, ADDED, STRANGER);
+    assert_false(accepts(gate_nodes(g), STRANGER));
+    assert_true(accepts(gate_nodes(g), ADDED));
+}
+
+/* Wherever it is known from. */
+static void test_a_node_is_known_by_the_name_of_its_keys(void **state)
+{
+    const uint8_t first[KEY_SIZE] = {FIRST}, second[KEY_SIZE] = {SECOND}, renewed[KEY_SIZE] = {RENEWED};
+    struct gate *g = *state;
+
+    assert_false(gate_one_node(g, first, renewed));
+    take_list(g, SECOND, 100, FIRST, RENEWED);
+    assert_true(gate_one_node(g, first, renewed));
+    assert_false(gate_one_node(g, first, second));
+    apply(ledger, key_record(RECORD_ADD_KEY, RENEWED, ROLE_COORDINATOR));
+    assert_true(gate_one_node(g, first, renewed));
+    apply(ledger, key_record(RECORD_REVOKE_KEY, RENEWED, 0));
+    assert_false(gate_one_node(g, first, renewed));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_clients_wait_until_their_key_is_applied, open_gate, close_gate),
+        cmocka_unit_test_setup_teardown(test_an_applied_revocation_stands, open_gate, close_gate),
+        cmocka_unit_test_setup_teardown(test_a_list_counts_as_long_as_its_sender, open_gate, close_gate),
+        cmocka_unit_test_setup_teardown(test_a_node_from_a_list_sends_none, open_gate, close_gate),
+        cmocka_unit_test_setup_teardown(test_a_node_is_known_by_the_name_of_its_keys, open_gate, close_gate),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

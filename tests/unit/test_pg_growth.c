@@ -1,0 +1,107 @@
+/* Unit tests of rm_pg_growth: how many connections the agent opens to a server that finishes branches at a
+ * given rate, by its number of connections. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "participant/postgresql/connection/rm_pg_growth.h"
+
+enum { TURN_MS = 10, MOST = 32 };
+
+/* Branches a second. */
+typedef unsigned (*server_rate)(unsigned connections);
+
+static unsigned slow_disk(unsigned connections)
+{
+    return 400 * connections;
+}
+
+static unsigned few_processors(unsigned connections)
+{
+    return connections < 4 ? 1500 * connections : 6000 - 50 * connections;
+}
+
+/* How many connections there are in the end, where a queue is never empty; each takes connect_ms to open. */
+static unsigned grow(server_rate rate, uint64_t connect_ms, uint64_t for_ms)
+{
+    struct pg_growth g = {0};
+    unsigned have = 1, opening = 0;
+    uint64_t now = 1000, end = now + for_ms, opened = 0;
+
+    pg_growth_connected(&g, now, connect_ms);
+    for (; now < end; now += TURN_MS) {
+        g.finished += rate(have) * TURN_MS / 1000;
+        if (opening > 0 && now >= opened + connect_ms) {
+            have += opening;
+            opening = 0;
+            pg_growth_connected(&g, now, connect_ms);
+        }
+        if (opening == 0 && have < MOST) {
+            opening = pg_growth_wanted(&g, now, have, 500, 200);
+            opened = now;
+        }
+    }
+    return have;
+}
+
+static void test_many_where_they_help(void **state)
+{
+    (void)state;
+    assert_int_equal(grow(slow_disk, 5, 10000), MOST);
+}
+
+static void test_few_where_they_do_not(void **state)
+{
+    (void)state;
+    assert_in_range(grow(few_processors, 5, 5000), 4, 6);
+}
+
+/* Each connection takes 100 ms to open. For three times as long the server must then finish branches. */
+static void test_one_by_one_where_they_start_slowly(void **state)
+{
+    (void)state;
+    assert_in_range(grow(slow_disk, 100, 5000), 10, 13);
+}
+
+static void test_none_without_need(void **state)
+{
+    struct pg_growth g = {0};
+
+    (void)state;
+    pg_growth_connected(&g, 1000, 5);
+    assert_int_equal(pg_growth_wanted(&g, 2000, 1, 0, 0), 0);
+    assert_int_equal(pg_growth_wanted(&g, 2000, 1, 2, 0), 2);
+    assert_int_equal(pg_growth_wanted(&g, 2000, 1, 100, 0), 3);
+    g.finished = 1000;
+    assert_int_equal(pg_growth_wanted(&g, 2900, 4, 100, 4), 0); /* each soon has its turn */
+    assert_int_equal(pg_growth_wanted(&g, 2900, 4, 100, 6), 1);
+}
+
+/* A branch that an application works in takes the next connection that has finished something. */
+static void test_work_beside_a_recovery(void **state)
+{
+    const struct pg_growth g = {.connect_ms = 100};
+
+    (void)state;
+    assert_int_equal(pg_growth_wanted_to_work(&g, 4, 3, 20), 0);
+    assert_int_equal(pg_growth_wanted_to_work(&g, 4, 3, 120), 1);
+    assert_int_equal(pg_growth_wanted_to_work(&g, 4, 30, 0), 26);
+    assert_int_equal(pg_growth_wanted_to_work(&g, 0, 1, 0), 1);
+    assert_int_equal(pg_growth_wanted_to_work(&g, 0, 0, 0), 0);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_many_where_they_help),
+        cmocka_unit_test(test_few_where_they_do_not),
+        cmocka_unit_test(test_one_by_one_where_they_start_slowly),
+        cmocka_unit_test(test_none_without_need),
+        cmocka_unit_test(test_work_beside_a_recovery),
+    };
+
+    return cmocka_run_group_tests_name("pg_growth", tests, NULL, NULL);
+}

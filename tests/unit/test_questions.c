@@ -1,0 +1,141 @@
+/* Unit tests of the questions that an agent asks its databases for applications and operators: one that does
+ * not answer leaves room for questions to the others. The agent has no loop that runs. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <string.h>
+#include <uv.h>
+
+#include "participant/agent/agent.h"
+#include "participant/agent/inquire.h"
+
+enum { GROUP = 7, MANY = 4096 };
+
+struct rm {
+    unsigned asked;
+    struct {
+        rm_answer_cb status;
+        rm_text_cb text;
+        void *arg;
+    } questions[MANY];
+};
+
+static struct {
+    struct agent agent;
+    uv_loop_t loop;
+    struct rm stuck, other;
+} x;
+
+static void take_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+{
+    (void)proof;
+    rm->questions[rm->asked].status = done;
+    rm->questions[rm->asked++].arg = arg;
+}
+
+static void take_identity(struct rm *rm, rm_text_cb done, void *arg)
+{
+    rm->questions[rm->asked].text = done;
+    rm->questions[rm->asked++].arg = arg;
+}
+
+static const struct rm_ops ops = {.kind = "test", .status = take_status, .identify = take_identity};
+
+static void answer_all(struct rm *rm)
+{
+    const struct rm_answer unknown = {RM_UNKNOWN, "why", NULL};
+
+    for (unsigned i = 0; i < rm->asked; i++) {
+        if (rm->questions[i].status != NULL)
+            rm->questions[i].status(rm->questions[i].arg, &unknown);
+        else
+            rm->questions[i].text(rm->questions[i].arg, "db", NULL);
+    }
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    memset(&x, 0, sizeof x);
+    uv_loop_init(&x.loop);
+    x.agent.loop = &x.loop;
+    x.agent.group = GROUP;
+    x.agent.n_resources = 2;
+    x.agent.statements.agent = &x.agent;
+    x.agent.statements.channel.socket = -1;
+    outbox_init(&x.agent.outbox);
+    x.agent.resources[0] = (struct resource){.agent = &x.agent, .name = "stuck", .ops = &ops, .rm = &x.stuck};
+    x.agent.resources[1] = (struct resource){.agent = &x.agent, .name = "other", .ops = &ops, .rm = &x.other};
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    answer_all(&x.stuck);
+    answer_all(&x.other);
+    assert_null(x.agent.inquiries);
+    assert_int_equal(x.agent.statements.asking, 0);
+    outbox_release(&x.agent.outbox);
+    buf_release(&x.agent.statements.out);
+    return uv_loop_close(&x.loop);
+}
+
+static void ask_as_application(const char *resource)
+{
+    const struct wire_finish f = {.op = FINISH_STATUS,
+                                  .id = {.group = GROUP, .session = 1},
+                                  .branch = 1,
+                                  .resource = resource,
+                                  .proof = "xid=5"};
+    const struct reply_to from = {0};
+
+    statements_finish(&x.agent.statements, &f, &from);
+}
+
+static void ask_as_operator(const char *resource, uint64_t number)
+{
+    char question[64];
+    const struct wire_work_item item = {.kind = WORK_INQUIRE,
+                                        .id = {.group = GROUP, .sequence = number},
+                                        .resource = resource,
+                                        .text = question};
+
+    snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
+    inquire(&x.agent, &item);
+}
+
+static void test_of_applications(void **state)
+{
+    (void)state;
+    for (unsigned i = 0; i < MANY; i++)
+        ask_as_application("stuck");
+    assert_in_range(x.stuck.asked, 1, MANY - 1);
+    ask_as_application("other");
+    assert_int_equal(x.other.asked, 1);
+}
+
+static void test_of_operators(void **state)
+{
+    (void)state;
+    for (unsigned i = 1; i <= MANY; i++)
+        ask_as_operator("stuck", i);
+    assert_in_range(x.stuck.asked, 1, MANY - 1);
+    ask_as_operator("other", MANY + 1);
+    assert_int_equal(x.other.asked, 1);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_of_applications, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_of_operators, set_up, tear_down),
+    };
+
+    return cmocka_run_group_tests_name("questions", tests, NULL, NULL);
+}

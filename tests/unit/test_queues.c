@@ -1,0 +1,256 @@
+/* Unit tests of coordinator/queues: how much work agents are given, and in which order. */
+#include "tests/unit/driver_kit.h"
+
+#include "libtx/shared/util/words.h"
+
+enum {
+    MANY = 1500,      /* transactions that wait for an agent */
+    ENOUGH = 900,     /* more than is ever under way at once in one resource */
+    AGAIN_MS = 1500,  /* by then work that nobody reported on is given out again */
+    STUCK_MS = 35000, /* likewise, where it is stuck */
+};
+
+/* Commits transactions that leave both branches to agents, and forgets the answers. */
+static void commit_many(struct kit *k, uint64_t n)
+{
+    struct wire_message m = {.type = WIRE_DECIDE};
+
+    for (uint64_t i = 1; i <= n; i++) {
+        m.decide = (struct wire_decide){.id = kit_id(k, i),
+                                        .verdict = VERDICT_COMMIT,
+                                        .agents_finish = 1,
+                                        .n_branches = 2,
+                                        .branches = kit_direct};
+        (void)kit_ask(k, &m);
+        if (i % 100 == 0)
+            kit_turn(k);
+    }
+    kit_turn(k);
+    kit_forget_replies(k);
+}
+
+/* What an agent was given. */
+struct given {
+    size_t n, n_commits[3]; /* commits: by branch, 1 is in bank_a */
+    uint64_t commits[3][MANY];
+};
+
+/* Adds what all answers to a PULL brought, and forgets them. */
+static void take(struct kit *k, uint32_t pull, struct given *g)
+{
+    struct wire_message m;
+
+    for (size_t i = 0; i < k->n_replies; i++) {
+        if (k->replies[i].to != pull)
+            continue;
+        assert_int_equal(wire_decode(&m, k->replies[i].bytes.data, k->replies[i].bytes.len, &k->scratch, NULL),
+                         0);
+        assert_int_equal(m.type, WIRE_WORK);
+        for (size_t j = 0; j < m.work.n_items; j++, g->n++) {
+            const struct wire_work_item *item = &m.work.items[j];
+
+            if (item->kind == WORK_COMMIT)
+                g->commits[item->branch][g->n_commits[item->branch]++] = item->id.sequence;
+        }
+    }
+    kit_forget_replies(k);
+}
+
+static struct given pull_work(struct kit *k, const struct wire_report *reports, size_t n)
+{
+    uint32_t pull = kit_pull(k, reports, n);
+    struct given g = {0};
+
+    kit_turn(k);
+    take(k, pull, &g);
+    return g;
+}
+
+/* Reports this of all that the agent was given in one resource; what it is given then. */
+static struct given report_all(struct kit *k, enum report_kind kind, uint16_t branch,
+                               const struct given *before)
+{
+    static struct wire_report reports[REPORT_LIMIT];
+    struct given g = {0};
+    size_t n = 0;
+
+    for (size_t i = 0; i < before->n_commits[branch]; i++) {
+        reports[n++] = (struct wire_report){.kind = (uint8_t)kind,
+                                            .id = kit_id(k, before->commits[branch][i]),
+                                            .branch = branch,
+                                            .resource = branch == 1 ? "bank_a" : "bank_b",
+                                            .text = kind == REPORT_STUCK ? "not allowed" : NULL};
+        if (n < REPORT_LIMIT && i + 1 < before->n_commits[branch])
+            continue;
+        (void)kit_pull(k, reports, n);
+        kit_turn(k);
+        take(k, k->asked, &g);
+        n = 0;
+    }
+    return g;
+}
+
+/* A new leader, and an agent that comes back to what it has missed. */
+static struct given begin_recovery(struct kit *k)
+{
+    struct given g = {0};
+
+    commit_many(k, MANY);
+    kit_fail_over(k);
+    kit_agent(k);
+    take(k, k->asked, &g);
+    return g;
+}
+
+static void test_more_than_a_message_carries(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    uint32_t pull = kit_pull(k, NULL, 0);
+    struct given g = {0};
+
+    (void)state;
+    for (uint64_t i = 1; i <= 200; i++)
+        (void)kit_decide(k, i, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
+    kit_turn(k);
+    take(k, pull, &g);
+    assert_int_equal(g.n, 400);
+    kit_free(k);
+}
+
+/* Whatever waits, an agent has so much under way that it is not idle, and no more. */
+static void test_under_way_is_bounded(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct given g = begin_recovery(k);
+
+    (void)state;
+    assert_in_range(g.n_commits[1], REPORT_LIMIT, ENOUGH);
+    assert_int_equal(g.n_commits[2], g.n_commits[1]);
+    g = pull_work(k, NULL, 0);
+    assert_int_equal(g.n, 0);
+    kit_free(k);
+}
+
+/* An agent whose database is slow is given the same again, in case an answer was lost, and not more and more.
+ */
+static void test_a_slow_resource_is_not_given_more(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct given g = begin_recovery(k);
+    size_t times = g.n_commits[1];
+    uint64_t last = 0;
+
+    (void)state;
+    for (unsigned i = 0; i < 5; i++) {
+        uint32_t pull = kit_pull(k, NULL, 0);
+
+        memset(&g, 0, sizeof g);
+        kit_pass(k, AGAIN_MS);
+        take(k, pull, &g);
+        times += g.n_commits[1];
+        for (size_t j = 0; j < g.n_commits[1]; j++)
+            last = g.commits[1][j] > last ? g.commits[1][j] : last;
+    }
+    assert_in_range(last, REPORT_LIMIT, ENOUGH);
+    assert_true(times > ENOUGH);
+    kit_free(k);
+}
+
+/* bank_a says nothing at all. */
+static void test_a_silent_resource_holds_up_no_other(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct given g = begin_recovery(k);
+    size_t finished = 0;
+
+    (void)state;
+    for (; g.n_commits[2] > 0; g = report_all(k, REPORT_COMMITTED, 2, &g))
+        finished += g.n_commits[2];
+    assert_int_equal(finished, MANY);
+    kit_free(k);
+}
+
+static void test_what_an_application_waits_for_goes_first(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    struct given g = begin_recovery(k);
+    uint32_t pull = kit_pull(k, NULL, 0);
+
+    (void)state;
+    (void)kit_decide(k, MANY + 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_remote);
+    kit_turn(k);
+    kit_expect_work(k, pull, WORK_PREPARE, 1);
+    kit_expect_work(k, pull, WORK_PREPARE, 2);
+    (void)kit_report(k, MANY + 1, 1, REPORT_PREPARED);
+    pull = kit_report(k, MANY + 1, 2, REPORT_PREPARED);
+    kit_turn(k);
+    memset(&g, 0, sizeof g);
+    take(k, pull, &g);
+    assert_int_equal(g.n, 2);
+    assert_int_equal(g.commits[1][0], MANY + 1);
+    kit_free(k);
+}
+
+/* Everything is given out once, and cannot be finished. */
+static void get_stuck(struct kit *k)
+{
+    struct given g = begin_recovery(k);
+    size_t tried = 0;
+
+    for (; g.n_commits[1] > 0; g = report_all(k, REPORT_STUCK, 1, &g))
+        tried += g.n_commits[1];
+    assert_int_equal(tried, MANY);
+}
+
+/* How many of them this start of the agent is given within a while. */
+static size_t given_again(struct kit *k, uint64_t instance)
+{
+    uint32_t pull = kit_pull_as(k, "agent-a", instance, true, NULL, 0);
+    struct given g = {0};
+
+    kit_pass(k, AGAIN_MS);
+    take(k, pull, &g);
+    return g.n_commits[1];
+}
+
+/* Branches that an agent tries in vain make room. It goes on by itself, and is seldom given them again. */
+static void test_stuck_branches_make_room(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    size_t n = 0;
+
+    (void)state;
+    get_stuck(k);
+    assert_int_equal(given_again(k, 1), 0);
+    for (int ms = 0; ms < STUCK_MS && n == 0; ms += AGAIN_MS)
+        n = given_again(k, 1);
+    assert_int_not_equal(n, 0);
+    kit_free(k);
+}
+
+/* After its restart the agent knows nothing of them. */
+static void test_stuck_branches_are_given_to_another_agent_at_once(void **state)
+{
+    struct kit *k = kit_new(NULL);
+
+    (void)state;
+    get_stuck(k);
+    assert_int_equal(given_again(k, 1), 0);
+    assert_int_not_equal(given_again(k, 2), 0);
+    kit_free(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_more_than_a_message_carries),
+        cmocka_unit_test(test_under_way_is_bounded),
+        cmocka_unit_test(test_a_slow_resource_is_not_given_more),
+        cmocka_unit_test(test_a_silent_resource_holds_up_no_other),
+        cmocka_unit_test(test_what_an_application_waits_for_goes_first),
+        cmocka_unit_test(test_stuck_branches_make_room),
+        cmocka_unit_test(test_stuck_branches_are_given_to_another_agent_at_once),
+    };
+
+    return cmocka_run_group_tests_name("queues", tests, NULL, NULL);
+}

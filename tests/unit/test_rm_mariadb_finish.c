@@ -1,0 +1,132 @@
+/* Tests of what becomes of a prepared branch in MariaDB: for each answer that the server can give, what is sent
+ * next and what is reported in the end. */
+#include "tests/unit/rm_kit.h"
+
+/* What a server knows of the branch: whether XA RECOVER lists it, its receipt with the thread that wrote it,
+ * when, and whose session that is, and whether that receipt is committed. The server has been up since second
+ * 995000. */
+#define KNOWS(receipt, committed) "=0", receipt, "=0", committed
+#define LISTS(list, receipt, committed) list, KNOWS(receipt, committed)
+#define GID "0x00000000000000010000000000000002000000000000000300000000000000040001"
+#define LISTED "(1095979860|32|2|" GID ")(1|1|1|ab)"
+#define GONE "(9|1|NULL)"
+#define OWN "(9|994998|agent)"
+#define OLD "(9|994997|agent)" /* of a session before the server's restart, which had the same number */
+#define ANOTHERS "(9|995000|app)"
+#define RECEIPT "receipt=00000000000000010000000000000002000000000000000300000000000000040001"
+#define ONE_PHASE RECEIPT "0011223344556677 at=100"
+
+/* What is sent, of long statements the beginning */
+#define ASKS                                         \
+    "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n" \
+    "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n" \
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n" \
+    "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
+#define ASKS_FOR_ALL "XA RECOVER\n" ASKS
+#define COMMITS "DO SLEEP(0.02)\nXA COMMIT X'00000000000000010000000000000002\n"
+#define ROLLS_BACK "DO SLEEP(0.02)\nXA ROLLBACK X'000000000000000100000000000000\n"
+#define ASKS_FOR_MARK "SELECT UNIX_TIMESTAMP(at) FROM assent.receip\n"
+#define ASKS_FOR_SESSION "SELECT ID FROM information_schema.PROCESSLIS\n"
+
+static const struct kit_question situations[] = {
+    {COMMIT, "p", {KNOWS(GONE, "(1)")}, ASKS "DONE p\n"},
+    {COMMIT, NULL, {KNOWS(GONE, "()"), "=0", "=0", KNOWS("()", "(1)")}, ASKS COMMITS ASKS "DONE\n"},
+    {COMMIT,
+     NULL,
+     {KNOWS(OLD, "()"), "=0", "=0", KNOWS("()", "()"), LISTS("()", "()", "()")},
+     ASKS COMMITS ASKS ASKS_FOR_ALL "HAZARD, why\n"},
+    {COMMIT,
+     NULL,
+     {KNOWS(GONE, "()"), "=0", "=0", KNOWS(GONE, "()"), LISTS(LISTED, GONE, "()")},
+     ASKS COMMITS ASKS ASKS_FOR_ALL "UNKNOWN, why\n"},
+    {COMMIT,
+     NULL,
+     {KNOWS(GONE, "()"), "=0", "!1397", KNOWS(GONE, "()"), LISTS(LISTED, GONE, "()")},
+     ASKS COMMITS ASKS ASKS_FOR_ALL "UNKNOWN, why\n"},
+    {COMMIT,
+     NULL,
+     {KNOWS(GONE, "()"), "=0", "!1399", KNOWS(GONE, "()"), LISTS(LISTED, GONE, "()")},
+     ASKS COMMITS ASKS ASKS_FOR_ALL "FAILED, as the server says\n"},
+    {COMMIT,
+     NULL,
+     {KNOWS(GONE, "()"), "=0", "=0", KNOWS(GONE, "()"), LISTS("()", GONE, "()")},
+     ASKS COMMITS ASKS ASKS_FOR_ALL "FAILED, why\n"},
+    {COMMIT,
+     NULL,
+     {KNOWS(GONE, "()"), "=0", "=0", "=0", "!1142"},
+     ASKS COMMITS "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), "
+                  "p.USE\nUNKNOWN, why\n"},
+    {COMMIT, NULL, {KNOWS(OWN, "()"), "=0"}, ASKS "KILL CONNECTION 9\nUNKNOWN, why\n"},
+    {COMMIT, NULL, {KNOWS(ANOTHERS, "()")}, ASKS "UNKNOWN, why\n"},
+    {COMMIT, NULL, {KNOWS("()", "()"), LISTS("()", "()", "()")}, ASKS ASKS_FOR_ALL "HAZARD, why\n"},
+    {COMMIT, NULL, {KNOWS("()", "()"), LISTS(LISTED, "()", "()")}, ASKS ASKS_FOR_ALL "FAILED, why\n"},
+    {COMMIT, NULL, {KNOWS("()", "()"), LISTS(LISTED, ANOTHERS, "()")}, ASKS ASKS_FOR_ALL "UNKNOWN, why\n"},
+    {COMMIT, NULL, {KNOWS("()", "()"), LISTS(LISTED, GONE, "(1)")}, ASKS ASKS_FOR_ALL "DONE\n"},
+    {COMMIT, NULL, {KNOWS("()", "()"), "!1142"}, ASKS "XA RECOVER\nUNKNOWN, why\n"},
+    {COMMIT,
+     NULL,
+     {"=0", "!1142"},
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\nFAILED, as "
+     "the server says\n"},
+    {COMMIT,
+     NULL,
+     {"=0", "lost"},
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\nUNKNOWN, "
+     "why\n"},
+    {ROLLBACK, NULL, {KNOWS(GONE, "(1)")}, ASKS "HEURISTIC_COMMIT, why\n"},
+    {ROLLBACK, NULL, {KNOWS(GONE, "()"), "=0", "=0", KNOWS("()", "()")}, ASKS ROLLS_BACK ASKS "DONE\n"},
+    {ROLLBACK,
+     NULL,
+     {KNOWS(GONE, "()"), "=0", "!1397", KNOWS("()", "()"), LISTS("()", "()", "()")},
+     ASKS ROLLS_BACK ASKS ASKS_FOR_ALL "NOT_FOUND\n"},
+    {ROLLBACK, NULL, {KNOWS("()", "()"), LISTS("()", "()", "()")}, ASKS ASKS_FOR_ALL "NOT_FOUND\n"},
+    {ROLLBACK,
+     NULL,
+     {KNOWS("()", "()"), LISTS(LISTED, "()", "()"), "=0", "=0", KNOWS("()", "()"), LISTS("()", "()", "()")},
+     ASKS ASKS_FOR_ALL "DO SLEEP(1)\nXA ROLLBACK X'000000000000000100000000000000\n" ASKS ASKS_FOR_ALL
+                       "DONE\n"},
+    {LOOK, NULL, {"()", LISTS(LISTED, GONE, "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "DONE thread=9\n"},
+    {LOOK, NULL, {"()", LISTS("()", "()", "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "NOT_FOUND\n"},
+    {LOOK, NULL, {"()", LISTS("()", GONE, "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "UNKNOWN, why\n"},
+    {LOOK, NULL, {"()", LISTS("()", GONE, "(1)")}, ASKS_FOR_SESSION ASKS_FOR_ALL "NOT_FOUND\n"},
+    {LOOK,
+     NULL,
+     {"(9)", LISTS("()", GONE, "()"), "=0"},
+     ASKS_FOR_SESSION ASKS_FOR_ALL "KILL CONNECTION 0\nUNKNOWN, why\n"},
+    {LOOK, NULL, {"()", "!1142"}, ASKS_FOR_SESSION "XA RECOVER\nUNKNOWN, why\n"},
+    {SETTLE, NULL, {"()", LISTS("()", "()", "()")}, ASKS_FOR_SESSION ASKS_FOR_ALL "FAILED, why\n"},
+    {STATUS, ONE_PHASE, {KNOWS(GONE, "(1)"), "(50)"}, ASKS ASKS_FOR_MARK "DONE " ONE_PHASE "\n"},
+    {STATUS,
+     ONE_PHASE,
+     {KNOWS(GONE, "()"), "(50)", "=0", "=0", KNOWS(GONE, "()"), "(50)"},
+     ASKS ASKS_FOR_MARK COMMITS ASKS ASKS_FOR_MARK "UNKNOWN " ONE_PHASE ", why\n"},
+    {STATUS, ONE_PHASE, {KNOWS(OWN, "()"), "(50)"}, ASKS ASKS_FOR_MARK "UNKNOWN " ONE_PHASE ", why\n"},
+    {STATUS, ONE_PHASE, {KNOWS("()", "()"), "(99)"}, ASKS ASKS_FOR_MARK "REFUSED " ONE_PHASE ", why\n"},
+    {STATUS, ONE_PHASE, {KNOWS("()", "()"), "(100)"}, ASKS ASKS_FOR_MARK "HAZARD " ONE_PHASE ", why\n"},
+    {STATUS, ONE_PHASE, {KNOWS("()", "()"), "()"}, ASKS ASKS_FOR_MARK "REFUSED " ONE_PHASE ", why\n"},
+    {STATUS,
+     ONE_PHASE,
+     {"=0", "!1142"},
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), "
+     "p.USE\nUNKNOWN " ONE_PHASE ", why\n"},
+    {STATUS,
+     "no proof",
+     {KNOWS("()", "()"), "()"},
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\nSELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\nSET "
+     "TRANSACTION ISOLATION LEVEL READ COMMITT\nSELECT 1 FROM assent.receipt WHERE gid = NUL\n" ASKS_FOR_MARK
+     "HAZARD no proof, why\n"},
+};
+
+static void test_answers(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
+        kit_assert_question(&kit_mariadb, &situations[i]);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

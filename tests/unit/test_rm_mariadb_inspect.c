@@ -1,0 +1,269 @@
+/* Tests of what the MariaDB driver tells operators, and of the questions that it asks for others: the server's
+ * answers, and what is made of them. */
+#include "tests/unit/rm_inspect_kit.h"
+
+/* Branches 1 of transactions 3 and 5 of session 2 in group 1, and one of group 2. */
+#define ID(group, sequence) \
+    "0x000000000000000" group "0000000000000002000000000000000" sequence "00000000000000040001"
+#define ROW(group, sequence) "(1095979860|32|2|" ID(group, sequence) ")"
+
+struct situation {
+    enum { DIAGNOSE, INSPECT, LIST, IDENTIFY, COMMITTED, TRY } asked;
+    const char *answers[16];
+    const char *expected;
+};
+
+static const struct situation situations[] = {
+    /* version, database, user, log forced, binary log forced, binary log on, replicas; oldest receipt; tables
+     * without transactions; then the list */
+    {DIAGNOSE,
+     {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
+     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
+     "XA RECOVER\n"
+     "ok connection: MariaDB 10.11, database bank, as agent; -\n"
+     "ok innodb_flush_log_at_trx_commit: every commit is forced to the disk; -\n"
+     "ok sync_binlog: the binary log is off; -\n"
+     "ok replicas: none is connected; -\n"
+     "ok receipts: receipts reach back to 2024; -\n"
+     "ok engines: all tables here are transactional; -\n"
+     "ok in doubt: nothing has been prepared for more than an hour; -\n"
+     "ok orphans: no branches of other coordinator groups; -\n"},
+    {DIAGNOSE,
+     {"(10.11|bank|agent|0|0|1|2)", "(NULL)", "(3|a,b,c)", ROW("1", "3") ROW("2", "5"), "=0",
+      "(" ID("1", "3") "|9|3600000)(" ID("2", "5") "|9|10)", "()"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
+     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "XA RECOVER\n"
+     "ok connection: MariaDB 10.11, database bank, as agent; -\n"
+     "error innodb_flush_log_at_trx_commit: prepared branches can be lost in a crash; SET GLOBAL "
+     "innodb_flush_log_at_trx_commi\n"
+     "error sync_binlog: the binary log is on and not forced to the disk; SET GLOBAL sync_binlog = 1, and in "
+     "the s\n"
+     "warning replicas: 2 connected: after a crash of this server a replica can stop with error 1397, or keep "
+     "a branch prepared that is finished here; after a crash look at SHOW REPLICA STATU\n"
+     "ok receipts: receipts reach back to now; -\n"
+     "warning engines: 3 tables without transactions, which keep what a branch wrote when it is rolled back: "
+     "a,b,c; ALTER TABLE ... ENGINE = InnoDB, or leav\n"
+     "warning in doubt: prepared for more than an hour: assent-0000000000000001-2-3-0000000000000004-1 (3600 "
+     "s); they hold locks and hold up purge; txadm\n"
+     "warning orphans: prepared by another coordinator group: assent-0000000000000002-2-5-0000000000000004-1 "
+     "(0 s); nobody here finishes them; was the coord\n"},
+    {DIAGNOSE,
+     {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "!1142"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
+     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCA\n"
+     "XA RECOVER\n"
+     "ok connection: MariaDB 10.11, database bank, as agent; -\n"
+     "ok innodb_flush_log_at_trx_commit: every commit is forced to the disk; -\n"
+     "ok sync_binlog: the binary log is on, and forced to the disk; -\n"
+     "ok replicas: none is connected; -\n"
+     "ok receipts: receipts reach back to 2024; -\n"
+     "ok engines: all tables here are transactional; -\n"
+     "error in doubt: XA RECOVER cannot be read; see the agent's log\n"},
+    {DIAGNOSE,
+     {"(10.11|bank|agent|1|1|1|0)", "!1142"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
+     "error, why\n"},
+    {DIAGNOSE,
+     {"lost"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "error connection: lost; start the server, or correct its setting\n"},
+    {INSPECT,
+     {ROW("1", "3"), "=0", "(9|1000000|agent)", "=0", "()", "=0", "(2024-01-01T00:00:00Z)",
+      "(7|app|UPDATE t|80|X|RECORD|t)"},
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n"
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
+     "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zon\n"
+     "SELECT t.trx_mysql_thread_id, p.USER, LEFT(t\n"
+     "{\"prepared\":true,\"committed\":false,\"prepared_at\":\"2024-01-01T00:00:00Z\",\"thread\":9,"
+     "\"connected\":true,\"locks\":[{\"mode\":\"X\",\"type\":\"RECORD\",\"relation\":\"t\",\"granted\":true}],"
+     "\"blocked\":[{\"pid\":7,\"user\":\"app\",\"application\":\"\",\"query\":\"UPDATE "
+     "t\",\"waiting_ms\":80}]}\n"},
+    {INSPECT,
+     {"()", "=0", "()", "=0", "(1)", "=0", "()", "()"},
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n"
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
+     "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zon\n"
+     "SELECT t.trx_mysql_thread_id, p.USER, LEFT(t\n"
+     "{\"prepared\":false,\"committed\":true,\"connected\":false,\"locks\":[],\"blocked\":[]}\n"},
+    {INSPECT,
+     {"!1142"},
+     "XA RECOVER\n"
+     "-, why\n"},
+    {INSPECT,
+     {"lost"},
+     "XA RECOVER\n"
+     "-, why\n"},
+    {LIST,
+     {ROW("1", "5") ROW("2", "3") ROW("1", "3") ROW("1", "1"), "=0",
+      "(" ID("1", "3") "|9|999)(" ID("1", "5") "|8|-5)", ROW("1", "5")},
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "XA RECOVER\n"
+     "1 of 2, 0 in doubt, the oldest for 999 ms\n"
+     "assent-0000000000000001-2-3-0000000000000004-1 999 thread=9\n"},
+    {LIST,
+     {ROW("1", "5") ROW("1", "3"), "=0", "(" ID("1", "3") "|9|1000)", ROW("1", "5")},
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "XA RECOVER\n"
+     "1 of 2, 2 in doubt, the oldest for 3600000 ms\n"
+     "assent-0000000000000001-2-3-0000000000000004-1 1000 thread=9\n"},
+    {LIST,
+     {ROW("1", "5"), "=0", "()", "()"},
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "XA RECOVER\n"
+     "0 of 0, 0 in doubt, the oldest for 0 ms\n"},
+    {LIST,
+     {ROW("1", "5"), "=0", "!1142"},
+     "XA RECOVER\n"
+     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
+     "SELECT gid, thread, CAST((UNIX_TIMESTAMP(NOW\n"
+     "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
+    {LIST,
+     {"()"},
+     "XA RECOVER\n"
+     "0 of 0, 0 in doubt, the oldest for 0 ms\n"},
+    {LIST,
+     {"!1142"},
+     "XA RECOVER\n"
+     "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
+    {LIST,
+     {"lost"},
+     "XA RECOVER\n"
+     "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
+    {IDENTIFY,
+     {"(host|3306|/socket|/data)"},
+     "SELECT @@hostname, @@port, @@socket, @@datad\n"
+     "c74038f9e3fe84bee37d51dc7eae0dff host:3306\n"},
+    {IDENTIFY,
+     {"!1142"},
+     "SELECT @@hostname, @@port, @@socket, @@datad\n"
+     "-, why\n"},
+    {IDENTIFY,
+     {"lost"},
+     "SELECT @@hostname, @@port, @@socket, @@datad\n"
+     "-, why\n"},
+    {COMMITTED,
+     {"=0", "(" ID("1", "3") ")(0x01)"},
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
+     "SELECT gid FROM assent.receipt WHERE gid BET\n"
+     "1 of 0, 0 in doubt, the oldest for 0 ms\n"
+     "assent-0000000000000001-2-3-0000000000000004-1 0 -\n"},
+    {COMMITTED,
+     {"=0", "!1142"},
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
+     "SELECT gid FROM assent.receipt WHERE gid BET\n"
+     "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
+    {COMMITTED,
+     {"lost"},
+     "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
+     "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
+    /* server; XA START, receipt, END, PREPARE, ROLLBACK; another time, and whether that counts */
+    {TRY,
+     {"(10.11|bank|agent|1)", "=0", "=1", "=0", "=0", "=0", "=0", "(1)"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "XA START X'000000000000000100000000000000020\n"
+     "BEGIN NOT ATOMIC IF NOT @@in_transaction THE\n"
+     "XA END X'00000000000000010000000000000002000\n"
+     "XA PREPARE X'0000000000000001000000000000000\n"
+     "XA ROLLBACK X'000000000000000100000000000000\n"
+     "SET timestamp = 1\n"
+     "SELECT SYSDATE() <> NOW()\n"
+     "ok connection: MariaDB 10.11, database bank, as agent; -\n"
+     "ok forced log: what is prepared is on the disk; -\n"
+     "ok receipts: can be written; -\n"
+     "ok prepare and roll back: done with an empty branch; -\n"},
+    {TRY,
+     {"(10.11|bank|agent|0)", "=0", "=1", "=0", "!1399", "=0", "=0", "(0)"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "XA START X'000000000000000100000000000000020\n"
+     "BEGIN NOT ATOMIC IF NOT @@in_transaction THE\n"
+     "XA END X'00000000000000010000000000000002000\n"
+     "XA PREPARE X'0000000000000001000000000000000\n"
+     "XA ROLLBACK X'000000000000000100000000000000\n"
+     "SET timestamp = 1\n"
+     "SELECT SYSDATE() <> NOW()\n"
+     "ok connection: MariaDB 10.11, database bank, as agent; -\n"
+     "bad forced log: prepared branches can be lost in a crash; SET GLOBAL innodb_flush_log_at_trx_commi\n"
+     "bad receipts: their age is whatever an application says with SET timestamp; take sysdate-is-now out of "
+     "the server's \n"
+     "bad prepare and roll back: 1399: as the test says; see the server's log; recovery rolls bac\n"},
+    {TRY,
+     {"(10.11|bank|agent|1)", "!1440", "!1142", "=0", "=0", "=0", "=0", "(1)"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "XA START X'000000000000000100000000000000020\n"
+     "BEGIN NOT ATOMIC IF NOT @@in_transaction THE\n"
+     "XA END X'00000000000000010000000000000002000\n"
+     "XA PREPARE X'0000000000000001000000000000000\n"
+     "XA ROLLBACK X'000000000000000100000000000000\n"
+     "SET timestamp = 1\n"
+     "SELECT SYSDATE() <> NOW()\n"
+     "ok connection: MariaDB 10.11, database bank, as agent; -\n"
+     "ok forced log: what is prepared is on the disk; -\n"
+     "bad receipts: 1142: as the test says; run sql/setup-mariadb.sql for the user t\n"
+     "bad prepare and roll back: 1440: as the test says; see the server's log; recovery rolls bac\n"},
+    {TRY,
+     {"lost"},
+     "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
+     "bad connection: lost; start the server, or correct what is nam\n"},
+};
+
+static void ask(struct kit *k, const struct situation *s)
+{
+    const struct txid id = {1, 2, 3, 4};
+
+    if (s->asked == DIAGNOSE)
+        kit_ops->diagnose(k->rm, "assent-0000000000000001-", kit_found, k);
+    else if (s->asked == INSPECT)
+        kit_ops->inspect(k->rm, k->kind->gid, kit_told, k);
+    else if (s->asked == LIST)
+        kit_ops->list(k->rm, "assent-0000000000000001-", "assent-0000000000000001-2-2", 1, kit_listed, k);
+    else if (s->asked == IDENTIFY)
+        kit_ops->identify(k->rm, kit_told, k);
+    else if (s->asked == TRY)
+        kit_ops->test(k->rm, k->kind->gid, kit_checked, k);
+    else
+        kit_ops->committed(k->rm, &id, kit_listed, k);
+}
+
+static void test_answers(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
+        kit_begin(&k, &kit_mariadb, 4, situations[i].answers);
+        ask(&k, &situations[i]);
+        kit_settle(&k);
+        assert_string_equal(k.log, situations[i].expected);
+        kit_end(&k);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

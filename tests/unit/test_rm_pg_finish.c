@@ -1,0 +1,259 @@
+/* Tests of what becomes of a prepared branch in PostgreSQL: for each answer that the server can give, what is
+ * sent next and what is reported in the end. */
+#include "participant/postgresql/connection/rm_pg.h"
+#include "tests/unit/rm_kit.h"
+
+#define HERE "xid=7 sys=71 tli=1 lsn=0/100"
+#define BEFORE "xid=7 sys=71 tli=2 lsn=0/100" /* prepared on another timeline than the server's present one */
+
+/* The beginnings of what the driver sends */
+#define ASKS_XID "SELECT pg_catalog.pg_xact_status($1::pg_cata -- 7\n"
+#define ASKS_STANDBY "SELECT pg_catalog.current_setting('synchrono\n"
+#define ASKS_OWNER \
+    "SELECT owner, transaction, pg_catalog.pg_sna\nSELECT pg_catalog.count(DISTINCT owner) FROM\n"
+#define ASKS_HISTORY "SELECT pg_catalog.pg_read_file('pg_wal/00000\n"
+#define LOOKS "SELECT pg_catalog.count(*) FROM pg_catalog.p\nSELECT owner, transaction, pg_catalog.pg_sna\n"
+#define COMMITS "COMMIT PREPARED 'g'\n"
+#define ROLLS_BACK "ROLLBACK PREPARED 'g'\n"
+
+static const struct kit_question situations[] = {
+    {COMMIT, NULL, {"=COMMIT PREPARED"}, COMMITS "DONE\n"},
+    {COMMIT, NULL, {"~COMMIT PREPARED", "(f)"}, COMMITS ASKS_STANDBY "DONE\n"},
+    {COMMIT, NULL, {"~COMMIT PREPARED", "(t)"}, COMMITS ASKS_STANDBY "UNKNOWN, why\n"},
+    {COMMIT, NULL, {"!42704"}, COMMITS "HAZARD, why\n"},
+    {COMMIT, "xid=7", {"!42704", "(committed|0/1)", "(f)"}, COMMITS ASKS_XID ASKS_STANDBY "DONE xid=7\n"},
+    {COMMIT, "xid=7", {"!42704", "(aborted|0/1)"}, COMMITS ASKS_XID "HEURISTIC_ROLLBACK xid=7, why\n"},
+    {COMMIT, "xid=7", {"!42704", "(in progress|0/1)"}, COMMITS ASKS_XID "UNKNOWN xid=7, why\n"},
+    {COMMIT, "xid=7", {"!42704", "(NULL|0/1)"}, COMMITS ASKS_XID "HAZARD xid=7, why\n"},
+    {COMMIT, "xid=7", {"!42704", "!22023"}, COMMITS ASKS_XID "HAZARD xid=7, why\n"},
+    {COMMIT, "xid=7", {"!42704", "!57014"}, COMMITS ASKS_XID "UNKNOWN xid=7, as the server says\n"},
+    {COMMIT, HERE, {"!42704", "(committed|0/FF)"}, COMMITS ASKS_XID "HAZARD " HERE ", why\n"},
+    {COMMIT, HERE, {"!42704", "(committed|0/100)", "(f)"}, COMMITS ASKS_XID ASKS_STANDBY "DONE " HERE "\n"},
+    {COMMIT, "xid=7 sys=72 tli=1 lsn=0/100", {"!42704"}, COMMITS "HAZARD xid=7 sys=72 tli=1 lsn=0/100, why\n"},
+    {COMMIT,
+     BEFORE,
+     {"!42704", "(2\t0/100\tfailover)", "(committed|0/300)", "(f)\n"},
+     COMMITS ASKS_HISTORY ASKS_XID ASKS_STANDBY "DONE " BEFORE "\n"},
+    {COMMIT,
+     BEFORE,
+     {"!42704", "(2\t0/100\tfailover)", "(aborted|0/300)\n"},
+     COMMITS ASKS_HISTORY ASKS_XID "HAZARD " BEFORE ", why\n"},
+    {COMMIT, BEFORE, {"!42704", "(2\t0/FF\tfailover)"}, COMMITS ASKS_HISTORY "HAZARD " BEFORE ", why\n"},
+    {COMMIT, BEFORE, {"!42704", "(3\t0/200\tfailover)"}, COMMITS ASKS_HISTORY "HAZARD " BEFORE ", why\n"},
+    {COMMIT, BEFORE, {"!42704", "!58P01"}, COMMITS ASKS_HISTORY "HAZARD " BEFORE ", why\n"},
+    {COMMIT, BEFORE, {"!42704", "!42501"}, COMMITS ASKS_HISTORY "HAZARD " BEFORE ", why\n"},
+    {COMMIT, BEFORE, {"!42704", "!57014"}, COMMITS ASKS_HISTORY "UNKNOWN " BEFORE ", as the server says\n"},
+    {COMMIT, NULL, {"!55000"}, COMMITS "UNKNOWN, why\n"},
+    {COMMIT, NULL, {"!53100"}, COMMITS "FAILED, as the server says\n"},
+    {COMMIT, NULL, {"lost"}, COMMITS "UNKNOWN, why\n"},
+    {COMMIT,
+     NULL,
+     {"!42501", "(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET\n"},
+     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "RESET ROLE\nDONE xid=7 sys=71 tli=1\n"},
+    {COMMIT,
+     NULL,
+     {"!42501", "(app|7|9|t|f)", "(1)", "!42501", "!42501", "=RESET\n"},
+     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS
+                        "RESET ROLE\nFAILED xid=7 sys=71 tli=1, as the server says\n"},
+    {COMMIT,
+     NULL,
+     {"!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "=RESET\n"},
+     COMMITS ASKS_OWNER "SET ROLE \"boss\"\n" COMMITS "RESET ROLE\nFAILED xid=7 sys=71 tli=1, why\n"},
+    {COMMIT, NULL, {"!42501", "()", "(0)", "!42704"}, COMMITS ASKS_OWNER COMMITS "HAZARD, why\n"},
+    {COMMIT, NULL, {"!42501", "!57014", "(0)"}, COMMITS ASKS_OWNER "FAILED, as the server says\n"},
+    {COMMIT_APPLICATIONS,
+     NULL,
+     {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET\n"},
+     ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "RESET ROLE\nDONE xid=7 sys=71 tli=1\n"},
+    {COMMIT_APPLICATIONS, "xid=7", {"=COMMIT PREPARED"}, COMMITS "DONE xid=7\n"},
+    {ROLLBACK, NULL, {"=ROLLBACK PREPARED"}, ROLLS_BACK "DONE\n"},
+    {ROLLBACK, NULL, {"~ROLLBACK PREPARED"}, ROLLS_BACK "DONE\n"},
+    {ROLLBACK, NULL, {"!42704"}, ROLLS_BACK "NOT_FOUND\n"},
+    {ROLLBACK, "xid=7", {"!42704", "(committed|0/1)"}, ROLLS_BACK ASKS_XID "HEURISTIC_COMMIT xid=7, why\n"},
+    {ROLLBACK, "xid=7", {"!42704", "(aborted|0/1)"}, ROLLS_BACK ASKS_XID "NOT_FOUND xid=7\n"},
+    {ROLLBACK, "xid=7", {"!42704", "(in progress|0/1)"}, ROLLS_BACK ASKS_XID "NOT_FOUND xid=7\n"},
+    {ROLLBACK, "xid=7", {"!42704", "(NULL|0/1)"}, ROLLS_BACK ASKS_XID "NOT_FOUND xid=7\n"},
+    {LOOK, NULL, {"(0)", "(agent|7|9|t|f)", "(f)"}, LOOKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {LOOK, NULL, {"(1)", "()"}, LOOKS "UNKNOWN, why\n"},
+    {LOOK, NULL, {"(0)", "()"}, LOOKS "NOT_FOUND\n"},
+    {LOOK, NULL, {"(0)", "!57014"}, LOOKS "UNKNOWN, why\n"},
+    {LOOK, NULL, {"!57014", "()"}, LOOKS "UNKNOWN, why\n"},
+    {STATUS,
+     "xid=7 epoch=1.5/00000001",
+     {"(committed|1.5/00000001)", "(f)\n"},
+     ASKS_XID ASKS_STANDBY "DONE xid=7 epoch=1.5/00000001\n"},
+    {STATUS,
+     "xid=7 epoch=1.5/00000001",
+     {"(committed|2.5/00000001)\n"},
+     ASKS_XID "HAZARD xid=7 epoch=1.5/00000001, why\n"},
+    {STATUS, "xid=7", {"(committed|1.5/00000001)"}, ASKS_XID "HAZARD xid=7, why\n"},
+    {STATUS,
+     "xid=7 epoch=1.5/00000001",
+     {"(aborted|1.5/00000001)\n"},
+     ASKS_XID "REFUSED xid=7 epoch=1.5/00000001, why\n"},
+    {STATUS,
+     "xid=7 epoch=1.5/00000001",
+     {"(in progress|1.5/00000001)\n"},
+     ASKS_XID "UNKNOWN xid=7 epoch=1.5/00000001, why\n"},
+    {STATUS,
+     "xid=7 epoch=1.5/00000001",
+     {"(NULL|1.5/00000001)\n"},
+     ASKS_XID "HAZARD xid=7 epoch=1.5/00000001, why\n"},
+    {STATUS, "xid=7 epoch=1.5/00000001", {"!22023"}, ASKS_XID "REFUSED xid=7 epoch=1.5/00000001, why\n"},
+    {STATUS,
+     "xid=7 epoch=1.5/00000001",
+     {"!57014"},
+     ASKS_XID "UNKNOWN xid=7 epoch=1.5/00000001, as the server says\n"},
+    {STATUS,
+     "no proof",
+     {"(NULL|1.5/00000001)\n"},
+     "SELECT pg_catalog.pg_xact_status($1::pg_cata -- 0\nHAZARD no proof, why\n"},
+};
+
+static void test_answers(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
+        kit_assert_question(&kit_pg, &situations[i]);
+}
+
+/* Many at once: they are sent together, and each has its own answer. */
+
+enum { MANY = 12, NOT_TOLD = 99 };
+
+static int outcomes[MANY + 1];
+
+static void one_answered(void *arg, const struct rm_answer *a)
+{
+    int *outcome = arg;
+
+    assert_int_equal(*outcome, NOT_TOLD);
+    *outcome = (int)a->outcome;
+}
+
+static unsigned number_of(const char *sql)
+{
+    const char *gid = strchr(sql, '\'');
+
+    return gid == NULL ? 0 : (unsigned)strtoul(gid + 1, NULL, 10);
+}
+
+/* Somebody has rolled back every fourth by hand. */
+static const char *answer_some(const char *sql)
+{
+    if (strncmp(sql, "SET", 3) == 0 || strncmp(sql, "RESET", 5) == 0)
+        return *sql == 'S' ? "=SET" : "=RESET";
+    if (strncmp(sql, "SELECT", 6) == 0)
+        return "(aborted|0/1)";
+    return number_of(sql) % 4 == 0 ? "!42704" : "=COMMIT PREPARED";
+}
+
+static void commit_many(struct kit *k, bool by_application)
+{
+    char gid[8];
+
+    for (unsigned i = 1; i <= MANY; i++) {
+        outcomes[i] = NOT_TOLD;
+        snprintf(gid, sizeof gid, "%u", i);
+        kit_ops->commit(k->rm,
+                        &(struct rm_finish){.gid = gid,
+                                            .proof = by_application ? "xid=7" : NULL,
+                                            .by_application = by_application},
+                        one_answered, &outcomes[i]);
+    }
+    kit_settle(k);
+}
+
+static void test_each_of_a_batch_has_its_answer(void **state)
+{
+    static const char *const owned[] = {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET", NULL};
+    struct kit k;
+
+    (void)state;
+    for (int by_application = 0; by_application <= 1; by_application++) {
+        kit_begin(&k, &kit_pg, 4, owned);
+        if (by_application) { /* then all speak as the owner of the last one */
+            kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g", .by_application = true}, kit_answered, &k);
+            kit_settle(&k);
+        }
+        k.answer = answer_some;
+        k.log[0] = '\0';
+        commit_many(&k, by_application);
+        for (unsigned i = 1; i <= MANY; i++)
+            assert_int_equal(outcomes[i], i % 4 != 0       ? RM_DONE
+                                          : by_application ? RM_HEURISTIC_ROLLBACK
+                                                           : RM_HAZARD);
+        assert_in_range(k.most, 3, PG_RESULTS); /* sent together */
+        assert_int_equal(strstr(k.log, "SET ROLE \"app\"") != NULL, by_application);
+        kit_end(&k);
+    }
+}
+
+/* A server that says nothing is given up after a minute; whether it has committed is not known. */
+static void test_silence(void **state)
+{
+    static const char *const silent[] = {"silent", NULL};
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, silent);
+    kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g"}, kit_answered, &k);
+    kit_pass(&k, 59000);
+    assert_string_equal(k.log, COMMITS);
+    kit_pass(&k, 1500);
+    assert_string_equal(k.log, COMMITS "UNKNOWN, why\n");
+    kit_end(&k);
+}
+
+/* Who has prepared all that is there is asked once, and believed for five seconds. */
+static void test_the_only_owner_is_asked_for_once(void **state)
+{
+    static const char *const answers[] = {"!42501",
+                                          "(app|7|9|t|f)",
+                                          "(1)",
+                                          "=SET",
+                                          "=COMMIT PREPARED",
+                                          "=RESET",
+                                          "!42501",
+                                          "=SET",
+                                          "=COMMIT PREPARED",
+                                          "=RESET",
+                                          "!42501",
+                                          "(app|7|9|t|f)",
+                                          "(2)",
+                                          "=SET",
+                                          "=COMMIT PREPARED",
+                                          "=RESET",
+                                          "!42501",
+                                          "(app|7|9|t|f)",
+                                          "(2)",
+                                          "=SET",
+                                          "=COMMIT PREPARED",
+                                          "=RESET",
+                                          NULL};
+    static const char as_owner[] = "SET ROLE \"app\"\n" COMMITS "RESET ROLE\n";
+    char expected[1024];
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, answers);
+    for (int i = 0; i < 4; i++) {
+        kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g"}, kit_answered, &k);
+        kit_pass(&k, i == 1 ? 5000 : 100);
+    }
+    snprintf(expected, sizeof expected,
+             COMMITS ASKS_OWNER "%sDONE xid=7 sys=71 tli=1\n" COMMITS "%sDONE\n" COMMITS ASKS_OWNER
+                                "%sDONE xid=7 sys=71 tli=1\n" COMMITS ASKS_OWNER "%sDONE xid=7 sys=71 tli=1\n",
+             as_owner, as_owner, as_owner, as_owner);
+    assert_string_equal(k.log, expected);
+    kit_end(&k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers), cmocka_unit_test(test_each_of_a_batch_has_its_answer),
+        cmocka_unit_test(test_silence), cmocka_unit_test(test_the_only_owner_is_asked_for_once)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

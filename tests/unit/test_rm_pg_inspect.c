@@ -1,0 +1,161 @@
+/* Tests of what the PostgreSQL driver tells operators, and of the questions that it asks for others: each
+ * answer of the server, and what is made of it. */
+#include "tests/unit/rm_inspect_kit.h"
+
+/* What findings are made of, see enum fact in rm_pg_inspect.c: version, user, superuser, slots, prepared, may
+ * read statistics, may end sessions, owners that the agent is no member of, superusers, old branches, orphans,
+ * database, is a member, may read the history. */
+struct situation {
+    const char *facts;
+    const char *expected;
+};
+
+static const struct situation situations[] = {
+    {"(15.4|agent|off|100|79|t|t|NULL|NULL|NULL|NULL|bank|t|t)",
+     "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
+     "ok max_prepared_transactions: 79 of 100 slots are in use; -\n"
+     "ok role: every branch that is prepared now can be finished; -\n"
+     "ok pg_read_all_stats: sessions of all roles can be seen; -\n"
+     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok failover: the history of timelines can be read; -\n"
+     "ok in doubt: nothing has been prepared for more than an hour; -\n"
+     "ok orphans: no branches of other coordinator groups; -\n"},
+    {"(15.4|agent|on|100|80|f|f|app|boss|NULL|NULL|bank|f|f)",
+     "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
+     "warning max_prepared_transactions: 80 of 100 slots are in use; raise max_prepared_transactions (on stan\n"
+     "warning role: the agent's role is a superuser; it needs less; sql/setup-postgresql.sql makes a role wi\n"
+     "warning pg_read_all_stats: queries of sessions that wait for a branch cannot be shown; GRANT "
+     "pg_read_all_stats TO agent, as a s\n"
+     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok failover: the history of timelines can be read; -\n"
+     "ok in doubt: nothing has been prepared for more than an hour; -\n"
+     "ok orphans: no branches of other coordinator groups; -\n"},
+    {"(15.4|agent|off|0|0|f|f|app|boss|g1 for two hours|g2 for an hour|bank|f|f)",
+     "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
+     "error max_prepared_transactions: max_prepared_transactions = 0: nothing can be prepared; set it to at "
+     "least the number of connect\n"
+     "error role: branches of app cannot be finished by agent; GRANT app TO agent, as a superuser or as\n"
+     "warning pg_read_all_stats: queries of sessions that wait for a branch cannot be shown; GRANT "
+     "pg_read_all_stats TO agent, as a s\n"
+     "error role: branches of boss, a superuser, cannot be finished by agent; finish them as a superuser: "
+     "txadmin show\n"
+     "warning can end backends: sessions of roles that it is no member of cannot be ended: what such a session "
+     "has staged, and not prepared, is not decided before it ends; make agent a member of the applications'\n"
+     "warning failover: the history of timelines cannot be read: after a failover, branches that were "
+     "committed before it may be reported as hazards; run sql/setup-postgresql.sql in database\n"
+     "warning in doubt: prepared for more than an hour: g1 for two hours; they hold locks and hold up VACUUM; "
+     "txad\n"
+     "warning orphans: prepared by another coordinator group: g2 for an hour; nobody here finishes them; was "
+     "the coord\n"},
+    {"(15.4|agent|off|100|0|t|f|NULL|boss|NULL|NULL|bank|t|t)",
+     "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
+     "ok max_prepared_transactions: 0 of 100 slots are in use; -\n"
+     "ok pg_read_all_stats: sessions of all roles can be seen; -\n"
+     "error role: branches of boss, a superuser, cannot be finished by agent; finish them as a superuser: "
+     "txadmin show\n"
+     "ok can end backends: sessions of the applications whose roles it may take on can be ended; -\n"
+     "ok failover: the history of timelines can be read; -\n"
+     "ok in doubt: nothing has been prepared for more than an hour; -\n"
+     "ok orphans: no branches of other coordinator groups; -\n"},
+    {"(15.4|agent|off|100|0|t|f|NULL|NULL|NULL|NULL|bank|f|t)",
+     "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
+     "ok max_prepared_transactions: 0 of 100 slots are in use; -\n"
+     "warning role: agent is a member of no application's role: what one prepares stays in doubt; GRANT the "
+     "applications' roles TO agent, \n"
+     "ok pg_read_all_stats: sessions of all roles can be seen; -\n"
+     "warning can end backends: sessions of roles that it is no member of cannot be ended: what such a session "
+     "has staged, and not prepared, is not decided before it ends; make agent a member of the applications'\n"
+     "ok failover: the history of timelines can be read; -\n"
+     "ok in doubt: nothing has been prepared for more than an hour; -\n"
+     "ok orphans: no branches of other coordinator groups; -\n"},
+    {"!57014", "error, why\n"},
+    {"lost", "error connection: lost; start the server, or correct its setting\n"},
+};
+
+static void test_findings(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
+        const char *const answers[] = {situations[i].facts, NULL};
+
+        kit_begin(&k, &kit_pg, 4, answers);
+        kit_ops->diagnose(k.rm, "assent-1-", kit_found, &k);
+        kit_settle(&k);
+        assert_string_equal(strchr(k.log, '\n') + 1, situations[i].expected);
+        kit_end(&k);
+    }
+}
+
+static void ask_all(struct kit *k)
+{
+    kit_ops->inspect(k->rm, "g", kit_told, k);
+    kit_settle(k);
+    kit_ops->identify(k->rm, kit_told, k);
+    kit_settle(k);
+    kit_ops->moment(k->rm, kit_told, k);
+    kit_settle(k);
+    kit_ops->list(k->rm, "assent-1-", "assent-1-5", 10, kit_listed, k);
+    kit_settle(k);
+}
+
+/* An xid has 32 bits in the list; the end of the snapshot has all, and may lie before it or behind. */
+static void test_questions(void **state)
+{
+    static const char *const answers[] = {"({\"prepared\": true})",
+                                          "(5|bank)",
+                                          "(NULL|7|0/100)",
+                                          "(g|70|4294967290|8589934600|3|2|80)",
+                                          "!57014",
+                                          "!57014",
+                                          "!57014",
+                                          "!57014",
+                                          "lost",
+                                          "lost",
+                                          "lost",
+                                          "lost",
+                                          NULL};
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, answers);
+    for (int i = 0; i < 3; i++)
+        ask_all(&k);
+    assert_string_equal(k.log, "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+                               "{\"prepared\": true}\n"
+                               "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
+                               "71/5 bank\n"
+                               "SELECT pg_catalog.pg_current_xact_id_if_assi\n"
+                               "xid=7 sys=71 tli=1 lsn=0/100\n"
+                               "SELECT gid, age, transaction, (SELECT pg_cat -- "
+                               "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
+                               "1 of 3, 2 in doubt, the oldest for 80 ms\n"
+                               "g 70 xid=8589934586 sys=71 tli=1\n"
+                               "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+                               "-, why\n"
+                               "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
+                               "-, why\n"
+                               "SELECT pg_catalog.pg_current_xact_id_if_assi\n"
+                               "-, why\n"
+                               "SELECT gid, age, transaction, (SELECT pg_cat -- "
+                               "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
+                               "-1 of 0, 0 in doubt, the oldest for 0 ms\n"
+                               "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+                               "-, why\n"
+                               "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
+                               "-, why\n"
+                               "SELECT pg_catalog.pg_current_xact_id_if_assi\n"
+                               "-, why\n"
+                               "SELECT gid, age, transaction, (SELECT pg_cat -- "
+                               "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
+                               "-1 of 0, 0 in doubt, the oldest for 0 ms\n");
+    kit_end(&k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_findings), cmocka_unit_test(test_questions)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,108 @@
+/* Tests of settling a branch of a staged transaction in PostgreSQL: for each answer that the server can give,
+ * what is sent next and what is reported. */
+#include "tests/unit/rm_kit.h"
+
+/* Of the session that may still prepare it: it is the one that was named, may be ended, is in no transaction;
+ * its role, which is a superuser, and which the agent may take on. */
+#define WORKS "(t|t|f|app|f|t)"
+#define SESSION "pid=7 start=1763675418123456"
+#define PREPARED "(app|7|9|t|f)"
+
+/* What is sent, of long statements the beginning. */
+#define ASKS "SELECT (extract(epoch FROM backend_start) OP\nSELECT owner, transaction, pg_catalog.pg_sna\n"
+#define ASKS_STANDBY "SELECT pg_catalog.current_setting('synchrono\n"
+#define ENDS_IT "SELECT pg_catalog.pg_terminate_backend(pid) \n"
+
+static const struct kit_question situations[] = {
+    {SETTLE, SESSION, {"()", "()"}, ASKS "NOT_FOUND, why\n"},
+    {SETTLE, SESSION, {"(f|t|f|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
+    {SETTLE, SESSION, {WORKS, PREPARED, "(f)"}, ASKS ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+    {SETTLE, SESSION, {WORKS, PREPARED, "(t)"}, ASKS ASKS_STANDBY "UNKNOWN xid=7 sys=71 tli=1, why\n"},
+    {SETTLE, SESSION, {"(t|t|t|app|f|t)", "()"}, ASKS "NOT_FOUND, why\n"},
+    {SETTLE, SESSION, {"(t|f|f|agent|f|t)", "()"}, ASKS "FAILED, why\n"},
+    {SETTLE,
+     SESSION,
+     {"(NULL|t|f|app|f|t)", "()", "=SET", "(t|t|t|app|f|t)", "()", "=RESET"},
+     ASKS "SET ROLE \"app\"\n" ASKS "RESET ROLE\nNOT_FOUND, why\n"},
+    {SETTLE,
+     SESSION,
+     {"(NULL|t|f|app|f|t)", "()", "!42501", "(t|t|t|app|f|t)", "()", "=RESET"},
+     ASKS "SET ROLE \"app\"\n" ASKS "RESET ROLE\nUNKNOWN, why\n"},
+    {SETTLE, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, ASKS "FAILED, why\n"},
+    {SETTLE, SESSION, {"(NULL|t|f|app|f|f)", "()"}, ASKS "FAILED, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "(t)", "(NULL)", "()", "()"},
+     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "NOT_FOUND, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()", "(t)", "(NULL)", WORKS, "()"},
+     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS ENDS_IT
+                  "SELECT pg_catalog.pg_sleep(0.05)\n" ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.2)\n" ASKS
+                  "UNKNOWN, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "!42501", "(NULL)", WORKS, "()", "=SET", "(t)", "(NULL)", "()", "()", "=RESET"},
+     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "SET ROLE \"app\"\n" ENDS_IT
+                  "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "RESET ROLE\nNOT_FOUND, why\n"},
+    {SETTLE,
+     SESSION,
+     {WORKS, "()", "!57014", "(NULL)", WORKS, "()"},
+     ASKS ENDS_IT "SELECT pg_catalog.pg_sleep(0.005)\n" ASKS "UNKNOWN, as the server says\n"},
+    {SETTLE, SESSION, {"!57014", "()"}, ASKS "UNKNOWN, as the server says\n"},
+    {SETTLE, SESSION, {WORKS, "!57014"}, ASKS "UNKNOWN, as the server says\n"},
+    {SETTLE, SESSION, {"lost"}, "SELECT (extract(epoch FROM backend_start) OP\nUNKNOWN, why\n"},
+    {SETTLE, NULL, {"()"}, "SELECT owner, transaction, pg_catalog.pg_sna\nFAILED, why\n"},
+    {SETTLE,
+     NULL,
+     {PREPARED, "(f)"},
+     "SELECT owner, transaction, pg_catalog.pg_sna\n" ASKS_STANDBY "DONE xid=7 sys=71 tli=1\n"},
+};
+
+static void test_answers(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
+        kit_assert_question(&kit_pg, &situations[i]);
+}
+
+static const char *answer_another(const char *sql)
+{
+    return strncmp(sql, "SELECT owner", 12) == 0 ? "()" : "(f|t|f|app|f|t)";
+}
+
+static unsigned settle_many(struct kit *k, int n)
+{
+    static const struct kit_question question = {SETTLE, SESSION, {NULL}, NULL};
+    unsigned asked = k->asked;
+
+    for (int i = 0; i < n; i++) {
+        kit_ask(k, &question);
+        kit_settle(k);
+    }
+    return k->asked - asked;
+}
+
+/* Whoever names one wrong session after the other guesses, and is not served any more in that minute. */
+static void test_guesses(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    k.answer = answer_another;
+    assert_int_equal(settle_many(&k, 20), 40);
+    assert_int_equal(settle_many(&k, 2), 0);
+    kit_pass(&k, 59000);
+    assert_int_equal(settle_many(&k, 1), 0);
+    kit_pass(&k, 1500);
+    assert_int_equal(settle_many(&k, 1), 2);
+    kit_end(&k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers), cmocka_unit_test(test_guesses)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

@@ -1,0 +1,145 @@
+/* Tests of the trial of a PostgreSQL resource that an operator asks for. */
+#include "participant/postgresql/connection/rm_pg.h"
+#include "tests/unit/rm_inspect_kit.h"
+
+/* First are the facts that the trial asks for, see enum test_fact in rm_pg_test.c: user, superuser, member of
+ * some role, owners and superusers whose branches it can't finish, slots, taken, history, standby, database,
+ * may end sessions, its own session, has no history. */
+struct situation {
+    const char *answers[8];
+    const char *expected;
+};
+
+static const struct situation situations[] = {
+    {{"(agent|off|t|NULL|NULL|100|99|t|f|bank|t|2|f)", "(1)", "=BEGIN", "=PREPARE TRANSACTION",
+      "=ROLLBACK PREPARED"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "SELECT assent.timeline_history()\n"
+     "BEGIN\n"
+     "PREPARE TRANSACTION 'g'\n"
+     "ROLLBACK PREPARED 'g'\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "ok role: may finish what applications prepare; -\n"
+     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok max_prepared_transactions: 99 of 100 slots are taken; -\n"
+     "ok timeline history: can be read; -\n"
+     "ok prepare and roll back: done with an empty transaction; -\n"},
+    {{"(agent|on|t|app|boss|100|100|t|f|bank|t|2|f)", "=BEGIN", "=PREPARE TRANSACTION", "!42704"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "BEGIN\n"
+     "PREPARE TRANSACTION 'g'\n"
+     "ROLLBACK PREPARED 'g'\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "ok role: a superuser; it needs less; -\n"
+     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "bad max_prepared_transactions: 100 of 100 slots are taken; raise it and restart the server; see pg_\n"
+     "ok timeline history: can be read; -\n"
+     "ok prepare and roll back: done with an empty transaction; -\n"},
+    {{"(agent|off|t|app|boss|0|0|f|f|bank|f|2|f)", "=BEGIN", "!55000"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "BEGIN\n"
+     "PREPARE TRANSACTION 'g'\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "bad role: branches of app cannot be finished by agent; GRANT app TO agent, as a superuser or as\n"
+     "bad branches of superusers: branches of boss, a superuser, cannot be finished by agent; finish them as a "
+     "superuser: txadmin show\n"
+     "ok can end backends: sessions of the applications whose roles it may take on can be ended; -\n"
+     "bad max_prepared_transactions: is 0: nothing can be prepared; set max_prepared_transactions = 200 (ALT\n"
+     "bad timeline history: cannot be read: after a failover, branches that were committed before it may be "
+     "reported as hazards; run sql/setup-postgresql.sql in database\n"
+     "bad prepare and roll back: 55000: as the test says; set max_prepared_transactions and restar\n"},
+    {{"(agent|off|f|NULL|NULL|9|0|f|f|bank|f|2|t)", "=BEGIN", "=PREPARE TRANSACTION", "!57014"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "BEGIN\n"
+     "PREPARE TRANSACTION 'g'\n"
+     "ROLLBACK PREPARED 'g'\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "bad role: agent is a member of no application's role: what one prepares stays in doubt; GRANT the "
+     "applications' roles TO agent, \n"
+     "bad can end backends: sessions of roles that it is no member of cannot be ended: what such a session has "
+     "staged, and not prepared, is not decided before it ends; make agent a member of the applications'\n"
+     "ok max_prepared_transactions: 0 of 9 slots are taken; -\n"
+     "ok timeline history: cannot be read: after a failover, branches that were committed before it may be "
+     "reported as hazards; -\n"
+     "bad prepare and roll back: 57014: as the test says; see the server's log; recovery rolls it \n"},
+    {{"(agent|off|t|NULL|NULL|9|0|t|f|bank|t|2|f)", "!58P01", "=BEGIN", "!25006"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "SELECT assent.timeline_history()\n"
+     "BEGIN\n"
+     "PREPARE TRANSACTION 'g'\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "ok role: may finish what applications prepare; -\n"
+     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok max_prepared_transactions: 0 of 9 slots are taken; -\n"
+     "ok timeline history: can be read; -\n"
+     "bad prepare and roll back: 25006: as the test says; name the primary in the settings: this s\n"},
+    {{"(agent|off|t|NULL|NULL|9|0|t|f|bank|t|2|f)", "!42501", "=BEGIN", "!53400"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "SELECT assent.timeline_history()\n"
+     "BEGIN\n"
+     "PREPARE TRANSACTION 'g'\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "ok role: may finish what applications prepare; -\n"
+     "ok can end backends: sessions that have staged something can be ended; -\n"
+     "ok max_prepared_transactions: 0 of 9 slots are taken; -\n"
+     "bad timeline history: 42501: as the test says; run sql/setup-postgresql.sql in database\n"
+     "bad prepare and roll back: 53400: as the test says; raise max_prepared_transactions and rest\n"},
+    {{"(agent|off|t|NULL|NULL|9|0|t|t|bank|t|2|f)"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "bad primary: the server is a standby, and a standby prepares no transactions; name the primary in the "
+     "resource's setti\n"},
+    {{"!42883"},
+     "SET LOCAL search_path = pg_catalog, pg_temp;\n"
+     "ok connection: bank as agent, server version 15; -\n"
+     "bad catalogs: 42883: as the test says; PostgreSQL 13 or later is needed; see th\n"},
+};
+
+static void test_trials(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof situations / sizeof *situations; i++) {
+        kit_begin(&k, &kit_pg, 4, situations[i].answers);
+        kit_try(&k);
+        assert_string_equal(k.log, situations[i].expected);
+        kit_end(&k);
+    }
+}
+
+/* A server that takes no new connection. */
+static void test_no_connection(void **state)
+{
+    static const char *const nothing[] = {NULL};
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, nothing);
+    db_mock_refuse(k.server, true);
+    kit_try(&k);
+    assert_non_null(strstr(k.log, "bad connection: "));
+    assert_non_null(strstr(k.log, "; start the server"));
+    kit_end(&k);
+}
+
+static void test_one_line(void **state)
+{
+    char out[8];
+
+    (void)state;
+    rm_pg_one_line("\n a\n\tb \n", out, sizeof out);
+    assert_string_equal(out, "a b");
+    rm_pg_one_line("too long for it", out, sizeof out);
+    assert_string_equal(out, "too lon");
+    rm_pg_one_line(" \n", out, sizeof out);
+    assert_string_equal(out, "");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_trials), cmocka_unit_test(test_no_connection),
+                                       cmocka_unit_test(test_one_line)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

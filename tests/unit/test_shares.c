@@ -1,0 +1,236 @@
+/* Unit tests of coordinator/shares: a resource whose branches nobody finishes leaves room for the others. */
+#include "tests/unit/driver_kit.h"
+
+enum { LIMIT = 256, SHOP = 1, WEB = 2, THIRD = 3, OLD_MS = 3600000 };
+
+static const struct driver_options options = {.max_transactions = LIMIT};
+
+/* Two agents: each says nothing of what it is given, unless a test does. */
+static struct kit *shares_kit(void)
+{
+    static const struct wire_resource more[] = {{.name = "bank_c", .kind = "postgresql", .up = 1},
+                                                {.name = "bank_d", .kind = "postgresql", .up = 1}};
+    struct wire_message m = {.type = WIRE_PULL};
+    struct kit *k = kit_bare(&options);
+
+    kit_agent(k);
+    m.pull = (struct wire_pull){.instance = 2,
+                                .number = ++k->pulled,
+                                .name = "agent-c",
+                                .address = "tcp://127.0.0.1:7501",
+                                .n_resources = 2,
+                                .resources = more};
+    (void)kit_ask(k, &m);
+    kit_turn(k);
+    kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
+    kit_set_key(k, WEB, "web", ROLE_CLIENT);
+    kit_set_key(k, THIRD, "third", ROLE_CLIENT);
+    return k;
+}
+
+/* The helpers speak for a new session of this client from here on. */
+static void speak_for(struct kit *k, uint8_t key, const char *name)
+{
+    kit_as(k, key, name);
+    k->nonce++;
+    k->session = kit_session(k, k->nonce);
+}
+
+/* Asks for a commit in these resources, which is left to agents; the answer's code. */
+static int commit_in(struct kit *k, uint64_t sequence, const char *a, const char *b)
+{
+    const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = a, .proof = "p"},
+                                          {.number = 2, .kind = BRANCH_DIRECT, .resource = b, .proof = "p"}};
+    struct wire_message m = {.type = WIRE_DECIDE}, answer;
+    uint32_t number;
+
+    m.decide = (struct wire_decide){.id = kit_id(k, sequence),
+                                    .verdict = VERDICT_COMMIT,
+                                    .agents_finish = 1,
+                                    .n_branches = b == NULL ? 1 : 2,
+                                    .branches = branches};
+    number = kit_ask(k, &m);
+    kit_turn(k);
+    assert_true(kit_answer(k, number, &answer));
+    if (answer.type == WIRE_ERROR)
+        return answer.error.code;
+    assert_int_equal(answer.decided.verdict, VERDICT_COMMIT);
+    return TX_OK;
+}
+
+/* Commits in the resource until no more is allowed; how many were. */
+static unsigned fill(struct kit *k, uint64_t *sequence, const char *resource)
+{
+    unsigned n = 0;
+    int rc;
+
+    while ((rc = commit_in(k, ++*sequence, resource, NULL)) == TX_OK)
+        n++;
+    assert_int_equal(rc, TX_EBUSY);
+    kit_forget_replies(k);
+    return n;
+}
+
+static void test_a_client_goes_on_in_other_resources(void **state)
+{
+    struct kit *k = shares_kit();
+    uint64_t sequence = 0;
+
+    (void)state;
+    speak_for(k, SHOP, "shop");
+    assert_int_equal(fill(k, &sequence, "bank_a"), LIMIT / 2);
+    assert_int_equal(commit_in(k, ++sequence, "bank_b", "bank_c"), TX_OK);
+    assert_int_equal(commit_in(k, ++sequence, "bank_b", "bank_a"), TX_EBUSY);
+    assert_in_range(fill(k, &sequence, "bank_b"), 1, LIMIT / 8);
+    assert_in_range(fill(k, &sequence, "bank_c"), 1, LIMIT / 8);
+    assert_int_equal(commit_in(k, ++sequence, "bank_d", NULL), TX_OK);
+    kit_fail_over(k); /* the next leader counts alike */
+    assert_int_equal(commit_in(k, ++sequence, "bank_a", NULL), TX_EBUSY);
+    assert_int_equal(commit_in(k, ++sequence, "bank_d", NULL), TX_OK);
+    kit_free(k);
+}
+
+/* All of them together leave the other resources a quarter of all places. */
+static void test_all_clients_go_on_in_other_resources(void **state)
+{
+    struct kit *k = shares_kit();
+    uint64_t sequence = 0;
+    unsigned n = 0;
+
+    (void)state;
+    speak_for(k, SHOP, "shop");
+    n += fill(k, &sequence, "bank_a");
+    speak_for(k, WEB, "web");
+    n += fill(k, &sequence, "bank_a");
+    speak_for(k, 0, NULL); /* one without a key has no share of its own */
+    n += fill(k, &sequence, "bank_a");
+    assert_int_equal(n, LIMIT * 3 / 4);
+    speak_for(k, THIRD, "third");
+    assert_in_range(fill(k, &sequence, "bank_b"), LIMIT / 16, LIMIT / 4);
+    kit_free(k);
+}
+
+/* Branches that are finished count no more, though others of their transactions are not. */
+static void test_finished_branches_do_not_count(void **state)
+{
+    struct kit *k = shares_kit();
+    struct wire_report r = {.kind = REPORT_COMMITTED, .branch = 2, .resource = "bank_b"};
+    uint64_t sequence = 0;
+
+    (void)state;
+    speak_for(k, SHOP, "shop");
+    while (commit_in(k, ++sequence, "bank_a", "bank_b") == TX_OK) {
+        r.id = kit_id(k, sequence);
+        kit_as(k, 0, NULL);
+        (void)kit_pull(k, &r, 1);
+        kit_turn(k);
+        kit_as(k, SHOP, "shop");
+        kit_forget_replies(k);
+    }
+    assert_int_equal(sequence, LIMIT / 2 + 1);
+    assert_int_equal(commit_in(k, ++sequence, "bank_b", NULL), TX_OK);
+    kit_free(k);
+}
+
+/* Two branches of one transaction in a resource count once, and until both are finished. */
+static void test_branches_in_one_resource(void **state)
+{
+    struct kit *k = shares_kit();
+    struct wire_report r = {.kind = REPORT_COMMITTED, .branch = 1, .resource = "bank_a"};
+    uint64_t sequence = 0;
+
+    (void)state;
+    speak_for(k, SHOP, "shop");
+    while (commit_in(k, ++sequence, "bank_a", "bank_a") == TX_OK)
+        kit_forget_replies(k);
+    assert_int_equal(sequence, LIMIT / 2 + 1);
+    r.id = kit_id(k, 1);
+    for (; r.branch <= 2; r.branch++) {
+        assert_int_equal(commit_in(k, ++sequence, "bank_a", NULL), TX_EBUSY);
+        kit_as(k, 0, NULL);
+        (void)kit_pull(k, &r, 1);
+        kit_pass(k, 200);
+        kit_as(k, SHOP, "shop");
+    }
+    assert_int_equal(commit_in(k, ++sequence, "bank_a", NULL), TX_OK);
+    kit_free(k);
+}
+
+/* What applications left behind in bank_b is rolled back, though nobody finishes what was left in bank_a. */
+static void test_recovery_goes_on_in_other_resources(void **state)
+{
+    struct kit *k = shares_kit();
+    struct ledger_counts before, after;
+
+    (void)state;
+    speak_for(k, 0, NULL);
+    do {
+        ledger_count(driver_ledger(k->d), &before);
+        (void)kit_found(k, before.decisions + 1, 1, OLD_MS);
+        kit_turn(k);
+        ledger_count(driver_ledger(k->d), &after);
+        kit_forget_replies(k);
+    } while (after.decisions > before.decisions);
+    assert_int_equal(after.decisions, LIMIT / 2);
+    (void)kit_found(k, LIMIT, 2, OLD_MS);
+    kit_turn(k);
+    assert_non_null(ledger_decision(driver_ledger(k->d), k->session, LIMIT));
+    kit_free(k);
+}
+
+static size_t kept(const struct kit *k)
+{
+    struct ledger_counts c;
+
+    ledger_count(driver_ledger(k->d), &c);
+    return c.heuristic;
+}
+
+/* Commits in the resource until a hazard there is not kept. */
+static void lose_branches(struct kit *k, uint64_t *sequence, uint16_t branch)
+{
+    size_t before;
+
+    do {
+        struct wire_report r = {
+            .kind = REPORT_HAZARD, .branch = 1, .resource = branch == 1 ? "bank_a" : "bank_b"};
+
+        before = kept(k);
+        assert_int_equal(commit_in(k, ++*sequence, r.resource, NULL), TX_OK);
+        r.id = kit_id(k, *sequence);
+        (void)kit_pull(k, &r, 1);
+        kit_pass(k, 200);
+        kit_forget_replies(k);
+    } while (kept(k) > before);
+}
+
+/* The server of bank_a was put back to an old state: its outcomes leave room for those of others. */
+static void test_heuristic_outcomes_in_other_resources(void **state)
+{
+    struct kit *k = shares_kit();
+    uint64_t sequence = 0;
+
+    (void)state;
+    speak_for(k, 0, NULL);
+    lose_branches(k, &sequence, 1);
+    assert_int_equal(kept(k), LIMIT * 3 / 4);
+    kit_fail_over(k);
+    kit_agent(k);
+    lose_branches(k, &sequence, 2);
+    assert_in_range(kept(k), LIMIT * 3 / 4 + 1, LIMIT);
+    kit_free(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_client_goes_on_in_other_resources),
+        cmocka_unit_test(test_all_clients_go_on_in_other_resources),
+        cmocka_unit_test(test_finished_branches_do_not_count),
+        cmocka_unit_test(test_branches_in_one_resource),
+        cmocka_unit_test(test_heuristic_outcomes_in_other_resources),
+        cmocka_unit_test(test_recovery_goes_on_in_other_resources),
+    };
+
+    return cmocka_run_group_tests_name("shares", tests, NULL, NULL);
+}

@@ -1,0 +1,333 @@
+/* test_stream: a caller's connection, against a server that this test plays itself. Whatever the stream does,
+ * it does because its descriptor was readable. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <arpa/inet.h>
+#include <cmocka.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "libtx/shared/line/stream.h"
+#include "tests/lib/sp.h"
+#include "tests/unit/countdown.h"
+
+enum { LIMIT = 8 << 20, WAIT_MS = 5000, REP = SP_REQ + 1 };
+
+static const uint8_t header[STREAM_HEADER] = {0x80, 0, 0, 7};
+static const uint8_t greeting[SP_HEAD] = {0, 'S', 'P', 0, 0, REP, 0, 0};
+
+struct line {
+    char address[64];
+    int listener;
+    struct sp server; /* the accepted connection */
+    struct stream *stream;
+};
+
+/* Lets the stream do what it has to do, until this holds. */
+static void await(struct line *l, bool (*holds)(struct line *l))
+{
+    int patience = countdown_patience(WAIT_MS);
+    uint8_t number[STREAM_HEADER];
+    void *data;
+    size_t len;
+
+    while (!holds(l)) {
+        struct pollfd p = {.fd = stream_fd(l->stream), .events = POLLIN};
+
+        if (poll(&p, 1, patience) != 1)
+            fail_msg("the descriptor was not readable, and nothing happened");
+        assert_false(stream_receive(l->stream, number, &data, &len));
+    }
+}
+
+static bool has_called(struct line *l)
+{
+    struct pollfd p = {.fd = l->listener, .events = POLLIN};
+
+    return poll(&p, 1, 0) == 1;
+}
+
+static bool is_connected(struct line *l)
+{
+    return stream_connected(l->stream);
+}
+
+static bool is_not_connected(struct line *l)
+{
+    return !stream_connected(l->stream);
+}
+
+static void take_call(struct line *l, const uint8_t *answer)
+{
+    uint8_t theirs[SP_HEAD];
+
+    await(l, has_called);
+    l->server = (struct sp){.fd = accept(l->listener, NULL, NULL), .address = l->address};
+    stream_keep(l->stream);
+    assert_int_equal(recv(l->server.fd, theirs, SP_HEAD, MSG_WAITALL), SP_HEAD);
+    assert_int_equal(theirs[5], SP_REQ);
+    assert_true(sp_write(&l->server, answer, SP_HEAD));
+}
+
+static void open_line(struct line *l, const char *host)
+{
+    struct sockaddr_in at;
+    socklen_t size = sizeof at;
+    struct tx_error e;
+
+    l->listener = sp_socket_listen("tcp://127.0.0.1:0");
+    assert_int_equal(getsockname(l->listener, (struct sockaddr *)&at, &size), 0);
+    snprintf(l->address, sizeof l->address, "tcp://%s:%u", host, ntohs(at.sin_port));
+    if (stream_open(&l->stream, l->address, LIMIT, &e) != TX_OK)
+        fail_msg("%s", e.msg);
+}
+
+static void connect_line(struct line *l, const char *host)
+{
+    open_line(l, host);
+    take_call(l, greeting);
+    await(l, is_connected);
+}
+
+static void close_line(struct line *l)
+{
+    stream_close(l->stream);
+    sp_close(&l->server);
+    close(l->listener);
+}
+
+static void assert_receives(struct line *l, const char *text)
+{
+    uint8_t number[STREAM_HEADER];
+    void *data;
+    size_t len;
+
+    while (!stream_receive(l->stream, number, &data, &len)) {
+        struct pollfd p = {.fd = stream_fd(l->stream), .events = POLLIN};
+
+        assert_int_equal(poll(&p, 1, countdown_patience(WAIT_MS)), 1);
+    }
+    assert_memory_equal(number, header, STREAM_HEADER);
+    assert_int_equal(len, strlen(text));
+    assert_memory_equal(data, text, len);
+    free(data);
+}
+
+/* An answer to request 7, as the wire has it. Returns its length. */
+static size_t put_answer(const struct line *l, uint8_t *out, const char *text)
+{
+    size_t frame = sp_frame_size(l->address), len = strlen(text);
+
+    sp_frame(l->address, STREAM_HEADER + len, out);
+    memcpy(out + frame, header, STREAM_HEADER);
+    memcpy(out + frame + STREAM_HEADER, text, len);
+    return frame + STREAM_HEADER + len;
+}
+
+static void test_answers_come_in_pieces(void **state)
+{
+    static const char *const texts[] = {"one", "", "and the third"};
+    uint8_t bytes[256];
+    struct line l;
+    size_t n = 0;
+
+    (void)state;
+    connect_line(&l, "127.0.0.1");
+    for (int i = 0; i < 3; i++)
+        n += put_answer(&l, bytes + n, texts[i]);
+    for (size_t i = 0; i < n; i += 5) {
+        assert_true(sp_write(&l.server, bytes + i, n - i < 5 ? n - i : 5));
+        stream_keep(l.stream);
+    }
+    for (int i = 0; i < 3; i++)
+        assert_receives(&l, texts[i]);
+    close_line(&l);
+}
+
+/* The server reads so many bytes while the stream sends what it has left. */
+static void read_all(struct line *l, size_t left)
+{
+    static uint8_t some[65536];
+
+    while (left > 0) {
+        struct pollfd p[] = {{.fd = l->server.fd, .events = POLLIN},
+                             {.fd = stream_fd(l->stream), .events = POLLIN}};
+        ssize_t n;
+
+        assert_true(poll(p, 2, countdown_patience(WAIT_MS)) > 0);
+        stream_keep(l->stream);
+        n = recv(l->server.fd, some, sizeof some, MSG_DONTWAIT);
+        assert_int_not_equal(n, 0); /* the stream has hung up */
+        if (n > 0)
+            left -= (size_t)n;
+    }
+}
+
+/* More than the kernel has room for: the rest follows when there is some, and nothing else gets in between. */
+static void test_a_large_request_leaves_in_parts(void **state)
+{
+    uint8_t *large = calloc(1, LIMIT);
+    struct line l;
+
+    (void)state;
+    connect_line(&l, "127.0.0.1");
+    assert_int_equal(stream_send(l.stream, header, large, LIMIT), TX_OK);
+    free(large);
+    assert_false(stream_has_room(l.stream));
+    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_EBUSY);
+    read_all(&l, sp_frame_size(l.address) + STREAM_HEADER + LIMIT);
+    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_OK);
+    close_line(&l);
+}
+
+/* The server goes on sending a few bytes each time. */
+static void read_until_moving(struct line *l, bool moving)
+{
+    uint64_t end_ms = stream_now_ms() + (uint64_t)countdown_patience(2 * WAIT_MS);
+    uint8_t number[STREAM_HEADER];
+    void *data;
+    size_t len;
+
+    while (stream_is_moving(l->stream) != moving) {
+        if (stream_now_ms() > end_ms)
+            fail_msg("it goes on for ever");
+        assert_true(sp_write(&l->server, header, STREAM_HEADER));
+        assert_false(stream_receive(l->stream, number, &data, &len));
+        poll(NULL, 0, 10);
+    }
+}
+
+/* A message's length was damaged on the way, so answers that follow are taken for its content. They keep nobody
+ * waiting for ever. */
+static void test_a_message_that_never_ends(void **state)
+{
+    uint8_t frame[16] = {0};
+    struct line l;
+
+    (void)state;
+    connect_line(&l, "127.0.0.1");
+    sp_frame(l.address, LIMIT, frame);
+    assert_true(sp_write(&l.server, frame, sp_frame_size(l.address) + STREAM_HEADER));
+    read_until_moving(&l, true);
+    read_until_moving(&l, false);
+    close_line(&l);
+}
+
+/* What the server said before it closed the connection is heard; nothing is sent into a closed one. */
+static void test_the_last_answer_counts(void **state)
+{
+    uint8_t bytes[64];
+    struct line l;
+
+    (void)state;
+    connect_line(&l, "127.0.0.1");
+    assert_true(sp_write(&l.server, bytes, put_answer(&l, bytes, "farewell")));
+    sp_close(&l.server);
+    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_EBUSY);
+    assert_receives(&l, "farewell");
+    await(&l, is_not_connected);
+    take_call(&l, greeting);
+    await(&l, is_connected);
+    assert_int_equal(stream_send(l.stream, header, "x", 1), TX_OK);
+    close_line(&l);
+}
+
+static void test_who_speaks_otherwise_is_left(void **state)
+{
+    static const uint8_t other[SP_HEAD] = {0, 'S', 'P', 0, 0, SP_REQ, 0, 0};
+    uint8_t frame[16] = {0};
+    struct line l;
+
+    (void)state;
+    open_line(&l, "127.0.0.1");
+    take_call(&l, other);
+    await(&l, has_called);
+    sp_close(&l.server);
+    take_call(&l, greeting);
+    await(&l, is_connected);
+    sp_frame(l.address, LIMIT + STREAM_HEADER + 1, frame);
+    assert_true(sp_write(&l.server, frame, sizeof frame));
+    await(&l, is_not_connected);
+    close_line(&l);
+}
+
+/* A server that ends each connection at once is called less and less often. */
+static void test_pauses_grow(void **state)
+{
+    enum { CALLS = 6, LEAST_MS = 250 /* twice as long as with equal pauses */ };
+    uint64_t begun_ms = stream_now_ms();
+    struct line l;
+
+    (void)state;
+    open_line(&l, "127.0.0.1");
+    for (int i = 0; i < CALLS; i++) {
+        take_call(&l, greeting);
+        await(&l, is_connected);
+        sp_close(&l.server);
+        await(&l, is_not_connected);
+    }
+    assert_true(stream_now_ms() - begun_ms >= LEAST_MS);
+    close_line(&l);
+}
+
+static void test_names_are_looked_up(void **state)
+{
+    struct line l;
+
+    (void)state;
+    connect_line(&l, "127.1"); /* no address as they are written, and none that a name server is asked for */
+    close_line(&l);
+    connect_line(&l, "localhost");
+    close_line(&l);
+    connect_line(&l, "*;127.0.0.1");
+    close_line(&l);
+    connect_line(&l, "lo;127.0.0.1");
+    close_line(&l);
+}
+
+static void test_addresses(void **state)
+{
+    static const char *const bad[] = {
+        "",           "localhost:7401", "tcp://",          "tcp://:7401",   "tcp://a",
+        "tcp://a:",   "tcp://a:0",      "tcp://a:65536",   "tcp://a:7401x", "tcp://a b:7401",
+        "ipc://",     "tcp://;a:7401",  "tcp://[::1:7401", "udp://a:7401",  "tcp://a/b:7401",
+        "tcp://a:-1", "tcp://a:7401;b",
+    };
+    static const char *const good[] = {"tcp://127.0.0.1:1", "tcp://[::1]:1", "tcp://no-such.host.invalid:1",
+                                       "ipc:///tmp/nobody-listens", "tcp://no-such-interface;127.0.0.1:1"};
+    struct stream *s;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
+        if (stream_open(&s, bad[i], LIMIT, NULL) != TX_EINVAL)
+            fail_msg("«%s» is taken for an address", bad[i]);
+    }
+    for (size_t i = 0; i < sizeof good / sizeof *good; i++) {
+        assert_int_equal(stream_open(&s, good[i], LIMIT, NULL), TX_OK);
+        stream_close(s);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers_come_in_pieces),
+        cmocka_unit_test(test_a_large_request_leaves_in_parts),
+        cmocka_unit_test(test_a_message_that_never_ends),
+        cmocka_unit_test(test_the_last_answer_counts),
+        cmocka_unit_test(test_who_speaks_otherwise_is_left),
+        cmocka_unit_test(test_pauses_grow),
+        cmocka_unit_test(test_names_are_looked_up),
+        cmocka_unit_test(test_addresses),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

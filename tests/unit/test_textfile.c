@@ -1,0 +1,199 @@
+/* test_textfile: files as editors save them, and the lines of settings in them (textfile.h, conf_line.h). */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "libtx/shared/conf/conf_line.h"
+#include "libtx/shared/conf/textfile.h"
+
+/* Appends "number:line;" to what `arg` points to. */
+static int note_line(void *arg, char *line, unsigned number, struct tx_error *e)
+{
+    char *seen = arg;
+
+    if (strcmp(line, "bad") == 0)
+        return err_set(e, TX_EINVAL, "refused");
+    sprintf(seen + strlen(seen), "%u:%s;", number, line);
+    return TX_OK;
+}
+
+static int read_bytes(const void *bytes, size_t n, char *seen, struct tx_error *e)
+{
+    FILE *f = fmemopen((void *)(uintptr_t)bytes, n, "r");
+    int rc;
+
+    assert_non_null(f);
+    *seen = '\0';
+    rc = textfile_each_line(f, "file", note_line, seen, e);
+    fclose(f);
+    return rc;
+}
+
+static void test_lines_end_in_every_way(void **state)
+{
+    static const char *const files[] = {"one\n\n two", "one\r\n\r\n two\r\n", "one\n\n two\r\n",
+                                        "\xEF\xBB\xBFone\n\n two\n"};
+    char seen[256];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        assert_int_equal(read_bytes(files[i], strlen(files[i]), seen, NULL), TX_OK);
+        assert_string_equal(seen, "1:one;2:;3: two;");
+    }
+}
+
+static void test_the_cause_is_named(void **state)
+{
+    static const struct {
+        const char *bytes;
+        size_t n;
+        const char *says;
+    } cases[] = {
+        {"\xFF\xFEo\0n\0e\0", 8, "file: the text is in UTF-16; save it in UTF-8"},
+        {"\xFE\xFF\0o\0n\0e", 8, "file: the text is in UTF-16; save it in UTF-8"},
+        {"one\nt\0w\0o", 9, "file:2: a NUL byte; save the file as text in UTF-8"},
+        {"one\ntwo\rthree\r", 14,
+         "file:2: a carriage return within the line; save the file with the line ends of Unix or Windows"},
+        {"one\nbad\ntwo\n", 12, "file:2: refused"},
+    };
+    char seen[256];
+    struct tx_error e;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        assert_int_equal(read_bytes(cases[i].bytes, cases[i].n, seen, &e), TX_EINVAL);
+        assert_string_equal(e.msg, cases[i].says);
+    }
+}
+
+/* Such as a device that never ends. */
+static void test_too_much_is_refused(void **state)
+{
+    FILE *f = fopen("/dev/zero", "r");
+    struct tx_error e;
+
+    (void)state;
+    assert_non_null(f);
+    assert_int_equal(textfile_each_line(f, "/dev/zero", note_line, NULL, &e), TX_EINVAL);
+    fclose(f);
+    assert_non_null(strstr(e.msg, "larger than 16 MiB"));
+}
+
+/* libpq reads its password file itself. */
+static void test_what_another_library_would_misread(void **state)
+{
+    char path[] = "/tmp/test_textfile.XXXXXX";
+    int fd = mkstemp(path);
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(write(fd, "*:*:*:*:x\n", 10), 10);
+    assert_int_equal(textfile_check_plain(path, &e), TX_OK);
+    assert_int_equal(pwrite(fd, "\xEF\xBB\xBF*:*:*:*:x\n", 13, 0), 13);
+    close(fd);
+    assert_int_equal(textfile_check_plain(path, &e), TX_EINVAL);
+    unlink(path);
+    assert_int_equal(textfile_check_plain(path, &e), TX_OK);
+}
+
+/* Settings */
+
+static void test_values_and_comments(void **state)
+{
+    static const struct {
+        const char *line, *value;
+    } cases[] = {
+        {"key=/x/data", "/x/data"},
+        {"key = /x/data  # on the fast disk", "/x/data"},
+        {"key = /x/data\t# on the fast disk", "/x/data"},
+        {"\tkey\t=\t/x/data \t", "/x/data"},
+        {"key = \"/x/data\"", "/x/data"},
+        {"key = '/x/data'   # on the fast disk", "/x/data"},
+        {"key = \"/x/disk # 1\"  # the first", "/x/disk # 1"},
+        {"key = /x/disk#1", "/x/disk#1"},
+        {"key\xC2\xA0=\xC2\xA0/x/data\xC2\xA0", "/x/data"},
+        {"key = 30s #half a minute", "30s"},
+        {"key =", ""},
+        {"key = # nothing", ""},
+        {"key = host=h password='a # b' user=u # the agent's", "host=h password='a # b' user=u"},
+        {"key = host=h password=a\\'b # c", "host=h password=a\\'b"},
+        {"key = password=o'brien # the agent's", "password=o'brien"},
+        {"key = \"host=h password='a # b'\"", "host=h password='a # b'"},
+    };
+    char line[128], *key, *value;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        strcpy(line, cases[i].line);
+        assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_OK);
+        assert_string_equal(key, "key");
+        if (strcmp(value, cases[i].value) != 0)
+            fail_msg("«%s» is taken for «%s»", cases[i].line, value);
+    }
+}
+
+static void test_what_is_not_certain_is_refused(void **state)
+{
+    static const struct {
+        const char *line, *says;
+    } cases[] = {
+        {"key = /x/disk #1", "key: the # may be a part of the value, or begin a comment"},
+        {"key = password='o brien # the agent", "key: the # may be a part of the value, or begin a comment"},
+        {"key = \"/x/data", "key: the quote before the value has none behind it"},
+        {"key = '/x' /y", "key: there is more behind the quoted value"},
+        {"key = “/x/data”", "key: a typographic quote"},
+        {"key", "«key» is not «key = value»"},
+    };
+    char line[128], *key, *value;
+    struct tx_error e;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        strcpy(line, cases[i].line);
+        assert_int_equal(conf_line_split(line, &key, &value, &e), TX_EINVAL);
+        if (strstr(e.msg, cases[i].says) != e.msg)
+            fail_msg("«%s»: «%s»", cases[i].line, e.msg);
+    }
+}
+
+/* What was a directory's name before comments could stand behind values goes on being looked at. */
+static void test_a_file_of_that_name_is_not_passed_over(void **state)
+{
+    char path[] = "/tmp/test_textfile # XXXXXX", line[64], *key, *value;
+    int fd = mkstemp(path);
+
+    (void)state;
+    assert_true(fd >= 0);
+    close(fd);
+    snprintf(line, sizeof line, "key = %s", path);
+    assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_EINVAL);
+    snprintf(line, sizeof line, "key = \"%s\"", path);
+    assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_OK);
+    assert_string_equal(value, path);
+    unlink(path);
+    snprintf(line, sizeof line, "key = %s", path);
+    assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_OK);
+    assert_string_equal(value, "/tmp/test_textfile");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_lines_end_in_every_way),
+        cmocka_unit_test(test_the_cause_is_named),
+        cmocka_unit_test(test_too_much_is_refused),
+        cmocka_unit_test(test_what_another_library_would_misread),
+        cmocka_unit_test(test_values_and_comments),
+        cmocka_unit_test(test_what_is_not_certain_is_refused),
+        cmocka_unit_test(test_a_file_of_that_name_is_not_passed_over),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

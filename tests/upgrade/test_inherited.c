@@ -1,0 +1,136 @@
+/* test_inherited: one version takes over what the other has left: staged transactions of a parallel commit,
+ * data directories, backups. A group of one, and PostgreSQL.
+ */
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/lib/versions.h"
+#include "tests/lib/world_impl.h"
+
+enum { A_FEW = 4 /* transfers; a client uses parallel commit from the second one on */ };
+
+static struct kit kit;
+
+static int set_up(void **state)
+{
+    (void)state;
+    kit_settle(&kit);
+    return 0;
+}
+
+/* The client dies at this point. */
+static void leave(struct world_process *client, const char *point, struct kit_account *account)
+{
+    kit_await_crash(client, point);
+    account->n = 0;
+    kit_hear(client, account, KIT_SETTLE_MS);
+    assert_true(account->n > 0);
+}
+
+static void leave_staged(enum version from, enum version to, const char *point)
+{
+    static struct kit_account account;
+    char env[64];
+
+    snprintf(env, sizeof env, "ASSENT_CRASH=%s:2=kill", point);
+    versions_use(&kit, from);
+    leave(kit_start_transfers(&kit, KIT_PARALLEL, A_FEW, env), point, &account);
+    /* Agents settle what is staged when the session is over, after two seconds. */
+    for (int i = 0; i < 2; i++)
+        world_process_kill(kit.agent[i]);
+    versions_change_all(&kit, to);
+    kit_assert_told(&kit, &account);
+}
+
+static void test_staged_by_the_other_version(void **state)
+{
+    static const char *const points[] = {"client.stage_sent", "client.staged", "client.parallel_told"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
+        leave_staged(RELEASED, CURRENT, points[i]);
+        leave_staged(CURRENT, RELEASED, points[i]);
+    }
+}
+
+/* The node's data is lost; what it had decided since the backup is left to an operator. */
+static void restore(const char *file, enum version v)
+{
+    struct world_process *restored;
+
+    world_process_kill(kit.node[1]);
+    world_node_wipe(kit.world, 1);
+    versions_set(&kit, kit.node[1], v);
+    restored = world_process_make(kit.world, "restored", (const char *const *)kit.node[1]->argv,
+                                  WORLD_ARGS("--restore", file));
+    world_process_start_ready(restored, NULL);
+    assert_int_equal(world_process_stop(restored), 0);
+    world_process_start_ready(kit.node[1], NULL);
+}
+
+static void restore_with(enum version from, enum version to)
+{
+    static struct kit_account account;
+    char file[WORLD_PATH_SIZE];
+    const char *id = account.told[0].id;
+
+    versions_change_all(&kit, from);
+    kit_await_agents(&kit);
+    snprintf(file, sizeof file, "%.*s/backup-%s", WORLD_PATH_SIZE - 32, world_dir(kit.world),
+             versions_name(from));
+    leave(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"), "client.all_prepared", &account);
+    kit_assert_admin(&kit, WORLD_ARGS("backup", file), 0, "log index");
+    restore(file, to);
+    versions_change_all(&kit, to);
+    kit_await_admin(&kit, WORLD_ARGS("transactions", "--in-doubt"), 0, id);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "commit");
+    kit_assert_sound(&kit);
+    assert_int_equal(kit_receipts(&kit, id), 2);
+}
+
+static void test_backup_of_the_other_version(void **state)
+{
+    (void)state;
+    restore_with(RELEASED, CURRENT);
+    restore_with(CURRENT, RELEASED);
+}
+
+/* What the released version cannot read stands in the log: it says so, and takes a backup. */
+static void test_no_way_back_with_a_new_record(void **state)
+{
+    char file[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];
+
+    (void)state;
+    versions_change_all(&kit, CURRENT);
+    world_identity_make(kit.world, "branch", key);
+    kit_assert_admin(&kit, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_a"), 0, "serve bank_a");
+    kit_assert_admin(&kit, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 0,
+                     "serve bank_a,bank_b");
+    snprintf(file, sizeof file, "%.*s/backup-granted", WORLD_PATH_SIZE - 32, world_dir(kit.world));
+    kit_assert_admin(&kit, WORLD_ARGS("backup", file), 0, "log index");
+    assert_int_equal(world_process_stop(kit.node[1]), 0);
+    versions_set(&kit, kit.node[1], RELEASED);
+    world_process_start(kit.node[1], NULL);
+    world_process_await(kit.node[1], "this program knows up to 4: upgrade this node", KIT_SETTLE_MS);
+    restore(file, RELEASED);
+    kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
+}
+
+static int open_group(void **state)
+{
+    (void)state;
+    versions_open(&kit, "inherited", &(struct kit_options){.nodes = 1});
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_staged_by_the_other_version, set_up),
+        cmocka_unit_test_setup(test_backup_of_the_other_version, set_up),
+        cmocka_unit_test_setup(test_no_way_back_with_a_new_record, set_up),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}

@@ -1,0 +1,274 @@
+/* test_upgrade: a group of three, its agents and its clients are upgraded one after the other under load, and
+ * go back. PostgreSQL and MariaDB, with direct and remote branches.
+ */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/versions.h"
+
+enum {
+    NODES = 3,
+    A_FEW = 5,
+    QUIET_MS = 100,       /* nothing told for so long: all that was on the way has arrived */
+    LOG_LINES_LIMIT = 60, /* of a daemon between its start and its end, half a minute at most; it has some 20 */
+};
+
+/* One world, with a client of each version that is always at work. */
+static struct kit kits[2];
+
+static int set_up(void **state)
+{
+    (void)state;
+    for (int v = RELEASED; v <= CURRENT; v++) {
+        if (kits[v].load.client != NULL)
+            world_process_kill(kits[v].load.client); /* a test that failed has left it */
+    }
+    kit_settle(&kits[CURRENT]);
+    return 0;
+}
+
+/* Clients of both versions */
+
+static void load_begin(enum version v, enum kit_mode mode)
+{
+    versions_use(&kits[v], v);
+    kit_load_begin(&kits[v], mode);
+}
+
+static void load_progress(void)
+{
+    kit_load_progress(&kits[RELEASED], KIT_LOAD_PROGRESS);
+    kit_load_progress(&kits[CURRENT], KIT_LOAD_PROGRESS);
+}
+
+/* An agent that stops takes the work with it that it was doing and had not prepared: one transaction of a
+ * client with remote branches. */
+static void assert_committed(const struct kit *k, size_t agents_stopped)
+{
+    size_t rolled_back = 0;
+
+    for (size_t i = 0; i < kit_load_told(k); i++) {
+        const struct kit_told *t = &k->load.account.told[i];
+
+        rolled_back += t->rc == TX_EROLLBACK;
+        if (t->rc != TX_OK && (t->rc != TX_EROLLBACK || rolled_back > agents_stopped))
+            fail_msg("%s, number %zu, was told %s", t->id, i, tx_strerror(t->rc));
+    }
+}
+
+static void load_end(const size_t agents_stopped[2])
+{
+    load_progress();
+    for (int v = RELEASED; v <= CURRENT; v++)
+        world_process_kill(kits[v].load.client);
+    for (int v = RELEASED; v <= CURRENT; v++) {
+        kit_hear(kits[v].load.client, &kits[v].load.account, QUIET_MS);
+        assert_committed(&kits[v], agents_stopped[v]);
+        kit_assert_told(&kits[v], &kits[v].load.account);
+    }
+}
+
+/* Operators of both versions */
+
+static void assert_operators_served(struct kit *k)
+{
+    static const struct {
+        const char *args[4], *part;
+    } questions[] = {
+        {{"node", "list", "--wait"}, "leader"},
+        {{"status"}, "Leader"},
+        {{"resources"}, "bank_b"},
+        {{"sessions"}, "kit"},
+        {{"transactions"}, ""},
+        {{"key", "list"}, "node_1"},
+        {{"doctor"}, "coordinator"},
+    };
+
+    for (int v = RELEASED; v <= CURRENT; v++) {
+        versions_use(k, (enum version)v);
+        for (size_t i = 0; i < sizeof questions / sizeof *questions; i++)
+            kit_assert_admin(k, questions[i].args, 0, questions[i].part);
+    }
+}
+
+/* One after the other */
+
+static void change(struct world_process *daemon, enum version v)
+{
+    unsigned lines = world_process_log_lines(daemon);
+
+    if (lines > LOG_LINES_LIMIT)
+        fail_msg("%s has logged %u lines", world_process_name(daemon), lines);
+    versions_change(&kits[v], daemon, v);
+    assert_operators_served(&kits[v]);
+    load_progress();
+}
+
+static void change_all(enum version v)
+{
+    for (unsigned id = 1; id <= NODES; id++)
+        change(kits[v].node[id], v);
+    for (int i = 0; i < 2; i++)
+        change(kits[v].agent[i], v);
+}
+
+static void test_upgrade(void **state)
+{
+    (void)state;
+    load_begin(RELEASED, KIT_MIXED);
+    load_begin(CURRENT, KIT_DIRECT);
+    change_all(CURRENT);
+    load_end((const size_t[2]){1, 0});
+}
+
+static void test_going_back(void **state)
+{
+    (void)state;
+    load_begin(RELEASED, KIT_DIRECT);
+    load_begin(CURRENT, KIT_REMOTE);
+    change_all(RELEASED);
+    load_end((const size_t[2]){0, 2});
+}
+
+static void transfer_a_few(struct kit *k, const char *env)
+{
+    static struct kit_account account;
+
+    account.n = 0;
+    kit_hear(kit_start_transfers(k, KIT_MIXED, A_FEW, env), &account, KIT_SETTLE_MS);
+    assert_int_equal(account.n, A_FEW);
+    kit_assert_told(k, &account);
+}
+
+/* An application whose messages are one version ahead (wire_version.h). */
+static void test_the_next_protocol(void **state)
+{
+    struct kit *k = &kits[CURRENT];
+
+    (void)state;
+    versions_use(k, CURRENT);
+    transfer_a_few(k, "ASSENT_WIRE=7-8");
+}
+
+/* A node without data gets the others' snapshot, and leads. */
+static void join_and_lead(struct kit *k, enum version v)
+{
+    kit_make_leader(k, 1);
+    kit_remove_node(k, NODES);
+    versions_set(k, k->node[NODES], v);
+    kit_add_node(k, NODES);
+    kit_make_leader(k, NODES);
+    transfer_a_few(k, NULL);
+}
+
+static void test_new_node_of_the_other_version(void **state)
+{
+    struct kit *k = &kits[CURRENT];
+
+    (void)state;
+    join_and_lead(k, CURRENT);
+    for (unsigned id = 1; id < NODES; id++)
+        versions_change(k, k->node[id], CURRENT);
+    join_and_lead(k, RELEASED);
+    for (unsigned id = 1; id < NODES; id++)
+        versions_change(k, k->node[id], RELEASED);
+}
+
+/* What one version leaves, and the other finishes */
+
+static const struct left {
+    enum kit_mode mode;
+    const char *client, *agent; /* where the client dies, or bank_b's agent; else NULL */
+} lefts[] = {
+    {KIT_DIRECT, "client.all_prepared", NULL},  {KIT_DIRECT, "client.decided", NULL},
+    {KIT_DIRECT, "client.one_committed", NULL}, {KIT_REMOTE, NULL, "agent.prepared"},
+    {KIT_REMOTE, NULL, "agent.before_commit"},  {KIT_REMOTE, NULL, "agent.committed"},
+};
+
+static void leave_and_finish(struct kit *k, const struct left *left, enum version from, enum version to)
+{
+    const char *point = left->client != NULL ? left->client : left->agent;
+    static struct kit_account account;
+    struct world_process *client;
+    char env[64];
+
+    snprintf(env, sizeof env, "ASSENT_CRASH=%s=kill", point);
+    for (int i = 0; i < 2; i++)
+        world_process_kill(k->agent[i]);
+    if (left->agent != NULL) {
+        world_process_start_ready(k->agent[0], NULL);
+        world_process_start_ready(k->agent[1], env);
+        kit_await_agents(k);
+    }
+    versions_use(k, from);
+    client = kit_start_transfers(k, left->mode, 1, left->client != NULL ? env : NULL);
+    kit_await_crash(left->client != NULL ? client : k->agent[1], point);
+    for (int i = 0; i < 2; i++)
+        versions_change(k, k->agent[i], to);
+    account.n = 0;
+    kit_hear(client, &account, KIT_SETTLE_MS);
+    kit_assert_told(k, &account);
+}
+
+static void test_branches_left_by_the_other_version(void **state)
+{
+    struct kit *k = &kits[CURRENT];
+
+    (void)state;
+    for (size_t i = 0; i < sizeof lefts / sizeof *lefts; i++) {
+        leave_and_finish(k, &lefts[i], RELEASED, CURRENT);
+        leave_and_finish(k, &lefts[i], CURRENT, RELEASED);
+    }
+}
+
+/* Also while the last one of them is down. */
+static void test_a_new_record_waits_for_all_nodes(void **state)
+{
+    struct kit *k = &kits[CURRENT];
+    char key[KEY_TEXT_SIZE];
+
+    (void)state;
+    for (unsigned id = 1; id < NODES; id++)
+        versions_change(k, k->node[id], CURRENT);
+    kit_make_leader(k, 1);
+    world_identity_make(k->world, "branch", key);
+    kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_a"), 0, "");
+    kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1,
+                     "node 3 runs an older version: upgrade it first");
+    assert_int_equal(world_process_stop(k->node[NODES]), 0);
+    kit_assert_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 1, "node 3 runs an older");
+    versions_change(k, k->node[NODES], CURRENT);
+    kit_await_admin(k, WORLD_ARGS("key", "add", "branch", "agent", key, "bank_b"), 0, "serve bank_a,bank_b");
+    kit_await_group(k);
+}
+
+/* The group */
+
+static int open_group(void **state)
+{
+    static const char *const often[] = {"--snapshot_size", "64k", NULL};
+    struct kit_options options = {.nodes = NODES, .mariadb = true, .coordinator_flags = often};
+
+    (void)state;
+    setenv("KIT_ROW", "2", 1); /* the released client knows only the first, so they don't wait for each other */
+    versions_open(&kits[RELEASED], "upgrade", &options);
+    kits[CURRENT] = kits[RELEASED];
+    kits[CURRENT].n_clients = 100; /* names of its own */
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_upgrade, set_up),
+        cmocka_unit_test_setup(test_going_back, set_up),
+        cmocka_unit_test_setup(test_the_next_protocol, set_up),
+        cmocka_unit_test_setup(test_new_node_of_the_other_version, set_up),
+        cmocka_unit_test_setup(test_branches_left_by_the_other_version, set_up),
+        cmocka_unit_test_setup(test_a_new_record_waits_for_all_nodes, set_up), /* no way back behind it */
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kits[CURRENT], cmocka_run_group_tests(tests, open_group, NULL));
+}
