@@ -283,27 +283,6 @@ static void test_restart_one_after_the_other(void **state)
     end_work();
 }
 
-/* «Look for what it changed elsewhere. If that is there, commit it; if not, abort it.» */
-static bool nothing_is_left(void *arg)
-{
-    int code;
-    cJSON *answer = world_admin_json(kit.world, WORLD_ARGS("resolve", "--all", "--yes"), &code), *t;
-
-    (void)arg;
-    cJSON_ArrayForEach(t, cJSON_GetObjectItem(answer, "transactions"))
-    {
-        const char *id = cJSON_GetStringValue(cJSON_GetObjectItem(t, "id"));
-        const char *action = cJSON_GetStringValue(cJSON_GetObjectItem(t, "action"));
-
-        if (strcmp(action, "look") == 0)
-            kit_assert_admin(
-                &kit, WORLD_ARGS("resolve", id, kit_receipts(&kit, id) > 0 ? "commit" : "abort", "--yes"), 0,
-                "Decided");
-    }
-    cJSON_Delete(answer);
-    return code == 0;
-}
-
 /* The data of every node is gone. */
 static void test_restore_from_a_backup(void **state)
 {
@@ -319,7 +298,7 @@ static void test_restore_from_a_backup(void **state)
     }
     await_all();
     kit_await_agents(&kit);
-    assert_true(world_wait(KIT_SETTLE_MS, nothing_is_left, NULL));
+    kit_resolve_all(&kit);
     end_work();
 }
 

@@ -213,7 +213,7 @@ static void test_under_load(void **state)
     make_backup();
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     restore();
-    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
+    kit_resolve_all(&kit);
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     assert_in_range(count_told(TX_EINDOUBT), 0, KIT_CROWD_THREADS);
     kit_load_end_mixed(&kit);

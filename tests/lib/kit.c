@@ -132,6 +132,32 @@ void kit_await_admin(struct kit *k, const char *const *args, int code, const cha
         kit_assert_admin(k, args, code, part);
 }
 
+static bool nothing_is_left(void *arg)
+{
+    struct kit *k = arg;
+    int code;
+    cJSON *answer = world_admin_json(k->world, WORLD_ARGS("resolve", "--all", "--yes"), &code), *t;
+
+    cJSON_ArrayForEach(t, cJSON_GetObjectItem(answer, "transactions"))
+    {
+        const char *id = cJSON_GetStringValue(cJSON_GetObjectItem(t, "id"));
+        const char *action = cJSON_GetStringValue(cJSON_GetObjectItem(t, "action"));
+
+        if (strcmp(action, "look") == 0)
+            kit_assert_admin(k,
+                             WORLD_ARGS("resolve", id, kit_receipts(k, id) > 0 ? "commit" : "abort", "--yes"),
+                             0, "Decided");
+    }
+    cJSON_Delete(answer);
+    return code == 0;
+}
+
+void kit_resolve_all(struct kit *k)
+{
+    if (!world_wait(KIT_SETTLE_MS, nothing_is_left, k))
+        kit_assert_admin(k, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
+}
+
 void kit_make_leader(struct kit *k, unsigned id)
 {
     char number[16];

@@ -200,6 +200,9 @@ void kit_load_end_mixed(struct kit *k);
 void kit_assert_admin(struct kit *k, const char *const *args, int code, const char *part);
 /* The same, as soon as it is so. */
 void kit_await_admin(struct kit *k, const char *const *args, int code, const char *part);
+/* Does an operator's work after a restore under load: runs `resolve --all` until nothing is left. If the advice
+ * is "look", it commits a transaction that has left a receipt in a bank, and aborts any other. */
+void kit_resolve_all(struct kit *k);
 /* Makes another node of the group the leader, and returns when the group is whole. */
 void kit_make_leader(struct kit *k, unsigned id);
 /* Has a node removed, ends it, and empties its data directory. */

@@ -21,7 +21,7 @@ static void test_released_application(void **state)
     world_process_kill(kit.node[1]);
     world_node_restore(kit.world, kit.node[1], 1, backup);
     kit_await_agents(&kit);
-    kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
+    kit_resolve_all(&kit);
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     kit_load_end_mixed(&kit);
 }
