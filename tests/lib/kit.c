@@ -1,6 +1,7 @@
 /* kit: see kit.h. The stage that the tests stand on. */
 #include "tests/lib/kit.h"
 
+#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
