@@ -20,7 +20,7 @@ enum {
 };
 
 /* What a note contains: a byte that follows the sender's group number and log number. */
-enum note {
+enum group_note {
     NOTE_LEDGER = 1, /* the coordinators' keys of the sender's ledger */
     NOTE_FILE = 2,   /* operators of the sender's keys file */
 };
@@ -171,7 +171,7 @@ static void complain_of_namesakes(struct group *g)
                  n.name, n.address);
 }
 
-static void note_begin(const struct group *g, struct buf *out, enum note note)
+static void note_begin(const struct group *g, struct buf *out, enum group_note note)
 {
     buf_init(out);
     buf_put_u64(out, replog_group(g->replog));

@@ -439,7 +439,7 @@ static void walk_undeclared(struct resource_walk *w)
 /* Lists names that agents offer and may not serve, if no other list has them. */
 static void walk_denied(struct resource_walk *w)
 {
-    const struct denial *n, *next;
+    const struct denied_resource *n, *next;
     const struct served_resource *s;
 
     HASH_ITER(hh, w->d->denials, n, next)

@@ -32,7 +32,7 @@
  * double, as in JSON.) */
 enum { RESTORE_PER_MS_BITS = 12 };
 
-enum { SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, SNAPSHOT_VERSION = 4 };
+enum { LEDGER_SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, LEDGER_SNAPSHOT_VERSION = 4 };
 
 /* Writing */
 
@@ -117,8 +117,8 @@ static void put_key(struct buf *b, const struct known_key *e)
 
 void ledger_snapshot(const struct ledger *l, struct buf *out)
 {
-    buf_put_u32(out, SNAPSHOT_MAGIC);
-    buf_put_u32(out, SNAPSHOT_VERSION);
+    buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
+    buf_put_u32(out, LEDGER_SNAPSHOT_VERSION);
     buf_put_u64(out, l->group);
     buf_put_u64(out, l->next_session);
     buf_put_u64(out, HASH_CNT(hh, l->sessions));
@@ -397,13 +397,13 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
     uint32_t magic = cur_u32(c), version = cur_u32(c);
     uint64_t group = cur_u64(c);
 
-    if (c->bad || magic != SNAPSHOT_MAGIC || version == 0)
+    if (c->bad || magic != LEDGER_SNAPSHOT_MAGIC || version == 0)
         return err_set(e, TX_ECORRUPT, "not a snapshot of a ledger");
-    if (version > SNAPSHOT_VERSION)
+    if (version > LEDGER_SNAPSHOT_VERSION)
         return err_set(
             e, TX_EPROTO,
             "snapshot of the ledger has version %u and this program knows up to %d: upgrade this node",
-            (unsigned)version, SNAPSHOT_VERSION);
+            (unsigned)version, LEDGER_SNAPSHOT_VERSION);
     if (group != l->group)
         return err_set(e, TX_ECORRUPT, "snapshot of the ledger of another group (%016llx, not %016llx)",
                        (unsigned long long)group, (unsigned long long)l->group);

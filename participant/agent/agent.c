@@ -20,44 +20,11 @@ enum {
     AGENT_KEEP_MS = 600000,     /* how long an ended branch is remembered, to recognise late duplicates */
 };
 
-uint64_t agent_now(const struct agent *a)
-{
-    return uv_now(a->loop);
-}
-
-struct resource *agent_resource_named(struct agent *a, const char *name)
-{
-    for (size_t i = 0; i < a->n_resources; i++) {
-        if (strcmp(a->resources[i].name, name) == 0)
-            return &a->resources[i];
-    }
-    return NULL;
-}
-
-struct resource *agent_resource(struct agent *a, const char *name)
-{
-    struct resource *r = agent_resource_named(a, name);
-
-    return r == NULL || r->rm == NULL ? NULL : r;
-}
-
-void agent_tell_resources(struct agent *a)
-{
-    a->tell_resources = true;
-    pull_wake(&a->pull);
-}
-
-void agent_report(struct agent *a, const struct wire_report *report)
-{
-    if (outbox_put(&a->outbox, report))
-        pull_wake(&a->pull);
-}
-
 /* work from the coordinator */
 
 /* Finds the branch that a work item names, or adds it. NULL: not possible now; the coordinator will send the
  * item again. */
-static struct agent_branch *agent_held(struct agent *a, const struct wire_work_item *item)
+static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_work_item *item)
 {
     struct resource *r = agent_resource(a, item->resource);
     struct agent_branch *h;
@@ -112,7 +79,7 @@ static void agent_item(struct agent *a, const struct wire_work_item *item)
         inquire(a, item);
         return;
     }
-    h = agent_held(a, item);
+    h = agent_branch_for(a, item);
     if (h == NULL)
         return;
     h->asked = true;
@@ -376,19 +343,6 @@ int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *opt
     if (rc == TX_OK)
         uv_timer_start(&a->tick, agent_tick, AGENT_TICK_MS, AGENT_TICK_MS);
     return rc;
-}
-
-static void agent_tick_closed(uv_handle_t *handle)
-{
-    struct agent *a = handle->data;
-
-    a->stopped(a->stopped_arg);
-}
-
-void agent_closed(struct agent *a)
-{
-    if (--a->n_open == 0 && a->stopping)
-        uv_close((uv_handle_t *)&a->tick, agent_tick_closed);
 }
 
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)

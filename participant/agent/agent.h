@@ -105,8 +105,8 @@ bool agent_may_retry(const struct branch_share *share);
 void agent_report(struct agent *a, const struct wire_report *report);
 /* Like agent_resource(), but also returns a resource that is not open. */
 struct resource *agent_resource_named(struct agent *a, const char *name);
-/* The resource can be reached again: scans it soon, and retries the branches that wait. */
-void agent_resource_up(struct resource *r);
+/* Ends the pause of every branch of this resource that waits for a retry. */
+void agent_retry_now(struct resource *r);
 /* Rolls back the branches of this resource in which applications still work. */
 void agent_abandon(struct resource *r, const char *why);
 /* Whether the resource has a branch that has not ended. */

@@ -252,11 +252,10 @@ void agent_work_lost(void *arg, const char *why)
     agent_event(h, ON_LOST);
 }
 
-void agent_resource_up(struct resource *r)
+void agent_retry_now(struct resource *r)
 {
     struct agent_branch *h;
 
-    scan_request(r, true);
     DL_FOREACH(r->agent->branches.lists[BRANCHES_OPEN], h)
     {
         if (h->resource == r && h->retry_ms != 0)

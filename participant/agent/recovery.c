@@ -1,6 +1,4 @@
-/* recovery: see recovery.h. */
-#include "participant/agent/recovery.h"
-
+/* recovery: the progress of a resource with its branches in doubt. See scan.h. */
 #include <inttypes.h>
 
 #include "libtx/shared/log/log.h"

@@ -32,10 +32,12 @@ static void resource_status(void *arg, bool up, const char *error)
     snprintf(r->error, sizeof r->error, "%s", error == NULL ? "" : error);
     resource_log(r, up ? LOG_INFO : LOG_WARN, up ? "up" : "down", r->error);
     agent_tell_resources(r->agent);
-    if (up)
-        agent_resource_up(r);
-    else
+    if (up) {
+        scan_request(r, true);
+        agent_retry_now(r);
+    } else {
         inquire_scanned(r, false);
+    }
 }
 
 static void resource_closed(void *arg)

@@ -17,7 +17,6 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/words.h"
 #include "libtx/shared/wire/wire.h"
-#include "participant/agent/recovery.h"
 #include "participant/agent/scan.h"
 #include "participant/branches/branches.h"
 #include "participant/rm/rm.h"

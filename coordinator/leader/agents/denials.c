@@ -12,7 +12,7 @@ enum {
     DENIAL_LIST = 120,  /* bytes for resources' names in a message */
 };
 
-static void denial_free(struct driver *d, struct denial *n)
+static void denial_free(struct driver *d, struct denied_resource *n)
 {
     HASH_DEL(d->denials, n);
     free(n);
@@ -20,7 +20,7 @@ static void denial_free(struct driver *d, struct denial *n)
 
 void denials_clear(struct driver *d)
 {
-    struct denial *n, *next;
+    struct denied_resource *n, *next;
 
     HASH_ITER(hh, d->denials, n, next)
     {
@@ -29,14 +29,14 @@ void denials_clear(struct driver *d)
 }
 
 /* Returns whether the agent still offers the resource: agents send their resources every few seconds. */
-static bool is_current(const struct driver *d, const struct denial *n)
+static bool is_current(const struct driver *d, const struct denied_resource *n)
 {
     return d->now - n->heard_ms <= d->options.agent_timeout_ms;
 }
 
-static struct denial *denials_find(const struct driver *d, const char *resource)
+static struct denied_resource *denials_find(const struct driver *d, const char *resource)
 {
-    struct denial *n;
+    struct denied_resource *n;
 
     HASH_FIND_STR(d->denials, resource, n);
     return n;
@@ -44,14 +44,14 @@ static struct denial *denials_find(const struct driver *d, const char *resource)
 
 const char *denials_why(const struct driver *d, const char *resource)
 {
-    const struct denial *n = denials_find(d, resource);
+    const struct denied_resource *n = denials_find(d, resource);
 
     return n != NULL && is_current(d, n) ? n->text : NULL;
 }
 
 static bool has_room(struct driver *d)
 {
-    struct denial *n, *next;
+    struct denied_resource *n, *next;
 
     if (HASH_COUNT(d->denials) < DENIAL_LIMIT)
         return true;
@@ -65,7 +65,7 @@ static bool has_room(struct driver *d)
 
 static void denial_new(struct driver *d, const struct caller *caller, const char *agent, const char *resource)
 {
-    struct denial *n;
+    struct denied_resource *n;
 
     if (!has_room(d))
         return;
@@ -84,7 +84,7 @@ static void denial_new(struct driver *d, const struct caller *caller, const char
 /* If several agents offer the resource, the first one is noted until it falls silent. */
 static void denials_note(struct driver *d, const struct caller *caller, const char *agent, const char *resource)
 {
-    struct denial *n = denials_find(d, resource);
+    struct denied_resource *n = denials_find(d, resource);
 
     if (n != NULL && is_current(d, n) && strcmp(n->agent, agent) != 0)
         return;
@@ -100,7 +100,7 @@ static void denials_note(struct driver *d, const struct caller *caller, const ch
 /* Removes the denial, because the agent may serve the resource by now. */
 static void denials_lift(struct driver *d, const char *agent, const char *resource)
 {
-    struct denial *n = denials_find(d, resource);
+    struct denied_resource *n = denials_find(d, resource);
 
     if (n != NULL && strcmp(n->agent, agent) == 0)
         denial_free(d, n);
@@ -123,7 +123,7 @@ static bool denials_judge(struct driver *d, const struct caller *caller, const c
 static void denials_tell(struct driver *d, const struct caller *caller, const struct reply_to *from,
                          const char *agent, const char *resource)
 {
-    struct denial *n, *next;
+    struct denied_resource *n, *next;
     char list[DENIAL_LIST];
     size_t at = 0;
 
@@ -158,7 +158,7 @@ void denials_take(struct driver *d, const struct caller *caller, const struct re
 
 bool driver_take_denial(struct driver *d, struct driver_denial *out)
 {
-    struct denial *n, *next;
+    struct denied_resource *n, *next;
 
     if (!d->denials_untold)
         return false;

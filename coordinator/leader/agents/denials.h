@@ -1,8 +1,8 @@
 /* denials: resources that agents offer although their keys do not permit it. Such an agent still serves its
  * other resources. Operators are shown the refused ones, and the audit gets them through
  * driver_take_denial(). */
-#ifndef ASSENT_DENIALS_H
-#define ASSENT_DENIALS_H
+#ifndef ASSENT_LEADER_DENIALS_H
+#define ASSENT_LEADER_DENIALS_H
 
 #include "coordinator/leader/base/driver_internal.h"
 

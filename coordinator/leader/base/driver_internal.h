@@ -248,7 +248,7 @@ struct known_agent {
 };
 
 /* See denials.h. */
-struct denial {
+struct denied_resource {
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
     uint8_t key[KEY_SIZE];
     uint64_t heard_ms;
@@ -386,7 +386,7 @@ struct driver {
     struct served_resource *served;
     bool work_dirty;       /* there is new work, or a new PULL that waits for it */
     bool namesakes_untold; /* some agent's namesakes are `untold` */
-    struct denial *denials;
+    struct denied_resource *denials;
     bool denials_untold;         /* some denial is `untold` */
     struct found *found, *heard; /* `heard` has the same items, ordered by their newest report */
     struct doubt *doubts;

@@ -1,0 +1,50 @@
+/* agent_base: the functions that all parts of the agent use. They call none of those parts. See agent.h. */
+#include <string.h>
+
+#include "participant/agent/agent.h"
+
+uint64_t agent_now(const struct agent *a)
+{
+    return uv_now(a->loop);
+}
+
+struct resource *agent_resource_named(struct agent *a, const char *name)
+{
+    for (size_t i = 0; i < a->n_resources; i++) {
+        if (strcmp(a->resources[i].name, name) == 0)
+            return &a->resources[i];
+    }
+    return NULL;
+}
+
+struct resource *agent_resource(struct agent *a, const char *name)
+{
+    struct resource *r = agent_resource_named(a, name);
+
+    return r == NULL || r->rm == NULL ? NULL : r;
+}
+
+void agent_tell_resources(struct agent *a)
+{
+    a->tell_resources = true;
+    pull_wake(&a->pull);
+}
+
+void agent_report(struct agent *a, const struct wire_report *report)
+{
+    if (outbox_put(&a->outbox, report))
+        pull_wake(&a->pull);
+}
+
+static void agent_tick_closed(uv_handle_t *handle)
+{
+    struct agent *a = handle->data;
+
+    a->stopped(a->stopped_arg);
+}
+
+void agent_closed(struct agent *a)
+{
+    if (--a->n_open == 0 && a->stopping)
+        uv_close((uv_handle_t *)&a->tick, agent_tick_closed);
+}
