@@ -1,5 +1,4 @@
 /* finish: see finish.h. This file has the state machine itself, the operations on branches, and rollback. */
-#include <stdio.h>
 #include <string.h>
 
 #include "libtx/finish_inside.h"
@@ -8,88 +7,9 @@
 enum {
     BUSY_PAUSE_MS = 10,
     BUSY_MS = 1000, /* after so long a busy branch is left to its agents */
-    EXPLAIN_MS = 500,
-    HAND_OVER_MS = 5000, /* if the time is over, agents find the branches by themselves, only later */
 };
 
 /* branches */
-
-/* Returns the time limit of a phase. */
-static uint32_t finish_patience_ms(const struct finish *f, enum finish_phase phase)
-{
-    const struct tx_client *client = f->txn->client;
-
-    switch (phase) {
-    case PHASE_CONFIRM:
-        return finish_confirm_ms(f);
-    case PHASE_VOTE:
-    case PHASE_STAGE:
-        return client->transaction_timeout_ms;
-    case PHASE_CARRY_OUT:
-    case PHASE_AWAIT:
-        return client->commit_timeout_ms / 2; /* the two phases follow each other */
-    case PHASE_EXPLAIN:
-        return EXPLAIN_MS;
-    case PHASE_HAND_OVER:
-        return client->commit_timeout_ms < HAND_OVER_MS ? client->commit_timeout_ms : HAND_OVER_MS;
-    default:
-        return client->commit_timeout_ms;
-    }
-}
-
-struct txn_branch *finish_branch(const struct finish *f, size_t i)
-{
-    return f->txn->branches[i];
-}
-
-size_t finish_count(const struct finish *f, enum branch_kind kind, enum branch_state state)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < f->txn->n_branches; i++) {
-        const struct txn_branch *b = finish_branch(f, i);
-
-        n += b->kind == kind && b->state == state;
-    }
-    return n;
-}
-
-size_t finish_remote(const struct finish *f)
-{
-    return finish_count(f, BRANCH_REMOTE, BRANCH_ACTIVE);
-}
-
-void finish_start(struct finish *f, struct txn_branch *b, enum branch_op op)
-{
-    b->op = op;
-    b->driver->start(b, op, f->deadline_ms);
-}
-
-void finish_fail(struct finish *f, int code, const char *why)
-{
-    if (f->code != TX_OK)
-        return;
-    f->code = code;
-    err_set(&f->error, code, "%s", why);
-}
-
-/* Keeps the first certain heuristic outcome, or else the first possible one. */
-static void finish_note_ended(struct finish *f, const struct txn_branch *b)
-{
-    int code = b->cause.code;
-
-    if ((code == TX_EHEURISTIC && f->ended.code != code) || (code == TX_EHAZARD && f->ended.code == TX_OK))
-        f->ended = b->cause;
-}
-
-void finish_fail_branch(struct finish *f, const struct txn_branch *b)
-{
-    char why[sizeof b->cause.msg + 32];
-
-    finish_note_ended(f, b);
-    snprintf(why, sizeof why, "rolled back: %s", b->cause.msg);
-    finish_fail(f, TX_EROLLBACK, why);
-}
 
 /* The prepared branch is busy: another session, usually an agent's, works on it at this moment. Tries again
  * soon, and leaves the branch to the agents after BUSY_MS. */
@@ -320,25 +240,19 @@ static const struct {
     [PHASE_OVER] = {finish_enter_over, NULL},
 };
 
-static void (*finish_observer)(enum finish_phase phase);
-
-void finish_observe(void (*observer)(enum finish_phase phase))
+/* Begins the phase that finish_enter() has chosen. That phase may choose the next one at once. */
+static void finish_begin_phase(struct finish *f)
 {
-    finish_observer = observer;
-}
-
-void finish_enter(struct finish *f, enum finish_phase phase)
-{
-    if (finish_observer != NULL)
-        finish_observer(phase);
-    f->phase = phase;
-    f->deadline_ms = call_now_ms() + finish_patience_ms(f, phase);
-    phases[phase].enter(f);
+    while (f->is_entering) {
+        f->is_entering = false;
+        phases[f->phase].enter(f);
+    }
 }
 
 bool finish_step(struct finish *f)
 {
     for (;;) {
+        finish_begin_phase(f);
         if (f->calling)
             (void)call_step(&f->call); /* resends what is due, also while branches are busy */
         if (finish_run_branches(f))

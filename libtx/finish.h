@@ -33,6 +33,7 @@ void finish_observe(void (*observer)(enum finish_phase phase));
 struct finish {
     struct txn *txn;
     enum finish_phase phase;
+    bool is_entering; /* `phase` is chosen, and has not begun yet */
     enum txn_return when;
     bool commits; /* false: it rolls back */
     uint64_t deadline_ms;
@@ -54,7 +55,7 @@ struct finish {
     struct news news;
 };
 
-/* Begins to commit, or to roll back. The caller must have set t->waiter. */
+/* Prepares `f` to commit, or to roll back; call finish_step() next. The caller must have set t->waiter. */
 void finish_commit(struct finish *f, struct txn *t, enum txn_return when);
 void finish_rollback(struct finish *f, struct txn *t);
 

@@ -1,26 +1,35 @@
-/* finish_inside: what the files of the end share: finish.c (the state machine, branches, rollback),
+/* finish_inside: what the files of the end share. finish.c (the state machine, rollback) calls the phases:
  * finish_look.c (branches that the application has ended itself), finish_vote.c (phase one), finish_stage.c
- * (parallel commit) and finish_decide.c (the decision and phase two).
+ * (parallel commit) and finish_decide.c (the decision and phase two). All of them use finish_base.c.
  */
 #ifndef LIBTX_FINISH_INSIDE_H
 #define LIBTX_FINISH_INSIDE_H
 
 #include "libtx/finish.h"
 
-/* finish.c */
+/* finish_base.c */
 
-/* Enters a phase. Every change of phase goes through here. */
+/* Sets the next phase and its deadline. Every change of phase goes through here. The caller returns to
+ * finish_step(), which begins the phase. */
 void finish_enter(struct finish *f, enum finish_phase phase);
+/* Returns the time limit of a phase. */
+uint32_t finish_patience_ms(const struct finish *f, enum finish_phase phase);
+/* Returns the time limit of PHASE_CONFIRM. */
+uint32_t finish_confirm_ms(const struct finish *f);
 
 struct txn_branch *finish_branch(const struct finish *f, size_t i);
 size_t finish_count(const struct finish *f, enum branch_kind kind, enum branch_state state);
 /* Counts the remote branches that take part. They stay ACTIVE in this process: the coordinator has them
  * prepared and finished. */
 size_t finish_remote(const struct finish *f);
+/* Returns whether a direct branch can be prepared without asking first whether it wrote. */
+bool finish_writes(const struct finish *f, struct txn_branch *b);
 void finish_start(struct finish *f, struct txn_branch *b, enum branch_op op);
 /* Sets the result. If it is called several times, the first reason stays. */
 void finish_fail(struct finish *f, int code, const char *why);
 void finish_fail_branch(struct finish *f, const struct txn_branch *b);
+/* Keeps the first certain heuristic outcome, or else the first possible one. */
+void finish_note_ended(struct finish *f, const struct txn_branch *b);
 
 /* finish_look.c */
 
@@ -31,8 +40,6 @@ bool finish_step_look(struct finish *f);
 
 /* finish_vote.c */
 
-/* Returns whether a direct branch can be prepared without asking first whether it wrote. */
-bool finish_writes(const struct finish *f, struct txn_branch *b);
 void finish_enter_vote(struct finish *f);
 bool finish_step_vote(struct finish *f);
 void finish_enter_single(struct finish *f);
@@ -42,8 +49,6 @@ bool finish_step_single(struct finish *f);
 
 /* Returns whether the transaction can use parallel commit. */
 bool finish_can_stage(struct finish *f);
-/* Returns the time limit of PHASE_CONFIRM. */
-uint32_t finish_confirm_ms(const struct finish *f);
 void finish_enter_stage(struct finish *f);
 bool finish_step_stage(struct finish *f);
 void finish_enter_confirm(struct finish *f);

@@ -13,16 +13,6 @@
 #include "libtx/postgresql/identify.h"
 #include "libtx/shared/log/crash.h"
 
-/* A call is resent after the same time. After this limit the client asks for the decision itself instead. */
-enum { CONFIRM_MS = 250 };
-
-uint32_t finish_confirm_ms(const struct finish *f)
-{
-    uint32_t ms = f->txn->client->commit_timeout_ms;
-
-    return ms < CONFIRM_MS ? ms : CONFIRM_MS;
-}
-
 /* Parallel commit needs branches that are certain to be prepared, and that agents can settle. A branch that
  * turned out to have only read would look missing to recovery. */
 bool finish_can_stage(struct finish *f)

@@ -30,13 +30,6 @@ static bool finish_ready(struct finish *f)
     return f->code == TX_OK;
 }
 
-bool finish_writes(const struct finish *f, struct txn_branch *b)
-{
-    if (b->kind != BRANCH_DIRECT)
-        return false;
-    return b->driver->writes != NULL ? b->driver->writes(b) : client_expects_write(f->txn->client, b->resource);
-}
-
 /* Prepares branches that have written without asking them first, which saves a round trip. But if only one
  * branch may have written, it asks first, because that branch can commit in one phase. */
 static void finish_begin_vote(struct finish *f)

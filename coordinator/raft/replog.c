@@ -8,8 +8,11 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "coordinator/raft/replog_admit.h"
+#include "coordinator/raft/replog_arrival.h"
+#include "coordinator/raft/replog_change.h"
 #include "coordinator/raft/replog_core.h"
-#include "coordinator/raft/replog_net.h"
+#include "coordinator/raft/replog_disk.h"
 #include "libtx/shared/log/log.h"
 
 enum {
@@ -35,7 +38,7 @@ static int prepare_batch(struct replog *r)
     assert(empty.n == 0);
     r->submitted = r->gathered;
     r->gathered = empty;
-    if (replog_core_reserve(r, r->submitted.n) != 0)
+    if (replog_reserve(r, r->submitted.n) != 0)
         return TX_ENOMEM;
     for (size_t i = 0; i < r->submitted.n; i++) {
         struct replog_proposal *p = &r->submitted.items[i];
@@ -56,7 +59,7 @@ static void submit_gathered(struct replog *r)
 
     if (prepare_batch(r) != 0) {
         err_set(&e, TX_ENOMEM, "out of memory");
-        replog_core_die(r, &e);
+        replog_die(r, &e);
         return;
     }
     event.submit.entries = r->batch;
@@ -77,7 +80,7 @@ static void on_turn(uv_idle_t *turn)
 
     uv_idle_stop(turn);
     if (!r->started && r->identity.group != 0)
-        replog_core_start(r);
+        replog_disk_start(r);
     if (r->gathered.n > 0 && !r->fatal)
         submit_gathered(r);
 }
@@ -110,7 +113,7 @@ void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_
     if (grow(g) != 0) {
         free(data);
         err_set(&e, TX_ENOMEM, "out of memory");
-        replog_core_die(r, &e);
+        replog_die(r, &e);
         return;
     }
     g->items[g->n++] = (struct replog_proposal){.data = data, .len = len, .cb = cb, .arg = arg};
@@ -196,57 +199,10 @@ int replog_found(struct replog *r, struct tx_error *e)
         return rc;
     rc = begin_group(r, e);
     if (rc != 0)
-        replog_core_die(r, e);
+        replog_die(r, e);
     else
         uv_idle_start(&r->turn, on_turn);
     return rc;
-}
-
-/* Describes the recovered snapshot and log for libraft's first event. */
-static int fill_start(struct replog *r, struct raft_event *event, struct raft_snapshot_metadata *m)
-{
-    int rv;
-
-    if (r->recovered.index > 0) {
-        m->index = r->recovered.index;
-        m->term = r->recovered.term;
-        m->configuration_index = r->recovered.config_index;
-        rv = replog_core_decode_config(&r->recovered.config, &m->configuration);
-        if (rv != 0)
-            return rv;
-        event->start.metadata = m;
-    }
-    event->start.entries = calloc(r->log.n + 1, sizeof *event->start.entries);
-    if (event->start.entries == NULL)
-        return RAFT_NOMEM;
-    event->start.start_index = r->log.first;
-    event->start.n_entries = (unsigned)r->log.n;
-    for (size_t i = 0; i < r->log.n; i++) {
-        const struct replog_entry *e = &r->log.entries[i];
-
-        event->start.entries[i] =
-            (struct raft_entry){.term = e->term, .type = e->type, .buf = {e->data, e->len}, .batch = e->data};
-    }
-    return 0;
-}
-
-void replog_core_start(struct replog *r)
-{
-    struct raft_event event = {.type = RAFT_START, .start = {.term = r->term, .voted_for = r->vote}};
-    struct raft_snapshot_metadata m;
-    int rv = fill_start(r, &event, &m);
-
-    r->started = true;
-    if (rv != 0) {
-        replog_core_die_raft(r, rv, "start");
-        return;
-    }
-    /* After an error libraft may have freed the entries, or not. They are not freed here, since the process
-     * ends soon. */
-    if (replog_core_step(r, &event) == 0)
-        free(event.start.entries);
-    else
-        r->log.n = 0;
 }
 
 static int restore(struct replog *r, struct wal_state *state, struct tx_error *e)
@@ -279,11 +235,11 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
     const struct wal_callbacks callbacks = {
         .ctx = r,
         .recovered = on_recovered,
-        .persisted = replog_core_persisted,
-        .snapshotted = replog_core_snapshotted,
-        .installed = replog_core_installed,
+        .persisted = replog_disk_persisted,
+        .snapshotted = replog_disk_snapshotted,
+        .installed = replog_disk_installed,
         .read = replog_ship_read,
-        .failed = replog_core_failed,
+        .failed = replog_disk_failed,
     };
     struct wal_state state;
     int rc = wal_open(&r->wal, r->loop, &wo, &callbacks, &state, e);
@@ -347,7 +303,7 @@ static void release(struct replog *r)
     free(r->batch);
     free(r->wal_batch);
     snapshot_release(&r->recovered);
-    replog_ship_forget_arrival(r);
+    replog_arrival_forget(r);
     raft_configuration_close(&r->installing_metadata.configuration);
     raft_close(&r->raft, NULL);
     free(r);
@@ -431,7 +387,7 @@ void replog_status(const struct replog *r, struct replog_status *out)
 void replog_each_ahead(const struct replog *r,
                        void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg)
 {
-    for (uint64_t i = replog_core_unapplied(r); i <= replog_log_last(&r->log); i++) {
+    for (uint64_t i = replog_unapplied(r); i <= replog_log_last(&r->log); i++) {
         const struct replog_entry *e = replog_log_at(&r->log, i);
 
         if (e->type == RAFT_COMMAND)
@@ -441,23 +397,7 @@ void replog_each_ahead(const struct replog *r,
 
 size_t replog_members(const struct replog *r, struct replog_member *out, size_t cap)
 {
-    const struct raft_configuration *c = &r->raft.configuration;
-    raft_index match;
-    size_t n = 0;
-
-    for (; n < c->n && n < cap; n++) {
-        out[n] = (struct replog_member){.id = c->servers[n].id,
-                                        .address = c->servers[n].address,
-                                        .voter = c->servers[n].role == RAFT_VOTER};
-        if (r->leading_term != 0 && raft_match_index(&r->raft, out[n].id, &match) == 0)
-            out[n].match_index = match;
-    }
-    return n;
-}
-
-bool replog_receive(struct replog *r, const void *data, size_t len)
-{
-    return replog_net_receive(r, data, len);
+    return replog_list_members(r, out, cap);
 }
 
 /* Ends every proposal that still waits. After a fatal error nobody may get an answer, so the callbacks are not
@@ -470,7 +410,7 @@ static void on_wal_closed(void *arg)
 
     if (!r->fatal) {
         replog_change_abandon(r);
-        replog_core_give_up(r);
+        replog_give_up(r);
         for (size_t i = 0; i < r->gathered.n; i++)
             refuse(&r->gathered.items[i]);
         r->gathered.n = 0;

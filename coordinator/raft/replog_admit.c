@@ -3,8 +3,9 @@
 
 #include <inttypes.h>
 
-#include "coordinator/raft/replog_core.h"
-#include "coordinator/raft/replog_net.h"
+#include "coordinator/raft/base/replog_send.h"
+#include "coordinator/raft/replog_change.h"
+#include "coordinator/raft/replog_disk.h"
 #include "libtx/shared/log/log.h"
 
 enum { CLAIM_MS = 10000 /* another node's claim expires after this time */ };
@@ -17,7 +18,7 @@ static void die_emptied(struct replog *r, const struct replog_message *m)
             "this node's data directory is empty, but the group has begun (node %" PRIu64
             " says so): remove this node from the group and add it again",
             m->from);
-    replog_core_die(r, &e);
+    replog_die(r, &e);
 }
 
 int replog_admit_founding(const struct replog *r, struct tx_error *e)
@@ -53,12 +54,12 @@ static bool admit_to_empty(struct replog *r, const struct replog_message *m)
     r->term = 1;
     r->identity = (struct wal_identity){m->group, m->log};
     if (wal_create(r->wal, &r->identity, r->guest, &e) != 0) {
-        replog_core_die(r, &e);
+        replog_die(r, &e);
         return false;
     }
     log_line(LOG_INFO, "joining", "group=%016" PRIx64 " log=%016" PRIx64 " leader=%" PRIu64, m->group, m->log,
              m->from);
-    replog_core_start(r);
+    replog_disk_start(r);
     return !r->fatal;
 }
 
@@ -83,11 +84,11 @@ void replog_admit_stranger(struct replog *r, const struct replog_message *m)
     struct replog_message answer = {.type = REPLOG_MESSAGE_STRANGER, .to = m->from};
 
     r->strangers++;
-    if (replog_net_may_complain(r, m->from))
+    if (replog_may_complain(r, m->from))
         complain(r, m);
     replog_change_stranger(r, m->from);
     if (m->type != REPLOG_MESSAGE_STRANGER)
-        replog_net_send(r, &answer, m->address);
+        replog_send(r, &answer, m->address);
 }
 
 bool replog_admit_same_log(const struct replog *r, const struct replog_message *m)

@@ -20,11 +20,6 @@
 
 struct replog;
 
-/* A node that counts this one, which has no data, as a voting member. */
-struct replog_claim {
-    uint64_t by, group, heard_ms; /* heard_ms 0: never */
-};
-
 /* Whether a node without data may begin a group. TX_EREFUSED: another node counts it as a member. */
 int replog_admit_founding(const struct replog *r, struct tx_error *e);
 

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/raft/base/replog_send.h"
 #include "coordinator/raft/replog_core.h"
-#include "coordinator/raft/replog_net.h"
 #include "libtx/shared/log/log.h"
 
 enum {
@@ -31,17 +31,6 @@ static void finish(struct replog *r, int rc, const char *why)
     r->change.done = NULL;
     if (done != NULL)
         done(arg, rc, why);
-}
-
-static const struct raft_server *find(const struct replog *r, uint64_t id)
-{
-    const struct raft_configuration *c = &r->raft.configuration;
-
-    for (unsigned i = 0; i < c->n; i++) {
-        if (c->servers[i].id == id)
-            return &c->servers[i];
-    }
-    return NULL;
 }
 
 static unsigned count_voters(const struct raft_configuration *c)
@@ -123,7 +112,7 @@ static void tell_removed(struct replog *r)
     if (m.to == r->raft.id)
         return;
     m.removed_index = r->change.index;
-    replog_net_send(r, &m, r->change.leaving_address);
+    replog_send(r, &m, r->change.leaving_address);
 }
 
 /* Removes the new node again, and then ends the change with this result. */
@@ -352,7 +341,7 @@ static bool is_free(const struct replog *r)
  * address stays. */
 static void move(struct replog *r, struct replog_place *p)
 {
-    const struct raft_server *server = find(r, p->id);
+    const struct raft_server *server = replog_find_server(r, p->id);
     int rv;
 
     if (server == NULL || strcmp(server->address, p->address) == 0) {
@@ -431,7 +420,7 @@ static int begin(struct replog *r, uint64_t id, replog_change_cb done, void *arg
 /* Returns the reason why this node cannot be replaced. NULL: it can. */
 static const char *judge_replaced(const struct replog *r, uint64_t id)
 {
-    const struct raft_server *server = find(r, id);
+    const struct raft_server *server = replog_find_server(r, id);
 
     if (server == NULL || server->role != RAFT_VOTER)
         return "no member has this number, so the new node cannot replace it";
@@ -480,8 +469,8 @@ void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change
         return;
     }
     snprintf(r->change.address, sizeof r->change.address, "%s", n->address);
-    set_leaving(r, find(r, n->replaces));
-    if (find(r, n->id) != NULL)
+    set_leaving(r, replog_find_server(r, n->replaces));
+    if (replog_find_server(r, n->id) != NULL)
         propose_or_finish(r, -1, REPLOG_CHANGE_CLEARING);
     else
         propose_or_finish(r, RAFT_SPARE, REPLOG_CHANGE_JOINING);
@@ -511,7 +500,7 @@ void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *a
 
     if (begin(r, id, done, arg) != 0)
         return;
-    server = find(r, id);
+    server = replog_find_server(r, id);
     why = judge_leaving(r, server);
     if (why != NULL) {
         finish(r, TX_EREFUSED, why);
@@ -555,7 +544,7 @@ void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void 
         finish(r, TX_EREFUSED, "there is no other voting member");
         return;
     }
-    server = find(r, id);
+    server = replog_find_server(r, id);
     if (server == NULL || server->role != RAFT_VOTER || id == r->raft.id) {
         finish(r, TX_EREFUSED, "not another voting member of the group");
         return;

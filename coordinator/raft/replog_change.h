@@ -26,39 +26,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "coordinator/raft/line/replog_message.h"
 #include "coordinator/raft/replog.h"
-
-enum replog_change_stage {
-    REPLOG_CHANGE_NONE,
-    REPLOG_CHANGE_JOINING,
-    REPLOG_CHANGE_CATCHING_UP,
-    REPLOG_CHANGE_PROMOTING,
-    REPLOG_CHANGE_WITHDRAWING,
-    REPLOG_CHANGE_CLEARING,
-    REPLOG_CHANGE_ASKING,
-    REPLOG_CHANGE_REMOVING,
-    REPLOG_CHANGE_MOVING,
-    REPLOG_CHANGE_LEVELLING,
-    REPLOG_CHANGE_TRANSFERRING,
-};
-
-struct replog_change {
-    enum replog_change_stage stage;
-    uint64_t id; /* the node that the change is about */
-    char address[REPLOG_MESSAGE_ADDRESS + 1];
-    uint64_t leaving; /* the node that is removed: the same one, or the one that is replaced; 0: none */
-    char leaving_address[REPLOG_MESSAGE_ADDRESS + 1];
-    uint64_t index;    /* the entry that must be committed; ASKING: that the remaining nodes must store */
-    uint64_t term;     /* the term in which the change takes place */
-    uint64_t heard_ms; /* when the stage began, or when the node that catches up was last heard */
-    bool stranger;     /* the node has the data of another log */
-    bool emptied;      /* the node has lost data that it had acknowledged */
-    int rc;            /* WITHDRAWING: the result of the change, and the reason */
-    const char *why;
-    replog_change_cb done;
-    void *arg;
-};
 
 /* Ends the change or continues it, as far as possible. Called after each step of libraft. */
 void replog_change_settle(struct replog *r);

@@ -6,37 +6,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/raft/replog_net.h"
+#include "coordinator/raft/base/replog_send.h"
+#include "coordinator/raft/base/replog_snapshot.h"
+#include "coordinator/raft/replog_change.h"
 #include "libtx/shared/log/log.h"
 
 enum {
-    TRAILING = 64, /* smallest number of entries to keep before a snapshot */
     /* Limits of what is sent to a node and not acknowledged yet, in bytes and in entries. The bytes must fit
-     * into the connection's buffer (peer.c) with room to spare. */
+     * into the connection's buffer (peer_nodes.c) with room to spare. */
     WINDOW_BYTES = 4 << 20,
     WINDOW_MIN = 8,
     WINDOW_MAX = 4096,
     NOOP_BYTES = 8,
 };
-
-void replog_core_die(struct replog *r, const struct tx_error *e)
-{
-    if (r->fatal)
-        return;
-    r->fatal = true;
-    uv_timer_stop(&r->timer);
-    uv_idle_stop(&r->turn);
-    r->cb.fatal(r->cb.ctx, e);
-}
-
-void replog_core_die_raft(struct replog *r, int rv, const char *what)
-{
-    struct tx_error e;
-
-    err_set(&e, rv == RAFT_NOMEM ? TX_ENOMEM : TX_EIO, "%s: %s (%s)", what, raft_strerror(rv),
-            raft_errmsg(&r->raft));
-    replog_core_die(r, &e);
-}
 
 /* Callbacks to the program */
 
@@ -63,25 +45,6 @@ static void tell_role(struct replog *r, enum replog_role role)
     r->cb.role(r->cb.ctx, role, raft_current_term(&r->raft), leader);
 }
 
-uint64_t replog_core_unapplied(const struct replog *r)
-{
-    return r->applied < r->log.first ? r->log.first : r->applied + 1;
-}
-
-void replog_core_give_up(struct replog *r)
-{
-    struct replog_entry *e;
-    replog_propose_cb cb;
-
-    for (uint64_t i = replog_core_unapplied(r); i <= replog_log_last(&r->log); i++) {
-        e = replog_log_at(&r->log, i);
-        cb = e->cb;
-        e->cb = NULL;
-        if (cb != NULL)
-            cb(e->arg, REPLOG_UNKNOWN, 0);
-    }
-}
-
 static void tell_members(struct replog *r)
 {
     const struct raft *raft = &r->raft;
@@ -92,7 +55,7 @@ static void tell_members(struct replog *r)
         return;
     r->told_committed = raft->configuration_committed_index;
     r->told_uncommitted = raft->configuration_uncommitted_index;
-    r->cb.members(r->cb.ctx, members, replog_members(r, members, REPLOG_MESSAGE_NODES));
+    r->cb.members(r->cb.ctx, members, replog_list_members(r, members, REPLOG_MESSAGE_NODES));
 }
 
 /* Leading */
@@ -111,14 +74,15 @@ int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, 
     return rv;
 }
 
-void replog_core_submit_noop(struct replog *r)
+/* Appends the first entry of this term. When it is committed, all entries before it are, too. */
+static void submit_noop(struct replog *r)
 {
     void *data = calloc(1, NOOP_BYTES);
     struct tx_error e;
 
     if (data == NULL) {
         err_set(&e, TX_ENOMEM, "out of memory");
-        replog_core_die(r, &e);
+        replog_die(r, &e);
         return;
     }
     r->noop_index = raft_last_index(&r->raft) + 1;
@@ -133,14 +97,14 @@ static void begin_leading(struct replog *r, const struct raft_update *u)
     if (u->flags & RAFT_UPDATE_ENTRIES)
         r->noop_index = u->entries.index;
     else
-        replog_core_submit_noop(r);
+        submit_noop(r);
 }
 
 static void end_leading(struct replog *r)
 {
     r->leading_term = r->noop_index = 0;
     replog_ship_stop(r);
-    replog_core_give_up(r);
+    replog_give_up(r);
 }
 
 /* Reports that this node no longer leads, if that is so. */
@@ -160,147 +124,6 @@ static void handle_state(struct replog *r, const struct raft_update *u)
         begin_leading(r, u);
 }
 
-/* Snapshots */
-
-/* Returns the first entry to keep beside a snapshot of this index. In a group of several nodes it keeps as much
- * as is written between two snapshots, for nodes that are slow or were down for a moment. */
-static uint64_t keep_from(const struct replog *r, uint64_t index)
-{
-    uint64_t keep = index < TRAILING ? 1 : index - TRAILING + 1;
-    size_t bytes = 0;
-
-    if (r->raft.configuration.n > 1) {
-        for (uint64_t i = index; i >= r->log.first && bytes <= r->snapshot_bytes; i--) {
-            bytes += wal_format_entry_size(replog_log_at(&r->log, i)->len);
-            keep = i < keep ? i : keep;
-        }
-    }
-    return keep < r->log.first ? r->log.first : keep;
-}
-
-static int encode_config(struct replog *r, struct buf *out)
-{
-    struct raft_buffer b;
-    int rv = raft_configuration_encode(&r->raft.configuration_committed, &b);
-
-    if (rv != 0)
-        return TX_ENOMEM;
-    buf_put_bytes(out, b.base, b.len);
-    raft_free(b.base);
-    return out->failed ? TX_ENOMEM : 0;
-}
-
-static void maybe_snapshot(struct replog *r)
-{
-    struct snapshot s;
-    struct tx_error e;
-
-    if (r->bytes_since_snapshot < r->snapshot_bytes || r->applied == r->snapshot_index)
-        return;
-    if (r->snapshotting || r->installing || r->fatal || r->closing)
-        return;
-    /* A majority may have stored an entry that is not on this node's disk yet. The log on the disk must reach
-     * as far as the snapshot, and the snapshot as far as the entry with its configuration. Otherwise no node
-     * accepts the snapshot. */
-    if (r->applied > r->raft.last_stored || r->applied < r->raft.configuration_committed_index)
-        return;
-    snapshot_init(&s);
-    s.index = r->applied;
-    s.term = replog_log_at(&r->log, r->applied)->term;
-    s.config_index = r->raft.configuration_committed_index;
-    r->cb.snapshot(r->cb.ctx, &s.data);
-    if (s.data.failed || encode_config(r, &s.config) != 0) {
-        err_set(&e, TX_ENOMEM, "no memory for a snapshot");
-        replog_core_die(r, &e);
-    } else {
-        r->snapshot_keep = keep_from(r, s.index);
-        r->snapshotting = wal_snapshot(r->wal, &s, r->snapshot_keep);
-        r->bytes_since_snapshot = 0;
-    }
-    snapshot_release(&s);
-}
-
-int replog_core_decode_config(const struct buf *config, struct raft_configuration *out)
-{
-    struct raft_buffer b = {.base = config->data, .len = config->len};
-
-    return raft_configuration_decode(&b, out);
-}
-
-/* The wal has stored the snapshot. Now libraft and replog_log can drop the entries that it contains. */
-void replog_core_snapshotted(void *ctx, struct snapshot *s)
-{
-    struct raft_event event = {.type = RAFT_SNAPSHOT};
-    struct replog *r = ctx;
-    int rv;
-
-    /* A snapshot from the leader may have arrived meanwhile, which is newer. */
-    if (r->fatal || r->installing || s->index <= r->snapshot_index) {
-        r->snapshotting = false;
-        return;
-    }
-    event.snapshot.trailing = (unsigned)(s->index - r->snapshot_keep + 1);
-    event.snapshot.metadata.index = s->index;
-    event.snapshot.metadata.term = s->term;
-    event.snapshot.metadata.configuration_index = s->config_index;
-    rv = replog_core_decode_config(&s->config, &event.snapshot.metadata.configuration);
-    if (rv != 0) {
-        replog_core_die_raft(r, rv, "snapshot");
-        return;
-    }
-    replog_core_step(r, &event);
-    /* Only now, since the step above could otherwise start the next snapshot. */
-    r->snapshotting = false;
-    r->snapshot_index = s->index;
-    r->snapshots++;
-    replog_log_drop_before(&r->log, r->snapshot_keep);
-    log_line(LOG_INFO, "snapshot", "index=%" PRIu64 " bytes=%zu", s->index, s->data.len);
-}
-
-/* Replaces state and log by a snapshot from the leader. libraft has already dropped its own log. */
-static void handle_snapshot(struct replog *r, const struct raft_update *u)
-{
-    struct tx_error e;
-
-    r->installing = true;
-    r->installing_metadata = u->snapshot.metadata;
-    raft_free(u->snapshot.chunk.base);
-    log_line(LOG_INFO, "snapshot_install", "index=%llu bytes=%zu", u->snapshot.metadata.index,
-             r->arrival.file.len);
-    if (replog_log_restart(&r->log, u->snapshot.metadata.index + 1) != 0) {
-        err_set(&e, TX_ENOMEM, "out of memory");
-        replog_core_die(r, &e);
-        return;
-    }
-    wal_install(r->wal, u->snapshot.metadata.index, &r->arrival.file);
-}
-
-void replog_core_installed(void *ctx, uint64_t index)
-{
-    struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT, .persisted_snapshot = {.last = true}};
-    struct replog *r = ctx;
-    struct snapshot *s = &r->arrival.snapshot;
-    struct tx_error e;
-    int rc;
-
-    if (r->fatal || r->closing)
-        return;
-    rc = r->cb.restore(r->cb.ctx, s->data.data, s->data.len, &e);
-    if (rc != 0) {
-        err_wrap(&e, rc, "snapshot %" PRIu64 " from the leader", index);
-        replog_core_die(r, &e);
-        return;
-    }
-    replog_ship_forget_arrival(r);
-    r->installing = false;
-    r->commit = r->applied = r->snapshot_index = index;
-    r->bytes_since_snapshot = 0;
-    r->installs++;
-    event.persisted_snapshot.metadata = r->installing_metadata;
-    memset(&r->installing_metadata, 0, sizeof r->installing_metadata);
-    replog_core_step(r, &event);
-}
-
 /* Applying */
 
 static void apply_config(struct replog *r, uint64_t index, const struct replog_entry *entry)
@@ -310,7 +133,7 @@ static void apply_config(struct replog *r, uint64_t index, const struct replog_e
     int rv = raft_configuration_decode(&b, &event.configuration.conf);
 
     if (rv != 0) {
-        replog_core_die_raft(r, rv, "configuration entry");
+        replog_die_raft(r, rv, "configuration entry");
         return;
     }
     event.configuration.index = index;
@@ -335,7 +158,7 @@ static void apply_one(struct replog *r, uint64_t index)
         rc = r->cb.apply(r->cb.ctx, index, entry.data, entry.len, &e);
         if (rc != 0) {
             err_wrap(&e, rc, "log entry %" PRIu64, index);
-            replog_core_die(r, &e);
+            replog_die(r, &e);
         }
     } else if (entry.type == RAFT_CHANGE) {
         apply_config(r, index, &entry);
@@ -360,26 +183,7 @@ static void apply_committed(struct replog *r)
     while (r->applied < r->commit && !r->fatal)
         apply_one(r, r->applied + 1);
     r->applying = false;
-    maybe_snapshot(r);
-}
-
-int replog_core_reserve(struct replog *r, size_t n)
-{
-    struct raft_entry *batch;
-    struct wal_entry *wal_batch;
-
-    if (n <= r->batch_cap)
-        return 0;
-    batch = realloc(r->batch, 2 * n * sizeof *batch);
-    if (batch != NULL)
-        r->batch = batch;
-    wal_batch = realloc(r->wal_batch, 2 * n * sizeof *wal_batch);
-    if (wal_batch != NULL)
-        r->wal_batch = wal_batch;
-    if (batch == NULL || wal_batch == NULL)
-        return TX_ENOMEM;
-    r->batch_cap = 2 * n;
-    return 0;
+    replog_snapshot_if_due(r);
 }
 
 /* Steps */
@@ -406,7 +210,7 @@ static int own_entry(struct replog *r, const struct raft_entry *from, size_t i, 
 static int add_entries(struct replog *r, const struct raft_entry *entries, size_t n)
 {
     struct replog_entry entry;
-    int rc = replog_core_reserve(r, n);
+    int rc = replog_reserve(r, n);
 
     for (size_t i = 0; i < n && rc == 0; i++) {
         rc = own_entry(r, &entries[i], i, &entry);
@@ -440,7 +244,22 @@ static void handle_entries(struct replog *r, uint64_t index, const struct raft_e
         raft_free(entries[0].batch);
     rc = rc != 0 ? err_set(&e, rc, "no memory for the log") : wal_append(r->wal, index, r->wal_batch, n, &e);
     if (rc != 0)
-        replog_core_die(r, &e);
+        replog_die(r, &e);
+}
+
+static void send_messages(struct replog *r, const struct raft_message *messages, size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        struct replog_message m = {.type = messages[i].type, .to = messages[i].server_id, .raft = messages[i]};
+
+        if (m.type == RAFT_INSTALL_SNAPSHOT) {
+            replog_ship_send(r, m.to, messages[i].server_address);
+        } else if (m.type == RAFT_APPEND_ENTRIES) {
+            replog_send_entries(r, &m, messages[i].server_address);
+        } else {
+            replog_send(r, &m, messages[i].server_address);
+        }
+    }
 }
 
 static void arm_timer(struct replog *r);
@@ -456,7 +275,7 @@ static void handle_update(struct replog *r, const struct raft_update *u)
 
     if (u->flags & (RAFT_UPDATE_CURRENT_TERM | RAFT_UPDATE_VOTED_FOR)) {
         if (wal_set_vote(r->wal, raft_current_term(&r->raft), raft_voted_for(&r->raft), &e) != 0) {
-            replog_core_die(r, &e);
+            replog_die(r, &e);
             return;
         }
     }
@@ -466,9 +285,9 @@ static void handle_update(struct replog *r, const struct raft_update *u)
     if (u->flags & RAFT_UPDATE_ENTRIES)
         handle_entries(r, u->entries.index, u->entries.batch, u->entries.n);
     if ((u->flags & RAFT_UPDATE_SNAPSHOT) && !r->fatal)
-        handle_snapshot(r, u);
+        replog_snapshot_install(r, u);
     if ((u->flags & RAFT_UPDATE_MESSAGES) && !r->fatal)
-        replog_net_send_all(r, u->messages.batch, u->messages.n);
+        send_messages(r, u->messages.batch, u->messages.n);
     if (r->fatal)
         return;
     commit = raft_commit_index(&r->raft);
@@ -570,7 +389,7 @@ int replog_core_step(struct replog *r, struct raft_event *event)
         handle_update(r, &update);
         replog_core_settle(r);
     } else if (!is_refusal(event, rv)) {
-        replog_core_die_raft(r, rv, "raft");
+        replog_die_raft(r, rv, "raft");
     }
     return rv;
 }
@@ -591,21 +410,4 @@ static void arm_timer(struct replog *r)
 
     if (!r->fatal && !r->closing)
         uv_timer_start(&r->timer, on_timer, due > now ? due - now : 1, 0);
-}
-
-void replog_core_persisted(void *ctx, uint64_t index)
-{
-    struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries = {.index = index}};
-    struct replog *r = ctx;
-
-    replog_log_free_replaced(&r->log);
-    /* libraft need not know if all written entries were replaced meanwhile, or if a snapshot is about to
-     * replace the whole log. */
-    if (!r->installing && index > r->raft.last_stored)
-        replog_core_step(r, &event);
-}
-
-void replog_core_failed(void *ctx, const struct tx_error *e)
-{
-    replog_core_die(ctx, e);
 }

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/raft/base/replog_state.h"
 #include "coordinator/raft/line/replog_message.h"
-#include "coordinator/raft/replog_core.h"
 #include "tests/fuzz/targets.h"
 
 static void try_config(const uint8_t *data, size_t len)
@@ -18,7 +18,7 @@ static void try_config(const uint8_t *data, size_t len)
     if (!replog_message_check_config(data, len))
         return;
     raft_configuration_init(&configuration);
-    fuzz_check(replog_core_decode_config(&b, &configuration) == 0);
+    fuzz_check(replog_decode_config(&b, &configuration) == 0);
     fuzz_check(configuration.n > 0 && configuration.n <= REPLOG_MESSAGE_NODES);
     raft_configuration_close(&configuration);
 }

@@ -7,8 +7,8 @@
 
 #include <signal.h>
 
+#include "coordinator/raft/base/replog_state.h"
 #include "coordinator/raft/replog.h"
-#include "coordinator/raft/replog_core.h"
 #include "libtx/shared/log/log.h"
 
 enum { SEGMENT = 16384, SNAPSHOT = 32768, ENTRY = 100 };

@@ -3,7 +3,7 @@
  */
 #include "tests/unit/replog_kit.h"
 
-#include "coordinator/raft/replog_core.h"
+#include "coordinator/raft/base/replog_state.h"
 
 static void start_three(struct net *net)
 {

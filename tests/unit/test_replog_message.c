@@ -8,8 +8,8 @@
 #include <cmocka.h>
 #include <string.h>
 
+#include "coordinator/raft/base/replog_state.h"
 #include "coordinator/raft/line/replog_message.h"
-#include "coordinator/raft/replog_core.h"
 
 struct member {
     uint64_t id;
@@ -40,7 +40,7 @@ static bool is_good(const struct member *members, size_t n)
     config_of(&b, members, n);
     good = replog_message_check_config(b.data, b.len);
     raft_configuration_init(&configuration);
-    assert_int_equal(replog_core_decode_config(&b, &configuration) == 0, good);
+    assert_int_equal(replog_decode_config(&b, &configuration) == 0, good);
     if (good) /* else libraft has released it */
         raft_configuration_close(&configuration);
     buf_release(&b);

@@ -19,13 +19,12 @@
 #include "coordinator/raft/line/peer.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "coordinator/raft/line/peer_nodes.h"
 #include "libtx/shared/log/log.h"
-#include "libtx/shared/secure/security.h"
-#include "libtx/shared/util/buf.h"
-#include "libtx/shared/util/words.h"
 
 enum {
     PEER_OLDEST = 3, /* version of the previous release */
@@ -34,213 +33,16 @@ enum {
     PEER_KIND_RAFT = 1,
     PEER_KIND_GREETING = 2,
     PEER_KIND_NOTE = 3,
-    PEER_MESSAGE_LIMIT = 2 << 20, /* bytes; replog's messages stay below 1 MiB */
-    PEER_BUFFER = 16 << 20, /* bytes that may wait for one node; replog has at most a quarter of it in flight */
-    PEER_RETRY_MS = 1,
     PEER_KEEPALIVE_MS = 50, /* between two checks of the handshakes */
-    PEER_STALE_MS = 500,    /* drops messages that have waited longer: the node is probably down */
-    PEER_REQUEST = 1,       /* number of every request, since none is answered */
     PEER_BATCH = 256,       /* messages received in one loop turn */
-    /* After a cut in the network, TCP may wait up to two minutes before it tries again. So after this silence,
-     * and again after the same time, the connection is replaced by a new one. */
-    PEER_SILENCE_MS = 1000,
-    PEER_DEAF_MS = 2000, /* between two new connections to a node that reports that it does not hear this one */
-    PEER_REFUSAL_MS = 5000, /* how long the reason for a refusal is remembered */
 };
-
-struct peer_message {
-    struct peer_message *next;
-    uint64_t queued_ms;
-    size_t len;
-    uint8_t data[];
-};
-
-struct peer_node {
-    uint64_t id; /* 0: this entry is free */
-    uint64_t heard_ms, dialled_ms;
-    struct channel channel;            /* closed: no connection */
-    uv_poll_t *poll;                   /* watches `channel`; NULL: no connection */
-    struct peer_message *first, *last; /* messages that wait until the channel takes them; NULL: none */
-    size_t waiting;                    /* size of these messages in bytes */
-    uint8_t newest; /* newest version that the node speaks; 0: not heard since the last new connection */
-    bool has_key;
-    uint8_t key[KEY_SIZE]; /* the key with which it was last heard */
-    char address[ADDRESS_LIMIT + 1];
-};
-
-/* Why a node was refused. Kept apart from struct peer_node, which is cleared when the node is no longer a
- * member. */
-struct peer_refusal {
-    uint64_t id, seen_ms;
-    char why[TEXT_LIMIT + 1];
-    uint64_t unread_ms, unread_since_ms; /* last and first message of a version that this program lacks */
-};
-
-struct peers {
-    struct peer_options options;
-    uv_loop_t *loop;
-    uv_poll_t poll;
-    uv_timer_t retry; /* runs while messages wait */
-    uv_timer_t keep;
-    int handles;             /* not closed yet */
-    struct channel listener; /* closed: no connections to other nodes */
-    struct peer_node nodes[PEER_NODES];
-    struct peer_refusal refusals[PEER_NODES]; /* index: the node's number modulo the size */
-    struct buf out;
-    struct peer_traffic traffic;
-};
-
-/* Nodes */
-
-static struct peer_node *node_find(struct peers *p, uint64_t id)
-{
-    for (size_t i = 0; i < PEER_NODES; i++) {
-        if (p->nodes[i].id == id)
-            return &p->nodes[i];
-    }
-    return NULL;
-}
-
-static void queue_drop_first(struct peer_node *n)
-{
-    struct peer_message *m = n->first;
-
-    n->waiting -= m->len;
-    n->first = m->next;
-    if (n->first == NULL)
-        n->last = NULL;
-    free(m);
-}
-
-static void poll_freed(uv_handle_t *handle)
-{
-    free(handle);
-}
-
-static void node_close(struct peer_node *n)
-{
-    while (n->first != NULL)
-        queue_drop_first(n);
-    if (n->poll != NULL)
-        uv_close((uv_handle_t *)n->poll, poll_freed);
-    n->poll = NULL;
-    channel_close(&n->channel);
-}
-
-static void node_clear(struct peer_node *n)
-{
-    node_close(n);
-    *n = (struct peer_node){.channel.socket = -1};
-}
-
-/* Returns a free entry. If there is none, frees that of the node that has been silent for the longest time. */
-static struct peer_node *node_room(struct peers *p)
-{
-    struct peer_node *oldest = &p->nodes[0];
-
-    for (size_t i = 0; i < PEER_NODES; i++) {
-        if (p->nodes[i].id == 0)
-            return &p->nodes[i];
-        if (p->nodes[i].heard_ms < oldest->heard_ms)
-            oldest = &p->nodes[i];
-    }
-    node_clear(oldest);
-    return oldest;
-}
-
-/* Returns the node's entry, and notes this address in it. Closes its connection if the address has changed. */
-static struct peer_node *node_at(struct peers *p, uint64_t id, const char *address)
-{
-    struct peer_node *n = node_find(p, id);
-
-    if (n != NULL && strcmp(n->address, address) == 0)
-        return n;
-    if (n != NULL)
-        node_close(n);
-    else
-        n = node_room(p);
-    n->id = id;
-    memcpy(n->address, address, strlen(address) + 1);
-    return n;
-}
-
-/* Nodes never answer a message. Only the handshake uses this direction, and channel handles that itself. */
-static void on_answer(uv_poll_t *poll, int status, int events)
-{
-    struct peer_node *n = poll->data;
-    struct channel_message m;
-
-    (void)status;
-    (void)events;
-    while (channel_receive(&n->channel, &m) == 1)
-        channel_release(&m);
-}
-
-/* Opens a connection. In clear text it connects only to this machine, wherever the address comes from: it may
- * be from a greeting, or from a log that was written when there were keys. */
-static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
-{
-    n->dialled_ms = now;
-    n->newest = 0;
-    if (p->options.security == NULL && !security_is_local(n->address))
-        return;
-    if (channel_dial(&n->channel, n->address, PEER_MESSAGE_LIMIT, p->options.security, NULL) != TX_OK)
-        return;
-    n->poll = malloc(sizeof *n->poll);
-    if (n->poll == NULL || uv_poll_init(p->loop, n->poll, channel_fd(&n->channel)) != 0) {
-        free(n->poll);
-        n->poll = NULL;
-        node_close(n);
-        return;
-    }
-    n->poll->data = n;
-    uv_poll_start(n->poll, UV_READABLE, on_answer);
-}
-
-static void note_refusal(struct peers *p, uint64_t id, const char *why)
-{
-    struct peer_refusal *r = &p->refusals[id % PEER_NODES];
-
-    if (*why == '\0')
-        return;
-    r->id = id;
-    r->seen_ms = uv_now(p->loop);
-    snprintf(r->why, sizeof r->why, "%s", why);
-}
-
-/* Continues the handshakes, so that connections are ready before they are needed. */
-static void on_keep(uv_timer_t *timer)
-{
-    struct peers *p = timer->data;
-
-    for (size_t i = 0; i < PEER_NODES; i++) {
-        channel_keep(&p->nodes[i].channel);
-        note_refusal(p, p->nodes[i].id, channel_why(&p->nodes[i].channel));
-    }
-}
-
-const char *peers_refusal(const struct peers *p, uint64_t id)
-{
-    const struct peer_refusal *r = &p->refusals[id % PEER_NODES];
-
-    return r->id == id && uv_now(p->loop) - r->seen_ms <= PEER_REFUSAL_MS ? r->why : "";
-}
-
-const uint8_t *peers_key(const struct peers *p, uint64_t id)
-{
-    for (size_t i = 0; i < PEER_NODES; i++) {
-        if (p->nodes[i].id == id && p->nodes[i].has_key)
-            return p->nodes[i].key;
-    }
-    return NULL;
-}
 
 /* Sending */
 
 /* Writes the beginning of a message to `out`. Returns the version of the message. */
 static uint8_t message_begin(struct peers *p, uint64_t to, uint8_t kind)
 {
-    const struct peer_node *n = node_find(p, to);
+    const struct peer_node *n = peer_node_find(p, to);
     uint8_t version = n == NULL || n->newest < PEER_OLDEST ? PEER_OLDEST
                       : n->newest < PEER_NEWEST            ? n->newest
                                                            : PEER_NEWEST;
@@ -255,92 +57,12 @@ static uint8_t message_begin(struct peers *p, uint64_t to, uint8_t kind)
     return version;
 }
 
-/* Often fails during a burst: nanomsg takes a message only after the previous one is in the kernel's buffer,
- * which is smaller than a burst. */
-static bool send_now(struct peers *p, struct peer_node *n, const void *data, size_t len)
-{
-    if (channel_send(&n->channel, PEER_REQUEST, data, len) != TX_OK)
-        return false;
-    p->traffic.sent_messages++;
-    p->traffic.sent += len;
-    return true;
-}
-
-/* Sends the waiting messages until the socket takes no more. */
-static void queue_flush(struct peers *p, struct peer_node *n)
-{
-    while (n->first != NULL) {
-        if (uv_now(p->loop) - n->first->queued_ms <= PEER_STALE_MS &&
-            !send_now(p, n, n->first->data, n->first->len))
-            return;
-        queue_drop_first(n);
-    }
-}
-
-static void on_retry(uv_timer_t *timer)
-{
-    struct peers *p = timer->data;
-    bool waits = false;
-
-    for (size_t i = 0; i < PEER_NODES; i++) {
-        queue_flush(p, &p->nodes[i]);
-        waits = waits || p->nodes[i].first != NULL;
-    }
-    if (!waits)
-        uv_timer_stop(timer);
-}
-
-/* The message is lost if there is no connection, room or memory. */
-static void queue_add(struct peers *p, struct peer_node *n)
-{
-    bool room = n->waiting + p->out.len <= PEER_BUFFER && channel_connected(&n->channel);
-    struct peer_message *m = room ? malloc(sizeof *m + p->out.len) : NULL;
-
-    if (m == NULL)
-        return;
-    m->next = NULL;
-    m->queued_ms = uv_now(p->loop);
-    m->len = p->out.len;
-    memcpy(m->data, p->out.data, m->len);
-    if (n->last != NULL)
-        n->last->next = m;
-    else
-        n->first = m;
-    n->last = m;
-    n->waiting += m->len;
-    if (!uv_is_active((uv_handle_t *)&p->retry))
-        uv_timer_start(&p->retry, on_retry, PEER_RETRY_MS, PEER_RETRY_MS);
-}
-
-/* Sends the message in `out`. Prefers the address from which the node was last heard: `address` comes from the
- * configuration, which may be older. */
-static void message_send(struct peers *p, uint64_t to, const char *address)
-{
-    struct peer_node *n = node_find(p, to);
-    uint64_t now = uv_now(p->loop);
-
-    if (p->listener.socket < 0 || p->out.failed || p->out.len > PEER_MESSAGE_LIMIT)
-        return;
-    if (n == NULL && (address == NULL || strlen(address) > ADDRESS_LIMIT))
-        return;
-    if (n == NULL || (n->heard_ms == 0 && address != NULL && strlen(address) <= ADDRESS_LIMIT))
-        n = node_at(p, to, address);
-    if (channel_state(&n->channel).looking_up || channel_state(&n->channel).moving)
-        n->dialled_ms = now;
-    if (n->poll != NULL && now - n->heard_ms >= PEER_SILENCE_MS && now - n->dialled_ms >= PEER_SILENCE_MS)
-        node_close(n);
-    if (n->poll == NULL)
-        node_dial(p, n, now);
-    if (n->poll != NULL && (n->first != NULL || !send_now(p, n, p->out.data, p->out.len)))
-        queue_add(p, n);
-}
-
 static void bytes_send(struct peers *p, uint8_t kind, uint64_t to, const char *address, const void *data,
                        size_t len)
 {
     (void)message_begin(p, to, kind);
     buf_put_bytes(&p->out, data, len);
-    message_send(p, to, address);
+    peer_node_send(p, to, address);
 }
 
 void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len)
@@ -357,7 +79,7 @@ void peer_note(struct peers *p, uint64_t to, const char *address, const void *da
  * notice that they do not arrive. Instead, each greeting says whether its sender hears the receiver. */
 static bool is_silent(struct peers *p, uint64_t id)
 {
-    const struct peer_node *n = node_find(p, id);
+    const struct peer_node *n = peer_node_find(p, id);
 
     return n != NULL && uv_now(p->loop) - n->heard_ms >= PEER_SILENCE_MS;
 }
@@ -373,7 +95,7 @@ void peer_greet(struct peers *p, uint64_t to, const char *address, const struct 
     buf_put_str(&p->out, greeting->clients);
     if (version >= 4)
         buf_put_u8(&p->out, greeting->reads);
-    message_send(p, to, address);
+    peer_node_send(p, to, address);
 }
 
 struct peer_traffic peers_traffic(const struct peers *p)
@@ -381,31 +103,7 @@ struct peer_traffic peers_traffic(const struct peers *p)
     return p->traffic;
 }
 
-void peers_keep(struct peers *p, const uint64_t *ids, size_t n)
-{
-    for (size_t i = 0; i < PEER_NODES; i++) {
-        bool kept = false;
-
-        for (size_t k = 0; k < n; k++)
-            kept = kept || p->nodes[i].id == ids[k];
-        if (kept || p->nodes[i].id == 0)
-            continue;
-        node_clear(&p->nodes[i]);
-    }
-}
-
 /* Receiving */
-
-/* Handles a greeting which says that its sender does not hear this node. Their messages arrive here, so only
- * the connection to them is broken, and is replaced. It is kept while a large message is still on its way. */
-static void node_deaf(struct peers *p, uint64_t id)
-{
-    struct peer_node *n = node_find(p, id);
-
-    if (n != NULL && n->poll != NULL && !channel_state(&n->channel).moving &&
-        uv_now(p->loop) - n->dialled_ms >= PEER_DEAF_MS)
-        node_close(n);
-}
 
 /* The beginning of every message. */
 struct head {
@@ -430,7 +128,7 @@ static bool take_greeting(struct peers *p, struct cur *c, const struct head *h)
     if (!cur_done(c) || *g.clients == '\0' || !p->options.greeted(p->options.ctx, &g))
         return false;
     if (deaf)
-        node_deaf(p, h->from);
+        peer_node_deaf(p, h->from);
     return true;
 }
 
@@ -449,7 +147,7 @@ static bool is_of_node(const struct peers *p, const struct peer_node *n, const u
 /* Whether the key may send messages as node `from`. In clear text the number alone is trusted. */
 static bool is_by(struct peers *p, const uint8_t *key, uint64_t from)
 {
-    const struct peer_node *n = node_find(p, from);
+    const struct peer_node *n = peer_node_find(p, from);
 
     if (p->options.security == NULL)
         return true;
@@ -464,7 +162,7 @@ static bool is_by(struct peers *p, const uint8_t *key, uint64_t from)
 
 static void node_heard(struct peers *p, const struct head *h, const uint8_t *key)
 {
-    struct peer_node *n = node_at(p, h->from, h->address);
+    struct peer_node *n = peer_node_at(p, h->from, h->address);
 
     n->heard_ms = uv_now(p->loop);
     n->newest = h->newest;
@@ -506,7 +204,7 @@ static void refuse_version(struct peers *p, const struct head *h)
         (unsigned)h->version, PEER_OLDEST, PEER_NEWEST, h->version < PEER_OLDEST ? "that node" : "this node");
     if (strcmp(peers_refusal(p, h->from), why) != 0)
         log_line(LOG_ERROR, "version", "node=%" PRIu64 " address=%s error=\"%s\"", h->from, h->address, why);
-    note_refusal(p, h->from, why);
+    peer_node_refused(p, h->from, why);
 }
 
 static void message_take(struct peers *p, const struct channel_message *m)
@@ -557,6 +255,17 @@ void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE])
 
 /* Opening and closing */
 
+/* Continues the handshakes, so that connections are ready before they are needed. */
+static void on_keep(uv_timer_t *timer)
+{
+    struct peers *p = timer->data;
+
+    for (size_t i = 0; i < PEER_NODES; i++) {
+        channel_keep(&p->nodes[i].channel);
+        peer_node_refused(p, p->nodes[i].id, channel_why(&p->nodes[i].channel));
+    }
+}
+
 static int listen_at(struct peers *p, struct tx_error *e)
 {
     int rc = channel_listen(&p->listener, p->options.listen, PEER_MESSAGE_LIMIT, p->options.security, e);
@@ -573,7 +282,7 @@ static int listen_at(struct peers *p, struct tx_error *e)
 static void release(struct peers *p)
 {
     for (size_t i = 0; i < PEER_NODES; i++)
-        node_close(&p->nodes[i]);
+        peer_node_close(&p->nodes[i]);
     channel_close(&p->listener);
     buf_release(&p->out);
     free(p);
@@ -624,7 +333,7 @@ void peers_close(struct peers *p)
 {
     p->handles = 2 + (p->listener.socket >= 0);
     for (size_t i = 0; i < PEER_NODES; i++)
-        node_close(&p->nodes[i]);
+        peer_node_close(&p->nodes[i]);
     uv_close((uv_handle_t *)&p->retry, on_closed);
     uv_close((uv_handle_t *)&p->keep, on_closed);
     if (p->listener.socket >= 0)

@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "coordinator/raft/replog.h"
+#include "coordinator/raft/base/replog_types.h"
 
 struct replog_entry {
     uint64_t term;

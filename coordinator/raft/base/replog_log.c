@@ -1,5 +1,5 @@
 /* replog_log: see replog_log.h. */
-#include "coordinator/raft/replog_log.h"
+#include "coordinator/raft/base/replog_log.h"
 
 #include <assert.h>
 #include <stdlib.h>

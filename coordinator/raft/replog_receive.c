@@ -1,134 +1,15 @@
-/* replog_net: see replog_net.h. */
-#include "coordinator/raft/replog_net.h"
-
+/* replog_receive: checks the messages of other nodes, and passes them on. See replog_receive() in replog.h. */
 #include <inttypes.h>
-#include <stdlib.h>
 
+#include "coordinator/raft/base/replog_send.h"
+#include "coordinator/raft/replog.h"
+#include "coordinator/raft/replog_admit.h"
+#include "coordinator/raft/replog_arrival.h"
+#include "coordinator/raft/replog_change.h"
 #include "coordinator/raft/replog_core.h"
 #include "libtx/shared/log/log.h"
 
-enum {
-    MESSAGE_BYTES = 512 << 10, /* limit for the entries in a message, unless it has only one */
-    COMPLAIN_MS = 60000,
-    NOBODY = 0, /* no node has this number */
-};
-
-/* Sending */
-
-static const struct raft_server *find_server(const struct replog *r, uint64_t id)
-{
-    const struct raft_configuration *c = &r->raft.configuration;
-
-    for (unsigned i = 0; i < c->n; i++) {
-        if (c->servers[i].id == id)
-            return &c->servers[i];
-    }
-    return NULL;
-}
-
-void replog_net_send(struct replog *r, struct replog_message *m, const char *address)
-{
-    const struct raft_server *server = find_server(r, m->to);
-    struct buf b;
-
-    m->group = r->identity.group;
-    m->log = r->identity.log;
-    m->from = r->raft.id;
-    m->address = r->raft.address;
-    m->to_voter = server != NULL && server->role == RAFT_VOTER;
-    buf_init(&b);
-    replog_message_encode(&b, m);
-    /* If memory runs out, the message counts as lost. */
-    if (!b.failed && r->cb.send != NULL)
-        r->cb.send(r->cb.ctx, m->to, address, b.data, b.len);
-    buf_release(&b);
-}
-
-/* Points a->entries at the log entries that follow a->prev_log_index: at most `n`, and no more than fit into a
- * message. */
-static void fill_entries(struct replog *r, struct raft_append_entries *a, unsigned n)
-{
-    size_t bytes = 0;
-
-    a->n_entries = 0;
-    while (a->n_entries < n) {
-        const struct replog_entry *e = replog_log_at(&r->log, a->prev_log_index + 1 + a->n_entries);
-
-        bytes += e->len;
-        if (a->n_entries > 0 && bytes > MESSAGE_BYTES)
-            break;
-        a->entries[a->n_entries++] = (struct raft_entry){
-            .term = e->term, .type = (enum raft_entry_type)e->type, .buf = {e->data, e->len}};
-    }
-}
-
-/* Returns the place that stores the last entry sent to this node. Two nodes whose numbers have the same
- * remainder share a place; the newer one takes it over.
- */
-static uint64_t *end_of_sent(struct replog *r, uint64_t id)
-{
-    struct replog_sent *s = &r->sent[id % REPLOG_MESSAGE_NODES];
-
-    if (s->id != id)
-        *s = (struct replog_sent){.id = id};
-    return &s->end;
-}
-
-/* Sends entries, in several messages if they do not fit into one. If they do not continue the entries sent
- * before, libraft is still searching for the end of the follower's log. Then it repeats all but the first
- * message for each answer, so only the first is sent. */
-static void send_append_entries(struct replog *r, struct replog_message *m, const char *address)
-{
-    struct raft_append_entries *a = &m->raft.append_entries;
-    unsigned left = a->n_entries, room = left < REPLOG_MESSAGE_ENTRIES ? left : REPLOG_MESSAGE_ENTRIES;
-    uint64_t *end = end_of_sent(r, m->to);
-    bool goes_on = a->prev_log_index == *end;
-
-    a->entries = NULL;
-    if (left > 0) {
-        a->entries = calloc(room, sizeof *a->entries);
-        if (a->entries == NULL)
-            return;
-    }
-    do {
-        fill_entries(r, a, left < room ? left : room);
-        replog_net_send(r, m, address);
-        left -= a->n_entries;
-        if (a->n_entries > 0) {
-            a->prev_log_term = a->entries[a->n_entries - 1].term;
-            a->prev_log_index += a->n_entries;
-        }
-    } while (left > 0 && goes_on);
-    *end = a->prev_log_index;
-    free(a->entries);
-}
-
-void replog_net_send_all(struct replog *r, const struct raft_message *messages, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        struct replog_message m = {.type = messages[i].type, .to = messages[i].server_id, .raft = messages[i]};
-
-        if (m.type == RAFT_INSTALL_SNAPSHOT) {
-            replog_ship_send(r, m.to, messages[i].server_address);
-        } else if (m.type == RAFT_APPEND_ENTRIES) {
-            send_append_entries(r, &m, messages[i].server_address);
-        } else {
-            replog_net_send(r, &m, messages[i].server_address);
-        }
-    }
-}
-
-/* Receiving */
-
-bool replog_net_may_complain(struct replog *r, uint64_t from)
-{
-    uint64_t now = uv_now(r->loop), *last = &r->warned_ms[from % REPLOG_MESSAGE_NODES];
-
-    if (*last != 0 && now - *last < COMPLAIN_MS)
-        return false;
-    *last = now;
-    return true;
-}
+enum { NOBODY = 0 /* no node has this number */ };
 
 /* A term has only one leader. If this node leads the term, no other node can. */
 static bool from_possible_leader(const struct replog *r, uint64_t term)
@@ -260,11 +141,11 @@ static void answer_stranger(struct replog *r, const struct replog_message *m)
 {
     struct replog_message answer = {.type = REPLOG_MESSAGE_REMOVED, .to = m->from};
 
-    if (r->role != REPLOG_LEADER || find_server(r, m->from) != NULL ||
+    if (r->role != REPLOG_LEADER || replog_find_server(r, m->from) != NULL ||
         r->raft.configuration_uncommitted_index != 0)
         return;
     answer.removed_index = r->raft.configuration_committed_index;
-    replog_net_send(r, &answer, m->address);
+    replog_send(r, &answer, m->address);
 }
 
 static void receive_removed(struct replog *r, const struct replog_message *m)
@@ -291,7 +172,7 @@ static void refuse_older(struct replog *r, const struct replog_message *m)
     a->term = raft_current_term(&r->raft);
     a->rejected = m->raft.append_entries.prev_log_index;
     a->last_log_index = a->rejected == 0 ? 0 : raft_last_index(&r->raft);
-    replog_net_send(r, &answer, m->address);
+    replog_send(r, &answer, m->address);
 }
 
 static void receive_raft(struct replog *r, struct replog_message *m)
@@ -317,7 +198,7 @@ static void dispatch(struct replog *r, struct replog_message *m)
         r->removed = false;
     switch (m->type) {
     case REPLOG_MESSAGE_PIECE:
-        replog_ship_arrived(r, m);
+        replog_arrival_take(r, m);
         break;
     case REPLOG_MESSAGE_PIECE_ACK:
         replog_ship_acked(r, m);
@@ -338,7 +219,7 @@ static bool receive(struct replog *r, struct replog_message *m)
         return false;
     }
     if (m->to != r->raft.id || m->from == r->raft.id) {
-        if (replog_net_may_complain(r, m->from))
+        if (replog_may_complain(r, m->from))
             log_line(LOG_WARN, "message_misdirected", "node=%" PRIu64 " address=%s to=%" PRIu64, m->from,
                      m->address, m->to);
         return false;
@@ -352,7 +233,7 @@ static bool receive(struct replog *r, struct replog_message *m)
     return true;
 }
 
-bool replog_net_receive(struct replog *r, const void *data, size_t len)
+bool replog_receive(struct replog *r, const void *data, size_t len)
 {
     struct replog_message m;
     bool taken;
@@ -360,7 +241,7 @@ bool replog_net_receive(struct replog *r, const void *data, size_t len)
     if (r->fatal || r->closing || (!r->started && r->identity.group != 0))
         return false;
     if (!replog_message_decode(data, len, &m)) {
-        if (replog_net_may_complain(r, NOBODY))
+        if (replog_may_complain(r, NOBODY))
             log_line(LOG_WARN, "message_malformed", "bytes=%zu", len);
         return false;
     }

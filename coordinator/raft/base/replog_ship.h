@@ -2,11 +2,9 @@
  * Internal to replog.
  *
  * The file is larger than a message may be, so it is sent in pieces. A few pieces are in flight at a time. The
- * follower acknowledges how much it has; lost pieces are sent again. When the file is complete, the follower
- * gives libraft the single message that it stands for (RAFT_INSTALL_SNAPSHOT).
+ * follower acknowledges how much it has; lost pieces are sent again.
  *
- * A follower receives one snapshot at a time. A transfer continues even if a newer snapshot exists: under load
- * there is always a newer one.
+ * A transfer continues even if a newer snapshot exists: under load there is always a newer one.
  */
 #ifndef ASSENT_REPLOG_SHIP_H
 #define ASSENT_REPLOG_SHIP_H
@@ -16,7 +14,6 @@
 #include <uv.h>
 
 #include "coordinator/raft/line/replog_message.h"
-#include "coordinator/wal/files/snapshot.h"
 
 struct replog;
 struct replog_cargo; /* a snapshot's file in memory, shared by all transfers that send it */
@@ -37,21 +34,12 @@ struct replog_ships {
     uv_timer_t timer;
 };
 
-/* The snapshot that a follower is receiving. */
-struct replog_arrival {
-    uint64_t from, term, index, total; /* from 0: none */
-    struct buf file;
-    struct snapshot snapshot; /* decoded from the complete file */
-};
-
 /* Sends the snapshot to node `to`, because libraft asks for it. */
 void replog_ship_send(struct replog *r, uint64_t to, const char *address);
 void replog_ship_acked(struct replog *r, const struct replog_message *m);
 /* The wal's callback: it has read the file. Takes ownership of `data`; NULL: it could not be read. */
 void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len);
-void replog_ship_arrived(struct replog *r, const struct replog_message *m);
 /* Stops all transfers, at the end of a term or when the log closes. */
 void replog_ship_stop(struct replog *r);
-void replog_ship_forget_arrival(struct replog *r);
 
 #endif

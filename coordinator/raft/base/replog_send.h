@@ -1,0 +1,12 @@
+/* replog_send: sends messages to other nodes. Internal to replog. */
+#ifndef ASSENT_REPLOG_SEND_H
+#define ASSENT_REPLOG_SEND_H
+
+#include "coordinator/raft/base/replog_state.h"
+
+/* Sends a message. Fills in group, log, sender, and whether the receiver has a vote. */
+void replog_send(struct replog *r, struct replog_message *m, const char *address);
+/* Sends a RAFT_APPEND_ENTRIES of libraft with its entries from the log. */
+void replog_send_entries(struct replog *r, struct replog_message *m, const char *address);
+
+#endif

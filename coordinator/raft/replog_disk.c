@@ -1,0 +1,130 @@
+/* replog_disk: see replog_disk.h. */
+#include "coordinator/raft/replog_disk.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/raft/replog_arrival.h"
+#include "coordinator/raft/replog_core.h"
+#include "libtx/shared/log/log.h"
+
+/* Describes the recovered snapshot and log for libraft's first event. */
+static int fill_start(struct replog *r, struct raft_event *event, struct raft_snapshot_metadata *m)
+{
+    int rv;
+
+    if (r->recovered.index > 0) {
+        m->index = r->recovered.index;
+        m->term = r->recovered.term;
+        m->configuration_index = r->recovered.config_index;
+        rv = replog_decode_config(&r->recovered.config, &m->configuration);
+        if (rv != 0)
+            return rv;
+        event->start.metadata = m;
+    }
+    event->start.entries = calloc(r->log.n + 1, sizeof *event->start.entries);
+    if (event->start.entries == NULL)
+        return RAFT_NOMEM;
+    event->start.start_index = r->log.first;
+    event->start.n_entries = (unsigned)r->log.n;
+    for (size_t i = 0; i < r->log.n; i++) {
+        const struct replog_entry *e = &r->log.entries[i];
+
+        event->start.entries[i] =
+            (struct raft_entry){.term = e->term, .type = e->type, .buf = {e->data, e->len}, .batch = e->data};
+    }
+    return 0;
+}
+
+void replog_disk_start(struct replog *r)
+{
+    struct raft_event event = {.type = RAFT_START, .start = {.term = r->term, .voted_for = r->vote}};
+    struct raft_snapshot_metadata m;
+    int rv = fill_start(r, &event, &m);
+
+    r->started = true;
+    if (rv != 0) {
+        replog_die_raft(r, rv, "start");
+        return;
+    }
+    /* After an error libraft may have freed the entries, or not. They are not freed here, since the process
+     * ends soon. */
+    if (replog_core_step(r, &event) == 0)
+        free(event.start.entries);
+    else
+        r->log.n = 0;
+}
+
+void replog_disk_persisted(void *ctx, uint64_t index)
+{
+    struct raft_event event = {.type = RAFT_PERSISTED_ENTRIES, .persisted_entries = {.index = index}};
+    struct replog *r = ctx;
+
+    replog_log_free_replaced(&r->log);
+    /* libraft need not know if all written entries were replaced meanwhile, or if a snapshot is about to
+     * replace the whole log. */
+    if (!r->installing && index > r->raft.last_stored)
+        replog_core_step(r, &event);
+}
+
+/* The wal has stored the snapshot. Now libraft and replog_log can drop the entries that it contains. */
+void replog_disk_snapshotted(void *ctx, struct snapshot *s)
+{
+    struct raft_event event = {.type = RAFT_SNAPSHOT};
+    struct replog *r = ctx;
+    int rv;
+
+    /* A snapshot from the leader may have arrived meanwhile, which is newer. */
+    if (r->fatal || r->installing || s->index <= r->snapshot_index) {
+        r->snapshotting = false;
+        return;
+    }
+    event.snapshot.trailing = (unsigned)(s->index - r->snapshot_keep + 1);
+    event.snapshot.metadata.index = s->index;
+    event.snapshot.metadata.term = s->term;
+    event.snapshot.metadata.configuration_index = s->config_index;
+    rv = replog_decode_config(&s->config, &event.snapshot.metadata.configuration);
+    if (rv != 0) {
+        replog_die_raft(r, rv, "snapshot");
+        return;
+    }
+    replog_core_step(r, &event);
+    /* Only now, since the step above could otherwise start the next snapshot. */
+    r->snapshotting = false;
+    r->snapshot_index = s->index;
+    r->snapshots++;
+    replog_log_drop_before(&r->log, r->snapshot_keep);
+    log_line(LOG_INFO, "snapshot", "index=%" PRIu64 " bytes=%zu", s->index, s->data.len);
+}
+
+void replog_disk_installed(void *ctx, uint64_t index)
+{
+    struct raft_event event = {.type = RAFT_PERSISTED_SNAPSHOT, .persisted_snapshot = {.last = true}};
+    struct replog *r = ctx;
+    struct snapshot *s = &r->arrival.snapshot;
+    struct tx_error e;
+    int rc;
+
+    if (r->fatal || r->closing)
+        return;
+    rc = r->cb.restore(r->cb.ctx, s->data.data, s->data.len, &e);
+    if (rc != 0) {
+        err_wrap(&e, rc, "snapshot %" PRIu64 " from the leader", index);
+        replog_die(r, &e);
+        return;
+    }
+    replog_arrival_forget(r);
+    r->installing = false;
+    r->commit = r->applied = r->snapshot_index = index;
+    r->bytes_since_snapshot = 0;
+    r->installs++;
+    event.persisted_snapshot.metadata = r->installing_metadata;
+    memset(&r->installing_metadata, 0, sizeof r->installing_metadata);
+    replog_core_step(r, &event);
+}
+
+void replog_disk_failed(void *ctx, const struct tx_error *e)
+{
+    replog_die(ctx, e);
+}
