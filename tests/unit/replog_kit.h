@@ -4,6 +4,8 @@
  * Every entry carries a number of its own. What the first node applies at a place is what all others must apply
  * there: the history. A node's state is the history's first `applied` numbers; its snapshot is these numbers
  * and as much padding as the test wants.
+ *
+ * The loop runs on a clock of the kit. A busy machine or a slow disk thus never causes an election.
  */
 #ifndef ASSENT_TESTS_REPLOG_KIT_H
 #define ASSENT_TESTS_REPLOG_KIT_H
@@ -11,6 +13,8 @@
 #include "tests/unit/wal_kit.h"
 
 #include <inttypes.h>
+#include <stdatomic.h>
+#include <sys/syscall.h>
 #include <time.h>
 
 #include "coordinator/raft/replog.h"
@@ -26,6 +30,7 @@ enum {
     NET_ENTRY = 100,
     NET_HEARTBEAT = 15,
     NET_ELECTION = 100,
+    NET_DISK_MS = 2,      /* the clock advances by so much at most until the disk has finished its work */
     NET_PATIENCE = 30000, /* ms that anything may take */
 };
 
@@ -59,6 +64,7 @@ struct net_packet {
 struct net {
     uv_loop_t loop;
     uv_timer_t tick;
+    unsigned busy_ms; /* since the disk was last idle */
     struct net_node nodes[NET_NODES];
     struct net_packet packets[NET_PACKETS];
     size_t n_packets;
@@ -85,6 +91,42 @@ static inline uint64_t net_random(struct net *net, uint64_t below)
 {
     net->random = net->random * 6364136223846793005u + 1442695040888963407u;
     return (net->random >> 33) % below;
+}
+
+/* The clock and the disk */
+
+static atomic_uint_fast64_t net_clock_ms; /* 0: no net was opened yet, and the machine's clock counts */
+
+/* Replaces the C library's function, also for libuv. */
+__attribute__((visibility("default"))) int clock_gettime(clockid_t clock, struct timespec *t)
+{
+    uint64_t ms = net_clock_ms;
+
+    if (ms == 0 || (clock != CLOCK_MONOTONIC && clock != CLOCK_MONOTONIC_COARSE))
+        return (int)syscall(SYS_clock_gettime, clock, t);
+    *t = (struct timespec){.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000) * 1000000};
+    return 0;
+}
+
+/* No power fails here, so a forced write would only take time. */
+int fsync(int fd)
+{
+    (void)fd;
+    return 0;
+}
+
+int fdatasync(int fd)
+{
+    return fsync(fd);
+}
+
+/* Lets a millisecond pass, or waits for the disk. */
+static inline void net_turn(struct net *net)
+{
+    net->busy_ms = net->loop.active_reqs.count == 0 ? 0 : net->busy_ms + 1;
+    if (net->busy_ms <= NET_DISK_MS)
+        net_clock_ms++;
+    uv_run(&net->loop, net->busy_ms <= NET_DISK_MS ? UV_RUN_NOWAIT : UV_RUN_ONCE);
 }
 
 /* The network */
@@ -245,7 +287,7 @@ static inline void net_run(struct net *net, unsigned ms)
     uint64_t end = uv_now(&net->loop) + ms;
 
     while (uv_now(&net->loop) < end)
-        uv_run(&net->loop, UV_RUN_ONCE);
+        net_turn(net);
 }
 
 static inline void net_open(struct net *net)
@@ -259,6 +301,8 @@ static inline void net_open(struct net *net)
     net->entry = NET_ENTRY;
     net->random = 42;
     net->group = 0x1122334455667788;
+    if (net_clock_ms == 0)
+        net_clock_ms = 1000000;
     assert_int_equal(uv_loop_init(&net->loop), 0);
     uv_timer_init(&net->loop, &net->tick);
     net->tick.data = net;
@@ -329,7 +373,7 @@ static inline void net_stop(struct net *net, uint64_t id)
     n->role = REPLOG_FOLLOWER;
     replog_close(n->r, net_closed, n);
     while (!n->closed)
-        uv_run(&net->loop, UV_RUN_ONCE);
+        net_turn(net);
     n->r = NULL;
 }
 
@@ -406,7 +450,7 @@ static inline void net_dump(const struct net *net)
                 net_dump(net);                                                                 \
                 fail_msg("%s:%d: never: %s", __FILE__, __LINE__, #condition);                  \
             }                                                                                  \
-            uv_run(&(net)->loop, UV_RUN_ONCE);                                                 \
+            net_turn(net);                                                                     \
         }                                                                                      \
     } while (0)
 

@@ -114,19 +114,6 @@ static void newcomer_votes_before_it_knows(void **state)
     net_close(&net);
 }
 
-/* A machine that is short of time may lose its leader meanwhile: then the outcome is unknown, and one asks
- * again. */
-static int replace(struct net *net, uint64_t old, uint64_t by)
-{
-    int rc = net_replace(net, old, by);
-
-    for (int i = 0; rc == TX_EUNKNOWN && i < 5; i++) {
-        (void)net_wait_leader(net);
-        rc = net_replace(net, old, by);
-    }
-    return rc;
-}
-
 /* Nobody leaves before the newcomer is there. */
 static void one_takes_anothers_place(void **state)
 {
@@ -139,17 +126,17 @@ static void one_takes_anothers_place(void **state)
     leader = net_wait_leader(&net);
     old = leader % 3 + 1;
     other = old % 3 + 1;
-    assert_int_equal(replace(&net, old, 4), TX_ETIMEOUT); /* it does not run */
+    assert_int_equal(net_replace(&net, old, 4), TX_ETIMEOUT); /* it does not run */
     net_start(&net, 4);
-    assert_int_equal(replace(&net, leader, 4), TX_EREFUSED);
-    assert_int_equal(replace(&net, 5, 4), TX_EREFUSED);
-    assert_int_equal(replace(&net, old, other), TX_EREFUSED);
+    assert_int_equal(net_replace(&net, leader, 4), TX_EREFUSED);
+    assert_int_equal(net_replace(&net, 5, 4), TX_EREFUSED);
+    assert_int_equal(net_replace(&net, old, other), TX_EREFUSED);
     assert_int_equal(net.nodes[leader].members, 3);
     net_kill(&net, old);
     /* The other one would leave the leader alone with the dead one. */
-    assert_int_equal(replace(&net, other, 4), TX_EREFUSED);
+    assert_int_equal(net_replace(&net, other, 4), TX_EREFUSED);
     NET_WAIT(&net, net.nodes[leader].members == 3);
-    assert_int_equal(replace(&net, old, 4), TX_OK);
+    assert_int_equal(net_replace(&net, old, 4), TX_OK);
     NET_WAIT(&net, net_all_applied(&net) && net.nodes[4].members == 3);
     net_stop(&net, other);
     net_commit(&net, 10);

@@ -3,13 +3,8 @@
 
 #include "coordinator/raft/line/replog_message.h"
 
-/* The test elects: by itself the node stands only after so long, which must be more than a machine may take
- * over one test, and which become_leader() waits for. */
-#ifdef __SANITIZE_THREAD__
-enum { ELECTION_MS = 3000 };
-#else
+/* The test elects. By itself the node stands only after this time, which become_leader() waits for. */
 enum { ELECTION_MS = 1000 };
-#endif
 
 static struct net net;
 /* The node's last message of each type, to each of the others. */
