@@ -2,6 +2,7 @@
  * txadmin.h. */
 #include "coordinator/txadmin/tools/txadmin.h"
 
+#include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -22,80 +23,72 @@ struct verb {
 };
 
 static const struct verb verbs[] = {
-    {"status", "", 0, 0, "", "the coordinator, its log, and what it has done", verb_status,
-     "Any node of the group answers for itself; the leader counts resources and branches in doubt."},
-    {"transactions", "", 0, 0, "in-doubt older resource all limit ", "transactions that are not over",
+    {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", verb_status,
+     "Each node reports its own state. Only the leader counts resources and branches in doubt."},
+    {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",
      verb_transactions,
-     "Shows what is preparing, staged, in doubt, or decided and not finished in every branch, and\n"
-     "heuristic outcomes that wait to be forgotten. With --all also transactions that are\n"
-     "finished in every branch and kept until their application has acknowledged that."},
-    {"show", "ID", 1, 1, "", "one transaction: branches, locks held, who waits for it, what comes next",
-     verb_show, "Asks the agent of each branch's resource what the branch holds there."},
-    {"resources", "", 0, 0, "limit ", "databases and services, and the agents that serve them", verb_resources,
-     "IN DOUBT counts the branches that are prepared there and not finished."},
-    {"resource", "list|add|alter|remove|test ...", 1, 4, "limit ", "the registry of resources", verb_resource,
-     "resource list                            as txadmin resources\n"
-     "resource add NAME KIND [\"SETTINGS\"]      declares one; agents with --serve NAME open it\n"
-     "resource alter NAME \"SETTINGS\"           gives it other settings; agents open it anew\n"
-     "resource remove NAME                     takes it off the list; agents close it\n"
-     "resource test NAME                       has every agent that serves it try it out\n"
-     "SETTINGS are what its kind needs to open it, as one argument: \"host=db1 dbname=bank "
-     "user=assent_agent\";\n"
-     "see txagentd(8). A secret in them is refused; name a file at the agent (passfile=...). A service\n"
-     "(KIND service) serves itself and has none.\n"
-     "Remove is refused while it has branches that are not finished, and while an agent serves it by its\n"
-     "own configuration (--resource.NAME). Exit status 3 of test: a check has failed."},
-    {"sessions", "", 0, 0, "limit ", "applications that are connected, or were", verb_sessions,
-     "SILENT is the time since the application's last message. A session that is silent\n"
-     "for its timeout expires, and what it had not decided is rolled back."},
+     "Lists transactions that are preparing, staged, in doubt, or decided but unfinished, and heuristic\n"
+     "outcomes. --all adds finished transactions that their application has not acknowledged yet."},
+    {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", verb_show,
+     "Asks the agents which locks each branch holds and which sessions wait for them."},
+    {"resources", "", 0, 0, "limit ", "list databases and services, and the agents that serve them",
+     verb_resources, "IN DOUBT counts the branches that are prepared there and not finished."},
+    {"resource", "list|add|alter|remove|test ...", 1, 4, "limit ", "define and test resources", verb_resource,
+     "resource list                         same as txadmin resources\n"
+     "resource add NAME KIND [\"SETTINGS\"]   define a resource; agents with --serve NAME open it\n"
+     "resource alter NAME \"SETTINGS\"        change its settings; agents reopen it\n"
+     "resource remove NAME                  remove it; agents close it\n"
+     "resource test NAME                    let its agents test it; exit status 3 if a check fails\n"
+     "\n"
+     "SETTINGS is one argument, such as \"host=db1 dbname=bank user=assent_agent\"; see txagentd(8).\n"
+     "It must not contain a password: name a file on the agent's machine with passfile=FILE."},
+    {"sessions", "", 0, 0, "limit ", "list the sessions of applications", verb_sessions,
+     "SILENT is the time since the application's last message. When it reaches the session's timeout,\n"
+     "the session expires and its undecided transactions are rolled back."},
     {"resolve", "ID [commit|abort]", 0, 2, "all yes ", "decide a transaction in doubt by hand", verb_resolve,
-     "For a transaction that waits for an application which will not come back in time, and for what is\n"
-     "left to an operator after a restore from a backup. Refused where a decision stands, and while the\n"
-     "application still works on it. Shows what is known and asks before it acts.\n"
-     "resolve ID                    does what follows from its databases, see Advice in txadmin show\n"
-     "resolve --all                 the same for all that a restore has left, after one question. Changes\n"
-     "                              nothing that will be resolved without an operator\n"
-     "resolve --all --json          tells what it would do; with --yes does it, and tells what it did\n"
-     "Exit status 3 of --all: something is left, and is listed with the reason."},
-    {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome that has been dealt with", verb_forget,
-     "A branch that was finished against its transaction's decision stays on the list\n"
-     "until an operator has repaired the data and says so. Asks before it acts.\n"
-     "forget --all                  drops what operators have decided, where every branch has ended so"},
-    {"doctor", "", 0, 0, "", "look for what is wrong, and say what to do about it", verb_doctor,
-     "Examines the coordinator and, through the agents, each resource's settings.\n"
-     "Exit status 3: there are errors. Warnings alone: 0."},
-    {"backup", "FILE", 1, 1, "", "save the ledger to a file", verb_backup,
-     "For the day on which every node's data is lost: txcoordd --restore FILE. What was decided\n"
-     "after the backup is not in it; see OPERATIONS on what that means before you restore."},
-    {"keygen", "FILE", 1, 1, "name role resources ", "make a key pair", verb_keygen,
-     "FILE gets the secret, and mode 0600; it is never overwritten. Prints the public key: with --name and\n"
-     "--role as a line for a keys file, below a comment that says how to add it at run time. An agent's\n"
-     "key needs --resources, those that it may serve. Asks no coordinator."},
-    {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "who may do what", verb_key,
-     "key list                              the group's keys\n"
-     "key add NAME ROLE KEY [RESOURCES]     a program with this key may do what ROLE may, at once\n"
-     "                                      (an agent's key that is there gets these RESOURCES, too)\n"
-     "key revoke NAME|KEY                   all keys of this name, or this one, for good; asks before it acts\n"
-     "key show FILE                         the public key of a key file (asks no coordinator)\n"
-     "ROLE is client, agent, operator, observer or coordinator, or several with commas between; an agent's\n"
-     "key names the RESOURCES that it may serve, with commas between, or *. What a revoked client's sessions\n"
-     "had not decided is rolled back. --force revokes also an operator's last key, and a coordinator's that\n"
-     "leaves fewer such keys than nodes; a majority keeps its keys in any case. A coordinator's new key has "
-     "the\n"
-     "name of its old one. Adding it waits until applications and agents have heard of it, 15 s at most: "
-     "restart\n"
-     "the node then, and revoke the old key last."},
-    {"node", "list|init|add|...", 1, 4, "wait ", "the coordinators of the group", verb_node,
-     "node list [--wait]             who is there, who leads, and how far the others are behind;\n"
-     "                               with --wait as soon as all are up and caught up\n"
-     "node init                      begins a new group with the node named by --coordinators, which waits\n"
-     "node add ID PEER_ADDRESS       takes in a node that runs with an empty data directory\n"
-     "node remove ID                 takes out a node, which may be dead\n"
-     "node transfer [ID]             hands the lead to this node, or to the one that is furthest\n"
-     "node replace OLD NEW ADDRESS   takes out one that is dead and takes in another\n"
-     "A node that has lost its data is removed, started with an empty data directory, and added.\n"
-     "Groups have 1, 3 or 5 nodes; 2 and 4 are steps on the way, and survive no more failures\n"
-     "than one node less."},
+     "resolve ID commit|abort   decide it yourself\n"
+     "resolve ID                follow the advice of txadmin show\n"
+     "resolve --all             follow the advice for every transaction that a restore left open;\n"
+     "                          exit status 3 if some remain\n"
+     "resolve --all --json      only print the plan; add --yes to carry it out\n"
+     "\n"
+     "Use it if an application will not come back in time, or after a restore. It asks before it acts.\n"
+     "It refuses a transaction that is already decided, or that its application still works on."},
+    {"forget", "ID", 0, 1, "all yes ", "drop a heuristic outcome after you have repaired the data", verb_forget,
+     "forget ID      drop one outcome\n"
+     "forget --all   drop all decisions of operators that every branch has followed\n"
+     "\n"
+     "A heuristic outcome stays on the list until you forget it. The command asks before it acts."},
+    {"doctor", "", 0, 0, "", "find problems and say how to fix them", verb_doctor,
+     "Checks the coordinators and, through the agents, the settings of each resource.\n"
+     "The exit status is 3 if there are errors, and 0 if there are only warnings."},
+    {"backup", "FILE", 1, 1, "", "save the group's state to a file", verb_backup,
+     "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
+     "the backup are missing then, so read the manual's backup.md before you restore."},
+    {"keygen", "FILE", 1, 1, "name role resources ", "create a key pair", verb_keygen,
+     "Writes the secret key to FILE with mode 0600, and never overwrites a file. Prints the public key.\n"
+     "With --name and --role it prints a whole line for a keys file. An agent's key also needs\n"
+     "--resources. This command needs no coordinator."},
+    {"key", "list|add|revoke|show ...", 1, 5, "limit yes force ", "manage keys and their roles", verb_key,
+     "key list                            list the group's keys\n"
+     "key add NAME ROLE KEY [RESOURCES]   accept a key, or give an agent's key more RESOURCES\n"
+     "key revoke NAME|KEY                 permanently revoke one key, or all keys of a name; asks first\n"
+     "key show FILE                       print the public key of a key file; needs no coordinator\n"
+     "\n"
+     "ROLE is client, agent, operator, observer or coordinator. RESOURCES are those that an agent may\n"
+     "serve, or *. Separate several with commas. Revoking a client's key rolls back its undecided\n"
+     "transactions. To replace a coordinator's key, add the new key under the same name, restart the\n"
+     "node with it, and then revoke the old key."},
+    {"node", "list|init|add|...", 1, 4, "wait ", "manage the nodes of the group", verb_node,
+     "node list [--wait]             list the nodes, the leader, and how far the others lag\n"
+     "node init                      start a new group on the waiting node that --coordinators names\n"
+     "node add ID PEER_ADDRESS       add a node that runs with an empty data directory\n"
+     "node remove ID                 remove a node, even a dead one\n"
+     "node transfer [ID]             make this node the leader, or else the most up-to-date one\n"
+     "node replace OLD NEW ADDRESS   add a node in place of another, even a dead one\n"
+     "\n"
+     "If a node has lost its data, remove it, start it with an empty data directory, and add it again.\n"
+     "Run 1, 3 or 5 nodes: a group of 2 or 4 survives no more failures than one of 1 or 3."},
 };
 
 enum { VERB_COUNT = sizeof verbs / sizeof *verbs };
@@ -106,32 +99,36 @@ static bool wants_help, wants_version;
 /* The format is that of a daemon's settings, except that a CONF_BOOL option takes no value. The general options
  * must come first. */
 static const struct conf_key options[] = {
-    {"coordinators", CONF_STRING, &arguments.coordinators, NULL, "LIST", "addresses, with commas between", 0, 0,
-     NULL},
-    {"json", CONF_BOOL, &arguments.json, NULL, NULL, "print the coordinator's answer as it is", 0, 0, NULL},
+    {"coordinators", CONF_STRING, &arguments.coordinators, NULL, "LIST",
+     "addresses of coordinators, separated by commas", 0, 0, NULL},
+    {"json", CONF_BOOL, &arguments.json, NULL, NULL, "print JSON", 0, 0, NULL},
     {"timeout", CONF_DURATION, &arguments.timeout_ms, "10s", "TIME",
-     "how long to ask [10s; 2min for a change of nodes, and --wait]", 1, 3600000, NULL},
-    {"identity", CONF_STRING, &arguments.identity, NULL, "FILE", "this program's key", 0, 0, NULL},
+     "give up after this time [10s; 2min for node changes and --wait]", 1, 3600000, NULL},
+    {"identity", CONF_STRING, &arguments.identity, NULL, "FILE", "your key file", 0, 0, NULL},
     {"keys", CONF_STRING, &arguments.keys, NULL, "FILE", "the coordinators' keys [" SECURITY_KEYS_FILE "]", 0,
      0, NULL},
-    {"insecure", CONF_BOOL, &arguments.insecure, NULL, NULL, "speak in clear text, on this machine", 0, 0,
-     NULL},
+    {"insecure", CONF_BOOL, &arguments.insecure, NULL, NULL,
+     "use no encryption; for coordinators on this machine only", 0, 0, NULL},
     {"help", CONF_BOOL, &wants_help, NULL, NULL, "print this, or a verb's help", 0, 0, NULL},
     {"version", CONF_BOOL, &wants_version, NULL, NULL, "print the version", 0, 0, NULL},
-    {"in-doubt", CONF_BOOL, &arguments.in_doubt, NULL, NULL, "only those with a branch prepared, not finished",
-     0, 0, NULL},
-    {"older", CONF_DURATION, &arguments.older_ms, NULL, "TIME", "only those older than this", 0, 0, NULL},
-    {"resource", CONF_STRING, &arguments.resource, NULL, "NAME", "only those with a branch in this resource", 0,
-     0, NULL},
-    {"all", CONF_BOOL, &arguments.all, NULL, NULL, "all transactions, not one; of a list: also those finished",
-     0, 0, NULL},
-    {"limit", CONF_UINT, &arguments.limit, NULL, "N", "print at most so many [all]", 1, 1000000, NULL},
+    {"in-doubt", CONF_BOOL, &arguments.in_doubt, NULL, NULL,
+     "only transactions with a prepared or unfinished branch", 0, 0, NULL},
+    {"older", CONF_DURATION, &arguments.older_ms, NULL, "TIME", "only transactions of at least this age", 0, 0,
+     NULL},
+    {"resource", CONF_STRING, &arguments.resource, NULL, "NAME",
+     "only transactions with a branch in this resource", 0, 0, NULL},
+    {"all", CONF_BOOL, &arguments.all, NULL, NULL, "all transactions, as described above", 0, 0, NULL},
+    {"limit", CONF_UINT, &arguments.limit, NULL, "N", "print at most N rows [all]", 1, 1000000, NULL},
     {"yes", CONF_BOOL, &arguments.yes, NULL, NULL, "act without asking", 0, 0, NULL},
-    {"force", CONF_BOOL, &arguments.force, NULL, NULL, "also an operator's last key, or a node's", 0, 0, NULL},
-    {"name", CONF_STRING, &arguments.name, NULL, "NAME", "whose key it is", 0, 0, NULL},
-    {"role", CONF_STRING, &arguments.role, NULL, "ROLE", "what it may do", 0, 0, NULL},
-    {"resources", CONF_STRING, &arguments.resources, NULL, "LIST", "what an agent may serve, or *", 0, 0, NULL},
-    {"wait", CONF_BOOL, &arguments.wait, NULL, NULL, "until all nodes are up and caught up", 0, 0, NULL},
+    {"force", CONF_BOOL, &arguments.force, NULL, NULL,
+     "revoke even your own key, the last operator key, or one that a node uses", 0, 0, NULL},
+    {"name", CONF_STRING, &arguments.name, NULL, "NAME", "name of the key's owner", 0, 0, NULL},
+    {"role", CONF_STRING, &arguments.role, NULL, "ROLE", "client, agent, operator, observer or coordinator", 0,
+     0, NULL},
+    {"resources", CONF_STRING, &arguments.resources, NULL, "LIST", "resources that an agent may serve, or *", 0,
+     0, NULL},
+    {"wait", CONF_BOOL, &arguments.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0,
+     NULL},
 };
 
 enum { TIMEOUT_MS = 10000, OPTION_COUNT = sizeof options / sizeof *options, GENERAL_OPTIONS = 8 };
@@ -168,9 +165,8 @@ static void print_general_options(void)
 
 static void print_help(void)
 {
-    printf(
-        "txadmin: look at the transactions of an Assent coordinator group, and decide those that are stuck\n\n"
-        "usage: txadmin [OPTION...] VERB [ARGUMENT...]\n\n");
+    printf("txadmin: inspect and manage an Assent coordinator group and its transactions\n\n"
+           "usage: txadmin [OPTION...] VERB [ARGUMENT...]\n\n");
     for (int i = 0; i < VERB_COUNT; i++) {
         char left[64];
 
@@ -178,17 +174,16 @@ static void print_help(void)
         printf(strlen(left) < 25 ? "  %-25s%s\n" : "  %s\n                           %s\n", left,
                verbs[i].summary);
     }
-    printf("  %-25s%s\n", "help VERB", "more on a verb");
+    printf("  %-25s%s\n", "help VERB", "explain a verb");
     print_general_options();
-    printf(
-        "\nWithout --coordinators: the environment's ASSENT_COORDINATORS, else tcp://127.0.0.1:7401. Without\n"
-        "--identity, --keys, --insecure: its ASSENT_IDENTITY, ASSENT_KEYS, ASSENT_INSECURE.\n");
+    printf("\nASSENT_COORDINATORS, ASSENT_IDENTITY, ASSENT_KEYS and ASSENT_INSECURE in the environment supply\n"
+           "missing options. The default coordinator is tcp://127.0.0.1:7401. See txadmin(8).\n");
 }
 
 static void print_verb_help(const struct verb *v)
 {
-    printf("usage: txadmin [OPTION...] %s%s%s\n\n%s.\n\n%s\n", v->name, *v->operands != '\0' ? " " : "",
-           v->operands, v->summary, v->help);
+    printf("usage: txadmin [OPTION...] %s%s%s\n\n%c%s.\n\n%s\n", v->name, *v->operands != '\0' ? " " : "",
+           v->operands, toupper((unsigned char)*v->summary), v->summary + 1, v->help);
     if (*v->options != '\0')
         printf("\nOptions:\n");
     for (int i = GENERAL_OPTIONS; i < OPTION_COUNT; i++) {

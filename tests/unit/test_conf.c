@@ -454,6 +454,21 @@ static void help_is_a_table(void **state)
     }
 }
 
+static void sample_has_defaults_and_ranges(void **state)
+{
+    char out[8192];
+
+    (void)state;
+    fflush(stdout);
+    printed("--sample-config", out, sizeof out);
+    assert_non_null(strstr(out, "\n\n# Where clients connect.\n#listen = tcp://127.0.0.1:7401\n"));
+    assert_non_null(strstr(out, "\n# Default: not set\n#data_dir = DIR\n"));
+    assert_non_null(strstr(out, "\n# Range: 4k to 1G\n#cache = "));
+    assert_non_null(strstr(out, "\n# Range: true or false\n#fsync = on\n"));
+    assert_non_null(strstr(out, "\n#resource.NAME = CONNINFO\n"));
+    assert_int_equal(load_file(out), 0);
+}
+
 static void version_is_one_line(void **state)
 {
     char out[256];
@@ -484,6 +499,7 @@ int main(void)
         cmocka_unit_test(values_out_of_range_are_refused),
         cmocka_unit_test(long_input_does_no_harm),
         cmocka_unit_test(help_is_a_table),
+        cmocka_unit_test(sample_has_defaults_and_ranges),
         cmocka_unit_test(version_is_one_line),
     };
 

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/conf/conf_line.h"
+#include "libtx/shared/conf/conf_print.h"
 #include "libtx/shared/conf/conf_value.h"
 #include "libtx/shared/conf/secret.h"
 #include "libtx/shared/conf/textfile.h"
@@ -179,57 +180,6 @@ static void entries_release(struct conf_entries *list)
     free(list->items);
 }
 
-/* --help and --version */
-
-static const char *argument_of(const struct conf_key *k)
-{
-    static const char *const by_type[] = {
-        [CONF_STRING] = "TEXT", [CONF_UINT] = "N",      [CONF_DURATION] = "TIME",
-        [CONF_SIZE] = "SIZE",   [CONF_BOOL] = "on|off", [CONF_EACH] = "VALUE",
-    };
-
-    return k->argument != NULL ? k->argument : by_type[k->type];
-}
-
-/* Writes the flag as in --help, and returns its length. */
-static int format_flag(const struct conf_key *k, char *out, size_t size)
-{
-    if (k->type == CONF_EACH)
-        return snprintf(out, size, "--%sNAME=%s", k->name, argument_of(k));
-    return snprintf(out, size, "--%s %s", k->name, argument_of(k));
-}
-
-static void print_flag(int width, const char *flag, const char *help, const char *initial)
-{
-    printf("  %-*s  %s", width, flag, help);
-    if (initial != NULL && initial[0] != '\0')
-        printf(" [%s]", initial);
-    printf("\n");
-}
-
-static void print_help(const struct conf_run *c)
-{
-    char flag[128];
-    int width = (int)strlen("--config FILE");
-
-    for (const struct conf_key *k = c->keys; k->name != NULL; k++) {
-        int n = format_flag(k, flag, sizeof flag);
-
-        width = n > width ? n : width;
-    }
-    printf("Usage: %s [--FLAG VALUE]...\n\n%s\n\n", c->program, c->summary);
-    printf("Flags, with their defaults. A file takes the same names, one «name = value» a line; #\n"
-           "begins a comment, except in a value that stands in quotes; a flag wins over the file. Times are\n"
-           "written as 250ms, 30s, 5min, 24h, 2d, sizes as 64k, 16M, 1G.\n\n");
-    for (const struct conf_key *k = c->keys; k->name != NULL; k++) {
-        (void)format_flag(k, flag, sizeof flag);
-        print_flag(width, flag, k->help, k->initial);
-    }
-    print_flag(width, "--config FILE", "read settings from this file", c->default_file);
-    print_flag(width, "--help", "print this and exit", NULL);
-    print_flag(width, "--version", "print the version and exit", NULL);
-}
-
 /* flags */
 
 /* Returns the value of argv[*at]: after its =, or in the next argument. In the second case it moves *at there.
@@ -270,19 +220,36 @@ static int read_flag(struct conf_run *c, int argc, char **argv, int *at)
     return entries_take(&c->flags, &entry, c->e);
 }
 
+/* Returns whether `flag` is one of those that only print something. */
+static bool print_if_asked(const struct conf_run *c, const char *flag)
+{
+    if (strcmp(flag, "--help") == 0)
+        conf_print_help(c->keys, c->program, c->summary, c->default_file);
+    else if (strcmp(flag, "--sample-config") == 0)
+        conf_print_sample(c->keys, c->program, c->default_file);
+    else if (strcmp(flag, "--version") == 0)
+        printf("%s %s\n", c->program, TX_VERSION);
+    else
+        return false;
+    return true;
+}
+
+/* A sample is usually redirected to a file, so a full disk must not look like success. */
+static _Noreturn void exit_after_printing(const char *program)
+{
+    if (fflush(stdout) == 0 && !ferror(stdout))
+        exit(EXIT_SUCCESS);
+    fprintf(stderr, "%s: cannot write to standard output: %s\n", program, strerror(errno));
+    exit(EXIT_FAILURE);
+}
+
 static int read_flags(struct conf_run *c, int argc, char **argv)
 {
     int rc = 0;
 
     for (int i = 1; i < argc && rc == 0; i++) {
-        if (strcmp(argv[i], "--help") == 0) {
-            print_help(c);
-            exit(0);
-        }
-        if (strcmp(argv[i], "--version") == 0) {
-            printf("%s %s\n", c->program, TX_VERSION);
-            exit(0);
-        }
+        if (print_if_asked(c, argv[i]))
+            exit_after_printing(c->program);
         rc = read_flag(c, argc, argv, &i);
     }
     return rc;

@@ -24,14 +24,14 @@ struct conf_key {
     void *target;
     const char *initial;    /* default, written as in a file; NULL: none */
     const char *argument;   /* name of the value in --help: DIR, URL, N … */
-    const char *help;       /* one line */
+    const char *help;       /* one line; may end with " [default]", in words, if `initial` is NULL */
     unsigned long min, max; /* CONF_UINT, CONF_DURATION (ms), CONF_SIZE; 0 0: no limits */
     int (*each)(void *target, const char *rest, const char *value, struct tx_error *e);
 };
 
 /* Sets the defaults, then reads --config FILE, then the flags. Without --config it reads default_file if that
- * exists (NULL: none). --help and --version print to standard output and exit with 0. `keys` ends with a NULL
- * name.
+ * exists (NULL: none). --help, --sample-config and --version print to standard output and exit. `keys` ends
+ * with a NULL name.
  *
  * Returns 0, or TX_EINVAL with a message that names the file and line, or the flag, and says what is right. A
  * value that contains a password is refused as a flag, and in a file that other users may read (secret.h). */

@@ -89,19 +89,44 @@ static void format_number(unsigned long v, const struct conf_unit *units, char o
     snprintf(out, 32, "%lu%s", v / best->factor, best->name);
 }
 
+static unsigned long largest_value(const struct conf_key *k)
+{
+    unsigned long most = conf_numbers[k->type].most;
+
+    return k->max != 0 && k->max < most ? k->max : most;
+}
+
+static void format_range(const struct conf_key *k, char out[CONF_RANGE_SIZE])
+{
+    char from[32], to[32];
+
+    format_number(k->min, conf_numbers[k->type].units, from);
+    format_number(largest_value(k), conf_numbers[k->type].units, to);
+    snprintf(out, CONF_RANGE_SIZE, "%s to %s", from, to);
+}
+
+bool conf_value_range(const struct conf_key *k, char out[CONF_RANGE_SIZE])
+{
+    if (k->type == CONF_STRING || k->type == CONF_EACH)
+        return false;
+    if (k->type == CONF_BOOL)
+        snprintf(out, CONF_RANGE_SIZE, "true or false");
+    else
+        format_range(k, out);
+    return true;
+}
+
 static int read_number(const struct conf_key *k, const char *text, unsigned long *v, struct tx_error *e)
 {
     const struct conf_number *type = &conf_numbers[k->type];
-    unsigned long max = k->max != 0 && k->max < type->most ? k->max : type->most;
-    char from[32], to[32];
+    char range[CONF_RANGE_SIZE];
 
     if (!parse_number(text, type->units, v))
         return err_set(e, TX_EINVAL, "«%.60s» is not %s; %s", text, type->what, type->examples);
-    if (*v >= k->min && *v <= max)
+    if (*v >= k->min && *v <= largest_value(k))
         return 0;
-    format_number(k->min, type->units, from);
-    format_number(max, type->units, to);
-    return err_set(e, TX_EINVAL, "«%.60s» is out of range; it may be %s to %s", text, from, to);
+    format_range(k, range);
+    return err_set(e, TX_EINVAL, "«%.60s» is out of range; it may be %s", text, range);
 }
 
 static int read_bool(const char *text, bool *v, struct tx_error *e)

@@ -12,4 +12,9 @@ void conf_value_clear(const struct conf_key *k);
  * returns. */
 int conf_value_set(const struct conf_key *k, const char *rest, const char *text, struct tx_error *e);
 
+enum { CONF_RANGE_SIZE = 72 };
+
+/* Writes the values that the key accepts, such as "5ms to 5s". Returns false for a text, which has no range. */
+bool conf_value_range(const struct conf_key *k, char out[CONF_RANGE_SIZE]);
+
 #endif
