@@ -117,18 +117,26 @@ ROOT = $(DESTDIR)$(PREFIX)
 unit = sed -e '/@HARDENING@/{r libtx/shared/unit-hardening.in' -e 'd}' -e 's|@PREFIX@|$(PREFIX)|' $(1)
 UNIT_FILES := coordinator/txcoordd.service participant/txagentd.service
 
+pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|$(shell pkg-config --cflags libpq)|' \
+              -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/libtx.pc.in
+install_text := install -m644 /dev/stdin
+# These keep their paths below share/assent, so that the links between them work there.
+MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.*)
+
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \
-	  "$(ROOT)/share/man/man3" "$(ROOT)/share/man/man8" "$(ROOT)/share/assent/sql" \
+	  "$(ROOT)/share/man/man3" "$(ROOT)/share/man/man8" "$(ROOT)/share/assent/sql" "$(ROOT)/share/doc" \
 	  "$(ROOT)/lib/systemd/system" "$(ROOT)/lib/sysusers.d"
 	install -m755 $(B)/txcoordd $(B)/txagentd "$(ROOT)/sbin"
 	install -m755 $(B)/txadmin $(B)/txbench "$(ROOT)/bin"
 	install -m755 $(B)/libtx.so.0 "$(ROOT)/lib" && ln -sf libtx.so.0 "$(ROOT)/lib/libtx.so"
 	install -m644 $(B)/libtx.a "$(ROOT)/lib"
 	install -m644 libtx/libtx.h libtx/libtx_*.h "$(ROOT)/include"
-	sed 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|' libtx/libtx.pc.in > "$(ROOT)/lib/pkgconfig/libtx.pc"
-	install -m644 docs/man/*.3 "$(ROOT)/share/man/man3"
-	install -m644 docs/man/*.8 "$(ROOT)/share/man/man8"
+	$(pc_file) | $(install_text) "$(ROOT)/lib/pkgconfig/libtx.pc"
+	for page in $(notdir $(wildcard docs/man/*)); do \
+	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
+	for file in $(MANUAL); do install -D -m644 $$file "$(ROOT)/share/assent/$$file" || exit; done
+	ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
 	install -m644 sql/* "$(ROOT)/share/assent/sql"
 	$(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > "$(ROOT)/lib/systemd/system/$(notdir $(u))" &&) :
 	install -m644 libtx/shared/assent.sysusers "$(ROOT)/lib/sysusers.d/assent.conf"
@@ -137,7 +145,7 @@ install: all
 # What install has put there, and no directory that others may use.
 uninstall:
 	cd "$(ROOT)" && rm -f sbin/txcoordd sbin/txagentd bin/txadmin bin/txbench \
-	  lib/libtx.so lib/libtx.so.0 lib/libtx.a lib/pkgconfig/libtx.pc \
+	  lib/libtx.so lib/libtx.so.0 lib/libtx.a lib/pkgconfig/libtx.pc share/doc/assent \
 	  $(patsubst %,lib/systemd/system/%,$(notdir $(UNIT_FILES))) lib/sysusers.d/assent.conf \
 	  $(patsubst libtx/%,include/%,$(wildcard libtx/libtx.h libtx/libtx_*.h)) \
 	  $(patsubst docs/man/%,share/man/man3/%,$(wildcard docs/man/*.3)) \
@@ -152,7 +160,7 @@ systemd-score:
 clean:
 	rm -rf build
 
-include tests/tests.mk
+include tests/tests.mk tests/manual/manual.mk
 
 help:
 	@echo 'make                 build what is installed'
@@ -175,6 +183,8 @@ help:
 	@echo "make mutants         N=60 SEED=1 FILES='coordinator/wal/wal.c': small mistakes that no test notices; tests/mutants/README.md"
 	@echo 'make memcheck        six unit programs under valgrind, and daemons and clients from their start to an orderly end'
 	@echo 'make lint            what gcc -fanalyzer, clang-tidy, cppcheck, shellcheck and mandoc find; tests/lint/README.md'
+	@echo 'make check-manual    check the manual against the programs, and run the tutorial; tests/manual/README.md'
+	@echo 'make manual          regenerate the sample files and the tables in docs/configuration.md'
 	@echo 'make fuzz            SECONDS=60 TARGET=t FUZZ_JOBS=2: bytes from outside, by libFuzzer; tests/fuzz/README.md'
 	@echo 'make model           the protocol model-checked with Spin; make model-full takes longer and checks more'
 	@echo 'make proof           demo, soak, simulator and model in turn, a verdict a line; docs/proof.md'

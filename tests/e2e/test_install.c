@@ -80,6 +80,9 @@ static void test_files(void **state)
         "usr/share/man/man8/txcoordd.8",
         "usr/lib/systemd/system/txcoordd.service",
         "usr/lib/systemd/system/txagentd.service",
+        "usr/share/doc/assent/tutorial.md",
+        "usr/share/assent/examples/txcoordd.conf",
+        "usr/share/assent/examples/txagentd.conf",
         "usr/lib/sysusers.d/assent.conf",
     };
     char path[3 * WORLD_PATH_SIZE];
@@ -135,6 +138,9 @@ static void test_pkg_config(void **state)
     free(version);
 }
 
+/* As libtx(3) prints them. */
+#define STATIC_FLAGS "-l:libtx.a -Wl,--as-needed $(pkg-config --static --cflags --libs libtx)"
+
 static void compile(const char *example, const char *output, const char *flags)
 {
     const char *sanitizer = strcmp(variant, "asan") == 0 ? "-fsanitize=address,undefined" : "";
@@ -151,9 +157,7 @@ static void test_an_example_is_built_against_it(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof examples / sizeof *examples; i++) {
         compile(examples[i], "shared", "-D_GNU_SOURCE $(pkg-config --cflags --libs libtx)");
-        compile(examples[i], "static",
-                "-D_GNU_SOURCE $(pkg-config --cflags libtx) $(pkg-config --variable=libdir libtx)/libtx.a "
-                "$(pkg-config --libs libpq nanomsg libsodium libuv libcjson)");
+        compile(examples[i], "static", "-D_GNU_SOURCE " STATIC_FLAGS);
     }
     free(shell("LD_LIBRARY_PATH=%s/own/lib ldd %s/shared | grep %s/own/lib/libtx.so.0", root, root, root));
     free(shell("! ldd %s/static | grep libtx", root));
@@ -181,9 +185,7 @@ static void test_with_libmariadb(void **state)
 {
     (void)state;
     compile("mariadb", "with", "$(pkg-config --cflags --libs libtx libmariadb)");
-    compile("mariadb", "with_static",
-            "$(pkg-config --cflags libtx libmariadb) $(pkg-config --variable=libdir libtx)/libtx.a -lpq "
-            "$(pkg-config --libs libmariadb) -lnanomsg -lsodium -luv -lcjson -pthread");
+    compile("mariadb", "with_static", STATIC_FLAGS " $(pkg-config --cflags --libs libmariadb)");
     free(shell("LD_LIBRARY_PATH=%s/own/lib ldd %s/with | grep libmariadb", root, root));
     assert_runs("with", "usage");
     assert_runs("with_static", "usage");
