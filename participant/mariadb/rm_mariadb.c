@@ -8,36 +8,57 @@
 
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
+/* for the pool */
+
+/* As many connections as the queues could use at once. */
+static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned works)
+{
+    return works + p->queue.n_finishing;
+}
+
+static void rm_mariadb_destroy(struct rm_pool *p)
+{
+    struct rm *rm = (struct rm *)p;
+
+    rm_mariadb_settings_release(&rm->settings);
+    free(rm);
+}
+
+static const struct rm_pool_ops rm_mariadb_pool_ops = {
+    .conn_size = sizeof(struct maria_conn),
+    .wait_ms = MARIA_WAIT_TIMEOUT_MS,
+    .busy_text = "all connections of the resource are taken, by other branches or by prepared ones that wait "
+                 "for their coordinator; try again later, or raise --connections",
+    .connect = rm_mariadb_conn_connect,
+    .disconnect = rm_mariadb_conn_disconnect,
+    .start = rm_mariadb_conn_start,
+    .wanted = rm_mariadb_wanted,
+    .tick = rm_mariadb_prune,
+    .destroy = rm_mariadb_destroy,
+};
+
 /* opening and closing */
 
 static int rm_mariadb_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
-    struct rm *rm;
+    struct rm *rm = calloc(1, sizeof *rm);
     int rc;
 
-    if (options->connections < MARIA_CONNECTIONS_MIN || options->connections > MARIA_CONNECTIONS_MAX)
-        return err_set(e, TX_EINVAL, "%u connections; from %d to %d are possible", options->connections,
-                       MARIA_CONNECTIONS_MIN, MARIA_CONNECTIONS_MAX);
-    rm = calloc(1, sizeof *rm);
     if (rm == NULL)
         return err_set(e, TX_ENOMEM, "no memory");
-    rm->options = *options;
     rc = rm_mariadb_settings_parse(&rm->settings, options->settings, e);
-    if (rc != TX_OK) {
-        rm_mariadb_settings_release(&rm->settings);
-        free(rm);
-        return rc;
-    }
-    rm_mariadb_pool_open(rm);
-    *out = rm;
-    return TX_OK;
+    if (rc == TX_OK)
+        rc = rm_pool_open(&rm->pool, &rm_mariadb_pool_ops, options, e);
+    if (rc == TX_OK)
+        *out = rm;
+    else
+        rm_mariadb_destroy(&rm->pool);
+    return rc;
 }
 
 static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
-    rm->closed = closed;
-    rm->closed_arg = arg;
-    rm_mariadb_pool_close(rm);
+    rm_pool_close(&rm->pool, closed, arg);
 }
 
 const struct rm_ops rm_mariadb_ops = {

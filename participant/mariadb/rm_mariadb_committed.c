@@ -8,7 +8,6 @@
 
 struct maria_committed {
     struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
     struct maria_conn *conn;
     struct txid id;
     rm_list_cb done;
@@ -38,7 +37,7 @@ static void committed_end(struct maria_committed *q, MYSQL_RES *rows)
     free(q);
 }
 
-static void committed_dropped(struct maria_job *job, int code, const char *text)
+static void committed_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_committed *q = (struct maria_committed *)job;
 
@@ -56,7 +55,6 @@ static void committed_start(struct maria_job *job, struct maria_conn *c)
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
     q->conn = c;
-    job->deadline_ms = uv_now(q->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     xa_xid_key(&q->id, 0, first);
     xa_xid_key(&q->id, UINT16_MAX, last);
     snprintf(sql, sizeof sql, "SELECT gid FROM assent.receipt WHERE gid BETWEEN %s AND %s", first, last);
@@ -75,13 +73,12 @@ void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done,
 
     if (q == NULL)
         memory_exhausted("an inquiry");
-    q->rm = rm;
     q->id = *id;
     q->done = done;
     q->arg = arg;
-    q->job.first = true;
+    q->job.base.first = true;
     q->job.start = committed_start;
     q->job.replied = committed_replied;
-    q->job.dropped = committed_dropped;
-    rm_mariadb_pool_submit(rm, &q->job);
+    q->job.base.dropped = committed_dropped;
+    rm_pool_submit(&rm->pool, &q->job.base);
 }

@@ -37,8 +37,7 @@ enum maria_finish_phase {
 };
 
 struct maria_finish {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct maria_job job;    /* must be first, because it is cast to this struct */
     struct maria_conn *conn; /* NULL before start() */
     enum maria_finish_phase phase;
     bool commit, tried, settles;
@@ -69,9 +68,9 @@ static void finish_end(struct maria_finish *f, enum rm_outcome outcome, const ch
     free(f);
 }
 
-static void finish_dropped(struct maria_job *job, int code, const char *text)
+static void finish_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct maria_finish *f = finish_of(job);
+    struct maria_finish *f = (struct maria_finish *)job;
 
     (void)code;
     f->conn = NULL;
@@ -142,7 +141,6 @@ static void finish_start(struct maria_job *job, struct maria_conn *c)
     struct maria_finish *f = finish_of(job);
 
     f->conn = c;
-    f->job.deadline_ms = uv_now(f->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     switch (f->phase) {
     case MARIA_IN_OWN:
         finish_send_do(f, MARIA_IN_OWN, NULL);
@@ -171,7 +169,7 @@ static void finish_own_done(struct maria_finish *f, const struct maria_reply *re
     rm_mariadb_error_text(failed, f->text, sizeof f->text);
     if (failed->error == MARIA_NOTA || failed->error == MARIA_RB_ROLLBACK ||
         failed->error == MARIA_RB_TIMEOUT || failed->error == MARIA_RB_DEADLOCK) {
-        f->conn->broken = true;
+        f->conn->base.broken = true;
         finish_end(f, RM_UNKNOWN, f->text);
         return;
     }
@@ -340,20 +338,19 @@ static void finish_replied(struct maria_job *job, struct maria_conn *c, const st
 /* beginning */
 
 /* If memory runs out, the agent ends. Whatever is prepared stays so, and the next start finds it. */
-static struct maria_finish *finish_new(struct rm *rm, enum maria_finish_phase phase, const char *gid,
-                                       rm_answer_cb done, void *arg)
+static struct maria_finish *finish_new(enum maria_finish_phase phase, const char *gid, rm_answer_cb done,
+                                       void *arg)
 {
     struct maria_finish *f = calloc(1, sizeof *f);
 
     if (f == NULL)
         memory_exhausted("an order");
-    f->rm = rm;
     f->phase = phase;
     f->done = done;
     f->arg = arg;
     f->job.start = finish_start;
     f->job.replied = finish_replied;
-    f->job.dropped = finish_dropped;
+    f->job.base.dropped = finish_dropped;
     snprintf(f->gid, sizeof f->gid, "%s", gid);
     rm_mariadb_xid(gid, f->xid);
     rm_mariadb_key(gid, f->key);
@@ -363,16 +360,16 @@ static struct maria_finish *finish_new(struct rm *rm, enum maria_finish_phase ph
 static void finish_submit(struct rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
                           void *arg)
 {
-    struct maria_finish *f = finish_new(rm, MARIA_IN_OWN, what->gid, done, arg);
+    struct maria_finish *f = finish_new(MARIA_IN_OWN, what->gid, done, arg);
 
     f->commit = commit;
-    f->job.first = what->awaited;
+    f->job.base.first = what->awaited;
     if (what->proof != NULL)
         snprintf(f->proof, sizeof f->proof, "%s", what->proof);
-    if (rm_mariadb_pool_unpark(rm, f->gid, &f->job))
+    if (rm_mariadb_conn_unpark(rm, f->gid, &f->job))
         return;
     f->phase = MARIA_IN_SEE;
-    rm_mariadb_pool_submit(rm, &f->job);
+    rm_pool_submit(&rm->pool, &f->job.base);
 }
 
 void rm_mariadb_commit(struct rm *rm, const struct rm_finish *what, rm_answer_cb done, void *arg)
@@ -387,10 +384,10 @@ void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *what, rm_answer_
 
 void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    struct maria_finish *f = finish_new(rm, MARIA_IN_LOOK, l->gid, done, arg);
+    struct maria_finish *f = finish_new(MARIA_IN_LOOK, l->gid, done, arg);
 
     f->settles = l->backend != NULL;
     if (l->work != NULL)
         f->thread = rm_mariadb_work_thread(l->work, &f->since);
-    rm_mariadb_pool_submit(rm, &f->job);
+    rm_pool_submit(&rm->pool, &f->job.base);
 }

@@ -8,7 +8,6 @@
 
 struct maria_identify {
     struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
     rm_text_cb done;
     void *arg;
 };
@@ -16,9 +15,8 @@ struct maria_identify {
 static void identify_start(struct maria_job *job, struct maria_conn *c)
 {
     static const char *const sql[] = {"SELECT " MARIADB_WHEREABOUTS};
-    const struct maria_identify *i = (const struct maria_identify *)job;
 
-    job->deadline_ms = uv_now(i->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
+    (void)job;
     rm_mariadb_send(c, sql, 1, false);
 }
 
@@ -40,7 +38,7 @@ static void identify_replied(struct maria_job *job, struct maria_conn *c, const 
     free(i);
 }
 
-static void identify_dropped(struct maria_job *job, int code, const char *text)
+static void identify_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_identify *i = (struct maria_identify *)job;
 
@@ -55,12 +53,11 @@ void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg)
 
     if (i == NULL)
         memory_exhausted("an inquiry");
-    i->rm = rm;
     i->done = done;
     i->arg = arg;
-    i->job.first = true;
+    i->job.base.first = true;
     i->job.start = identify_start;
     i->job.replied = identify_replied;
-    i->job.dropped = identify_dropped;
-    rm_mariadb_pool_submit(rm, &i->job);
+    i->job.base.dropped = identify_dropped;
+    rm_pool_submit(&rm->pool, &i->job.base);
 }

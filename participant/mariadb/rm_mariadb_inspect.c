@@ -52,13 +52,13 @@ static struct maria_inspect *inspect_new(struct rm *rm, const char *name, rm_jso
     i->arg = arg;
     i->answer = cJSON_CreateObject();
     snprintf(i->name, sizeof i->name, "%s", name);
-    i->job.first = true;
+    i->job.base.first = true;
     return i;
 }
 
 /* a branch */
 
-static void branch_dropped(struct maria_job *job, int code, const char *text)
+static void branch_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_inspect *i = (struct maria_inspect *)job;
 
@@ -75,7 +75,6 @@ static void branch_start(struct maria_job *job, struct maria_conn *c)
     struct maria_evidence_sql q;
 
     i->conn = c;
-    job->deadline_ms = uv_now(i->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     rm_mariadb_key(i->name, key);
     rm_mariadb_evidence_sql(&q, key);
     memcpy(sql, q.sql, sizeof q.sql);
@@ -178,8 +177,8 @@ void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *a
 
     i->job.start = branch_start;
     i->job.replied = branch_replied;
-    i->job.dropped = branch_dropped;
-    rm_mariadb_pool_submit(rm, &i->job);
+    i->job.base.dropped = branch_dropped;
+    rm_pool_submit(&rm->pool, &i->job.base);
 }
 
 /* the resource */
@@ -348,11 +347,10 @@ static void resource_start(struct maria_job *job, struct maria_conn *c)
         "SELECT MIN(at) FROM assent.receipt WHERE gid <> ''", engines_sql};
 
     i->conn = c;
-    job->deadline_ms = uv_now(i->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     rm_mariadb_send(c, sql, 3, false);
 }
 
-static void resource_dropped(struct maria_job *job, int code, const char *text)
+static void resource_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_inspect *i = (struct maria_inspect *)job;
 
@@ -369,6 +367,6 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
 
     i->job.start = resource_start;
     i->job.replied = resource_replied;
-    i->job.dropped = resource_dropped;
-    rm_mariadb_pool_submit(rm, &i->job);
+    i->job.base.dropped = resource_dropped;
+    rm_pool_submit(&rm->pool, &i->job.base);
 }

@@ -25,7 +25,6 @@ struct list_entry {
 
 struct maria_list {
     struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
     struct maria_conn *conn;
     rm_list_cb done;
     void *arg;
@@ -76,7 +75,7 @@ static void list_end(struct maria_list *l, bool good)
     free(l);
 }
 
-static void list_dropped(struct maria_job *job, int code, const char *text)
+static void list_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_list *l = (struct maria_list *)job;
 
@@ -92,7 +91,6 @@ static void list_start(struct maria_job *job, struct maria_conn *c)
     const char *const sql[] = {"XA RECOVER"};
 
     l->conn = c;
-    job->deadline_ms = uv_now(l->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     rm_mariadb_send(c, sql, 1, false);
 }
 
@@ -223,15 +221,14 @@ void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsig
 
     if (l == NULL)
         memory_exhausted("a list");
-    l->rm = rm;
     l->done = done;
     l->arg = arg;
     l->limit = limit;
-    l->job.first = true;
+    l->job.base.first = true;
     l->job.start = list_start;
     l->job.replied = list_replied;
-    l->job.dropped = list_dropped;
+    l->job.base.dropped = list_dropped;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
-    rm_mariadb_pool_submit(rm, &l->job);
+    rm_pool_submit(&rm->pool, &l->job.base);
 }

@@ -13,8 +13,7 @@
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 struct maria_status {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct maria_job job;    /* must be first, because it is cast to this struct */
     struct maria_conn *conn; /* NULL before start() */
     bool committing;         /* XA COMMIT is sent */
     bool tried;              /* XA COMMIT was sent before */
@@ -35,7 +34,7 @@ static void status_end(struct maria_status *s, enum rm_outcome outcome, const ch
     free(s);
 }
 
-static void status_dropped(struct maria_job *job, int code, const char *text)
+static void status_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_status *s = (struct maria_status *)job;
 
@@ -62,7 +61,6 @@ static void status_start(struct maria_job *job, struct maria_conn *c)
     struct maria_status *s = (struct maria_status *)job;
 
     s->conn = c;
-    job->deadline_ms = uv_now(s->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     status_ask(s);
 }
 
@@ -115,14 +113,13 @@ void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void
 
     if (s == NULL)
         memory_exhausted("a question");
-    s->rm = rm;
     s->done = done;
     s->arg = arg;
     s->job.start = status_start;
     s->job.replied = status_replied;
-    s->job.dropped = status_dropped;
+    s->job.base.dropped = status_dropped;
     snprintf(s->proof, sizeof s->proof, "%s", proof);
     rm_mariadb_receipt_parse(proof, s->key, &s->written_at);
     rm_mariadb_receipt_xid(s->key, s->xid);
-    rm_mariadb_pool_submit(rm, &s->job);
+    rm_pool_submit(&rm->pool, &s->job.base);
 }

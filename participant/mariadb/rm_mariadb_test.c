@@ -28,7 +28,6 @@ enum test_statement {
 
 struct maria_test {
     struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
     rm_json_cb done;
     void *arg;
     cJSON *answer, *checks;
@@ -82,7 +81,7 @@ static const char *connect_remedy(const char *why)
     return "start the server, or correct what is named (txadmin resource alter)";
 }
 
-static void test_dropped(struct maria_job *job, int code, const char *text)
+static void test_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_test *t = (struct maria_test *)job;
 
@@ -121,7 +120,6 @@ static void test_start(struct maria_job *job, struct maria_conn *c)
         snprintf(xa[i], sizeof xa[i], "XA %s %s", verbs[i], xid);
         sql[i] = xa[i];
     }
-    job->deadline_ms = uv_now(t->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     rm_mariadb_send(c, sql, TEST_STATEMENTS, true);
 }
 
@@ -207,15 +205,14 @@ void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 
     if (t == NULL)
         memory_exhausted("a test");
-    t->rm = rm;
     t->done = done;
     t->arg = arg;
     t->answer = cJSON_CreateObject();
     t->checks = cJSON_AddArrayToObject(t->answer, "checks");
     snprintf(t->gid, sizeof t->gid, "%s", gid);
-    t->job.first = true;
+    t->job.base.first = true;
     t->job.start = test_start;
     t->job.replied = test_replied;
-    t->job.dropped = test_dropped;
-    rm_mariadb_pool_submit(rm, &t->job);
+    t->job.base.dropped = test_dropped;
+    rm_pool_submit(&rm->pool, &t->job.base);
 }

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 #include "libtx/shared/conf/textfile.h"
 #include "libtx/shared/util/memory.h"
@@ -16,14 +15,13 @@
 
 struct pg_list {
     struct pg_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
     rm_list_cb done;
     void *arg;
     unsigned limit;
     char prefix[GID_SIZE], after[GID_SIZE];
 };
 
-static void list_dropped(struct pg_job *job, int code, const char *text)
+static void list_dropped(struct rm_job *job, int code, const char *text)
 {
     struct pg_list *l = (struct pg_list *)job;
 
@@ -61,7 +59,6 @@ static void list_start(struct pg_job *job, struct pg_conn *c)
     snprintf(young, sizeof young, "%d", RM_YOUNG_MS);
     snprintf(limit, sizeof limit, "%u", l->limit);
     snprintf(wait, sizeof wait, "%s" PG_WAIT_NAME, l->prefix, TXID_TRIAL);
-    job->deadline_ms = uv_now(l->rm->options.loop) + PG_FINISH_TIMEOUT_MS;
     rm_pg_send_statement(c, &s);
 }
 
@@ -100,19 +97,56 @@ static void rm_pg_list(struct rm *rm, const char *prefix, const char *after, uns
 
     if (l == NULL)
         memory_exhausted("a list");
-    l->rm = rm;
     l->done = done;
     l->arg = arg;
     l->limit = limit;
-    l->job.first = true;
+    l->job.base.first = true;
     l->job.start = list_start;
     l->job.replied = list_replied;
-    l->job.dropped = list_dropped;
+    l->job.base.dropped = list_dropped;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
     snprintf(rm->prefix, sizeof rm->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
-    rm_pg_pool_submit(rm, &l->job);
+    rm_pool_submit(&rm->pool, &l->job.base);
 }
+
+/* for the pool */
+
+static uint64_t rm_pg_waited_ms(const struct rm_pool *p, const struct rm_job *first)
+{
+    return first == NULL ? 0 : rm_pool_now(p) - first->queued_ms;
+}
+
+static unsigned rm_pg_wanted(struct rm_pool *p, unsigned works)
+{
+    struct pg_growth *growth = &((struct rm *)p)->growth;
+    unsigned have = p->n_conns - p->n_opening - p->n_held;
+    unsigned to_work = pg_growth_wanted_to_work(growth, have, works, rm_pg_waited_ms(p, p->queue.waiting));
+
+    return to_work + pg_growth_wanted(growth, rm_pool_now(p), have, p->queue.n_finishing,
+                                      rm_pg_waited_ms(p, p->queue.finishing));
+}
+
+static void rm_pg_destroy(struct rm_pool *p)
+{
+    struct rm *rm = (struct rm *)p;
+
+    free(rm->settings);
+    free(rm);
+}
+
+static const struct rm_pool_ops rm_pg_pool_ops = {
+    .conn_size = sizeof(struct pg_conn),
+    .busy_text = "all connections of the resource are taken and many branches wait; try again later, or raise "
+                 "--connections",
+    .connect = rm_pg_session_connect,
+    .disconnect = rm_pg_conn_disconnect,
+    .suits = rm_pg_conn_suits,
+    .start = rm_pg_conn_start,
+    .wanted = rm_pg_wanted,
+    .tick = rm_pg_pooler_tick,
+    .destroy = rm_pg_destroy,
+};
 
 /* opening and closing */
 
@@ -154,28 +188,22 @@ static int rm_pg_open(struct rm **out, const struct rm_options *options, struct 
 
     if (rc != TX_OK)
         return rc;
-    if (options->connections < PG_CONNECTIONS_MIN || options->connections > PG_CONNECTIONS_MAX)
-        return err_set(e, TX_EINVAL, "%u connections; from %d to %d are possible", options->connections,
-                       PG_CONNECTIONS_MIN, PG_CONNECTIONS_MAX);
     rm = calloc(1, sizeof *rm);
     if (rm == NULL)
         return err_set(e, TX_ENOMEM, "no memory");
-    rm->options = *options;
     rm->settings = strdup(options->settings);
-    if (rm->settings == NULL) {
-        free(rm);
-        return err_set(e, TX_ENOMEM, "no memory");
-    }
-    rm_pg_pool_open(rm);
-    *out = rm;
-    return TX_OK;
+    rc = rm->settings == NULL ? err_set(e, TX_ENOMEM, "no memory")
+                              : rm_pool_open(&rm->pool, &rm_pg_pool_ops, options, e);
+    if (rc == TX_OK)
+        *out = rm;
+    else
+        rm_pg_destroy(&rm->pool);
+    return rc;
 }
 
 static void rm_pg_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
-    rm->closed = closed;
-    rm->closed_arg = arg;
-    rm_pg_pool_close(rm);
+    rm_pool_close(&rm->pool, closed, arg);
 }
 
 const struct rm_ops rm_pg_ops = {

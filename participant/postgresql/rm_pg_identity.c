@@ -8,7 +8,6 @@
 
 struct pg_identify {
     struct pg_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
     const char *sql;
     /* Writes the answer, from the result's first row. */
     void (*read)(const struct pg_conn *c, const PGresult *r, char out[TEXT_LIMIT + 1]);
@@ -20,7 +19,6 @@ static void identify_start(struct pg_job *job, struct pg_conn *c)
 {
     const struct pg_identify *i = (const struct pg_identify *)job;
 
-    job->deadline_ms = uv_now(i->rm->options.loop) + PG_FINISH_TIMEOUT_MS;
     rm_pg_send(c, i->sql);
 }
 
@@ -40,7 +38,7 @@ static void identify_replied(struct pg_job *job, struct pg_conn *c, const struct
     free(i);
 }
 
-static void identify_dropped(struct pg_job *job, int code, const char *text)
+static void identify_dropped(struct rm_job *job, int code, const char *text)
 {
     struct pg_identify *i = (struct pg_identify *)job;
 
@@ -56,12 +54,11 @@ static void identify_submit(struct rm *rm, const struct pg_identify *question)
     if (i == NULL)
         memory_exhausted("an inquiry");
     *i = *question;
-    i->rm = rm;
-    i->job.first = true;
+    i->job.base.first = true;
     i->job.start = identify_start;
     i->job.replied = identify_replied;
-    i->job.dropped = identify_dropped;
-    rm_pg_pool_submit(rm, &i->job);
+    i->job.base.dropped = identify_dropped;
+    rm_pool_submit(&rm->pool, &i->job.base);
 }
 
 static void read_identity(const struct pg_conn *c, const PGresult *r, char out[TEXT_LIMIT + 1])

@@ -17,7 +17,6 @@ enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };
 
 struct pg_inspect {
     struct pg_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
     enum inspect_what what;
     rm_json_cb done;
     void *arg;
@@ -256,7 +255,6 @@ static void inspect_start(struct pg_job *job, struct pg_conn *c)
     if (name == NULL || asprintf(&sql, PG_OWN_NAMES "WITH given(name) AS (SELECT %s::text),%s", name,
                                  i->what == INSPECT_BRANCH ? branch_query : resource_query) < 0)
         memory_exhausted("an inquiry");
-    job->deadline_ms = uv_now(i->rm->options.loop) + PG_FINISH_TIMEOUT_MS;
     rm_pg_send(c, sql);
     free(sql);
     PQfreemem(name);
@@ -279,7 +277,7 @@ static void inspect_replied(struct pg_job *job, struct pg_conn *c, const struct 
     free(i);
 }
 
-static void inspect_dropped(struct pg_job *job, int code, const char *text)
+static void inspect_dropped(struct rm_job *job, int code, const char *text)
 {
     struct pg_inspect *i = (struct pg_inspect *)job;
     char *json = i->what == INSPECT_RESOURCE ? findings_unreachable(text) : NULL;
@@ -296,16 +294,15 @@ static void inspect_submit(struct rm *rm, enum inspect_what what, const char *na
 
     if (i == NULL)
         memory_exhausted("an inquiry");
-    i->rm = rm;
     i->what = what;
     i->done = done;
     i->arg = arg;
-    i->job.first = true;
+    i->job.base.first = true;
     i->job.start = inspect_start;
     i->job.replied = inspect_replied;
-    i->job.dropped = inspect_dropped;
+    i->job.base.dropped = inspect_dropped;
     snprintf(i->name, sizeof i->name, "%s", name);
-    rm_pg_pool_submit(rm, &i->job);
+    rm_pool_submit(&rm->pool, &i->job.base);
 }
 
 void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)

@@ -100,9 +100,9 @@ static void settle_end(struct pg_settle *s, enum rm_outcome outcome, const char 
     free(s);
 }
 
-static void settle_dropped(struct pg_job *job, int code, const char *text)
+static void settle_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct pg_settle *s = settle_of(job);
+    struct pg_settle *s = (struct pg_settle *)job;
 
     (void)code;
     s->conn = NULL;
@@ -113,7 +113,7 @@ static void settle_dropped(struct pg_job *job, int code, const char *text)
 
 static void settle_count_wrong(struct rm *rm)
 {
-    uint64_t now = uv_now(rm->options.loop);
+    uint64_t now = rm_pool_now(&rm->pool);
 
     if (now - rm->wrong_names.minute_ms >= MINUTE_MS)
         rm->wrong_names = (struct pg_wrong_names){.minute_ms = now};
@@ -124,14 +124,14 @@ static bool settle_is_guessed_at(const struct pg_settle *s)
 {
     struct pg_wrong_names *w = &s->rm->wrong_names;
 
-    if (w->n < WRONG_NAMES_A_MINUTE || uv_now(s->rm->options.loop) - w->minute_ms >= MINUTE_MS)
+    if (w->n < WRONG_NAMES_A_MINUTE || rm_pool_now(&s->rm->pool) - w->minute_ms >= MINUTE_MS)
         return false;
     if (!w->told)
         log_line(
             LOG_WARN, "audit",
             "resource=%s branch=%s error=\"%u sessions named within a minute were not what they were said to "
             "be: nothing is settled until it is over\"",
-            s->rm->options.name, s->gid, w->n);
+            s->rm->pool.options.name, s->gid, w->n);
     w->told = true;
     return true;
 }
@@ -205,7 +205,6 @@ static void settle_start(struct pg_job *job, struct pg_conn *c)
     struct pg_settle *s = settle_of(job);
 
     s->conn = c;
-    s->job.deadline_ms = uv_now(s->rm->options.loop) + PG_FINISH_TIMEOUT_MS;
     if (settle_is_guessed_at(s))
         settle_end(s, RM_UNKNOWN, "too many sessions were named that are not what they are said to be");
     else
@@ -328,7 +327,7 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
         return;
     }
     if (!complete || !settle_spoke_as_meant(s, reply)) {
-        c->broken = true;
+        c->base.broken = true;
         settle_end(s, RM_UNKNOWN, "cannot be looked up");
     } else if (PQresultStatus(reply->results[prepared]) != PGRES_TUPLES_OK) {
         settle_error(s, reply->results[prepared]);
@@ -357,7 +356,7 @@ void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, voi
     s->arg = arg;
     s->job.start = settle_start;
     s->job.replied = settle_replied;
-    s->job.dropped = settle_dropped;
+    s->job.base.dropped = settle_dropped;
     snprintf(s->gid, sizeof s->gid, "%s", l->gid);
-    rm_pg_pool_submit(rm, &s->job);
+    rm_pool_submit(&rm->pool, &s->job.base);
 }

@@ -352,7 +352,7 @@ static void test_ran(uv_work_t *work, int status)
 {
     struct pg_test *t = work->data;
 
-    t->rm->open_handles--;
+    t->rm->pool.open_handles--;
     t->done(t->arg, t->json, status == 0 && t->json != NULL ? NULL : "the test could not be run");
     free(t->json);
     free(t->settings);
@@ -370,7 +370,7 @@ void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
     t->arg = arg;
     t->work.data = t;
     snprintf(t->gid, sizeof t->gid, "%s", gid);
-    rm->open_handles++;
-    if (uv_queue_work(rm->options.loop, &t->work, test_run, test_ran) != 0)
+    rm->pool.open_handles++;
+    if (uv_queue_work(rm->pool.options.loop, &t->work, test_run, test_ran) != 0)
         abort();
 }

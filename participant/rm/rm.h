@@ -52,8 +52,6 @@ struct rm_statement {
      * resource manager can do both in one round trip. */
     bool last;
 };
-/* Copies a statement into a single block of memory. Returns the block, for free(), or NULL if out of memory. */
-void *rm_statement_copy(const struct rm_statement *s, struct rm_statement *copy);
 /* The reason that comes with TX_EHEURISTIC. */
 #define RM_ENDED_TEXT                                                                                 \
     "the statement ended the transaction by itself, so this branch's work up to it is no longer the " \
@@ -63,9 +61,6 @@ void *rm_statement_copy(const struct rm_statement *s, struct rm_statement *copy)
  * itself ended the transaction). If `lost` is true, the work is over and the branch is rolled back; after
  * TX_EHEURISTIC it is whatever the statement made of it. */
 typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
-/* Moves a large buffer out of `cells`, so that the branch does not keep that memory until its end. The caller
- * must release the result after rm_rows_cb. A small buffer stays in `cells`, and the result is empty. */
-struct buf rm_take_large(struct buf *cells);
 
 /* One branch that the resource lists as prepared. */
 struct rm_found {

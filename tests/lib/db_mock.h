@@ -6,10 +6,13 @@
  *     "=COMMIT PREPARED"   done: PostgreSQL's tag, or how many rows MariaDB has changed
  *     "~COMMIT PREPARED"   likewise, but PostgreSQL stopped waiting for its standby, and warns
  *     "(7|NULL|x)(8|y|z)"  rows of text columns; MariaDB's may be bytes, "0x00ff"
+ *     "(*5000)"            a value of so many letters x
  *     "()"                 no row
  *     "!42704"             an error with this SQLSTATE, or with MariaDB's number
  *     "lost"               the connection breaks
  *     "silent"             no answer, now or later
+ * MariaDB's answer may have several results, like a procedure's: "(1)&(2)&=0". After "~0" its session has
+ * no transaction any more.
  */
 #ifndef ASSENT_TESTS_DB_MOCK_H
 #define ASSENT_TESTS_DB_MOCK_H
@@ -22,7 +25,7 @@
 struct db_mock;
 
 /* Called for each statement, with the number of its connection, from 1, and its parameters with commas between.
- */
+ * PostgreSQL's cancel request comes as the statement "CANCEL", with the pid. */
 typedef const char *(*db_mock_answer_cb)(void *arg, unsigned connection, const char *sql, const char *values);
 
 /* Ends the program where it cannot listen. `directory` is libpq's host; MariaDB's socket is directory/mariadb.
@@ -31,26 +34,38 @@ struct db_mock *pg_mock_new(uv_loop_t *loop, const char *directory, db_mock_answ
 struct db_mock *mariadb_mock_new(uv_loop_t *loop, const char *directory, db_mock_answer_cb answer, void *arg);
 /* Ends its connections; the loop must run once more. */
 void db_mock_free(struct db_mock *m);
+/* Listens on 127.0.0.1, too. Returns the port. */
+unsigned db_mock_listen_tcp(struct db_mock *m);
+/* Holds back the answers on this connection, or lets them go. */
+void db_mock_hold(struct db_mock *m, unsigned connection, bool hold);
+/* A number that changes while a client reads a long answer. */
+uint64_t db_mock_progress(const struct db_mock *m);
 /* While it refuses, no new connection is served. */
 void db_mock_refuse(struct db_mock *m, bool refuse);
 /* Ends all connections, as a server that crashes. */
 void db_mock_hang_up(struct db_mock *m);
+void db_mock_hang_up_one(struct db_mock *m, unsigned connection);
 /* So far, the refused ones among them; and now. */
 unsigned db_mock_connections(const struct db_mock *m);
 unsigned db_mock_open(const struct db_mock *m);
 
 /* For the protocols */
 
-enum { DB_MOCK_INPUT = 1 << 16, DB_MOCK_MESSAGE = 16384 };
+enum { DB_MOCK_INPUT = 1 << 16, DB_MOCK_MESSAGE = 16384, DB_MOCK_ROW = 20 << 20 };
+
+/* Room for the one message that is being written. */
+extern uint8_t db_mock_message[DB_MOCK_ROW];
 
 struct db_mock_client {
     struct db_mock *mock;
     uv_poll_t poll;
     int fd; /* -1: gone */
     unsigned number;
-    bool started, silent;
-    const char *answer; /* to the newest statement */
-    void *state;        /* the protocol's; freed with the client */
+    bool started, silent, held;
+    uint8_t *output;
+    size_t room, written, sent; /* bytes of `output` */
+    const char *answer;         /* to the newest statement */
+    void *state;                /* the protocol's; freed with the client */
     size_t len;
     uint8_t input[DB_MOCK_INPUT];
 };

@@ -1,4 +1,4 @@
-/* mariadb_mock: MariaDB's side of db_mock.h, without prepared statements. MariaDB documentation, «Client/Server
+/* mariadb_mock: MariaDB's side of db_mock.h. MariaDB documentation, «Client/Server
  * Protocol». */
 #include <assert.h>
 #include <stdio.h>
@@ -11,13 +11,19 @@ enum {
     QUIT = 1,
     QUERY = 3,
     PING = 14,
+    STMT_PREPARE = 22,
+    STMT_EXECUTE = 23,
+    STMT_CLOSE = 25,
     RESET = 31,
     CAPABILITIES =
         0x8aa20d, /* of protocol 4.1, with a database, results of procedures, and authentication by plugin */
     AUTOCOMMIT = 2,
     IN_TRANSACTION = 1,
+    MORE_RESULTS = 8,
+    PACKET_MOST = 0xffffff,
 
     TEXT_COLUMN = 0xfd,
+    STRING_VALUE = 0xfe,
     NULL_VALUE = 0xfb,
 };
 
@@ -25,16 +31,19 @@ enum {
 struct maria {
     uint8_t next; /* packet's number */
     bool in_transaction;
+    bool more;                 /* another result follows the present one */
+    char sql[DB_MOCK_MESSAGE]; /* the prepared statement */
+    unsigned n_values;         /* its placeholders */
 };
 
 struct packet {
-    uint8_t bytes[DB_MOCK_MESSAGE];
+    uint8_t *bytes;
     size_t len;
 };
 
 static void put(struct packet *p, const void *bytes, size_t len)
 {
-    assert(p->len + len <= DB_MOCK_MESSAGE);
+    assert(p->len + len <= DB_MOCK_ROW);
     memcpy(p->bytes + p->len, bytes, len);
     p->len += len;
 }
@@ -49,11 +58,12 @@ static void put_number(struct packet *p, uint64_t n, unsigned size)
     }
 }
 
-/* With its length in front; shorter than 251 bytes. */
+/* With its length in front. */
 static void put_string(struct packet *p, const char *text, size_t len)
 {
-    assert(len < NULL_VALUE);
-    put_number(p, len, 1);
+    if (len >= NULL_VALUE)
+        put_number(p, 0xfe, 1);
+    put_number(p, len, len < NULL_VALUE ? 1 : 8);
     put(p, text, len);
 }
 
@@ -70,20 +80,26 @@ static void put_bytes(struct packet *p, const char *hex, size_t len)
 static void finish(struct db_mock_client *c, struct packet *p)
 {
     struct maria *m = c->state;
-    const uint8_t head[4] = {(uint8_t)p->len, (uint8_t)(p->len >> 8), 0, m->next++};
+    size_t len = PACKET_MOST;
 
-    db_mock_send(c, head, sizeof head);
-    db_mock_send(c, p->bytes, p->len);
+    for (size_t at = 0; len == PACKET_MOST; at += len) {
+        len = p->len - at < PACKET_MOST ? p->len - at : PACKET_MOST;
+        db_mock_send(c, (const uint8_t[]){(uint8_t)len, (uint8_t)(len >> 8), (uint8_t)(len >> 16), m->next++},
+                     4);
+        db_mock_send(c, p->bytes + at, len);
+    }
 }
 
 static unsigned status(const struct db_mock_client *c)
 {
-    return AUTOCOMMIT | (((const struct maria *)c->state)->in_transaction ? IN_TRANSACTION : 0);
+    const struct maria *m = c->state;
+
+    return AUTOCOMMIT | (m->in_transaction ? IN_TRANSACTION : 0) | (m->more ? MORE_RESULTS : 0);
 }
 
 static void send_ok(struct db_mock_client *c, unsigned affected)
 {
-    struct packet p = {.len = 0};
+    struct packet p = {db_mock_message, 0};
 
     put_number(&p, 0, 1);
     put_number(&p, affected, 1);
@@ -95,7 +111,7 @@ static void send_ok(struct db_mock_client *c, unsigned affected)
 
 static void send_error(struct db_mock_client *c, unsigned number)
 {
-    struct packet p = {.len = 0};
+    struct packet p = {db_mock_message, 0};
 
     put_number(&p, 0xff, 1);
     put_number(&p, number, 2);
@@ -105,7 +121,7 @@ static void send_error(struct db_mock_client *c, unsigned number)
 
 static void send_end(struct db_mock_client *c)
 {
-    struct packet p = {.len = 0};
+    struct packet p = {db_mock_message, 0};
 
     put_number(&p, 0xfe, 1);
     put_number(&p, 0, 2);
@@ -115,7 +131,7 @@ static void send_end(struct db_mock_client *c)
 
 static void send_column(struct db_mock_client *c)
 {
-    struct packet p = {.len = 0};
+    struct packet p = {db_mock_message, 0};
 
     put_string(&p, "def", 3);
     put_string(&p, "", 0);
@@ -131,15 +147,20 @@ static void send_column(struct db_mock_client *c)
     finish(c, &p);
 }
 
-/* Returns what stands behind the row. */
-static const char *send_row(struct db_mock_client *c, const char *row)
+/* Returns what stands behind the row. A prepared statement's rows are `binary`: they begin with a bit for each
+ * NULL. */
+static const char *send_row(struct db_mock_client *c, const char *row, bool binary)
 {
-    struct packet p = {.len = 0};
+    struct packet p = {db_mock_message, 0};
     const char *value;
     size_t len;
 
-    while (db_mock_value(&row, &value, &len)) {
-        if (value == NULL)
+    if (binary)
+        put_number(&p, 0, 1 + (db_mock_columns(row) + 9) / 8);
+    for (unsigned bit = 10; db_mock_value(&row, &value, &len); bit++) {
+        if (value == NULL && binary)
+            p.bytes[bit / 8] |= (uint8_t)(1 << bit % 8);
+        else if (value == NULL)
             put_number(&p, NULL_VALUE, 1);
         else if (strncmp(value, "0x", 2) == 0)
             put_bytes(&p, value, len);
@@ -150,11 +171,11 @@ static const char *send_row(struct db_mock_client *c, const char *row)
     return row;
 }
 
-static void send_rows(struct db_mock_client *c)
+/* An error may follow the rows. */
+static void send_rows(struct db_mock_client *c, const char *row, bool binary)
 {
-    unsigned n = db_mock_columns(c->answer);
-    struct packet p = {.len = 0};
-    const char *row = c->answer;
+    unsigned n = db_mock_columns(row);
+    struct packet p = {db_mock_message, 0};
 
     put_number(&p, n, 1);
     finish(c, &p);
@@ -162,8 +183,11 @@ static void send_rows(struct db_mock_client *c)
         send_column(c);
     send_end(c);
     while (*row == '(' && row[1] != ')')
-        row = send_row(c, row + 1);
-    send_end(c);
+        row = send_row(c, row + 1, binary);
+    if (*row == '!')
+        send_error(c, (unsigned)strtoul(row + 1, NULL, 10));
+    else
+        send_end(c);
 }
 
 /* A branch's transaction is the session's from XA START to its end, which may come in a block. */
@@ -175,9 +199,27 @@ static void follow(struct db_mock_client *c, const char *sql)
         return;
     if (strncmp(sql, "XA START", 8) == 0)
         m->in_transaction = true;
-    else if (strstr(sql, "XA PREPARE") != NULL || strstr(sql, "XA COMMIT") != NULL ||
+    else if (*c->answer == '~' || strstr(sql, "XA PREPARE") != NULL || strstr(sql, "XA COMMIT") != NULL ||
              strstr(sql, "XA ROLLBACK") != NULL)
         m->in_transaction = false;
+}
+
+/* `values` NULL: it is no prepared statement. */
+static void send_answer(struct db_mock_client *c, const char *sql, const char *values)
+{
+    struct maria *m = c->state;
+
+    db_mock_ask(c, sql, values == NULL ? "" : values);
+    follow(c, sql);
+    for (const char *result = c->answer; result != NULL; result = m->more ? strchr(result, '&') + 1 : NULL) {
+        m->more = strchr(result, '&') != NULL;
+        if (*result == '(')
+            send_rows(c, result, values != NULL);
+        else if (*result == '!')
+            send_error(c, (unsigned)strtoul(result + 1, NULL, 10));
+        else
+            send_ok(c, (unsigned)strtoul(result + 1, NULL, 10));
+    }
 }
 
 static void query(struct db_mock_client *c, const char *text, size_t len)
@@ -185,14 +227,50 @@ static void query(struct db_mock_client *c, const char *text, size_t len)
     char sql[DB_MOCK_INPUT];
 
     snprintf(sql, sizeof sql, "%.*s", (int)len, text);
-    db_mock_ask(c, sql, "");
-    follow(c, sql);
-    if (*c->answer == '(')
-        send_rows(c);
-    else if (*c->answer == '!')
-        send_error(c, (unsigned)strtoul(c->answer + 1, NULL, 10));
-    else
-        send_ok(c, (unsigned)strtoul(c->answer + 1, NULL, 10));
+    send_answer(c, sql, NULL);
+}
+
+/* A statement without a placeholder counts as a syntax error. Columns come only with the rows. */
+static void prepare(struct db_mock_client *c, const char *text, size_t len)
+{
+    struct packet p = {db_mock_message, 0};
+    struct maria *m = c->state;
+
+    snprintf(m->sql, sizeof m->sql, "%.*s", (int)len, text);
+    m->n_values = 0;
+    for (size_t i = 0; i < len; i++)
+        m->n_values += text[i] == '?';
+    if (m->n_values == 0) {
+        send_error(c, 1064);
+        return;
+    }
+    put_number(&p, 0, 1);
+    put_number(&p, 1, 4); /* its id */
+    put_number(&p, 0, 2);
+    put_number(&p, m->n_values, 2);
+    put_number(&p, 0, 3);
+    finish(c, &p);
+    for (unsigned i = 0; i < m->n_values; i++)
+        send_column(c);
+    send_end(c);
+}
+
+/* The values must be shorter than 251 bytes. One that is no string is shown with a question mark. */
+static void execute(struct db_mock_client *c, const uint8_t *body)
+{
+    const struct maria *m = c->state;
+    const uint8_t *nulls = body + 10, *types = nulls + (m->n_values + 7) / 8 + 1,
+                  *p = types + (size_t)2 * m->n_values;
+    char values[DB_MOCK_MESSAGE] = "", *end = values;
+
+    for (size_t i = 0; i < m->n_values; i++) {
+        bool is_null = (nulls[i / 8] >> i % 8 & 1) != 0;
+
+        end += sprintf(end, "%s%s%.*s", i > 0 ? "," : "", types[2 * i] == STRING_VALUE ? "" : "?",
+                       is_null ? 4 : *p, is_null ? "NULL" : (const char *)p + 1);
+        p += is_null ? 0 : 1 + *p;
+    }
+    send_answer(c, m->sql, values);
 }
 
 static void take_command(struct db_mock_client *c, const uint8_t *body, size_t len)
@@ -203,14 +281,18 @@ static void take_command(struct db_mock_client *c, const uint8_t *body, size_t l
         query(c, (const char *)body + 1, len - 1);
     else if (*body == PING || *body == RESET)
         send_ok(c, 0);
-    else
+    else if (*body == STMT_PREPARE)
+        prepare(c, (const char *)body + 1, len - 1);
+    else if (*body == STMT_EXECUTE)
+        execute(c, body);
+    else if (*body != STMT_CLOSE)
         send_error(c, 1295);
 }
 
 static void greet(struct db_mock_client *c)
 {
     static const char version[] = "5.5.5-10.11.6-MariaDB", plugin[] = "mysql_native_password";
-    struct packet p = {.len = 0};
+    struct packet p = {db_mock_message, 0};
 
     c->state = calloc(1, sizeof(struct maria));
     assert(c->state != NULL);

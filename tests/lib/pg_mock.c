@@ -24,13 +24,13 @@ static struct pg *pg_of(struct db_mock_client *c)
 /* Writing */
 
 struct message {
-    uint8_t bytes[DB_MOCK_MESSAGE];
+    uint8_t *bytes;
     size_t len;
 };
 
 static void put(struct message *m, const void *bytes, size_t len)
 {
-    assert(m->len + len <= DB_MOCK_MESSAGE);
+    assert(m->len + len <= DB_MOCK_ROW);
     memcpy(m->bytes + m->len, bytes, len);
     m->len += len;
 }
@@ -56,7 +56,7 @@ static void put16(struct message *m, unsigned n)
 
 static struct message begin(char type)
 {
-    struct message m = {.len = 5};
+    struct message m = {db_mock_message, 5};
 
     m.bytes[0] = (uint8_t)type;
     return m;
@@ -231,9 +231,11 @@ static void read_values(const char *body, char out[DB_MOCK_MESSAGE])
     out[0] = '\0';
     for (unsigned i = 0; i < n; i++) {
         size_t used = strlen(out);
+        bool is_null = length_at(p) == UINT32_MAX;
 
-        snprintf(out + used, DB_MOCK_MESSAGE - used, "%s%.*s", i > 0 ? "," : "", (int)length_at(p), p + 4);
-        p += 4 + length_at(p);
+        snprintf(out + used, DB_MOCK_MESSAGE - used, "%s%.*s", i > 0 ? "," : "",
+                 is_null ? 4 : (int)length_at(p), is_null ? "NULL" : p + 4);
+        p += 4 + (is_null ? 0 : length_at(p));
     }
 }
 
@@ -302,6 +304,15 @@ static void start(struct db_mock_client *c)
     send_ready(c);
 }
 
+static void cancel(struct db_mock_client *c)
+{
+    char pid[12];
+
+    snprintf(pid, sizeof pid, "%u", (unsigned)length_at(c->input + 8));
+    db_mock_ask(c, "CANCEL", pid);
+    db_mock_end(c);
+}
+
 /* The caller speaks first. */
 static void greet(struct db_mock_client *c)
 {
@@ -325,7 +336,7 @@ static size_t take(struct db_mock_client *c)
     else if (length_at(c->input + 4) == PROTOCOL_3)
         start(c);
     else
-        db_mock_end(c);
+        cancel(c);
     return len;
 }
 

@@ -18,67 +18,7 @@
 
 #include "participant/rm/rm.h"
 #include "tests/lib/db_mock.h"
-
-/* The clock: these stand in front of libuv's own. */
-
-enum { KIT_TIMERS = 16 };
-
-static struct {
-    uint64_t now;
-    struct kit_timer {
-        uv_timer_t *timer;
-        uv_timer_cb cb;
-        uint64_t due, repeat;
-    } timers[KIT_TIMERS];
-} kit_clock = {.now = 1000000};
-
-uint64_t uv_now(const uv_loop_t *loop)
-{
-    (void)loop;
-    return kit_clock.now;
-}
-
-static inline struct kit_timer *kit_timer_of(const uv_timer_t *timer)
-{
-    struct kit_timer *t = kit_clock.timers;
-
-    while (t < kit_clock.timers + KIT_TIMERS && t->timer != timer)
-        t++;
-    return t < kit_clock.timers + KIT_TIMERS ? t : NULL;
-}
-
-int uv_timer_stop(uv_timer_t *timer)
-{
-    struct kit_timer *t = kit_timer_of(timer);
-
-    if (t != NULL)
-        t->timer = NULL;
-    return 0;
-}
-
-int uv_timer_start(uv_timer_t *timer, uv_timer_cb cb, uint64_t timeout, uint64_t repeat)
-{
-    uv_timer_stop(timer);
-    *kit_timer_of(NULL) = (struct kit_timer){timer, cb, kit_clock.now + timeout, repeat};
-    return 0;
-}
-
-/* Runs one timer that is due; false: none is. */
-static inline bool kit_fire(void)
-{
-    for (struct kit_timer *t = kit_clock.timers; t < kit_clock.timers + KIT_TIMERS; t++) {
-        uv_timer_t *timer = t->timer;
-
-        if (timer == NULL || t->due > kit_clock.now)
-            continue;
-        t->due = kit_clock.now + t->repeat;
-        if (t->repeat == 0)
-            t->timer = NULL;
-        t->cb(timer);
-        return true;
-    }
-    return false;
-}
+#include "tests/unit/rm_clock_kit.h"
 
 /* The driver and its server */
 
@@ -94,7 +34,6 @@ struct kit_kind {
 };
 
 static const struct rm_ops *kit_ops; /* the driver's */
-static bool kit_refuses;             /* the server takes no connection in the beginning */
 
 struct kit {
     uv_loop_t loop;
@@ -102,6 +41,7 @@ struct kit {
     const struct kit_kind *kind;
     struct db_mock *server;
     struct rm *rm;
+    struct tx_error e;
     bool closed, up, tried;
     unsigned told;              /* how often the status was */
     char error[256];            /* why it is down */
@@ -304,14 +244,17 @@ static inline void kit_status(void *arg, bool up, const char *error)
     k->up = up;
 }
 
-/* Until nothing more happens at this time. */
+/* Until nothing more happens at this time, in threads either. */
 static inline void kit_settle(struct kit *k)
 {
     for (int quiet = 0; quiet < KIT_QUIET; quiet++) {
+        uint64_t progress = db_mock_progress(k->server);
         unsigned asked = k->asked;
 
         k->batch = 0;
-        uv_run(&k->loop, UV_RUN_NOWAIT);
+        uv_run(&k->loop, k->loop.active_reqs.count > 0 ? UV_RUN_ONCE : UV_RUN_NOWAIT);
+        if (k->loop.active_reqs.count > 0 || progress != db_mock_progress(k->server))
+            quiet = 0;
         while (kit_fire() || asked != k->asked) {
             asked = k->asked;
             quiet = 0;
@@ -319,35 +262,44 @@ static inline void kit_settle(struct kit *k)
     }
 }
 
-/* Time goes on in small steps. */
+/* Time goes on from timer to timer. */
 static inline void kit_pass(struct kit *k, uint64_t ms)
 {
     for (uint64_t end = kit_clock.now + ms; kit_clock.now < end; kit_settle(k))
-        kit_clock.now += 10;
+        kit_advance(end);
 }
 
-static inline void kit_begin(struct kit *k, const struct kit_kind *kind, unsigned connections,
-                             const char *const *answers)
+/* Starts the server alone. */
+static inline void kit_serve(struct kit *k, const struct kit_kind *kind, const char *const *answers)
 {
-    struct rm_options options = {.loop = &k->loop,
-                                 .name = "bank",
-                                 .settings = k->dir,
-                                 .connections = connections,
-                                 .status = kit_status,
-                                 .arg = k};
-    char settings[128];
-    struct tx_error e;
-
     *k = (struct kit){.kind = kind, .answers = answers};
     strcpy(k->dir, "/tmp/assent-rm-XXXXXX");
     assert_non_null(mkdtemp(k->dir));
     uv_loop_init(&k->loop);
     k->server = kind->serve(&k->loop, k->dir, kit_answer, k);
-    db_mock_refuse(k->server, kit_refuses);
     kit_ops = rm_find(kind->name);
-    snprintf(settings, sizeof settings, "%s%s%s", kind->before, k->dir, kind->behind);
-    options.settings = settings;
-    assert_int_equal(kit_ops->open(&k->rm, &options, &e), TX_OK);
+}
+
+/* Opens the driver. `settings` NULL: those for the server's local socket. */
+static inline int kit_open(struct kit *k, const char *settings, unsigned connections)
+{
+    char local[256];
+    const struct rm_options options = {.loop = &k->loop,
+                                       .name = "bank",
+                                       .settings = settings == NULL ? local : settings,
+                                       .connections = connections,
+                                       .status = kit_status,
+                                       .arg = k};
+
+    snprintf(local, sizeof local, "%s%s%s", k->kind->before, k->dir, k->kind->behind);
+    return kit_ops->open(&k->rm, &options, &k->e);
+}
+
+static inline void kit_begin(struct kit *k, const struct kit_kind *kind, unsigned connections,
+                             const char *const *answers)
+{
+    kit_serve(k, kind, answers);
+    assert_int_equal(kit_open(k, NULL, connections), TX_OK);
     kit_settle(k);
 }
 

@@ -1,15 +1,11 @@
 /* rm_mariadb_conn: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
  * rm_mariadb_impl.h.
  *
- *   look up the host ─▶ connect ─▶ check the session ─▶ idle ⇄ working for a job ─▶ cleaning ─▶ idle
- *                                                                    └─▶ parked with a prepared branch ─▶
- * working
- *
- * If a connection breaks, it is closed and its job is dropped. The pool opens another one. If it was parked,
- * its branch stays prepared.
+ * A prepared branch keeps its connection, which is parked. If that breaks, the branch stays prepared. While
+ * parked connections occupy all those that works may hold, a new work waits. Finishing a branch never waits for
+ * a work: a parked branch is finished on its own connection, and others on the reserved ones.
  */
 #include <assert.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -17,74 +13,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
-#include <utlist.h>
 
+#include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* the socket */
-
-static void conn_poll_freed(uv_handle_t *handle)
-{
-    struct rm *rm = handle->data;
-
-    free(handle);
-    rm->open_handles--;
-}
-
-static void conn_poll_close(struct maria_conn *c)
-{
-    if (c->poll == NULL)
-        return;
-    c->poll->data = c->rm;
-    uv_close((uv_handle_t *)c->poll, conn_poll_freed);
-    c->poll = NULL;
-    c->events = 0;
-}
-
-static void conn_connected(struct maria_conn *c);
-
-static void conn_poll(uv_poll_t *handle, int status, int events)
-{
-    struct maria_conn *c = handle->data;
-    bool connecting = c->state == MARIA_CONNECTING;
-
-    /* While the library connects, it may close this socket and open another one with the same number. */
-    if (connecting) {
-        uv_poll_stop(c->poll);
-        c->events = 0;
-    }
-    rm_mariadb_io_ready(c, status != 0 ? UV_READABLE | UV_WRITABLE : events);
-}
-
-bool rm_mariadb_conn_watch(struct maria_conn *c, int events)
-{
-    int fd = (int)mysql_get_socket(c->my);
-
-    if (fd < 0)
-        return false;
-    if (c->poll != NULL && c->fd != fd)
-        conn_poll_close(c);
-    if (c->poll == NULL) {
-        c->poll = malloc(sizeof *c->poll);
-        if (c->poll == NULL)
-            return false;
-        if (uv_poll_init(c->rm->options.loop, c->poll, fd) != 0) {
-            free(c->poll);
-            c->poll = NULL;
-            return false;
-        }
-        /* If a child process inherited the socket, it would stay open after the library has closed it. Then the
-         * loop would get its events for ever. */
-        fcntl(fd, F_SETFD, FD_CLOEXEC);
-        c->rm->open_handles++;
-        c->poll->data = c;
-        c->fd = fd;
-    }
-    if (c->events == events)
-        return true;
-    c->events = events;
-    return uv_poll_start(c->poll, events, conn_poll) == 0;
-}
+/* for the pool */
 
 /* Makes sure that the agent notices within half a minute if the server is gone without a word. */
 static void conn_keep_alive(const struct maria_conn *c)
@@ -96,108 +29,95 @@ static void conn_keep_alive(const struct maria_conn *c)
                    {IPPROTO_TCP, TCP_NODELAY, 1},   {IPPROTO_TCP, TCP_USER_TIMEOUT, 30000}};
 
     for (size_t i = 0; c->rm->settings.unix_socket == NULL && i < sizeof options / sizeof *options; i++)
-        setsockopt(c->fd, options[i].level, options[i].name, &options[i].value, sizeof options[i].value);
-}
-
-/* opening and closing */
-
-static bool conn_is_connecting(const struct maria_conn *c)
-{
-    return c->state == MARIA_RESOLVING || c->state == MARIA_CONNECTING || c->state == MARIA_PREPARING_SESSION;
-}
-
-static void conn_free(struct maria_conn *c)
-{
-    struct rm *rm = c->rm;
-
-    rm_mariadb_resolve_cancel(c);
-    conn_poll_close(c);
-    rm_mariadb_io_release(c);
-    if (conn_is_connecting(c))
-        rm->n_connecting--;
-    if (c->state == MARIA_WORKING && c->job->holds)
-        rm->n_held--;
-    if (c->state == MARIA_PARKED)
-        rm->n_parked--;
-    DL_DELETE(rm->conns, c);
-    rm->n_conns--;
-    free(c);
+        setsockopt(c->base.fd, options[i].level, options[i].name, &options[i].value, sizeof options[i].value);
 }
 
 static void connect_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     (void)job;
     (void)reply;
-    conn_connected(c);
-}
-
-struct maria_conn *rm_mariadb_conn_open(struct rm *rm)
-{
-    struct maria_conn *c = calloc(1, sizeof *c);
-
-    if (c == NULL)
-        return NULL;
-    c->rm = rm;
-    c->fd = -1;
-    c->state = MARIA_RESOLVING;
-    c->own.replied = connect_replied;
-    c->job = &c->own;
-    c->since_ms = uv_now(rm->options.loop);
-    DL_APPEND(rm->conns, c);
-    rm->n_conns++;
-    rm->n_connecting++;
-    if (!rm_mariadb_resolve(c))
-        rm_mariadb_io_connect(c, rm->settings.host);
-    return c;
-}
-
-void rm_mariadb_conn_resolved(struct maria_conn *c, const char *address, const char *error)
-{
-    if (address == NULL)
-        rm_mariadb_conn_lost(c, error);
-    else
-        rm_mariadb_io_connect(c, address);
-}
-
-static void conn_end(struct maria_conn *c, int code, const char *why)
-{
-    bool connecting = conn_is_connecting(c);
-    struct maria_job *job = c->state == MARIA_WORKING ? c->job : NULL;
-    struct rm *rm = c->rm;
-    char text[TEXT_LIMIT + 1];
-
-    snprintf(text, sizeof text, "%s", why);
-    conn_free(c);
-    if (connecting)
-        rm_mariadb_pool_failed(rm, text);
-    if (job != NULL)
-        job->dropped(job, code, text);
-    rm_mariadb_pool_kick(rm);
-}
-
-void rm_mariadb_conn_lost(struct maria_conn *c, const char *why)
-{
-    conn_end(c, TX_EUNKNOWN, why);
-}
-
-void rm_mariadb_conn_refuse(struct maria_conn *c, const char *why)
-{
-    conn_end(c, TX_ETOOBIG, why);
-}
-
-static void conn_connected(struct maria_conn *c)
-{
     conn_keep_alive(c);
-    c->state = MARIA_PREPARING_SESSION;
     rm_mariadb_session_begin(c);
 }
 
-void rm_mariadb_conn_ready(struct maria_conn *c)
+static bool conn_verifies(const struct maria_settings *s)
 {
-    c->job = NULL;
-    c->state = MARIA_IDLE;
-    c->rm->n_connecting--;
-    rm_mariadb_pool_connected(c->rm);
+    return s->ssl_verify && s->ssl_ca != NULL;
+}
+
+static void conn_options(MYSQL *my, const struct maria_settings *s)
+{
+    my_bool verify = conn_verifies(s), tls = s->tls, no = 0;
+
+    mysql_options(my, MYSQL_OPT_NONBLOCK, NULL);
+    mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
+    mysql_options(my, MYSQL_OPT_RECONNECT, &no);
+    mysql_options(my, MYSQL_OPT_LOCAL_INFILE, &(unsigned){0});
+    rm_mariadb_flood_limit(my);
+    mysql_options4(my, MYSQL_OPT_CONNECT_ATTR_ADD, "program_name", "txagentd");
+    if (s->unix_socket != NULL)
+        mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_SOCKET});
+    else
+        mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
+    if (tls)
+        mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
+    /* Unless it is told otherwise, Connector/C 3.4 demands TLS and a certificate that it can verify. */
+    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
+    mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
+}
+
+static void conn_connect_to(struct maria_conn *c, const char *host)
+{
+    const struct maria_settings *s = &c->rm->settings;
+    struct tx_error e;
+
+    c->my = mysql_init(NULL);
+    if (c->my == NULL)
+        memory_exhausted("a connection");
+    if (rm_mariadb_settings_password(s, c->password, &e) != TX_OK) {
+        snprintf(c->why, sizeof c->why, "%.*s", TEXT_LIMIT, e.msg);
+        rm_conn_break(&c->base);
+        return;
+    }
+    conn_options(c->my, s);
+    rm_mariadb_io_connect(c, host);
+}
+
+/* After each failed attempt, the next address is tried. But to verify the server's certificate the library
+ * needs the name. It looks that up once more, which has just succeeded. */
+static void conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    conn_connect_to(c, conn_verifies(&c->rm->settings) ? a->host : a->numeric[conn->pool->failures % a->n]);
+}
+
+void rm_mariadb_conn_connect(struct rm_conn *conn)
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    c->rm = (struct rm *)conn->pool;
+    c->own.replied = connect_replied;
+    c->job = &c->own;
+    if (!rm_resolve(conn, c->rm->settings.host, conn_resolved))
+        conn_connect_to(c, c->rm->settings.host);
+}
+
+void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    if (c->why[0] != '\0')
+        memcpy(why, c->why, sizeof c->why);
+    rm_mariadb_io_release(c);
+}
+
+void rm_mariadb_conn_start(struct rm_conn *conn)
+{
+    struct maria_conn *c = (struct maria_conn *)conn;
+
+    c->job = (struct maria_job *)conn->job;
+    c->job->start(c->job, c);
 }
 
 /* giving back, parking, cancelling */
@@ -206,12 +126,10 @@ static void clean_replied(struct maria_job *job, struct maria_conn *c, const str
 {
     (void)job;
     if (rm_mariadb_failure(reply) != NULL || !rm_mariadb_counters(reply, 2, &c->before)) {
-        rm_mariadb_conn_lost(c, "the session cannot be cleaned");
+        rm_conn_lost(&c->base, "the session cannot be cleaned");
         return;
     }
-    c->job = NULL;
-    c->state = MARIA_IDLE;
-    rm_mariadb_pool_kick(c->rm);
+    rm_conn_enter(&c->base, RM_CONN_IDLE);
 }
 
 /* Variables, temporary tables, locks and the database of one application must not reach the next one. If the
@@ -222,8 +140,7 @@ static void conn_clean(struct maria_conn *c)
     const char *const sql[] = {MARIA_SESSION_SQL, use, MARIA_COUNTERS_SQL};
 
     snprintf(use, sizeof use, "USE `%.256s`", c->rm->settings.dbname);
-    c->state = MARIA_CLEANING;
-    c->since_ms = uv_now(c->rm->options.loop);
+    rm_conn_enter(&c->base, RM_CONN_CLEANING);
     c->own.replied = clean_replied;
     c->job = &c->own;
     rm_mariadb_send_reset(c, sql, 3);
@@ -231,29 +148,31 @@ static void conn_clean(struct maria_conn *c)
 
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
 {
-    assert(c->state == MARIA_WORKING && !c->in_flight);
-    if (c->job->holds)
-        c->rm->n_held--;
-    c->job = NULL;
-    c->state = MARIA_IDLE;
-    c->broken =
-        c->broken || c->cancelled || rm_mariadb_flood_is_bulky(c) || (!clean && c->rm->settings.dbname == NULL);
-    if (clean || c->broken)
-        rm_mariadb_pool_kick(c->rm);
+    assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
+    c->base.broken = c->base.broken || c->cancelled || rm_mariadb_flood_is_bulky(c) ||
+                     (!clean && c->rm->settings.dbname == NULL);
+    if (clean || c->base.broken)
+        rm_conn_enter(&c->base, RM_CONN_IDLE);
     else
         conn_clean(c);
 }
 
 void rm_mariadb_conn_park(struct maria_conn *c, const char *gid)
 {
-    assert(c->state == MARIA_WORKING && !c->in_flight);
-    if (c->job->holds)
-        c->rm->n_held--;
-    c->rm->n_parked++;
-    c->job = NULL;
-    c->state = MARIA_PARKED;
+    assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
     snprintf(c->gid, sizeof c->gid, "%s", gid);
-    rm_mariadb_pool_kick(c->rm);
+    rm_conn_enter(&c->base, RM_CONN_PARKED);
+}
+
+bool rm_mariadb_conn_unpark(struct rm *rm, const char *gid, struct maria_job *job)
+{
+    for (struct rm_conn *c = rm->pool.conns; c != NULL; c = c->next) {
+        if (c->state == RM_CONN_PARKED && !c->broken && strcmp(((struct maria_conn *)c)->gid, gid) == 0) {
+            rm_conn_start(c, &job->base);
+            return true;
+        }
+    }
+    return false;
 }
 
 struct maria_cancel {
@@ -268,7 +187,7 @@ static void cancel_start(struct maria_job *job, struct maria_conn *c)
     const char *const batch[] = {sql};
 
     snprintf(sql, sizeof sql, "KILL QUERY %" PRIu64, k->thread);
-    job->deadline_ms = uv_now(c->rm->options.loop) + MARIA_ABANDON_TIMEOUT_MS;
+    job->base.deadline_ms = rm_pool_now(&c->rm->pool) + RM_ABANDON_TIMEOUT_MS;
     rm_mariadb_send(c, batch, 1, false);
 }
 
@@ -279,7 +198,7 @@ static void cancel_replied(struct maria_job *job, struct maria_conn *c, const st
     free(job);
 }
 
-static void cancel_dropped(struct maria_job *job, int code, const char *text)
+static void cancel_dropped(struct rm_job *job, int code, const char *text)
 {
     (void)code;
     (void)text;
@@ -297,6 +216,6 @@ void rm_mariadb_conn_cancel(struct maria_conn *c)
     k->thread = c->thread;
     k->job.start = cancel_start;
     k->job.replied = cancel_replied;
-    k->job.dropped = cancel_dropped;
-    rm_mariadb_pool_submit(c->rm, &k->job);
+    k->job.base.dropped = cancel_dropped;
+    rm_pool_submit(&c->rm->pool, &k->job.base);
 }

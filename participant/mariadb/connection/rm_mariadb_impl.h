@@ -2,16 +2,14 @@
  *
  *   rm_mariadb.c            the table of operations, opening and closing
  *   rm_mariadb_settings.c   the operator's settings
- *   rm_mariadb_pool.c       struct rm: connections, jobs that wait for one, reconnecting
  *   rm_mariadb_conn.c       one connection on the loop: connect, park, clean, close
  *   rm_mariadb_io.c         requests and answers; the calls of the client library
  *   rm_mariadb_bind.c       a prepared statement's parameters and columns
  *   rm_mariadb_result.c     helpers that read results
  *   rm_mariadb_session.c    what the agent asks the server before it uses a connection
- *   rm_mariadb_resolve.c    host names, without blocking
- *   rm_mariadb_work.c       a branch's work: statements, prepare, one-phase commit, rollback
+ *   rm_mariadb_work.c       a branch's work: its statements
+ *   rm_mariadb_vote.c       the end of that work: prepare, one-phase commit, rollback
  *   rm_mariadb_statement.c  statements that a branch may not execute
- *   rm_mariadb_rows.c       a statement's rows
  *   rm_mariadb_flood.c      rows that are too large, or too many at once
  *   rm_mariadb_finish.c     a prepared branch: look, commit, rollback
  *   rm_mariadb_status.c     the outcome of a commit in one phase
@@ -34,10 +32,9 @@
  *   - XAER_NOTA never means success.
  *   - After a failed statement the server would still accept XA PREPARE, so the work itself refuses.
  *
- * A job is anything that needs a connection for itself for a while. It waits in the pool until start() gives it
- * a connection, on which it sends something. replied() gets the results, and either sends again or gives the
- * connection back. dropped() is called if the connection breaks, or if there is none. MariaDB manual: "XA
- * Transactions", "Using the Non-blocking Library".
+ * A job waits in the pool (rm_pool.h) until start() gives it a connection, on which it sends something.
+ * replied() gets the results, and either sends again or gives the connection back. dropped() is called if the
+ * connection breaks, or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library".
  */
 #ifndef ASSENT_RM_MARIADB_IMPL_H
 #define ASSENT_RM_MARIADB_IMPL_H
@@ -47,23 +44,13 @@
 #include "libtx/shared/databases/xa_xid.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/txid.h"
-#include "participant/rm/rm.h"
+#include "participant/rm/rm_pool.h"
 
 /* All limits. */
 enum {
-    MARIA_RESULTS = 10,         /* statements in one request */
-    MARIA_RESERVED = 2,         /* connections for finishing branches; the work of a branch can't hold them */
-    MARIA_WAITING_LIMIT = 4096, /* works that wait for a connection */
-    MARIA_CONNECTIONS_MIN = 4,
-    MARIA_CONNECTIONS_MAX = 256,
-    MARIA_BACKOFF_MS = 250,
-    MARIA_BACKOFF_MAX_MS = 5000,
-    MARIA_TICK_MS = 250,
-    MARIA_CONNECT_TIMEOUT_MS = 10000,
-    MARIA_WAIT_TIMEOUT_MS = 10000,   /* how long a work waits for a connection */
-    MARIA_FINISH_TIMEOUT_MS = 60000, /* limit for a job on prepared branches; then its connection is closed */
-    MARIA_ABANDON_TIMEOUT_MS = 5000, /* time limit of a rollback; likewise */
-    MARIA_PRUNE_MS = 60000,          /* between two searches for old receipts */
+    MARIA_RESULTS = 10,            /* statements in one request */
+    MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a work waits for a connection */
+    MARIA_PRUNE_MS = 60000,        /* between two searches for old receipts */
     MARIA_PRUNE_BATCH = 500,
     MARIA_EVIDENCE = 5, /* number of statements in rm_mariadb_evidence_sql() */
     MARIA_EVIDENCE_SIZE = 512,
@@ -102,18 +89,9 @@ struct maria_reply {
 };
 
 struct maria_job {
-    struct maria_job *prev, *next; /* for the pool, while the job waits */
-    bool holds; /* a branch's work: it keeps its connection for long, so it can't have a reserved one */
-    bool first; /* short, and somebody waits for it: goes before the jobs that wait already */
-    int code;   /* for dropped() */
-    uint64_t deadline_ms; /* in loop time; the connection is closed then; 0: never */
+    struct rm_job base;
     void (*start)(struct maria_job *job, struct maria_conn *c);
     void (*replied)(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply);
-    /* The job has lost its connection, or gets none.
-     *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
-     *   TX_ETOOBIG: the same, because the agent closed the connection: it has no room for the rows.
-     *   TX_EUNREACHABLE, TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing had begun. */
-    void (*dropped)(struct maria_job *job, int code, const char *text);
     /* The first set of rows of an application's statement: the names of its columns, then one row at a time. */
     void (*columns)(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n);
     void (*row)(struct maria_job *job, const char *const *values, const unsigned long *lengths, unsigned n);
@@ -139,58 +117,15 @@ int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_
 /* Whether the first line of the password file ends with a blank, which then belongs to the password. */
 bool rm_mariadb_settings_blank_behind(const struct maria_settings *s);
 
-/* the pool: rm_mariadb_pool.c */
-
 struct rm {
-    struct rm_options options;
+    struct rm_pool pool; /* must be first, because it is cast to this struct */
     struct maria_settings settings;
-    uv_timer_t kick, tick;
-    struct maria_conn *conns;
-    unsigned n_conns, n_connecting;
-    unsigned n_held, n_parked; /* connections with a branch's work; connections with a prepared branch */
-    struct maria_job *finishing, *waiting; /* two queues; only `finishing` may use reserved connections */
-    struct maria_job *rejected;            /* these are dropped at the next turn */
-    unsigned n_waiting;
-    bool works_turn; /* the next connection goes to `waiting` */
-    bool up, told, closing;
-    char error[TEXT_LIMIT + 1];      /* why no connection could be opened */
-    char told_error[TEXT_LIMIT + 1]; /* the error that was reported last */
-    uint64_t retry_at_ms;            /* no new connection before this time */
-    unsigned backoff_ms;
-    unsigned address; /* which of the host's addresses to try next, modulo their number */
     bool pruning;
     uint64_t prune_at_ms;
-    unsigned open_handles;
-    void (*closed)(void *arg);
-    void *closed_arg;
     char user[MARIA_USER_SIZE]; /* the agent's user, as the process list shows it */
 };
 
-int rm_mariadb_pool_open(struct rm *rm);
-void rm_mariadb_pool_close(struct rm *rm);
-/* Queues the job. It starts, or is dropped, at a later turn of the loop. */
-void rm_mariadb_pool_submit(struct rm *rm, struct maria_job *job);
-/* Takes a job out of the queue `waiting`. At the next turn it is dropped with this code. */
-void rm_mariadb_pool_withdraw(struct rm *rm, struct maria_job *job, int code);
-/* Starts the job on the connection that is parked for this gid. False: there is none. */
-bool rm_mariadb_pool_unpark(struct rm *rm, const char *gid, struct maria_job *job);
-/* Makes the pool look at its queues at the next turn. */
-void rm_mariadb_pool_kick(struct rm *rm);
-/* A connection reports to the pool that it can be used, or that it could not be opened. */
-void rm_mariadb_pool_connected(struct rm *rm);
-void rm_mariadb_pool_failed(struct rm *rm, const char *why);
-
 /* a connection: rm_mariadb_conn.c */
-
-enum maria_conn_state {
-    MARIA_RESOLVING,
-    MARIA_CONNECTING,
-    MARIA_PREPARING_SESSION,
-    MARIA_IDLE,
-    MARIA_WORKING,
-    MARIA_CLEANING,
-    MARIA_PARKED, /* its session has a prepared branch */
-};
 
 /* The library's call that is under way; see rm_mariadb_io.c. */
 enum maria_op {
@@ -236,15 +171,12 @@ struct maria_counters {
 };
 
 struct maria_conn {
-    struct maria_conn *prev, *next;
+    struct rm_conn base; /* must be first, because it is cast to this struct */
     struct rm *rm;
-    MYSQL *my;       /* NULL while its host name is looked up */
-    uv_poll_t *poll; /* in memory of its own, because it outlives the connection until it is closed */
-    int fd, events;  /* what `poll` watches */
-    enum maria_conn_state state;
-    struct maria_job *job; /* MARIA_WORKING: the job that has the connection; else &own or NULL */
-    struct maria_job own;
-    bool in_flight, broken;
+    MYSQL *my;             /* NULL while its host name is looked up */
+    struct maria_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
+    struct maria_job own;  /* while the connection is opened or cleaned */
+    bool in_flight;
     char why[TEXT_LIMIT + 1]; /* why it broke; "": not known */
     bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another job */
     struct maria_request request;
@@ -259,32 +191,25 @@ struct maria_conn {
     MYSQL_STMT *stmt;
     struct maria_bind bind;
     struct maria_reply reply;
-    uint64_t since_ms;             /* when connecting or cleaning began */
-    struct maria_resolve *resolve; /* the look-up of its host name; NULL: none is under way */
-    uint64_t thread;               /* the server's number for this session */
-    uint64_t server_since;         /* when the server started, in its own unix time */
-    struct maria_counters before;  /* the session's counters before the present work */
-    char gid[GID_SIZE];            /* MARIA_PARKED: the prepared branch */
+    uint64_t thread;              /* the server's number for this session */
+    uint64_t server_since;        /* when the server started, in its own unix time */
+    struct maria_counters before; /* the session's counters before the present work */
+    char gid[GID_SIZE];           /* RM_CONN_PARKED: the prepared branch */
 };
 
-/* Opens a connection. NULL: out of memory. */
-struct maria_conn *rm_mariadb_conn_open(struct rm *rm);
-/* Closes a connection that was lost, and drops its job with TX_EUNKNOWN. */
-void rm_mariadb_conn_lost(struct maria_conn *c, const char *why);
-/* The same because of rows that are too large, with TX_ETOOBIG. */
-void rm_mariadb_conn_refuse(struct maria_conn *c, const char *why);
+/* For struct rm_pool_ops. */
+void rm_mariadb_conn_connect(struct rm_conn *conn);
+void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
+void rm_mariadb_conn_start(struct rm_conn *conn);
+
 /* The job no longer needs its connection. `clean`: it has changed nothing in the session. */
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean);
-/* The job has prepared the branch. Its connection waits for rm_mariadb_pool_unpark(). */
+/* The job has prepared the branch. Its connection waits for rm_mariadb_conn_unpark(). */
 void rm_mariadb_conn_park(struct maria_conn *c, const char *gid);
+/* Starts the job on the connection that is parked for this gid. False: there is none. */
+bool rm_mariadb_conn_unpark(struct rm *rm, const char *gid, struct maria_job *job);
 /* Asks the server, on another connection, to stop the present statement. */
 void rm_mariadb_conn_cancel(struct maria_conn *c);
-/* rm_mariadb_session.c has found nothing wrong with the session, so jobs may use the connection. */
-void rm_mariadb_conn_ready(struct maria_conn *c);
-/* rm_mariadb_resolve.c has looked up the host's address. NULL: not found, for the reason in `error`. */
-void rm_mariadb_conn_resolved(struct maria_conn *c, const char *address, const char *error);
-/* Watches the socket that the library uses now. False: not possible. */
-bool rm_mariadb_conn_watch(struct maria_conn *c, int events);
 
 /* sending: rm_mariadb_io.c. If sending fails the connection breaks later, never from inside these functions. */
 
@@ -296,13 +221,10 @@ void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, b
 void rm_mariadb_send_statement(struct maria_conn *c, const char *before, const struct rm_statement *s);
 /* Begins a new session on the same connection, and then sends these. */
 void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n);
-/* Begins to connect. `host`: an address or a name; NULL: the local socket. */
+/* Begins to connect c->my with c->password. `host`: an address or a name; NULL: the local socket. */
 void rm_mariadb_io_connect(struct maria_conn *c, const char *host);
 /* Whether the session is in a transaction, according to the server's last answer. */
 bool rm_mariadb_io_in_transaction(const struct maria_conn *c);
-/* The socket is ready for `events` (UV_READABLE, UV_WRITABLE). Continues as far as possible. The connection may
- * be gone afterwards. */
-void rm_mariadb_io_ready(struct maria_conn *c, int events);
 /* Frees what a request in flight holds, and closes the library's connection. */
 void rm_mariadb_io_release(struct maria_conn *c);
 
@@ -316,7 +238,7 @@ void rm_mariadb_bind_release(struct maria_bind *b);
 
 /* the session: rm_mariadb_session.c */
 
-/* Asks the server what must be known first. Ends with rm_mariadb_conn_ready() or rm_mariadb_conn_lost(). */
+/* Asks the server what must be known first. Ends with rm_conn_ready() or rm_conn_lost(). */
 void rm_mariadb_session_begin(struct maria_conn *c);
 /* SQL that gives a session the agent's own settings. */
 #define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
@@ -327,13 +249,6 @@ void rm_mariadb_session_begin(struct maria_conn *c);
     "SHOW SESSION STATUS WHERE Variable_name IN" \
     " ('Com_xa_end', 'Handler_delete', 'Handler_update', 'Handler_write')"
 bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n);
-
-/* host names: rm_mariadb_resolve.c */
-
-/* Looks the server's name up, and then calls rm_mariadb_conn_resolved(). False: there is no name to look up. */
-bool rm_mariadb_resolve(struct maria_conn *c);
-/* The connection is closed, so the result of its look-up is ignored. */
-void rm_mariadb_resolve_cancel(struct maria_conn *c);
 
 /* small helpers: rm_mariadb_result.c */
 
@@ -394,27 +309,6 @@ bool rm_mariadb_ends_transaction(const char *sql);
  * makes. */
 bool rm_mariadb_executes_others(const char *sql);
 
-/* rows: rm_mariadb_rows.c */
-
-struct maria_rows {
-    struct buf cells;
-    uint32_t n_rows;
-    uint16_t n_columns;
-    const char *refused; /* why the other rows are dropped; NULL: they are needed */
-};
-
-void rm_mariadb_rows_init(struct maria_rows *r);
-void rm_mariadb_rows_release(struct maria_rows *r);
-void rm_mariadb_rows_reset(struct maria_rows *r);
-void rm_mariadb_rows_columns(struct maria_rows *r, const MYSQL_FIELD *fields, unsigned n);
-/* Adds a row. False, once: the rows no longer fit into a message, or into memory, so the others are not
- * needed. */
-bool rm_mariadb_rows_add(struct maria_rows *r, const char *const *values, const unsigned long *lengths,
-                         unsigned n);
-/* Makes the answer for the application, which borrows from `r` and `text`. False: the answer is an error. */
-bool rm_mariadb_rows_result(const struct maria_rows *r, const struct maria_result *result,
-                            struct wire_rows *rows, char text[TEXT_LIMIT + 1]);
-
 /* large rows: rm_mariadb_flood.c */
 
 /* Limits what the library reads into memory. Must be called before it connects. */
@@ -467,8 +361,8 @@ void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t
  * in one phase. */
 void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE]);
 
-/* Deletes a batch of old receipts. If there are more, the next batch follows soon. */
-void rm_mariadb_prune(struct rm *rm);
+/* Deletes a batch of old receipts, if it is time. If there are more, the next batch follows soon. */
+void rm_mariadb_prune(struct rm_pool *pool);
 
 void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);

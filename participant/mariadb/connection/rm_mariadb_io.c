@@ -111,7 +111,7 @@ static void io_error(struct maria_conn *c, unsigned error, const char *text)
 
     r->error = error;
     snprintf(r->text, sizeof r->text, "%s", text);
-    c->broken = c->broken || io_is_broken(error) || rm_mariadb_flood_rose(c);
+    c->base.broken = c->base.broken || io_is_broken(error) || rm_mariadb_flood_rose(c);
 }
 
 static void io_query_error(struct maria_conn *c)
@@ -304,11 +304,11 @@ static enum maria_op io_ended(struct maria_conn *c)
     switch (c->op) {
     case MARIA_CONNECT:
         explicit_bzero(c->password, sizeof c->password);
-        c->broken = c->connected == NULL;
+        c->base.broken = c->connected == NULL;
         return MARIA_NOTHING;
     case MARIA_RESET:
-        c->broken = c->status != 0;
-        return c->broken ? MARIA_NOTHING : io_next_statement(c);
+        c->base.broken = c->status != 0;
+        return c->base.broken ? MARIA_NOTHING : io_next_statement(c);
     case MARIA_QUERY:
         return io_queried(c);
     case MARIA_STORE:
@@ -341,6 +341,17 @@ static enum maria_op io_ended(struct maria_conn *c)
 
 /* going on */
 
+static void io_ready(uv_poll_t *handle, int status, int events);
+
+/* `status`: what the library waits for. */
+static bool io_watch(struct maria_conn *c, int status)
+{
+    int events = ((status & MYSQL_WAIT_READ) != 0 ? UV_READABLE : 0) |
+                 ((status & MYSQL_WAIT_WRITE) != 0 ? UV_WRITABLE : 0);
+
+    return rm_socket_watch(&c->base, (int)mysql_get_socket(c->my), events, io_ready);
+}
+
 static void io_free_results(struct maria_reply *reply)
 {
     for (unsigned i = 0; i < reply->n; i++)
@@ -365,8 +376,8 @@ static void io_complete(struct maria_conn *c)
     c->in_flight = false;
     c->op = MARIA_NOTHING;
     io_free_request(c);
-    if (!rm_mariadb_conn_watch(c, UV_READABLE))
-        rm_mariadb_conn_lost(c, "cannot watch its socket");
+    if (!io_watch(c, MYSQL_WAIT_READ))
+        rm_conn_lost(&c->base, "cannot watch its socket");
     else
         c->job->replied(c->job, c, &reply);
     io_free_results(&reply);
@@ -377,21 +388,14 @@ static void io_broken(struct maria_conn *c)
     char text[TEXT_LIMIT + 1];
 
     if (rm_mariadb_flood_rose(c)) {
-        rm_mariadb_conn_refuse(c, "a row is more than a message may carry; ask for it in parts");
+        rm_conn_close(&c->base, TX_ETOOBIG, "a row is more than a message may carry; ask for it in parts");
         return;
     }
     snprintf(text, sizeof text, "%s%s", mysql_errno(c->my) != 0 ? mysql_error(c->my) : "connection lost",
              mysql_errno(c->my) == MARIA_DENIED && rm_mariadb_settings_blank_behind(&c->rm->settings)
                  ? "; the password in its passfile ends with a blank"
                  : "");
-    rm_mariadb_conn_lost(c, text);
-}
-
-/* `status`: what the library waits for. */
-static bool io_watch(struct maria_conn *c, int status)
-{
-    return rm_mariadb_conn_watch(c, ((status & MYSQL_WAIT_READ) != 0 ? UV_READABLE : 0) |
-                                        ((status & MYSQL_WAIT_WRITE) != 0 ? UV_WRITABLE : 0));
+    rm_conn_lost(&c->base, text);
 }
 
 static bool io_fetches(const struct maria_conn *c)
@@ -406,7 +410,7 @@ static void io_go_on(struct maria_conn *c, int status)
 
     while (status == 0) {
         next = io_ended(c);
-        if (c->broken) {
+        if (c->base.broken) {
             io_broken(c);
             return;
         }
@@ -417,9 +421,9 @@ static void io_go_on(struct maria_conn *c, int status)
         status = io_start(c, next);
     }
     if (io_fetches(c) && rm_mariadb_flood_fills_memory(c->my->net.max_packet))
-        rm_mariadb_conn_refuse(c, MARIA_MEMORY_TEXT);
+        rm_conn_close(&c->base, TX_ETOOBIG, MARIA_MEMORY_TEXT);
     else if (!io_watch(c, status))
-        rm_mariadb_conn_lost(c, "cannot watch its socket");
+        rm_conn_lost(&c->base, "cannot watch its socket");
 }
 
 static enum maria_op io_first(struct maria_conn *c)
@@ -427,13 +431,17 @@ static enum maria_op io_first(struct maria_conn *c)
     return c->request.reset ? MARIA_RESET : io_next_statement(c);
 }
 
-void rm_mariadb_io_ready(struct maria_conn *c, int events)
+/* Continues as far as possible. If the socket has an error, the library finds out which. */
+static void io_ready(uv_poll_t *handle, int status, int events)
 {
-    int ready = ((events & UV_READABLE) != 0 ? MYSQL_WAIT_READ : 0) |
-                ((events & UV_WRITABLE) != 0 ? MYSQL_WAIT_WRITE : 0);
+    struct maria_conn *c = handle->data;
+    int ready = (status != 0 || (events & UV_READABLE) != 0 ? MYSQL_WAIT_READ : 0) |
+                (status != 0 || (events & UV_WRITABLE) != 0 ? MYSQL_WAIT_WRITE : 0);
 
+    if (c->op == MARIA_CONNECT)
+        rm_socket_pause(&c->base);
     if (!c->in_flight)
-        rm_mariadb_conn_lost(c, "the server closed the connection");
+        rm_conn_lost(&c->base, "the server closed the connection");
     else if (c->op == MARIA_CONNECT && c->connected != NULL) /* connected without waiting */
         io_go_on(c, 0);
     else if (c->op != MARIA_NOTHING)
@@ -454,10 +462,8 @@ static void io_send(struct maria_conn *c, const char *const *sql, unsigned n)
         if (c->request.sql[i] == NULL)
             memory_exhausted("a statement");
     }
-    if (!rm_mariadb_conn_watch(c, UV_WRITABLE)) {
-        c->broken = true;
-        rm_mariadb_pool_kick(c->rm);
-    }
+    if (!io_watch(c, MYSQL_WAIT_WRITE))
+        rm_conn_break(&c->base);
 }
 
 void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, bool tolerant)
@@ -480,45 +486,12 @@ void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigne
 
 /* connecting and closing */
 
-static void io_options(MYSQL *my, const struct maria_settings *s)
-{
-    my_bool verify = s->ssl_verify && s->ssl_ca != NULL, tls = s->tls, no = 0;
-
-    mysql_options(my, MYSQL_OPT_NONBLOCK, NULL);
-    mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
-    mysql_options(my, MYSQL_OPT_RECONNECT, &no);
-    mysql_options(my, MYSQL_OPT_LOCAL_INFILE, &(unsigned){0});
-    rm_mariadb_flood_limit(my);
-    mysql_options4(my, MYSQL_OPT_CONNECT_ATTR_ADD, "program_name", "txagentd");
-    if (s->unix_socket != NULL)
-        mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_SOCKET});
-    else
-        mysql_options(my, MYSQL_OPT_PROTOCOL, &(unsigned){MYSQL_PROTOCOL_TCP});
-    if (tls)
-        mysql_ssl_set(my, s->ssl_key, s->ssl_cert, s->ssl_ca, NULL, NULL);
-    /* Unless it is told otherwise, Connector/C 3.4 demands TLS and a certificate that it can verify. */
-    mysql_options(my, MYSQL_OPT_SSL_ENFORCE, &tls);
-    mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
-}
-
 void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
 {
     const struct maria_settings *s = &c->rm->settings;
-    struct tx_error e;
     int status;
 
-    c->my = mysql_init(NULL);
-    if (c->my == NULL)
-        memory_exhausted("a connection");
-    if (rm_mariadb_settings_password(s, c->password, &e) != TX_OK) {
-        snprintf(c->why, sizeof c->why, "%.*s", TEXT_LIMIT, e.msg);
-        c->broken = true;
-        rm_mariadb_pool_kick(c->rm);
-        return;
-    }
     snprintf(c->host, sizeof c->host, "%s", host == NULL ? "" : host);
-    io_options(c->my, s);
-    c->state = MARIA_CONNECTING;
     c->in_flight = true;
     c->op = MARIA_CONNECT;
     status = mysql_real_connect_start(&c->connected, c->my, host == NULL ? NULL : c->host, s->user, c->password,
@@ -527,8 +500,7 @@ void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
         snprintf(c->why, sizeof c->why, "%s", mysql_error(c->my));
     else if (io_watch(c, status == 0 ? MYSQL_WAIT_WRITE : status))
         return;
-    c->broken = true;
-    rm_mariadb_pool_kick(c->rm);
+    rm_conn_break(&c->base);
 }
 
 /* The library would first read everything that the server still sends. So this shuts the socket down, and takes

@@ -74,14 +74,14 @@ static void prune_end(struct maria_prune *p)
     struct rm *rm = p->rm;
 
     rm->pruning = false;
-    rm->prune_at_ms = uv_now(rm->options.loop) + (p->more ? 0 : MARIA_PRUNE_MS);
+    rm->prune_at_ms = rm_pool_now(&rm->pool) + (p->more ? 0 : MARIA_PRUNE_MS);
     /* Its writes must not be counted as those of the next branch on this connection. */
     if (p->conn != NULL)
         rm_mariadb_conn_release(p->conn, !p->deleting);
     free(p);
 }
 
-static void prune_dropped(struct maria_job *job, int code, const char *text)
+static void prune_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_prune *p = (struct maria_prune *)job;
 
@@ -99,7 +99,6 @@ static void prune_start(struct maria_job *job, struct maria_conn *c)
     const char *const batch[] = {"SET TRANSACTION ISOLATION LEVEL READ COMMITTED", sql};
 
     p->conn = c;
-    job->deadline_ms = uv_now(p->rm->options.loop) + MARIA_FINISH_TIMEOUT_MS;
     snprintf(sql, sizeof sql,
              "SELECT HEX(gid), at FROM assent.receipt WHERE gid <> '' AND at < NOW(3) - INTERVAL %u SECOND"
              " ORDER BY at LIMIT %d",
@@ -156,9 +155,11 @@ static void prune_replied(struct maria_job *job, struct maria_conn *c, const str
         prune_end(p);
 }
 
-void rm_mariadb_prune(struct rm *rm)
+void rm_mariadb_prune(struct rm_pool *pool)
 {
-    struct maria_prune *p = calloc(1, sizeof *p);
+    struct rm *rm = (struct rm *)pool;
+    bool is_due = pool->up && !rm->pruning && rm->prune_at_ms <= rm_pool_now(pool);
+    struct maria_prune *p = is_due ? calloc(1, sizeof *p) : NULL;
 
     if (p == NULL)
         return;
@@ -166,6 +167,6 @@ void rm_mariadb_prune(struct rm *rm)
     p->rm = rm;
     p->job.start = prune_start;
     p->job.replied = prune_replied;
-    p->job.dropped = prune_dropped;
-    rm_mariadb_pool_submit(rm, &p->job);
+    p->job.base.dropped = prune_dropped;
+    rm_pool_submit(&rm->pool, &p->job.base);
 }

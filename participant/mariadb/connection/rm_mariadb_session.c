@@ -96,14 +96,14 @@ static void session_replied(struct maria_job *job, struct maria_conn *c, const s
 
     (void)job;
     if (session_refusal(c, reply, refusal)) {
-        rm_mariadb_conn_lost(c, refusal);
+        rm_conn_lost(&c->base, refusal);
         return;
     }
     c->thread = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, 0), NULL, 10);
     snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, 1));
     c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, 2), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
-    rm_mariadb_conn_ready(c);
+    rm_conn_ready(&c->base);
 }
 
 bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n)

@@ -1,16 +1,17 @@
 /* rm_pg: PostgreSQL (13 or later) as a resource manager. This header has what its files share:
  *
  *   rm_pg.c            the table of operations, opening and closing, listing
- *   rm_pg_pool.c       struct rm: connections, jobs that wait for one, reconnecting
+ *   rm_pg_session.c    a new connection: where to connect, and what to ask the server first
  *   rm_pg_growth.c     how many connections to open for prepared branches
- *   rm_pg_conn.c       one connection on the loop: connect, send, results, cancel
+ *   rm_pg_conn.c       one connection on the loop: send, results, clean, cancel
  *   rm_pg_result.c     helpers that read results
- *   rm_pg_resolve.c    host names, without blocking
  *   rm_pg_flood.c      rows that are too large
  *   rm_pg_pooler.c     whether a pooler leaves the agent its sessions
- *   rm_pg_work.c       a branch's work: statements, prepare, one-phase commit, rollback
+ *   rm_pg_work.c       a branch's work: its statements
+ *   rm_pg_vote.c       the end of that work: prepare, one-phase commit, rollback
  *   rm_pg_statement.c  statements that a branch may not execute
  *   rm_pg_finish.c     a prepared branch: look, commit, rollback, proof
+ *   rm_pg_command.c    COMMIT PREPARED and ROLLBACK PREPARED, in batches and with the right role
  *   rm_pg_settle.c     a staged branch: look, and end the session that may still prepare it
  *   rm_pg_standby.c    whether the synchronous standby has what the server has done
  *   rm_pg_lineage.c    whether a vote's xid means the same on the present server
@@ -19,10 +20,10 @@
  *   rm_pg_identity.c   which database it is
  *   rm_pg_blocking.c   a connection for a thread that waits for its answers
  *
- * A job is anything that needs a connection for itself for a while. It waits in the pool until start() gives it
- * a connection, on which it sends something. replied() gets the results, and either sends again or gives the
- * connection back. dropped() is called if the connection breaks, or if there is none. PostgreSQL 15 manual:
- * libpq, "Asynchronous Command Processing", "Pipeline Mode".
+ * A job waits in the pool (rm_pool.h) until start() gives it a connection, on which it sends something.
+ * replied() gets the results, and either sends again or gives the connection back. dropped() is called if the
+ * connection breaks, or if there is none. PostgreSQL 15 manual: libpq, "Asynchronous Command Processing",
+ * "Pipeline Mode".
  */
 #ifndef ASSENT_RM_PG_H
 #define ASSENT_RM_PG_H
@@ -33,7 +34,7 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/txid.h"
 #include "participant/postgresql/connection/rm_pg_growth.h"
-#include "participant/rm/rm.h"
+#include "participant/rm/rm_pool.h"
 
 extern const struct rm_ops rm_pg_ops;
 
@@ -41,16 +42,7 @@ extern const struct rm_ops rm_pg_ops;
 enum {
     PG_BATCH = 8,              /* branches that are finished in one round trip if many wait */
     PG_RESULTS = PG_BATCH + 2, /* results that are kept of one request */
-    PG_RESERVED = 2,           /* connections for finishing branches; the work of a branch can't hold them */
-    PG_WAITING_LIMIT = 4096,   /* works that wait for a connection */
-    PG_CONNECTIONS_MIN = 4,
-    PG_CONNECTIONS_MAX = 256,
-    PG_BACKOFF_MS = 250,
-    PG_BACKOFF_MAX_MS = 5000,
-    PG_TICK_MS = 250,
-    PG_CONNECT_TIMEOUT_MS = 10000,
-    PG_FINISH_TIMEOUT_MS = 60000, /* time limit of a job on prepared branches; then its connection is closed */
-    PG_ABANDON_TIMEOUT_MS = 5000, /* time limit of a rollback; likewise */
+    PG_ADDRESSES = 8,          /* of a host name, that are tried */
     PG_USER_SIZE = 64,
     PG_VERSION_MIN = 130000, /* the first with pg_current_xact_id() and pg_xact_status(xid8) */
     PG_CONDITION_SIZE = 128, /* of the SQL condition that identifies one backend */
@@ -189,46 +181,18 @@ struct pg_request {
 };
 
 struct pg_job {
-    struct pg_job *prev, *next; /* for the pool, while the job waits */
-    bool holds;         /* a branch's work: it keeps its connection for long, so it can't have a reserved one */
-    bool first;         /* short, and somebody waits for it: goes before the jobs that wait already */
-    bool sets_role;     /* accepts a connection with any role, and may leave it with any role */
-    int code;           /* for dropped() */
-    uint64_t queued_ms; /* in loop time */
-    uint64_t deadline_ms; /* in loop time; the connection is closed then; 0: never */
+    struct rm_job base;
+    bool sets_role; /* accepts a connection with any role, and may leave it with any role */
     void (*start)(struct pg_job *job, struct pg_conn *c);
     void (*replied)(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply);
-    /* The job has lost its connection, or gets none.
-     *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
-     *   TX_ETOOBIG: the same, because a row was too large.
-     *   TX_EUNREACHABLE, TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing had begun. */
-    void (*dropped)(struct pg_job *job, int code, const char *text);
     /* Gets one row at a time, if the request asks for that. */
     void (*row)(struct pg_job *job, const PGresult *row);
 };
 
-/* the pool: rm_pg_pool.c */
-
 struct rm {
-    struct rm_options options;
-    char *settings; /* libpq's connection string; owned */
-    uv_timer_t kick, tick;
-    struct pg_conn *conns;
-    unsigned n_conns, n_connecting, n_held; /* n_held: those that hold a branch's work */
-    struct pg_job *finishing, *waiting;     /* two queues; only `finishing` may use reserved connections */
-    struct pg_job *last_first;              /* the last job in `finishing` that has `first` set; NULL: none */
-    struct pg_job *rejected;                /* these are dropped at the next turn */
-    unsigned n_finishing, n_waiting;
-    bool works_turn; /* the next connection goes to `waiting` */
+    struct rm_pool pool; /* must be first, because it is cast to this struct */
+    char *settings;      /* libpq's connection string; owned */
     struct pg_growth growth;
-    bool up, told, closing;
-    char error[TEXT_LIMIT + 1];      /* why no connection could be opened */
-    char told_error[TEXT_LIMIT + 1]; /* the error that was reported last */
-    uint64_t retry_at_ms;            /* no new connection before this time */
-    unsigned backoff_ms;
-    unsigned open_handles;
-    void (*closed)(void *arg);
-    void *closed_arg;
     struct pg_wrong_names wrong_names;
     char prefix[GID_SIZE]; /* of the group's gids, from the newest list(); "": not known yet */
     /* `user`: the agent's role, according to the newest connection. `owner`: the role that prepared the
@@ -244,34 +208,15 @@ struct rm {
     uint64_t pooler_at_ms; /* when the agent last found out */
 };
 
-int rm_pg_pool_open(struct rm *rm);
-void rm_pg_pool_close(struct rm *rm);
-/* Queues the job. It starts, or is dropped, at a later turn of the loop. */
-void rm_pg_pool_submit(struct rm *rm, struct pg_job *job);
-/* Takes a job out of the queue `waiting`. At the next turn it is dropped with this code. */
-void rm_pg_pool_withdraw(struct rm *rm, struct pg_job *job, int code);
-/* Takes the next job out of the queue `finishing`; it can start on any connection. NULL: none waits. */
-struct pg_job *rm_pg_pool_take(struct rm *rm);
-/* Makes the pool look at its queues at the next turn. */
-void rm_pg_pool_kick(struct rm *rm);
-/* A connection reports to the pool that it can be used, or that it could not be opened. */
-void rm_pg_pool_connected(struct rm *rm, struct pg_conn *c);
-void rm_pg_pool_failed(struct rm *rm, const char *why);
-
 /* a connection: rm_pg_conn.c */
 
-enum pg_conn_state { PG_CONNECTING, PG_PREPARING_SESSION, PG_IDLE, PG_WORKING, PG_CLEANING };
-
 struct pg_conn {
-    struct pg_conn *prev, *next;
+    struct rm_conn base; /* must be first, because it is cast to this struct */
     struct rm *rm;
     PGconn *pg;
-    uv_poll_t *poll; /* in memory of its own, because it outlives the connection until it is closed */
-    int fd, events;  /* what `poll` watches */
-    enum pg_conn_state state;
-    struct pg_job *job; /* PG_WORKING: the job that has the connection; else &own or NULL */
-    struct pg_job own;
-    bool in_flight, broken, one_row;
+    struct pg_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
+    struct pg_job own;  /* while the connection is opened or cleaned */
+    bool in_flight, one_row;
     char role[PG_USER_SIZE];    /* the role that is set; "": the agent's own */
     bool cancelled;             /* a cancel request may still be on its way, and must not hit another job */
     bool gave_up;               /* the server stopped waiting for its standby too early */
@@ -280,11 +225,9 @@ struct pg_conn {
     /* For rm_pg_flood.c. `result_at`: bytes received up to the last result. `waited`: bytes received in all, on
      * a local socket. */
     uint64_t result_at, waited;
-    size_t blocks; /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
-    bool bulky;    /* libpq has allocated much memory for it */
-    uint64_t since_ms;          /* when connecting or cleaning began */
-    struct pg_resolve *resolve; /* the look-up of its host name; NULL: none is under way */
-    bool asks_pooler;           /* PG_PREPARING_SESSION: waits until the agent knows what the pooler does */
+    size_t blocks;    /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
+    bool bulky;       /* libpq has allocated much memory for it */
+    bool asks_pooler; /* waits until the agent knows what the pooler does */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
     /* The server's system identifier and timeline. On a primary, both stay the same while the connection
      * lasts. */
@@ -292,10 +235,11 @@ struct pg_conn {
     uint32_t timeline;
 };
 
-/* Opens a connection. NULL: out of memory. */
-struct pg_conn *rm_pg_conn_open(struct rm *rm);
-/* Closes a connection that was lost, and drops its job with TX_EUNKNOWN. */
-void rm_pg_conn_lost(struct pg_conn *c, const char *why);
+/* For struct rm_pool_ops. */
+void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
+bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job);
+void rm_pg_conn_start(struct rm_conn *conn);
+
 /* All facts about the session are known, so jobs may use the connection. */
 void rm_pg_conn_ready(struct pg_conn *c);
 
@@ -312,8 +256,6 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
 /* The job no longer needs its connection. `clean`: it has changed nothing in the session, except perhaps the
  * role. */
 void rm_pg_conn_release(struct pg_conn *c, bool clean);
-/* Gives an idle connection the agent's own role again. Until that is done, the connection is not idle. */
-void rm_pg_conn_reset_role(struct pg_conn *c);
 /* Asks the server to stop the present statement. This is done in a thread, because libpq blocks there. */
 void rm_pg_conn_cancel(struct pg_conn *c);
 
@@ -327,15 +269,10 @@ bool rm_pg_flood_fills_memory(const struct pg_conn *c);
 /* To be called when a result was taken, and when a statement is sent. */
 void rm_pg_flood_ebbs(struct pg_conn *c);
 
-/* host names: rm_pg_resolve.c */
+/* a new connection: rm_pg_session.c */
 
-/* Looks the server's name up, and then calls rm_pg_conn_resolved(). False: there is no name to look up. */
-bool rm_pg_resolve(struct pg_conn *c);
-/* The connection is closed, so the result of its look-up is ignored. */
-void rm_pg_resolve_cancel(struct pg_conn *c);
-/* `hosts` and `addresses` are lists with commas, for libpq's host and hostaddr. `error`: why there are none;
- * else NULL. */
-void rm_pg_conn_resolved(struct pg_conn *c, const char *hosts, const char *addresses, const char *error);
+/* For struct rm_pool_ops. */
+void rm_pg_session_connect(struct rm_conn *conn);
 
 /* poolers: rm_pg_pooler.c */
 
@@ -352,11 +289,11 @@ bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
  * own sessions. `text` is the result, for people. */
 enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, size_t size);
 /* Whether the connection may be used now. False: the agent is still finding out, and will call
- * rm_pg_conn_ready() or rm_pg_conn_lost(). */
+ * rm_pg_conn_ready() or rm_conn_lost(). */
 bool rm_pg_pooler_clears(struct pg_conn *c, const char *pid);
 /* Must be called several times a second. From time to time it examines the pooler again. If the pooler shares
  * sessions by now, all connections are closed. */
-void rm_pg_pooler_tick(struct rm *rm);
+void rm_pg_pooler_tick(struct rm_pool *pool);
 
 /* a thread's own connection: rm_pg_blocking.c */
 
@@ -374,7 +311,7 @@ bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const c
 PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql);
 /* Writes why connecting failed (`r` NULL), or why a statement did not do what it should. */
 void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *out, size_t size);
-/* Writes libpq's message without newlines. */
+/* Writes libpq's message without newlines. `out` may be `said`. */
 void rm_pg_one_line(const char *said, char *out, size_t size);
 
 /* small helpers: rm_pg_result.c */

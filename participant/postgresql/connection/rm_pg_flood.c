@@ -24,9 +24,9 @@ static uint64_t received(struct pg_conn *c)
     struct silence s;
     int waiting = 0;
 
-    if (silence_of(c->fd, &s))
+    if (silence_of(c->base.fd, &s))
         return s.bytes;
-    (void)ioctl(c->fd, FIONREAD, &waiting);
+    (void)ioctl(c->base.fd, FIONREAD, &waiting);
     c->waited += (uint64_t)waiting;
     return c->waited;
 }
@@ -58,6 +58,6 @@ bool rm_pg_flood_fills_memory(const struct pg_conn *c)
 void rm_pg_flood_ebbs(struct pg_conn *c)
 {
     c->blocks = 0; /* the memory that was added is the result's */
-    if (c->job != NULL && c->job->row != NULL)
+    if (c->job->row != NULL)
         c->result_at = received(c);
 }

@@ -18,7 +18,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
@@ -203,10 +202,9 @@ static void look_run(uv_work_t *work)
 /* A connection that the verdict concerns: one that waits for it or, if sessions are shared, any. */
 static struct pg_conn *look_concerns(struct rm *rm)
 {
-    struct pg_conn *c;
+    for (struct rm_conn *conn = rm->pool.conns; conn != NULL; conn = conn->next) {
+        struct pg_conn *c = (struct pg_conn *)conn;
 
-    DL_FOREACH(rm->conns, c)
-    {
         if (c->asks_pooler || rm->pooler == PG_POOLER_SHARES)
             return c;
     }
@@ -217,7 +215,7 @@ static void look_judges(struct rm *rm, enum pg_pooler verdict, const char *text)
 {
     struct pg_conn *c;
 
-    rm->pooler_at_ms = uv_now(rm->options.loop);
+    rm->pooler_at_ms = rm_pool_now(&rm->pool);
     if (verdict != PG_POOLER_UNKNOWN) /* otherwise the last verdict still holds */
         rm->pooler = verdict;
     while ((c = look_concerns(rm)) != NULL) {
@@ -225,7 +223,7 @@ static void look_judges(struct rm *rm, enum pg_pooler verdict, const char *text)
         if (rm->pooler == PG_POOLER_KEEPS)
             rm_pg_conn_ready(c);
         else
-            rm_pg_conn_lost(c, text);
+            rm_conn_lost(&c->base, text);
     }
 }
 
@@ -239,7 +237,7 @@ static void look_ran(uv_work_t *work, int status)
     struct rm *rm = l->rm;
 
     (void)status;
-    rm->open_handles--;
+    rm->pool.open_handles--;
     rm->pooler_looks = false;
     if (!l->again || rm->pooler == PG_POOLER_KEEPS)
         look_judges(rm, l->verdict, l->text);
@@ -259,8 +257,8 @@ static void look_start(struct rm *rm)
     l->work.data = l;
     l->again = rm->pooler == PG_POOLER_KEEPS;
     rm->pooler_looks = true;
-    rm->open_handles++;
-    if (uv_queue_work(rm->options.loop, &l->work, look_run, look_ran) != 0)
+    rm->pool.open_handles++;
+    if (uv_queue_work(rm->pool.options.loop, &l->work, look_run, look_ran) != 0)
         abort();
 }
 
@@ -279,9 +277,11 @@ bool rm_pg_pooler_clears(struct pg_conn *c, const char *pid)
     return false;
 }
 
-void rm_pg_pooler_tick(struct rm *rm)
+void rm_pg_pooler_tick(struct rm_pool *pool)
 {
+    struct rm *rm = (struct rm *)pool;
+
     if (rm->pooler == PG_POOLER_KEEPS && !rm->pooler_looks &&
-        uv_now(rm->options.loop) - rm->pooler_at_ms >= POOLER_AGAIN_MS)
+        rm_pool_now(&rm->pool) - rm->pooler_at_ms >= POOLER_AGAIN_MS)
         look_start(rm);
 }

@@ -1,6 +1,6 @@
 /* Tests of the agent's connections to a PostgreSQL server: how many there are, who gets one, who waits, and
  * what becomes of those that break. */
-#include "tests/unit/rm_pool_kit.h"
+#include "tests/unit/rm_conn_kit.h"
 
 /* Of a server on which everything works. */
 static const char *answer_all(const char *sql)
@@ -64,11 +64,9 @@ static const struct kit_pool pool = {&kit_pg, answer_all,
 static void test_pool(void **state)
 {
     (void)state;
-    kit_pool_pauses(&pool);
     kit_pool_taken(&pool);
     kit_pool_many(&pool);
     kit_pool_breaks(&pool);
-    kit_pool_name(&pool);
 }
 
 int main(void)

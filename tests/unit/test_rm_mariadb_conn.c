@@ -1,5 +1,5 @@
 /* Tests of the agent's connections to a MariaDB server. */
-#include "tests/unit/rm_pool_kit.h"
+#include "tests/unit/rm_conn_kit.h"
 
 /* Of a server on which everything works. */
 static const char *answer_all(const char *sql)
@@ -68,11 +68,9 @@ static const struct kit_pool pool = {&kit_mariadb, answer_all,
 static void test_pool(void **state)
 {
     (void)state;
-    kit_pool_pauses(&pool);
     kit_pool_taken(&pool);
     kit_pool_many(&pool);
     kit_pool_breaks(&pool);
-    kit_pool_name(&pool);
 }
 
 /* A branch's work waits for a connection for ten seconds. */

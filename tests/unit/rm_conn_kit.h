@@ -1,7 +1,7 @@
-/* rm_pool_kit: a driver's connections (rm_kit.h): how many there are, who gets one, who waits, and what becomes
- * of those that break. Both databases' pools do the same, with other statements. */
-#ifndef ASSENT_TESTS_RM_POOL_KIT_H
-#define ASSENT_TESTS_RM_POOL_KIT_H
+/* rm_conn_kit: a driver's connections (rm_kit.h): how many there are, who gets one, who waits, and what becomes
+ * of those that break. Both drivers do the same, with other statements. */
+#ifndef ASSENT_TESTS_RM_CONN_KIT_H
+#define ASSENT_TESTS_RM_CONN_KIT_H
 
 #include "tests/unit/rm_kit.h"
 
@@ -15,47 +15,6 @@ static inline const char *answer_nothing(const char *sql)
 {
     (void)sql;
     return "silent";
-}
-
-/* How long it pauses before each new try, in the next so many seconds. */
-static inline void kit_note_pauses(struct kit *k, int seconds)
-{
-    unsigned tried = db_mock_connections(k->server);
-    uint64_t last = kit_clock.now;
-
-    k->log[0] = '\0';
-    for (int i = 0; i < 100 * seconds; i++) {
-        kit_pass(k, 10);
-        if (db_mock_connections(k->server) == tried)
-            continue;
-        tried = db_mock_connections(k->server);
-        kit_log(k, "%d ", (int)(kit_clock.now - last));
-        last = kit_clock.now;
-    }
-}
-
-/* A server that can't be reached is tried again after pauses that grow up to five seconds. */
-static inline void kit_pool_pauses(const struct kit_pool *p)
-{
-    struct kit k;
-
-    kit_refuses = true;
-    kit_begin(&k, p->kind, 4, NULL);
-    kit_refuses = false;
-    k.answer = p->answer;
-    kit_note_pauses(&k, 9);
-    assert_string_equal(k.log, "250 500 1000 2000 4000 ");
-    assert_false(k.up);
-    db_mock_refuse(k.server, false);
-    kit_pass(&k, 5250);
-    assert_true(k.up);
-    db_mock_refuse(k.server, true);
-    db_mock_hang_up(k.server);
-    kit_settle(&k);
-    kit_note_pauses(&k, 25);
-    assert_string_equal(k.log, "250 500 1000 2000 4000 5000 5000 5000 ");
-    assert_int_equal(k.told, 3);
-    kit_end(&k);
 }
 
 /* Two of four connections are kept for prepared branches; who gets none waits until one is free. */
@@ -144,25 +103,6 @@ static inline void kit_pool_breaks(const struct kit_pool *p)
     assert_string_equal(k.log, p->breaks);
     kit_ops->end(idle);
     kit_ops->end(busy);
-    kit_end(&k);
-}
-
-/* The server's name is looked up by a thread; then nobody listens there. */
-static inline void kit_pool_name(const struct kit_pool *p)
-{
-    const struct kit_kind named = {.name = p->kind->name,
-                                   .before = "host=localhost port=1 user=agent dbname=",
-                                   .behind = "",
-                                   .serve = p->kind->serve,
-                                   .begin = p->kind->begin};
-    struct kit k;
-
-    kit_begin(&k, &named, 4, NULL);
-    while (k.told == 0)
-        kit_settle(&k);
-    assert_false(k.up);
-    assert_int_equal(db_mock_connections(k.server), 0);
-    assert_null(strstr(k.error, "resolved"));
     kit_end(&k);
 }
 

@@ -1,0 +1,334 @@
+/* rm_mariadb_vote: ends a branch's work: prepares it, commits it in one phase, or rolls it back; see
+ * rm_mariadb_work.h. */
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "participant/mariadb/rm_mariadb_work.h"
+
+void rm_mariadb_work_over(struct rm_work *w)
+{
+    struct maria_conn *c = w->conn;
+
+    w->phase = MARIA_IN_OVER;
+    w->conn = NULL;
+    if (c != NULL)
+        rm_mariadb_conn_release(c, false);
+}
+
+/* sending: all commands that name the xid */
+
+/* Sends XA END and the command that ends the branch. */
+static void work_send_end(struct rm_work *w, enum maria_work_phase phase, bool commit)
+{
+    char end[XA_XID_SQL_SIZE + 16], sql[XA_XID_SQL_SIZE + 32];
+    const char *const batch[] = {end, sql};
+
+    snprintf(end, sizeof end, "XA END %s", w->xid);
+    snprintf(sql, sizeof sql, commit ? "XA COMMIT %s ONE PHASE" : "XA ROLLBACK %s", w->xid);
+    w->phase = phase;
+    rm_mariadb_send(w->conn, batch, 2, !commit);
+}
+
+/* XA END fails if it was sent before, or if the server has rolled the branch back. The answer to XA ROLLBACK
+ * shows what happened. */
+void rm_mariadb_work_rollback(struct rm_work *w, enum maria_work_phase phase)
+{
+    w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    work_send_end(w, phase, false);
+}
+
+static void work_commit(struct rm_work *w, enum maria_work_phase phase)
+{
+    w->sent = true;
+    work_send_end(w, phase, true);
+}
+
+/* Writes the statement for the receipt of a branch that will be prepared. */
+static void work_receipt(const struct rm_work *w, char sql[XA_RECEIPT_SQL_SIZE])
+{
+    struct txid id;
+    unsigned branch;
+
+    if (!gid_parse(w->gid, &id, &branch))
+        abort();
+    xa_xid_receipt(&id, branch, sql);
+}
+
+/* Uses the receipt of a prepared branch. If the connection breaks before XA COMMIT, that is what the branch
+ * is. */
+static void work_commit_prepared(struct rm_work *w)
+{
+    char receipt[XA_RECEIPT_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + 3 * XA_XID_SQL_SIZE + 64];
+    const char *const batch[] = {sql};
+
+    work_receipt(w, receipt);
+    snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s; XA END %s; XA PREPARE %s; XA COMMIT %s; END", receipt,
+             w->xid, w->xid, w->xid);
+    w->sent = true;
+    w->phase = MARIA_IN_ONE_COMMIT;
+    rm_mariadb_send(w->conn, batch, 1, false);
+}
+
+void rm_mariadb_work_count(struct rm_work *w, enum maria_work_phase phase)
+{
+    const char *const sql[] = {MARIA_COUNTERS_SQL};
+
+    w->phase = phase;
+    rm_mariadb_send(w->conn, sql, 1, false);
+}
+
+/* Votes no, after XA ROLLBACK. */
+static void work_refuse(struct rm_work *w, const struct maria_result *r, const char *text)
+{
+    if (text == NULL)
+        rm_mariadb_error_text(r, w->text, sizeof w->text);
+    else
+        snprintf(w->text, sizeof w->text, "%s", text);
+    rm_mariadb_work_rollback(w, MARIA_IN_REFUSING);
+}
+
+/* Whether the branch is rolled back, now or by the server before. */
+static bool work_is_rolled_back(const struct maria_reply *reply)
+{
+    unsigned error = reply->n == 2 ? reply->results[1].error : 1;
+
+    return error == 0 || error == MARIA_NOTA || error == MARIA_RB_ROLLBACK || error == MARIA_RB_TIMEOUT ||
+           error == MARIA_RB_DEADLOCK;
+}
+
+/* If the server doesn't roll a branch back when told to, it does so when the session ends, unless the branch is
+ * prepared. After XA PREPARE was sent, XAER_NOTA can mean that the branch is prepared and no longer belongs to
+ * this session. */
+static void work_refused(struct rm_work *w, const struct maria_reply *reply)
+{
+    bool ended = work_is_rolled_back(reply),
+         sure = !w->sent || (ended && reply->results[1].error != MARIA_NOTA);
+
+    w->conn->base.broken = w->conn->base.broken || !ended || !sure;
+    rm_mariadb_work_over(w);
+    rm_caller_answer(&w->caller, sure ? RM_REFUSED : RM_UNKNOWN, w->text,
+                     sure ? NULL : rm_caller_proof(&w->caller));
+}
+
+static void work_abandoned(struct rm_work *w, const struct maria_reply *reply)
+{
+    w->conn->base.broken = w->conn->base.broken || !work_is_rolled_back(reply);
+    rm_mariadb_work_over(w);
+    rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
+}
+
+/* prepare */
+
+void rm_mariadb_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+{
+    assert(w->phase == MARIA_IN_READY && strcmp(gid, w->gid) == 0);
+    w->caller.done = done;
+    w->caller.arg = arg;
+    if (w->failed)
+        work_refuse(w, NULL, w->failure);
+    else
+        rm_mariadb_work_count(w, MARIA_IN_COUNTING);
+}
+
+static void work_send_prepare(struct rm_work *w)
+{
+    char receipt[XA_RECEIPT_SQL_SIZE], end[XA_XID_SQL_SIZE + 16], prepare[XA_XID_SQL_SIZE + 16];
+    const char *const sql[] = {receipt, end, prepare};
+
+    work_receipt(w, receipt);
+    snprintf(end, sizeof end, "XA END %s", w->xid);
+    snprintf(prepare, sizeof prepare, "XA PREPARE %s", w->xid);
+    w->phase = MARIA_IN_PREPARE;
+    w->sent = true;
+    rm_mariadb_send(w->conn, sql, 3, false);
+}
+
+static void work_counted(struct rm_work *w, const struct maria_reply *reply)
+{
+    struct maria_counters now;
+
+    if (!rm_mariadb_counters(reply, 0, &now))
+        work_refuse(w, rm_mariadb_failure(reply), NULL);
+    else if (now.writes == w->conn->before.writes)
+        work_commit(w, MARIA_IN_READ_COMMIT);
+    else
+        work_send_prepare(w);
+}
+
+static void work_prepared(struct rm_work *w, const struct maria_reply *reply)
+{
+    struct maria_conn *c = w->conn;
+
+    if (!rm_mariadb_all_done(reply, 3)) {
+        w->sent = reply->n == 3;
+        work_refuse(w, rm_mariadb_failure(reply), NULL);
+        return;
+    }
+    snprintf(w->caller.proof, sizeof w->caller.proof, "thread=%" PRIu64, c->thread);
+    w->conn = NULL;
+    rm_mariadb_conn_park(c, w->gid);
+    rm_mariadb_work_over(w);
+    rm_caller_answer(&w->caller, RM_DONE, NULL, w->caller.proof);
+}
+
+static void work_read_committed(struct rm_work *w, const struct maria_reply *reply)
+{
+    w->sent = false; /* the branch wrote nothing, so its outcome doesn't matter */
+    if (!rm_mariadb_all_done(reply, 2)) {
+        work_refuse(w, rm_mariadb_failure(reply), NULL);
+        return;
+    }
+    rm_mariadb_work_over(w);
+    rm_caller_answer(&w->caller, RM_READ_ONLY, NULL, NULL);
+}
+
+/* one phase */
+
+void rm_mariadb_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
+{
+    assert(w->phase == MARIA_IN_READY);
+    w->caller.proved_done = done;
+    w->caller.proved_arg = arg;
+    rm_mariadb_work_count(w, MARIA_IN_PROVE_COUNTING);
+}
+
+static void work_send_receipt(struct rm_work *w)
+{
+    char sql[sizeof w->key + MARIA_RECEIPT_SQL_SIZE];
+    const char *const batch[] = {sql};
+
+    rm_mariadb_receipt_one_phase(w->key, sql, sizeof sql);
+    w->phase = MARIA_IN_PROVING;
+    rm_mariadb_send(w->conn, batch, 1, false);
+}
+
+/* prove() has failed, so the application can only abandon the work. */
+static void work_not_proved(struct rm_work *w, const struct maria_result *r)
+{
+    if (w->failed)
+        snprintf(w->text, sizeof w->text, "%s", w->failure);
+    else
+        rm_mariadb_error_text(r, w->text, sizeof w->text);
+    w->failed = true;
+    w->phase = MARIA_IN_READY;
+    rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
+}
+
+static bool work_abandons(struct rm_work *w)
+{
+    if (!w->caller.abandoned)
+        return false;
+    rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
+    rm_mariadb_work_rollback(w, MARIA_IN_ABANDONING);
+    return true;
+}
+
+static void work_prove_counted(struct rm_work *w, const struct maria_reply *reply)
+{
+    struct maria_counters now;
+
+    if (work_abandons(w))
+        return;
+    if (w->failed || !rm_mariadb_counters(reply, 0, &now)) {
+        work_not_proved(w, rm_mariadb_failure(reply));
+        return;
+    }
+    if (now.writes != w->conn->before.writes) {
+        work_send_receipt(w);
+        return;
+    }
+    w->phase = MARIA_IN_READY;
+    w->prepares = false;
+    w->caller.proof[0] = '\0';
+    rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
+}
+
+static void work_receipt_written(struct rm_work *w, const struct maria_reply *reply)
+{
+    const char *at = rm_mariadb_value(reply, 0, 0), *forced = rm_mariadb_value(reply, 0, 1);
+
+    if (work_abandons(w))
+        return;
+    if (at == NULL || forced == NULL) {
+        work_not_proved(w, rm_mariadb_failure(reply));
+        return;
+    }
+    w->phase = MARIA_IN_READY;
+    w->prepares = strcmp(forced, "1") != 0;
+    snprintf(w->caller.proof, sizeof w->caller.proof, "receipt=%.*s at=%.10s", (int)strlen(w->key) - 3,
+             w->key + 2, at);
+    rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
+}
+
+void rm_mariadb_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
+{
+    assert(w->phase == MARIA_IN_READY && w->caller.proved);
+    w->caller.done = done;
+    w->caller.arg = arg;
+    if (w->prepares)
+        work_commit_prepared(w);
+    else
+        work_commit(w, MARIA_IN_ONE_COMMIT);
+}
+
+static void work_one_committed(struct rm_work *w, const struct maria_reply *reply)
+{
+    unsigned statements = w->prepares ? 1 : 2;
+
+    if (!rm_mariadb_all_done(reply, statements)) {
+        w->sent = reply->n == statements;
+        work_refuse(w, rm_mariadb_failure(reply), NULL);
+        return;
+    }
+    rm_mariadb_work_over(w);
+    rm_caller_answer(&w->caller, RM_DONE, NULL, rm_caller_proof(&w->caller));
+}
+
+/* abandoning */
+
+void rm_mariadb_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
+{
+    w->caller.done = done;
+    w->caller.arg = arg;
+    w->caller.abandoned = true;
+    switch (w->phase) {
+    case MARIA_IN_READY:
+        rm_mariadb_work_rollback(w, MARIA_IN_ABANDONING);
+        return;
+    case MARIA_IN_WAITING:
+        rm_pool_withdraw(&w->rm->pool, &w->job.base);
+        return;
+    case MARIA_IN_EXECUTING:
+        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        rm_mariadb_conn_cancel(w->conn);
+        return;
+    case MARIA_IN_CHECKING: /* the server answers soon, or is gone */
+    case MARIA_IN_PROVE_COUNTING:
+    case MARIA_IN_PROVING:
+        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        return;
+    default:
+        assert(!"abandoned in this phase");
+    }
+}
+
+void rm_mariadb_vote_replied(struct rm_work *w, const struct maria_reply *reply)
+{
+    static void (*const replied[])(struct rm_work *, const struct maria_reply *) = {
+        [MARIA_IN_COUNTING] = work_counted,
+        [MARIA_IN_PREPARE] = work_prepared,
+        [MARIA_IN_READ_COMMIT] = work_read_committed,
+        [MARIA_IN_PROVE_COUNTING] = work_prove_counted,
+        [MARIA_IN_PROVING] = work_receipt_written,
+        [MARIA_IN_ONE_COMMIT] = work_one_committed,
+        [MARIA_IN_REFUSING] = work_refused,
+        [MARIA_IN_ABANDONING] = work_abandoned,
+        [MARIA_IN_OVER] = NULL,
+    };
+
+    assert(replied[w->phase] != NULL);
+    replied[w->phase](w, reply);
+}

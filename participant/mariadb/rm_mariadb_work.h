@@ -1,0 +1,67 @@
+/* rm_mariadb_work: a branch's work on its MariaDB connection, from the first statement to the vote; see
+ * rm_mariadb_impl.h.
+ *
+ *   exec … exec ─┬─▶ prepare:  count writes ─▶ none: XA END, XA COMMIT ONE PHASE (read-only)
+ *    (XA START)  │                          └▶ receipt, XA END, XA PREPARE; the connection is parked
+ *                ├─▶ prove:    count writes ─▶ receipt ─▶ one phase: XA END, XA COMMIT ONE PHASE; or, if the
+ *                │             server does not force that to the disk, XA END, XA PREPARE, XA COMMIT
+ *                └─▶ abandon:  XA END, XA ROLLBACK
+ *
+ * If the connection breaks before XA PREPARE or XA COMMIT was sent, the branch is certainly rolled back; later
+ * its outcome is unknown.
+ *
+ * The server would prepare a branch even after one of its statements has failed. So after a failure the work
+ * accepts no other statement, and votes no.
+ */
+#ifndef ASSENT_RM_MARIADB_WORK_H
+#define ASSENT_RM_MARIADB_WORK_H
+
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/rm/rm_caller.h"
+
+enum maria_work_phase {
+    MARIA_IN_NEW,
+    MARIA_IN_WAITING,     /* for a connection */
+    MARIA_IN_READY,       /* between statements */
+    MARIA_IN_EXECUTING,   /* executing a statement */
+    MARIA_IN_CHECKING,    /* after a statement that executes others: asks whether they have ended the branch */
+    MARIA_IN_COUNTING,    /* prepare: asks whether the branch has written */
+    MARIA_IN_PREPARE,     /* receipt, XA END and XA PREPARE are sent */
+    MARIA_IN_READ_COMMIT, /* the branch wrote nothing: its end is sent */
+    MARIA_IN_PROVE_COUNTING, /* one phase: asks whether the branch has written */
+    MARIA_IN_PROVING,        /* one phase: the receipt is sent */
+    MARIA_IN_ONE_COMMIT,     /* one phase: XA COMMIT is sent */
+    MARIA_IN_REFUSING,       /* prepare or commit in one phase has failed: XA ROLLBACK is sent */
+    MARIA_IN_ABANDONING,     /* XA ROLLBACK is sent */
+    MARIA_IN_OVER,           /* has no connection any more */
+};
+
+struct rm_work {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    struct rm *rm;
+    struct maria_conn *conn; /* NULL: it has none */
+    enum maria_work_phase phase;
+    bool failed;   /* a statement has failed */
+    bool sent;     /* XA PREPARE or XA COMMIT may have taken effect */
+    bool prepares; /* one phase: the branch must be prepared first, or a crash could undo its commit */
+    struct rm_caller caller;
+    /* These outlive the connection, so that look() can ask whether the session still exists. */
+    uint64_t thread, since;
+    char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
+    char text[TEXT_LIMIT + 1];
+    struct maria_result result;   /* of the last statement */
+    char failure[TEXT_LIMIT + 1]; /* `failed`: which statement, and why */
+};
+
+/* rm_mariadb_vote.c */
+
+/* Ends the work, and gives its connection back. */
+void rm_mariadb_work_over(struct rm_work *w);
+/* Sends the rollback, with a time limit. `phase`: MARIA_IN_REFUSING or MARIA_IN_ABANDONING. */
+void rm_mariadb_work_rollback(struct rm_work *w, enum maria_work_phase phase);
+/* Enters `phase`, and asks for the session's counters. */
+void rm_mariadb_work_count(struct rm_work *w, enum maria_work_phase phase);
+/* Takes the reply in any phase except MARIA_IN_EXECUTING and MARIA_IN_CHECKING. */
+void rm_mariadb_vote_replied(struct rm_work *w, const struct maria_reply *reply);
+
+#endif

@@ -1,0 +1,203 @@
+/* rm_pg_command: sends COMMIT PREPARED and ROLLBACK PREPARED, several at a time and in the role of the
+ * branches' owner; see rm_pg_finish.h. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/rm_pg_finish.h"
+
+enum {
+    FINISH_SQL_SIZE = GID_SIZE + 32,
+    SOLE_OWNER_MS = 5000, /* for so long the agent assumes that one role has prepared everything there */
+};
+
+/* SQL: how many other roles have prepared transactions in this database. */
+#define PG_OTHER_OWNERS                                                         \
+    "SELECT pg_catalog.count(DISTINCT owner) FROM pg_catalog.pg_prepared_xacts" \
+    " WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"      \
+    " AND owner OPERATOR(pg_catalog.<>) session_user"
+
+void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *text)
+{
+    struct rm_answer a = {outcome, text, f->proof[0] == '\0' ? NULL : f->proof};
+
+    if (f->conn != NULL)
+        rm_pg_conn_release(f->conn, true);
+    f->rm->growth.finished++;
+    f->done(f->arg, &a);
+    free(f);
+}
+
+void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r)
+{
+    if (f->proof[0] == '\0')
+        rm_pg_proof_of_prepared(f->conn, rm_pg_value(r, 1), rm_pg_value(r, 2), f->proof);
+}
+
+/* sending */
+
+static void finish_format_role(const struct pg_finish *f, char *out, size_t size)
+{
+    char *quoted = PQescapeIdentifier(f->conn->pg, f->owner, strlen(f->owner));
+
+    if (quoted == NULL)
+        memory_exhausted("a statement");
+    if (f->owner[0] == '\0')
+        snprintf(out, size, "RESET ROLE");
+    else
+        snprintf(out, size, "SET ROLE %s", quoted);
+    PQfreemem(quoted);
+}
+
+static void finish_format(const struct pg_finish *f, char out[FINISH_SQL_SIZE])
+{
+    snprintf(out, FINISH_SQL_SIZE, "%s PREPARED '%s'", f->commit ? "COMMIT" : "ROLLBACK", f->gid);
+}
+
+/* Takes along other branches that wait for the same. It takes only a fair share, so that each connection has
+ * some. */
+static void finish_gather(struct pg_finish *f)
+{
+    struct rm *rm = f->rm;
+    unsigned share = rm->pool.queue.n_finishing / (rm->pool.n_conns + 1);
+
+    while (!f->alone && f->n_mates < PG_BATCH - 1 && f->n_mates < share && rm->pool.queue.finishing != NULL) {
+        struct pg_finish *next = (struct pg_finish *)rm->pool.queue.finishing;
+
+        if (next->job.start != f->job.start || next->job.base.first != f->job.base.first ||
+            next->phase != PG_IN_DO || next->alone || next->by_application != f->by_application)
+            return;
+        rm_queue_remove(&rm->pool.queue, &next->job.base);
+        f->mates[f->n_mates++] = next;
+    }
+}
+
+/* One round trip is enough, even if the role must be changed and changed back. Each command is a transaction of
+ * its own. If the connection goes on to another branch, it keeps the role, since that branch most likely has
+ * the same owner. */
+static void finish_do(struct pg_finish *f)
+{
+    char set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][FINISH_SQL_SIZE];
+    const char *batch[PG_RESULTS];
+    unsigned n = 0;
+
+    f->phase = PG_IN_DO;
+    f->sets = strcmp(f->owner, f->conn->role) != 0;
+    f->resets = f->owner[0] != '\0' && f->rm->pool.queue.finishing == NULL;
+    finish_format_role(f, set, sizeof set);
+    if (f->sets)
+        batch[n++] = set;
+    for (unsigned i = 0; i <= f->n_mates; i++) {
+        finish_format(i == 0 ? f : f->mates[i - 1], sql[i]);
+        batch[n++] = sql[i];
+    }
+    if (f->resets)
+        batch[n++] = "RESET ROLE";
+    if (n == 1)
+        rm_pg_send(f->conn, sql[0]);
+    else
+        rm_pg_send_batch(f->conn, batch, n);
+}
+
+/* Assumes that the owner is that of the last branch. This happens only when the branch gets a connection. So if
+ * thousands are queued at once, each can use what the ones before it have found out. */
+static void finish_guess_owner(struct pg_finish *f)
+{
+    if (f->by_application && !f->rm->superuser)
+        snprintf(f->owner, sizeof f->owner, "%s", f->rm->owner);
+}
+
+void rm_pg_command_send(struct pg_finish *f)
+{
+    finish_guess_owner(f);
+    finish_gather(f);
+    finish_do(f);
+}
+
+/* the role */
+
+void rm_pg_command_ask_owner(struct pg_finish *f)
+{
+    char sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
+    const char *const batch[] = {sql, PG_OTHER_OWNERS};
+
+    f->phase = PG_IN_OWNER;
+    f->looked_up = true;
+    f->owner[0] = '\0';
+    snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", f->gid);
+    rm_pg_send_batch(f->conn, batch, 2);
+}
+
+/* If there is only one owner, the agent remembers it. Reading pg_prepared_xacts takes longer the more is
+ * prepared, and the server may refuse thousands of branches to the agent. */
+static void finish_note_sole_owner(struct rm *rm, const char *owner, bool by_superuser, const char *others)
+{
+    bool sole = owner != NULL && others != NULL && strcmp(others, "1") == 0 && strcmp(owner, rm->user) != 0;
+
+    snprintf(rm->sole_owner, sizeof rm->sole_owner, "%s", sole ? owner : "");
+    rm->by_superuser = by_superuser;
+    rm->sole_owner_ms = rm_pool_now(&rm->pool);
+}
+
+void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply)
+{
+    const PGresult *r = reply->n > 0 ? reply->results[0] : NULL;
+    const char *owner = rm_pg_value(r, 0), *superuser = owner != NULL ? rm_pg_value(r, 4) : NULL;
+
+    f->by_superuser = superuser != NULL && strcmp(superuser, "t") == 0;
+    finish_note_sole_owner(f->rm, owner, f->by_superuser,
+                           reply->n == 2 ? rm_pg_value(reply->results[1], 0) : NULL);
+    if (PQresultStatus(r) != PGRES_TUPLES_OK) {
+        rm_pg_error_text(r, f->text, sizeof f->text);
+        rm_pg_finish_end(f, RM_FAILED, f->text);
+        return;
+    }
+    if (owner != NULL) {
+        rm_pg_finish_take_proof(f, r);
+        if (!f->rm->superuser && strcmp(owner, f->rm->user) != 0)
+            snprintf(f->owner, sizeof f->owner, "%s", owner);
+    }
+    finish_do(f);
+}
+
+void rm_pg_command_refused(struct pg_finish *f, const PGresult *r)
+{
+    char error[TEXT_LIMIT + 1], sql[FINISH_SQL_SIZE];
+
+    if (!f->looked_up && f->rm->sole_owner[0] != '\0' &&
+        rm_pool_now(&f->rm->pool) - f->rm->sole_owner_ms < SOLE_OWNER_MS) {
+        snprintf(f->owner, sizeof f->owner, "%s", f->rm->sole_owner);
+        f->by_superuser = f->rm->by_superuser;
+        f->looked_up = true;
+        finish_do(f);
+        return;
+    }
+    if (!f->looked_up) {
+        rm_pg_command_ask_owner(f);
+        return;
+    }
+    rm_pg_error_text(r, error, sizeof error);
+    finish_format(f, sql);
+    if (f->by_superuser)
+        snprintf(f->text, sizeof f->text, "not allowed: \"%.63s\" prepared it as a superuser. Run as one: %s",
+                 f->owner, sql);
+    else
+        snprintf(f->text, sizeof f->text,
+                 "not allowed: GRANT \"%.63s\" TO \"%.63s\" lets the agent finish it (%.60s)",
+                 f->owner[0] == '\0' ? "its owner" : f->owner, f->rm->user, error);
+    rm_pg_finish_end(f, RM_FAILED, f->text);
+}
+
+void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply)
+{
+    struct pg_conn *c = f->conn;
+    int n = 1 + (int)f->n_mates + (f->sets ? 1 : 0) + (f->resets ? 1 : 0);
+
+    if (reply->n != n || (f->resets && !rm_pg_is_tag(reply->results[n - 1], "RESET")))
+        c->base.broken = true;
+    if (f->sets && rm_pg_is_tag(reply->results[0], f->owner[0] == '\0' ? "RESET" : "SET"))
+        snprintf(c->role, sizeof c->role, "%s", f->owner);
+    if (f->resets)
+        c->role[0] = '\0';
+}

@@ -1,0 +1,70 @@
+/* rm_pg_finish: looks for a prepared branch in PostgreSQL, commits it, rolls it back, or establishes how it
+ * ended; see rm_pg.h.
+ *
+ * COMMIT PREPARED and ROLLBACK PREPARED work on any connection to the database. Only the branch's owner and
+ * superusers may execute them. An agent that is a member of the owner's role must SET ROLE to it first;
+ * pg_prepared_xacts shows who the owner is.
+ *
+ * If the server doesn't find the branch (42704), it may have been committed, rolled back, never prepared, or
+ * not be prepared yet. Then pg_xact_status() shows what became of its xid, if that is still the branch's own
+ * (rm_pg_lineage.c); otherwise nothing does. Such a result counts only when the standby has it, too, and so
+ * does a commit if the server stopped waiting for the standby (rm_pg_standby.c). If a failover undoes a
+ * rollback, the rollback is repeated.
+ *
+ * If a right is missing or the server refuses for another reason, the answer is RM_FAILED, with what to do. If
+ * the branch is busy (55000) or the connection breaks, it is RM_UNKNOWN.
+ */
+#ifndef ASSENT_RM_PG_FINISH_H
+#define ASSENT_RM_PG_FINISH_H
+
+#include "participant/postgresql/connection/rm_pg.h"
+
+enum pg_finish_phase {
+    PG_IN_OWNER,   /* asks who the owner is */
+    PG_IN_DO,      /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
+    PG_IN_HISTORY, /* not found after a failover: asks whether the xid is still the branch's own */
+    PG_IN_PROOF,   /* not found: asks what became of the xid */
+    PG_IN_LOOK,    /* only looks whether the branch is prepared */
+    PG_IN_PROVE,   /* only asks for the outcome of a commit in one phase */
+    PG_IN_STANDBY, /* the server has done it; waits until the standby has it, too */
+};
+
+struct pg_finish {
+    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct rm *rm;
+    struct pg_conn *conn; /* NULL before start() */
+    enum pg_finish_phase phase;
+    bool commit, looked_up, by_application;
+    bool sets, resets; /* SET ROLE was sent before the command, RESET ROLE after it */
+    bool alone;        /* must not be sent together with others, because one of them failed */
+    unsigned n_mates;  /* branches that are sent together with this one; owned */
+    struct pg_finish *mates[PG_BATCH - 1];
+    rm_answer_cb done;
+    void *arg;
+    char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
+    char owner[PG_USER_SIZE];        /* the role to take on; "": none */
+    bool by_superuser;               /* the owner may be a superuser */
+    char backend[PG_CONDITION_SIZE]; /* PG_IN_LOOK: the backend that may still be preparing the branch */
+    struct pg_proof vote;            /* PG_IN_HISTORY, PG_IN_PROOF: the contents of `proof` */
+    char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_IN_PROVE: the contents of `proof` */
+};
+
+/* rm_pg_command.c */
+
+/* Gives the connection back, answers, and frees `f`. */
+void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *text);
+/* If the branch has no proof yet, makes one from its PG_PREPARED_ROW. */
+void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r);
+/* Sends the command for this branch, and for others that wait for the same. */
+void rm_pg_command_send(struct pg_finish *f);
+/* Asks who has prepared the branch. */
+void rm_pg_command_ask_owner(struct pg_finish *f);
+/* Takes the reply to that, and sends the command. */
+void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply);
+/* The server refuses because of a missing right. Tries again as the branch's owner, and then reports what would
+ * help; but never advises to make the agent a superuser. */
+void rm_pg_command_refused(struct pg_finish *f, const PGresult *r);
+/* Notes which role the connection has now. If that is uncertain, the connection is not used again. */
+void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply);
+
+#endif

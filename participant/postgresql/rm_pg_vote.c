@@ -1,0 +1,265 @@
+/* rm_pg_vote: ends a branch's work: prepares it, commits it in one phase, or rolls it back; see rm_pg_work.h.
+ */
+#include <assert.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "participant/postgresql/rm_pg_work.h"
+
+void rm_pg_work_over(struct rm_work *w)
+{
+    struct pg_conn *c = w->conn;
+
+    w->phase = PG_IN_OVER;
+    w->conn = NULL;
+    rm_pg_conn_release(c, w->clean);
+}
+
+void rm_pg_work_rollback(struct rm_work *w, enum pg_work_phase phase)
+{
+    char sql[GID_SIZE + 32] = "ROLLBACK";
+
+    w->undoes = w->prepared;
+    if (w->undoes)
+        snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", w->gid);
+    w->prepared = false;
+    w->phase = phase;
+    w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+    rm_pg_send(w->conn, sql);
+}
+
+/* Votes no. If the transaction is still open, rolls it back first. */
+static void work_refuse(struct rm_work *w, const PGresult *r, const char *text)
+{
+    if (text == NULL)
+        rm_pg_error_text(r, w->text, sizeof w->text);
+    else
+        snprintf(w->text, sizeof w->text, "%s", text);
+    if (PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE) {
+        rm_pg_work_rollback(w, PG_IN_REFUSING);
+        return;
+    }
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
+}
+
+/* PREPARE or COMMIT has succeeded on the server. Its standby has the result, too, unless the server stopped
+ * waiting for it; then look() or status() finds out. */
+static void work_done(struct rm_work *w, const char *proof)
+{
+    bool gave_up = rm_pg_standby_gave_up(w->conn);
+
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL, proof);
+}
+
+/* prepare */
+
+/* Why PREPARE TRANSACTION failed, if the server's own message doesn't say enough; else NULL. The server refuses
+ * things that PostgreSQL can't prepare (0A000) only beside work that has to be prepared, because otherwise the
+ * agent doesn't prepare the branch. */
+static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
+{
+    char error[TEXT_LIMIT + 1];
+
+    if (rm_pg_is_tag(r, "ROLLBACK"))
+        return "the transaction had failed";
+    if (!rm_pg_is_sqlstate(r, "0A000"))
+        return NULL;
+    rm_pg_error_text(r, error, sizeof error);
+    snprintf(text, TEXT_LIMIT + 1, "%.160s: do this in a transaction of its own, on this resource alone",
+             error);
+    return text;
+}
+
+/* Votes yes only if the tag is exactly this one. In a failed transaction PREPARE also succeeds, but with the
+ * tag ROLLBACK. */
+static void work_prepared(struct rm_work *w, const struct pg_reply *reply)
+{
+    const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE), *proof = rm_pg_vote_result(reply, VOTE_PROOF);
+    char text[TEXT_LIMIT + 1];
+
+    w->prepared = false;
+    w->clean = rm_pg_is_tag(rm_pg_vote_result(reply, VOTE_DISCARD), "DISCARD ALL");
+    if (!rm_pg_is_tag(r, "PREPARE TRANSACTION")) {
+        work_refuse(w, PQresultStatus(r) == PGRES_PIPELINE_ABORTED ? proof : r, work_refusal(r, text));
+        return;
+    }
+    rm_pg_proof_of_vote(w->conn, proof, w->caller.proof);
+    work_done(w, w->caller.proof);
+}
+
+static void work_send_prepare(struct rm_work *w)
+{
+    w->phase = PG_IN_PREPARE;
+    rm_pg_send_work(w->conn, &(struct pg_request){.prepare = w->gid});
+}
+
+void rm_pg_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+{
+    assert(w->phase == PG_IN_READY && strcmp(gid, w->gid) == 0);
+    w->caller.done = done;
+    w->caller.arg = arg;
+    if (w->votes) {
+        w->phase = PG_IN_PREPARE; /* work_executed() will answer */
+        return;
+    }
+    /* A failed transaction answers everything except ROLLBACK with an error, so there is no point in asking. */
+    if (PQtransactionStatus(w->conn->pg) != PQTRANS_INTRANS) {
+        snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
+        rm_pg_work_rollback(w, PG_IN_REFUSING);
+    } else if (w->wrote) {
+        work_send_prepare(w);
+    } else {
+        w->phase = PG_IN_HOLDS;
+        rm_pg_send(w->conn, "SELECT " PG_HOLDS);
+    }
+}
+
+static void work_holds_known(struct rm_work *w, const PGresult *r)
+{
+    const char *holds = rm_pg_value(r, 0);
+
+    if (holds == NULL) {
+        work_refuse(w, r, NULL);
+        return;
+    }
+    if (strcmp(holds, "t") == 0) {
+        work_send_prepare(w);
+        return;
+    }
+    w->phase = PG_IN_READ_COMMIT;
+    rm_pg_send(w->conn, "COMMIT");
+}
+
+static void work_read_committed(struct rm_work *w, const PGresult *r)
+{
+    if (!rm_pg_is_tag(r, "COMMIT")) {
+        work_refuse(w, r, NULL);
+        return;
+    }
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, RM_READ_ONLY, NULL, NULL);
+}
+
+/* one phase, and abandoning */
+
+/* If the work holds something but has no xid, it gets one here, so that the outcome of its COMMIT can be looked
+ * up. */
+void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
+{
+    char sql[1536];
+
+    assert(w->phase == PG_IN_READY);
+    w->caller.proved_done = done;
+    w->caller.proved_arg = arg;
+    w->phase = PG_IN_PROVING;
+    snprintf(sql, sizeof sql, "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s",
+             w->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(w->conn->pg)));
+    rm_pg_send(w->conn, sql);
+}
+
+static void work_proof_known(struct rm_work *w, const PGresult *r)
+{
+    if (w->caller.abandoned) {
+        rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
+        rm_pg_work_rollback(w, PG_IN_ABANDONING);
+        return;
+    }
+    w->phase = PG_IN_READY;
+    if (PQresultStatus(r) == PGRES_TUPLES_OK) {
+        rm_pg_proof_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1), w->caller.proof);
+        rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
+        return;
+    }
+    if (rm_pg_is_sqlstate(r, "25P02"))
+        snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
+    else
+        rm_pg_error_text(r, w->text, sizeof w->text);
+    rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
+}
+
+void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
+{
+    assert(w->phase == PG_IN_READY && w->caller.proved);
+    w->caller.done = done;
+    w->caller.arg = arg;
+    w->phase = PG_IN_ONE_COMMIT;
+    rm_pg_send(w->conn, "COMMIT");
+}
+
+static void work_one_committed(struct rm_work *w, const PGresult *r)
+{
+    if (!rm_pg_is_tag(r, "COMMIT")) {
+        work_refuse(w, r, rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
+        return;
+    }
+    work_done(w, rm_caller_proof(&w->caller));
+}
+
+void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
+{
+    w->caller.done = done;
+    w->caller.arg = arg;
+    w->caller.abandoned = true;
+    switch (w->phase) {
+    case PG_IN_READY:
+        rm_pg_work_rollback(w, PG_IN_ABANDONING);
+        return;
+    case PG_IN_WAITING:
+        rm_pool_withdraw(&w->rm->pool, &w->job.base);
+        return;
+    case PG_IN_EXECUTING:
+        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        rm_pg_conn_cancel(w->conn);
+        return;
+    case PG_IN_PROVING: /* the server answers soon, or is gone */
+        w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
+        return;
+    default:
+        assert(!"abandoned in this phase");
+    }
+}
+
+/* A cancel request that was meant for the statement can hit ROLLBACK PREPARED. */
+static void work_abandoned(struct rm_work *w, const PGresult *r)
+{
+    bool done = !w->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");
+
+    if (!done)
+        rm_pg_error_text(r, w->text, sizeof w->text);
+    rm_pg_work_over(w);
+    rm_caller_answer(&w->caller, done ? RM_DONE : RM_UNKNOWN, done ? NULL : w->text, NULL);
+}
+
+void rm_pg_vote_replied(struct rm_work *w, const struct pg_reply *reply)
+{
+    const PGresult *last = reply->n > 0 ? reply->results[reply->n - 1] : NULL;
+
+    switch (w->phase) {
+    case PG_IN_HOLDS:
+        work_holds_known(w, last);
+        return;
+    case PG_IN_PREPARE:
+        work_prepared(w, reply);
+        return;
+    case PG_IN_READ_COMMIT:
+        work_read_committed(w, last);
+        return;
+    case PG_IN_PROVING:
+        work_proof_known(w, last);
+        return;
+    case PG_IN_ONE_COMMIT:
+        work_one_committed(w, last);
+        return;
+    case PG_IN_REFUSING:
+        rm_pg_work_over(w);
+        rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
+        return;
+    case PG_IN_ABANDONING:
+        work_abandoned(w, last);
+        return;
+    default:
+        assert(!"a reply in this phase");
+    }
+}

@@ -1,0 +1,75 @@
+/* rm_pg_work: a branch's work on its PostgreSQL connection, from the first statement to the vote; see rm_pg.h.
+ *
+ *   exec … exec ─┬─▶ prepare:   ask what it holds ─▶ nothing: COMMIT (read-only)
+ *                │                               └─▶ ask for the proof, and PREPARE TRANSACTION
+ *                ├─▶ prove:     ask for xid and epoch ─▶ one phase: COMMIT
+ *                └─▶ abandon:   ROLLBACK
+ *
+ * If the statements and their tags show that the branch has written, prepare doesn't ask what it holds. If the
+ * last statement writes, it is sent together with PREPARE TRANSACTION.
+ *
+ * A branch that only reads is not prepared, because PREPARE TRANSACTION refuses some of what a branch may well
+ * read, such as a foreign table.
+ *
+ * The agent gets the proof before it sends COMMIT, or in one round trip with PREPARE TRANSACTION. So it can
+ * establish the outcome even if the answer is lost. If the connection breaks before PREPARE or COMMIT was sent,
+ * the work is certainly rolled back; later the outcome is unknown (PostgreSQL 15 manual, "PREPARE
+ * TRANSACTION").
+ */
+#ifndef ASSENT_RM_PG_WORK_H
+#define ASSENT_RM_PG_WORK_H
+
+#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/rm/rm_caller.h"
+
+enum pg_work_phase {
+    PG_IN_NEW,
+    PG_IN_WAITING,     /* for a connection */
+    PG_IN_READY,       /* between statements */
+    PG_IN_EXECUTING,   /* executing a statement */
+    PG_IN_HOLDS,       /* prepare: the server is asked whether the branch holds anything */
+    PG_IN_PREPARE,     /* PREPARE TRANSACTION is sent */
+    PG_IN_READ_COMMIT, /* the branch wrote nothing: COMMIT is sent */
+    PG_IN_PROVING,     /* one phase: the server is asked for the proof */
+    PG_IN_ONE_COMMIT,  /* one phase: COMMIT is sent */
+    PG_IN_REFUSING,    /* prepare or commit in one phase has failed: ROLLBACK is sent */
+    PG_IN_ABANDONING,  /* ROLLBACK is sent */
+    PG_IN_OVER,        /* has no connection any more */
+};
+
+struct rm_work {
+    struct pg_job job; /* must be first, because it is cast to this struct */
+    struct rm *rm;
+    struct pg_conn *conn; /* NULL: it has none */
+    enum pg_work_phase phase;
+    bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
+    bool prepared; /* that has succeeded, and prepare() has not been called yet */
+    bool undoes;   /* PG_IN_ABANDONING: ROLLBACK PREPARED is sent */
+    bool clean;    /* the session was cleaned */
+    bool writes;   /* the present statement writes, judging by its text */
+    bool wrote;    /* an earlier statement has written */
+    enum pg_statement statement; /* the present one */
+    struct rm_caller caller;
+    char gid[GID_SIZE], text[TEXT_LIMIT + 1];
+    /* Outlives the connection, so that look() can ask whether the backend still exists. */
+    char backend[PG_CONDITION_SIZE];
+};
+
+/* The places of the results when rm_pg_send_work() prepares the branch, counted from the last one. */
+enum { VOTE_DISCARD, VOTE_PREPARE, VOTE_PROOF, VOTE_RESULTS };
+
+static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, int from_last)
+{
+    return from_last < reply->n ? reply->results[reply->n - 1 - from_last] : NULL;
+}
+
+/* rm_pg_vote.c */
+
+/* Ends the work, and gives its connection back. */
+void rm_pg_work_over(struct rm_work *w);
+/* Sends the rollback, with a time limit. `phase`: PG_IN_REFUSING or PG_IN_ABANDONING. */
+void rm_pg_work_rollback(struct rm_work *w, enum pg_work_phase phase);
+/* Takes the reply to anything except an application's statement. */
+void rm_pg_vote_replied(struct rm_work *w, const struct pg_reply *reply);
+
+#endif

@@ -1,0 +1,148 @@
+/* rm_caller: see rm_caller.h. */
+#include "participant/rm/rm_caller.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+enum {
+    ROWS_KEPT = 64 << 10,            /* bytes; a branch does not keep a larger buffer until its end */
+    CELLS_LIMIT = ROWS_LIMIT - 1024, /* bytes; leaves room for the rest of the message */
+};
+
+void rm_caller_release(struct rm_caller *c)
+{
+    rm_caller_free_statement(c);
+    buf_release(&c->cells);
+}
+
+/* One block has the pointers first, then the strings. */
+int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, struct tx_error *e)
+{
+    size_t size = (size_t)s->n_values * sizeof(char *) + strlen(s->text) + 1;
+    const char **values;
+    char *p;
+
+    for (int i = 0; i < s->n_values; i++)
+        size += s->values[i] == NULL ? 0 : strlen(s->values[i]) + 1;
+    values = malloc(size);
+    if (values == NULL)
+        return err_set(e, TX_ENOMEM, "no memory for the statement");
+    p = (char *)(values + s->n_values);
+    for (int i = 0; i < s->n_values; i++) {
+        values[i] = s->values[i] == NULL ? NULL : p;
+        if (s->values[i] != NULL)
+            p = stpcpy(p, s->values[i]) + 1;
+    }
+    c->statement = (struct rm_statement){strcpy(p, s->text), s->n_values, values, s->last};
+    c->statement_memory = values;
+    return TX_OK;
+}
+
+void rm_caller_free_statement(struct rm_caller *c)
+{
+    free(c->statement_memory);
+    c->statement_memory = NULL;
+}
+
+void rm_caller_expect_rows(struct rm_caller *c, rm_rows_cb done, void *arg)
+{
+    c->rows_done = done;
+    c->rows_arg = arg;
+    c->proved = false;
+    c->n_rows = 0;
+    c->n_columns = 0;
+    c->refused = NULL;
+    buf_reset(&c->cells);
+}
+
+void rm_caller_refuse_rows(struct rm_caller *c, const char *why)
+{
+    c->refused = why;
+    buf_release(&c->cells);
+}
+
+void rm_caller_count_row(struct rm_caller *c)
+{
+    c->n_rows++;
+    if (c->cells.failed || c->cells.len > CELLS_LIMIT)
+        rm_caller_refuse_rows(c, "the rows are more than a message may carry; ask for fewer at a time");
+}
+
+/* The callback may free `c`, or begin the next statement. So a large buffer is taken out before it. */
+static void caller_answer_statement(struct rm_caller *c, const struct wire_rows *rows, bool lost)
+{
+    rm_rows_cb done = c->rows_done;
+    struct buf large = {0};
+
+    if (c->cells.cap > ROWS_KEPT) {
+        large = c->cells;
+        buf_init(&c->cells);
+    }
+    rm_caller_free_statement(c);
+    c->rows_done = NULL;
+    if (done != NULL)
+        done(c->rows_arg, rows, lost);
+    buf_release(&large);
+}
+
+void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, bool lost)
+{
+    const struct wire_rows rows = {.code = TX_OK,
+                                   .affected = affected,
+                                   .n_rows = c->n_rows,
+                                   .n_columns = c->n_columns,
+                                   .cells = c->cells.data,
+                                   .cells_len = c->cells.len};
+
+    caller_answer_statement(c, &rows, lost);
+}
+
+void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, bool lost)
+{
+    caller_answer_statement(c, &(struct wire_rows){.code = code, .text = text}, lost);
+}
+
+/* A connection that broke (TX_EUNKNOWN) has taken its open transaction along. */
+void rm_caller_end_statement(struct rm_caller *c, int code, const char *text)
+{
+    bool abandoned = c->abandoned;
+
+    rm_caller_answer_error(c, code == TX_EUNKNOWN ? TX_EROLLBACK : code, text, !abandoned);
+    if (abandoned) /* otherwise `c` is freed by now */
+        rm_caller_answer(c, RM_DONE, NULL, NULL);
+}
+
+const char *rm_caller_proof(const struct rm_caller *c)
+{
+    return c->proof[0] == '\0' ? NULL : c->proof;
+}
+
+void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const char *text)
+{
+    struct rm_answer a = {outcome, text, outcome == RM_DONE ? rm_caller_proof(c) : NULL};
+    rm_answer_cb done = c->proved_done;
+
+    c->proved = outcome == RM_DONE;
+    c->proved_done = NULL;
+    if (done != NULL)
+        done(c->proved_arg, &a);
+}
+
+void rm_caller_end_proving(struct rm_caller *c, const char *text)
+{
+    rm_caller_answer_proof(c, RM_REFUSED, text);
+    if (c->abandoned)
+        rm_caller_answer(c, RM_DONE, NULL, NULL);
+    else
+        c->lost(c->lost_arg, text);
+}
+
+void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *text, const char *proof)
+{
+    struct rm_answer a = {outcome, text, proof};
+    rm_answer_cb done = c->done;
+
+    c->done = NULL;
+    if (done != NULL)
+        done(c->arg, &a);
+}

@@ -1,0 +1,147 @@
+/* rm_pool: the connections to one database, for any driver. The pool decides when to open and close them, and
+ * which job gets which. The driver speaks on them.
+ *
+ *   opening ─▶ idle ⇄ working ─▶ cleaning ─▶ idle
+ *                        ⇅
+ *                      parked
+ *
+ * A resource is up while it has a usable connection. When the last one has broken and no new one can be opened,
+ * the resource is down. Then waiting jobs are dropped, and the pool keeps trying to connect.
+ */
+#ifndef ASSENT_RM_POOL_H
+#define ASSENT_RM_POOL_H
+
+#include "participant/rm/rm.h"
+#include "participant/rm/rm_queue.h"
+
+/* All limits. */
+enum {
+    RM_RESERVED = 2, /* connections for finishing branches; the work of a branch can't hold them */
+    RM_CONNECTIONS_MIN = 4,
+    RM_CONNECTIONS_MAX = 256,
+    RM_BACKOFF_MS = 250,
+    RM_BACKOFF_MAX_MS = 5000,
+    RM_TICK_MS = 250,
+    /* A connection is closed if one of these takes longer: */
+    RM_CONNECT_TIMEOUT_MS = 10000, /* opening or cleaning it */
+    RM_FINISH_TIMEOUT_MS = 60000,  /* any job except a work */
+    RM_ABANDON_TIMEOUT_MS = 5000,  /* the rollback of a work */
+    RM_ADDRESS_LIMIT = 64,         /* addresses of one host name */
+};
+
+enum rm_conn_state {
+    RM_CONN_OPENING,
+    RM_CONN_IDLE,
+    RM_CONN_WORKING, /* for a job */
+    RM_CONN_CLEANING,
+    RM_CONN_PARKED, /* its session has a prepared branch, which no other session can finish */
+};
+
+/* A driver's own connection begins with this. */
+struct rm_conn {
+    struct rm_conn *prev, *next;
+    struct rm_pool *pool;
+    enum rm_conn_state state;
+    uint64_t since_ms;  /* when it entered this state */
+    struct rm_job *job; /* NULL unless it is working */
+    bool broken;        /* the pool closes it at its next turn */
+    uv_poll_t *poll;    /* in memory of its own, because it outlives the connection until it is closed */
+    int fd, events;     /* what `poll` watches */
+    struct rm_name_query *query; /* the look-up of its host name; NULL: none is under way */
+};
+
+/* What the pool needs from a driver. */
+struct rm_pool_ops {
+    size_t conn_size;      /* of the driver's own connection; the pool allocates and frees it */
+    unsigned wait_ms;      /* a work that has waited so long for a connection gets TX_EBUSY; 0: no limit */
+    const char *busy_text; /* the reason that comes with TX_EBUSY */
+    /* Begins to connect. Later the driver calls rm_conn_ready() or rm_conn_lost(). */
+    void (*connect)(struct rm_conn *c);
+    /* Releases what the driver holds for the connection. If it knows a better reason, it overwrites `why`. */
+    void (*disconnect)(struct rm_conn *c, char why[TEXT_LIMIT + 1]);
+    /* Whether this idle connection can go to the job as it is, or stay idle (`job` NULL). If not, the driver
+     * has begun to clean it. NULL: always. */
+    bool (*suits)(struct rm_conn *c, const struct rm_job *job);
+    /* c->job has got its connection. */
+    void (*start)(struct rm_conn *c);
+    /* How many more connections are worth their cost. `works`: so many waiting works could have one. */
+    unsigned (*wanted)(struct rm_pool *p, unsigned works);
+    /* Called every RM_TICK_MS. */
+    void (*tick)(struct rm_pool *p);
+    /* Frees the resource, and with it the pool. */
+    void (*destroy)(struct rm_pool *p);
+};
+
+/* A driver's struct rm begins with this. */
+struct rm_pool {
+    const struct rm_pool_ops *ops;
+    struct rm_options options;
+    uv_timer_t kick, tick;
+    struct rm_queue queue;
+    struct rm_conn *conns;
+    unsigned n_conns, n_opening;
+    unsigned n_held; /* connections that have a branch's work, or are parked */
+    bool up, reported, closing;
+    char error[TEXT_LIMIT + 1]; /* why no connection could be opened */
+    unsigned failures;          /* attempts to connect that have failed so far */
+    uint64_t retry_at_ms;       /* no new connection before this time */
+    unsigned backoff_ms;
+    unsigned open_handles; /* handles and threads that refer to the pool; closing waits for them */
+    void (*closed)(void *arg);
+    void *closed_arg;
+};
+
+/* the pool: rm_pool.c */
+
+/* TX_EINVAL: too few or too many connections; then there is nothing to close. */
+int rm_pool_open(struct rm_pool *p, const struct rm_pool_ops *ops, const struct rm_options *options,
+                 struct tx_error *e);
+/* Closes all connections and drops all jobs. Later it calls destroy(), and then `closed`. */
+void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg);
+/* The loop's time, in milliseconds. */
+uint64_t rm_pool_now(const struct rm_pool *p);
+/* Queues the job. It starts, or is dropped, at a later turn of the loop. */
+void rm_pool_submit(struct rm_pool *p, struct rm_job *job);
+/* A work that has not started no longer wants a connection. At the next turn it is dropped. */
+void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job);
+
+/* The connection is open, and jobs may use it. */
+void rm_conn_ready(struct rm_conn *c);
+/* Starts the job now, on an idle or parked connection. */
+void rm_conn_start(struct rm_conn *c, struct rm_job *job);
+/* The connection becomes idle, cleaning or parked. If it had a job, that no longer has it. */
+void rm_conn_enter(struct rm_conn *c, enum rm_conn_state state);
+/* Closes and frees the connection, and drops its job with this code. */
+void rm_conn_close(struct rm_conn *c, int code, const char *why);
+/* The same, with TX_EUNKNOWN. */
+void rm_conn_lost(struct rm_conn *c, const char *why);
+/* The same, but at the next turn. */
+void rm_conn_break(struct rm_conn *c);
+
+/* a connection's socket: rm_socket.c */
+
+/* Watches the socket that the client library uses now; after each step of connecting it can be another one. The
+ * handle's `data` is the connection. False: not possible. */
+bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
+/* Must be called before each step of connecting. The library may close the socket and open another one with the
+ * same number, and the loop would not notice that. */
+void rm_socket_pause(struct rm_conn *c);
+/* Stops watching. The socket itself belongs to the library. */
+void rm_socket_release(struct rm_conn *c);
+
+/* host names: rm_resolve.c */
+
+struct rm_addresses {
+    const char *host;
+    unsigned n; /* at least 1 */
+    char numeric[RM_ADDRESS_LIMIT][INET6_ADDRSTRLEN];
+};
+typedef void (*rm_resolve_cb)(struct rm_conn *c, const struct rm_addresses *a);
+
+/* Looks `host` up (borrowed for the call), and then calls `done`. If it has no address, the connection is lost.
+ * False: the host is left to the client library, because it is NULL or numeric, or memory has run out. */
+bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done);
+/* The connection is about to be freed, so the result of its look-up is ignored. */
+void rm_resolve_cancel(struct rm_conn *c);
+
+#endif

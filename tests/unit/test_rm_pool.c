@@ -1,0 +1,406 @@
+/* Tests of the pool that both database drivers share, with a driver that only notes what the pool asks of it:
+ * "+2" opens the second connection, "-2" closes it, "a@2" starts job a on it, and "a:…" drops the job. */
+#include <fcntl.h>
+
+#include "participant/rm/rm_pool.h"
+#include "tests/unit/rm_kit.h"
+
+struct noted_conn {
+    struct rm_conn base;
+    unsigned number;
+    bool dirty;
+};
+
+static struct kit k;
+static struct {
+    struct rm_pool pool;
+    struct rm_pool_ops ops;
+    struct noted_conn *conns[32]; /* by number */
+    unsigned opened, ticks, polled;
+    bool grows;              /* the driver wants a connection for each waiting job */
+    struct rm_job jobs[128]; /* by letter */
+} x;
+
+static void note_connect(struct rm_conn *c)
+{
+    x.conns[++x.opened] = (struct noted_conn *)c;
+    x.conns[x.opened]->number = x.opened;
+    kit_log(&k, "+%u ", x.opened);
+}
+
+static void note_disconnect(struct rm_conn *c, char why[TEXT_LIMIT + 1])
+{
+    (void)why;
+    x.conns[((struct noted_conn *)c)->number] = NULL;
+    kit_log(&k, "-%u ", ((struct noted_conn *)c)->number);
+}
+
+/* Only job z accepts a dirty connection. */
+static bool note_suits(struct rm_conn *c, const struct rm_job *job)
+{
+    if (!((struct noted_conn *)c)->dirty || job == &x.jobs['z'])
+        return true;
+    kit_log(&k, "clean%u ", ((struct noted_conn *)c)->number);
+    rm_conn_enter(c, RM_CONN_CLEANING);
+    return false;
+}
+
+static void note_start(struct rm_conn *c)
+{
+    kit_log(&k, "%c@%u ", (int)(c->job - x.jobs), ((struct noted_conn *)c)->number);
+}
+
+static unsigned note_wanted(struct rm_pool *p, unsigned works)
+{
+    return x.grows ? works + p->queue.n_finishing : 0;
+}
+
+static void note_tick(struct rm_pool *p)
+{
+    (void)p;
+    x.ticks++;
+}
+
+static void note_destroy(struct rm_pool *p)
+{
+    assert_int_equal(p->open_handles, 0);
+    kit_log(&k, "destroyed ");
+}
+
+static void note_status(void *arg, bool up, const char *error)
+{
+    kit_log(arg, "%s%s ", up ? "up" : "down:", up ? "" : error);
+}
+
+static void note_dropped(struct rm_job *job, int code, const char *text)
+{
+    const char *name = code == TX_EBUSY          ? "busy"
+                       : code == TX_EROLLBACK    ? "rollback"
+                       : code == TX_EUNREACHABLE ? "unreachable"
+                       : code == TX_EUNKNOWN     ? "unknown"
+                                                 : "other";
+
+    kit_log(&k, "%c:%s(%.15s) ", (int)(job - x.jobs), name, text);
+}
+
+/* After so many milliseconds, this is all that has happened. */
+static void expect_after(uint64_t ms, const char *expected)
+{
+    uint64_t end = kit_clock.now + ms;
+
+    do {
+        kit_advance(end);
+        while (kit_fire())
+            uv_run(&k.loop, UV_RUN_NOWAIT);
+    } while (kit_clock.now < end);
+    assert_string_equal(k.log, expected);
+    k.log[0] = '\0';
+}
+
+static void expect(const char *expected)
+{
+    expect_after(0, expected);
+}
+
+static struct rm_conn *conn(unsigned number)
+{
+    assert_non_null(x.conns[number]);
+    return &x.conns[number]->base;
+}
+
+/* Digits are works. Capitals go first. */
+static void submit(const char *letters)
+{
+    for (; *letters != '\0'; letters++) {
+        struct rm_job *job = &x.jobs[(unsigned char)*letters];
+
+        *job = (struct rm_job){
+            .holds = *letters <= '9', .first = *letters >= 'A' && *letters <= 'Z', .dropped = note_dropped};
+        rm_pool_submit(&x.pool, job);
+    }
+}
+
+static int open_pool(unsigned connections)
+{
+    const struct rm_options options = {
+        .loop = &k.loop, .connections = connections, .status = note_status, .arg = &k};
+
+    return rm_pool_open(&x.pool, &x.ops, &options, &k.e);
+}
+
+/* A pool of four connections, of which so many are idle. */
+static void begin(unsigned idle)
+{
+    memset(&x, 0, sizeof x);
+    memset(&k, 0, sizeof k);
+    memset(kit_clock.timers, 0, sizeof kit_clock.timers);
+    x.ops = (struct rm_pool_ops){sizeof(struct noted_conn),
+                                 0,
+                                 "all taken",
+                                 note_connect,
+                                 note_disconnect,
+                                 note_suits,
+                                 note_start,
+                                 note_wanted,
+                                 note_tick,
+                                 note_destroy};
+    uv_loop_init(&k.loop);
+    assert_int_equal(open_pool(4), TX_OK);
+    expect("+1 ");
+    x.grows = true;
+    for (unsigned i = 1; i <= idle; i++) {
+        submit((char[]){(char)('a' + i), '\0'});
+        kit_fire();
+        rm_conn_ready(conn(i));
+        kit_fire();
+    }
+    x.grows = false;
+    for (unsigned i = 1; i <= idle; i++)
+        rm_conn_enter(conn(i), RM_CONN_IDLE);
+    k.log[0] = '\0';
+    expect("");
+}
+
+static void end(void)
+{
+    if (!x.pool.closing)
+        rm_pool_close(&x.pool, kit_closed, &k);
+    k.log[0] = '\0';
+    expect_after(20, "destroyed ");
+    assert_true(k.closed);
+    assert_int_equal(uv_loop_close(&k.loop), 0);
+}
+
+/* The first connection does so many jobs. */
+static void serve(int n)
+{
+    while (n-- > 0) {
+        kit_fire();
+        rm_conn_enter(conn(1), RM_CONN_IDLE);
+    }
+}
+
+static void test_awaited_jobs_go_first_in_their_order(void **state)
+{
+    (void)state;
+    begin(1);
+    submit("rsAB");
+    assert_string_equal(k.log, ""); /* never from inside the call */
+    serve(1);
+    submit("tC");
+    serve(2);
+    submit("D");
+    serve(4);
+    expect("A@1 B@1 C@1 D@1 r@1 s@1 t@1 ");
+    end();
+}
+
+static void test_works_and_other_jobs_take_turns(void **state)
+{
+    (void)state;
+    begin(1);
+    submit("abcd12");
+    serve(6);
+    expect("1@1 a@1 2@1 b@1 c@1 d@1 ");
+    end();
+}
+
+static void test_works_leave_two_connections_free(void **state)
+{
+    (void)state;
+    begin(4);
+    submit("12345");
+    expect("1@1 2@2 ");
+    rm_conn_enter(conn(1), RM_CONN_PARKED);
+    submit("a");
+    expect("a@3 ");
+    rm_pool_withdraw(&x.pool, &x.jobs['4']);
+    expect("4:rollback(rolled back whi) ");
+    rm_conn_start(conn(1), &x.jobs['p']);
+    rm_conn_enter(conn(1), RM_CONN_IDLE);
+    expect("p@1 3@1 ");
+    rm_conn_close(conn(2), TX_ETOOBIG, "large");
+    expect("-2 2:other(large) 5@4 ");
+    end();
+}
+
+static void test_it_opens_what_jobs_can_use(void **state)
+{
+    (void)state;
+    begin(0);
+    x.grows = true;
+    submit("123");
+    expect(""); /* one at a time, until the server has answered */
+    rm_conn_ready(conn(1));
+    expect("up 1@1 +2 ");
+    submit("abc");
+    expect("+3 +4 ");
+    rm_conn_lost(conn(4), "no slot");
+    expect_after(249, "-4 "); /* the resource is still up, and the jobs wait */
+    expect_after(1, "+5 ");
+    rm_conn_lost(conn(5), "no slot");
+    rm_conn_ready(conn(2));
+    expect("-5 a@2 +6 ");
+    end();
+}
+
+static void test_pauses_grow_up_to_five_seconds(void **state)
+{
+    static const unsigned pauses[] = {250, 500, 1000, 2000, 4000, 5000, 5000};
+    char text[32];
+
+    (void)state;
+    begin(0);
+    for (unsigned i = 1; i <= 7; i++) {
+        rm_conn_lost(conn(i), "off");
+        snprintf(text, sizeof text, "-%u %s", i, i == 1 ? "down:off " : "");
+        expect_after(pauses[i - 1] - 1, text);
+        snprintf(text, sizeof text, "+%u ", i + 1);
+        expect_after(1, text);
+    }
+    rm_conn_ready(conn(8));
+    rm_conn_lost(conn(8), "crash");
+    expect("up -8 +9 ");
+    rm_conn_lost(conn(9), "off");
+    expect_after(250, "-9 down:off +10 ");
+    rm_conn_lost(conn(10), "starting");
+    expect("-10 down:starting ");
+    end();
+}
+
+static void test_no_job_waits_for_a_server_that_is_down(void **state)
+{
+    (void)state;
+    begin(0);
+    submit("1A");
+    rm_conn_lost(conn(1), "off");
+    expect("-1 down:off A:unreachable(off) 1:unreachable(off) ");
+    submit("B");
+    expect("B:unreachable(off) ");
+    assert_int_equal(x.pool.queue.n_waiting + x.pool.queue.n_finishing, 0);
+    end();
+}
+
+static void test_time_limits(void **state)
+{
+    (void)state;
+    begin(0);
+    expect_after(9999, "");
+    expect_after(1, "-1 down:connection lost ");
+    assert_int_equal(x.ticks, 40);
+    end();
+    begin(4);
+    expect_after(1000, "");
+    rm_conn_enter(conn(3), RM_CONN_CLEANING);
+    rm_conn_enter(conn(4), RM_CONN_PARKED);
+    submit("1a2");
+    expect_after(9999, "1@1 a@2 ");
+    expect_after(1, "-3 ");
+    expect_after(49999, "");
+    expect_after(1, "-2 a:unknown(connection lost) ");
+    x.ops.wait_ms = 70000;
+    submit("3");
+    expect_after(9999, "");
+    expect_after(1, "2:busy(all taken) ");
+    end();
+}
+
+static void test_unfit_connections_get_no_job(void **state)
+{
+    (void)state;
+    begin(4);
+    x.conns[1]->dirty = x.conns[2]->dirty = x.conns[4]->dirty = true;
+    submit("za");
+    expect("z@1 clean2 a@3 clean4 ");
+    rm_conn_break(conn(3));
+    assert_string_equal(k.log, "");
+    expect("-3 a:unknown(connection lost) ");
+    end();
+}
+
+static void test_closing_answers_all_and_waits_for_threads(void **state)
+{
+    (void)state;
+    begin(1);
+    submit("a");
+    expect("a@1 ");
+    submit("b1");
+    x.pool.open_handles++;
+    rm_pool_close(&x.pool, kit_closed, &k);
+    expect_after(1000, "-1 a:unknown(the agent stops) b:unreachable() 1:unreachable() ");
+    x.pool.open_handles--;
+    end();
+}
+
+static void test_number_of_connections(void **state)
+{
+    (void)state;
+    begin(0);
+    end();
+    uv_loop_init(&k.loop);
+    assert_int_equal(open_pool(3), TX_EINVAL);
+    assert_int_equal(open_pool(257), TX_EINVAL);
+    assert_string_equal(k.e.msg, "257 connections; from 4 to 256 are possible");
+    assert_int_equal(open_pool(256), TX_OK);
+    end();
+}
+
+static void note_polled(uv_poll_t *handle, int status, int events)
+{
+    (void)status;
+    (void)events;
+    x.polled += handle->data == conn(1);
+}
+
+static bool is_polled(void)
+{
+    x.polled = 0;
+    uv_run(&k.loop, UV_RUN_NOWAIT);
+    return x.polled == 1;
+}
+
+/* While a client library connects, it changes its socket, and the new one may have the old number. */
+static void test_it_follows_the_socket(void **state)
+{
+    int a[2], b[2];
+
+    (void)state;
+    begin(0);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, a), 0);
+    assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM, 0, b), 0);
+    assert_int_equal(write(b[1], "x", 1), 1);
+    assert_false(rm_socket_watch(conn(1), -1, UV_READABLE, note_polled));
+    assert_true(rm_socket_watch(conn(1), a[0], UV_READABLE, note_polled));
+    assert_int_equal(fcntl(a[0], F_GETFD), FD_CLOEXEC);
+    assert_false(is_polled());
+    assert_true(rm_socket_watch(conn(1), b[0], UV_READABLE, note_polled));
+    assert_true(is_polled());
+    rm_socket_pause(conn(1));
+    assert_false(is_polled());
+    assert_true(rm_socket_watch(conn(1), b[0], UV_READABLE, note_polled));
+    assert_true(is_polled());
+    end();
+    for (int i = 0; i < 2; i++) {
+        close(a[i]);
+        close(b[i]);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_awaited_jobs_go_first_in_their_order),
+        cmocka_unit_test(test_works_and_other_jobs_take_turns),
+        cmocka_unit_test(test_works_leave_two_connections_free),
+        cmocka_unit_test(test_it_opens_what_jobs_can_use),
+        cmocka_unit_test(test_pauses_grow_up_to_five_seconds),
+        cmocka_unit_test(test_no_job_waits_for_a_server_that_is_down),
+        cmocka_unit_test(test_time_limits),
+        cmocka_unit_test(test_unfit_connections_get_no_job),
+        cmocka_unit_test(test_closing_answers_all_and_waits_for_threads),
+        cmocka_unit_test(test_number_of_connections),
+        cmocka_unit_test(test_it_follows_the_socket),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
