@@ -142,7 +142,8 @@ void rm_pool_submit(struct rm_pool *p, struct rm_job *job)
 
 void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job)
 {
-    rm_queue_reject(&p->queue, job, TX_EROLLBACK);
+    if (job->code == 0) /* otherwise it is rejected already, and no longer waits */
+        rm_queue_reject(&p->queue, job, TX_EROLLBACK);
     pool_kick(p);
 }
 

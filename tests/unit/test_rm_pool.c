@@ -386,6 +386,19 @@ static void test_it_follows_the_socket(void **state)
     }
 }
 
+/* A rollback can arrive between the pool's rejection of a work and the turn that answers it. */
+static void test_a_rejected_work_can_be_withdrawn(void **state)
+{
+    (void)state;
+    begin(0);
+    submit("12");
+    rm_conn_lost(conn(1), "off");
+    rm_pool_withdraw(&x.pool, &x.jobs['1']);
+    expect("-1 down:off 1:unreachable(off) 2:unreachable(off) ");
+    assert_int_equal(x.pool.queue.n_waiting, 0);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -400,6 +413,7 @@ int main(void)
         cmocka_unit_test(test_closing_answers_all_and_waits_for_threads),
         cmocka_unit_test(test_number_of_connections),
         cmocka_unit_test(test_it_follows_the_socket),
+        cmocka_unit_test(test_a_rejected_work_can_be_withdrawn),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
