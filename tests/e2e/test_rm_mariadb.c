@@ -539,6 +539,20 @@ static void test_clock_of_the_application(void **state)
     world_accounts(bank, 10, 100);
 }
 
+/* The subquery fails at the third row, after the server has sent two. */
+static void test_an_error_behind_rows_is_reported(void **state)
+{
+    char gid[GID_SIZE];
+    struct rm_work *w = begin(gid, "SELECT 1");
+    int rc = exec_values(w, "SELECT (SELECT b.seq FROM seq_1_to_9 b WHERE b.seq < a.seq), ? FROM seq_1_to_9 a",
+                         1, (const char *[]){"x"});
+
+    (void)state;
+    assert_int_equal(rc, TX_ESTATEMENT);
+    assert_non_null(strstr(seen.text, "1242"));
+    abandon(w);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -562,6 +576,7 @@ int main(void)
         TEST(test_one_phase),
         TEST(test_one_phase_proofs_differ),
         TEST(test_clock_of_the_application),
+        TEST(test_an_error_behind_rows_is_reported),
     };
 
     cmocka_set_test_filter(getenv("ASSENT_TEST"));

@@ -119,9 +119,13 @@ static void io_query_error(struct maria_conn *c)
     io_error(c, mysql_errno(c->my), mysql_error(c->my));
 }
 
+/* If an error comes while rows are fetched, the library notes it only for the connection. */
 static void io_stmt_error(struct maria_conn *c)
 {
-    io_error(c, mysql_stmt_errno(c->stmt), mysql_stmt_error(c->stmt));
+    if (mysql_stmt_errno(c->stmt) != 0)
+        io_error(c, mysql_stmt_errno(c->stmt), mysql_stmt_error(c->stmt));
+    else
+        io_query_error(c);
 }
 
 bool rm_mariadb_io_in_transaction(const struct maria_conn *c)
