@@ -274,3 +274,8 @@ unsigned db_mock_open(const struct db_mock *m)
 {
     return m->open;
 }
+
+bool db_mock_is_open(const struct db_mock *m, unsigned connection)
+{
+    return connection <= m->connections && m->clients[connection - 1]->fd >= 0;
+}

@@ -48,10 +48,11 @@ void db_mock_hang_up_one(struct db_mock *m, unsigned connection);
 /* So far, the refused ones among them; and now. */
 unsigned db_mock_connections(const struct db_mock *m);
 unsigned db_mock_open(const struct db_mock *m);
+bool db_mock_is_open(const struct db_mock *m, unsigned connection);
 
 /* For the protocols */
 
-enum { DB_MOCK_INPUT = 1 << 16, DB_MOCK_MESSAGE = 16384, DB_MOCK_ROW = 20 << 20 };
+enum { DB_MOCK_INPUT = 1 << 17, DB_MOCK_MESSAGE = 16384, DB_MOCK_ROW = 20 << 20 };
 
 /* Room for the one message that is being written. */
 extern uint8_t db_mock_message[DB_MOCK_ROW];

@@ -187,7 +187,8 @@ static bool is(const char *sql, const char *verb)
 /* Asks the test, and follows the transaction. */
 static void ask(struct db_mock_client *c, const char *sql, const char *values)
 {
-    bool ends = is(sql, "COMMIT") || is(sql, "ROLLBACK") || is(sql, "PREPARE TRANSACTION");
+    bool ends =
+        is(sql, "COMMIT") || (is(sql, "ROLLBACK") && !is(sql, "ROLLBACK TO")) || is(sql, "PREPARE TRANSACTION");
     struct pg *pg = pg_of(c);
 
     db_mock_ask(c, sql, values);

@@ -3,7 +3,7 @@
 #ifndef ASSENT_TESTS_RM_CONN_KIT_H
 #define ASSENT_TESTS_RM_CONN_KIT_H
 
-#include "tests/unit/rm_kit.h"
+#include "tests/unit/rm_inspect_kit.h"
 
 struct kit_pool {
     const struct kit_kind *kind;
@@ -104,6 +104,78 @@ static inline void kit_pool_breaks(const struct kit_pool *p)
     kit_ops->end(idle);
     kit_ops->end(busy);
     kit_end(&k);
+}
+
+/* Questions that somebody waits for go before a recovery's branches. */
+static inline void kit_pool_order(const struct kit_pool *p)
+{
+    const struct rm_queue *queue;
+    unsigned first = 0;
+    struct kit k;
+
+    kit_begin(&k, p->kind, 4, NULL);
+    queue = &((const struct rm_pool *)k.rm)->queue;
+    kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid}, kit_answered, &k);
+    kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid, .awaited = true}, kit_answered, &k);
+    kit_ops->list(k.rm, "assent-", "", 1, kit_listed, &k);
+    kit_ops->inspect(k.rm, p->kind->gid, kit_told, &k);
+    kit_ops->identify(k.rm, kit_told, &k);
+    if (p->kind == &kit_mariadb) {
+        kit_ops->committed(k.rm, &(struct txid){1, 2, 3, 4}, kit_listed, &k);
+        kit_ops->test(k.rm, p->kind->gid, kit_checked, &k);
+    }
+    for (const struct rm_job *job = queue->finishing; job != NULL && job->first; job = job->next)
+        first++;
+    assert_int_equal(first, queue->n_finishing - 1);
+    kit_end(&k);
+}
+
+/* Wrong settings leave nothing open. A server that refuses is tried again. */
+static inline void kit_pool_opening(const struct kit_pool *p)
+{
+    struct kit k;
+
+    kit_serve(&k, p->kind, NULL);
+    assert_int_equal(kit_open(&k, "nonsense", 4), TX_EINVAL);
+    assert_int_equal(kit_open(&k, NULL, 3), TX_EINVAL);
+    db_mock_refuse(k.server, true);
+    assert_int_equal(kit_open(&k, NULL, 4), TX_OK);
+    kit_settle(&k);
+    kit_assert_has(k.error, p->kind == &kit_pg ? "as the test says" : "handshake");
+    db_mock_refuse(k.server, false);
+    kit_pass(&k, 250);
+    assert_true(k.up);
+    kit_end(&k);
+}
+
+/* The reason is the client library's. */
+static inline void kit_pool_no_socket(const struct kit_pool *p)
+{
+    char settings[256];
+    struct kit k;
+
+    kit_serve(&k, p->kind, NULL);
+    snprintf(settings, sizeof settings, "%s%s/none%s", p->kind->before, k.dir, p->kind->behind);
+    assert_int_equal(kit_open(&k, settings, 4), TX_OK);
+    kit_settle(&k);
+    kit_assert_has(k.error, "/none");
+    kit_end(&k);
+}
+
+/* Opens the driver with a password file in the server's directory, and deletes that file again. */
+static inline int kit_open_with_passfile(struct kit *k, const char *content)
+{
+    char path[96], settings[320];
+    int fd, rc;
+
+    snprintf(path, sizeof path, "%s/password-XXXXXX", k->dir);
+    fd = mkstemp(path);
+    assert_int_equal(write(fd, content, strlen(content)), strlen(content));
+    close(fd);
+    snprintf(settings, sizeof settings, "%s%s%s passfile=%s", k->kind->before, k->dir, k->kind->behind, path);
+    rc = kit_open(k, settings, 4);
+    unlink(path);
+    return rc;
 }
 
 #endif

@@ -19,7 +19,7 @@ static inline void kit_found(void *arg, const char *json, const char *error)
     const cJSON *f;
 
     if (json == NULL)
-        kit_log(arg, "error%s\n", error == NULL ? "" : ", why");
+        kit_log(arg, "error%s\n", kit_why(error));
     cJSON_ArrayForEach(f, cJSON_GetObjectItem(o, "findings"))
     {
         /* The reason of a lost connection is the library's. */
@@ -34,7 +34,7 @@ static inline void kit_found(void *arg, const char *json, const char *error)
 
 static inline void kit_told(void *arg, const char *text, const char *error)
 {
-    kit_log(arg, "%s%s\n", text == NULL ? "-" : text, error == NULL || *error == '\0' ? "" : ", why");
+    kit_log(arg, "%s%s\n", text == NULL ? "-" : text, text == NULL ? kit_why(error) : "");
 }
 
 static inline void kit_listed(void *arg, const struct rm_list *l)

@@ -16,7 +16,7 @@
 
 #include <cmocka.h>
 
-#include "participant/rm/rm.h"
+#include "participant/rm/rm_pool.h"
 #include "tests/lib/db_mock.h"
 #include "tests/unit/rm_clock_kit.h"
 
@@ -50,8 +50,13 @@ struct kit {
     const char *const *answers; /* to the statements behind a session's beginning, in their order; NULL ends */
     /* Or the answer to this one. */
     const char *(*answer)(const char *sql);
-    char log[KIT_LOG]; /* the beginnings of these statements, one a line, and what the test adds */
+    char log[KIT_LOG];         /* the beginnings of these statements, one a line, and what the test adds */
+    char sql[DB_MOCK_INPUT];   /* the same statements in full */
+    char text[TEXT_LIMIT + 1]; /* the reason that was reported last */
+    char cells[256];           /* of the last rows; a long value by its length */
 };
+
+static const char *kit_pg_facts; /* NULL: the usual ones */
 
 /* A session's pid is the connection's number; its user, no superuser, no standby; system 71, timeline 1; it
  * can't read the timelines' history, and waits for a standby. */
@@ -61,6 +66,8 @@ static inline const char *kit_begin_pg(unsigned connection, const char *sql)
 
     if (strstr(sql, "SELECT pid, backend_start AT ") == NULL)
         return NULL;
+    if (kit_pg_facts != NULL)
+        return kit_pg_facts;
     snprintf(facts, sizeof facts, "(%u|2024-01-01|agent|f|f|71|000000010000000000000001|f|f)", connection);
     return facts;
 }
@@ -119,6 +126,21 @@ static inline void kit_log(struct kit *k, const char *format, ...)
 static char kit_errors[4][8]; /* the last ones that the server has answered with */
 static unsigned kit_error;    /* the place of the next */
 
+/* Printable and not empty, with brackets and quotes in pairs. */
+static inline bool kit_is_well_formed(const char *sql)
+{
+    bool quoted = false;
+    int depth = 0;
+
+    for (const char *p = sql; *p != '\0'; p++) {
+        if (*p < ' ' || *p > '~')
+            return false;
+        quoted ^= *p == '\'';
+        depth += quoted ? 0 : (*p == '(') - (*p == ')');
+    }
+    return *sql != '\0' && !quoted && depth == 0;
+}
+
 static inline const char *kit_answer(void *arg, unsigned connection, const char *sql, const char *values)
 {
     struct kit *k = arg;
@@ -130,9 +152,12 @@ static inline const char *kit_answer(void *arg, unsigned connection, const char 
     if (begins != NULL)
         return begins;
     kit_log(k, "%.44s%s%s\n", sql, *values == '\0' ? "" : " -- ", values);
+    snprintf(k->sql + strlen(k->sql), sizeof k->sql - strlen(k->sql), "%s\n", sql);
+    if (!kit_is_well_formed(sql))
+        kit_log(k, "which is malformed\n");
     answer = k->answer != NULL ? k->answer(sql) : *k->answers == NULL ? "!XX000" : *k->answers++;
-    if (*answer == '!')
-        snprintf(kit_errors[kit_error++ % 4], sizeof *kit_errors, "%s", answer + 1);
+    if (strchr(answer, '!') != NULL)
+        snprintf(kit_errors[kit_error++ % 4], sizeof *kit_errors, "%s", strchr(answer, '!') + 1);
     return answer;
 }
 
@@ -151,6 +176,28 @@ static inline const char *kit_why(const char *text)
     return ", without the error";
 }
 
+static inline void kit_keep_text(struct kit *k, const char *text)
+{
+    if (text != NULL)
+        snprintf(k->text, sizeof k->text, "%s", text);
+}
+
+/* `text` contains `part`. */
+#define kit_assert_has(text, part) assert_string_equal(strstr(text, part) != NULL ? (part) : (text), part)
+
+/* The answers to the next statements. What was sent so far is forgotten. */
+#define kit_script(k, ...) kit_set_answers(k, (const char *const[]){__VA_ARGS__, NULL})
+static inline void kit_set_answers(struct kit *k, const char *const *answers)
+{
+    static const char *copy[32];
+
+    for (int i = 0; i == 0 || answers[i - 1] != NULL; i++)
+        copy[i] = answers[i];
+    k->answers = copy;
+    k->answer = NULL;
+    k->log[0] = k->sql[0] = '\0';
+}
+
 /* What a callback is told, behind what was sent: the outcome, the proof, and whether there is a reason. */
 static inline void kit_answered(void *arg, const struct rm_answer *a)
 {
@@ -158,19 +205,27 @@ static inline void kit_answered(void *arg, const struct rm_answer *a)
                                         "NOT_FOUND", "HEURISTIC_COMMIT", "HEURISTIC_ROLLBACK",
                                         "HAZARD",    "UNKNOWN",          "FAILED"};
 
+    kit_keep_text(arg, a->text);
     kit_log(arg, "%s%s%s%s\n", names[a->outcome], a->proof == NULL ? "" : " ", a->proof == NULL ? "" : a->proof,
             kit_why(a->text));
 }
 
 /* The columns' names and then the rows' values, and nothing else. */
-static inline void kit_assert_cells(const struct wire_rows *rows)
+static inline void kit_take_cells(struct kit *k, const struct wire_rows *rows)
 {
     size_t cells = rows->n_columns == 0 ? 0 : (size_t)rows->n_columns * (1 + rows->n_rows);
     struct cur c;
 
     cur_init(&c, rows->cells, rows->cells_len);
-    while (cells-- > 0)
-        cur_str(&c, ROWS_LIMIT);
+    for (k->cells[0] = '\0'; cells > 0; cells--) {
+        const char *value = cur_str(&c, ROWS_LIMIT);
+        size_t used = strlen(k->cells);
+
+        if (value != NULL && strlen(value) > 16)
+            snprintf(k->cells + used, sizeof k->cells - used, "*%zu ", strspn(value, "x"));
+        else
+            snprintf(k->cells + used, sizeof k->cells - used, "%s ", value == NULL ? "NULL" : value);
+    }
     assert_true(cur_done(&c));
 }
 
@@ -179,7 +234,8 @@ static inline void kit_assert_cells(const struct wire_rows *rows)
 static inline void kit_rows(void *arg, const struct wire_rows *rows, bool lost)
 {
     if (rows->code == TX_OK)
-        kit_assert_cells(rows);
+        kit_take_cells(arg, rows);
+    kit_keep_text(arg, rows->text);
     if (rows->code != TX_OK)
         kit_log(arg, "error %d%s%s\n", rows->code, kit_why(rows->text), lost ? ", lost" : "");
     else if (rows->n_rows == 0 && rows->n_columns > 0)
@@ -230,9 +286,7 @@ static inline struct rm_work *kit_work(struct kit *k)
 
 static inline int kit_exec(struct kit *k, struct rm_work *w, const char *sql, bool last)
 {
-    struct tx_error e;
-
-    return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last}, kit_rows, k, &e);
+    return kit_ops->exec(w, &(struct rm_statement){sql, 0, NULL, last}, kit_rows, k, &k->e);
 }
 
 static inline void kit_status(void *arg, bool up, const char *error)
@@ -272,7 +326,10 @@ static inline void kit_pass(struct kit *k, uint64_t ms)
 /* Starts the server alone. */
 static inline void kit_serve(struct kit *k, const struct kit_kind *kind, const char *const *answers)
 {
-    *k = (struct kit){.kind = kind, .answers = answers};
+    static const char *const none[] = {NULL};
+
+    memset(kit_clock.timers, 0, sizeof kit_clock.timers);
+    *k = (struct kit){.kind = kind, .answers = answers == NULL ? none : answers};
     strcpy(k->dir, "/tmp/assent-rm-XXXXXX");
     assert_non_null(mkdtemp(k->dir));
     uv_loop_init(&k->loop);
@@ -310,8 +367,15 @@ static inline void kit_closed(void *arg)
     k->closed = true;
 }
 
+/* Every job has given its connection back, except works that are still open. */
 static inline void kit_end(struct kit *k)
 {
+    const struct rm_pool *pool = (const struct rm_pool *)k->rm;
+    unsigned taken = 0;
+
+    for (const struct rm_conn *c = pool->conns; c != NULL; c = c->next)
+        taken += c->state != RM_CONN_IDLE;
+    assert_int_equal(taken, pool->n_held);
     kit_ops->close(k->rm, kit_closed, k);
     kit_pass(k, 100);
     assert_true(k->closed);
@@ -319,6 +383,19 @@ static inline void kit_end(struct kit *k)
     uv_run(&k->loop, UV_RUN_DEFAULT);
     assert_int_equal(uv_loop_close(&k->loop), 0);
     assert_int_equal(rmdir(k->dir), 0);
+}
+
+/* The same as kit_assert_question(), but `expected` is a part of the reason, or of the statements in full. */
+static inline void kit_assert_detail(const struct kit_kind *kind, const struct kit_question *q)
+{
+    struct kit k;
+
+    kit_begin(&k, kind, 4, q->answers);
+    kit_ask(&k, q);
+    kit_settle(&k);
+    if (strstr(k.text, q->expected) == NULL)
+        kit_assert_has(k.sql, q->expected);
+    kit_end(&k);
 }
 
 static inline void kit_assert_question(const struct kit_kind *kind, const struct kit_question *q)

@@ -5,7 +5,7 @@
 
 #include "tests/unit/rm_kit.h"
 
-enum { KIT_ANSWERS = 24, KIT_STEPS = 5 };
+enum { KIT_ANSWERS = 24, KIT_STEPS = 10 };
 
 /* EXEC and the text of a statement; LAST: the same, and the branch is prepared from within its answer. */
 #define EXEC(sql) "e" sql
@@ -14,8 +14,18 @@ enum { KIT_ANSWERS = 24, KIT_STEPS = 5 };
 #define PROVE "v"
 #define ONE_PHASE "o"
 #define ABANDON "a"
-#define AT_ONCE "-" /* in front of a step: the next one does not wait for its answer */
-#define FINISH "c"  /* commits what is prepared */
+#define AT_ONCE "-"         /* in front of a step: the next one does not wait for its answer */
+#define FINISH "c"          /* commits what is prepared */
+#define VALUES(sql) "b" sql /* a statement with the values "one", NULL and "" */
+#define LOOK_UP "u"         /* looks for the work's branch */
+#define HOLD "h"            /* the server holds back its answers on the work's connection, */
+#define LET_GO "g"          /* sends them, */
+#define HANG_UP "x"         /* or ends that connection */
+#define WAIT(ms) "w" #ms    /* logs "waited" afterwards */
+#define KEPT "k"            /* logs whether the pool has kept the work's connection, and whether it is free */
+#define CELLS "r"           /* logs the last rows */
+#define SAYS(text) "t" text /* the last reason contains this */
+#define SENT(sql) "s" sql   /* the statements in full contain this */
 
 struct kit_situation {
     const char *steps[KIT_STEPS];
@@ -25,6 +35,7 @@ struct kit_situation {
 
 static struct kit k;
 static struct rm_work *work;
+static void (*kit_before_steps)(void); /* may be NULL */
 
 static inline void last_rows(void *arg, const struct wire_rows *rows, bool lost)
 {
@@ -33,12 +44,37 @@ static inline void last_rows(void *arg, const struct wire_rows *rows, bool lost)
         kit_ops->prepare(work, k.kind->gid, kit_answered, arg);
 }
 
+static inline const char *first_connection(void)
+{
+    if (!db_mock_is_open(k.server, 1))
+        return "closed";
+    return ((const struct rm_pool *)k.rm)->conns->state == RM_CONN_IDLE ? "free" : "taken";
+}
+
+static inline void step_of_test(const char *s)
+{
+    if (*s == 'h' || *s == 'g') {
+        db_mock_hold(k.server, 1, *s == 'h');
+    } else if (*s == 'x') {
+        db_mock_hang_up_one(k.server, 1);
+    } else if (*s == 'w') {
+        kit_pass(&k, strtoul(s + 1, NULL, 10));
+        kit_log(&k, "waited\n");
+    } else if (*s == 'k' || *s == 'r') {
+        kit_log(&k, "%s\n", *s == 'k' ? first_connection() : k.cells);
+    } else {
+        kit_assert_has(*s == 't' ? k.text : k.sql, s + 1);
+    }
+}
+
 static inline void step(const char *s)
 {
-    const struct rm_statement statement = {s + 1, 0, NULL, *s == 'l'};
+    static const char *const values[] = {"one", NULL, ""};
+    const struct rm_statement statement = {s + 1, *s == 'b' ? 3 : 0, values, *s == 'l'};
     struct tx_error e;
 
     switch (*s) {
+    case 'b':
     case 'e':
     case 'l':
         if (kit_ops->exec(work, &statement, *s == 'l' ? last_rows : kit_rows, &k, &e) != TX_OK)
@@ -59,6 +95,11 @@ static inline void step(const char *s)
     case 'a':
         kit_ops->abandon(work, kit_answered, &k);
         return;
+    case 'u':
+        kit_ops->look(k.rm, &(struct rm_look){.gid = k.kind->gid, .work = work}, kit_answered, &k);
+        return;
+    default:
+        step_of_test(s);
     }
 }
 
@@ -66,7 +107,13 @@ static inline void kit_play(const struct kit_kind *kind, const struct kit_situat
 {
     kit_begin(&k, kind, 4, s->answers);
     work = kit_work(&k);
+    assert_non_null(work);
+    if (kit_before_steps != NULL)
+        kit_before_steps();
     for (int i = 0; i < KIT_STEPS && s->steps[i] != NULL; i++) {
+        /* After a surprise the next step might break the rules of rm.h. */
+        if (strncmp(k.log, s->expected, strlen(k.log)) != 0)
+            break;
         step(s->steps[i] + (*s->steps[i] == '-'));
         if (*s->steps[i] != '-')
             kit_settle(&k);

@@ -1,4 +1,5 @@
 /* Tests of the agent's connections to a MariaDB server. */
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "tests/unit/rm_conn_kit.h"
 
 /* Of a server on which everything works. */
@@ -71,6 +72,9 @@ static void test_pool(void **state)
     kit_pool_taken(&pool);
     kit_pool_many(&pool);
     kit_pool_breaks(&pool);
+    kit_pool_order(&pool);
+    kit_pool_opening(&pool);
+    kit_pool_no_socket(&pool);
 }
 
 /* A branch's work waits for a connection for ten seconds. */
@@ -114,16 +118,173 @@ static void test_unfit_servers(void **state)
     for (size_t i = 0; i < sizeof servers / sizeof *servers; i++) {
         kit_mariadb_facts = servers[i].facts;
         kit_begin(&k, &kit_mariadb, 4, NULL);
+        kit_mariadb_facts = servers[0].facts;
         assert_int_equal(k.up, i == 0);
         assert_non_null(strstr(k.error, servers[i].reason));
         kit_end(&k);
     }
 }
 
+/* A server that fails one of the statements with which a session begins, or is cleaned. */
+static const char *failing_sql, *failing_answer;
+
+static const char *begin_failing(unsigned connection, const char *sql)
+{
+    const char *usual = kit_begin_mariadb(connection, sql);
+
+    return usual != NULL && strstr(sql, failing_sql) != NULL ? failing_answer : usual;
+}
+
+static void begin_to_fail(struct kit *k, const char *behind, const char *sql, const char *answer)
+{
+    static struct kit_kind kind;
+
+    kind = kit_mariadb;
+    kind.begin = begin_failing;
+    kind.behind = behind;
+    failing_sql = sql;
+    failing_answer = answer;
+    kit_begin(k, &kind, 4, NULL);
+    k->rm->prune_at_ms = UINT64_MAX;
+}
+
+static void test_missing_rights_name_their_remedy(void **state)
+{
+    static const char *const cases[][3] = {
+        {"DELETE", "!1142", "run sql/setup-mariadb.sql (1142: as the test says)"},
+        {"INNODB_TRX", "!1227", "GRANT PROCESS"},
+        {"SESSION STATUS", "(Com_xa_end|0)", "counters are missing"},
+    };
+    struct kit k;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin_to_fail(&k, kit_mariadb.behind, cases[i][0], cases[i][1]);
+        kit_assert_has(k.error, cases[i][2]);
+        kit_end(&k);
+    }
+}
+
+/* Without a database in the settings there is no way to clean it. */
+static void test_a_session_that_is_not_clean_is_closed(void **state)
+{
+    struct rm_work *w;
+    struct kit k;
+
+    (void)state;
+    for (int i = 0; i < 3; i++) {
+        begin_to_fail(&k, i == 0 ? "/mariadb user=agent" : kit_mariadb.behind, "USE `bank`",
+                      i == 1 ? "!1049" : "silent");
+        k.answer = answer_all;
+        w = kit_work(&k);
+        assert_non_null(w);
+        kit_exec(&k, w, "SELECT 1", false);
+        kit_settle(&k);
+        kit_assert_has(k.log, "rows 1");
+        kit_ops->abandon(w, kit_answered, &k);
+        kit_settle(&k);
+        kit_pass(&k, i == 2 ? RM_CONNECT_TIMEOUT_MS : 0);
+        assert_false(db_mock_is_open(k.server, 1));
+        kit_end(&k);
+        kit_ops->end(w);
+    }
+}
+
+static void test_the_password_file_is_read_for_each_connection(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_serve(&k, &kit_mariadb, NULL);
+    assert_int_equal(kit_open_with_passfile(&k, "secret\n"), TX_OK);
+    kit_settle(&k);
+    kit_assert_has(k.error, "No such file");
+    kit_end(&k);
+}
+
+static unsigned number_option(MYSQL *my, enum mysql_option option)
+{
+    unsigned value = 0;
+
+    assert_int_equal(mysql_get_option(my, option, &value), 0);
+    return value;
+}
+
+static void test_the_librarys_options(void **state)
+{
+    const struct maria_conn *c;
+    const char *charset = NULL;
+    struct kit k;
+
+    (void)state;
+    begin_to_fail(&k, "/mariadb user=agent password=secret dbname=bank", "nothing", NULL);
+    assert_true(k.up);
+    c = (const struct maria_conn *)k.rm->pool.conns;
+    assert_string_equal(c->my->user, "agent");
+    assert_string_equal(c->my->passwd, "secret");
+    assert_string_equal(c->my->db, "bank");
+    assert_string_equal(c->password, "");
+    assert_int_equal(number_option(c->my, MYSQL_OPT_LOCAL_INFILE), 0);
+    assert_int_equal(number_option(c->my, MYSQL_OPT_PROTOCOL), MYSQL_PROTOCOL_SOCKET);
+    mysql_get_option(c->my, MYSQL_SET_CHARSET_NAME, &charset);
+    assert_string_equal(charset, "utf8mb4");
+    kit_end(&k);
+}
+
+static void test_old_receipts_are_deleted_in_batches(void **state)
+{
+    static char full[MARIA_PRUNE_BATCH * sizeof "(AB|1)"];
+    char *end = full;
+    struct kit k;
+
+    (void)state;
+    for (int i = 0; i < MARIA_PRUNE_BATCH; i++)
+        end = stpcpy(end, "(AB|1)");
+    kit_begin(&k, &kit_mariadb, 4, NULL);
+    kit_script(&k, "=0", full, "=1", "=0", "=1");
+    kit_pass(&k, 250);
+    kit_assert_has(k.sql, "INTERVAL 604800 SECOND ORDER BY at LIMIT 500\n");
+    kit_script(&k, "=0", "(AB|monday)(CD|friday)", "=1", "=0", "=2");
+    kit_pass(&k, 250); /* after a full batch the next one follows soon */
+    kit_assert_has(k.sql, "VALUES ('', 0, 'friday')");
+    kit_assert_has(k.sql,
+                   "READ\nDELETE r FROM (SELECT NULL AS gid UNION ALL SELECT X'AB' UNION ALL SELECT X'CD') k ");
+    for (int i = 0; i < 4; i++) { /* after anything else it waits for a minute */
+        kit_script(&k, "=0", i < 2 ? full : "()", i == 0 ? "!1142" : "lost");
+        kit_pass(&k, 59750);
+        assert_string_equal(k.log, "");
+        kit_pass(&k, 250);
+        kit_assert_has(k.log, "SELECT HEX");
+        assert_int_equal(*k.answers == NULL, i < 2);
+    }
+    kit_end(&k);
+}
+
+static void test_one_search_for_old_receipts_at_a_time(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_mariadb, 4, NULL);
+    kit_script(&k, "silent");
+    kit_pass(&k, 61000);
+    assert_string_equal(k.sql, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED\n");
+    kit_end(&k);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_pool), cmocka_unit_test(test_waiting_ends),
-                                       cmocka_unit_test(test_unfit_servers)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_pool),
+        cmocka_unit_test(test_waiting_ends),
+        cmocka_unit_test(test_unfit_servers),
+        cmocka_unit_test(test_missing_rights_name_their_remedy),
+        cmocka_unit_test(test_a_session_that_is_not_clean_is_closed),
+        cmocka_unit_test(test_the_password_file_is_read_for_each_connection),
+        cmocka_unit_test(test_the_librarys_options),
+        cmocka_unit_test(test_old_receipts_are_deleted_in_batches),
+        cmocka_unit_test(test_one_search_for_old_receipts_at_a_time),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -124,9 +124,33 @@ static void test_answers(void **state)
         kit_assert_question(&kit_mariadb, &situations[i]);
 }
 
+static void test_details(void **state)
+{
+    static const struct kit_question details[] = {
+
+        {COMMIT, NULL, {KNOWS(OWN, "()"), "=0"}, "former session, thread 9,"},
+        {COMMIT, NULL, {KNOWS(ANOTHERS, "()")}, "thread 9, is still connected"},
+        {COMMIT,
+         NULL,
+         {KNOWS("()", "()"), LISTS(LISTED, GONE, "()"), "=0", "lost"},
+         "DO SLEEP(0.02)\nXA COMMIT"},
+        {STATUS, ONE_PHASE, {KNOWS(GONE, "(1)"), "(50)"}, "000400010011223344556677'\n"},
+        {STATUS, ONE_PHASE, {KNOWS(GONE, "()"), "(50)", "=0", "lost"}, "00030000000000000004',X'0001',"},
+        {STATUS, RECEIPT " at=100", {KNOWS(GONE, "()"), "(50)"}, "still open"},
+        {STATUS, "receipt=abc at=100", {KNOWS("()", "()"), "(50)"}, "have been deleted"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof details / sizeof *details; i++)
+        kit_assert_detail(&kit_mariadb, &details[i]);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers),
+        cmocka_unit_test(test_details),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -71,7 +71,7 @@ static const struct situation situations[] = {
      {"(10.11|bank|agent|1|1|1|0)", "!1142"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
      "SELECT MIN(at) FROM assent.receipt WHERE gid\n"
-     "error, why\n"},
+     "error, as the server says\n"},
     {DIAGNOSE,
      {"lost"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
@@ -105,7 +105,7 @@ static const struct situation situations[] = {
     {INSPECT,
      {"!1142"},
      "XA RECOVER\n"
-     "-, why\n"},
+     "-, as the server says\n"},
     {INSPECT,
      {"lost"},
      "XA RECOVER\n"
@@ -159,7 +159,7 @@ static const struct situation situations[] = {
     {IDENTIFY,
      {"!1142"},
      "SELECT @@hostname, @@port, @@socket, @@datad\n"
-     "-, why\n"},
+     "-, as the server says\n"},
     {IDENTIFY,
      {"lost"},
      "SELECT @@hostname, @@port, @@socket, @@datad\n"
@@ -261,9 +261,66 @@ static void test_answers(void **state)
     }
 }
 
+/* Here `expected` is a part of the statements in full. */
+static void test_statements_name_the_branch(void **state)
+{
+#define KEY "X'0000000000000001000000000000000200000000000000030000000000000004"
+    static const struct situation details[] = {
+        {LIST, {ROW("1", "3"), "=0", "()", "()"}, "WHERE gid IN (''," KEY "0001')\n"},
+        {COMMITTED, {"=0", "()"}, "BETWEEN " KEY "0000' AND " KEY "ffff'\n"},
+        {INSPECT, {"()", "=0", "(9|1000000|app)", "=0", "()", "=0", "()", "()"}, "thread_id = 9 LIMIT"},
+        {INSPECT, {"()", "=0", "(9|1000000|NULL)", "=0", "()", "=0", "()", "()"}, "thread_id = 0 LIMIT"},
+        {TRY, {"(10.11|bank|agent|1)", "=0", "lost"}, KEY "0001'"},
+    };
+    struct kit k;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof details / sizeof *details; i++) {
+        kit_begin(&k, &kit_mariadb, 4, details[i].answers);
+        ask(&k, &details[i]);
+        kit_settle(&k);
+        kit_assert_has(k.sql, details[i].expected);
+        kit_end(&k);
+    }
+}
+
+/* XA RECOVER with so many branches of group 1, from transaction 3000 on. */
+static const char *many_rows(unsigned n)
+{
+    static char rows[1 << 17];
+    char *end = rows;
+
+    for (unsigned i = 0; i < n; i++)
+        end += sprintf(end, "(1095979860|32|2|0x%016x%016x%016x%016x0001)", 1u, 2u, 3000 + i, 4u);
+    return rows;
+}
+
+static void test_long_lists(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_mariadb, 4, NULL);
+    kit_script(&k, many_rows(1005), "=0", "()", "()"); /* those that it looks up are gone meanwhile */
+    kit_ops->list(k.rm, "assent-", "assent-0000000000000001-2-3000-0000000000000004-1", 1, kit_listed, &k);
+    kit_settle(&k);
+    kit_assert_has(k.log, "\n0 of 3, 3 in doubt");
+    kit_script(&k, "(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", many_rows(11), "=0", "()",
+               many_rows(11));
+    ask(&k, &(struct situation){.asked = DIAGNOSE});
+    kit_settle(&k);
+    kit_assert_has(k.log, "3000-0000000000000004-1 (3600 s), assent-");
+    kit_assert_has(k.log, "3009-0000000000000004-1 (3600 s); they hold locks");
+    kit_end(&k);
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers),
+        cmocka_unit_test(test_statements_name_the_branch),
+        cmocka_unit_test(test_long_lists),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

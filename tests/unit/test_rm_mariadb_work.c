@@ -1,5 +1,8 @@
 /* Tests of a branch's work in MariaDB: its statements, and how it is prepared, committed alone or rolled back;
  * for each answer that the server can give, what is sent next and what is reported. */
+#include <sys/random.h>
+
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "tests/unit/rm_work_kit.h"
 
 /* The session's counters: ended branches, and rows deleted, updated and written. */
@@ -17,6 +20,25 @@
 #define ROLLS_BACK \
     "XA END X'00000000000000010000000000000002000\nXA ROLLBACK X'000000000000000100000000000000\n"
 #define COMMITS "XA END X'00000000000000010000000000000002000\nXA COMMIT X'00000000000000010000000000000002\n"
+#define ENDS "XA END X'00000000000000010000000000000002000\n"
+#define KEY "00000000000000010000000000000002000000000000000300000000000000040001"
+#define RECEIPT "receipt=" KEY "abababababababab at=100"
+#define PROVES UPDATES COUNTS_THEM WRITES_RECEIPT "DONE " RECEIPT "\n"
+#define IN_A_BLOCK "BEGIN NOT ATOMIC SET STATEMENT time_zone = '\n"
+#define BINDS BEGINS "SELECT ?, ?, ? -- one,NULL,\n"
+
+/* For the tail of a receipt's key. */
+ssize_t getrandom(void *buffer, size_t length, unsigned flags)
+{
+    (void)flags;
+    memset(buffer, 0xab, length);
+    return (ssize_t)length;
+}
+
+static void keep_old_receipts(void)
+{
+    k.rm->prune_at_ms = UINT64_MAX;
+}
 
 static const struct kit_situation situations[] = {
     /* statements */
@@ -106,18 +128,132 @@ static const struct kit_situation situations[] = {
     {{EXEC("UPDATE t"), ABANDON},
      {"=0", "=3", "lost"},
      UPDATES "XA END X'00000000000000010000000000000002000\nDONE\n"},
+    /* one phase with a receipt; if the server doesn't force that to the disk, the branch is prepared first */
+    {{EXEC("UPDATE t"), PROVE, SENT(KEY "abababababababab'"), ONE_PHASE, SENT(" ONE PHASE\n"), KEPT},
+     {"=0", "=3", WROTE, "(100|1)", "=0", "=0"},
+     PROVES COMMITS "DONE " RECEIPT "\nfree\n"},
+    {{EXEC("UPDATE t"), PROVE, ONE_PHASE},
+     {"=0", "=3", WROTE, "(100|1)", "=0", "lost"},
+     PROVES COMMITS "UNKNOWN " RECEIPT ", why\n"},
+    {{EXEC("UPDATE t"), PROVE, ONE_PHASE},
+     {"=0", "=3", WROTE, "(100|1)", "!1399", "=0", "!1397"},
+     PROVES ENDS ROLLS_BACK "REFUSED, as the server says\n"},
+    {{EXEC("UPDATE t"), PROVE, ONE_PHASE, KEPT},
+     {"=0", "=3", WROTE, "(100|1)", "=0", "!1399", "=0", "!1397"},
+     PROVES COMMITS ROLLS_BACK "UNKNOWN " RECEIPT ", as the server says\nclosed\n"},
+    {{EXEC("UPDATE t"), PROVE, ONE_PHASE, SENT(KEY "'")},
+     {"=0", "=3", WROTE, "(100|0)", "=0"},
+     PROVES IN_A_BLOCK "DONE " RECEIPT "\n"},
+    {{EXEC("UPDATE t"), PROVE, ONE_PHASE},
+     {"=0", "=3", WROTE, "(100|0)", "lost"},
+     PROVES IN_A_BLOCK "UNKNOWN " RECEIPT ", why\n"},
+    {{EXEC("UPDATE t"), PROVE, ONE_PHASE},
+     {"=0", "=3", NOTHING, "=0", "lost"},
+     UPDATES COUNTS_THEM "DONE\n" COMMITS "REFUSED, why\n"},
+    {{EXEC("UPDATE t"), PROVE, EXEC("UPDATE t")},
+     {"=0", "=3", WROTE, "!1142"},
+     UPDATES COUNTS_THEM WRITES_RECEIPT "REFUSED, as the server says\nrefused\n"},
+    /* abandoned while the server works */
+    {{EXEC("UPDATE t"), HOLD, EXEC("DELETE t"), ABANDON, LET_GO, KEPT},
+     {"=0", "=3", "!1317", "=0", "=0", "=0"},
+     UPDATES "DELETE t\nKILL QUERY 1\nerror -11, why\n" ROLLS_BACK "DONE\nclosed\n"},
+    {{EXEC("UPDATE t"), HOLD, EXEC("CALL p()"), ABANDON, LET_GO},
+     {"=0", "=3", "=0", "lost", COUNTS("1", "0")},
+     UPDATES "CALL p()\nKILL QUERY 1\n" COUNTS_THEM "error -13, why\nHEURISTIC_COMMIT, why\n"},
+    /* a silent server has five seconds for a rollback */
+    {{EXEC("DELETE t"), ABANDON, WAIT(4999), WAIT(1)},
+     {"=0", "silent", "silent"},
+     BEGINS "DELETE t\nKILL QUERY 1\nwaited\nerror -11, why\nDONE\nwaited\n"},
+    {{EXEC("UPDATE t"), ABANDON, WAIT(4999), WAIT(1)},
+     {"=0", "=3", "silent"},
+     UPDATES ENDS "waited\nDONE\nwaited\n"},
+    {{EXEC("UPDATE t"), PROVE, ABANDON, WAIT(4999), WAIT(1)},
+     {"=0", "=3", "silent"},
+     UPDATES COUNTS_THEM "waited\nREFUSED, why\nDONE\nwaited\n"},
+    /* what becomes of the connection */
+    {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=0", "=3", "=0", "!1613"}, UPDATES ROLLS_BACK "DONE\nfree\n"},
+    {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=0", "=3", "=0", "!1399"}, UPDATES ROLLS_BACK "DONE\nclosed\n"},
+    {{EXEC("CALL p()"), KEPT},
+     {"=0", "=0", COUNTS("1", "0")},
+     BEGINS "CALL p()\n" COUNTS_THEM "error -13, why, lost\nclosed\n"},
+    {{EXEC("SELECT f()"), SAYS("victim of a deadlock"), KEPT},
+     {"=0", "~0", NOTHING},
+     BEGINS "SELECT f()\n" COUNTS_THEM "error -11, why, lost\nclosed\n"},
+    {{EXEC("UPDATE t"), PREPARE, KEPT},
+     {"=0", "=3", WROTE, "!1142", "=0", "!1397"},
+     UPDATES COUNTS_THEM WRITES_RECEIPT ROLLS_BACK "REFUSED, as the server says\nfree\n"},
+    {{EXEC("UPDATE t"), PREPARE, KEPT},
+     {"=0", "=3", NOTHING, "=0", "!1402", "=0", "!1397"},
+     UPDATES COUNTS_THEM COMMITS ROLLS_BACK "REFUSED, as the server says\nfree\n"},
+    {{EXEC("UPDATE t"), PREPARE, KEPT},
+     {"=0", "=3", NOTHING, "=0", "=0"},
+     UPDATES COUNTS_THEM COMMITS "READ_ONLY\nfree\n"},
+    {{EXEC("UPDATE t"), PREPARE, SENT(KEY "'"), KEPT, FINISH, KEPT},
+     {"=0", "=3", WROTE, "=1", "=0", "=0", "!1614"},
+     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
+     "DONE thread=1\ntaken\n"
+     "XA COMMIT X'00000000000000010000000000000002\nUNKNOWN, as the server says\nclosed\n"},
+    {{EXEC("UPDATE t"), PREPARE, LOOK_UP, SENT("PROCESSLIST WHERE ID = 1 ")},
+     {"=0", "=3", WROTE, "=1", "=0", "lost", "!1142"},
+     UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
+     "UNKNOWN, why\n"
+     "SELECT ID FROM information_schema.PROCESSLIS\nUNKNOWN, why\n"},
+    /* several results, and errors behind rows */
+    {{EXEC("SELECT 1"), CELLS},
+     {"=0", "(a|NULL)&(b)&=2&=3"},
+     BEGINS "SELECT 1\nrows 1, changed 5\ncolumn column a NULL \n"},
+    {{EXEC("SELECT 1")}, {"=0", "(a)&!1213"}, BEGINS "SELECT 1\nerror -16, as the server says\n"},
+    {{EXEC("SELECT 1")}, {"=0", "(a)!1213"}, BEGINS "SELECT 1\nerror -16, as the server says\n"},
+    {{EXEC("UPDATE t"), PREPARE},
+     {"=0", "=3", "(a|1)!1317", "=0", "=0"},
+     UPDATES COUNTS_THEM ROLLS_BACK "REFUSED, as the server says\n"},
+    /* values */
+    {{VALUES("SELECT ?, ?, ?"), CELLS},
+     {"=0", "(*127|NULL|*128)(a||*300)(NULL|*129|b)"},
+     BINDS "rows 3, changed 0\ncolumn column column *127 NULL *128 a  *300 NULL *129 b \n"},
+    {{VALUES("SELECT ?, ?, ?"), CELLS, EXEC("DELETE t")},
+     {"=0", "(a)&(b|c)&=2", "=0"},
+     BINDS "rows 1, changed 2\ncolumn a \nDELETE t\nrows 0, changed 0\n"},
+    {{VALUES("SELECT ?, ?, ?")}, {"=0", "=2&=3"}, BINDS "rows 0, changed 5\n"},
+    {{VALUES("SELECT ?, ?, ?")}, {"=0", "!1062"}, BINDS "error -16, as the server says\n"},
+    {{VALUES("SELECT ?, ?, ?")}, {"=0", "(a)!1213"}, BINDS "error -16, as the server says\n"},
+    {{VALUES("SELECT ?, ?, ?")}, {"=0", "lost"}, BINDS "error -11, why, lost\n"},
+    {{VALUES("SELECT ?, ?, ?")}, {"=0", "(a)!1927"}, BINDS "error -11, without the error, lost\n"},
+    {{VALUES("SELECT ?"), SAYS("1210: the statement has 1 placeholders (?), and 3 values")},
+     {"=0"},
+     BEGINS "error -16, why\n"},
+    {{VALUES("SELECT"), SAYS("1064: as the test says")}, {"=0"}, BEGINS "error -16, without the error\n"},
 };
 
 static void test_answers(void **state)
 {
     (void)state;
+    kit_before_steps = keep_old_receipts;
     for (size_t i = 0; i < sizeof situations / sizeof *situations; i++)
         kit_play(&kit_mariadb, &situations[i]);
 }
 
+static void test_errors_that_end_the_session(void **state)
+{
+    static const char *const errors[] = {"!1053", "!1152", "!1927", "!4031", "!1999", "!3000"};
+
+    (void)state;
+    for (int i = 0; i < 6; i++) {
+        const struct kit_situation s = {{EXEC("DELETE t"), KEPT},
+                                        {"=0", errors[i]},
+                                        i < 4 ? BEGINS "DELETE t\nerror -11, without the error, lost\nclosed\n"
+                                              : BEGINS "DELETE t\nerror -16, as the server says\ntaken\n"};
+
+        kit_play(&kit_mariadb, &s);
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers),
+        cmocka_unit_test(test_errors_that_end_the_session),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

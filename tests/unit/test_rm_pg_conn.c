@@ -1,5 +1,6 @@
 /* Tests of the agent's connections to a PostgreSQL server: how many there are, who gets one, who waits, and
  * what becomes of those that break. */
+#include "participant/postgresql/connection/rm_pg.h"
 #include "tests/unit/rm_conn_kit.h"
 
 /* Of a server on which everything works. */
@@ -67,11 +68,90 @@ static void test_pool(void **state)
     kit_pool_taken(&pool);
     kit_pool_many(&pool);
     kit_pool_breaks(&pool);
+    kit_pool_order(&pool);
+    kit_pool_opening(&pool);
+    kit_pool_no_socket(&pool);
+}
+
+static void test_unfit_servers(void **state)
+{
+    static const char *const servers[][2] = {{"(1|2024|agent|f|t|71|NULL|f|f)", "is a standby"},
+                                             {"!42501", "as the test says"}};
+    struct kit k;
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        kit_pg_facts = servers[i][0];
+        kit_begin(&k, &kit_pg, 4, NULL);
+        kit_pg_facts = NULL;
+        kit_assert_has(k.error, servers[i][1]);
+        kit_end(&k);
+    }
+}
+
+static void test_a_password_file_that_libpq_would_misread(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_serve(&k, &kit_pg, NULL);
+    assert_int_equal(kit_open_with_passfile(&k, "\xef\xbb\xbf*:*:*:*:secret\n"), TX_EINVAL);
+    kit_assert_has(k.e.msg, "passfile: ");
+    assert_int_equal(kit_open_with_passfile(&k, "*:*:*:*:secret\n"), TX_OK);
+    kit_end(&k);
+}
+
+/* How long a connection took, and how many branches were finished since, decide about further connections. */
+static void test_it_measures_the_server(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_serve(&k, &kit_pg, NULL);
+    assert_int_equal(kit_open(&k, NULL, 4), TX_OK);
+    kit_fire();
+    kit_clock.now += 70;
+    kit_settle(&k);
+    k.answer = answer_all;
+    for (int i = 0; i < 5; i++)
+        kit_ask(&k, &(struct kit_question){.asked = COMMIT});
+    kit_settle(&k);
+    assert_int_equal(k.rm->growth.connect_ms, 70);
+    assert_int_equal(k.rm->growth.finished, 5);
+    assert_int_equal(db_mock_connections(k.server), 1);
+    kit_end(&k);
+}
+
+/* A thread's own connection gives up when its time is over. */
+static void test_a_blocking_connection_has_a_deadline(void **state)
+{
+    struct pg_blocking b = rm_pg_blocking_new(20);
+    char why[TEXT_LIMIT + 1];
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    rm_pg_blocking_why(&b, NULL, why, sizeof why);
+    assert_string_equal(why, "out of memory");
+    assert_false(rm_pg_blocking_connect(&b, k.rm->settings, "test")); /* the server's loop stands still */
+    PQfinish(b.pg);
+    assert_non_null(k.rm->pool.conns);
+    b = (struct pg_blocking){((struct pg_conn *)k.rm->pool.conns)->pg, 5000, 0};
+    assert_null(rm_pg_blocking_exec(&b, "SELECT 1"));
+    rm_pg_blocking_why(&b, NULL, why, sizeof why);
+    assert_string_equal(why, "no answer within 5 s");
+    kit_end(&k);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_pool)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_pool),
+        cmocka_unit_test(test_unfit_servers),
+        cmocka_unit_test(test_a_password_file_that_libpq_would_misread),
+        cmocka_unit_test(test_it_measures_the_server),
+        cmocka_unit_test(test_a_blocking_connection_has_a_deadline),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -249,11 +249,48 @@ static void test_the_only_owner_is_asked_for_once(void **state)
     kit_end(&k);
 }
 
+static void test_details(void **state)
+{
+    static const struct kit_question details[] = {
+
+        {COMMIT, "xid=7 sys=72 tli=1 lsn=0/100", {"!42704"}, "identifier 72 at the vote, 71 now"},
+        {COMMIT,
+         BEFORE,
+         {"!42704", "(2\t0/FF\tx)"},
+         "on timeline 2 behind 0/100, and the server that answers now left that at 0/FF for timeline 1"},
+        {COMMIT,
+         "xid=7 sys=71 tli=2",
+         {"!42704", "(3\t0/1\tx\n\n2\t1/FF\tx)"},
+         "timeline 2 to 1 at 1/FF since"},
+        {COMMIT, BEFORE, {"!42704", "!58P01"}, "on timeline 2, and the server that answers now is on 1,"},
+        {COMMIT, BEFORE, {"!42704", "!3F000"}, "from timeline 2 to 1 since it was, and the agent may not ask"},
+        {COMMIT, HERE, {"!42704", "(aborted|0/100)"}, "by hand (pg_xact_status: aborted)"},
+        {COMMIT,
+         NULL,
+         {"!42501", "(app|7|9|t|f)", "(1)", "!22023", "!42501", "=RESET"},
+         "GRANT \"app\" TO \"agent\" lets the agent finish it (22023"},
+        {COMMIT,
+         NULL,
+         {"!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "=RESET"},
+         "\"boss\" prepared it as a superuser. Run as one: COMMIT PREPARED 'g'"},
+        {COMMIT, NULL, {"!42501", "(agent|7|9|t|f)", "(1)", "!42501"}, "GRANT \"its owner\""},
+        {COMMIT, NULL, {"=SELECT"}, "unexpected answer PGRES_COMMAND_OK"},
+        {COMMIT, NULL, {"lost"}, "server closed the connection unexpectedly This"},
+        {LOOK, NULL, {"(0)", "()"}, "pg_stat_activity WHERE false\n"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof details / sizeof *details; i++)
+        kit_assert_detail(&kit_pg, &details[i]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_answers), cmocka_unit_test(test_each_of_a_batch_has_its_answer),
-        cmocka_unit_test(test_silence), cmocka_unit_test(test_the_only_owner_is_asked_for_once)};
+        cmocka_unit_test(test_silence), cmocka_unit_test(test_the_only_owner_is_asked_for_once),
+        cmocka_unit_test(test_details),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

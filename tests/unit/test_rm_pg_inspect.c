@@ -68,7 +68,7 @@ static const struct situation situations[] = {
      "ok failover: the history of timelines can be read; -\n"
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
      "ok orphans: no branches of other coordinator groups; -\n"},
-    {"!57014", "error, why\n"},
+    {"!57014", "error, as the server says\n"},
     {"lost", "error connection: lost; start the server, or correct its setting\n"},
 };
 
@@ -83,6 +83,7 @@ static void test_findings(void **state)
         kit_begin(&k, &kit_pg, 4, answers);
         kit_ops->diagnose(k.rm, "assent-1-", kit_found, &k);
         kit_settle(&k);
+        kit_assert_has(k.sql, "'assent-1-'");
         assert_string_equal(strchr(k.log, '\n') + 1, situations[i].expected);
         kit_end(&k);
     }
@@ -133,11 +134,11 @@ static void test_questions(void **state)
                                "1 of 3, 2 in doubt, the oldest for 80 ms\n"
                                "g 70 xid=8589934586 sys=71 tli=1\n"
                                "SET LOCAL search_path = pg_catalog, pg_temp;\n"
-                               "-, why\n"
+                               "-, as the server says\n"
                                "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"
-                               "-, why\n"
+                               "-, as the server says\n"
                                "SELECT pg_catalog.pg_current_xact_id_if_assi\n"
-                               "-, why\n"
+                               "-, as the server says\n"
                                "SELECT gid, age, transaction, (SELECT pg_cat -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
                                "-1 of 0, 0 in doubt, the oldest for 0 ms\n"

@@ -93,16 +93,64 @@ static void test_guesses(void **state)
     k.answer = answer_another;
     assert_int_equal(settle_many(&k, 20), 40);
     assert_int_equal(settle_many(&k, 2), 0);
-    kit_pass(&k, 59000);
+    kit_pass(&k, 59999);
     assert_int_equal(settle_many(&k, 1), 0);
-    kit_pass(&k, 1500);
-    assert_int_equal(settle_many(&k, 1), 2);
+    kit_pass(&k, 1);
+    assert_int_equal(settle_many(&k, 21), 40);
+    kit_end(&k);
+}
+
+static void test_details(void **state)
+{
+    static const struct kit_question details[] = {
+
+        {SETTLE, SESSION, {"()", "()"}, "OPERATOR(pg_catalog.=) 1763675418123456, "},
+        {SETTLE, SESSION, {"()", "()"}, "WHERE gid OPERATOR(pg_catalog.=) 'g'\n"},
+        {SETTLE, SESSION, {WORKS, "()", "lost"}, "(pid) FROM pg_catalog.pg_stat_get_activity(7) WHERE"},
+        {SETTLE, SESSION, {"(NULL|t|f|boss|t|f)", "()"}, "SELECT pg_terminate_backend(7)"},
+        {SETTLE, SESSION, {"(NULL|t|f|app|f|f)", "()"}, "pg_read_all_stats TO \"agent\""},
+        {SETTLE, SESSION, {"(t|f|f|agent|f|t)", "()"}, "the agent's own role"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof details / sizeof *details; i++)
+        kit_assert_detail(&kit_pg, &details[i]);
+}
+
+static void test_sessions_that_are_gone_are_no_guesses(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    for (int i = 0; i < 22; i++) {
+        kit_script(&k, "()", "()");
+        assert_int_equal(settle_many(&k, 1), 2);
+    }
+    kit_end(&k);
+}
+
+static void test_a_connection_that_keeps_a_role_is_closed(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    kit_script(&k, "(NULL|t|f|app|f|t)", "()", "=SET", "()", "()", "!57014");
+    settle_many(&k, 1);
+    assert_false(db_mock_is_open(k.server, 1));
     kit_end(&k);
 }
 
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_answers), cmocka_unit_test(test_guesses)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers),
+        cmocka_unit_test(test_guesses),
+        cmocka_unit_test(test_details),
+        cmocka_unit_test(test_sessions_that_are_gone_are_no_guesses),
+        cmocka_unit_test(test_a_connection_that_keeps_a_role_is_closed),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -11,6 +11,7 @@
 #define ASKS_XID "SELECT CASE WHEN true THEN pg_catalog.pg_cur\n"
 #define ASKS_XID_IF_IT_HOLDS "SELECT CASE WHEN (pg_catalog.pg_current_xact\n"
 #define UPDATES "BEGIN\nUPDATE t\nrows 0, changed 3\n"
+#define STOPPED "CANCEL -- 1\nerror -11, why\n"
 #define READS "BEGIN\nSELECT 1\nrows 1, changed 0\n"
 
 static const struct kit_situation situations[] = {
@@ -124,6 +125,67 @@ static const struct kit_situation situations[] = {
      {"=BEGIN", "=UPDATE 3", "(1)", "(7|1.5/00000001)", "=ROLLBACK", "!XX000"},
      UPDATES "SELECT 1\nrows 1, changed 0\n" ASKS_XID
              "DONE xid=7 epoch=1.5/00000001\nROLLBACK\nDONE\nDISCARD ALL\n"},
+    /* abandoned while the server works */
+    {{HOLD, EXEC("SELECT 1"), ABANDON, LET_GO, KEPT},
+     {"=BEGIN", "!57014", "=", "=ROLLBACK"},
+     "BEGIN\nSELECT 1\n" STOPPED "ROLLBACK\nDONE\nclosed\n"},
+    {{HOLD, EXEC("SELECT 1"), ABANDON, LET_GO}, {"!57014", "="}, "BEGIN\n" STOPPED "DONE\n"},
+    {{HOLD, EXEC("CALL p()"), ABANDON, LET_GO},
+     {"=BEGIN", "=COMMIT", "="},
+     "BEGIN\nCALL p()\nCANCEL -- 1\nerror -13, why\nDONE\n"},
+    {{HOLD, LAST("UPDATE t"), ABANDON, LET_GO},
+     {"=BEGIN", "=UPDATE 3", PREPARED, "=", "=ROLLBACK PREPARED"},
+     "BEGIN\nUPDATE t\n" PREPARES STOPPED "ROLLBACK PREPARED 'g'\nDONE\n"},
+    {{HOLD, LAST("UPDATE t"), ABANDON, LET_GO},
+     {"=BEGIN", "=UPDATE 3", PREPARED, "=", "!42704"},
+     "BEGIN\nUPDATE t\n" PREPARES STOPPED "ROLLBACK PREPARED 'g'\nDONE\n"},
+    {{HOLD, LAST("UPDATE t"), ABANDON, LET_GO},
+     {"=BEGIN", "=UPDATE 3", PREPARED, "=", "!57014"},
+     "BEGIN\nUPDATE t\n" PREPARES STOPPED "ROLLBACK PREPARED 'g'\nUNKNOWN, as the server says\n"},
+    /* a silent server has five seconds for a rollback */
+    {{EXEC("SELECT 1"), ABANDON, WAIT(4999), WAIT(1)},
+     {"=BEGIN", "silent", "="},
+     "BEGIN\nSELECT 1\nCANCEL -- 1\nwaited\nerror -11, why\nDONE\nwaited\n"},
+    {{EXEC("UPDATE t"), ABANDON, WAIT(4999), WAIT(1)},
+     {"=BEGIN", "=UPDATE 3", "silent"},
+     UPDATES "ROLLBACK\nwaited\nDONE\nwaited\n"},
+    {{EXEC("UPDATE t"), PROVE, ABANDON, WAIT(4999), WAIT(1)},
+     {"=BEGIN", "=UPDATE 3", "silent"},
+     UPDATES ASKS_XID "waited\nREFUSED, why\nDONE\nwaited\n"},
+    /* what becomes of the connection */
+    {{EXEC("UPDATE t"), ABANDON, KEPT},
+     {"=BEGIN", "=UPDATE 3", "=ROLLBACK", "=DISCARD ALL"},
+     UPDATES "ROLLBACK\nDONE\nDISCARD ALL\nfree\n"},
+    {{EXEC("UPDATE t"), ABANDON, KEPT},
+     {"=BEGIN", "=UPDATE 3", "=ROLLBACK", "!57014"},
+     UPDATES "ROLLBACK\nDONE\nDISCARD ALL\nclosed\n"},
+    {{EXEC("UPDATE t"), ABANDON, WAIT(10000), KEPT},
+     {"=BEGIN", "=UPDATE 3", "=ROLLBACK", "silent"},
+     UPDATES "ROLLBACK\nDONE\nDISCARD ALL\nwaited\nclosed\n"},
+    {{EXEC("CALL p()"), KEPT}, {"=BEGIN", "=COMMIT"}, "BEGIN\nCALL p()\nerror -13, why, lost\nclosed\n"},
+    {{EXEC("ROLLBACK TO s"), KEPT},
+     {"=BEGIN", "=ROLLBACK"},
+     "BEGIN\nROLLBACK TO s\nrows 0, changed 0\ntaken\n"},
+    {{EXEC("SELECT 1"), KEPT}, {"!57014", "=DISCARD ALL"}, "BEGIN\nerror -16, why, lost\nDISCARD ALL\nfree\n"},
+    /* values, rows and reasons */
+    {{VALUES("SELECT $1"), CELLS, VALUES("UPDATE t"), CELLS},
+     {"=BEGIN", "(a|NULL)(|b)", "=UPDATE 1"},
+     "BEGIN\nSELECT $1 -- one,NULL,\nrows 2, changed 0\ncolumn column a NULL  b \n"
+     "UPDATE t -- one,NULL,\nrows 0, changed 1\n\n"},
+    {{EXEC("UPDATE t"), PREPARE, SAYS("in a transaction of its own")},
+     {"=BEGIN", "=UPDATE 3", VOTE, "!0A000", "=DISCARD ALL"},
+     UPDATES PREPARES "REFUSED, as the server says\n"},
+    {{EXEC("UPDATE t"), PROVE},
+     {"=BEGIN", "=UPDATE 3", "!57014"},
+     UPDATES ASKS_XID "REFUSED, as the server says\n"},
+    {{LAST("UPDATE t"), PREPARE, SAYS("had failed")},
+     {"=BEGIN", "!23505", "!25P02", "=ROLLBACK", "=DISCARD ALL"},
+     "BEGIN\nUPDATE t\nDISCARD ALL\nerror -16, as the server says\nROLLBACK\nREFUSED, why\nDISCARD ALL\n"},
+    {{EXEC("UPDATE t"), HOLD, PREPARE, HANG_UP, LOOK_UP,
+      SENT("WHERE pid OPERATOR(pg_catalog.=) 1 AND backend_start OPERATOR(pg_catalog.=) '2024-01-01'\n")},
+     {"=BEGIN", "=UPDATE 3", PREPARED, "(0)", "()"},
+     UPDATES PREPARES "UNKNOWN, why\nSELECT pg_catalog.count(*) FROM pg_catalog.p\n"
+                      "SELECT owner, transaction, pg_catalog.pg_sna\nNOT_FOUND\n"},
 };
 
 static void test_answers(void **state)

@@ -5,7 +5,6 @@
 #include "tests/unit/rm_kit.h"
 
 static const struct kit_kind *const kinds[] = {&kit_pg, &kit_mariadb};
-static const char *const no_answers[] = {NULL};
 
 static struct kit k;
 static struct {
@@ -58,7 +57,7 @@ static void begin(const struct kit_kind *kind, const char *where)
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + 1)}};
     char settings[256];
 
-    kit_serve(&k, kind, no_answers);
+    kit_serve(&k, kind, NULL);
     at.sin_port = htons((uint16_t)db_mock_listen_tcp(k.server));
     x.deaf = socket(AF_INET, SOCK_STREAM, 0);
     assert_int_equal(bind(x.deaf, (struct sockaddr *)&at, sizeof at), 0);

@@ -1,0 +1,155 @@
+/* Tests of how both database drivers limit the memory for rows. The test says how much memory is in use. */
+#include <malloc.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/rm/rm_caller.h"
+#include "tests/unit/rm_kit.h"
+
+enum { MIB = 1 << 20 };
+
+static struct kit k;
+static size_t in_use;
+static const char *next_rows;
+
+struct mallinfo2 mallinfo2(void)
+{
+    return (struct mallinfo2){.hblkhd = in_use};
+}
+
+static const char *answer_rows(const char *sql)
+{
+    return *sql == 'S' ? next_rows : *sql == 'D' ? "=DISCARD ALL" : "=0";
+}
+
+/* libpq's socket has received so many bytes since the last result. */
+static bool rises(struct pg_conn *c, uint64_t bytes)
+{
+    rm_pg_flood_ebbs(c);
+    c->waited += bytes;
+    return rm_pg_flood_rises(c);
+}
+
+static bool fills(struct pg_conn *c, uint64_t bytes, size_t before, size_t after)
+{
+    in_use = before;
+    rises(c, bytes);
+    in_use = after;
+    return rm_pg_flood_fills_memory(c);
+}
+
+static void ignore_row(struct pg_job *job, const PGresult *row)
+{
+    (void)job;
+    (void)row;
+}
+
+static void test_postgresqls_limits(void **state)
+{
+    struct pg_job job = {.row = ignore_row};
+    struct pg_conn c = {.base.fd = -1, .job = &job, .in_flight = true};
+
+    (void)state;
+    assert_false(rises(&c, MIB) || c.bulky);
+    assert_true(!rises(&c, MIB + 1) && c.bulky);
+    assert_false(rises(&c, ROWS_LIMIT + MIB));
+    assert_true(rises(&c, ROWS_LIMIT + MIB + 1));
+    assert_false(fills(&c, 4095, 0, MEMORY_MOST + 1));
+    assert_false(fills(&c, 4096, MEMORY_MOST, MEMORY_MOST));
+    assert_true(fills(&c, 4096, MEMORY_MOST, MEMORY_MOST + 1));
+    assert_false(fills(&c, 4096, 0, (24 << 20) + 1));
+    assert_true(fills(&c, 4096, 0, (24 << 20) + 2));
+    rm_pg_flood_ebbs(&c);
+    assert_false(rm_pg_flood_fills_memory(&c));
+    job.row = NULL; /* the agent's own questions have no limit */
+    assert_false(rises(&c, ROWS_LIMIT + MIB + 1));
+}
+
+static void test_a_branch_keeps_no_large_buffer(void **state)
+{
+    static const char zeros[1 << 16];
+    struct rm_caller c = {0};
+
+    (void)state;
+    rm_caller_refuse_rows(&c, "of the last statement");
+    for (int i = 1; i <= 2; i++) {
+        rm_caller_expect_rows(&c, NULL, NULL);
+        assert_null(c.refused);
+        for (int part = 0; part < i; part++)
+            buf_put_bytes(&c.cells, zeros, sizeof zeros - 1);
+        rm_caller_answer_rows(&c, 0, false);
+        assert_int_equal(c.cells.cap, i == 1 ? sizeof zeros : 0);
+    }
+    rm_caller_release(&c);
+}
+
+struct large_case {
+    const char *rows;
+    size_t in_use;
+    const char *refusal; /* a part of the reason; NULL: the rows arrive */
+    bool cancels, keeps_connection;
+};
+
+static void play(const struct kit_kind *kind, const struct large_case *c)
+{
+    struct rm_work *w;
+
+    kit_begin(&k, kind, 4, NULL);
+    k.answer = answer_rows;
+    next_rows = c->rows;
+    in_use = c->in_use;
+    w = kit_work(&k);
+    assert_non_null(w);
+    assert_int_equal(kit_exec(&k, w, "SELECT 1", false), TX_OK);
+    kit_settle(&k);
+    kit_assert_has(c->refusal == NULL ? k.log : k.text, c->refusal == NULL ? ", changed 0" : c->refusal);
+    assert_int_equal(strstr(k.log, kind == &kit_pg ? "CANCEL -- 1" : "KILL QUERY 1") != NULL, c->cancels);
+    if (strstr(k.log, ", lost") == NULL)
+        kit_ops->abandon(w, kit_answered, &k);
+    kit_settle(&k);
+    assert_int_equal(db_mock_is_open(k.server, 1), c->keeps_connection);
+    kit_end(&k);
+    kit_ops->end(w);
+}
+
+static void test_large_rows(void **state)
+{
+    static const struct large_case cases[] = {
+        {"(*40000)(*40000)", 0, NULL, false, true},
+        {"(*1500000)", MEMORY_MOST, NULL, false, false},
+        {"(*1500000)", MEMORY_MOST + 1, "more than the agent has memory for", false, false},
+        {"(*20000000)", 0, "a row is more than a message may carry", false, false},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        play(&kit_pg, &cases[i]);
+        play(&kit_mariadb, &cases[i]);
+    }
+}
+
+static void test_many_rows(void **state)
+{
+    static char rows[2000 * sizeof "(*10000)"];
+    const struct large_case many = {rows, 0, "the rows are more than a message may carry", true, false};
+    char *end = rows;
+
+    (void)state;
+    for (int i = 0; i < 2000; i++)
+        end = stpcpy(end, "(*10000)");
+    play(&kit_pg, &many);
+    play(&kit_mariadb, &many);
+    play(&kit_mariadb, &(struct large_case){end - 1600, MEMORY_MOST + 1, "has memory for", true, false});
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_postgresqls_limits),
+        cmocka_unit_test(test_a_branch_keeps_no_large_buffer),
+        cmocka_unit_test(test_large_rows),
+        cmocka_unit_test(test_many_rows),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

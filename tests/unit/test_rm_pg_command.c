@@ -1,0 +1,176 @@
+/* Tests of how the agent sends COMMIT PREPARED: in which role, together with which others, and how it makes
+ * sure that the standby has the result. */
+#include "tests/unit/rm_inspect_kit.h"
+
+#define DONE "=COMMIT PREPARED"
+#define RESETS "=RESET", "=RESET", "=RESET"
+#define OWNED "(app|7|9|t|f)", "(1)"
+
+static struct kit k;
+
+/* With one connection, and no other to be had. */
+static void begin(const char *facts)
+{
+    kit_pg_facts = facts;
+    kit_begin(&k, &kit_pg, 4, NULL);
+    kit_pg_facts = NULL;
+    ((struct rm_pool *)k.rm)->retry_at_ms = UINT64_MAX;
+}
+
+/* Commits a branch for each character. An application has prepared the capitals, and waits for the digits. */
+static void submit(const char *gids)
+{
+    for (; *gids != '\0'; gids++) {
+        const struct rm_finish f = {.gid = (char[]){*gids, '\0'},
+                                    .proof = "xid=7",
+                                    .by_application = *gids >= 'A' && *gids <= 'Z',
+                                    .awaited = *gids <= '9'};
+
+        kit_ops->commit(k.rm, &f, kit_answered, &k);
+    }
+}
+
+/* The log in short: a branch's name for its command, + and - for SET ROLE and RESET ROLE, ? for a question, and
+ * the outcomes . (done) and ! (any other). */
+static const char *commit(const char *gids)
+{
+    static const char *const signs[] = {"+SET ROLE", "-RESET ROLE", "?SELECT", ".DONE", "!"};
+    static char brief[128];
+    size_t n = 0;
+
+    submit(gids);
+    kit_settle(&k);
+    for (const char *line = k.log; *line != '\0' && n + 1 < sizeof brief; line = strchr(line, '\n') + 1) {
+        const char *const *sign = signs;
+
+        while (strncmp(line, *sign + 1, strlen(*sign + 1)) != 0)
+            sign++;
+        brief[n++] = *(strncmp(line, "COMMIT PREPARED '", 17) == 0 ? line + 17 : *sign);
+    }
+    brief[n] = k.log[0] = '\0';
+    return brief;
+}
+
+static const char *agree(const char *sql)
+{
+    return *sql == 'C' ? DONE : *sql == 'S' ? "=SET" : "=RESET";
+}
+
+static void test_a_batch_is_a_fair_share_of_like_branches(void **state)
+{
+    (void)state;
+    begin(NULL);
+    k.answer = agree;
+    assert_string_equal(commit("abcde"), "abc...d.e.");
+    assert_string_equal(commit("abcdefghijklmnopqrst"), "abcdefgh........ijklmn......opq...rs..t.");
+    assert_string_equal(commit("abCDe1"), "1.ab..CD..e.");
+    kit_end(&k);
+}
+
+static void test_a_batch_that_fails_in_part(void **state)
+{
+    (void)state;
+    begin(NULL);
+    kit_script(&k, DONE, "!55000", "!55000", "!55000", DONE, DONE, DONE, DONE, DONE, "!55000");
+    assert_string_equal(commit("abcdefg"), "abcd.efg...b.c.d!");
+    kit_script(&k, DONE, "~COMMIT PREPARED", "(f)", DONE, "(t)");
+    assert_string_equal(commit("abc"), "ab?.c.?!");
+    kit_script(&k, DONE, "lost");
+    assert_string_equal(commit("abc"), "ab!!");
+    kit_end(&k);
+}
+
+static void test_a_role_is_kept_only_for_the_next_branch(void **state)
+{
+    (void)state;
+    begin(NULL);
+    kit_script(&k, "!42501", OWNED, "=SET", DONE, "=RESET");
+    assert_string_equal(commit("A"), "A??+A-.");
+    k.answer = agree;
+    assert_string_equal(commit("AB"), "+A.B-.");
+    assert_string_equal(commit("Ab"), "+A.-b.");
+    kit_script(&k, "=SET", DONE, "=RESET", "(aborted|1)");
+    submit("A");
+    kit_ops->status(k.rm, "xid=7", kit_answered, &k);
+    assert_string_equal(commit(""), "+A.-?!");
+    kit_pass(&k, 5000);
+    kit_script(&k, "=SET", "!42501", "=RESET", "(agent|7|9|t|f)", "(1)", DONE);
+    assert_string_equal(commit("A"), "+A-??A.");
+    assert_true(db_mock_is_open(k.server, 1));
+    kit_script(&k, "=SET", DONE, "!57014");
+    assert_string_equal(commit("A"), "+A-.");
+    assert_false(db_mock_is_open(k.server, 1));
+    kit_end(&k);
+}
+
+static void test_a_remembered_owner_is_tried_once(void **state)
+{
+    (void)state;
+    begin(NULL);
+    kit_script(&k, "!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "=RESET", "!42501", "!42501",
+               "!42501", "=RESET");
+    assert_string_equal(commit("a"), "a??+a-!");
+    assert_string_equal(commit("b"), "b+b-!");
+    kit_assert_has(k.text, "as a superuser");
+    kit_end(&k);
+}
+
+static void test_facts_about_the_agents_role(void **state)
+{
+    (void)state;
+    begin("(1|2024|agent|t|f|71|000000010000000000000001|f|t)"); /* a superuser that waits for no standby */
+    kit_script(&k, "!42501", OWNED, DONE, "(f)");
+    assert_string_equal(commit("A"), "A??A?.");
+    kit_end(&k);
+    begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)"); /* may read the history */
+    kit_script(&k, "!42704", "!58P01");
+    kit_ask(&k, &(struct kit_question){.asked = COMMIT, .proof = "xid=7 sys=71 tli=2 lsn=0/100"});
+    kit_settle(&k);
+    kit_assert_has(k.sql, "SELECT assent.timeline_history()\n");
+    kit_end(&k);
+}
+
+static void test_the_standby_is_waited_for(void **state)
+{
+#define TRIAL(prepare, rollback) "~COMMIT PREPARED", "(t)", "=BEGIN", "=SET", prepare, "(1)", rollback, RESETS
+    static const struct {
+        const char *answers[16], *outcome;
+    } trials[] = {
+        {{TRIAL("=PREPARE TRANSACTION", "=ROLLBACK PREPARED")}, "DONE"},
+        {{TRIAL("=PREPARE TRANSACTION", "~ROLLBACK PREPARED")}, "UNKNOWN"},
+        {{TRIAL("!57014", "!42704")}, "UNKNOWN"},
+        {{TRIAL("!53200", "!42704"), "(1)", "(1)", RESETS}, "DONE"},
+        {{TRIAL("!53200", "!42704"), "(1)", "!57014", RESETS}, "UNKNOWN"},
+    };
+
+    (void)state;
+    begin(NULL);
+    kit_script(&k, "()");
+    kit_ops->list(k.rm, "assent-1-", "", 1, kit_listed, &k); /* names the group */
+    kit_settle(&k);
+    assert_string_equal(strchr(k.log, '\n'), "\n0 of 0, 0 in doubt, the oldest for 0 ms\n");
+    for (size_t i = 0; i < sizeof trials / sizeof *trials; i++) {
+        kit_set_answers(&k, trials[i].answers);
+        submit("a");
+        kit_settle(&k);
+        assert_null(*k.answers);
+        kit_assert_has(k.sql, "PREPARE TRANSACTION 'assent-1-2-18446744073709551615-");
+        kit_assert_has(k.sql, "ROLLBACK PREPARED 'assent-1-2-18446744073709551615-");
+        kit_assert_has(k.log, trials[i].outcome);
+    }
+    kit_end(&k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_batch_is_a_fair_share_of_like_branches),
+        cmocka_unit_test(test_a_batch_that_fails_in_part),
+        cmocka_unit_test(test_a_role_is_kept_only_for_the_next_branch),
+        cmocka_unit_test(test_a_remembered_owner_is_tried_once),
+        cmocka_unit_test(test_facts_about_the_agents_role),
+        cmocka_unit_test(test_the_standby_is_waited_for),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
