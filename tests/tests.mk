@@ -254,6 +254,7 @@ bench-profile: deps
 	  tests/lib/in-temporary build/release/tests/demo/demo --bench --on-nodes $$nodes --profile=true --branches=1,2 \
 	  --modes=floor,plain,direct,logged,parallel $(BENCH_ARGS) || exit; done
 bench-group: deps ; @$(call released,demo/demo) --group
+bench-distance bench-footprint: bench-%: deps ; @$(call released,demo/demo) --$*
 ROUNDS ?= 5
 bench-etcd: deps
 	@$(call build,release,demo/demo) && ROUNDS=$(ROUNDS) tests/lib/in-temporary tests/bench/etcd
@@ -265,4 +266,4 @@ bench-outage: deps ; @$(call released,outage/outage) $(BENCH_ARGS)
         bench-profile bench-group bench-etcd bench-failover bench-recovery bench-outage build-tests build-test \
         build-asan build-tsan build-fuzz test asan tsan run-tests run-thread-tests test-postgresql run-postgresql \
         build-upgrade test-upgrade run-upgrade mallocs run-mallocs model model-full proof coverage run-coverage lint \
-        run-lint memcheck run-memcheck
+        run-lint memcheck run-memcheck bench-distance bench-footprint

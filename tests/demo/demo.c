@@ -6,6 +6,7 @@
  *
  * With --run: starts the same servers and daemons, prints their addresses, and waits for Ctrl-C. `make run`.
  * With --group: prints what a decision costs coordinators alone (group.c). `make bench-group`.
+ * With --distance or --footprint: prints the figures for sizing (distance.c, footprint.c).
  * With --bench: starts them and runs txbench against them with the arguments that follow (demo_bench.c). `make
  * bench`.
  */
@@ -61,7 +62,7 @@ static void progress(struct story *s)
 {
     if (!isatty(STDOUT_FILENO))
         return;
-    printf("\r  %2llu s  %6zu committed  %3zu aborted  %2lld prepared just now ",
+    printf("\r  %2llu s  %6zu committed  %3zu aborted  %2lld prepared right now ",
            (unsigned long long)(world_now_ms() - s->started) / 1000, s->committed.n, s->aborted.n,
            world_prepared_count(s->stage.bank[0]));
     fflush(stdout);
@@ -134,7 +135,7 @@ static const struct scene {
     {13, kill_bank, "kill -9 of bank_b's PostgreSQL"},
     {15, start_bank, "bank_b is back"},
     {18, doom_application, "kill -9 of an application; another one will die between its PREPAREs"},
-    {20, replace_application, "it died, one database prepared, the other not; a new one takes over"},
+    {20, replace_application, "it died with only one database prepared; a new one takes over"},
 };
 
 static void play(struct story *s)
@@ -204,13 +205,13 @@ static bool check(struct story *s)
     prepared = world_prepared_count(s->stage.bank[0]) + world_prepared_count(s->stage.bank[1]);
     mixed = count_mixed(receipts);
     lies = wrong(&s->committed, receipts, true) + wrong(&s->aborted, receipts, false);
-    printf("\n  %-52s %12zu\n", "transfers the applications were told are committed", s->committed.n);
-    printf("  %-52s %12zu\n", "transfers they were told are rolled back", s->aborted.n);
-    printf("  %-52s %12zu\n", "transfers they were told are in doubt", s->in_doubt.n);
+    printf("\n  %-52s %12zu\n", "transfers reported as committed", s->committed.n);
+    printf("  %-52s %12zu\n", "transfers reported as rolled back", s->aborted.n);
+    printf("  %-52s %12zu\n", "transfers reported as in doubt", s->in_doubt.n);
     printf("  %-52s %12zu\n", "transfers found in bank_a", receipts[0].n);
     printf("  %-52s %12zu\n", "transfers found in bank_b", receipts[1].n);
     printf("  %-52s %12zu\n", "transfers found in one bank only", mixed);
-    printf("  %-52s %12zu\n", "transfers not where their application was told", lies);
+    printf("  %-52s %12zu\n", "transfers with a wrongly reported outcome", lies);
     printf("  %-52s %12lld\n", "money in both banks before", before);
     printf("  %-52s %12lld\n", "money in both banks after", after);
     printf("  %-52s %12lld\n", "branches in doubt at the end", prepared);
@@ -275,7 +276,7 @@ static int run(void)
     printf("\n  bash -c 'echo put bolt 100 > /dev/tcp/127.0.0.1/7500'");
     printf("\n  %s \"%s\" 7500 bolt 3", world_program(s.world, "examples/order", program),
            world_server_conninfo(s.bank[0], "app", conninfo));
-    printf("\n\nCtrl-C ends it all.\n");
+    printf("\n\nPress Ctrl-C to stop everything.\n");
     fflush(stdout);
     sigwait(&set, &sig);
     sigprocmask(SIG_UNBLOCK, &set, NULL);
@@ -292,11 +293,15 @@ int main(int argc, char **argv)
         return run();
     if (argc == 2 && strcmp(argv[1], "--group") == 0)
         return group_bench();
+    if (argc == 2 && strcmp(argv[1], "--distance") == 0)
+        return distance_bench();
+    if (argc == 2 && strcmp(argv[1], "--footprint") == 0)
+        return footprint_bench();
     if (argc >= 2 && strcmp(argv[1], "--bench") == 0)
         return txbench_job(argc - 2, argv + 2);
     if (argc == 1)
         return demo();
-    fprintf(stderr,
-            "usage: demo [--run | --group | --bench [--on-databases N] [--on-nodes N] TXBENCH-ARGUMENTS]\n");
+    fprintf(stderr, "usage: demo [--run | --group | --distance | --footprint |\n"
+                    "             --bench [--on-databases N] [--on-nodes N] TXBENCH-ARGUMENTS]\n");
     return 2;
 }

@@ -46,5 +46,9 @@ int txbench_job(int argc, char **argv);
 
 /* What a decision costs coordinators, as a table; the exit code. */
 int group_bench(void);
+/* Prints the round trips of a commit on each network path. Returns the exit code. */
+int distance_bench(void);
+/* Prints the memory, disk and connections that the programs need. Returns the exit code. */
+int footprint_bench(void);
 
 #endif
