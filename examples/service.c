@@ -221,7 +221,7 @@ static void replay(const char *path)
     while (fgets(line, sizeof line, journal) != NULL && strchr(line, '\n') != NULL) {
         line[strcspn(line, "\n")] = '\0';
         if (replay_line(line) != 0) {
-            fprintf(stderr, "%s: damaged behind byte %ld: %s\n", path, whole, line);
+            fprintf(stderr, "%s: damaged after byte %ld: %s\n", path, whole, line);
             exit(EXIT_FAILURE);
         }
         whole = ftell(journal);
@@ -241,7 +241,7 @@ static int on_prepare(void *arg, const char *name)
     int n;
 
     if (b == NULL)
-        return tx_participant_fail(*p, TX_EROLLBACK, "the store-room knows nothing of this request");
+        return tx_participant_fail(*p, TX_EROLLBACK, "the service has no record of this request");
     if (b->state != WORKING)
         return TX_OK;
     if (b->n_takes == 0) {
@@ -317,13 +317,13 @@ static void on_take(tx_participant *p, const char *context, const char *item, lo
     }
     b = find_branch(name);
     if (b != NULL && b->state != WORKING) {
-        snprintf(answer, LINE, "no this request was taken before\n"); /* before a restart of this service */
+        snprintf(answer, LINE, "no (duplicate request)\n"); /* first seen before a restart */
         return;
     }
     if (b == NULL)
         b = new_branch(name);
     if (b == NULL || take(b, item, n) != 0)
-        snprintf(answer, LINE, "no there are not %ld of %s\n", n, item);
+        snprintf(answer, LINE, "no (fewer than %ld of %s in stock)\n", n, item);
     else
         snprintf(answer, LINE, "ok\n");
 }

@@ -85,7 +85,7 @@ int main(int argc, char **argv)
     int rc = 1;
 
     if (amount <= 0 || *rest != '\0')
-        printf("AMOUNT: write a number above 0\n");
+        printf("AMOUNT must be a number above 0\n");
     else if (PQstatus(a) != CONNECTION_OK || PQstatus(b) != CONNECTION_OK)
         printf("%s%s", PQerrorMessage(a), PQerrorMessage(b));
     else if (tx_client_open(&client, NULL, &e) != 0)

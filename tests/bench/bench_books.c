@@ -51,7 +51,7 @@ static bool await_settled(PGconn *c)
             return n == 0;
         nanosleep(&pause, NULL);
     }
-    fprintf(stderr, "txbench: %lld transactions stay prepared in %s\n", n, PQdb(c));
+    fprintf(stderr, "txbench: %lld transactions are still prepared in %s\n", n, PQdb(c));
     return false;
 }
 

@@ -44,7 +44,8 @@ static bool add_nodes(struct bench_counts *c, const char *command)
     free(text);
     if (f != NULL && pclose(f) == 0 && c->nodes > 0)
         return true;
-    fprintf(stderr, "txbench: «%s» does not tell the coordinators' status\n", command);
+    fprintf(stderr, "txbench: status: the command \"%s\" did not print the coordinators' status as JSON\n",
+            command);
     return false;
 }
 

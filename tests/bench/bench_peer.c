@@ -48,8 +48,7 @@ bool bench_peer_run(struct bench_peer *p, unsigned clients, unsigned seconds, st
         sscanf(line, "%lf %lf %lf", &out->per_second, &out->p50_ms, &out->p99_ms) == 3 && out->per_second > 0)
         return true;
     line[strcspn(line, "\n")] = '\0';
-    fprintf(stderr, "txbench: the peer answered «%s» where «TRANSACTIONS/S P50-MS P99-MS» was expected\n",
-            line);
+    fprintf(stderr, "txbench: the peer answered \"%s\"; expected \"TRANSACTIONS/S P50-MS P99-MS\"\n", line);
     return false;
 }
 

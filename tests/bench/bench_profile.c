@@ -176,8 +176,8 @@ static double sum_of_steps(const struct bench_profile *p)
 
 void bench_profile_print(const struct bench_profile *rows, size_t n)
 {
-    printf("%24s%-57s%-27s%s\n", "", "milliseconds, median; and their shares", "messages of coordinators",
-           "forced writes of");
+    printf("%24s%-57s%-27s%s\n", "", "median in milliseconds, and share of the total",
+           "messages of coordinators", "forced writes of");
     printf("nodes branches mode        total    work prepare  decide message  append  commit"
            "   clients  agents   peers    nodes databases\n");
     for (size_t i = 0; i < n; i++) {

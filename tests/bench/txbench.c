@@ -30,39 +30,39 @@ static struct settings {
 static const struct conf_key keys[] = {
     {"databases", CONF_STRING, &set.databases,
      "host=127.0.0.1 port=5432 dbname=bank; host=127.0.0.1 port=5433 dbname=bank", "LIST",
-     "up to 16 libpq connection strings, separated by semicolons", 0, 0, NULL},
-    {"resources", CONF_STRING, &set.resources, "bank_a,bank_b", "LIST",
-     "resource names of these databases, separated by commas", 0, 0, NULL},
+     "libpq connection strings, separated by semicolons", 0, 0, NULL},
+    {"resources", CONF_STRING, &set.resources, "bank_a,bank_b", "LIST", "the databases' resource names", 0, 0,
+     NULL},
     {"coordinators", CONF_STRING, &set.coordinators, NULL, "LIST",
      "addresses of the coordinators [ASSENT_COORDINATORS, else tcp://127.0.0.1:7401]", 0, 0, NULL},
     {"clear_coordinators", CONF_STRING, &set.clear_coordinators, NULL, "LIST",
-     "addresses of insecure coordinators, for the mode clear", 0, 0, NULL},
+     "insecure coordinators, for the mode clear", 0, 0, NULL},
     {"modes", CONF_STRING, &set.modes, "floor,plain,direct,remote", "LIST", "modes to run: " MODES, 0, 0, NULL},
-    {"base", CONF_STRING, &set.base, "floor", "MODE", "the mode that the others are compared with", 0, 0, NULL},
+    {"base", CONF_STRING, &set.base, "floor", "MODE", "mode to compare the others with", 0, 0, NULL},
     {"clients", CONF_STRING, &set.clients, "1,8,32", "LIST", "numbers of clients to run with", 0, 0, NULL},
-    {"branches", CONF_STRING, &set.branches, "2", "LIST",
-     "numbers of databases that a transfer writes to; the first pays each of the others", 0, 0, NULL},
-    {"latency", CONF_STRING, &set.latency, "transaction", "OF",
-     "measure the latency of the whole transaction, or only of the commit", 0, 0, NULL},
+    {"branches", CONF_STRING, &set.branches, "2", "LIST", "numbers of databases that a transfer writes to", 0,
+     0, NULL},
+    {"latency", CONF_STRING, &set.latency, "transaction", "OF", "what to time: transaction or commit", 0, 0,
+     NULL},
     {"commit_returns", CONF_STRING, &set.when, "completed", "WHEN",
-     "when a commit returns: completed or decision_logged; ignored by logged and parallel", 0, 0, NULL},
-    {"peer", CONF_STRING, &set.peer, NULL, "COMMAND",
-     "command that starts another transaction manager, for the mode peer", 0, 0, NULL},
-    {"peer_name", CONF_STRING, &set.peer_name, "peer", "NAME", "the peer's name in the results", 0, 0, NULL},
+     "completed or decision_logged; the modes logged and parallel always use decision_logged", 0, 0, NULL},
+    {"peer", CONF_STRING, &set.peer, NULL, "COMMAND", "another transaction manager, for the mode peer", 0, 0,
+     NULL},
+    {"peer_name", CONF_STRING, &set.peer_name, "peer", "NAME", "the peer's name in the table", 0, 0, NULL},
     {"seconds", CONF_UINT, &set.seconds, "3", "N", "length of one run", 1, 3600, NULL},
     {"rounds", CONF_UINT, &set.rounds, "5", "N", "runs of each mode; their median is printed", 1, ROUNDS_MAX,
      NULL},
     {"accounts", CONF_UINT, &set.accounts, "100000", "N", "rows of the table accounts", 2, 100000000, NULL},
     {"statements", CONF_UINT, &set.statements, "1", "N",
-     "consecutive statements in each database, in the modes remote and apart", 1, 1000, NULL},
-    {"think_time", CONF_DURATION, &set.think_ms, "0ms", "TIME", "pause between two transfers of a client", 0,
-     60000, NULL},
+     "statements in each database, one after the other, in the modes remote and apart", 1, 1000, NULL},
+    {"think_time", CONF_DURATION, &set.think_ms, "0ms", "TIME",
+     "pause between a client's transfers, in which agents can finish the previous one", 0, 60000, NULL},
     {"profile", CONF_BOOL, &set.profile, "false", "BOOL",
-     "show the steps, messages and forced writes of one client's transfers", 0, 0, NULL},
+     "time each step of one client's transfers, and count messages and forced writes", 0, 0, NULL},
     {"status", CONF_STRING, &set.status, NULL, "COMMAND",
-     "for profile: shell command that prints txadmin --json status for every coordinator", 0, 0, NULL},
+     "for profile: a command that runs \"txadmin --json status\" for every coordinator", 0, 0, NULL},
     {"init", CONF_BOOL, &set.init, "false", "BOOL",
-     "first drop and create the table accounts in every database; its rows are lost", 0, 0, NULL},
+     "first drop and recreate the table accounts in every database", 0, 0, NULL},
     {"json", CONF_BOOL, &set.json, "false", "BOOL", "print JSON", 0, 0, NULL},
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
@@ -330,7 +330,7 @@ static size_t parse_modes(char *list, enum bench_mode out[BENCH_MODES])
         while (m < BENCH_MODES && strcmp(bench_mode_names[m], name) != 0)
             m++;
         if (m == BENCH_MODES || n == BENCH_MODES) {
-            fprintf(stderr, "txbench: modes: «%s» is not one of " MODES "\n", name);
+            fprintf(stderr, "txbench: modes: \"%s\" is not one of " MODES "\n", name);
             return 0;
         }
         out[n++] = (enum bench_mode)m;
@@ -348,7 +348,7 @@ static size_t parse_numbers(const char *key, char *list, unsigned max, unsigned 
         unsigned long v = strtoul(item, &end, 10);
 
         if (*end != '\0' || v < 1 || v > max || n == LIST_MAX) {
-            fprintf(stderr, "txbench: %s: «%s» is not a number from 1 to %u\n", key, item, max);
+            fprintf(stderr, "txbench: %s: \"%s\" is not a number from 1 to %u\n", key, item, max);
             return 0;
         }
         out[n++] = (unsigned)v;
@@ -372,7 +372,7 @@ static bool parse_latency(void)
     set.commit_alone = strcmp(set.latency, "commit") == 0;
     if (set.commit_alone || strcmp(set.latency, "transaction") == 0)
         return true;
-    fprintf(stderr, "txbench: latency: «%s» is neither transaction nor commit\n", set.latency);
+    fprintf(stderr, "txbench: latency: \"%s\" is neither transaction nor commit\n", set.latency);
     return false;
 }
 
@@ -381,7 +381,7 @@ static bool parse_databases(struct bench_setup *setup)
     setup->databases = parse_words(set.databases, ";", setup->conninfo);
     if (parse_words(set.resources, ",", setup->resource) == setup->databases)
         return true;
-    fprintf(stderr, "txbench: databases and resources: there are not as many of both\n");
+    fprintf(stderr, "txbench: --databases and --resources must have the same number of entries\n");
     return false;
 }
 
@@ -444,7 +444,7 @@ static bool check_books(const struct bench_setup *setup, long long before)
     if (!bench_books_sum(setup, &after))
         return false;
     if (after != before)
-        fprintf(stderr, "txbench: the databases had %lld before and have %lld now\n", before, after);
+        fprintf(stderr, "txbench: the sum of all balances changed from %lld to %lld\n", before, after);
     return after == before;
 }
 
@@ -530,7 +530,8 @@ static bool parse_plan(struct plan *plan, size_t databases)
             continue;
         if (set.peer != NULL && strcmp(set.branches, "2") == 0 && !set.commit_alone && !set.profile)
             continue;
-        fprintf(stderr, "txbench: modes: peer needs --peer, has 2 branches, and tells of whole transactions\n");
+        fprintf(stderr, "txbench: modes: peer needs --peer, --branches=2 and --latency=transaction, and does "
+                        "not work with --profile\n");
         return false;
     }
     return plan->n_modes > 0 && plan->n_clients > 0 && plan->n_branches > 0;

@@ -119,7 +119,7 @@ static double load(struct group *g, unsigned in_flight, struct bench_samples *sa
     uint64_t done;
 
     if (pthread_create(&timer, NULL, stop_later, &stop) != 0)
-        world_fail(g->world, "no thread");
+        world_fail(g->world, "cannot start a thread");
     if (decisions_run(&options, &done, &e) != TX_OK)
         world_fail(g->world, "%s", e.msg);
     pthread_join(timer, NULL);
@@ -131,7 +131,7 @@ static void print_use(const struct group *g, unsigned from, unsigned to, double 
 {
     double each = (to - from) * done / 1000;
     struct use u = {0, 0, 0, 0, 0, 0};
-    char written[32] = "for root"; /* what a node writes the system tells nobody else */
+    char written[32] = "n/a"; /* only root can read how much a node has written */
 
     for (unsigned i = from; i < to; i++) {
         const struct use *a = &g->nodes[i].before, *b = &g->nodes[i].after;
@@ -213,7 +213,7 @@ static void measure_memory(struct group *g)
         world_fail(g->world, "%s", e.msg);
     after = look(g, 0);
     log = (after.written - before.written) / (double)options.count;
-    printf("\n%d transactions in flight: %.0f bytes each, beside %.0f in the log; %.0f MiB in all\n", IN_FLIGHT,
+    printf("\n%d transactions in flight: %.0f bytes each, plus %.0f in the log; %.0f MiB in total\n", IN_FLIGHT,
            (after.rss - before.rss) / (double)options.count - log, log, after.rss / (1 << 20));
     fflush(stdout);
 }
@@ -223,7 +223,7 @@ int group_bench(void)
     struct group g;
     bool sound = true;
 
-    printf("%57s for 1,000 decisions\n", "");
+    printf("%57s per 1,000 decisions\n", "");
     printf("nodes outstanding decisions/s  p50 ms  p99 ms  %-8s %7s %8s %7s %8s %9s %7s\n", "", "CPU ms",
            "written", "forced", "sent KiB", "recvd KiB", "RSS MiB");
     for (unsigned n = 1; n <= NODES; n += NODES - 1) {

@@ -166,7 +166,7 @@ static void test_lost_money_found(void **state)
     snprintf(deed, sizeof deed,
              "psql -qX '%s' -c 'UPDATE accounts SET balance = 1 WHERE id = 1' >&2; echo 7 8 9",
              world_server_conninfo(kit.bank[0], "app", a));
-    expect_failure(WORLD_ARGS("--modes=peer", peer("thief", deed, flag)), 1, "before and have");
+    expect_failure(WORLD_ARGS("--modes=peer", peer("thief", deed, flag)), 1, "balances changed");
 }
 
 static void test_bad_peer(void **state)
@@ -175,18 +175,18 @@ static void test_bad_peer(void **state)
 
     (void)state;
     expect_failure(WORLD_ARGS("--modes=floor,peer", peer("silent", "exit 3", flag)), 1, "exit code 3");
-    expect_failure(WORLD_ARGS("--modes=peer", peer("wrong", "echo many", flag)), 1, "answered «many»");
+    expect_failure(WORLD_ARGS("--modes=peer", peer("wrong", "echo many", flag)), 1, "answered \"many\"");
     expect_failure(WORLD_ARGS("--modes=peer", "--peer=/nowhere"), 1, "exit code 127");
 }
 
 static void test_wrong_settings(void **state)
 {
     (void)state;
-    expect_failure(WORLD_ARGS("--modes=floor,best"), 2, "«best»");
-    expect_failure(WORLD_ARGS("--branches=3"), 2, "branches: «3»");
-    expect_failure(WORLD_ARGS("--clients=0"), 2, "clients: «0»");
-    expect_failure(WORLD_ARGS("--resources=one"), 2, "not as many");
-    expect_failure(WORLD_ARGS("--latency=some"), 2, "latency: «some»");
+    expect_failure(WORLD_ARGS("--modes=floor,best"), 2, "\"best\"");
+    expect_failure(WORLD_ARGS("--branches=3"), 2, "branches: \"3\"");
+    expect_failure(WORLD_ARGS("--clients=0"), 2, "clients: \"0\"");
+    expect_failure(WORLD_ARGS("--resources=one"), 2, "same number");
+    expect_failure(WORLD_ARGS("--latency=some"), 2, "latency: \"some\"");
     expect_failure(WORLD_ARGS("--modes=peer"), 2, "--peer");
     expect_failure(WORLD_ARGS("--modes=direct", "--profile=true", "--status=false"), 1, "status");
 }

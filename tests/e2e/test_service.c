@@ -407,7 +407,7 @@ static void the_other_example(void **state)
     assert_int_equal(o.code, 0);
     world_output_release(&o);
     o = world_run(kit.world, WORLD_ARGS(program, conninfo, port, "bolt", "9999999"));
-    assert_string_equal(o.text, "not committed: no there are not 9999999 of bolt\n");
+    assert_string_equal(o.text, "not committed: no (fewer than 9999999 of bolt in stock)\n");
     assert_int_equal(o.code, 1);
     world_output_release(&o);
     assert_int_equal(PIECES - count_pieces(), 3);
