@@ -61,7 +61,7 @@ run-tests:
 POSTGRESQL ?= 13 16 17 18
 TESTS ?= commit one_phase_direct rm_pg managed
 TESTS_all := standby one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
-             roles tls pg_branches pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct
+             roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct
 test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresql
 run-postgresql:
 	@tests/lib/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' \

@@ -1,6 +1,6 @@
-/* test_procedures: what the manual (docs/operations.md) has operators do with a group that is at work. Where
- * the page has commands for it these are run as they stand there (manual.h); the tests about haste and mishaps
- * do the same in another order.
+/* test_procedures: the manual's procedures for keys, groups and backups, on a group under load. If a page has
+ * commands for a procedure, the test runs them (manual.h), without sudo and in its own directory. The tests
+ * about haste and mishaps take the same steps in another order.
  *
  * Each node's keys file has what there was when the node was made. One application makes transfers all the
  * time: what it was told is compared with the databases in the end. Another one hears from the coordinators
@@ -71,6 +71,20 @@ static void revoke_old_key(unsigned id)
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "--yes", old_key[id]), 0, "Revoked");
 }
 
+/* Returns what an application with this identity gets from tx_client_open(). */
+static int open_as(const char *name)
+{
+    char path[WORLD_PATH_SIZE];
+    struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                        .connect_timeout_ms = KIT_SETTLE_MS,
+                                        .identity = world_identity(kit.world, name, path)};
+    tx_client *client = NULL;
+    int rc = tx_client_open(&client, &options, NULL);
+
+    tx_client_close(client);
+    return rc;
+}
+
 /* systemctl restart txcoordd */
 static void restart(unsigned id)
 {
@@ -78,23 +92,43 @@ static void restart(unsigned id)
     world_process_start(kit.node[id], NULL);
 }
 
+/* systemctl start txcoordd. The nodes here get their settings as flags, so this passes on the page's `restore`.
+ */
+static void start_node(unsigned id)
+{
+    char path[WORLD_PATH_SIZE + 16], backup[WORLD_PATH_SIZE];
+    bool restores = false;
+    FILE *f;
+
+    snprintf(path, sizeof path, "%s/txcoordd.conf", world_dir(kit.world));
+    f = fopen(path, "r");
+    if (f != NULL) {
+        restores = fscanf(f, "restore = %511[^\n]", backup) == 1;
+        fclose(f);
+    }
+    if (restores)
+        world_node_restore(kit.world, kit.node[id], id, backup);
+    else
+        world_process_start(kit.node[id], NULL);
+}
+
 /* What the page says beside its commands, or has done by others. */
 static void act(void *arg, const char *host, const char *request)
 {
     unsigned id = *(unsigned *)arg;
-    char name[16], next[24], text[KEY_TEXT_SIZE], keys[WORLD_PATH_SIZE], file[WORLD_PATH_SIZE];
+    char name[16], next[24], text[KEY_TEXT_SIZE], keys[WORLD_PATH_SIZE];
 
     (void)sscanf(host, "node_%u", &id);
     snprintf(next, sizeof next, "%s-2", node_name(id, name));
     if (strcmp(request, "systemctl restart txcoordd") == 0) {
         restart(id);
     } else if (strcmp(request, "systemctl start txcoordd") == 0) {
-        world_process_start(kit.node[id], NULL);
+        start_node(id);
     } else if (strncmp(request, "Put the line ", 13) == 0) {
         write_line(world_keys(kit.world, keys), name, "coordinator", world_public_key(kit.world, next, text));
-    } else if (strncmp(request, "txcoordd --node_id=1 ", 21) == 0) {
-        assert_int_equal(sscanf(strstr(request, "--restore="), "--restore=%511s", file), 1);
-        world_node_restore(kit.world, kit.node[1], 1, file);
+    } else if (strncmp(request, "Restart the application ", 24) == 0) {
+        assert_int_equal(open_as("billing"), TX_OK);
+        assert_int_equal(open_as("billing-2"), TX_OK);
     } else if (strncmp(request, "Write identity = ", 17) == 0) {
         move_identity(name, "old");
         move_identity(next, name);
@@ -104,19 +138,25 @@ static void act(void *arg, const char *host, const char *request)
 }
 
 /* What the page does with node 1 is done with node `id`. */
-static void follow(const char *heading, unsigned id)
+static void follow(const char *page, const char *heading, unsigned id)
 {
-    char name[16], directory[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE], node4[128];
-    const char *const words[] = {"node4 coordinator KEY",
-                                 node4,
+    char name[16], directory[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
+    const char *const words[] = {"sudo ",
+                                 "",
+                                 "chown assent ",
+                                 "test -f ",
+                                 "-o assent ",
+                                 "",
                                  "/etc/assent/keys",
                                  world_node_keys(kit.world, id, keys),
                                  "/etc/assent/",
                                  directory,
-                                 "/srv/backup/",
-                                 directory,
-                                 "node1 node2 node3",
-                                 "node_1 node_2 node_3",
+                                 "node2",
+                                 "node_2",
+                                 "node3",
+                                 "node_3",
+                                 "node4",
+                                 "node_4",
                                  "node1",
                                  node_name(id, name),
                                  "tcp://10.0.0.2:7402",
@@ -124,11 +164,9 @@ static void follow(const char *heading, unsigned id)
                                  "tcp://10.0.0.4:7402",
                                  world_node_peer(kit.world, 4),
                                  NULL};
-    const struct manual m = {
-        .world = kit.world, .page = "docs/operations.md", .words = words, .act = act, .arg = &id};
+    const struct manual m = {.world = kit.world, .page = page, .words = words, .act = act, .arg = &id};
 
     snprintf(directory, sizeof directory, "%s/", world_dir(kit.world));
-    snprintf(node4, sizeof node4, "node_4 coordinator %s", world_public_key(kit.world, "node_4", text));
     manual_follow(&m, heading);
 }
 
@@ -170,6 +208,18 @@ static void end_work(void)
     kit_load_end_mixed(&kit);
 }
 
+/* Keys: an application's */
+
+static void test_add_and_rotate_a_key(void **state)
+{
+    (void)state;
+    follow("docs/keys.md", "## Add a key", 1);
+    follow("docs/keys.md", "## Rotate a key", 1);
+    assert_int_equal(open_as("billing"), TX_EDENIED);
+    assert_int_equal(open_as("billing-2"), TX_OK);
+    end_work();
+}
+
 /* Keys: rotate a coordinator's */
 
 static void test_rotate_node_by_node(void **state)
@@ -178,7 +228,7 @@ static void test_rotate_node_by_node(void **state)
 
     (void)state;
     for (size_t i = 0; i < NODES; i++) {
-        follow("**Rotate a coordinator's key.**", order[i]);
+        follow("docs/keys.md", "## Rotate a coordinator's key", order[i]);
         assert_at_work();
     }
     end_work();
@@ -248,7 +298,7 @@ static void test_the_last_operators_key_is_lost(void **state)
 
     (void)state;
     for (unsigned id = 1; id <= NODES; id++) {
-        follow("**The last operator's key is lost.**", id);
+        follow("docs/keys.md", "## Replace a lost operator key", id);
         kit_await_admin(&kit, WORLD_ARGS("key", "list", "--identity", world_identity(kit.world, "ops2", path)),
                         0, "ops2");
         assert_int_equal(unlink(path), 0); /* it is lost, too */
@@ -279,7 +329,7 @@ static void test_who_has_not_heard_of_a_key(void **state)
 static void test_restart_one_after_the_other(void **state)
 {
     (void)state;
-    follow("**Restart a node, reboot.**", 1);
+    follow("docs/groups.md", "## Restart the nodes", 1);
     end_work();
 }
 
@@ -287,11 +337,11 @@ static void test_restart_one_after_the_other(void **state)
 static void test_restore_from_a_backup(void **state)
 {
     (void)state;
-    follow("## Backup and restore", 1);
+    follow("docs/backup.md", "## Take a backup", 1);
     assert_at_work();
     for (unsigned id = 1; id <= NODES; id++)
         world_process_kill(kit.node[id]);
-    follow("Stop all nodes that are left", 1);
+    follow("docs/backup.md", "Start one node from the backup", 1);
     for (unsigned id = 2; id <= NODES; id++) {
         world_node_wipe(kit.world, id);
         world_node_add(kit.world, kit.node[id], id);
@@ -302,13 +352,23 @@ static void test_restore_from_a_backup(void **state)
     end_work();
 }
 
+static void test_a_node_has_lost_its_data(void **state)
+{
+    (void)state;
+    world_process_kill(kit.node[2]);
+    world_node_wipe(kit.world, 2);
+    follow("docs/groups.md", "## Rejoin a node that lost its data", 1);
+    await_all();
+    end_work();
+}
+
 static void test_a_node_is_dead_for_good(void **state)
 {
     (void)state;
     world_process_kill(kit.node[2]);
     kit_new_node(&kit, 4, true);
     world_process_start(kit.node[4], NULL);
-    follow("**A node is dead for good.**", 1);
+    follow("docs/groups.md", "## Replace a dead node", 1);
     await_all();
     end_work();
 }
@@ -344,6 +404,7 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        PROCEDURE(test_add_and_rotate_a_key),
         PROCEDURE(test_rotate_node_by_node),
         PROCEDURE(test_a_revoked_key_stays_out),
         PROCEDURE(test_rotate_all_at_once),
@@ -353,6 +414,7 @@ int main(int argc, char **argv)
         PROCEDURE(test_restart_one_after_the_other),
         PROCEDURE(test_nodes_move),
         PROCEDURE(test_restore_from_a_backup),
+        PROCEDURE(test_a_node_has_lost_its_data),
         PROCEDURE(test_a_node_is_dead_for_good),
     };
 
