@@ -95,6 +95,14 @@ static void test_files(void **state)
     }
 }
 
+static void test_man_pages_name_installed_files(void **state)
+{
+    (void)state;
+    free(shell("cd %s && ! grep -r /usr/local usr/share/man && "
+               "paths=$(grep -rhoE 'usr/share/[a-z/.-]+' usr/share/man) && ls -dL $paths",
+               root));
+}
+
 /* With a blank in the path; and afterwards there is no file left. */
 static void test_uninstall(void **state)
 {
@@ -239,6 +247,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_files),
+        cmocka_unit_test(test_man_pages_name_installed_files),
         cmocka_unit_test(test_uninstall),
         cmocka_unit_test(test_exported_symbols),
         cmocka_unit_test(test_pkg_config),
