@@ -261,8 +261,9 @@ enum tx_outcome {
                              that their own client rolled back, and read-only ones */
 };
 
-/* Looks up the outcome of any client's transaction by its id. TX_EINVAL: not an id. TX_ENOTFOUND: the id
- * belongs to another group, or was never issued. TX_EUNREACHABLE, TX_ETIMEOUT. */
+/* Looks up the outcome of a transaction by its id, also one that another process began. TX_EDENIED: it was
+ * begun with a key of another name. TX_EINVAL: not an id. TX_ENOTFOUND: the id belongs to another group, or was
+ * never issued. TX_EUNREACHABLE, TX_ETIMEOUT. */
 TX_API TX_MUST_USE int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcome,
                                          struct tx_error *error);
 

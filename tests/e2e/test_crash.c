@@ -1,5 +1,5 @@
 /* test_crash: every crash point of libtx/shared/log/crash.h. The process that the point is in dies there,
- * during transfers, and is started again; then the four properties of docs/protocol must hold: both branches or
+ * during transfers, and is started again; then the four properties of the protocol must hold: both branches or
  * neither, what the client was told is what happened, nothing stays prepared, and asking again gives the same
  * answer.
  *

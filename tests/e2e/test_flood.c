@@ -40,6 +40,16 @@ static int open_silent(const char *address, int n)
     return taken;
 }
 
+/* A full daemon ends connections that were silent for two seconds, and then accepts others in their place. */
+static int count_open(int n)
+{
+    int open = 0;
+
+    for (int i = 0; i < n; i++)
+        open += silent[i].fd >= 0 && !sp_closed(&silent[i]);
+    return open;
+}
+
 static void close_silent(int n)
 {
     for (int i = 0; i < n; i++)
@@ -252,7 +262,8 @@ static void test_too_many_connections(void **state)
 
     (void)state;
     for (int i = 0; i < TARGETS; i++) {
-        assert_in_range(open_silent(targets[i].address, TOO_MANY), SILENT, MAX_CONNECTIONS);
+        assert_in_range(open_silent(targets[i].address, TOO_MANY), SILENT, TOO_MANY - 1);
+        assert_in_range(count_open(TOO_MANY), 0, MAX_CONNECTIONS);
         world_process_await(targets[i].process, "event=connections", SERVED_MS);
         if (i < 2)
             assert_transfer(old);
