@@ -204,6 +204,12 @@ static void test_altered_while_transactions_run(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, is_unknown_to_bank_b, "altered_5"));
 }
 
+/* An agent that is asked to finish a branch after its resource has moved rightly reports a hazard. */
+static void await_all_finished(void)
+{
+    kit_await_admin(&kit, WORLD_ARGS("transactions"), DONE, "No transaction is in flight");
+}
+
 static void commit_on(tx_client *client, PGconn *bank_a, PGconn *bank_b, const char *receipt)
 {
     txn *t = kit_begin(client);
@@ -225,12 +231,14 @@ static void test_moved(void **state)
     (void)state;
     kit_connect_both(&kit, conn);
     commit_on(client, conn[0], conn[1], "before");
+    await_all_finished();
     assert_done(WORLD_ARGS("resource", "alter", "bank_b", settings_of(0, conninfo)));
     snprintf(settings, sizeof settings, "%s application_name=moved", settings_of(1, conninfo));
     assert_done(WORLD_ARGS("resource", "alter", "bank_a", settings));
     assert_true(world_wait(KIT_SETTLE_MS, is_known_to_bank_b, "moved"));
     kit_await_agents(&kit);
     commit_on(client, conn[1], conn[0], "moved");
+    await_all_finished();
     alter(0, "");
     alter(1, "");
     kit_disconnect_both(conn);
