@@ -52,7 +52,7 @@ DELIMITER ;
 
 -- Prepared branches survive a crash only if every commit is forced to disk.
 SELECT CASE
-           WHEN @@innodb_flush_log_at_trx_commit <> 1 THEN 'set innodb_flush_log_at_trx_commit = 1'
+           WHEN @@innodb_flush_log_at_trx_commit NOT IN (1, 3) THEN 'set innodb_flush_log_at_trx_commit = 1'
            WHEN @@log_bin AND @@sync_binlog <> 1 THEN 'set sync_binlog = 1'
            ELSE 'ready'
        END AS next;

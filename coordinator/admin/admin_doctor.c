@@ -520,6 +520,8 @@ int admin_doctor(struct admin_task *t, struct tx_error *e)
     if (driver_leading(t->with->driver)) {
         check_names(t, findings);
         driver_each_resource(t->with->driver, t->now, check_resource, &walk);
+    } else if (*driver_leader(t->with->driver) != '\0') {
+        cJSON_AddStringToObject(t->answer, "follows", driver_leader(t->with->driver));
     }
     return walk.rc;
 }

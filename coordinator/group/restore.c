@@ -42,6 +42,11 @@ int restore_check(const char *data_dir, struct tx_error *e)
                    "data_dir %s: a restore into it was not completed; empty it, and restore again", data_dir);
 }
 
+static bool is_in_new_file_system(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "lost+found") == 0;
+}
+
 static int assert_empty(const char *data_dir, struct tx_error *e)
 {
     DIR *dir = opendir(data_dir);
@@ -51,7 +56,7 @@ static int assert_empty(const char *data_dir, struct tx_error *e)
     if (dir == NULL)
         return err_set(e, TX_EIO, "data_dir %s: %s", data_dir, strerror(errno));
     while ((entry = readdir(dir)) != NULL)
-        empty = empty && (strcmp(entry->d_name, ".") == 0 || strcmp(entry->d_name, "..") == 0);
+        empty = empty && is_in_new_file_system(entry->d_name);
     closedir(dir);
     return empty ? TX_OK
                  : err_set(e, TX_EREFUSED, "data_dir %s is not empty; a backup is restored into an empty one",

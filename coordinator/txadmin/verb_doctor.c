@@ -23,30 +23,56 @@ static void print_subject(const cJSON *subject, bool first)
     }
 }
 
+static void print_summary(const cJSON *answer)
+{
+    uint64_t errors = number_of(answer, "errors"), warnings = number_of(answer, "warnings");
+    const char *leader = text_of(answer, "follows");
+
+    if (*leader != '\0')
+        printf("\nResources were not checked; the leader does that: txadmin --coordinators=%s doctor\n",
+               leader);
+    if (errors == 0 && warnings == 0)
+        printf("\nAll is well.\n");
+    else
+        printf("\n%s, %s.\n", count_text(errors, "error"), count_text(warnings, "warning"));
+}
+
+/* Only the leader can examine resources. So if the operator named several nodes and a follower found no error,
+ * the leader's answer replaces the follower's. The follower's stays if the leader doesn't answer. */
+static void prefer_leader(const struct arguments *a, cJSON **answer)
+{
+    struct arguments leader = *a;
+    cJSON *better;
+
+    leader.coordinators = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(*answer, "follows"));
+    leader.json = false; /* a failure must not print a second JSON document */
+    if (leader.coordinators == NULL || strchr(a->coordinators, ',') == NULL || number_of(*answer, "errors") > 0)
+        return;
+    if (caller_ask(&leader, caller_question("doctor"), &better) != EXIT_DONE)
+        return;
+    cJSON_Delete(*answer);
+    *answer = better;
+}
+
 enum exit_status verb_doctor(const struct arguments *a)
 {
     cJSON *answer;
     const cJSON *subject;
-    enum exit_status status;
-    uint64_t errors, warnings;
+    enum exit_status status = caller_ask(a, caller_question("doctor"), &answer);
     bool first = true;
 
-    if (a->json)
-        return caller_print(a, caller_question("doctor"));
-    status = caller_ask(a, caller_question("doctor"), &answer);
     if (status != EXIT_DONE)
         return status;
+    prefer_leader(a, &answer);
+    if (a->json)
+        return caller_print_answer(answer);
     cJSON_ArrayForEach(subject, cJSON_GetObjectItemCaseSensitive(answer, "subjects"))
     {
         print_subject(subject, first);
         first = false;
     }
-    errors = number_of(answer, "errors");
-    warnings = number_of(answer, "warnings");
+    print_summary(answer);
+    status = number_of(answer, "errors") > 0 ? EXIT_FINDINGS : EXIT_DONE;
     cJSON_Delete(answer);
-    if (errors == 0 && warnings == 0)
-        printf("\nAll is well.\n");
-    else
-        printf("\n%s, %s.\n", count_text(errors, "error"), count_text(warnings, "warning"));
-    return errors > 0 ? EXIT_FINDINGS : EXIT_DONE;
+    return status;
 }

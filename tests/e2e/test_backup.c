@@ -45,6 +45,17 @@ static bool in_doubt(void *arg)
     return listed;
 }
 
+/* Makes a directory that looks like the root of a new file system. */
+static void make_mount_point(const char *dir)
+{
+    char path[2 * WORLD_PATH_SIZE];
+
+    snprintf(path, sizeof path, "%s/lost+found", dir);
+    (void)mkdir(dir, 0700);
+    (void)mkdir(path, 0700);
+    assert_int_equal(access(path, F_OK), 0);
+}
+
 /* At the address of node 1, where the agents look for it. */
 static struct world_process *restored_node(const char *file)
 {
@@ -52,6 +63,7 @@ static struct world_process *restored_node(const char *file)
     char identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
 
     snprintf(data, sizeof data, "%s/restored.data", world_dir(kit.world));
+    make_mount_point(data);
     snprintf(listen, sizeof listen, "%.*s", (int)strcspn(world_coordinators(kit.world), ","),
              world_coordinators(kit.world));
     return world_process_new(

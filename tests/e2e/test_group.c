@@ -57,6 +57,16 @@ static void assert_admin_first(unsigned id, const char *const *args, int code, c
     kit_assert_admin(&kit, all, code, part);
 }
 
+static void test_doctor_examines_resources_whoever_is_named_first(void **state)
+{
+    unsigned follower = kit_await_group(&kit) % NODES + 1;
+
+    (void)state;
+    assert_admin_first(follower, WORLD_ARGS("doctor"), 0, "bank_a");
+    assert_admin_first(follower, WORLD_ARGS("--json", "doctor"), 0, "bank_a");
+    assert_admin_at(follower, WORLD_ARGS("doctor"), 0, "Resources were not checked");
+}
+
 /* What it says of itself is no answer about the group; the others are asked, and where they cannot be, nothing
  * passes for the truth. */
 static void assert_not_believed(unsigned id, const char *says)
@@ -518,6 +528,7 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        TEST(test_doctor_examines_resources_whoever_is_named_first),
         TEST(test_leader_killed),
         TEST(test_leader_killed_with_agents_at_work),
         TEST(test_leader_dies_during_a_commit),
