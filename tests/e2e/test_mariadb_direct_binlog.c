@@ -151,6 +151,13 @@ static void test_dies_before_the_answer(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), 1);
 }
 
+/* KILL returns before its victim wakes up. If the backup ends first, the victim gets its lock and commits. */
+static bool commit_is_interrupted(void *arg)
+{
+    (void)arg;
+    return !is_waiting(&(struct waiting){"Waiting for backup lock", "XA COMMIT"});
+}
+
 static void test_killed_between_prepare_and_commit(void **state)
 {
     static const char *const kills[] = {"KILL CONNECTION %lu", "KILL QUERY %lu"};
@@ -161,6 +168,7 @@ static void test_killed_between_prepare_and_commit(void **state)
         MYSQL *backup = start_held_commit(&c);
 
         world_sql(kit.bank[1], kills[i], mysql_thread_id(my));
+        assert_true(world_wait(KIT_SETTLE_MS, commit_is_interrupted, NULL));
         mysql_close(backup);
         assert_int_equal(end_commit(&c), TX_EROLLBACK);
         assert_nothing_happened("alone");

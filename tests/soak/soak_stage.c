@@ -242,12 +242,21 @@ void part_kill(struct soak *s, struct part *p, unsigned ms)
     p->due_ms = world_now_ms() + ms;
 }
 
+/* The process may have died at its crash point a moment ago. stage_tick() then judges how it ended. */
+static void part_signal(const struct part *p, int signal)
+{
+    int pid = world_process_pid(p->process);
+
+    if (pid != 0)
+        kill(pid, signal);
+}
+
 void part_freeze(struct soak *s, struct part *p, unsigned ms)
 {
     char name[64];
 
     soak_event(s, "SIGSTOP %s for %u ms", part_name(p, name), ms);
-    world_process_signal(p->process, SIGSTOP);
+    part_signal(p, SIGSTOP);
     p->state = PART_FROZEN;
     p->due_ms = world_now_ms() + ms;
 }
@@ -263,7 +272,7 @@ void part_stop(struct soak *s, struct part *p)
     char name[64];
 
     soak_event(s, "SIGTERM %s", part_name(p, name));
-    world_process_signal(p->process, SIGTERM);
+    part_signal(p, SIGTERM);
     p->state = PART_STOPPING;
     p->due_ms = world_now_ms() + stop_ms(p);
 }
@@ -311,7 +320,7 @@ static void part_return(struct soak *s, struct part *p)
     char name[64];
 
     if (p->state == PART_FROZEN) {
-        world_process_signal(p->process, SIGCONT);
+        part_signal(p, SIGCONT);
         p->state = PART_UP;
         soak_event(s, "SIGCONT %s", part_name(p, name));
     } else if (p->state == PART_DOWN) {
@@ -363,7 +372,7 @@ static void look_at_running(struct soak *s, struct part *p, uint64_t now)
         p->state = PART_FROZEN;
         p->due_ms = now + soak_between(s, 0, CRASH_FROZEN_MS);
     } else if (p->state == PART_STOPPING && world_process_stopped(p->process)) {
-        world_process_signal(p->process, SIGCONT);
+        part_signal(p, SIGCONT);
     } else if (p->state == PART_STOPPING && now > p->due_ms) {
         soak_violation(s, "%s does not end after SIGTERM", part_name(p, name));
         part_kill(s, p, 0);
