@@ -29,40 +29,43 @@
 #include <stdint.h>
 #include <sys/queue.h>
 
+#include "libtx/calls/peers/peers.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/wire/wire.h"
 
-enum {
-    COORDINATOR_LIMIT = 16, /* addresses: configured, reported by the leader, or named by a follower */
-    PEER_LIMIT = 256,       /* connections to coordinators and agents together */
+enum call_state {
+    CALL_PAUSED,      /* has no peer, and is sent at `again_ms` */
+    CALL_UNREACHABLE, /* likewise, or as soon as a connection opens: no peer was reachable */
+    CALL_QUEUED,      /* in its peer's `queue`: waits for a place */
+    CALL_GATHERED,    /* in its peer's `gathered`: waits for the shared message before it */
+    CALL_UNDER_WAY,   /* was sent to its peer */
+    CALL_DONE,        /* the reply or an error is there */
 };
 
-struct calls;
-struct peer;
-struct waiter;
+/* A connection has OUTSTANDING_LIMIT places for calls that are under way. */
+enum place_need {
+    PLACE_NEEDED,
+    PLACE_ASIDE, /* needs none until it is resent */
+    PLACE_NONE,  /* never needs one, because other calls may wait for something that this one ends */
+};
 
-/* The caller provides the storage. Only call.c may use the fields. */
+/* The caller provides the storage. It may read `sent`, `sent_before` and `line` of a call that is over. */
 struct call {
     struct calls *calls;   /* NULL: not started, or ended */
     struct waiter *waiter; /* NULL: no thread waits for it */
-    bool done;             /* the reply or an error is there */
-    enum wire_type want;   /* expected type of the answer */
+    enum call_state state;
+    enum place_need place;
+    enum wire_type want; /* expected type of the answer */
     uint32_t id;
     struct peer *fixed; /* the connection to an agent; NULL: the leading coordinator */
     bool spread;        /* any coordinator may have the answer; one that has not names the leader */
-    struct peer *at;    /* it was sent to this peer or is queued for it; NULL: none is reachable */
-    bool queued;        /* waits for one of the peer's OUTSTANDING_LIMIT places */
+    struct peer *at;    /* its peer while it is queued, gathered or under way; otherwise NULL */
     bool joint;         /* may share a message with others, and gathers while one is under way */
-    bool gathered;      /* is waiting for this now */
-    bool aside;         /* takes no place, and shares no message */
-    bool frees; /* other calls may wait for something that this one ends. So it neither waits for a place nor
-                   takes one */
-    bool sent;  /* has left this process at least once, so a peer may have taken it */
+    bool sent;          /* has left this process at least once, so a peer may have taken it */
     bool sent_before;   /* the same before it was last sent: another peer may have taken it too */
-    bool unplaced;      /* no peer was reachable */
     unsigned line;      /* number of the connection to `at` on which it was sent */
     unsigned redirects; /* redirects followed at once since the last pause */
     unsigned pause_ms, election_ms;
@@ -76,9 +79,6 @@ struct call {
     TAILQ_ENTRY(call) queue; /* in its peer's `queue` or `gathered` */
 };
 
-/* Monotonic clock in milliseconds. */
-uint64_t call_now_ms(void);
-
 /* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:
  * not an address; TX_EREFUSED: insecure, but the address is on another machine; TX_ENOMEM; TX_EIO. */
 int calls_new(struct calls **out, const char *coordinators, const struct security *security,
@@ -86,29 +86,9 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
 /* No call may be open. `cs` may be NULL. */
 void calls_free(struct calls *cs);
 
-/* Returns the agent at this address, and connects to it the first time. It lives as long as `cs`. Only an agent
- * that proves `key` is trusted. If the key differs from an earlier call, the agent was replaced, and the client
- * connects anew. TX_EINVAL, TX_EBUSY (PEER_LIMIT); TX_EDENIED: the agent has no key, but this client requires
- * encryption. */
-int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct peer **out,
-                struct tx_error *e);
-const char *peer_address(const struct peer *p);
-/* Returns the connection to this agent on which one more branch sends all its requests, so that they arrive in
- * order. The client opens enough connections for one open request of every branch. When the branch is over, the
- * caller must call calls_leave(), which also accepts NULL. */
-struct peer *calls_join(struct calls *cs, struct peer *agent);
-void calls_leave(struct calls *cs, struct peer *connection);
-/* Returns the agent for which calls_join() returned this connection. */
-const struct peer *peer_agent(const struct peer *connection);
 /* Returns the number of the present connection. It changes with every new connection: another process may then
  * answer, which does not know the earlier requests. */
 unsigned calls_line(struct calls *cs, struct peer *p);
-/* Returns true if the agent at this address has another key than the one that calls_agent() got last. */
-bool calls_is_stranger(struct calls *cs, const struct peer *agent);
-
-/* A waiter is what a thread, or a commit, sleeps with. They are pooled. NULL: out of descriptors or memory. */
-struct waiter *calls_waiter_take(struct calls *cs);
-void calls_waiter_give(struct calls *cs, struct waiter *w);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,

@@ -1,165 +1,58 @@
-/* call_inside: what the files of `call` share: call.c (requests), call_many.c (requests that share a message),
- * call_agent.c (connections to agents), call_peer.c (whom the client talks to) and call_wait.c (sleeping). One
- * mutex guards all of it, including the fields of every open call.
+/* call_inside: what the files of `call` share. Each calls only those below it, and peers/:
+ *
+ *     call.c          starts, steps and ends one call
+ *     call_wait.c     sleeps, and polls for all threads
+ *     call_answer.c   takes answers, and follows redirects
+ *     call_send.c     queues, gathers, sends and resends
+ *
+ * The caller of every function here must hold the mutex.
  */
 #ifndef LIBTX_CALL_INSIDE_H
 #define LIBTX_CALL_INSIDE_H
 
-#include <pthread.h>
-
 #include "libtx/calls/call.h"
-#include "libtx/shared/line/believed.h"
+#include "libtx/calls/peers/peers_inside.h"
 
-enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
-
-enum peer_kind {
-    PEER_COORDINATOR,
-    PEER_AGENT,
-    PEER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
+enum {
+    CALL_FIRST_PAUSE_MS = 250, /* resend after so long without an answer; doubled up to the next value */
+    CALL_LAST_PAUSE_MS = 1000,
+    CALL_LARGE = 1 << 18,       /* a request of so many bytes is not resent so soon, … */
+    CALL_LARGE_PAUSE_MS = 4000, /* … but after this: it arrives unless the connection breaks */
+    CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
+    CALL_SHORT_MS = 5,          /* no leader, or the leader is too busy: ask again after this time, … */
+    CALL_ELECTION_MS = 40,      /* … doubled up to this */
+    CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
+    CALL_DENIED_MS = 1200,      /* a client that was accepted before gives up only after so long a rejection */
+    CALL_STRANGER_MS = 50,      /* time between two questions whether an agent has a new key */
+    CALL_GATHER_MS = 20,        /* gathered calls wait at most so long for the message under way */
+    REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
+    RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
 };
 
-TAILQ_HEAD(call_list, call);
+/* call_answer.c */
 
-struct peer {
-    char address[ADDRESS_LIMIT + 1];
-    struct channel channel;
-    uint8_t version; /* the older protocol version that this peer asked for; 0: the same as this program's */
-    int fd;
-    enum peer_kind kind;
-    bool configured;      /* in the application's list, so it is never forgotten */
-    unsigned outstanding; /* calls that hold one of its places */
-    const char *why;      /* why it last gave no answer on an open connection; a string literal */
-    bool answers;         /* `why` is an answer of its own */
-    bool garbled;         /* has sent an answer that cannot be decoded */
-    bool leaderless;      /* its last answer was that it knows of no leader */
-    uint64_t silent_ms;   /* since when a request waits for its answer, and nothing came; 0: it answers */
-    uint64_t unheard_ms;  /* the same, but a follower's redirect to it does not reset this */
-    uint64_t dialled_ms;
-    bool redial;         /* must be dialled anew before the next poll */
-    uint64_t refused_ms; /* since when this client or the peer rejects the other's key; 0: neither does */
-    bool open;           /* last value of channel_state(), as is `lost` */
-    unsigned lost;
-    unsigned line; /* connection number; goes up when earlier requests will get no answer any more */
-    /* Agents only: the only trusted key, and whether a process with another key has answered. */
-    uint8_t key[KEY_SIZE];
-    bool stranger;
-    struct channel_security security;
-    const struct peer *agent; /* an additional connection to this agent; NULL: its first connection */
-    unsigned branches;        /* branches that send their requests on it */
-    struct call_list queue;
-    struct call_list gathered; /* they are sent together as soon as … */
-    uint32_t under_way;        /* … this shared message has its first answer; 0: none is under way */
-    uint64_t under_way_ms;     /* since when; this is limited, because the message may be lost */
-};
-
-struct waiter {
-    struct calls *calls;
-    int fd;     /* eventfd: readable when the thread must look again */
-    bool woken; /* one of its calls has changed */
-    bool asleep;
-    bool roused;              /* was notified since it fell asleep */
-    TAILQ_ENTRY(waiter) link; /* in `idle`, or in `asleep` unless it is the poller */
-};
-
-TAILQ_HEAD(waiters, waiter);
-
-struct calls {
-    pthread_mutex_t mutex;
-    struct peer *peers[PEER_LIMIT];
-    size_t n_peers, n_coordinators, n_forgotten;
-    struct peer *leader;             /* the coordinator to ask first */
-    struct peer *turn;               /* the last coordinator that got a question that any of them may answer */
-    const struct security *security; /* NULL: no encryption */
-    struct believed believed;
-    bool admitted; /* a coordinator has accepted this program's key before */
-    struct waiter *poller;
-    struct waiters asleep, idle;
-    int roused[ROUSED_MOST]; /* descriptors to notify as soon as the mutex is free */
-    size_t n_roused;
-    uint32_t last_id;
-    LIST_HEAD(, call) pending[CALL_BUCKETS];
-    struct wire_scratch scratch;
-    struct buf many; /* the shared message that is being built */
-};
-
-/* call_wait.c */
-
-void calls_lock(struct calls *cs);
-/* Also notifies the threads for which waiter_wake() was called. It does so only now, because a thread that
- * wakes up needs the mutex at once. */
-void calls_unlock(struct calls *cs);
-
-/* call_wait.c: the caller must hold the mutex */
-
-/* Makes calls_wait() return, because something has changed for `w`. NULL is allowed. */
-void waiter_wake(struct waiter *w);
-/* Makes the polling thread start again, because there is a new descriptor. */
-void waiter_look_again(struct calls *cs);
-void waiters_free(struct waiters *idle);
-
-/* call_peer.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
-
-/* Opens a connection to the address, even if there already is one. Errors are those of peer_find_or_add(). */
-int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e);
-/* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
-int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e);
-/* Returns the peer at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
- */
-int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out,
-                     struct tx_error *e);
-/* Continues the handshakes of all peers. Returns how long poll() may sleep until the next step. No thread may
- * be polling. */
-int calls_keep(struct calls *cs, uint64_t now);
-/* Takes over the state of the peer's connection. Returns true if a new connection has just opened. */
-bool peer_look(struct calls *cs, struct peer *p, uint64_t now);
-/* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
-bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
-/* Returns why the peer is of no help. Valid until the next call on its channel. */
-const char *peer_why(const struct peer *p);
-/* Returns true if the peer did not answer recently, so that another one is the better choice. */
-bool peer_doubtful(const struct peer *p, uint64_t now);
-/* Returns the next coordinator in the list, which is circular. */
-struct peer *peer_after(struct calls *cs, const struct peer *p);
-/* Returns the next coordinator that is not doubtful; if all are, simply the next one. */
-struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
-/* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
-struct peer *calls_turn(struct calls *cs, uint64_t now);
-/* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client connects to it
- * anew. */
-void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
-/* Replaces the connections that are marked for it. No thread may be polling. */
-void calls_redial(struct calls *cs);
-/* Takes over the leader's list of the group's coordinators. A coordinator that is neither listed nor configured
- * is forgotten. Empties the list, because its content is only valid until the next message. */
-void calls_learn(struct calls *cs, struct wire_nodes *nodes);
-/* Frees the forgotten coordinators. No thread may be polling. */
-void calls_sweep(struct calls *cs);
-
-/* call_many.c: the caller must hold the mutex */
-
-/* Returns whether the request may share a message with others: its answer comes as soon as the log has it. */
-bool call_is_joint(const struct wire_message *m);
-/* Keeps the call until the message under way is answered. Returns false if it can be sent now. */
-bool call_gather(struct call *c, struct peer *p, uint64_t now);
-/* Sends the calls that have gathered. */
-void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now);
-/* Takes a message with answers to several calls, and releases it. */
-void calls_take_many(struct calls *cs, struct peer *p, struct channel_message *m, uint64_t now);
-
-/* call.c: the caller must hold the mutex */
-
-/* Sends the call to p. If p is not connected, sends it to the first coordinator that is. */
-void call_place(struct call *c, struct peer *p, uint64_t now);
-/* Updates the state of a call that was just sent to p, in the message `id`. */
-void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now);
-/* Returns the number for the next message; never 0. */
-uint32_t calls_number(struct calls *cs);
-/* Takes an answer to the call with this number. The message is released, or given to the call if it still
- * exists. An answer that cannot be decoded counts as lost, and the call is resent. */
-void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now);
 /* Takes the messages that have arrived from this peer, and wakes the threads that they concern. */
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
 /* Does the same for changes of its connection. */
 void calls_look(struct calls *cs, struct peer *p, uint64_t now);
+/* Makes the call CALL_DONE, and wakes its thread. */
+void call_finish(struct call *c, uint64_t now);
+
+/* call_send.c */
+
+/* Returns the number for the next message; never 0. */
+uint32_t calls_number(struct calls *cs);
+bool call_is_large(const struct call *c);
+/* Sends a call that has no peer to p. If p is not connected, sends it to the first coordinator that is. */
+void call_place(struct call *c, struct peer *p, uint64_t now);
+/* Takes the call from its peer, if it has one, and sends the calls that waited for its place. */
+void call_leave(struct call *c, uint64_t now);
+/* No useful answer came in time: resends the request, to the next coordinator unless it is for an agent. */
+void call_again(struct call *c, uint64_t now);
+/* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
+ * the previous connection, and will get no answer there, resends it. */
+void call_opened(struct call *c, struct peer *p, uint64_t now);
+/* Sends the calls that have gathered. */
+void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now);
 
 #endif

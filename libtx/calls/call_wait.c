@@ -1,115 +1,10 @@
 /* call_wait: lets threads sleep until their calls are over. One of them polls for all (see call.h). */
 #include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "libtx/calls/call_inside.h"
-
-/* the mutex */
-
-void calls_lock(struct calls *cs)
-{
-    pthread_mutex_lock(&cs->mutex);
-}
-
-static void rouse(int fd)
-{
-    uint64_t one = 1;
-
-    if (write(fd, &one, sizeof one) < 0)
-        assert(errno == EAGAIN); /* the counter is full, so the descriptor is readable anyway */
-}
-
-void calls_unlock(struct calls *cs)
-{
-    int fds[ROUSED_MOST];
-    size_t n = cs->n_roused;
-
-    memcpy(fds, cs->roused, n * sizeof *fds);
-    cs->n_roused = 0;
-    pthread_mutex_unlock(&cs->mutex);
-    for (size_t i = 0; i < n; i++)
-        rouse(fds[i]);
-}
-
-/* waiters */
-
-/* The thread may wake up by itself before this notification arrives. Then it looks once for nothing. */
-static void waiter_rouse(struct waiter *w)
-{
-    struct calls *cs = w->calls;
-
-    if (!w->asleep || w->roused)
-        return;
-    w->roused = true;
-    if (cs->n_roused < ROUSED_MOST)
-        cs->roused[cs->n_roused++] = w->fd;
-    else
-        rouse(w->fd);
-}
-
-void waiter_wake(struct waiter *w)
-{
-    if (w == NULL)
-        return;
-    w->woken = true;
-    waiter_rouse(w);
-}
-
-struct waiter *calls_waiter_take(struct calls *cs)
-{
-    struct waiter *w;
-
-    calls_lock(cs);
-    w = TAILQ_FIRST(&cs->idle);
-    if (w != NULL)
-        TAILQ_REMOVE(&cs->idle, w, link);
-    calls_unlock(cs);
-    if (w != NULL)
-        return w;
-    w = calloc(1, sizeof *w);
-    if (w == NULL)
-        return NULL;
-    w->calls = cs;
-    w->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
-    if (w->fd < 0) {
-        free(w);
-        return NULL;
-    }
-    return w;
-}
-
-void calls_waiter_give(struct calls *cs, struct waiter *w)
-{
-    if (w == NULL)
-        return;
-    calls_lock(cs);
-    w->woken = false;
-    TAILQ_INSERT_HEAD(&cs->idle, w, link);
-    calls_unlock(cs);
-}
-
-void waiter_look_again(struct calls *cs)
-{
-    if (cs->poller != NULL)
-        waiter_rouse(cs->poller);
-}
-
-void waiters_free(struct waiters *idle)
-{
-    struct waiter *w;
-
-    while ((w = TAILQ_FIRST(idle)) != NULL) {
-        TAILQ_REMOVE(idle, w, link);
-        close(w->fd);
-        free(w);
-    }
-}
-
-/* waiting */
 
 /* The descriptors of one sleep: the waiter's own, the caller's, and all channels if this thread polls for all.
  */
@@ -146,6 +41,22 @@ int calls_poll_ms(uint64_t until_ms)
     return until_ms - now > 3600000 ? 3600000 : (int)(until_ms - now);
 }
 
+/* Continues the handshakes of all peers. Returns how long poll() may sleep until the next step, at most `ms`.
+ * No thread may be polling. */
+static int calls_keep(struct calls *cs, uint64_t now, int ms)
+{
+    for (size_t i = 0; i < cs->n_peers; i++) {
+        struct peer *p = cs->peers[i];
+        int its;
+
+        channel_keep(&p->channel);
+        calls_look(cs, p, now);
+        its = peer_keep_ms(p, now);
+        ms = its < ms ? its : ms;
+    }
+    return ms;
+}
+
 /* Does one poll(). The caller holds the mutex; it is released during the poll. This thread polls the channels
  * too if no other thread does. Returns false when the time is over. */
 static bool wait_once(struct calls *cs, struct waiter *w, struct watch *watch, uint64_t until_ms)
@@ -157,8 +68,8 @@ static bool wait_once(struct calls *cs, struct waiter *w, struct watch *watch, u
     watch->n = watch->n_own;
     if (polls) {
         calls_redial(cs);
-        keep_ms = calls_keep(cs, call_now_ms());
-        ms = w->woken ? 0 : keep_ms < left_ms ? keep_ms : left_ms;
+        keep_ms = calls_keep(cs, call_now_ms(), left_ms);
+        ms = w->woken ? 0 : keep_ms;
         cs->poller = w;
         watch_channels(watch, cs);
     } else {

@@ -620,9 +620,9 @@ static void what_frees_others_waits_for_no_place(void **state)
         if (i == 0)
             await_sent(&calls[0], cs, w);
     }
-    assert_true(calls[OUTSTANDING_LIMIT].queued);
+    assert_int_equal(calls[OUTSTANDING_LIMIT].state, CALL_QUEUED);
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
-    assert_true(calls[OUTSTANDING_LIMIT].queued);
+    assert_int_equal(calls[OUTSTANDING_LIMIT].state, CALL_QUEUED);
     for (size_t i = 0; i <= OUTSTANDING_LIMIT; i++)
         call_end(&calls[i]);
     calls_waiter_give(cs, w);

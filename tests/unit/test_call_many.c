@@ -1,4 +1,4 @@
-/* test_call_many: decisions that are asked for at the same time go together (call_many.c), with real sockets.
+/* test_call_many: decisions that are asked for at the same time go together (call_send.c), with real sockets.
  */
 #include <setjmp.h>
 #include <stdarg.h>

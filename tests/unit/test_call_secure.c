@@ -1,5 +1,5 @@
 /* test_call_secure: whom libtx believes, what it says of those who do not believe it, and that a coordinator
- * that was restarted costs next to nothing. call.c and call_peer.c with real sockets.
+ * that was restarted costs next to nothing. call.c and peer.c with real sockets.
  */
 #include <setjmp.h>
 #include <stdarg.h>

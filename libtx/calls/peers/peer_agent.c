@@ -1,20 +1,15 @@
-/* call_agent: chooses the connection to an agent on which a branch sends its requests; see call.h.
+/* peer_agent: chooses the connection to an agent on which a branch sends its requests; see peers.h.
  *
  * An agent answers a branch's first statement only when a database connection is free. Other transactions may
  * hold all of them. If a request of such a transaction had to wait here behind the first statement, because the
  * connection to the agent is full, both would wait forever. So there are enough connections for one open
  * request of every branch.
  */
-#include "libtx/calls/call_inside.h"
+#include "libtx/calls/peers/peers_inside.h"
 
 #include <string.h>
 
 enum { CONNECTIONS_LIMIT = 16 /* of one client to one agent */ };
-
-const struct peer *peer_agent(const struct peer *connection)
-{
-    return connection->agent != NULL ? connection->agent : connection;
-}
 
 /* Returns the connection with the fewest branches; *n is the number of connections. */
 static struct peer *least_used(const struct calls *cs, struct peer *agent, size_t *n)

@@ -1,8 +1,8 @@
-/* call_peer: whom a client talks to; see call_inside.h. It keeps the configured coordinators, those that the
+/* peer: whom a client talks to; see peers_inside.h. It keeps the configured coordinators, those that the
  * leader reports, and the agents, each with its connection. It decides whom to trust, which coordinator to ask
  * next, when to connect anew, and which coordinators to forget.
  */
-#include "libtx/calls/call_inside.h"
+#include "libtx/calls/peers/peers_inside.h"
 
 #include <stdlib.h>
 #include <string.h>
@@ -159,6 +159,11 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
     return rc;
 }
 
+const struct peer *peer_agent(const struct peer *connection)
+{
+    return connection->agent != NULL ? connection->agent : connection;
+}
+
 const char *peer_address(const struct peer *p)
 {
     return p->address;
@@ -166,21 +171,11 @@ const char *peer_address(const struct peer *p)
 
 /* its connection */
 
-int calls_keep(struct calls *cs, uint64_t now)
+int peer_keep_ms(const struct peer *p, uint64_t now)
 {
-    int ms = PEER_KEEP_NEVER_MS, its;
-
-    for (size_t i = 0; i < cs->n_peers; i++) {
-        struct peer *p = cs->peers[i];
-
-        channel_keep(&p->channel);
-        calls_look(cs, p, now);
-        its = channel_state(&p->channel).open       ? PEER_KEEP_NEVER_MS
-              : now - p->dialled_ms < PEER_FRESH_MS ? PEER_KEEP_FRESH_MS
-                                                    : PEER_KEEP_MS;
-        ms = its < ms ? its : ms;
-    }
-    return ms;
+    if (channel_state(&p->channel).open)
+        return PEER_KEEP_NEVER_MS;
+    return now - p->dialled_ms < PEER_FRESH_MS ? PEER_KEEP_FRESH_MS : PEER_KEEP_MS;
 }
 
 bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
@@ -199,17 +194,6 @@ bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
         p->unheard_ms = 0; /* the peer is there, so connecting anew would not help */
     cs->admitted = cs->admitted || (opened && p->kind == PEER_COORDINATOR);
     return opened;
-}
-
-unsigned calls_line(struct calls *cs, struct peer *p)
-{
-    unsigned line;
-
-    calls_lock(cs);
-    calls_look(cs, p, call_now_ms());
-    line = p->line;
-    calls_unlock(cs);
-    return line;
 }
 
 bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now)

@@ -1,0 +1,238 @@
+/* call_answer: passes answers, and changes of a connection, to the calls that they concern; see call_inside.h.
+ */
+#include "libtx/calls/call_inside.h"
+#include "libtx/shared/wire/wire_many.h"
+
+/* connections */
+
+/* The peer requires encryption, so it ignored this request. */
+static void call_mismatched(struct call *c, struct peer *p, uint64_t now)
+{
+    if (c->at != p || c->state != CALL_UNDER_WAY)
+        return;
+    c->sent = c->sent_before;
+    c->again_ms = now + CALL_UNREACHABLE_MS;
+    waiter_wake(c->waiter);
+}
+
+/* Runs f for every open call, because a change of the peer may concern any of them. */
+static void calls_each(struct calls *cs, struct peer *p, uint64_t now,
+                       void (*f)(struct call *c, struct peer *p, uint64_t now))
+{
+    struct call *c;
+
+    for (size_t i = 0; i < CALL_BUCKETS; i++) {
+        LIST_FOREACH(c, &cs->pending[i], pending)
+        f(c, p, now);
+    }
+}
+
+void calls_look(struct calls *cs, struct peer *p, uint64_t now)
+{
+    if (peer_look(cs, p, now))
+        calls_each(cs, p, now, call_opened);
+}
+
+/* answers */
+
+void call_finish(struct call *c, uint64_t now)
+{
+    LIST_REMOVE(c, pending);
+    call_leave(c, now);
+    c->state = CALL_DONE;
+    waiter_wake(c->waiter);
+}
+
+/* Waits a moment. Then the request goes to the coordinator that is thought to lead by that time. */
+static void call_pause(struct call *c, uint64_t now)
+{
+    call_leave(c, now);
+    c->again_ms = now + c->election_ms;
+    c->election_ms = c->election_ms * 2 < CALL_ELECTION_MS ? c->election_ms * 2 : CALL_ELECTION_MS;
+    waiter_wake(c->waiter);
+}
+
+/* Returns true if the peer is connected and not doubtful. */
+static bool call_may_ask(struct peer *p, uint64_t now)
+{
+    return channel_ready(&p->channel) && !peer_doubtful(p, now);
+}
+
+/* A follower answered. If it names no leader, and the presumed leader is not available either, the next one to
+ * ask is the coordinator after this follower. (The call may have come to this follower only because it is next
+ * in the list after the presumed leader.) */
+static void call_redirect(struct call *c, struct peer *from, const char *leader, uint64_t now)
+{
+    struct calls *cs = c->calls;
+    struct peer *p;
+
+    from->leaderless = leader == NULL;
+    from->answers = true;
+    if (leader == NULL || peer_find_or_add(cs, leader, PEER_COORDINATOR, &p, NULL) != TX_OK) {
+        from->why = "knows of no leader";
+        if (cs->leader == from || !call_may_ask(cs->leader, now))
+            cs->leader = peer_next(cs, from, now);
+        call_pause(c, now);
+        return;
+    }
+    from->why = "does not lead";
+    if (!call_may_ask(p, now)) {
+        cs->leader = peer_next(cs, from, now); /* it has probably failed: an election is likely */
+        call_pause(c, now);
+        return;
+    }
+    p->silent_ms = 0;
+    cs->leader = p;
+    if (p == from || ++c->redirects > REDIRECT_LIMIT) {
+        call_pause(c, now);
+        return;
+    }
+    call_leave(c, now);
+    call_place(c, p, now);
+    waiter_wake(c->waiter);
+}
+
+/* Returns whether an error only means "not now", so that the same request may succeed later. A limit of
+ * sessions does not count: it stays reached as long as other programs run. */
+static bool call_passing(const struct call *c, int code)
+{
+    return (code == TX_EBUSY && c->want != WIRE_SESSION) || code == TX_ETIMEOUT || code == TX_EUNREACHABLE ||
+           code == TX_EUNKNOWN;
+}
+
+/* Takes over the list of coordinators, if the answer has one. */
+static void call_learn(struct calls *cs, struct wire_message *reply)
+{
+    if (reply->type == WIRE_SESSION)
+        cs->believed.group = reply->session.group;
+    if (reply->type == WIRE_SESSION)
+        calls_learn(cs, &reply->session.nodes);
+    else if (reply->type == WIRE_HEARTBEAT_OK)
+        calls_learn(cs, &reply->heartbeat_ok.nodes);
+}
+
+/* Handles an answer. Takes over the message if the call ends with it. */
+static void call_answer(struct call *c, struct peer *from, struct channel_message *m,
+                        const struct wire_message *reply, uint64_t now)
+{
+    const struct wire_error *err = &reply->error;
+
+    if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || call_passing(c, err->code))) {
+        if (from != c->at)
+            return; /* a late answer: the call was sent to another peer since */
+        if (err->code == TX_ENOTLEADER && c->fixed == NULL) {
+            call_redirect(c, from, err->leader, now);
+            return;
+        }
+        from->why = tx_strerror(err->code);
+        from->answers = true;
+        call_pause(c, now);
+        return;
+    }
+    if (reply->type == WIRE_ERROR)
+        err_set(&c->error, err->code, "%s", err->text != NULL ? err->text : tx_strerror(err->code));
+    else if (reply->type != c->want)
+        err_set(&c->error, TX_EPROTO, "%s answered a request with «%s»; is it another version?", from->address,
+                wire_type_name(reply->type));
+    if (c->fixed == NULL && !c->spread && from->kind == PEER_COORDINATOR) {
+        c->calls->leader = from;
+        from->leaderless = false;
+    }
+    c->message = *m;
+    c->reply = *reply;
+    call_learn(c->calls, &c->reply);
+    m->data = NULL;
+    call_finish(c, now);
+}
+
+static struct call *calls_find(struct calls *cs, uint32_t id)
+{
+    struct call *c;
+
+    LIST_FOREACH(c, &cs->pending[id % CALL_BUCKETS], pending)
+    {
+        if (c->id == id)
+            return c;
+    }
+    return NULL;
+}
+
+/* No call waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
+ * list of coordinators has changed, so take over that list. */
+static void calls_take_unasked(struct calls *cs, const struct peer *p, const struct channel_message *m)
+{
+    struct wire_message reply;
+
+    if (p == cs->leader && wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) == TX_OK)
+        call_learn(cs, &reply);
+}
+
+/* The peer speaks an older version and has not processed the request. Resends it in that version. */
+static void call_send_older(struct call *c, struct peer *p, uint8_t version, uint64_t now)
+{
+    if (wire_rewrite(&c->request, version, p->address, &c->calls->scratch, &c->error) != TX_OK) {
+        call_finish(c, now);
+        return;
+    }
+    p->version = version;
+    (void)channel_send(&p->channel, c->id, c->request.data, c->request.len);
+}
+
+/* Takes an answer to the call with this number. The message is released, or given to the call if it still
+ * exists. An answer that cannot be decoded counts as lost, and the call is resent. */
+static void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now)
+{
+    struct call *c = calls_find(cs, id);
+    struct wire_message reply;
+    uint8_t older = 0;
+
+    if (c != NULL)
+        older = wire_wants_older(wire_version_of(c->request.data, c->request.len), m->data, m->len);
+    if (c == NULL)
+        calls_take_unasked(cs, p, m);
+    else if (older != 0)
+        call_send_older(c, p, older, now);
+    else if (wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) != TX_OK)
+        p->garbled = true;
+    else
+        call_answer(c, p, m, &reply, now);
+    if (m->data != NULL)
+        channel_release(m);
+}
+
+/* Takes a message with answers to several calls, and releases it. */
+static void calls_take_many(struct calls *cs, struct peer *p, struct channel_message *m, uint64_t now)
+{
+    struct channel_message one;
+    struct many_part part;
+    struct many many;
+    int rc;
+
+    many_open(&many, m->data, m->len);
+    while ((rc = many_next(&many, &part)) == 1) {
+        if (channel_part(m, part.data, part.len, &one))
+            calls_take(cs, p, &one, part.number, now);
+    }
+    p->garbled = p->garbled || rc != 0;
+    channel_release(m);
+}
+
+void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
+{
+    struct channel_message m;
+    bool answered = false;
+
+    for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
+        p->silent_ms = p->unheard_ms = 0;
+        answered = answered || m.id == p->under_way;
+        if (many_is(m.data, m.len))
+            calls_take_many(cs, p, &m, now);
+        else
+            calls_take(cs, p, &m, m.id, now);
+    }
+    if (answered)
+        peer_send_gathered(cs, p, now);
+    calls_look(cs, p, now);
+    if (!p->open && believed_channel(&cs->believed) == NULL)
+        calls_each(cs, p, now, call_mismatched);
+}

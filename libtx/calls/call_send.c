@@ -1,0 +1,263 @@
+/* call_send: finds a call its peer and its place there, sends it, and resends it; see call_inside.h. */
+#include "libtx/calls/call_inside.h"
+#include "libtx/shared/wire/wire_many.h"
+
+uint32_t calls_number(struct calls *cs)
+{
+    cs->last_id = cs->last_id % 0x7fffffff + 1;
+    return cs->last_id;
+}
+
+/* places */
+
+static bool call_takes_place(const struct call *c)
+{
+    return c->place == PLACE_NEEDED;
+}
+
+/* Gives a call that has no peer one, in one of the three states that have a peer. */
+static void call_attach(struct call *c, struct peer *p, enum call_state state)
+{
+    c->at = p;
+    c->state = state;
+    if (state == CALL_QUEUED)
+        TAILQ_INSERT_TAIL(&p->queue, c, queue);
+    else if (state == CALL_GATHERED)
+        TAILQ_INSERT_TAIL(&p->gathered, c, queue);
+    else if (call_takes_place(c))
+        p->outstanding++;
+}
+
+/* Undoes call_attach(), if the call has a peer. */
+static void call_detach(struct call *c)
+{
+    struct peer *p = c->at;
+
+    if (p == NULL)
+        return;
+    if (c->state == CALL_QUEUED)
+        TAILQ_REMOVE(&p->queue, c, queue);
+    else if (c->state == CALL_GATHERED)
+        TAILQ_REMOVE(&p->gathered, c, queue);
+    else if (call_takes_place(c))
+        p->outstanding--;
+    c->at = NULL;
+    c->state = CALL_PAUSED;
+}
+
+/* A call that is placed a second time no longer passes the others. */
+static void call_end_aside(struct call *c)
+{
+    if (c->place == PLACE_ASIDE)
+        c->place = PLACE_NEEDED;
+}
+
+void call_leave(struct call *c, uint64_t now)
+{
+    struct peer *p = c->at;
+
+    call_detach(c);
+    while (p != NULL && p->outstanding < OUTSTANDING_LIMIT && (c = TAILQ_FIRST(&p->queue)) != NULL) {
+        call_detach(c);
+        call_place(c, p, now);
+        waiter_wake(c->waiter); /* its next deadline has changed */
+    }
+}
+
+/* sending */
+
+/* The call was just sent to p, in the message `id`. */
+static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
+{
+    if (c->joint) {
+        p->under_way = id;
+        p->under_way_ms = now;
+    }
+    call_attach(c, p, CALL_UNDER_WAY);
+    c->sent_before = c->sent;
+    c->sent = true;
+    c->line = p->line;
+    c->again_ms = now + c->pause_ms;
+    c->look_ms = now + CALL_LOOK_MS;
+}
+
+/* Keeps the call until the message under way is answered. Returns false if it can be sent now. */
+static bool call_gather(struct call *c, struct peer *p, uint64_t now)
+{
+    if (!c->joint || c->request.len > MANY_BYTES_LIMIT / 4)
+        return false;
+    if (p->under_way == 0 || now - p->under_way_ms >= CALL_GATHER_MS)
+        return false;
+    call_attach(c, p, CALL_GATHERED);
+    c->again_ms = p->under_way_ms + CALL_GATHER_MS;
+    return true;
+}
+
+/* Sends the call to this peer, or queues it there. Returns false if the peer is not connected. */
+static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
+{
+    if (wire_rewrite(&c->request, p->version, p->address, &c->calls->scratch, NULL) != TX_OK)
+        return false;
+    if (p->outstanding >= OUTSTANDING_LIMIT && call_takes_place(c)) {
+        call_attach(c, p, CALL_QUEUED);
+        c->again_ms = c->deadline_ms;
+        return true;
+    }
+    if (call_gather(c, p, now))
+        return true;
+    if (p->redial || channel_send(&p->channel, c->id, c->request.data, c->request.len) != TX_OK) {
+        p->why =
+            channel_state(&p->channel).moving ? "is still receiving what was sent before" : "cannot be reached";
+        p->answers = false;
+        peer_unheard(c->calls, p, now);
+        return false;
+    }
+    call_sent(c, p, c->id, now);
+    return true;
+}
+
+void call_place(struct call *c, struct peer *p, uint64_t now)
+{
+    size_t n = c->fixed != NULL ? 1 : c->calls->n_coordinators;
+
+    for (size_t i = 0; i < n; i++) {
+        if (call_send_to(c, p, now))
+            return;
+        if (c->fixed == NULL)
+            p = peer_after(c->calls, p);
+    }
+    c->state = CALL_UNREACHABLE;
+    c->again_ms = now + CALL_UNREACHABLE_MS;
+}
+
+/* Shared messages. This is like the log's group commit, one step earlier. The first request goes at once, and
+ * the others gather while its message is under way. So under load, fewer threads wake up per request, both here
+ * and at the coordinator. */
+
+/* Puts as many calls as fit into cs->many, and returns their number. */
+static size_t put_together(struct calls *cs, struct peer *p)
+{
+    size_t n = 0;
+    struct call *c;
+
+    buf_reset(&cs->many);
+    many_begin(&cs->many);
+    TAILQ_FOREACH(c, &p->gathered, queue)
+    {
+        if (n == MANY_LIMIT || cs->many.len + c->request.len > MANY_BYTES_LIMIT)
+            break;
+        many_add(&cs->many, c->id, c->request.data, c->request.len);
+        n++;
+    }
+    return n;
+}
+
+static struct call *take_gathered(struct peer *p)
+{
+    struct call *c = TAILQ_FIRST(&p->gathered);
+
+    call_detach(c);
+    return c;
+}
+
+/* Sends each call by itself, to any peer that is reachable. */
+static void send_apart(struct peer *p, uint64_t now)
+{
+    size_t n = 0;
+    struct call *c;
+
+    TAILQ_FOREACH(c, &p->gathered, queue)
+    n++;
+    while (n-- > 0) {
+        c = take_gathered(p);
+        call_place(c, p, now);
+        waiter_wake(c->waiter); /* its next deadline has changed */
+    }
+}
+
+void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
+{
+    uint32_t id = calls_number(cs);
+    size_t n;
+
+    p->under_way = 0;
+    n = TAILQ_EMPTY(&p->gathered) ? 0 : put_together(cs, p);
+    if (n < 2 || cs->many.failed || p->redial ||
+        channel_send(&p->channel, id, cs->many.data, cs->many.len) != TX_OK) {
+        send_apart(p, now);
+        return;
+    }
+    while (n-- > 0)
+        call_sent(take_gathered(p), p, id, now);
+}
+
+/* resending */
+
+void call_opened(struct call *c, struct peer *p, uint64_t now)
+{
+    if (c->state == CALL_UNREACHABLE && (c->fixed == p || (c->fixed == NULL && p->kind == PEER_COORDINATOR))) {
+        call_end_aside(c);
+        call_place(c, p, now);
+    } else if (c->at == p && c->state == CALL_UNDER_WAY && c->line != p->line) {
+        (void)channel_send(&p->channel, c->id, c->request.data, c->request.len);
+        c->sent_before = true;
+        c->line = p->line;
+        c->again_ms = now + c->pause_ms;
+    } else {
+        return;
+    }
+    waiter_wake(c->waiter); /* its next deadline has changed */
+}
+
+bool call_is_large(const struct call *c)
+{
+    return c->request.len >= CALL_LARGE;
+}
+
+/* Returns true while the agent still receives the request, or sends the answer, or transfers something before
+ * them on the same connection. */
+static bool call_moves(const struct call *c)
+{
+    return c->fixed != NULL && c->state == CALL_UNDER_WAY && c->line == c->at->line &&
+           channel_state(&c->at->channel).moving;
+}
+
+static void call_note_silence(struct call *c, uint64_t now)
+{
+    struct peer *p = c->at;
+
+    p->why = p->garbled                   ? "its answer cannot be read; is it another version?"
+             : channel_ready(&p->channel) ? "no answer"
+                                          : "the connection was lost";
+    p->answers = false;
+    peer_unheard(c->calls, p, now);
+    if (p->silent_ms == 0)
+        p->silent_ms = now;
+    c->pause_ms = call_is_large(c)                       ? CALL_LARGE_PAUSE_MS
+                  : c->pause_ms * 2 < CALL_LAST_PAUSE_MS ? c->pause_ms * 2
+                                                         : CALL_LAST_PAUSE_MS;
+}
+
+/* Any coordinator knows at least who leads. */
+void call_again(struct call *c, uint64_t now)
+{
+    struct peer *last = c->at;
+
+    if (c->state == CALL_GATHERED) {
+        peer_send_gathered(c->calls, last, now); /* the message under way is late: do not wait for it */
+        return;
+    }
+    if (call_moves(c)) {
+        c->again_ms = now + c->pause_ms;
+        return;
+    }
+    if (c->state == CALL_UNDER_WAY)
+        call_note_silence(c, now);
+    c->redirects = 0;
+    call_leave(c, now);
+    call_end_aside(c);
+    if (c->fixed != NULL)
+        call_place(c, c->fixed, now);
+    else
+        call_place(c, last != NULL ? peer_next(c->calls, last, now) : c->calls->leader, now);
+}

@@ -1,0 +1,139 @@
+/* peers_inside: the state of a client's connections and waiters. One mutex guards all of it, including the
+ * fields of every open call. The lists of calls belong to the folder above.
+ */
+#ifndef LIBTX_PEERS_INSIDE_H
+#define LIBTX_PEERS_INSIDE_H
+
+#include <pthread.h>
+#include <sys/queue.h>
+
+#include "libtx/calls/peers/peers.h"
+#include "libtx/shared/line/believed.h"
+
+enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
+
+enum peer_kind {
+    PEER_COORDINATOR,
+    PEER_AGENT,
+    PEER_FORGOTTEN, /* the leader no longer lists this coordinator; it is freed when no call uses it */
+};
+
+TAILQ_HEAD(call_list, call);
+
+struct peer {
+    char address[ADDRESS_LIMIT + 1];
+    struct channel channel;
+    uint8_t version; /* the older protocol version that this peer asked for; 0: the same as this program's */
+    int fd;
+    enum peer_kind kind;
+    bool configured;      /* in the application's list, so it is never forgotten */
+    unsigned outstanding; /* calls that hold one of its places */
+    const char *why;      /* why it last gave no answer on an open connection; a string literal */
+    bool answers;         /* `why` is an answer of its own */
+    bool garbled;         /* has sent an answer that cannot be decoded */
+    bool leaderless;      /* its last answer was that it knows of no leader */
+    uint64_t silent_ms;   /* since when a request waits for its answer, and nothing came; 0: it answers */
+    uint64_t unheard_ms;  /* the same, but a follower's redirect to it does not reset this */
+    uint64_t dialled_ms;
+    bool redial;         /* must be dialled anew before the next poll */
+    uint64_t refused_ms; /* since when this client or the peer rejects the other's key; 0: neither does */
+    bool open;           /* last value of channel_state(), as is `lost` */
+    unsigned lost;
+    unsigned line; /* connection number; goes up when earlier requests will get no answer any more */
+    /* Agents only: the only trusted key, and whether a process with another key has answered. */
+    uint8_t key[KEY_SIZE];
+    bool stranger;
+    struct channel_security security;
+    const struct peer *agent; /* an additional connection to this agent; NULL: its first connection */
+    unsigned branches;        /* branches that send their requests on it */
+    struct call_list queue;
+    struct call_list gathered; /* they are sent together as soon as … */
+    uint32_t under_way;        /* … this shared message has its first answer; 0: none is under way */
+    uint64_t under_way_ms;     /* since when; this is limited, because the message may be lost */
+};
+
+struct waiter {
+    struct calls *calls;
+    int fd;     /* eventfd: readable when the thread must look again */
+    bool woken; /* one of its calls has changed */
+    bool asleep;
+    bool roused;              /* was notified since it fell asleep */
+    TAILQ_ENTRY(waiter) link; /* in `idle`, or in `asleep` unless it is the poller */
+};
+
+TAILQ_HEAD(waiters, waiter);
+
+struct calls {
+    pthread_mutex_t mutex;
+    struct peer *peers[PEER_LIMIT];
+    size_t n_peers, n_coordinators, n_forgotten;
+    struct peer *leader;             /* the coordinator to ask first */
+    struct peer *turn;               /* the last coordinator that got a question that any of them may answer */
+    const struct security *security; /* NULL: no encryption */
+    struct believed believed;
+    bool admitted; /* a coordinator has accepted this program's key before */
+    struct waiter *poller;
+    struct waiters asleep, idle;
+    int roused[ROUSED_MOST]; /* descriptors to notify as soon as the mutex is free */
+    size_t n_roused;
+    uint32_t last_id;
+    LIST_HEAD(, call) pending[CALL_BUCKETS];
+    struct wire_scratch scratch;
+    struct buf many; /* the shared message that is being built */
+};
+
+/* waiter.c */
+
+void calls_lock(struct calls *cs);
+/* Also notifies the threads for which waiter_wake() was called. It does so only now, because a thread that
+ * wakes up needs the mutex at once. */
+void calls_unlock(struct calls *cs);
+
+/* waiter.c: the caller must hold the mutex */
+
+/* Makes calls_wait() return, because something has changed for `w`. NULL is allowed. */
+void waiter_wake(struct waiter *w);
+/* Interrupts the sleep of `w`, without making calls_wait() return. */
+void waiter_rouse(struct waiter *w);
+/* Makes the polling thread start again, because there is a new descriptor. */
+void waiter_look_again(struct calls *cs);
+void waiters_free(struct waiters *idle);
+
+/* peer.c: the caller must hold the mutex, unless no other thread knows `cs` yet */
+
+/* Opens a connection to the address, even if there already is one. Errors are those of peer_find_or_add(). */
+int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out, struct tx_error *e);
+/* Connects to the coordinators of a list "address[,…]". They are never forgotten. */
+int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e);
+/* Returns the peer at this address, and connects to it the first time. TX_EINVAL, TX_EBUSY, TX_ENOMEM, TX_EIO.
+ */
+int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind, struct peer **out,
+                     struct tx_error *e);
+/* Returns how long poll() may sleep until the next step of the peer's handshake. */
+int peer_keep_ms(const struct peer *p, uint64_t now);
+/* Takes over the state of the peer's connection. Returns true if a new connection has just opened. */
+bool peer_look(struct calls *cs, struct peer *p, uint64_t now);
+/* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
+bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
+/* Returns why the peer is of no help. Valid until the next call on its channel. */
+const char *peer_why(const struct peer *p);
+/* Returns true if the peer did not answer recently, so that another one is the better choice. */
+bool peer_doubtful(const struct peer *p, uint64_t now);
+/* Returns the next coordinator in the list, which is circular. */
+struct peer *peer_after(struct calls *cs, const struct peer *p);
+/* Returns the next coordinator that is not doubtful; if all are, simply the next one. */
+struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
+/* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
+struct peer *calls_turn(struct calls *cs, uint64_t now);
+/* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client connects to it
+ * anew. */
+void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
+/* Replaces the connections that are marked for it. No thread may be polling. */
+void calls_redial(struct calls *cs);
+/* Takes over the leader's list of the group's coordinators. A coordinator that is neither listed nor configured
+ * is forgotten. Empties the list, because its content is only valid until the next message. */
+void calls_learn(struct calls *cs, struct wire_nodes *nodes);
+/* Frees the forgotten coordinators. No thread may be polling. */
+void calls_sweep(struct calls *cs);
+
+#endif
