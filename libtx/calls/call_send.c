@@ -20,6 +20,7 @@ static void call_attach(struct call *c, struct peer *p, enum call_state state)
 {
     c->at = p;
     c->state = state;
+    p->n_calls++;
     if (state == CALL_QUEUED)
         TAILQ_INSERT_TAIL(&p->queue, c, queue);
     else if (state == CALL_GATHERED)
@@ -41,6 +42,7 @@ static void call_detach(struct call *c)
         TAILQ_REMOVE(&p->gathered, c, queue);
     else if (call_takes_place(c))
         p->outstanding--;
+    p->n_calls--;
     c->at = NULL;
     c->state = CALL_PAUSED;
 }

@@ -341,8 +341,7 @@ void calls_sweep(struct calls *cs)
 
     for (size_t i = cs->n_peers; i-- > 0 && cs->n_forgotten > 0;) {
         p = cs->peers[i];
-        if (p->kind != PEER_FORGOTTEN || p->outstanding > 0 || !TAILQ_EMPTY(&p->queue) ||
-            !TAILQ_EMPTY(&p->gathered))
+        if (p->kind != PEER_FORGOTTEN || p->n_calls > 0)
             continue;
         channel_close(&p->channel);
         free(p);

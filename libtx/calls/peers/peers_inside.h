@@ -27,6 +27,7 @@ struct peer {
     int fd;
     enum peer_kind kind;
     bool configured;      /* in the application's list, so it is never forgotten */
+    unsigned n_calls;     /* calls that are queued, gathered or under way here */
     unsigned outstanding; /* calls that hold one of its places */
     const char *why;      /* why it last gave no answer on an open connection; a string literal */
     bool answers;         /* `why` is an answer of its own */
