@@ -119,7 +119,8 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     c->joint = w != NULL && agent == NULL && call_is_joint(m);
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
-    c->pause_ms = call_is_large(c) ? CALL_LARGE_PAUSE_MS : CALL_FIRST_PAUSE_MS;
+    call_begin_parts(c, m);
+    c->pause_ms = call_first_pause_ms(c);
     c->election_ms = CALL_SHORT_MS;
     calls_lock(cs);
     c->id = calls_number(cs);
@@ -284,12 +285,14 @@ void call_end(struct call *c)
     calls_lock(cs);
     if (c->state != CALL_DONE) {
         LIST_REMOVE(c, pending);
+        call_drop_parts(c);
         call_leave(c, call_now_ms());
     }
     calls_unlock(cs);
     if (c->message.data != NULL)
         channel_release(&c->message);
     buf_release(&c->request);
+    free(c->fetched);
     c->calls = NULL;
 }
 

@@ -15,6 +15,9 @@
  * Decisions that many threads ask for at the same time share messages (wire_many.h): while one such message is
  * under way, the others gather and go in the next one. There is no timer, so a single request waits for nobody.
  *
+ * A large statement or reply travels in parts (wire_part.h). A connection carries one part at a time, and large
+ * calls take turns. So a small call waits for one part at most.
+ *
  * There is no I/O thread. A thread that waits for an answer polls the sockets if no other thread does. It
  * passes the other threads their answers, and hands over the polling when its own answer is there
  * (leader/followers, Schmidt et al. 2000). Every waiter sleeps in poll(), so it can watch its own descriptors
@@ -35,11 +38,12 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/wire/wire.h"
+#include "libtx/shared/wire/wire_part.h"
 
 enum call_state {
     CALL_PAUSED,      /* has no peer, and is sent at `again_ms` */
     CALL_UNREACHABLE, /* likewise, or as soon as a connection opens: no peer was reachable */
-    CALL_QUEUED,      /* in its peer's `queue`: waits for a place */
+    CALL_QUEUED,      /* waits for one of its peer's places */
     CALL_GATHERED,    /* in its peer's `gathered`: waits for the shared message before it */
     CALL_UNDER_WAY,   /* was sent to its peer */
     CALL_DONE,        /* the reply or an error is there */
@@ -60,23 +64,26 @@ struct call {
     enum place_need place;
     enum wire_type want; /* expected type of the answer */
     uint32_t id;
-    struct peer *fixed; /* the connection to an agent; NULL: the leading coordinator */
-    bool spread;        /* any coordinator may have the answer; one that has not names the leader */
-    struct peer *at;    /* its peer while it is queued, gathered or under way; otherwise NULL */
-    bool joint;         /* may share a message with others, and gathers while one is under way */
-    bool sent;          /* has left this process at least once, so a peer may have taken it */
-    bool sent_before;   /* the same before it was last sent: another peer may have taken it too */
-    unsigned line;      /* number of the connection to `at` on which it was sent */
-    unsigned redirects; /* redirects followed at once since the last pause */
+    struct peer *fixed;    /* the connection to an agent; NULL: the leading coordinator */
+    bool spread;           /* any coordinator may have the answer; one that has not names the leader */
+    struct peer *at;       /* its peer while it is queued, gathered or under way; otherwise NULL */
+    struct places *places; /* of `at`: it holds one of them or waits for one; NULL: it needs none */
+    bool joint;            /* may share a message with others, and gathers while one is under way */
+    bool sent;             /* has left this process at least once, so a peer may have taken it */
+    bool sent_before;      /* the same before it was last sent: another peer may have taken it too */
+    unsigned line;         /* number of the connection to `at` on which it was sent */
+    unsigned redirects;    /* redirects followed at once since the last pause */
     unsigned pause_ms, election_ms;
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms; /* when to check next whether the connection still exists */
     struct buf request;
+    struct wire_part part; /* what it sends instead of the request: PART_RUN, PART_PUT, PART_GET or PART_NONE */
+    uint8_t *fetched;      /* PART_GET: the reply, filled up to part.offset */
     struct channel_message message; /* owns what `reply` borrows */
     struct wire_message reply;
     struct tx_error error;
     LIST_ENTRY(call) pending;
-    TAILQ_ENTRY(call) queue; /* in its peer's `queue` or `gathered` */
+    TAILQ_ENTRY(call) queue; /* while it is queued or gathered */
 };
 
 /* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:

@@ -38,6 +38,7 @@ void calls_look(struct calls *cs, struct peer *p, uint64_t now)
 void call_finish(struct call *c, uint64_t now)
 {
     LIST_REMOVE(c, pending);
+    call_drop_parts(c);
     call_leave(c, now);
     c->state = CALL_DONE;
     waiter_wake(c->waiter);
@@ -175,7 +176,7 @@ static void call_send_older(struct call *c, struct peer *p, uint8_t version, uin
         return;
     }
     p->version = version;
-    (void)channel_send(&p->channel, c->id, c->request.data, c->request.len);
+    (void)call_transmit(c, p);
 }
 
 /* Takes an answer to the call with this number. The message is released, or given to the call if it still
@@ -217,14 +218,53 @@ static void calls_take_many(struct calls *cs, struct peer *p, struct channel_mes
     channel_release(m);
 }
 
+/* All parts of the reply have arrived. */
+static void call_take_fetched(struct call *c, struct peer *p, uint64_t now)
+{
+    if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->calls->scratch, NULL) != TX_OK ||
+        c->reply.type != c->want)
+        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", p->address);
+    c->message = (struct channel_message){.data = c->fetched, .len = c->part.key.total, .chunk = c->fetched};
+    c->fetched = NULL;
+    call_finish(c, now);
+}
+
+/* Takes the answer to one step of a large message, and sends the next step. */
+static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const struct wire_part *part,
+                            uint64_t now)
+{
+    struct call *c = calls_find(cs, id);
+
+    if (c == NULL || c->fixed != p || !call_awaits_part(c, part))
+        return;
+    calls_each(cs, p, now, call_opened); /* calls that found no room behind this part go before the next one */
+    if (!call_apply_part(c, part)) {
+        err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
+        call_finish(c, now);
+    } else if (c->part.kind == PART_GET && c->part.offset == c->part.key.total) {
+        call_take_fetched(c, p, now);
+    } else {
+        call_leave(c, now);
+        c->pause_ms = call_first_pause_ms(c);
+        call_place(c, p, now);
+        waiter_wake(c->waiter); /* its next deadline has changed */
+    }
+}
+
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
 {
     struct channel_message m;
+    struct wire_part part;
     bool answered = false;
 
     for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
         p->silent_ms = p->unheard_ms = 0;
         answered = answered || m.id == p->under_way;
+        if (part_decode(&part, m.data, m.len)) {
+            calls_take_part(cs, p, m.id, &part, now);
+            channel_release(&m);
+            break; /* the next part may be there already, and other threads need the mutex */
+        }
         if (many_is(m.data, m.len))
             calls_take_many(cs, p, &m, now);
         else

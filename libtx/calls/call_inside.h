@@ -4,8 +4,9 @@
  *     call_wait.c     sleeps, and polls for all threads
  *     call_answer.c   takes answers, and follows redirects
  *     call_send.c     queues, gathers, sends and resends
+ *     call_parts.c    splits a large statement, and joins a large reply
  *
- * The caller of every function here must hold the mutex.
+ * The caller must hold the mutex, unless no other thread knows the call yet.
  */
 #ifndef LIBTX_CALL_INSIDE_H
 #define LIBTX_CALL_INSIDE_H
@@ -42,7 +43,8 @@ void call_finish(struct call *c, uint64_t now);
 
 /* Returns the number for the next message; never 0. */
 uint32_t calls_number(struct calls *cs);
-bool call_is_large(const struct call *c);
+/* Returns how long to wait for an answer before the first resend. */
+unsigned call_first_pause_ms(const struct call *c);
 /* Sends a call that has no peer to p. If p is not connected, sends it to the first coordinator that is. */
 void call_place(struct call *c, struct peer *p, uint64_t now);
 /* Takes the call from its peer, if it has one, and sends the calls that waited for its place. */
@@ -54,5 +56,20 @@ void call_again(struct call *c, uint64_t now);
 void call_opened(struct call *c, struct peer *p, uint64_t now);
 /* Sends the calls that have gathered. */
 void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now);
+
+/* call_parts.c */
+
+/* Decides whether the request, which is `m` encoded, is sent in parts. */
+void call_begin_parts(struct call *c, const struct wire_message *m);
+/* Returns whether the call's next message, or the answer to it, is a part with content. */
+bool call_carries_part(const struct call *c);
+/* Sends the request, or the present step of its parts. Errors are those of channel_send(), and TX_ENOMEM. */
+int call_transmit(const struct call *c, struct peer *p);
+/* Returns whether the answer takes the call to another step. */
+bool call_awaits_part(const struct call *c, const struct wire_part *answer);
+/* Goes to that step. False: out of memory. */
+bool call_apply_part(struct call *c, const struct wire_part *answer);
+/* Lets the agent free what it holds for this call. If this message is lost, the agent does so after a while. */
+void call_drop_parts(const struct call *c);
 
 #endif

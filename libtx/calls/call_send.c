@@ -10,38 +10,43 @@ uint32_t calls_number(struct calls *cs)
 
 /* places */
 
-static bool call_takes_place(const struct call *c)
+/* Returns the places of which the call needs one; NULL: it needs none. An agent answers a part at once, so even
+ * a call that frees something may wait for that place. */
+static struct places *call_places(const struct call *c, struct peer *p)
 {
-    return c->place == PLACE_NEEDED;
+    if (call_carries_part(c))
+        return &p->parts;
+    return c->place == PLACE_NEEDED ? &p->requests : NULL;
 }
 
 /* Gives a call that has no peer one, in one of the three states that have a peer. */
 static void call_attach(struct call *c, struct peer *p, enum call_state state)
 {
+    struct places *places = call_places(c, p);
+
     c->at = p;
     c->state = state;
+    c->places = places;
     p->n_calls++;
-    if (state == CALL_QUEUED)
-        TAILQ_INSERT_TAIL(&p->queue, c, queue);
-    else if (state == CALL_GATHERED)
+    if (state == CALL_GATHERED)
         TAILQ_INSERT_TAIL(&p->gathered, c, queue);
-    else if (call_takes_place(c))
-        p->outstanding++;
+    else if (places != NULL && state == CALL_QUEUED)
+        TAILQ_INSERT_TAIL(&places->queue, c, queue);
+    else if (places != NULL)
+        places->vacant--;
 }
 
-/* Undoes call_attach(), if the call has a peer. */
-static void call_detach(struct call *c)
+/* Undoes call_attach(). */
+static void call_detach(struct call *c, struct peer *p)
 {
-    struct peer *p = c->at;
+    struct places *places = c->places;
 
-    if (p == NULL)
-        return;
-    if (c->state == CALL_QUEUED)
-        TAILQ_REMOVE(&p->queue, c, queue);
-    else if (c->state == CALL_GATHERED)
+    if (c->state == CALL_GATHERED)
         TAILQ_REMOVE(&p->gathered, c, queue);
-    else if (call_takes_place(c))
-        p->outstanding--;
+    else if (places != NULL && c->state == CALL_QUEUED)
+        TAILQ_REMOVE(&places->queue, c, queue);
+    else if (places != NULL)
+        places->vacant++;
     p->n_calls--;
     c->at = NULL;
     c->state = CALL_PAUSED;
@@ -57,10 +62,13 @@ static void call_end_aside(struct call *c)
 void call_leave(struct call *c, uint64_t now)
 {
     struct peer *p = c->at;
+    struct places *places = c->places;
 
-    call_detach(c);
-    while (p != NULL && p->outstanding < OUTSTANDING_LIMIT && (c = TAILQ_FIRST(&p->queue)) != NULL) {
-        call_detach(c);
+    if (p == NULL)
+        return;
+    call_detach(c, p);
+    while (places != NULL && places->vacant > 0 && (c = TAILQ_FIRST(&places->queue)) != NULL) {
+        call_detach(c, p);
         call_place(c, p, now);
         waiter_wake(c->waiter); /* its next deadline has changed */
     }
@@ -98,16 +106,18 @@ static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 /* Sends the call to this peer, or queues it there. Returns false if the peer is not connected. */
 static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
 {
+    const struct places *places = call_places(c, p);
+
     if (wire_rewrite(&c->request, p->version, p->address, &c->calls->scratch, NULL) != TX_OK)
         return false;
-    if (p->outstanding >= OUTSTANDING_LIMIT && call_takes_place(c)) {
+    if (places != NULL && places->vacant == 0) {
         call_attach(c, p, CALL_QUEUED);
         c->again_ms = c->deadline_ms;
         return true;
     }
     if (call_gather(c, p, now))
         return true;
-    if (p->redial || channel_send(&p->channel, c->id, c->request.data, c->request.len) != TX_OK) {
+    if (p->redial || call_transmit(c, p) != TX_OK) {
         p->why =
             channel_state(&p->channel).moving ? "is still receiving what was sent before" : "cannot be reached";
         p->answers = false;
@@ -158,7 +168,7 @@ static struct call *take_gathered(struct peer *p)
 {
     struct call *c = TAILQ_FIRST(&p->gathered);
 
-    call_detach(c);
+    call_detach(c, p);
     return c;
 }
 
@@ -201,7 +211,7 @@ void call_opened(struct call *c, struct peer *p, uint64_t now)
         call_end_aside(c);
         call_place(c, p, now);
     } else if (c->at == p && c->state == CALL_UNDER_WAY && c->line != p->line) {
-        (void)channel_send(&p->channel, c->id, c->request.data, c->request.len);
+        (void)call_transmit(c, p);
         c->sent_before = true;
         c->line = p->line;
         c->again_ms = now + c->pause_ms;
@@ -211,9 +221,16 @@ void call_opened(struct call *c, struct peer *p, uint64_t now)
     waiter_wake(c->waiter); /* its next deadline has changed */
 }
 
-bool call_is_large(const struct call *c)
+static bool call_is_large(const struct call *c)
 {
-    return c->request.len >= CALL_LARGE;
+    return c->part.kind == PART_PUT || (c->part.kind == PART_NONE && c->request.len >= CALL_LARGE);
+}
+
+unsigned call_first_pause_ms(const struct call *c)
+{
+    if (call_is_large(c))
+        return CALL_LARGE_PAUSE_MS;
+    return c->part.kind == PART_GET ? CALL_LAST_PAUSE_MS : CALL_FIRST_PAUSE_MS;
 }
 
 /* Returns true while the agent still receives the request, or sends the answer, or transfers something before

@@ -12,13 +12,15 @@
 enum {
     REPLY_KEPT = 64 << 10, /* larger replies are kept for duplicates only while there is enough memory */
     REPLY_LARGE = 1 << 20,
+    EXPIRY_MS = 1000,
     TIMEOUT_MIN_MS = 1000,
     TIMEOUT_MAX_MS = 86400000,
 };
 
 /* replies */
 
-void statements_send(struct statements *s, const struct reply_to *to, const struct wire_message *m)
+/* Encodes the reply, or the reason why that fails, into s->out. Returns false if there is nothing to send. */
+static bool statements_encode(struct statements *s, const struct reply_to *to, const struct wire_message *m)
 {
     struct wire_message failed = {.type = WIRE_ERROR};
     int rc;
@@ -27,16 +29,40 @@ void statements_send(struct statements *s, const struct reply_to *to, const stru
         buf_release(&s->out);
     buf_reset(&s->out);
     if (!s->listening)
-        return;
+        return false;
     rc = wire_encode_in(to->version, m, &s->out);
-    if (rc != TX_OK) {
-        failed.error.code = rc;
-        failed.error.text = rc == TX_ETOOBIG ? "the rows are more than a message may carry" : "out of memory";
-        buf_reset(&s->out);
-        if (wire_encode_in(to->version, &failed, &s->out) != TX_OK)
-            return;
-    }
-    channel_reply(&s->channel, to, s->out.data, s->out.len);
+    if (rc == TX_OK)
+        return true;
+    failed.error.code = rc;
+    failed.error.text = rc == TX_ETOOBIG ? "the rows are more than a message may carry" : "out of memory";
+    buf_reset(&s->out);
+    return wire_encode_in(to->version, &failed, &s->out) == TX_OK;
+}
+
+void statements_send(struct statements *s, const struct reply_to *to, const struct wire_message *m)
+{
+    if (statements_encode(s, to, m))
+        channel_reply(&s->channel, to, s->out.data, s->out.len);
+}
+
+static void statements_expire(uv_timer_t *timer)
+{
+    struct statements *s = timer->data;
+
+    memory_note_large();
+    depot_expire(&s->depot, agent_now(s->agent));
+    if (s->depot.bytes == 0)
+        uv_timer_stop(timer);
+}
+
+static void statements_send_part(struct statements *s, const struct reply_to *to, const struct wire_part *part)
+{
+    if (!uv_is_active((uv_handle_t *)&s->expiry))
+        uv_timer_start(&s->expiry, statements_expire, EXPIRY_MS, EXPIRY_MS);
+    memory_note_large();
+    buf_reset(&s->out);
+    if (part_encode(to->version, part, &s->out) == TX_OK)
+        channel_reply(&s->channel, to, s->out.data, s->out.len);
 }
 
 void statements_error(struct statements *s, const struct reply_to *to, int code, const char *text)
@@ -120,6 +146,23 @@ static void statements_send_cut(struct statements *s, const struct reply_to *to,
     buf_release(&cells);
 }
 
+/* Large rows stay in the depot. Then the reply, also to duplicates, is the offer to fetch them. */
+static void statements_send_rows(struct statements *s, const struct agent_branch *h,
+                                 const struct wire_message *m)
+{
+    const struct branch_statements *b = h->statements;
+    struct wire_part offer = {.kind = PART_OFFER};
+
+    if (!statements_encode(s, &b->origin, m))
+        return;
+    offer.key =
+        (struct part_key){h->key.id, (uint16_t)h->key.number, b->number, (uint32_t)s->out.len, m->rows.mark};
+    if (s->out.len > PART_BYTES && depot_offer(&s->depot, b->owner, &offer.key, &s->out, agent_now(s->agent)))
+        statements_send_part(s, &b->origin, &offer);
+    else
+        channel_reply(&s->channel, &b->origin, s->out.data, s->out.len);
+}
+
 static void statements_executed(void *arg, const struct wire_rows *rows, bool lost)
 {
     struct agent_branch *h = arg;
@@ -132,7 +175,7 @@ static void statements_executed(void *arg, const struct wire_rows *rows, bool lo
     b->executing = false;
     h->touched_ms = agent_now(h->agent);
     if (b->binary)
-        statements_send(s, &b->origin, &m);
+        statements_send_rows(s, h, &m);
     else
         statements_send_cut(s, &b->origin, &m);
     statements_keep(s, b);
@@ -163,11 +206,11 @@ static void statements_repeat(struct statements *s, struct agent_branch *h, cons
 /* Whether this is a duplicate of the newest statement, sent again because its reply was lost. This can also
  * happen after the branch has left ACTIVE: the last statement prepared it, or the statement itself ended it,
  * and the reply says why. */
-static bool statements_is_repeated(const struct agent_branch *h, const struct wire_exec *x)
+static bool statements_is_repeated(const struct agent_branch *h, uint32_t number)
 {
     const struct branch_statements *b = h->statements;
 
-    return b != NULL && x->number == b->number && (h->state == AT_ACTIVE || b->last || b->ended);
+    return b != NULL && number == b->number && (h->state == AT_ACTIVE || b->last || b->ended);
 }
 
 /* TX_OK: this is the next statement of its branch, or the newest one again. Otherwise the error says why
@@ -302,26 +345,19 @@ static struct agent_branch *statements_branch(struct statements *s, const struct
     return h;
 }
 
-/* Finds or begins the branch of a statement, and checks that the statement may be executed. */
-static int statements_find(struct statements *s, const struct wire_exec *x, struct agent_branch **out,
-                           struct tx_error *e)
+/* Finds or begins the branch of a statement. NULL, with the error: the statement may not be executed. */
+static struct agent_branch *statements_find(struct statements *s, const struct wire_exec *x, struct tx_error *e)
 {
     struct agent_branch *h = branches_find(&s->agent->branches, &x->id, x->branch);
-    int rc = statements_admit(s, &x->id, e);
 
-    if (rc == TX_OK)
-        rc = statements_check_owner(s, h, e);
-    if (rc == TX_OK && h == NULL) {
+    if (statements_admit(s, &x->id, e) != TX_OK || statements_check_owner(s, h, e) != TX_OK)
+        return NULL;
+    if (h == NULL)
         h = statements_branch(s, x, e);
-        rc = h == NULL ? e->code : TX_OK;
-    }
-    if (rc == TX_OK)
-        rc = statements_check(h, x, e);
-    if (rc != TX_OK)
-        return rc;
+    if (h == NULL || statements_check(h, x, e) != TX_OK)
+        return NULL;
     statements_own(s, h);
-    *out = h;
-    return TX_OK;
+    return h;
 }
 
 int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e)
@@ -338,17 +374,16 @@ static void statements_exec(struct statements *s, const struct wire_exec *x, con
     struct tx_error e = {0};
     const char *sql = named_resolve(s->agent->options.named, x->statement, &e);
     const struct branch_rule *rule;
-    struct agent_branch *h;
-    int rc = sql == NULL ? e.code : statements_find(s, x, &h, &e);
+    struct agent_branch *h = sql == NULL ? NULL : statements_find(s, x, &e);
 
-    if (rc == TX_EDENIED)
+    if (h == NULL && e.code == TX_EDENIED)
         statements_denied(s, "exec", x->resource, e.msg);
-    if (rc != TX_OK) {
-        statements_rows_error(s, from, rc, e.msg);
+    if (h == NULL) {
+        statements_rows_error(s, from, e.code, e.msg);
         return;
     }
     h->touched_ms = agent_now(s->agent);
-    if (statements_is_repeated(h, x)) {
+    if (statements_is_repeated(h, x->number)) {
         statements_repeat(s, h, from);
         return;
     }
@@ -364,12 +399,11 @@ static void statements_exec(struct statements *s, const struct wire_exec *x, con
 int statements_join(struct statements *s, const struct wire_exec *x, struct tx_error *e)
 {
     const struct branch_rule *rule;
-    struct agent_branch *h;
-    int rc = statements_find(s, x, &h, e);
+    struct agent_branch *h = statements_find(s, x, e);
 
-    if (rc != TX_OK)
-        return rc;
-    if (statements_is_repeated(h, x))
+    if (h == NULL)
+        return e->code;
+    if (statements_is_repeated(h, x->number))
         return err_set(e, TX_EREFUSED, "request %u of this transaction was taken before", x->number);
     h->touched_ms = agent_now(s->agent);
     rule = agent_event(h, ON_STATEMENT);
@@ -448,12 +482,11 @@ static void statements_malformed(struct statements *s, const char *why)
     s->malformed.left_out = 0;
 }
 
-static void statements_message(struct statements *s, struct channel_message *in)
+static void statements_message(struct statements *s, const struct channel_message *in)
 {
     struct wire_message m;
     struct tx_error e = {0};
 
-    in->origin.version = wire_answer_version(in->data, in->len);
     if (wire_decode(&m, in->data, in->len, s->scratch, &e) != TX_OK) {
         if (!wire_is_newer(in->data, in->len))
             statements_malformed(s, e.msg);
@@ -468,18 +501,67 @@ static void statements_message(struct statements *s, struct channel_message *in)
     }
 }
 
+/* PART_RUN stands for the whole statement. Returns false if the client must send parts of it first. */
+static bool statements_run(struct statements *s, const char *owner, const struct part_key *key,
+                           const struct reply_to *from)
+{
+    struct channel_message whole = {
+        .data = depot_take(&s->depot, owner, key), .len = key->total, .origin = *from};
+    struct agent_branch *h;
+
+    if (whole.data != NULL) {
+        statements_message(s, &whole);
+        free(whole.data);
+        return true;
+    }
+    h = branches_find(&s->agent->branches, &key->id, key->branch);
+    if (h == NULL || statements_check_owner(s, h, NULL) != TX_OK || !statements_is_repeated(h, key->number))
+        return false;
+    h->touched_ms = agent_now(s->agent);
+    statements_repeat(s, h, from);
+    return true;
+}
+
+static void statements_part(struct statements *s, struct wire_part *p, const struct reply_to *from)
+{
+    const char *owner = s->who != NULL ? s->who : "";
+    uint64_t now = agent_now(s->agent);
+
+    if (p->kind == PART_PUT || (p->kind == PART_RUN && !statements_run(s, owner, &p->key, from))) {
+        *p = depot_put(&s->depot, owner, p, now);
+        statements_send_part(s, from, p);
+    } else if (p->kind == PART_GET && depot_get(&s->depot, owner, p, now)) {
+        statements_send_part(s, from, p);
+    } else if (p->kind == PART_GET) {
+        statements_rows_error(s, from, TX_EREFUSED,
+                              "the statement was executed, but the agent no longer has its rows: it was "
+                              "restarted, or the connection was down for too long; roll back");
+    } else if (p->kind == PART_DROP) {
+        depot_drop(&s->depot, owner, &p->key);
+    }
+}
+
+/* Stops after a part. The request for the next one may be there already, and the databases need their turn. */
 static void statements_readable(uv_poll_t *handle, int status, int events)
 {
     struct statements *s = handle->data;
     struct channel_message in;
+    struct wire_part part;
+    bool is_part = false;
 
     (void)status;
     (void)events;
-    while (s->listening && channel_receive(&s->channel, &in) == 1) {
+    while (!is_part && s->listening && channel_receive(&s->channel, &in) == 1) {
         s->key = in.key;
         s->who = in.key != NULL ? clients_name(&s->agent->clients, in.key) : NULL;
-        if (in.key == NULL || s->who != NULL)
-            statements_message(s, &in);
+        if (in.key == NULL || s->who != NULL) {
+            in.origin.version = wire_answer_version(in.data, in.len);
+            is_part = part_decode(&part, in.data, in.len);
+            if (is_part)
+                statements_part(s, &part, &in.origin);
+            else
+                statements_message(s, &in);
+        }
         s->key = NULL;
         s->who = NULL;
         channel_release(&in);
@@ -529,7 +611,8 @@ int statements_open(struct statements *s, struct agent *a, const char *address, 
     if (rc != TX_OK)
         return err_wrap(e, rc, "listen");
     uv_poll_init(a->loop, &s->poll, channel_fd(&s->channel));
-    s->poll.data = s;
+    uv_timer_init(a->loop, &s->expiry);
+    s->poll.data = s->expiry.data = s;
     s->listening = true;
     if (security == NULL)
         statements_begin(s);
@@ -542,12 +625,14 @@ void statements_close(struct statements *s)
         return;
     s->listening = false;
     uv_close((uv_handle_t *)&s->poll, NULL);
+    uv_close((uv_handle_t *)&s->expiry, NULL);
     channel_close(&s->channel);
 }
 
 void statements_release(struct statements *s)
 {
     buf_release(&s->out);
+    depot_expire(&s->depot, UINT64_MAX);
     free(s->scratch);
     free(s->values);
 }

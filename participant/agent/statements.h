@@ -2,7 +2,7 @@
  * and ends branches as their applications ask (WIRE_FINISH).
  *
  * The statements of a branch are numbered. If a number comes again, the agent does not execute the statement
- * again, but repeats its reply.
+ * again, but repeats its reply. Large statements and replies travel in parts (wire_part.h).
  *
  * Any client whose key is known may begin a branch. Nobody else may continue or end that branch. named.h says
  * which statements may be executed. The agent writes an audit line for everything that it refuses for these
@@ -18,6 +18,7 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/wire/wire.h"
 #include "participant/access/denials.h"
+#include "participant/line/depot.h"
 
 struct agent;
 struct agent_branch;
@@ -27,12 +28,14 @@ struct statements {
     struct channel channel;
     struct channel_security security;
     uv_poll_t poll;
+    struct depot depot;
+    uv_timer_t expiry; /* runs while the depot has messages */
     bool listening;
     /* The key and the name of the client whose message is being handled. NULL: the message came in clear text,
      * or the request comes from this program itself. */
     const uint8_t *key;
     const char *who;
-    bool binary; /* the client accepts values that contain zero bytes */
+    bool binary; /* the client accepts values that contain zero bytes, and a reply in parts */
     struct log_share denials, malformed;
     struct buf out;
     struct wire_scratch *scratch;

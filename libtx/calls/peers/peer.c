@@ -91,7 +91,10 @@ int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct 
         return rc;
     }
     p->why = "not asked yet";
-    TAILQ_INIT(&p->queue);
+    p->requests.vacant = OUTSTANDING_LIMIT;
+    p->parts.vacant = 1;
+    TAILQ_INIT(&p->requests.queue);
+    TAILQ_INIT(&p->parts.queue);
     TAILQ_INIT(&p->gathered);
     cs->n_coordinators += coordinator;
     cs->peers[cs->n_peers++] = p;

@@ -20,21 +20,26 @@ enum peer_kind {
 
 TAILQ_HEAD(call_list, call);
 
+/* Limits the calls of one kind that are under way on a connection. */
+struct places {
+    unsigned vacant;
+    struct call_list queue;
+};
+
 struct peer {
     char address[ADDRESS_LIMIT + 1];
     struct channel channel;
     uint8_t version; /* the older protocol version that this peer asked for; 0: the same as this program's */
     int fd;
     enum peer_kind kind;
-    bool configured;      /* in the application's list, so it is never forgotten */
-    unsigned n_calls;     /* calls that are queued, gathered or under way here */
-    unsigned outstanding; /* calls that hold one of its places */
-    const char *why;      /* why it last gave no answer on an open connection; a string literal */
-    bool answers;         /* `why` is an answer of its own */
-    bool garbled;         /* has sent an answer that cannot be decoded */
-    bool leaderless;      /* its last answer was that it knows of no leader */
-    uint64_t silent_ms;   /* since when a request waits for its answer, and nothing came; 0: it answers */
-    uint64_t unheard_ms;  /* the same, but a follower's redirect to it does not reset this */
+    bool configured;     /* in the application's list, so it is never forgotten */
+    unsigned n_calls;    /* calls that are queued, gathered or under way here */
+    const char *why;     /* why it last gave no answer on an open connection; a string literal */
+    bool answers;        /* `why` is an answer of its own */
+    bool garbled;        /* has sent an answer that cannot be decoded */
+    bool leaderless;     /* its last answer was that it knows of no leader */
+    uint64_t silent_ms;  /* since when a request waits for its answer, and nothing came; 0: it answers */
+    uint64_t unheard_ms; /* the same, but a follower's redirect to it does not reset this */
     uint64_t dialled_ms;
     bool redial;         /* must be dialled anew before the next poll */
     uint64_t refused_ms; /* since when this client or the peer rejects the other's key; 0: neither does */
@@ -47,7 +52,7 @@ struct peer {
     struct channel_security security;
     const struct peer *agent; /* an additional connection to this agent; NULL: its first connection */
     unsigned branches;        /* branches that send their requests on it */
-    struct call_list queue;
+    struct places requests, parts;
     struct call_list gathered; /* they are sent together as soon as … */
     uint32_t under_way;        /* … this shared message has its first answer; 0: none is under way */
     uint64_t under_way_ms;     /* since when; this is limited, because the message may be lost */

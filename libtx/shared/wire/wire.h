@@ -53,9 +53,9 @@ enum wire_type {
      * error. */
     WIRE_IDENTIFY,
     WIRE_IDENTITY,
-    /* application -> agent: like WIRE_EXEC, from a program that accepts values with zero bytes. For WIRE_EXEC
-     * the agent sends only the part before the first zero byte. An agent that does not know this type answers
-     * with an error, and has done nothing. */
+    /* application -> agent: like WIRE_EXEC, from a program that accepts values with zero bytes, and a reply in
+     * parts (wire_part.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
+     * that does not know this type answers with an error, and has done nothing. */
     WIRE_EXEC_BINARY,
     WIRE_LAST = WIRE_EXEC_BINARY,
 };

@@ -1,0 +1,47 @@
+/* depot: holds large statements while their parts arrive, and large replies while clients fetch their parts
+ * (wire_part.h). Pure: no I/O and no clock.
+ *
+ * A message does not belong to its branch: a first statement has none yet, and a branch that only read may be
+ * forgotten before its rows have arrived. Nothing waits for room. If the depot is full, a message is sent in
+ * one piece.
+ *
+ * `owner` is the client's name, "" without encryption. A client sees only its own messages.
+ */
+#ifndef ASSENT_DEPOT_H
+#define ASSENT_DEPOT_H
+
+#include "libtx/shared/util/memory.h"
+#include "libtx/shared/wire/wire_part.h"
+
+enum {
+    DEPOT_BYTES =
+        MEMORY_MOST / 2,   /* of all messages; each has more than PART_BYTES, which limits their number */
+    DEPOT_IDLE_MS = 60000, /* a message is dropped if its client has not asked about it for so long */
+};
+
+/* All zero means empty. */
+struct depot {
+    struct depot_item *items;
+    size_t bytes;
+};
+
+/* Takes a PART_PUT, or a PART_RUN of a statement that is not complete. Returns the answer: PART_HAVE or
+ * PART_FULL. */
+struct wire_part depot_put(struct depot *d, const char *owner, const struct wire_part *p, uint64_t now_ms);
+/* Removes a complete statement and returns its key->total bytes, which the caller must free(). NULL: it is not
+ * complete. */
+uint8_t *depot_take(struct depot *d, const char *owner, const struct part_key *key);
+
+/* Takes over a reply of key->total bytes, and empties the buffer. False: there is no room, and the buffer is
+ * unchanged. */
+bool depot_offer(struct depot *d, const char *owner, const struct part_key *key, struct buf *reply,
+                 uint64_t now_ms);
+/* Turns a PART_GET into its PART_DATA, which is valid until the depot changes. False: there is no such reply.
+ */
+bool depot_get(struct depot *d, const char *owner, struct wire_part *p, uint64_t now_ms);
+
+void depot_drop(struct depot *d, const char *owner, const struct part_key *key);
+/* Drops the idle messages; with UINT64_MAX, all. */
+void depot_expire(struct depot *d, uint64_t now_ms);
+
+#endif

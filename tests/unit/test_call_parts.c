@@ -1,0 +1,356 @@
+/* test_call_parts: large messages in parts, between the client's calls and the agent's depot. One thread plays
+ * both ends, so the order of messages does not depend on time. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "libtx/calls/call.h"
+#include "participant/line/depot.h"
+#include "tests/unit/countdown.h"
+
+enum { CALLS = 3, LARGE = 3 * PART_BYTES - 1000, SMALL = 10, MARK = 5, PATIENCE_MS = 30000 };
+
+static char text[LARGE + 1];
+
+/* An agent that returns each statement as its row. */
+static struct {
+    char dir[64], address[100];
+    struct channel channel;
+    struct depot depot;
+    struct wire_scratch scratch;
+    int copies;     /* of each answer */
+    char seen[256]; /* for each request, its call (a, b, c) and Whole, Run, Put, Get or Drop */
+    size_t largest;
+} agent;
+
+static struct {
+    struct calls *calls;
+    struct peer *peer;
+    struct waiter *waiter;
+    struct call call[CALLS];
+    uint64_t deadline_ms;
+} client;
+
+/* Lets the client take answers. It resends nothing, because that would depend on time. */
+static void turn(void)
+{
+    assert_true(call_now_ms() < client.deadline_ms);
+    calls_wait(client.calls, client.waiter, NULL, 0, call_now_ms() + 1);
+    for (int i = 0; i < CALLS; i++) {
+        if (client.call[i].state == CALL_UNREACHABLE)
+            (void)call_step(&client.call[i]);
+    }
+}
+
+static void reply(const struct reply_to *to, struct buf *out)
+{
+    agent.largest = out->len > agent.largest ? out->len : agent.largest;
+    for (int i = 0; i < agent.copies; i++) {
+        assert_int_equal(channel_reply(&agent.channel, to, out->data, out->len), TX_OK);
+        if (agent.copies > 1)
+            turn(); /* the socket may have no room for two parts */
+    }
+    buf_release(out);
+}
+
+static void reply_part(const struct reply_to *to, struct wire_part part)
+{
+    struct buf out = {0};
+
+    assert_int_equal(part_encode(WIRE_VERSION, &part, &out), TX_OK);
+    reply(to, &out);
+}
+
+static void execute(const struct reply_to *to, const void *data, size_t len)
+{
+    struct wire_message in, m = {.type = WIRE_ROWS};
+    struct buf cells = {0}, out = {0};
+    struct part_key key;
+
+    assert_int_equal(wire_decode(&in, data, len, &agent.scratch, NULL), TX_OK);
+    buf_put_str(&cells, "");
+    buf_put_str(&cells, in.exec.statement);
+    m.rows = (struct wire_rows){.n_rows = 1, .n_columns = 1, .cells = cells.data, .cells_len = cells.len};
+    assert_false(cells.failed);
+    assert_int_equal(wire_encode(&m, &out), TX_OK);
+    buf_release(&cells);
+    key = (struct part_key){in.exec.id, in.exec.branch, in.exec.number, (uint32_t)out.len, MARK};
+    if (out.len > PART_BYTES && depot_offer(&agent.depot, "", &key, &out, 0))
+        reply_part(to, (struct wire_part){.kind = PART_OFFER, .key = key});
+    else
+        reply(to, &out);
+}
+
+static void serve_part(const struct reply_to *to, struct wire_part *p)
+{
+    uint8_t *whole = p->kind == PART_RUN ? depot_take(&agent.depot, "", &p->key) : NULL;
+
+    if (whole != NULL)
+        execute(to, whole, p->key.total);
+    else if (p->kind == PART_DROP)
+        depot_drop(&agent.depot, "", &p->key);
+    else if (p->kind != PART_GET)
+        reply_part(to, depot_put(&agent.depot, "", p, 0));
+    else if (depot_get(&agent.depot, "", p, 0))
+        reply_part(to, *p);
+    free(whole);
+}
+
+static void serve_one(void)
+{
+    struct wire_part part = {.kind = PART_NONE};
+    size_t n = strlen(agent.seen);
+    struct channel_message m;
+    bool is_part;
+
+    while (channel_receive(&agent.channel, &m) != 1)
+        turn();
+    is_part = part_decode(&part, m.data, m.len);
+    snprintf(agent.seen + n, sizeof agent.seen - n, "%s%c%c", n > 0 ? " " : "", 'a' + (int)m.id - 1,
+             "WRPGD"[part.kind]);
+    agent.largest = m.len > agent.largest ? m.len : agent.largest;
+    if (is_part)
+        serve_part(&m.origin, &part);
+    else
+        execute(&m.origin, m.data, m.len);
+    channel_release(&m);
+}
+
+/* Serves the next requests, which must be these. */
+static void expect(const char *requests)
+{
+    agent.seen[0] = '\0';
+    while (strlen(agent.seen) < strlen(requests))
+        serve_one();
+    assert_string_equal(agent.seen, requests);
+}
+
+static void start(int i, size_t size)
+{
+    const struct wire_message m = {
+        .type = WIRE_EXEC_BINARY,
+        .exec = {.branch = (uint16_t)(i + 1), .number = 1, .resource = "r", .statement = text + LARGE - size}};
+
+    assert_int_equal(
+        call_start(&client.call[i], client.calls, client.waiter, &m, client.peer, WIRE_ROWS, UINT64_MAX, NULL),
+        TX_OK);
+    while (!call_has_left(&client.call[i]))
+        turn();
+}
+
+static void assert_echoed(int i, size_t size)
+{
+    const struct wire_message *m;
+
+    while (client.call[i].state != CALL_DONE)
+        turn();
+    assert_int_equal(call_result(&client.call[i], &m, NULL), TX_OK);
+    assert_int_equal(m->rows.cells_len, size + 10);
+    assert_int_equal(memcmp(m->rows.cells + 9, text + LARGE - size, size), 0);
+}
+
+static void resend(int i)
+{
+    client.call[i].again_ms = 0;
+    assert_false(call_step(&client.call[i]));
+}
+
+static int set_up(void **state)
+{
+    (void)state;
+    memset(&agent, 0, sizeof agent);
+    memset(&client, 0, sizeof client);
+    agent.copies = 1;
+    strcpy(agent.dir, "/tmp/assent-parts-XXXXXX");
+    assert_non_null(mkdtemp(agent.dir));
+    snprintf(agent.address, sizeof agent.address, "ipc://%s/socket", agent.dir);
+    assert_int_equal(channel_listen(&agent.channel, agent.address, ROWS_LIMIT, NULL, NULL), TX_OK);
+    assert_int_equal(calls_new(&client.calls, agent.address, NULL, NULL), TX_OK);
+    assert_int_equal(calls_agent(client.calls, agent.address, NULL, &client.peer, NULL), TX_OK);
+    client.waiter = calls_waiter_take(client.calls);
+    assert_non_null(client.waiter);
+    client.deadline_ms = call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    for (int i = 0; i < CALLS; i++)
+        call_end(&client.call[i]);
+    calls_waiter_give(client.calls, client.waiter);
+    calls_free(client.calls);
+    channel_close(&agent.channel);
+    depot_expire(&agent.depot, UINT64_MAX);
+    unlink(agent.address + strlen("ipc://"));
+    return rmdir(agent.dir);
+}
+
+static void small_calls_pass_between_parts(void **state)
+{
+    (void)state;
+    start(0, LARGE);
+    expect("aR aP");
+    start(1, SMALL);
+    expect("bW");
+    assert_echoed(1, SMALL);
+    expect("aP aP aR aG");
+    start(2, SMALL);
+    expect("cW");
+    assert_echoed(2, SMALL);
+    expect("aG aG aD");
+    assert_echoed(0, LARGE);
+    assert_in_range(agent.largest, PART_BYTES, PART_BYTES + 64);
+    assert_int_equal(agent.depot.bytes, 0);
+}
+
+static void large_calls_take_turns(void **state)
+{
+    (void)state;
+    start(0, LARGE);
+    start(1, LARGE - 1);
+    expect("aR bR");
+    while (client.call[1].state != CALL_QUEUED)
+        turn();
+    expect("aP bP aP bP aP bP aR bR aG bG aG bG aG aD bG bD");
+    assert_echoed(0, LARGE);
+    assert_echoed(1, LARGE - 1);
+}
+
+static void duplicate_answers_cause_no_requests(void **state)
+{
+    (void)state;
+    agent.copies = 2;
+    start(0, LARGE);
+    expect("aR aP aP aP aR aG aG aG aD");
+    assert_echoed(0, LARGE);
+}
+
+static void lose_answer(const char *request)
+{
+    agent.copies = 0;
+    expect(request);
+    agent.copies = 1;
+    resend(0);
+}
+
+static void only_the_lost_part_is_resent(void **state)
+{
+    (void)state;
+    start(0, LARGE);
+    expect("aR aP");
+    lose_answer("aP");
+    expect("aP aP aR aG");
+    lose_answer("aG");
+    expect("aG aG aD");
+    assert_echoed(0, LARGE);
+}
+
+static void a_forgotten_statement_is_sent_again(void **state)
+{
+    (void)state;
+    start(0, LARGE);
+    expect("aR aP");
+    depot_expire(&agent.depot, DEPOT_IDLE_MS);
+    expect("aP aP aP aP aR aG aG aG aD");
+    assert_echoed(0, LARGE);
+}
+
+static void a_full_depot_gets_the_whole_statement(void **state)
+{
+    (void)state;
+    agent.depot.bytes = DEPOT_BYTES - PART_BYTES;
+    start(0, LARGE);
+    expect("aR aP aW");
+    assert_echoed(0, LARGE);
+}
+
+static void an_abandoned_call_frees_its_memory_and_place(void **state)
+{
+    (void)state;
+    start(0, LARGE);
+    expect("aR aP");
+    call_end(&client.call[0]);
+    expect("aD");
+    assert_int_equal(agent.depot.bytes, 0);
+    start(1, LARGE);
+    expect("bR bP");
+}
+
+static void a_reply_is_kept_for_its_owner_while_it_asks(void **state)
+{
+    struct wire_part get = {.kind = PART_GET, .key = {.total = LARGE, .mark = MARK}}, other = get;
+    struct buf rows = {0};
+
+    (void)state;
+    buf_put_bytes(&rows, text, LARGE);
+    assert_false(rows.failed);
+    assert_true(depot_offer(&agent.depot, "shop", &get.key, &rows, 0));
+    other.key.mark++;
+    assert_false(depot_get(&agent.depot, "shop", &other, 0));
+    assert_false(depot_get(&agent.depot, "other", &get, 0));
+    depot_drop(&agent.depot, "other", &get.key);
+    assert_true(depot_get(&agent.depot, "shop", &get, 1));
+    depot_expire(&agent.depot, DEPOT_IDLE_MS);
+    assert_true(agent.depot.bytes >= LARGE);
+    depot_expire(&agent.depot, DEPOT_IDLE_MS + 1);
+    assert_int_equal(agent.depot.bytes, 0);
+}
+
+/* Also checks that no shorter or longer message is accepted. */
+static bool decodes(uint8_t version, enum part_kind kind, uint32_t total, uint32_t offset, uint64_t mark)
+{
+    struct wire_part p = {kind, {.total = total, .mark = mark}, offset, (const uint8_t *)text};
+    struct buf out = {0};
+    bool ok;
+
+    assert_int_equal(part_encode(version, &p, &out), TX_OK);
+    ok = part_decode(&p, out.data, out.len);
+    for (size_t len = 0; len < out.len; len++)
+        assert_false(part_decode(&p, out.data, len));
+    buf_put_u8(&out, 0);
+    assert_false(part_decode(&p, out.data, out.len));
+    buf_release(&out);
+    return ok;
+}
+
+static void malformed_parts_are_refused(void **state)
+{
+    (void)state;
+    assert_true(decodes(WIRE_VERSION, PART_PUT, ROWS_LIMIT, ROWS_LIMIT - 1, 0));
+    assert_true(decodes(WIRE_VERSION, PART_GET, PART_BYTES + 1, 0, MARK));
+    assert_false(decodes(WIRE_VERSION + 1, PART_RUN, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, PART_NONE, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, PART_DATA + 1, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, PART_RUN, PART_BYTES, 0, 0));
+    assert_false(decodes(WIRE_VERSION, PART_RUN, ROWS_LIMIT + 1, 0, 0));
+    assert_false(decodes(WIRE_VERSION, PART_RUN, LARGE, 0, MARK));
+    assert_false(decodes(WIRE_VERSION, PART_GET, LARGE, 0, 0));
+    assert_false(decodes(WIRE_VERSION, PART_GET, LARGE, LARGE + 1, MARK));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(small_calls_pass_between_parts, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(large_calls_take_turns, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(duplicate_answers_cause_no_requests, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(only_the_lost_part_is_resent, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_forgotten_statement_is_sent_again, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_full_depot_gets_the_whole_statement, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_abandoned_call_frees_its_memory_and_place, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_reply_is_kept_for_its_owner_while_it_asks, set_up, tear_down),
+        cmocka_unit_test(malformed_parts_are_refused),
+    };
+
+    for (size_t i = 0; i < LARGE; i++)
+        text[i] = (char)('a' + i % 23);
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

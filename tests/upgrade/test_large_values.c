@@ -1,0 +1,105 @@
+/* test_large_values: the released version knows no parts (wire_part.h). Large statements and rows still pass
+ * between its programs and the current ones. */
+#include <dlfcn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/versions.h"
+
+enum { LARGE = 3 << 20 };
+
+static struct kit kit;
+static char text[LARGE + 1];
+
+/* The library in use; at first the current one. */
+static struct {
+    __typeof__(tx_client_open) *tx_client_open;
+    __typeof__(txn_begin) *txn_begin;
+    __typeof__(txn_exec) *txn_exec;
+    __typeof__(txn_rows_value) *txn_rows_value;
+    __typeof__(txn_rows_free) *txn_rows_free;
+    __typeof__(txn_commit) *txn_commit;
+    __typeof__(txn_free) *txn_free;
+    __typeof__(tx_client_close) *tx_client_close;
+} libtx = {tx_client_open, txn_begin,  txn_exec, txn_rows_value,
+           txn_rows_free,  txn_commit, txn_free, tx_client_close};
+
+static void load(void *library, const char *name, void *function)
+{
+    void *address = dlsym(library, name);
+
+    assert_non_null(address);
+    memcpy(function, &address, sizeof address);
+}
+
+static void assert_echoes(void)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    const char *const values[] = {text};
+    struct tx_error e;
+    tx_client *client;
+    txn_rows *rows;
+    txn *t;
+
+    assert_int_equal(libtx.tx_client_open(&client, &options, &e), TX_OK);
+    assert_int_equal(libtx.txn_begin(client, &t, &e), TX_OK);
+    for (int i = 0; i < 2; i++) {
+        if (libtx.txn_exec(t, "bank_a", "SELECT $1::text", 1, values, &rows, &e) != TX_OK)
+            fail_msg("%s", e.msg);
+        assert_int_equal(strcmp(libtx.txn_rows_value(rows, 0, 0), text), 0);
+        libtx.txn_rows_free(rows);
+    }
+    assert_int_equal(libtx.txn_commit(t, TXN_COMPLETED, &e), TX_OK);
+    libtx.txn_free(t);
+    libtx.tx_client_close(client);
+}
+
+static void test_current_client_and_released_agent(void **state)
+{
+    (void)state;
+    assert_echoes();
+}
+
+static void test_released_client_and_current_agent(void **state)
+{
+    char path[4096];
+    void *library;
+
+    (void)state;
+    snprintf(path, sizeof path, "%s/libtx.so", getenv("ASSENT_RELEASED"));
+    library = dlopen(path, RTLD_NOW | RTLD_LOCAL);
+    if (library == NULL)
+        fail_msg("%s", dlerror());
+    load(library, "tx_client_open", &libtx.tx_client_open);
+    load(library, "txn_begin", &libtx.txn_begin);
+    load(library, "txn_exec", &libtx.txn_exec);
+    load(library, "txn_rows_value", &libtx.txn_rows_value);
+    load(library, "txn_rows_free", &libtx.txn_rows_free);
+    load(library, "txn_commit", &libtx.txn_commit);
+    load(library, "txn_free", &libtx.txn_free);
+    load(library, "tx_client_close", &libtx.tx_client_close);
+    versions_change(&kit, kit.agent[0], CURRENT);
+    kit_await_agents(&kit);
+    assert_echoes();
+}
+
+static int open_group(void **state)
+{
+    (void)state;
+    for (size_t i = 0; i < LARGE; i++)
+        text[i] = (char)('a' + i % 23);
+    versions_open(&kit, "large_values", &(struct kit_options){0});
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_current_client_and_released_agent),
+        cmocka_unit_test(test_released_client_and_current_agent),
+    };
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
