@@ -69,7 +69,6 @@ int finish_ask(struct finish *f, enum verdict verdict, enum wire_wait wait, bool
     finish_request(f, verdict, wait, agents_finish, refs, &m);
     f->proposed = verdict;
     f->wait = wait;
-    f->agents_finish = agents_finish;
     session_news_take(s, f->txn->id.session, &f->news, &m.decide.news);
     rc = call_start(&f->call, s->calls, f->txn->waiter, &m, NULL, WIRE_DECIDED, deadline_ms, e);
     f->calling = rc == TX_OK;
@@ -179,7 +178,7 @@ static void finish_undecided(struct finish *f, int rc, const struct tx_error *e)
     } else if (rc == TX_ESESSION) {
         finish_session_gone(f, e);
     } else if (rc != TX_ETIMEOUT || f->wait != WAIT_COMPLETED || call_now_ms() >= f->deadline_ms ||
-               finish_ask(f, VERDICT_COMMIT, WAIT_DECIDED, f->agents_finish, f->deadline_ms, NULL) != TX_OK) {
+               finish_ask(f, VERDICT_COMMIT, WAIT_DECIDED, false, f->deadline_ms, NULL) != TX_OK) {
         if (f->proposed == VERDICT_COMMIT)
             finish_owe(f, VERDICT_COMMIT);
         f->code =
@@ -321,7 +320,7 @@ void finish_enter_await(struct finish *f)
     bool left = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) > 0;
 
     f->again_ms = 0;
-    if (f->calling && (!left || f->agents_finish))
+    if (f->calling && !left)
         return;
     if (f->calling)
         finish_asked(f, TX_ETIMEOUT);
