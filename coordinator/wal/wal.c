@@ -182,7 +182,8 @@ static void write_done(uv_work_t *req, int status)
         settle_write(w);
         /* First start the next write, so that the disk works while the entries are applied. */
         start_write(w);
-        w->callbacks.persisted(w->callbacks.ctx, valid);
+        if (!w->failed)
+            w->callbacks.persisted(w->callbacks.ctx, valid);
         start_ready(w);
     }
     wal_work_ended(w);

@@ -116,6 +116,7 @@ static void install_done(uv_work_t *req, int status)
     if (job->rc == 0)
         job->rc = use_new_log(w, &job->error);
     if (job->rc != 0) {
+        wal_segment_close(&job->segment);
         err_wrap(&job->error, job->rc, "snapshot from the leader");
         wal_fail(w, &job->error);
     } else {
