@@ -211,8 +211,9 @@ static int add_entries(struct replog *r, const struct raft_entry *entries, size_
 {
     struct replog_entry entry;
     int rc = replog_reserve(r, n);
+    size_t i = 0;
 
-    for (size_t i = 0; i < n && rc == 0; i++) {
+    for (; i < n && rc == 0; i++) {
         rc = own_entry(r, &entries[i], i, &entry);
         if (rc == 0) {
             r->wal_batch[i] = (struct wal_entry){entry.term, entry.type, entry.len, entry.data};
@@ -220,6 +221,8 @@ static int add_entries(struct replog *r, const struct raft_entry *entries, size_
             rc = replog_log_add(&r->log, &entry);
         }
     }
+    for (; i < n && !r->receiving; i++)
+        free(entries[i].buf.base); /* memory ran out before the log took it */
     return rc;
 }
 

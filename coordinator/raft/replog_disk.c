@@ -45,6 +45,8 @@ void replog_disk_start(struct replog *r)
 
     r->started = true;
     if (rv != 0) {
+        if (event.start.metadata != NULL)
+            raft_configuration_close(&m.configuration);
         replog_die_raft(r, rv, "start");
         return;
     }
