@@ -183,7 +183,10 @@ static void all_move(void **state)
     net_commit(&net, 10);
     net.any_address = true;
     for (uint64_t id = 1; id <= 3; id++) {
+        /* Only a leader that has heard the old address writes the new one, and no leader writes its own. */
+        net_run(&net, NET_ELECTION);
         net_stop(&net, id);
+        net_commit(&net, 1);
         snprintf(net.nodes[id].address, sizeof net.nodes[id].address, "tcp://10.0.1.%" PRIu64 ":1", id);
         net_start(&net, id);
         NET_WAIT(&net, knows(&net, 1, id) && knows(&net, 2, id) && knows(&net, 3, id));
