@@ -1,6 +1,8 @@
 /* Tests of snapshots between nodes, piece by piece: what the leader sends when, and what a follower accepts. */
 #include "tests/unit/replog_play_kit.h"
 
+#include "coordinator/raft/replog_disk.h"
+
 enum { CHUNK = REPLOG_MESSAGE_CHUNK, INDEX = 7, TERM = 2, LENGTH = 9 * CHUNK + 5 };
 
 /* The leader's side */
@@ -240,8 +242,8 @@ static void pieces_are_taken_in_order(void **state)
     net_close(&net);
 }
 
-/* Offers a whole file with this content as snapshot INDEX, and returns whether the node installs it. */
-static bool installs(uint64_t index, uint64_t term, uint64_t config_index)
+/* Offers a whole file with this content as snapshot INDEX. */
+static void offer_file(uint64_t index, uint64_t term, uint64_t config_index)
 {
     const struct replog_entry *config = replog_log_at(&node()->log, 1);
     struct snapshot s = {.index = index, .term = term, .config_index = config_index};
@@ -255,12 +257,17 @@ static bool installs(uint64_t index, uint64_t term, uint64_t config_index)
     assert_int_equal(snapshot_write(&d, net.group, &s, NULL), 0);
     assert_int_equal(snapshot_read(&d, index, &data, &len, NULL), 0);
     assert_int_equal(offer(2, (struct replog_piece){TERM, INDEX, len, 0, data, len}), len);
-    wait_for_disk();
-    assert_null(node()->arrival.file.data);
-    assert_null(node()->arrival.snapshot.data.data);
     free(data);
     wal_dir_close(&d);
     snapshot_release(&s);
+}
+
+static bool installs(uint64_t index, uint64_t term, uint64_t config_index)
+{
+    offer_file(index, term, config_index);
+    wait_for_disk();
+    assert_null(node()->arrival.file.data);
+    assert_null(node()->arrival.snapshot.data.data);
     return status().installs == 1;
 }
 
@@ -282,6 +289,57 @@ static void only_a_consistent_snapshot_is_installed(void **state)
     net_close(&net);
 }
 
+static void node_stops_while_it_installs(void **state)
+{
+    (void)state;
+    begin();
+    wait_for_disk();
+    offer_file(INDEX, TERM, 1);
+    net_stop(&net, 1);
+    assert_int_equal(net.nodes[1].restores, 0);
+    net_start(&net, 1);
+    assert_int_equal(status().applied_index, INDEX);
+    net_close(&net);
+}
+
+static int refuse_snapshot(void *ctx, const void *data, size_t len, struct tx_error *e)
+{
+    (void)ctx;
+    (void)data;
+    (void)len;
+    return err_set(e, TX_ECORRUPT, "unreadable");
+}
+
+static void refused_snapshot_is_fatal(void **state)
+{
+    (void)state;
+    begin();
+    node()->cb.restore = refuse_snapshot;
+    offer_file(INDEX, TERM, 1);
+    wait_for_disk();
+    assert_string_equal(net.nodes[1].error.msg, "snapshot 7 from the leader: unreadable");
+    net_close(&net);
+}
+
+/* Its configuration is unreadable, which shows whether the node uses it. */
+static void own_snapshot_counts_only_if_it_is_newer(void **state)
+{
+    uint8_t config[16] = {0};
+    struct snapshot s = {.index = INDEX, .config = {.data = config, .len = sizeof config}};
+
+    (void)state;
+    begin();
+    assert_true(installs(INDEX, TERM, 1));
+    node()->snapshotting = true;
+    replog_disk_snapshotted(node(), &s);
+    assert_false(node()->snapshotting);
+    assert_int_equal(net.nodes[1].fatals, 0);
+    s.index++;
+    replog_disk_snapshotted(node(), &s);
+    assert_int_equal(net.nodes[1].fatals, 1);
+    net_close(&net);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -295,6 +353,9 @@ int main(void)
         cmocka_unit_test(snapshots_follow_the_growth_of_the_log),
         cmocka_unit_test(pieces_are_taken_in_order),
         cmocka_unit_test(only_a_consistent_snapshot_is_installed),
+        cmocka_unit_test(node_stops_while_it_installs),
+        cmocka_unit_test(refused_snapshot_is_fatal),
+        cmocka_unit_test(own_snapshot_counts_only_if_it_is_newer),
     };
 
     log_init("test_replog_ship", LOG_WARN);

@@ -272,6 +272,30 @@ static void frames_keep_their_format(void **state)
     assert_frame(&(struct wal_entry){3, 4, 1, (const uint8_t *)"x"}, one, 56);
 }
 
+static void tail_is_cleared_to_the_end(void **state)
+{
+    enum { SIZE = 600 << 10, FROM = 5000 };
+    static uint8_t expected[SIZE];
+    struct wal_segment s;
+    uint8_t *data;
+    size_t len;
+
+    (void)state;
+    begin();
+    memset(expected, GARBAGE, SIZE);
+    kit_write_file(path, "log-00000001", expected, SIZE);
+    assert_int_equal(
+        wal_segment_open(&dir, &(struct wal_segment_header){.sequence = 1, .size = SIZE}, &s, &error), 0);
+    assert_int_equal(wal_segment_clear(&dir, &s, FROM, &error), 0);
+    wal_segment_close(&s);
+    memset(expected + FROM, 0, SIZE - FROM);
+    assert_int_equal(wal_dir_read(&dir, "log-00000001", &data, &len, &error), 0);
+    assert_int_equal(len, SIZE);
+    assert_int_equal(memcmp(data, expected, SIZE), 0);
+    free(data);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -284,6 +308,7 @@ int main(void)
         cmocka_unit_test(only_segments_of_the_right_size_become_spares),
         cmocka_unit_test(header_keeps_its_format),
         cmocka_unit_test(frames_keep_their_format),
+        cmocka_unit_test(tail_is_cleared_to_the_end),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -88,7 +88,7 @@ static void test_few_entries_are_read_quickly(void **state)
     assert_int_equal(frame.size, end - WAL_FORMAT_FIRST);
     assert_int_equal(wal_image_frame(&f->i, end, &kind, &frame, NULL), TX_OK);
     assert_int_equal(kind, WAL_FRAME_BLANK);
-    assert_true(f->i.read <= FEW);
+    assert_in_range(f->i.read, end, FEW);
 }
 
 /* Wherever a log goes on behind a gap. */

@@ -431,6 +431,73 @@ static void lack_of_memory_is_reported(void **state)
     end();
 }
 
+static void assert_job_fails(const char *text)
+{
+    x.failing = 1;
+    run_all();
+    assert_memory_equal(k.error.msg, text, strlen(text));
+    end();
+}
+
+static void failure_names_the_work_and_the_file(void **state)
+{
+    (void)state;
+    begin(0);
+    append(1);
+    assert_job_fails("log-00000001: ");
+    begin(0);
+    assert_true(start_snapshot(1));
+    assert_job_fails("snapshot: snapshot.tmp: ");
+    begin(0);
+    start_install(50);
+    assert_job_fails("snapshot from the leader: snapshot.tmp: ");
+    begin(0);
+    while (x.n == 0) {
+        append(1);
+        run_job();
+    }
+    assert_job_fails("prepare a log file: segment.tmp: ");
+}
+
+static void entry_waits_for_a_new_segment(void **state)
+{
+    static const uint8_t data[KIT_MAX_ENTRY];
+
+    (void)state;
+    begin(0);
+    start_close();
+    kit_empty(k.dir);
+    kit_must_open(&k);
+    kit_bootstrap(&k);
+    assert_int_equal(
+        wal_append(k.w, ++k.appended, &(struct wal_entry){1, 1, wal_max_entry(k.w), data}, 1, &k.error), 0);
+    run_all();
+    assert_int_equal(k.persisted, 2);
+    end();
+}
+
+/* The metadata exist, but no segment does. */
+static void interrupted_creation_is_finished(void **state)
+{
+    struct wal_store store;
+
+    (void)state;
+    begin(0);
+    start_close();
+    kit_remove(k.dir, "meta");
+    assert_int_equal(kit_open(&k), TX_ECORRUPT);
+    assert_memory_equal(k.error.msg, "log-00000001: ", 14);
+    kit_empty(k.dir);
+    assert_int_equal(wal_store_open(&store, k.dir, 1, KIT_SEGMENT, &k.error), 0);
+    assert_int_equal(wal_store_create(&store, 1, (struct wal_identity){5, 6}, true, &k.error), 0);
+    wal_store_close(&store);
+    kit_must_open(&k);
+    assert_true(k.state.guest);
+    assert_int_equal(k.state.identity.log, 6);
+    assert_int_equal(kit_count(k.dir, "log-"), 1);
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -446,6 +513,9 @@ int main(void)
         cmocka_unit_test(descriptor_0_is_like_any_other),
         cmocka_unit_test(entry_replaced_in_flight_is_not_reported),
         cmocka_unit_test(lack_of_memory_is_reported),
+        cmocka_unit_test(failure_names_the_work_and_the_file),
+        cmocka_unit_test(entry_waits_for_a_new_segment),
+        cmocka_unit_test(interrupted_creation_is_finished),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
