@@ -142,7 +142,7 @@ static void finish_note_sole_owner(struct rm *rm, const char *owner, bool by_sup
 
 void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply)
 {
-    const PGresult *r = reply->n > 0 ? reply->results[0] : NULL;
+    const PGresult *r = rm_pg_result(reply, 0);
     const char *owner = rm_pg_value(r, 0), *superuser = owner != NULL ? rm_pg_value(r, 4) : NULL;
 
     f->by_superuser = superuser != NULL && strcmp(superuser, "t") == 0;

@@ -166,8 +166,8 @@ static void finish_mates(struct pg_finish *f, const struct pg_reply *reply, bool
 
 static void finish_done(struct pg_finish *f, const struct pg_reply *reply)
 {
-    const PGresult *set = f->sets && reply->n > 0 ? reply->results[0] : NULL;
-    const PGresult *r = reply->n > (f->sets ? 1 : 0) ? reply->results[f->sets ? 1 : 0] : NULL;
+    const PGresult *set = f->sets ? rm_pg_result(reply, 0) : NULL;
+    const PGresult *r = rm_pg_result(reply, f->sets ? 1 : 0);
     bool waited = !rm_pg_standby_gave_up(f->conn) && !f->rm->hasty; /* the server has waited for the standby */
 
     rm_pg_command_note_role(f, reply);
@@ -331,7 +331,7 @@ static void finish_standby_known(struct pg_finish *f, enum pg_standby standby)
 static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_finish *f = finish_of(job);
-    const PGresult *first = reply->n > 0 ? reply->results[0] : NULL;
+    const PGresult *first = rm_pg_result(reply, 0);
 
     switch (f->phase) {
     case PG_IN_OWNER:

@@ -25,7 +25,7 @@ static void identify_start(struct pg_job *job, struct pg_conn *c)
 static void identify_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_identify *i = (struct pg_identify *)job;
-    const PGresult *r = reply->n > 0 ? reply->results[0] : NULL;
+    const PGresult *r = rm_pg_result(reply, 0);
     bool known = rm_pg_value(r, 1) != NULL;
     char text[TEXT_LIMIT + 1];
 

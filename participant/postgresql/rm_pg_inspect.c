@@ -263,7 +263,7 @@ static void inspect_start(struct pg_job *job, struct pg_conn *c)
 static void inspect_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
     struct pg_inspect *i = (struct pg_inspect *)job;
-    const PGresult *r = reply->n > 0 ? reply->results[reply->n - 1] : NULL;
+    const PGresult *r = rm_pg_result(reply, reply->n - 1);
     char error[TEXT_LIMIT + 1] = "";
     char *json = NULL;
 

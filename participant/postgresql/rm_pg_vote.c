@@ -234,7 +234,7 @@ static void work_abandoned(struct rm_work *w, const PGresult *r)
 
 void rm_pg_vote_replied(struct rm_work *w, const struct pg_reply *reply)
 {
-    const PGresult *last = reply->n > 0 ? reply->results[reply->n - 1] : NULL;
+    const PGresult *last = rm_pg_result(reply, reply->n - 1);
 
     switch (w->phase) {
     case PG_IN_HOLDS:

@@ -60,7 +60,7 @@ enum { VOTE_DISCARD, VOTE_PREPARE, VOTE_PROOF, VOTE_RESULTS };
 
 static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, int from_last)
 {
-    return from_last < reply->n ? reply->results[reply->n - 1 - from_last] : NULL;
+    return rm_pg_result(reply, reply->n - 1 - from_last);
 }
 
 /* rm_pg_vote.c */

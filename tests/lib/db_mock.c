@@ -24,6 +24,7 @@ struct db_mock {
     int fds[2];
     unsigned n_listeners;
     bool refuses;
+    struct db_mock_login login;
     unsigned connections, open;
     db_mock_answer_cb answer;
     void *arg;
@@ -278,4 +279,9 @@ unsigned db_mock_open(const struct db_mock *m)
 bool db_mock_is_open(const struct db_mock *m, unsigned connection)
 {
     return connection <= m->connections && m->clients[connection - 1]->fd >= 0;
+}
+
+struct db_mock_login *db_mock_login(struct db_mock *m)
+{
+    return &m->login;
 }

@@ -9,6 +9,7 @@
  *     "(*5000)"            a value of so many letters x
  *     "()"                 no row
  *     "!42704"             an error with this SQLSTATE, or with MariaDB's number
+ *     "copy"               PostgreSQL begins to send the data of a COPY
  *     "lost"               the connection breaks
  *     "silent"             no answer, now or later
  * MariaDB's answer may have several results, like a procedure's: "(1)&(2)&=0". After "~0" its session has
@@ -42,6 +43,12 @@ void db_mock_hold(struct db_mock *m, unsigned connection, bool hold);
 uint64_t db_mock_progress(const struct db_mock *m);
 /* While it refuses, no new connection is served. */
 void db_mock_refuse(struct db_mock *m, bool refuse);
+/* How it treats new connections. The test may change that. */
+struct db_mock_login {
+    const char *version; /* NULL: a recent one */
+    const char *denial;  /* NULL: logins succeed. Otherwise the message of their error, and of all others */
+};
+struct db_mock_login *db_mock_login(struct db_mock *m);
 /* Ends all connections, as a server that crashes. */
 void db_mock_hang_up(struct db_mock *m);
 void db_mock_hang_up_one(struct db_mock *m, unsigned connection);

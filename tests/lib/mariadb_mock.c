@@ -111,11 +111,13 @@ static void send_ok(struct db_mock_client *c, unsigned affected)
 
 static void send_error(struct db_mock_client *c, unsigned number)
 {
+    const char *denial = db_mock_login(c->mock)->denial, *text = denial != NULL ? denial : "as the test says";
     struct packet p = {db_mock_message, 0};
 
     put_number(&p, 0xff, 1);
     put_number(&p, number, 2);
-    put(&p, "#HY000as the test says", 22);
+    put(&p, "#HY000", 6);
+    put(&p, text, strlen(text));
     finish(c, &p);
 }
 
@@ -291,7 +293,9 @@ static void take_command(struct db_mock_client *c, const uint8_t *body, size_t l
 
 static void greet(struct db_mock_client *c)
 {
-    static const char version[] = "5.5.5-10.11.6-MariaDB", plugin[] = "mysql_native_password";
+    static const char plugin[] = "mysql_native_password";
+    const char *chosen = db_mock_login(c->mock)->version,
+               *version = chosen != NULL ? chosen : "5.5.5-10.11.6-MariaDB";
     struct packet p = {db_mock_message, 0};
 
     c->state = calloc(1, sizeof(struct maria));
@@ -301,7 +305,7 @@ static void greet(struct db_mock_client *c)
         return;
     }
     put_number(&p, 10, 1);
-    put(&p, version, sizeof version);
+    put(&p, version, strlen(version) + 1);
     put_number(&p, c->number, 4);
     put(&p, "01234567", 9);
     put_number(&p, CAPABILITIES & 0xffff, 2);
@@ -325,6 +329,8 @@ static size_t take(struct db_mock_client *c)
     ((struct maria *)c->state)->next = (uint8_t)(c->input[3] + 1);
     if (c->started)
         take_command(c, c->input + 4, len);
+    else if (db_mock_login(c->mock)->denial != NULL)
+        send_error(c, 1045);
     else
         send_ok(c, 0);
     c->started = true;

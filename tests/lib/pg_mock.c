@@ -94,11 +94,14 @@ static void put_field(struct message *m, char field, const char *text)
 /* An error, or a notice: type E or N. `function` is the server's own that gives it. */
 static void send_report(struct db_mock_client *c, char type, const char *sqlstate, const char *function)
 {
+    const char *denial = db_mock_login(c->mock)->denial;
     struct message m = begin(type);
 
     put_field(&m, 'S', type == 'E' ? "ERROR" : "WARNING");
     put_field(&m, 'C', sqlstate);
-    put_field(&m, 'M', "as the test says");
+    put_field(&m, 'M', denial != NULL ? denial : "as the test says");
+    if (strcmp(sqlstate, "53100") == 0)
+        put_field(&m, 'H', "make room");
     put_field(&m, 'R', function);
     put(&m, "", 1);
     finish(c, &m);
@@ -173,6 +176,8 @@ static void send_result(struct db_mock_client *c)
         send_report(c, 'N', "01000", "SyncRepWaitForLSN");
     if (*c->answer == '(')
         send_rows(c);
+    else if (strcmp(c->answer, "copy") == 0)
+        db_mock_send(c, (const uint8_t[]){'H', 0, 0, 0, 7, 0, 0, 0}, 8);
     else
         send_tag(c, c->answer + 1);
 }
@@ -194,9 +199,9 @@ static void ask(struct db_mock_client *c, const char *sql, const char *values)
     db_mock_ask(c, sql, values);
     if (*c->answer == '!')
         pg->transaction = pg->transaction == 'I' || ends ? 'I' : 'E';
-    else if (is(sql, "BEGIN"))
+    else if (is(sql, "BEGIN") || is(c->answer, "=BEGIN"))
         pg->transaction = 'T';
-    else if (ends)
+    else if (ends || is(c->answer, "=COMMIT"))
         pg->transaction = 'I';
 }
 
@@ -285,17 +290,18 @@ static void take_message(struct db_mock_client *c, char type, const char *body)
 
 static void start(struct db_mock_client *c)
 {
+    const struct db_mock_login *login = db_mock_login(c->mock);
     struct message m = begin('R');
 
     c->started = true;
-    if (db_mock_refuses(c)) {
+    if (db_mock_refuses(c) || login->denial != NULL) {
         send_report(c, 'E', "57P03", "mock");
         db_mock_end(c);
         return;
     }
     put32(&m, 0);
     finish(c, &m);
-    send_setting(c, "server_version", "15.4");
+    send_setting(c, "server_version", login->version != NULL ? login->version : "15.4");
     send_setting(c, "client_encoding", "UTF8");
     send_setting(c, "standard_conforming_strings", "on");
     m = begin('K');

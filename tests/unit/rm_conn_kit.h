@@ -162,7 +162,8 @@ static inline void kit_pool_no_socket(const struct kit_pool *p)
     kit_end(&k);
 }
 
-/* Opens the driver with a password file in the server's directory, and deletes that file again. */
+/* Opens the driver with a password file in the server's directory, and deletes that file again; if the server
+ * denies logins, only after the first one. */
 static inline int kit_open_with_passfile(struct kit *k, const char *content)
 {
     char path[96], settings[320];
@@ -174,8 +175,96 @@ static inline int kit_open_with_passfile(struct kit *k, const char *content)
     close(fd);
     snprintf(settings, sizeof settings, "%s%s%s passfile=%s", k->kind->before, k->dir, k->kind->behind, path);
     rc = kit_open(k, settings, 4);
+    if (db_mock_login(k->server)->denial != NULL)
+        kit_settle(k);
     unlink(path);
     return rc;
+}
+
+/* `error`: why the resource is down; "": it is up. `remedy`: what the operator's trial advises; NULL: not
+ * tried. */
+static inline void kit_assert_login(const struct kit_kind *kind, struct db_mock_login login, const char *error,
+                                    const char *remedy)
+{
+    struct kit k;
+
+    kit_serve(&k, kind, NULL);
+    *db_mock_login(k.server) = login;
+    assert_int_equal(kit_open(&k, NULL, 4), TX_OK);
+    kit_settle(&k);
+    kit_assert_has(k.error, error);
+    assert_int_equal(k.up, *error == '\0');
+    if (remedy != NULL) {
+        kit_try(&k);
+        kit_assert_has(k.log, remedy);
+    }
+    kit_end(&k);
+}
+
+/* A statement that doesn't fit into the socket is sent in parts. */
+static inline void kit_pool_long_statement(const struct kit_pool *p)
+{
+    static char sql[60000];
+    struct rm_work *w;
+    struct kit k;
+
+    snprintf(sql, sizeof sql, "SELECT %059000d", 1);
+    kit_begin(&k, p->kind, 4, NULL);
+    assert_true(k.up);
+    setsockopt(((const struct rm_pool *)k.rm)->conns->fd, SOL_SOCKET, SO_SNDBUF, &(int){8192}, sizeof(int));
+    k.answer = p->answer;
+    w = kit_work(&k);
+    assert_non_null(w);
+    kit_exec(&k, w, sql, false);
+    for (int i = 0; i < 5; i++)
+        kit_settle(&k);
+    kit_assert_has(k.log, "rows 1, changed 0");
+    kit_end(&k);
+    kit_ops->end(w);
+}
+
+static inline const char *answer_error(const char *sql)
+{
+    return strcmp(sql, "BEGIN") == 0 || strncmp(sql, "XA START", 8) == 0 ? "=0" : "!1142";
+}
+
+static inline void kit_assert_longest_reason(struct kit *k)
+{
+    kit_settle(k);
+    assert_int_equal(strlen(k->text), TEXT_LIMIT);
+    k->text[0] = '\0';
+}
+
+/* Of a long error message, each answer carries as much as the wire allows. */
+static inline void kit_pool_long_error(const struct kit_pool *p)
+{
+    char message[TEXT_LIMIT + 50];
+    struct rm_work *w;
+    struct kit k;
+
+    snprintf(message, sizeof message, "%0*d", TEXT_LIMIT + 40, 1);
+    kit_begin(&k, p->kind, 4, NULL);
+    k.answer = answer_error;
+    db_mock_login(k.server)->denial = message;
+    kit_ask(&k, &(struct kit_question){.asked = COMMIT});
+    kit_assert_longest_reason(&k);
+    kit_ask(&k, &(struct kit_question){.asked = p->kind == &kit_pg ? SETTLE : ROLLBACK});
+    kit_assert_longest_reason(&k);
+    kit_ops->identify(k.rm, kit_told, &k);
+    kit_assert_longest_reason(&k);
+    kit_ops->inspect(k.rm, p->kind->gid, kit_told, &k);
+    kit_assert_longest_reason(&k);
+    kit_ops->diagnose(k.rm, "assent-", kit_found, &k);
+    kit_assert_longest_reason(&k);
+    w = kit_work(&k);
+    assert_non_null(w);
+    kit_exec(&k, w, "SELECT 1", false);
+    kit_assert_longest_reason(&k);
+    kit_ask(&k, &(struct kit_question){.asked = COMMIT}); /* finds no connection */
+    db_mock_hang_up(k.server);
+    kit_assert_longest_reason(&k);
+    kit_end(&k);
+    kit_ops->end(w);
 }
 
 #endif

@@ -18,6 +18,7 @@ static inline void kit_found(void *arg, const char *json, const char *error)
     cJSON *o = json == NULL ? NULL : cJSON_Parse(json);
     const cJSON *f;
 
+    kit_keep_text(arg, error);
     if (json == NULL)
         kit_log(arg, "error%s\n", kit_why(error));
     cJSON_ArrayForEach(f, cJSON_GetObjectItem(o, "findings"))
@@ -34,6 +35,7 @@ static inline void kit_found(void *arg, const char *json, const char *error)
 
 static inline void kit_told(void *arg, const char *text, const char *error)
 {
+    kit_keep_text(arg, error);
     kit_log(arg, "%s%s\n", text == NULL ? "-" : text, text == NULL ? kit_why(error) : "");
 }
 
@@ -53,7 +55,7 @@ static inline void kit_checked(void *arg, const char *json, const char *error)
     cJSON *o = json == NULL ? NULL : cJSON_Parse(json);
     const cJSON *c;
 
-    (void)error;
+    kit_log(k, "%s", kit_why(error));
     cJSON_ArrayForEach(c, cJSON_GetObjectItem(o, "checks"))
     {
         bool ok = cJSON_IsTrue(cJSON_GetObjectItem(c, "ok")),
@@ -66,12 +68,12 @@ static inline void kit_checked(void *arg, const char *json, const char *error)
     k->tried = true;
 }
 
-/* Tries the resource out, which a thread does. */
+/* Tries the resource out. */
 static inline void kit_try(struct kit *k)
 {
     kit_ops->test(k->rm, k->kind->gid, kit_checked, k);
-    while (!k->tried)
-        uv_run(&k->loop, UV_RUN_ONCE);
+    kit_settle(k);
+    assert_true(k->tried);
 }
 
 #endif

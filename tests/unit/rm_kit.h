@@ -52,7 +52,7 @@ struct kit {
     const char *(*answer)(const char *sql);
     char log[KIT_LOG];         /* the beginnings of these statements, one a line, and what the test adds */
     char sql[DB_MOCK_INPUT];   /* the same statements in full */
-    char text[TEXT_LIMIT + 1]; /* the reason that was reported last */
+    char text[2 * TEXT_LIMIT]; /* the reason that was reported last */
     char cells[256];           /* of the last rows; a long value by its length */
 };
 

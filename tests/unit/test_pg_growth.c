@@ -93,9 +93,38 @@ static void test_work_beside_a_recovery(void **state)
     assert_int_equal(pg_growth_wanted_to_work(&g, 0, 0, 0), 0);
 }
 
+/* Each threshold, from both sides. */
+static void test_thresholds(void **state)
+{
+    static const struct {
+        unsigned connect_ms, measured_ms, paused_ms, finished, rate, have, wait_ms, wanted;
+    } cases[] = {
+        {49, 0, 0, 0, 0, 1, 0, 3},         {50, 0, 0, 0, 0, 1, 0, 0},         /* slow to connect */
+        {10, 30, 0, 256, 0, 4, 11, 1},     {10, 30, 0, 256, 0, 4, 10, 0},     /* the wait */
+        {10, 29, 0, 256, 0, 4, 11, 0},     {10, 30, 0, 255, 0, 4, 11, 0},     /* the sample */
+        {10, 1000, 0, 1, 0, 4, 11, 1},     {10, 999, 0, 1, 0, 4, 11, 0},      /* of a slow server */
+        {10, 1000, 0, 900, 800, 4, 11, 1}, {10, 1000, 0, 899, 800, 4, 11, 0}, /* the gain */
+        {10, 10000, 0, 1, 800, 4, 11, 1},  {10, 9999, 0, 1, 800, 4, 11, 0},   /* another try */
+        {10, 2000, 1000, 1, 0, 4, 11, 1},  {10, 2000, 1001, 1, 0, 4, 11, 0},  /* after a pause */
+    };
+    const struct pg_growth quick = {.connect_ms = 10};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct pg_growth g = {cases[i].connect_ms, 50000 - cases[i].measured_ms, 50000 - cases[i].paused_ms,
+                              cases[i].finished, cases[i].rate};
+
+        assert_int_equal(pg_growth_wanted(&g, 50000, cases[i].have, 9, cases[i].wait_ms), cases[i].wanted);
+    }
+    assert_int_equal(pg_growth_wanted_to_work(&quick, 2, 2, 11), 1);
+    assert_int_equal(pg_growth_wanted_to_work(&quick, 2, 2, 10), 0);
+    assert_int_equal(pg_growth_wanted_to_work(&quick, 2, 0, 11), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_thresholds),
         cmocka_unit_test(test_many_where_they_help),
         cmocka_unit_test(test_few_where_they_do_not),
         cmocka_unit_test(test_one_by_one_where_they_start_slowly),

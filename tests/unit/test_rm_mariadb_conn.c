@@ -75,6 +75,8 @@ static void test_pool(void **state)
     kit_pool_order(&pool);
     kit_pool_opening(&pool);
     kit_pool_no_socket(&pool);
+    kit_pool_long_statement(&pool);
+    kit_pool_long_error(&pool);
 }
 
 /* A branch's work waits for a connection for ten seconds. */
@@ -272,6 +274,69 @@ static void test_one_search_for_old_receipts_at_a_time(void **state)
     kit_end(&k);
 }
 
+static void test_logins(void **state)
+{
+    struct kit k;
+
+    (void)state;
+    kit_assert_login(&kit_mariadb, (struct db_mock_login){"5.5.5-10.6.0-MariaDB", NULL}, "", NULL);
+    kit_assert_login(&kit_mariadb, (struct db_mock_login){"5.5.5-10.5.9-MariaDB", NULL}, "is 10.5.9", NULL);
+    kit_assert_login(&kit_mariadb, (struct db_mock_login){NULL, "Access denied for agent"}, "Access denied",
+                     "put the user's password");
+    for (int blank = 0; blank <= 1; blank++) {
+        kit_serve(&k, &kit_mariadb, NULL);
+        db_mock_login(k.server)->denial = "denied";
+        assert_int_equal(kit_open_with_passfile(&k, blank ? "secret \n" : "secret\n"), TX_OK);
+        assert_string_equal(k.error,
+                            blank ? "denied; the password in its passfile ends with a blank" : "denied");
+        kit_end(&k);
+    }
+}
+
+/* The files are never read, because the server offers no TLS. */
+static void test_tls_settings_reach_the_library(void **state)
+{
+    char settings[256];
+    struct kit k;
+    MYSQL *my;
+
+    (void)state;
+    for (unsigned verify = 0; verify <= 1; verify++) {
+        kit_serve(&k, &kit_mariadb, NULL);
+        snprintf(settings, sizeof settings,
+                 "unix_socket=%s/mariadb user=agent ssl-ca=ca ssl-cert=cert ssl-key=key ssl-verify=%s", k.dir,
+                 verify ? "true" : "false");
+        assert_int_equal(kit_open(&k, settings, 4), TX_OK);
+        kit_fire();
+        assert_non_null(k.rm->pool.conns);
+        my = ((struct maria_conn *)k.rm->pool.conns)->my;
+        assert_string_equal(my->options.ssl_ca, "ca");
+        assert_string_equal(my->options.ssl_cert, "cert");
+        assert_string_equal(my->options.ssl_key, "key");
+        kit_settle(&k);
+        assert_false(k.up);
+        assert_true(strstr(k.error, "SSL") != NULL || strstr(k.error, "TLS") != NULL);
+        kit_end(&k);
+    }
+}
+
+static void test_missing_results(void **state)
+{
+    struct maria_reply reply = {.n = 1};
+    struct maria_counters counters;
+    struct maria_evidence evidence;
+    char text[32];
+
+    (void)state;
+    memset(&reply.results[1], 0xff, sizeof *reply.results); /* of an earlier request */
+    assert_null(rm_mariadb_value(&reply, 1, 0));
+    assert_false(rm_mariadb_listed(&reply, 1, kit_mariadb.gid));
+    assert_false(rm_mariadb_counters(&reply, 1, &counters));
+    assert_false(rm_mariadb_evidence(NULL, &reply, 1, NULL, &evidence));
+    rm_mariadb_error_text(rm_mariadb_failure(&reply), text, sizeof text);
+    assert_string_equal(text, "unexpected answer");
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -284,6 +349,9 @@ int main(void)
         cmocka_unit_test(test_the_librarys_options),
         cmocka_unit_test(test_old_receipts_are_deleted_in_batches),
         cmocka_unit_test(test_one_search_for_old_receipts_at_a_time),
+        cmocka_unit_test(test_logins),
+        cmocka_unit_test(test_tls_settings_reach_the_library),
+        cmocka_unit_test(test_missing_results),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

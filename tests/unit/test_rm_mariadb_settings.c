@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
@@ -77,9 +78,11 @@ static void test_passfile(void **state)
     char path[] = "/tmp/assent-passfile-XXXXXX", password[MARIA_USER_SIZE];
     struct maria_settings s = {.passfile = path};
     struct tx_error e;
-    int fd = mkstemp(path);
+    int fd = mkstemp(path), spare = dup(fd);
 
     (void)state;
+    close(spare);
+    setenv("MYSQL_PWD", "the file counts", 1);
     memset(longest, 'x', sizeof longest - 1);
     memset(too_long, 'x', sizeof too_long - 1);
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
@@ -91,13 +94,54 @@ static void test_passfile(void **state)
             assert_string_equal(password, files[i].password);
         assert_int_equal(rm_mariadb_settings_blank_behind(&s), files[i].blank);
     }
+    assert_int_equal(dup(fd), spare); /* no file was left open */
+    close(spare);
+    fchmod(fd, 0644);
+    assert_int_equal(rm_mariadb_settings_password(&s, password, &e), TX_EREFUSED);
+    assert_non_null(strstr(e.msg, "passfile: /tmp/assent-passfile-"));
     close(fd);
     unlink(path);
 }
 
+static void test_limits_and_reasons(void **state)
+{
+    static const struct {
+        const char *before;
+        int zeros;
+        const char *behind, *reason; /* "": accepted */
+    } cases[] = {
+        {"", 31, "=1", "0» is no keyword"},
+        {"", 32, "=1", "not keyword=value"},
+        {"", 0, "=1", "not keyword=value"},
+        {"dbname=", 1023, "", ""},
+        {"dbname=", 1024, "", "not keyword=value"},
+        {"dbname=a\\", 0, "", ""},
+        {"receipts=1h", 0, "", ""},
+        {"receipts=59m", 0, "", "receipts: "},
+        {"password=a b=c", 0, "", "the password is followed"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        struct maria_settings s;
+        struct tx_error e = {0};
+        char text[2048];
+
+        snprintf(text, sizeof text, "host=h user=u %s%.*d%s", cases[i].before, cases[i].zeros, 0,
+                 cases[i].behind);
+        assert_int_equal(rm_mariadb_settings_parse(&s, text, &e), *cases[i].reason == '\0' ? TX_OK : TX_EINVAL);
+        assert_non_null(strstr(e.msg, cases[i].reason));
+        rm_mariadb_settings_release(&s);
+    }
+}
+
 int main(void)
 {
-    const struct CMUnitTest tests[] = {cmocka_unit_test(test_parse), cmocka_unit_test(test_passfile)};
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_parse),
+        cmocka_unit_test(test_passfile),
+        cmocka_unit_test(test_limits_and_reasons),
+    };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -248,11 +248,36 @@ static void test_errors_that_end_the_session(void **state)
     }
 }
 
+/* After a restart of the server, the number of the work's session may be somebody else's. */
+static void test_only_its_own_session_is_looked_for(void **state)
+{
+    const char *usual = kit_mariadb_facts;
+
+    (void)state;
+    for (int restarted = 0; restarted <= 1; restarted++) {
+        kit_begin(&k, &kit_mariadb, 4, NULL);
+        kit_script(&k, "=0", "=3", "!1142");
+        work = kit_work(&k);
+        assert_non_null(work);
+        step(EXEC("UPDATE t"));
+        kit_settle(&k);
+        kit_mariadb_facts = restarted ? "agent|1000002|1|1|1|1|NULL" : "agent|1000001|1|1|1|1|NULL";
+        step(HANG_UP);
+        step(LOOK_UP);
+        kit_settle(&k);
+        kit_mariadb_facts = usual;
+        kit_assert_has(k.sql, restarted ? "WHERE ID = 0 " : "WHERE ID = 1 ");
+        kit_end(&k);
+        kit_ops->end(work);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_answers),
         cmocka_unit_test(test_errors_that_end_the_session),
+        cmocka_unit_test(test_only_its_own_session_is_looked_for),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

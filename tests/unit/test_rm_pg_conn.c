@@ -71,6 +71,8 @@ static void test_pool(void **state)
     kit_pool_order(&pool);
     kit_pool_opening(&pool);
     kit_pool_no_socket(&pool);
+    kit_pool_long_statement(&pool);
+    kit_pool_long_error(&pool);
 }
 
 static void test_unfit_servers(void **state)
@@ -143,6 +145,31 @@ static void test_a_blocking_connection_has_a_deadline(void **state)
     kit_end(&k);
 }
 
+static void test_logins(void **state)
+{
+    (void)state;
+    kit_assert_login(&kit_pg, (struct db_mock_login){"13.0", NULL}, "", NULL);
+    kit_assert_login(&kit_pg, (struct db_mock_login){"12.9", NULL}, "older than PostgreSQL 13", NULL);
+    kit_assert_login(&kit_pg, (struct db_mock_login){NULL, "wrong password"}, "wrong password",
+                     "put the role's");
+    kit_assert_login(&kit_pg, (struct db_mock_login){NULL, "too many clients"}, "too many",
+                     "raise the server's");
+}
+
+static void test_missing_results(void **state)
+{
+    PGresult *r = PQmakeEmptyPGresult(NULL, PGRES_COMMAND_OK);
+    const struct pg_reply reply = {1, {r, r}};
+    char text[64];
+
+    (void)state;
+    assert_ptr_equal(rm_pg_result(&reply, 0), r);
+    assert_null(rm_pg_result(&reply, 1));
+    rm_pg_error_text(rm_pg_result(&reply, -1), text, sizeof text);
+    assert_string_equal(text, "unexpected answer (none)");
+    PQclear(r);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -151,6 +178,8 @@ int main(void)
         cmocka_unit_test(test_a_password_file_that_libpq_would_misread),
         cmocka_unit_test(test_it_measures_the_server),
         cmocka_unit_test(test_a_blocking_connection_has_a_deadline),
+        cmocka_unit_test(test_logins),
+        cmocka_unit_test(test_missing_results),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -274,6 +274,7 @@ static void test_details(void **state)
          {"!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "=RESET"},
          "\"boss\" prepared it as a superuser. Run as one: COMMIT PREPARED 'g'"},
         {COMMIT, NULL, {"!42501", "(agent|7|9|t|f)", "(1)", "!42501"}, "GRANT \"its owner\""},
+        {COMMIT, NULL, {"!53100"}, "53100: as the test says; hint: make room"},
         {COMMIT, NULL, {"=SELECT"}, "unexpected answer PGRES_COMMAND_OK"},
         {COMMIT, NULL, {"lost"}, "server closed the connection unexpectedly This"},
         {LOOK, NULL, {"(0)", "()"}, "pg_stat_activity WHERE false\n"},

@@ -83,7 +83,8 @@ static void test_findings(void **state)
         kit_begin(&k, &kit_pg, 4, answers);
         kit_ops->diagnose(k.rm, "assent-1-", kit_found, &k);
         kit_settle(&k);
-        kit_assert_has(k.sql, "'assent-1-'");
+        kit_assert_has(k.sql, "max_prepared_transactions");
+        kit_assert_has(k.sql, "(SELECT 'assent-1-'::text),");
         assert_string_equal(strchr(k.log, '\n') + 1, situations[i].expected);
         kit_end(&k);
     }

@@ -1,5 +1,6 @@
 /* Tests of settling a branch of a staged transaction in PostgreSQL: for each answer that the server can give,
  * what is sent next and what is reported. */
+#include "libtx/shared/log/log.h"
 #include "tests/unit/rm_kit.h"
 
 /* Of the session that may still prepare it: it is the one that was named, may be ended, is in no transaction;
@@ -83,20 +84,28 @@ static unsigned settle_many(struct kit *k, int n)
     return k->asked - asked;
 }
 
+static void count_line(void *count, const char *line)
+{
+    *(unsigned *)count += strstr(line, "20 sessions named within a minute") != NULL;
+}
+
 /* Whoever names one wrong session after the other guesses, and is not served any more in that minute. */
 static void test_guesses(void **state)
 {
+    static unsigned warnings;
     struct kit k;
 
     (void)state;
     kit_begin(&k, &kit_pg, 4, NULL);
     k.answer = answer_another;
+    log_divert(count_line, &warnings);
     assert_int_equal(settle_many(&k, 20), 40);
     assert_int_equal(settle_many(&k, 2), 0);
     kit_pass(&k, 59999);
     assert_int_equal(settle_many(&k, 1), 0);
     kit_pass(&k, 1);
     assert_int_equal(settle_many(&k, 21), 40);
+    assert_int_equal(warnings, 2); /* one a minute */
     kit_end(&k);
 }
 

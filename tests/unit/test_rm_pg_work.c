@@ -186,6 +186,17 @@ static const struct kit_situation situations[] = {
      {"=BEGIN", "=UPDATE 3", PREPARED, "(0)", "()"},
      UPDATES PREPARES "UNKNOWN, why\nSELECT pg_catalog.count(*) FROM pg_catalog.p\n"
                       "SELECT owner, transaction, pg_catalog.pg_sna\nNOT_FOUND\n"},
+    {{EXEC("COPY t TO STDOUT"), SAYS("COPY is not possible"), KEPT},
+     {"=BEGIN", "copy"},
+     "BEGIN\nCOPY t TO STDOUT\nerror -11, why, lost\nclosed\n"},
+    {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=BEGIN", "=UPDATE 3", "=BEGIN"}, UPDATES "ROLLBACK\nDONE\nclosed\n"},
+    {{EXEC("UPDATE t"), PREPARE, SAYS("57014")},
+     {"=BEGIN", "=UPDATE 3", "!57014", "!25P02", "=ROLLBACK", "=DISCARD ALL"},
+     UPDATES "SELECT pg_catalog.pg_current_xact_id_if_assi\nDISCARD ALL\nROLLBACK\n"
+             "REFUSED, as the server says\nDISCARD ALL\n"},
+    {{EXEC("UPDATE t"), PROVE, SAYS("had failed")},
+     {"=BEGIN", "=UPDATE 3", "!25P02"},
+     UPDATES ASKS_XID "REFUSED, why\n"},
 };
 
 static void test_answers(void **state)

@@ -1,6 +1,6 @@
 /* rm_pg: PostgreSQL (13 or later) as a resource manager. This header has what its files share:
  *
- *   rm_pg.c            the table of operations, opening and closing, listing
+ *   rm_pg.c            the table of operations, opening and closing
  *   rm_pg_session.c    a new connection: where to connect, and what to ask the server first
  *   rm_pg_growth.c     how many connections to open for prepared branches
  *   rm_pg_conn.c       one connection on the loop: send, results, clean, cancel
@@ -15,6 +15,7 @@
  *   rm_pg_settle.c     a staged branch: look, and end the session that may still prepare it
  *   rm_pg_standby.c    whether the synchronous standby has what the server has done
  *   rm_pg_lineage.c    whether a vote's xid means the same on the present server
+ *   rm_pg_list.c       the prepared branches
  *   rm_pg_inspect.c    answers for the operator
  *   rm_pg_test.c       a test for the operator, on a connection of its own
  *   rm_pg_identity.c   which database it is
@@ -202,7 +203,6 @@ struct rm {
     bool by_superuser;             /* that role may be a superuser */
     uint64_t sole_owner_ms;        /* when that was found out */
     bool superuser, reads_history, hasty; /* see PG_READS_HISTORY, PG_IS_HASTY */
-    int version;
     enum pg_pooler pooler; /* valid while there are connections; UNKNOWN also if there is no pooler */
     bool pooler_looks;     /* a thread is finding out */
     uint64_t pooler_at_ms; /* when the agent last found out */
@@ -316,6 +316,8 @@ void rm_pg_one_line(const char *said, char *out, size_t size);
 
 /* small helpers: rm_pg_result.c */
 
+/* NULL: the reply has no such result. */
+const PGresult *rm_pg_result(const struct pg_reply *reply, int i);
 /* Writes "SQLSTATE: message", without a newline. `r` may be NULL. */
 void rm_pg_error_text(const PGresult *r, char *out, size_t size);
 bool rm_pg_is_sqlstate(const PGresult *r, const char *state);
@@ -406,6 +408,8 @@ void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, v
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg);
 
+void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                void *arg);
 void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
 void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);

@@ -6,6 +6,11 @@
 
 #include "participant/postgresql/connection/rm_pg.h"
 
+const PGresult *rm_pg_result(const struct pg_reply *reply, int i)
+{
+    return i >= 0 && i < reply->n ? reply->results[i] : NULL;
+}
+
 void rm_pg_error_text(const PGresult *r, char *out, size_t size)
 {
     const char *state = r == NULL ? NULL : PQresultErrorField(r, PG_DIAG_SQLSTATE);

@@ -23,7 +23,7 @@ static const char *session_refusal(const PGresult *r)
 
 static void session_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    const PGresult *r = reply->n > 0 ? reply->results[reply->n - 1] : NULL;
+    const PGresult *r = rm_pg_result(reply, reply->n - 1);
     const char *refusal = session_refusal(r);
 
     (void)job;
@@ -38,7 +38,6 @@ static void session_replied(struct pg_job *job, struct pg_conn *c, const struct 
     c->rm->superuser = strcmp(PQgetvalue(r, 0, 3), "t") == 0;
     c->rm->reads_history = strcmp(PQgetvalue(r, 0, 7), "t") == 0;
     c->rm->hasty = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
-    c->rm->version = PQserverVersion(c->pg);
     snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
     c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
     if (rm_pg_pooler_clears(c, PQgetvalue(r, 0, 0)))

@@ -1,0 +1,104 @@
+/* rm_pg_list: lists the branches that are prepared in a PostgreSQL database; see rm_pg.h. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/connection/rm_pg.h"
+
+struct pg_list {
+    struct pg_job job; /* must be first, because it is cast to this struct */
+    rm_list_cb done;
+    void *arg;
+    unsigned limit;
+    char prefix[GID_SIZE], after[GID_SIZE];
+};
+
+static void list_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct pg_list *l = (struct pg_list *)job;
+
+    const struct rm_list unknown = {.n = -1};
+
+    (void)code;
+    (void)text;
+    l->done(l->arg, &unknown);
+    free(l);
+}
+
+/* Leaves out the empty branches that only wait for a standby, because they end by themselves. */
+static void list_start(struct pg_job *job, struct pg_conn *c)
+{
+    struct pg_list *l = (struct pg_list *)job;
+    char limit[16], young[16], wait[2 * GID_SIZE];
+    const char *values[] = {l->prefix, l->after, limit, young, wait};
+    const struct rm_statement s = {
+        "SELECT gid, age, transaction,"
+        " (SELECT pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())),"
+        " pg_catalog.count(*) OVER (),"
+        " pg_catalog.count(*) FILTER (WHERE age OPERATOR(pg_catalog.>=) $4::bigint) OVER (),"
+        " pg_catalog.max(age) OVER ()"
+        " FROM (SELECT gid, transaction, greatest(0, extract(epoch FROM pg_catalog.clock_timestamp()"
+        "   OPERATOR(pg_catalog.-) prepared) OPERATOR(pg_catalog.*) 1000)::bigint AS age"
+        "  FROM pg_catalog.pg_prepared_xacts"
+        "  WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"
+        "   AND pg_catalog.starts_with(gid, $1)"
+        "   AND gid COLLATE pg_catalog.\"C\" OPERATOR(pg_catalog.>) $2"
+        "   AND NOT (pg_catalog.starts_with(gid, $5) AND prepared OPERATOR(pg_catalog.>)"
+        "    (pg_catalog.clock_timestamp() OPERATOR(pg_catalog.-) '1 minute'::interval))) p"
+        " ORDER BY gid COLLATE pg_catalog.\"C\" LIMIT $3::int",
+        5, values, false};
+
+    snprintf(young, sizeof young, "%d", RM_YOUNG_MS);
+    snprintf(limit, sizeof limit, "%u", l->limit);
+    snprintf(wait, sizeof wait, "%s" PG_WAIT_NAME, l->prefix, TXID_TRIAL);
+    rm_pg_send_statement(c, &s);
+}
+
+static void list_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_list *l = (struct pg_list *)job;
+    const PGresult *r = rm_pg_result(reply, 0);
+    bool good = PQresultStatus(r) == PGRES_TUPLES_OK;
+    int n = good ? PQntuples(r) : 0;
+    struct rm_found *found = calloc((size_t)n + 1, sizeof *found);
+    char(*proofs)[PROOF_LIMIT + 1] = calloc((size_t)n + 1, sizeof *proofs);
+    struct rm_list list = {.found = found, .n = good && found != NULL && proofs != NULL ? n : -1};
+
+    if (n > 0) {
+        list.total = (uint32_t)strtoul(PQgetvalue(r, 0, 4), NULL, 10);
+        list.in_doubt = (uint32_t)strtoul(PQgetvalue(r, 0, 5), NULL, 10);
+        list.oldest_ms = strtoull(PQgetvalue(r, 0, 6), NULL, 10);
+    }
+    for (int i = 0; i < list.n; i++) {
+        rm_pg_proof_of_prepared(c, PQgetvalue(r, i, 2), PQgetvalue(r, i, 3), proofs[i]);
+        found[i].gid = PQgetvalue(r, i, 0);
+        found[i].age_ms = strtoull(PQgetvalue(r, i, 1), NULL, 10);
+        found[i].proof = proofs[i];
+    }
+    rm_pg_conn_release(c, true);
+    l->done(l->arg, &list);
+    free(found);
+    free(proofs);
+    free(l);
+}
+
+void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                void *arg)
+{
+    struct pg_list *l = calloc(1, sizeof *l);
+
+    if (l == NULL)
+        memory_exhausted("a list");
+    l->done = done;
+    l->arg = arg;
+    l->limit = limit;
+    l->job.base.first = true;
+    l->job.start = list_start;
+    l->job.replied = list_replied;
+    l->job.base.dropped = list_dropped;
+    snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
+    snprintf(rm->prefix, sizeof rm->prefix, "%s", prefix);
+    snprintf(l->after, sizeof l->after, "%s", after);
+    rm_pool_submit(&rm->pool, &l->job.base);
+}
