@@ -218,9 +218,12 @@ static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, siz
 {
     uint8_t how = cur_u8(&world.input);
     struct wire_message in;
+    struct wire_part part;
     struct buf out;
 
     (void)ctx;
+    if (part_decode(&part, data, len))
+        return true; /* the input has offered rows in parts, and the request for them is lost */
     buf_init(&out);
     fuzz_check(wire_decode(&in, data, len, &scratch, NULL) == TX_OK);
     if (how % 8 == 2)
