@@ -17,6 +17,7 @@ static struct {
     long failing;       /* counts the calls down to the one that fails */
     long until_0;       /* counts the calls of openat() down to the one that returns descriptor 0 */
     size_t descriptors; /* open before the test */
+    bool takes_nothing; /* pwrite() returns 0 */
 } x;
 
 int uv_queue_work(uv_loop_t *loop, uv_work_t *req, uv_work_cb work, uv_after_work_cb done)
@@ -79,6 +80,8 @@ ssize_t pread(int fd, void *data, size_t len, off_t offset)
 
 ssize_t pwrite(int fd, const void *data, size_t len, off_t offset)
 {
+    if (x.takes_nothing)
+        return 0;
     return fails() ? -1 : syscall(SYS_pwrite64, fd, data, len, offset);
 }
 
@@ -498,6 +501,58 @@ static void interrupted_creation_is_finished(void **state)
     end();
 }
 
+static void write_of_no_bytes_means_a_full_disk(void **state)
+{
+    (void)state;
+    begin(0);
+    x.takes_nothing = true;
+    append(1);
+    run_all();
+    assert_non_null(strstr(k.error.msg, strerror(ENOSPC)));
+    assert_int_equal(k.persisted, 2);
+    end();
+}
+
+static void next_segment_of_another_size_is_dropped(void **state)
+{
+    (void)state;
+    begin(0);
+    k.segment_bytes = 2 * KIT_SEGMENT;
+    for (int i = 0; i < 2; i++) {
+        start_close();
+        kit_must_open(&k);
+        assert_int_equal(kit_count(k.dir, "log-"), 1);
+        assert_int_equal(k.w->log.next.fd, -1);
+    }
+    end();
+}
+
+static void no_memory_for_the_list_of_segments(void **state)
+{
+    static const uint8_t data[KIT_MAX_ENTRY];
+
+    (void)state;
+    begin(0);
+    k.w->log.cap = k.w->log.n;
+    countdown_set(1);
+    assert_int_equal(wal_append(k.w, 3, &(struct wal_entry){1, 1, wal_max_entry(k.w), data}, 1, NULL), 0);
+    assert_int_equal(k.error.code, TX_ENOMEM);
+    end();
+}
+
+static void log_must_reach_its_snapshot(void **state)
+{
+    (void)state;
+    begin(0);
+    k.persisted++;
+    assert_true(start_snapshot(1));
+    run_all();
+    start_close();
+    assert_int_equal(kit_open(&k), TX_ECORRUPT);
+    assert_non_null(strstr(k.error.msg, "log-00000001: the log ends before its snapshot"));
+    end();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -516,6 +571,10 @@ int main(void)
         cmocka_unit_test(failure_names_the_work_and_the_file),
         cmocka_unit_test(entry_waits_for_a_new_segment),
         cmocka_unit_test(interrupted_creation_is_finished),
+        cmocka_unit_test(write_of_no_bytes_means_a_full_disk),
+        cmocka_unit_test(next_segment_of_another_size_is_dropped),
+        cmocka_unit_test(no_memory_for_the_list_of_segments),
+        cmocka_unit_test(log_must_reach_its_snapshot),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
