@@ -26,14 +26,15 @@ static struct app {
     {.name = "direct"},
     {.name = "mixed", .remote = {false, true}},
     {.name = "remote", .remote = {true, true}},
-    {.name = "last", .remote = {true, true}, .last = true},
     {.name = "logged", .when = TXN_DECISION_LOGGED},
     {.name = "parallel", .when = TXN_DECISION_LOGGED, .parallel = 1},
+    {.name = "last", .remote = {true, true}, .last = true},
 };
 
 enum {
     APPS = sizeof apps / sizeof *apps,
-    MOMENT_MS = 2000, /* the leader has asked agents by then how far their databases are */
+    SCANNED_MS = 2000, /* a scan has reported a prepared branch by then */
+    MOMENT_MS = 2000,  /* the leader has asked agents by then how far their databases are */
 };
 
 static const char *const banks[2] = {"bank_a", "bank_b"};
@@ -106,6 +107,20 @@ static void assert_rolls_back(struct app *a)
 
     if (rc != TX_EROLLBACK || strstr(e.msg, "restored from a backup") == NULL)
         fail_msg("%s: txn_commit: %s: %s", a->name, tx_strerror(rc), e.msg);
+    assert_int_equal(kit_receipts(&kit, a->id), 0);
+}
+
+/* Its branches were prepared before the restore. Once a scan has reported such a branch, the application may no
+ * longer roll it back, and an operator must decide. The outcome is in doubt if that happened to both. */
+static void assert_rolls_back_or_is_left(struct app *a)
+{
+    struct tx_error e;
+    int rc = commit(a, &e);
+
+    if ((rc != TX_EROLLBACK && rc != TX_EINDOUBT) || strstr(e.msg, "restored from a backup") == NULL)
+        fail_msg("%s: txn_commit: %s: %s", a->name, tx_strerror(rc), e.msg);
+    kit_resolve_all(&kit);
+    assert_int_equal(kit_receipts(&kit, a->id), rc == TX_EROLLBACK ? 0 : 2);
 }
 
 static void restore(void)
@@ -141,14 +156,18 @@ static void test_commits_under_way(void **state)
             open_app(&apps[i]);
             assert_commits(&apps[i]);
         }
+        kit_assert_sound(&kit);
         if (!later)
             make_backup();
         for (size_t i = 0; i < APPS; i++)
             work(&apps[i]);
+        world_sleep_ms(later ? SCANNED_MS : 0);
         restore();
         for (size_t i = 0; i < APPS; i++) {
-            assert_rolls_back(&apps[i]);
-            assert_int_equal(kit_receipts(&kit, apps[i].id), 0);
+            if (apps[i].last)
+                assert_rolls_back_or_is_left(&apps[i]);
+            else
+                assert_rolls_back(&apps[i]);
             assert_commits(&apps[i]);
             close_app(&apps[i]);
         }
