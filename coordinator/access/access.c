@@ -95,8 +95,8 @@ static int check_session(const struct ledger *l, const struct caller *c, uint64_
     if (s == NULL || access_owns(l, c, s))
         return TX_OK;
     return err_set(e, TX_EDENIED,
-                   "client \"%s\" may not %s: session %llu is another's; the key that opened it is needed, or "
-                   "another key of its name",
+                   "client \"%s\" may not %s: session %llu belongs to another client; use the key that "
+                   "opened it, or another key of that name",
                    c->name, act, (unsigned long long)session);
 }
 

@@ -101,7 +101,7 @@ int admin_backup(struct admin_task *t, struct tx_error *e)
         rc = begin(t, b, e);
     else if (admin_task_number(t, "number", 0) != b->number || at >= b->file.len)
         rc = err_set(e, TX_EREFUSED,
-                     "another backup was begun at this node meanwhile, or its lead went; begin again");
+                     "another backup was begun at this node meanwhile, or the node lost the lead; begin again");
     if (rc == TX_OK)
         rc = add_piece(t, b, (size_t)at, e);
     if (rc != TX_OK)

@@ -117,8 +117,8 @@ static void check_strangers(struct admin_task *t, cJSON *findings)
                                      "was the data directory of this coordinator lost, or is its disk not "
                                      "mounted? Then stop it, and bring the data back. Else give those programs "
                                      "the addresses of their own coordinators, and restart their agents"},
-                    "agents or applications have spoken of transactions of another group (%016" PRIx64
-                    ") since this node started: %" PRIu64 " times; nothing of it is decided here",
+                    "agents or applications have named transactions of another group (%016" PRIx64 ") since "
+                    "this node started: %" PRIu64 " times; this group decides none of them",
                     n.stranger_group, n.strangers);
 }
 
@@ -325,7 +325,7 @@ static void check_keys(struct admin_task *t, cJSON *findings)
     if (n.coordinators < voters)
         add_finding(
             findings,
-            (struct finding){"warning", "keys", "txadmin key add NAME coordinator KEY, for each node's"},
+            (struct finding){"warning", "keys", "run txadmin key add NAME coordinator KEY for each node"},
             "coordinators have %zu keys, and the group has %zu nodes: programs trust only the nodes whose keys "
             "are there",
             n.coordinators, voters);
@@ -341,14 +341,13 @@ static void check_lockouts(struct admin_task *t, cJSON *findings)
 
     for (size_t i = 0; (o = lockouts_get(audit_lockouts(t->with->audit), t->now, i)) != NULL; i++) {
         key_format(o->key, key);
-        add_finding(
-            findings,
-            (struct finding){"warning", "locked out",
-                             "txadmin key list says what became of the key. If the program is to work here, "
-                             "txadmin key add gives it rights; a revoked key takes a new one (txadmin keygen), "
-                             "and a restart"},
-            "%s with the key %s was refused %llu s ago: %s", *o->name != '\0' ? o->name : "a program", key,
-            (unsigned long long)((t->now - o->seen_ms) / 1000), o->why);
+        add_finding(findings,
+                    (struct finding){
+                        "warning", "locked out",
+                        "check the key with txadmin key list. To admit the program, run txadmin key add. If "
+                        "its key was revoked, make a new one (txadmin keygen) and restart it"},
+                    "%s with the key %s was refused %llu s ago: %s", *o->name != '\0' ? o->name : "a program",
+                    key, (unsigned long long)((t->now - o->seen_ms) / 1000), o->why);
     }
 }
 
@@ -366,7 +365,7 @@ static void check_agent(const struct driver_resource *r, cJSON *findings)
 {
     char start[192];
 
-    snprintf(start, sizeof start, "start %s; where the resource is gone for good: txadmin resource remove NAME",
+    snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource remove NAME",
              driver_server_of(r->kind));
     if (r->denied != NULL)
         add_finding(findings,
@@ -387,13 +386,14 @@ static void check_agent(const struct driver_resource *r, cJSON *findings)
         add_finding(findings, (struct finding){"error", "agent", start},
                     "its agent %s has been silent for %" PRIu64 " s", r->agent, r->heard_ms / 1000);
     else if (!r->up)
-        add_finding(
-            findings,
-            (struct finding){"error", "agent",
-                             "txadmin resource test NAME says what to do: see that it runs and lets the "
-                             "agent in, the address, user and password file (passfile) of its "
-                             "settings, certificates where TLS is asked for; it is tried again by itself"},
-            "its agent %s cannot reach it: %s", r->agent, r->error != NULL ? r->error : "no reason told");
+        add_finding(findings,
+                    (struct finding){
+                        "error", "agent",
+                        "txadmin resource test NAME says what to do. Check that the server runs and admits "
+                        "the agent, and check address, user, password file (passfile) and TLS certificates. "
+                        "The agent keeps retrying"},
+                    "its agent %s cannot reach it: %s", r->agent,
+                    r->error != NULL ? r->error : "no reason told");
     else
         add_finding(findings, (struct finding){"ok", "agent", NULL}, "served by %s", r->agent);
 }

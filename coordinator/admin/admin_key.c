@@ -91,10 +91,10 @@ static int read_entry(const struct admin_task *t, struct key_entry *entry, struc
         return rc;
     if (strpbrk(name, " \t\r\n#") != NULL || strpbrk(roles, " \t\r\n#") != NULL ||
         strpbrk(key, " \t\r\n#") != NULL || strpbrk(grant, " \t\r\n#") != NULL)
-        return err_set(e, TX_EINVAL, "name, roles, key and resources have no blanks in them");
+        return err_set(e, TX_EINVAL, "name, roles, key and resources must have no blanks");
     n = snprintf(line, sizeof line, "%s %s %s %s", name, roles, key, grant);
     if (n < 0 || (size_t)n >= sizeof line)
-        return err_set(e, TX_EINVAL, "name, roles, key and resources are longer than a key's can be");
+        return err_set(e, TX_EINVAL, "name, roles, key and resources are too long for a key");
     return key_entry_parse(line, entry, e);
 }
 

@@ -118,13 +118,13 @@ static int check_name(const char *name, const char *what, struct tx_error *e)
 static int check_settings(const char *settings, struct tx_error *e)
 {
     if (secret_within(settings))
-        return err_set(
-            e, TX_EREFUSED,
-            "the settings have a secret in them, and the registry is no place for it: name a file at the "
-            "agent (passfile=…), or give the secret to the agent's process (txagentd(8), RESOURCES)");
+        return err_set(e, TX_EREFUSED,
+                       "the settings contain a secret, which the registry must not store: name a file at the "
+                       "agent (passfile=…), or give the secret to the agent's process (txagentd(8), "
+                       "RESOURCES)");
     for (const char *p = settings; *p != '\0'; p++) {
         if (iscntrl((unsigned char)*p))
-            return err_set(e, TX_EINVAL, "the settings are one line without control characters");
+            return err_set(e, TX_EINVAL, "the settings must be one line without control characters");
     }
     if (strlen(settings) > SETTINGS_LIMIT)
         return err_set(e, TX_ETOOBIG, "the settings have %zu bytes; up to %d are possible", strlen(settings),
@@ -226,11 +226,10 @@ static void warn_kind(struct admin_task *t, const char *kind)
     driver_each_resource(t->with->driver, t->now, add_kind, &l);
     if (l.known || is_service(kind))
         return;
-    snprintf(
-        text, sizeof text,
-        "no agent here serves anything of kind «%s» (kinds that are served: %s); one that does not know it "
-        "says so in txadmin resource list",
-        kind, *l.text == '\0' ? "none" : l.text);
+    snprintf(text, sizeof text,
+             "no agent here serves anything of kind «%s» (kinds that are served: %s); txadmin "
+             "resource list shows if an agent rejects the kind",
+             kind, *l.text == '\0' ? "none" : l.text);
     cJSON_AddStringToObject(t->answer, "note", text);
 }
 

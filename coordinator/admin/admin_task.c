@@ -214,8 +214,8 @@ const char *admin_outside(const struct replog *r, const char **remedy)
 
     replog_status(r, &log);
     if (replog_group(r) == 0) {
-        *remedy = "begin a group with it (txadmin node init), or have a group take it in (txadmin node add, "
-                  "there)";
+        *remedy = "begin a group with it (txadmin node init), or add it to an existing group (txadmin "
+                  "node add)";
         return "this node belongs to no group yet";
     }
     *remedy = "stop it; ask the other nodes";
@@ -232,7 +232,7 @@ const char *admin_group_warning(const struct group *g)
     if (alive <= voters / 2 && voters > 0)
         return "no majority: nothing can be committed until more of its nodes are up";
     if (voters > 1 && alive == voters / 2 + 1 && alive < voters)
-        return "no node more may fail: bring back or replace the one that is down";
+        return "one more failure stops the group: bring back or replace the node that is down";
     if (voters % 2 == 0 && voters > 0)
         return "an even number of nodes survives no more failures than one node less: add or remove one";
     return NULL;

@@ -135,9 +135,9 @@ static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
     g->impersonated_ms = uv_now(g->loop);
     key_format(key, text);
     log_line(LOG_WARN, "impersonated",
-             "node=%" PRIu64
-             " key=%s text=\"a key of another name speaks as this node; where the node has a new "
-             "key, give that the old one's name, or revoke the old one: txadmin key revoke\"",
+             "node=%" PRIu64 " key=%s text=\"a key of another name speaks as this node; if the node "
+             "has a new key, add it under the old key's name, or revoke the old key: txadmin key "
+             "revoke\"",
              id, text);
 }
 

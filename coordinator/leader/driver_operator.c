@@ -151,7 +151,7 @@ int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct tx
         return 0;
     }
     if (decision->heuristic == HEURISTIC_NONE)
-        return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record goes by itself");
+        return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
     asks_add(d, driver_log(d, &r), done, arg)->stands = decision->verdict;
     return 0;
 }
@@ -357,8 +357,8 @@ static int room_for_key(const struct driver *d, struct tx_error *e)
     if (c.keys < KEY_LIMIT)
         return 0;
     return err_set(e, TX_EBUSY,
-                   "the group knows %d keys, the revoked ones among them, and that is the limit; let programs "
-                   "that may do the same share a key",
+                   "the group knows %d keys, the revoked ones among them, and that is the limit; let "
+                   "programs with the same rights share a key",
                    KEY_LIMIT);
 }
 

@@ -241,7 +241,7 @@ static bool is_anothers(const struct driver *d, const struct caller *caller, con
 static void reply_anothers(struct driver *d, const struct reply_to *to)
 {
     driver_reply_error(d, to, TX_EDENIED,
-                       "no session is opened: its nonce is another's, or the key is revoked");
+                       "cannot open a session: its nonce belongs to another client, or the key is revoked");
 }
 
 void sessions_open(struct driver *d, const struct caller *caller, const struct reply_to *from,

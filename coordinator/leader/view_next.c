@@ -58,7 +58,7 @@ static void next_in_branch(struct view *v, const struct driver_branch *b)
                        !v->flight->commit.agents_finish && v->now - v->flight->since_ms < grace;
 
     if (with_client)
-        say(v, "the client (session %llu) %s %s's branch; from %llu s on its agent does",
+        say(v, "the client (session %llu) %s %s's branch; in %llu s its agent takes over",
             (unsigned long long)v->t.id.session, commit ? "commits" : "rolls back", b->resource,
             (unsigned long long)seconds_left(grace, v->now - v->flight->since_ms));
     else if (seat == NULL)
@@ -144,8 +144,8 @@ static void next_inspected(struct view *v)
                 b->resource, b->problem);
         else
             say(v,
-                "%s ends what still works in %s's branch and finds out whether it is prepared; it is committed "
-                "if all are",
+                "%s ends the session that still works in %s's branch and finds out whether it is "
+                "prepared; the transaction commits if all branches are",
                 seat->agent->name, b->resource);
         return;
     }
@@ -163,10 +163,10 @@ static void next_of_record(struct view *v)
     else if (v->decision != NULL && !v->decision->ended)
         say(v, "the coordinator logs that it is finished");
     else if (v->session != NULL && v->session->state == SESSION_OPEN)
-        say(v, "waits for the client (session %llu) to acknowledge it; then its record goes",
+        say(v, "waits for the client (session %llu) to acknowledge it; then its record is dropped",
             (unsigned long long)v->t.id.session);
     else
-        say(v, "its record goes when its session's retention time is over");
+        say(v, "its record is dropped when its session's retention time is over");
 }
 
 void view_next(struct view *v)

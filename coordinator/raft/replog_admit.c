@@ -28,9 +28,9 @@ int replog_admit_founding(const struct replog *r, struct tx_error *e)
     if (c->heard_ms == 0 || uv_now(r->loop) - c->heard_ms > CLAIM_MS)
         return 0;
     return err_set(e, TX_EREFUSED,
-                   "node %" PRIu64 " takes this node for a member of its group %016" PRIx64
-                   ": has this node lost its data? Then remove it from that group and add it again; only where "
-                   "that group is to be given up, stop its nodes first",
+                   "node %" PRIu64 " counts this node as a member of its group %016" PRIx64 ": has this node "
+                   "lost its data? Then remove it from that group and add it again. To give that group "
+                   "up instead, stop its nodes first",
                    c->by, c->group);
 }
 

@@ -77,8 +77,8 @@ static void complain_of_size(struct replog *r, const struct replog_message *m)
 {
     if (replog_may_complain(r, m->from))
         log_line(LOG_ERROR, "snapshot_too_large",
-                 "node=%" PRIu64 " bytes=%" PRIu64 " limit=%d text=\"this node cannot catch up: the ledger is "
-                 "larger than a snapshot that is sent may be\"",
+                 "node=%" PRIu64 " bytes=%" PRIu64 " limit=%d text=\"this node cannot catch up: the ledger "
+                 "exceeds the size limit for sending a snapshot\"",
                  m->from, m->piece.total, FILE_LIMIT);
 }
 

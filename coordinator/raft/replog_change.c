@@ -386,7 +386,7 @@ void replog_change_settle(struct replog *r)
              r->change.id == r->change.leaving)
         finish(r, TX_ENOTLEADER, "this node does not lead any more; nothing was changed");
     else if (r->leading_term != r->change.term)
-        finish(r, TX_EUNKNOWN, "this node does not lead any more; see who is a member");
+        finish(r, TX_EUNKNOWN, "this node does not lead any more; check the members with txadmin node list");
     else if (r->change.stage == REPLOG_CHANGE_ASKING)
         settle_asking(r);
     else if (r->change.stage == REPLOG_CHANGE_CATCHING_UP)

@@ -31,7 +31,7 @@ static enum exit_status all_have_answered(const cJSON *fetched)
     {
         if (*text_of(r, "unanswered") == '\0')
             continue;
-        complain("%s may still have a branch of what would be forgotten, and cannot be asked: %s",
+        complain("%s may still have a branch of these transactions, and cannot be asked: %s",
                  text_of(r, "resource"), text_of(r, "unanswered"));
         return EXIT_REFUSED;
     }
@@ -59,8 +59,8 @@ static enum exit_status ask_once(const struct arguments *a, size_t n)
         return EXIT_DONE;
     status = confirm_possible();
     snprintf(question, sizeof question,
-             "This drops the records of %s that an operator has decided, and that ended so in every branch.\n"
-             "Applications that ask for the outcome are not told any more.",
+             "This drops the records of %s that an operator has decided, and whose branches all "
+             "ended as decided.\nApplications can no longer look up these outcomes.",
              count_text(n, "transaction"));
     return status == EXIT_DONE ? confirm(question) : status;
 }

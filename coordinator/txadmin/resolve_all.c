@@ -302,11 +302,10 @@ static enum exit_status ask_once(const struct arguments *a, const struct batch *
     if (a->yes)
         return EXIT_DONE;
     status = confirm_possible();
-    snprintf(
-        question, sizeof question,
-        "This does with %s what the table says. It cannot be taken back.\nWhat is to wait, or to be looked at, "
-        "stays as it is.",
-        count_text(b->n_acts, "transaction"));
+    snprintf(question, sizeof question,
+             "This resolves %s as the table says. It cannot be taken back.\nTransactions marked "
+             "wait or look stay as they are.",
+             count_text(b->n_acts, "transaction"));
     return status == EXIT_DONE ? confirm(question) : status;
 }
 

@@ -67,7 +67,9 @@ enum exit_status verb_keygen(const struct arguments *a)
     if (sodium_init() < 0)
         return fail(a, EXIT_REFUSED, &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
     if (!whole && (a->name != NULL || a->role != NULL || a->resources != NULL))
-        return fail(a, EXIT_USAGE, &(struct tx_error){TX_EINVAL, "a line takes --name and --role together"});
+        return fail(
+            a, EXIT_USAGE,
+            &(struct tx_error){TX_EINVAL, "give --name and --role together to get a line for the keys file"});
     identity_generate(&identity);
     key_format(identity.public_key, key);
     if (whole)

@@ -149,7 +149,7 @@ static enum exit_status check_waits(const struct arguments *a, char *address)
     one.coordinators = address;
     status = caller_ask(&one, caller_question("nodes"), &answer);
     if (status != EXIT_DONE) {
-        complain("a group is begun where every coordinator that is named runs, and waits");
+        complain("to begin a group, every coordinator that you name must be running and in no group yet");
         return status;
     }
     waits = cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(answer, "nodes")) == 0;

@@ -140,9 +140,8 @@ enum exit_status verb_forget(const struct arguments *a)
         if (status != EXIT_DONE)
             return status;
         cJSON_Delete(answer);
-        status = confirm(
-            "This drops the heuristic outcome from the list. Do it when the data agree again: nothing will\n"
-            "remind of it afterwards.");
+        status = confirm("This drops the heuristic outcome from the list. Repair the data first: nothing "
+                         "will\nremind you of it afterwards.");
     }
     return status == EXIT_DONE ? caller_act(a, question_on("forget", a), "Forgotten.") : status;
 }

@@ -209,7 +209,7 @@ static void call_deny(struct call *c)
     char list[sizeof c->error.msg] = "";
 
     call_list(c, list, sizeof list);
-    err_set(&c->error, TX_EDENIED, "no %s lets this program in, or is believed: %s",
+    err_set(&c->error, TX_EDENIED, "no %s lets this program in, or is trusted: %s",
             c->fixed != NULL ? "agent" : "coordinator", list);
 }
 

@@ -212,9 +212,8 @@ static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r
                  l->last.text);
     if (b->op == OP_COMMIT && b->answer == ANSWER_LOST)
         err_set(&b->cause, TX_EINDOUBT,
-                "%s: %s XA COMMIT; it is committed if there is a row of assent.receipt with gid = %s",
-                b->resource, r->error == MARIADB_LATE ? "no answer in time to" : "connection lost during",
-                l->key);
+                "%s: %s XA COMMIT; it is committed if assent.receipt has a row with gid = %s", b->resource,
+                r->error == MARIADB_LATE ? "no answer in time to" : "connection lost during", l->key);
     else if (b->answer == ANSWER_NO || b->answer == ANSWER_LOST)
         mariadb_explain(&b->cause, b->resource, b->op, r);
 }

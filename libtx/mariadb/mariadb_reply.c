@@ -52,7 +52,7 @@ static const struct {
     {1399, LEAVE_IT},
     {MARIADB_NOTA, LEAVE_IT},
     {1440, "is the branch begun by somebody else under our name?"},
-    {1792, "begin it without READ ONLY, where it is expected to write"},
+    {1792, "begin it without READ ONLY if it must write"},
     {1969, "see max_statement_time"},
 };
 

@@ -109,8 +109,8 @@ static void pg_explain_answer(struct txn_branch *b, const struct pg_reply *r)
                 b->resource);
     else if (b->op == OP_COMMIT && b->answer == ANSWER_LOST)
         err_set(&b->cause, TX_EINDOUBT,
-                "%s: connection lost during COMMIT; whether it is committed tells SELECT pg_xact_status('%s') "
-                "there",
+                "%s: connection lost during COMMIT; run SELECT pg_xact_status('%s') there to find out "
+                "whether it committed",
                 b->resource, b->proof + strlen(PROOF_PREFIX));
     else if (b->answer != ANSWER_YES && b->answer != ANSWER_READ_ONLY)
         pg_explain(&b->cause, b->resource, b->op, r);

@@ -73,15 +73,16 @@ static void pg_tell(struct txn_branch *b, enum pg_fate fate)
     b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
     if (fate == PG_COMMITTED)
         err_set(&b->cause, TX_EHEURISTIC,
-                "%s: its part is committed, for COMMIT was sent on its connection" PG_LEAVE_IT, b->resource);
+                "%s: its part is committed, because COMMIT was sent on its connection" PG_LEAVE_IT,
+                b->resource);
     else if (fate == PG_UNKNOWN)
         err_set(&b->cause, TX_EHAZARD,
-                "%s: its part may be committed, for COMMIT or PREPARE TRANSACTION was sent on its "
+                "%s: its part may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
                 "connection" PG_LEAVE_IT,
                 b->resource);
     else if (l->gone)
-        pg_no(b, "its part is rolled back, for ROLLBACK or a COMMIT that failed was sent on its connection, or "
-                 "that was closed" PG_LEAVE_IT);
+        pg_no(b, "its part is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
+                 "connection, or the connection was closed" PG_LEAVE_IT);
 }
 
 bool pg_look(struct txn_branch *b)

@@ -49,7 +49,8 @@ static int exec_check(const struct txn_statement *s, size_t n, struct tx_error *
 {
     for (size_t i = 0; i < n; i++) {
         if (s[i].resource == NULL || s[i].text == NULL || s[i].n_values < 0 || s[i].n_values > VALUE_LIMIT)
-            return err_set(e, TX_EINVAL, "no resource, no statement, or not 0 to %d values", VALUE_LIMIT);
+            return err_set(e, TX_EINVAL, "a statement needs a resource, a text, and 0 to %d values",
+                           VALUE_LIMIT);
         for (size_t j = 0; j < i; j++) {
             if (strcmp(s[i].resource, s[j].resource) == 0)
                 return err_set(e, TX_EINVAL, "%s is named twice; one statement at a time in each resource",

@@ -67,7 +67,7 @@ static int named_read(struct named *t, FILE *f, const char *path, struct tx_erro
     int rc = textfile_each_line(f, path, named_line, t, e);
 
     if (rc == TX_OK && t->n == 0)
-        rc = err_set(e, TX_EINVAL, "%s: has no statement; write none where none is to be executed", path);
+        rc = err_set(e, TX_EINVAL, "%s: has no statement; to allow no statements, write none", path);
     return rc;
 }
 
@@ -104,14 +104,12 @@ const char *named_resolve(const struct named *t, const char *statement, struct t
     if (t->n == 0)
         err_set(e, TX_EDENIED, "this agent executes no statements; its setting statements says so");
     else if (*statement == '@')
-        err_set(
-            e, TX_EDENIED,
-            "this agent has no statement of this name; the file that its setting statements names has them");
+        err_set(e, TX_EDENIED,
+                "this agent has no statement of this name; see the file in its setting statements");
     else
-        err_set(
-            e, TX_EDENIED,
-            "this agent executes named statements alone, «@name»; the file that its setting statements names "
-            "has them");
+        err_set(e, TX_EDENIED,
+                "this agent executes only named statements, «@name»; see the file in its setting "
+                "statements");
     return NULL;
 }
 

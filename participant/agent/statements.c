@@ -497,7 +497,8 @@ static void statements_message(struct statements *s, const struct channel_messag
     } else if (m.type == WIRE_FINISH) {
         statements_finish(s, &m.finish, &in->origin);
     } else {
-        statements_error(s, &in->origin, TX_EPROTO, "an agent takes statements; this belongs to a coordinator");
+        statements_error(s, &in->origin, TX_EPROTO,
+                         "an agent takes statements; send this request to a coordinator");
     }
 }
 

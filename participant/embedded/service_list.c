@@ -91,7 +91,7 @@ static void tested(struct service_job *job)
     cJSON_AddBoolToObject(check, "ok", ok);
     cJSON_AddStringToObject(check, "text", ok ? text : service_text(job));
     cJSON_AddStringToObject(check, "remedy",
-                            ok ? "" : "see the service's own log: it cannot tell its branches in doubt");
+                            ok ? "" : "see the service's own log: it cannot list its branches in doubt");
     json = cJSON_PrintUnformatted(o);
     job->json_cb(job->arg, json, json == NULL ? "out of memory" : NULL);
     cJSON_Delete(o);

@@ -98,7 +98,7 @@ static void first_listed(struct service_job *job)
     }
     if (!rm->told)
         rm->options.status(rm->options.arg, false,
-                           "its list_in_doubt has failed, and nothing is taken before it succeeds");
+                           "its list_in_doubt has failed, and the service accepts no work until that succeeds");
     rm->told = true;
     job_again(job);
 }
@@ -393,10 +393,10 @@ static void abandoned(struct service_job *job)
     if (job->answer == TX_OK)
         job_tell(job, RM_DONE, NULL, NULL);
     else if (job->answer == TX_EHEURISTIC)
-        job_tell(
-            job, RM_HEURISTIC_COMMIT,
-            "the service says that it is committed: a request of it came again, or somebody did it by hand",
-            NULL);
+        job_tell(job, RM_HEURISTIC_COMMIT,
+                 "the service says that it is committed: a request was duplicated, or somebody "
+                 "committed it by hand",
+                 NULL);
     else
         job_again(job);
 }
@@ -408,7 +408,7 @@ static void abandon_listed(struct service_job *job)
     if (job->answer != TX_OK)
         job_again(job);
     else if (service_lists(job, job->branch))
-        job_tell(job, RM_UNKNOWN, "the branch is prepared; a request of it came again", NULL);
+        job_tell(job, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
     else
         job_ask(job->rm, SERVICE_ROLLBACK, job->branch, job->answer_cb, job->arg, abandoned);
 }

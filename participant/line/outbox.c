@@ -111,12 +111,11 @@ static void outbox_drop_refused(struct outbox *r, struct held_report *h)
     if (!txid_equal(&r->refused.id, &report->id) || r->refused.branch != report->branch ||
         r->refused.kind != report->kind) {
         txid_format(&report->id, id);
-        log_line(
-            LOG_ERROR, "report_refused",
-            "transaction=%s branch=%u resource=%s report=%u error=\"the coordinator takes it for malformed; "
-            "it is left out\"",
-            id, (unsigned)report->branch, report->resource == NULL ? "" : report->resource,
-            (unsigned)report->kind);
+        log_line(LOG_ERROR, "report_refused",
+                 "transaction=%s branch=%u resource=%s report=%u error=\"the coordinator rejects this "
+                 "report as malformed; it is dropped\"",
+                 id, (unsigned)report->branch, report->resource == NULL ? "" : report->resource,
+                 (unsigned)report->kind);
     }
     r->refused = (struct wire_report){.id = report->id, .branch = report->branch, .kind = report->kind};
     outbox_drop(r, h);

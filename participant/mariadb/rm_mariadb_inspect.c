@@ -278,8 +278,8 @@ static void find_replicas(struct maria_inspect *i, const struct maria_reply *rep
         "prepared that is finished here",
         n);
     finding(i, "warning", "replicas", text,
-            "after a crash look at SHOW REPLICA STATUS and XA RECOVER there, and build a replica anew that "
-            "differs");
+            "after a crash, check SHOW REPLICA STATUS and XA RECOVER on each replica, and rebuild "
+            "any that differs");
 }
 
 static void find_server(struct maria_inspect *i, const struct maria_reply *reply)

@@ -63,11 +63,13 @@ static const char *connect_remedy(const char *why)
     static const struct {
         const char *part, *remedy;
     } known[] = {
-        {"does not support", "switch TLS on in the server (ssl-cert, ssl-key), for the settings ask for it"},
-        {"does not offer TLS", "switch TLS on in the server (ssl-cert, ssl-key), for the settings ask for it"},
-        {"SSL",
-         "let ssl-ca name the certificate that the server's is signed by, and host the name that it is issued "
-         "for (txadmin resource alter); where neither was changed, somebody may stand between"},
+        {"does not support",
+         "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
+        {"does not offer TLS",
+         "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
+        {"SSL", "set ssl-ca to the CA that signed the server's certificate, and host to the name in "
+                "that certificate (txadmin resource alter); if neither changed, somebody may be "
+                "intercepting the connection"},
         {"Galera", "let the settings name a server that is in no Galera cluster"},
         {"Access denied",
          "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "

@@ -280,11 +280,10 @@ static void finish_status_known(struct pg_finish *f, const PGresult *r)
             finish_ask_standby(f);
             return;
         }
-        snprintf(
-            f->text, sizeof f->text,
-            "the server crashed or was replaced during COMMIT: its xid %s tells nothing any more, only the "
-            "data tells whether it is committed",
-            f->xid);
+        snprintf(f->text, sizeof f->text,
+                 "the server crashed or was replaced during COMMIT: its xid %s proves nothing any "
+                 "more; compare the data to find out whether it committed",
+                 f->xid);
         rm_pg_finish_end(f, RM_HAZARD, f->text);
         return;
     case XID_ABORTED:

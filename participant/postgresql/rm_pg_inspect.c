@@ -152,7 +152,9 @@ static void find_rights(cJSON *list, const PGresult *r)
         snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, fact(r, FACT_FOREIGN_OWNERS), fact(r, FACT_USER));
         finding(list, "error", "role", text, remedy);
     } else if (!fact_true(r, FACT_MEMBER)) {
-        snprintf(text, sizeof text, "%s is a member of no application's role: what one prepares stays in doubt",
+        snprintf(text, sizeof text,
+                 "%s is a member of no application's role, so branches that applications leave "
+                 "prepared stay in doubt",
                  fact(r, FACT_USER));
         snprintf(remedy, sizeof remedy, "GRANT the applications' roles TO %s, as sql/setup-postgresql.sql does",
                  fact(r, FACT_USER));

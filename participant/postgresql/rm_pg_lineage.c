@@ -95,10 +95,9 @@ const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof 
                  vote->timeline, c->timeline);
     else if (rm_pg_is_sqlstate(r, "42501") || rm_pg_is_sqlstate(r, "42883") || rm_pg_is_sqlstate(r, "3F000"))
         snprintf(text, TEXT_LIMIT + 1,
-                 "not prepared; the server failed over from timeline %" PRIu32 " to %" PRIu32
-                 " since it was, and the agent may not ask where (sql/setup-postgresql.sql lets it, run by a "
-                 "superuser in "
-                 "this database)",
+                 "not prepared; the server has since failed over from timeline %" PRIu32 " to %" PRIu32 ", "
+                 "and the agent may not ask where it forked (run sql/setup-postgresql.sql as a "
+                 "superuser in this database)",
                  vote->timeline, c->timeline);
     else {
         *again = true;

@@ -127,11 +127,10 @@ static bool settle_is_guessed_at(const struct pg_settle *s)
     if (w->n < WRONG_NAMES_A_MINUTE || rm_pool_now(&s->rm->pool) - w->minute_ms >= MINUTE_MS)
         return false;
     if (!w->told)
-        log_line(
-            LOG_WARN, "audit",
-            "resource=%s branch=%s error=\"%u sessions named within a minute were not what they were said to "
-            "be: nothing is settled until it is over\"",
-            s->rm->pool.options.name, s->gid, w->n);
+        log_line(LOG_WARN, "audit",
+                 "resource=%s branch=%s error=\"%u sessions that clients named within a minute did not "
+                 "match the server's: settling pauses until the minute is over\"",
+                 s->rm->pool.options.name, s->gid, w->n);
     w->told = true;
     return true;
 }
@@ -206,7 +205,7 @@ static void settle_start(struct pg_job *job, struct pg_conn *c)
 
     s->conn = c;
     if (settle_is_guessed_at(s))
-        settle_end(s, RM_UNKNOWN, "too many sessions were named that are not what they are said to be");
+        settle_end(s, RM_UNKNOWN, "too many sessions were named that don't match the server's");
     else
         settle_send(s);
 }

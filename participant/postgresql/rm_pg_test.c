@@ -52,17 +52,19 @@ static const char *connect_remedy(const char *why)
         const char *part, *remedy;
     } known[] = {
         {"certificate verify failed",
-         "its certificate is not signed by what sslrootcert names: correct sslrootcert (txadmin resource "
-         "alter), or the server's ssl_cert_file; where neither was changed, somebody may stand between"},
+         "its certificate is not signed by the CA in sslrootcert: correct sslrootcert (txadmin "
+         "resource alter), or the server's ssl_cert_file; if neither changed, somebody may be "
+         "intercepting the connection"},
         {"does not match host name",
          "name the server in host as its certificate does (hostaddr may say where it is), or give it a "
          "certificate for this name"},
-        {"does not support SSL", "switch TLS on in the server (ssl, ssl_cert_file, ssl_key_file), for the "
-                                 "settings ask for it (sslmode)"},
+        {"does not support SSL",
+         "switch TLS on in the server (ssl, ssl_cert_file, ssl_key_file), because the settings "
+         "require it (sslmode)"},
         {"no encryption", tls_alone},
         {"SSL off", tls_alone}, /* the words of PostgreSQL 13 */
-        {"root certificate file", "put the certificate that the server's is signed by where sslrootcert says "
-                                  "(~/.postgresql/root.crt), for the agent's user to read"},
+        {"root certificate file", "put the certificate of the server's CA where sslrootcert says "
+                                  "(~/.postgresql/root.crt), readable for the agent's user"},
         {"certificate file", "let the agent's user read it (sslcert; ~/.postgresql/postgresql.crt)"},
         {"client certificate", "give the agent a certificate for its role (sslcert, sslkey), signed by what "
                                "the server's ssl_ca_file has"},
@@ -176,7 +178,8 @@ static void check_role(struct pg_test *t, const PGresult *r)
         test_add(t, "role", text, remedy);
     } else if (!is_true(r, TEST_MEMBER)) {
         snprintf(text, sizeof text,
-                 "%.100s is a member of no application's role: what one prepares stays in doubt",
+                 "%.100s is a member of no application's role, so branches that applications leave "
+                 "prepared stay in doubt",
                  fact(r, TEST_USER));
         snprintf(remedy, sizeof remedy,
                  "GRANT the applications' roles TO %.100s, as sql/setup-postgresql.sql does",
@@ -216,8 +219,9 @@ static void check_slots(struct pg_test *t, const PGresult *r)
     }
     snprintf(text, sizeof text, "%ld of %ld slots are taken", taken, slots);
     test_add(t, "max_prepared_transactions", text,
-             taken < slots ? NULL
-                           : "raise it and restart the server; see pg_prepared_xacts for what nobody finishes");
+             taken < slots
+                 ? NULL
+                 : "raise it and restart the server; look in pg_prepared_xacts for abandoned transactions");
 }
 
 /* The first timeline has no history, so it has no file either. */

@@ -302,7 +302,7 @@ static void test_first_node_emptied(void **state)
     world_node_wipe(kit.world, 1);
     world_process_start(kit.node[1], NULL);
     world_process_await(kit.node[1], "event=waiting", KIT_SETTLE_MS);
-    kit_assert_admin(&kit, WORLD_ARGS("--timeout=1s", "node", "init"), 4, "every coordinator that is named");
+    kit_assert_admin(&kit, WORLD_ARGS("--timeout=1s", "node", "init"), 4, "every coordinator that you name");
     world_process_start(kit.node[2], NULL);
     kit_assert_admin(&kit, WORLD_ARGS("node", "init"), 1, "belongs to a group already");
     world_process_start(kit.node[3], NULL);

@@ -346,7 +346,7 @@ static void test_keys_of_his_own(void **state)
     load_identity("node_1", &node);
     identity_generate(&i.identity); /* a coordinator's public key, which is no secret */
     memcpy(i.identity.public_key, node.public_key, KEY_SIZE);
-    assert_nobody_believes(&i, "its signature is wrong: somebody is between");
+    assert_nobody_believes(&i, "its signature is wrong: somebody may be intercepting");
 }
 
 /* Revoked */

@@ -79,7 +79,7 @@ static void test_a_lost_data_directory(void **state)
         fail_msg("the application hears: %s", e.msg);
     txn_free(t);
     tx_client_close(client);
-    assert_status_as("late_ops", DENIED, "txadmin key add|if its group should not be a new one");
+    assert_status_as("late_ops", DENIED, "txadmin key add|Its group is new");
     assert_true(world_free(world, false));
 }
 

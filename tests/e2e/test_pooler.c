@@ -122,7 +122,7 @@ static void test_session_pooling_serves_all(void **state)
     (void)state;
     world_pooler_open(&pooler, bank, "session", "session", 1);
     serve(world_pooler_conninfo(&pooler, "assent_agent", settings));
-    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "leaves the agent its sessions");
+    kit_await_admin(&kit, WORLD_ARGS("resource", "test", "bank"), DONE, "keeps each session for the agent");
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, "up");
     assert_pays(world_pooler_conninfo(&pooler, "app", settings));
     world_pooler_configure(&pooler, "transaction"); /* while the agent has connections */

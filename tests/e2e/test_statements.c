@@ -158,7 +158,7 @@ static void named_statements_alone(void **state)
     assert_balance(BALANCE - 10);
     assert_int_equal(exec_alone(client, NAMED, "UPDATE accounts SET balance = 0 WHERE id = $1", &e),
                      TX_EDENIED);
-    assert_non_null(strstr(e.msg, "named statements alone"));
+    assert_non_null(strstr(e.msg, "only named statements"));
     assert_int_equal(exec_alone(client, NAMED, "@credit", &e), TX_EDENIED);
     assert_balance(BALANCE - 10);
     world_process_await(agents[NAMED], "event=audit name=client", 1000);

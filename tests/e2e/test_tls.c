@@ -128,7 +128,7 @@ static void assert_refused(const struct world_server *s, const char *host, const
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", resource_of(s)), FINDINGS, remedy);
     kit_await_admin(&kit, WORLD_ARGS("resources"), DONE, why);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, why);
-    kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "certificates where TLS is asked for");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), FINDINGS, "TLS certificates");
     world_process_await(kit.agent[0], why, KIT_SETTLE_MS);
 }
 

@@ -228,7 +228,7 @@ static void test_messages(void **state)
 
     (void)state;
     assert_int_equal(access_check(k.l, &web, &decide, &e), TX_EDENIED);
-    assert_non_null(strstr(e.msg, "client \"web\" may not commit: session 1 is another's"));
+    assert_non_null(strstr(e.msg, "client \"web\" may not commit: session 1 belongs to another client"));
     assert_int_equal(access_check(k.l, &ops, &decide, &e), TX_EDENIED);
     assert_string_equal(e.msg, "operator \"ops\" may not commit; a client's key is needed");
     assert_int_equal(access_check(k.l, &web, &pull, &e), TX_EDENIED);

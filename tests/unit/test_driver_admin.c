@@ -437,7 +437,7 @@ static void test_view_of_a_commit(void **state)
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
     kit_pass(k, 200);
     expect_view(k, 1, "finished", "committed",
-                "waits for the client (session 1) to acknowledge it; then its record goes");
+                "waits for the client (session 1) to acknowledge it; then its record is dropped");
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 200);
     kit_free(k);

@@ -79,7 +79,7 @@ static void test_one_never_will_be(void **state)
     kit_turn(k);
     expect_record(k, VERDICT_ABORT, ORIGIN_INSPECTION);
     assert_string_equal(record_of(k)->reason,
-                        "branch 2 on bank_b is not prepared, and cannot become so any more: disk full");
+                        "branch 2 on bank_b is not prepared, and can no longer be prepared: disk full");
     assert_int_equal(record_of(k)->n_branches, 1);
     kit_expect_work(k, pull, WORK_ROLLBACK, 1);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
@@ -350,9 +350,10 @@ static void test_views(void **state)
                 "waits for the client (session 1, silent for 2 s) to say that every branch is prepared, which "
                 "commits it; in 58 s, or at the session's end, agents find out");
     (void)doubted(k);
-    expect_view(k, "inspecting", "preparing",
-                "agent-a ends what still works in bank_a's branch and finds out whether it is prepared; it is "
-                "committed if all are");
+    expect_view(
+        k, "inspecting", "preparing",
+        "agent-a ends the session that still works in bank_a's branch and finds out whether it is prepared; "
+        "the transaction commits if all branches are");
     (void)kit_report(k, 1, 1, REPORT_STUCK);
     expect_view(k, "inspecting", "preparing",
                 "agent-a tries again to find out whether bank_a's branch is prepared: disk full");
@@ -363,8 +364,7 @@ static void test_views(void **state)
         "waits for an agent of bank_b to find out whether its branch is prepared, and commits it if all "
         "are: start txagentd for it");
     driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
-    expect_view(k, "staged", "preparing",
-                "its client or agents decide it; ask the group's leader for more");
+    expect_view(k, "staged", "preparing", "its client or agents decide it; ask the group's leader for more");
     kit_free(k);
 }
 

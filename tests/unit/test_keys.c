@@ -235,7 +235,7 @@ static void test_what_a_keys_file_says_wrongly(void **state)
         {"node1 coordinator AAAA\n", "no public key"},
         {"node1 coordinator " K1 " a\n", "for the role agent alone"},
         {"bank agent " K1 "\n", "needs the resources"},
-        {"bank agent " K1 " a, b\n", "is too much"},
+        {"bank agent " K1 " a, b\n", "without blanks"},
         {"bank agent " K1 " a,,b\n", "no name of a resource"},
         {"a client " K1 "\nb client " K1 "\n", "keys:2: the key of b is there twice"},
     };

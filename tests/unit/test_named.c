@@ -96,9 +96,9 @@ static void a_file_lets_its_names_through(void **state)
     assert_denied(&t, "@", "no statement of this name");
     assert_denied(&t, "@@debit", "no statement of this name");
     assert_denied(&t, "@debit ", "no statement of this name");
-    assert_denied(&t, "SELECT 1", "named statements alone");
-    assert_denied(&t, "debit; DROP TABLE accounts", "named statements alone");
-    assert_denied(&t, "", "named statements alone");
+    assert_denied(&t, "SELECT 1", "only named statements");
+    assert_denied(&t, "debit; DROP TABLE accounts", "only named statements");
+    assert_denied(&t, "", "only named statements");
     named_release(&t);
 }
 

@@ -469,7 +469,7 @@ static void emptied_node_grants_nothing(void **state)
     assert_int_equal(net_leader(&net), 0);
     /* Nor does it begin a group while another node takes it for a member. */
     assert_int_equal(replog_found(net.nodes[emptied].r, &e), TX_EREFUSED);
-    assert_non_null(strstr(e.msg, "takes this node for a member"));
+    assert_non_null(strstr(e.msg, "counts this node as a member"));
     net_start(&net, leader);
     NET_WAIT(&net, net_leader(&net) == leader);
     NET_WAIT(&net, net.nodes[emptied].fatals == 1);

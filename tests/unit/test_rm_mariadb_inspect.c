@@ -46,7 +46,7 @@ static const struct situation situations[] = {
      "error sync_binlog: the binary log is on and not forced to the disk; SET GLOBAL sync_binlog = 1, and in "
      "the s\n"
      "warning replicas: 2 connected: after a crash of this server a replica can stop with error 1397, or keep "
-     "a branch prepared that is finished here; after a crash look at SHOW REPLICA STATU\n"
+     "a branch prepared that is finished here; after a crash, check SHOW REPLICA STATUS\n"
      "ok receipts: receipts reach back to now; -\n"
      "warning engines: 3 tables without transactions, which keep what a branch wrote when it is rolled back: "
      "a,b,c; ALTER TABLE ... ENGINE = InnoDB, or leav\n"

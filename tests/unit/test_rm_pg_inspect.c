@@ -60,7 +60,8 @@ static const struct situation situations[] = {
     {"(15.4|agent|off|100|0|t|f|NULL|NULL|NULL|NULL|bank|f|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "ok max_prepared_transactions: 0 of 100 slots are in use; -\n"
-     "warning role: agent is a member of no application's role: what one prepares stays in doubt; GRANT the "
+     "warning role: agent is a member of no application's role, so branches that applications leave "
+     "prepared stay in doubt; GRANT the "
      "applications' roles TO agent, \n"
      "ok pg_read_all_stats: sessions of all roles can be seen; -\n"
      "warning can end backends: sessions of roles that it is no member of cannot be ended: what such a session "

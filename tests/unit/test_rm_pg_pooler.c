@@ -99,8 +99,8 @@ static void test_the_operators_trial_names_the_pooler(void **state)
         begin(&poolers[i]);
         kit_script(&k, "(agent|on|t|NULL|NULL|9|0|t|f|bank|t|104|f)");
         kit_try(&k);
-        kit_assert_has(k.log,
-                       i == 0 ? "ok pooler: a pooler stands between, and leaves" : "needs its own; name the");
+        kit_assert_has(k.log, i == 0 ? "ok pooler: a pooler stands between agent and server, and keeps"
+                                     : "needs its own; name the");
         assert_int_equal(strstr(k.log, "role: ") != NULL, i == 0);
         kit_end(&k);
     }

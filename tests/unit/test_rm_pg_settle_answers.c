@@ -86,7 +86,7 @@ static unsigned settle_many(struct kit *k, int n)
 
 static void count_line(void *count, const char *line)
 {
-    *(unsigned *)count += strstr(line, "20 sessions named within a minute") != NULL;
+    *(unsigned *)count += strstr(line, "20 sessions that clients named within a minute") != NULL;
 }
 
 /* Whoever names one wrong session after the other guesses, and is not served any more in that minute. */

@@ -32,7 +32,7 @@ static const struct situation situations[] = {
      "ok connection: bank as agent, server version 15; -\n"
      "ok role: a superuser; it needs less; -\n"
      "ok can end backends: sessions that have staged something can be ended; -\n"
-     "bad max_prepared_transactions: 100 of 100 slots are taken; raise it and restart the server; see pg_\n"
+     "bad max_prepared_transactions: 100 of 100 slots are taken; raise it and restart the server; look in\n"
      "ok timeline history: can be read; -\n"
      "ok prepare and roll back: done with an empty transaction; -\n"},
     {{"(agent|off|t|app|boss|0|0|f|f|bank|f|2|f)", "=BEGIN", "!55000"},
@@ -54,7 +54,8 @@ static const struct situation situations[] = {
      "PREPARE TRANSACTION 'g'\n"
      "ROLLBACK PREPARED 'g'\n"
      "ok connection: bank as agent, server version 15; -\n"
-     "bad role: agent is a member of no application's role: what one prepares stays in doubt; GRANT the "
+     "bad role: agent is a member of no application's role, so branches that applications leave "
+     "prepared stay in doubt; GRANT the "
      "applications' roles TO agent, \n"
      "bad can end backends: sessions of roles that it is no member of cannot be ended: what such a session has "
      "staged, and not prepared, is not decided before it ends; make agent a member of the applications'\n"

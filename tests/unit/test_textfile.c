@@ -146,8 +146,8 @@ static void test_what_is_not_certain_is_refused(void **state)
     } cases[] = {
         {"key = /x/disk #1", "key: the # may be a part of the value, or begin a comment"},
         {"key = password='o brien # the agent", "key: the # may be a part of the value, or begin a comment"},
-        {"key = \"/x/data", "key: the quote before the value has none behind it"},
-        {"key = '/x' /y", "key: there is more behind the quoted value"},
+        {"key = \"/x/data", "key: the value has no closing quote"},
+        {"key = '/x' /y", "key: unexpected text after the quoted value"},
         {"key = “/x/data”", "key: a typographic quote"},
         {"key", "«key» is not «key = value»"},
     };

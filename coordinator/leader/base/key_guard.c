@@ -38,11 +38,10 @@ static int leaves_operators(const struct driver *d, const struct driver_revocati
             name);
     if (r->asker == NULL)
         return TX_OK;
-    return err_set(
-        e, TX_EREFUSED,
-        "this key, of %s, is the one that you use: revoke it with another operator's key (--identity), "
-        "which shows that somebody has one; or force it",
-        name);
+    return err_set(e, TX_EREFUSED,
+                   "this key, of %s, is the one that you use: revoke it with another operator's key "
+                   "(--identity), to prove that one still works; or force it",
+                   name);
 }
 
 /* What would become of the nodes without the key. */

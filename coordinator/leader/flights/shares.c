@@ -183,10 +183,10 @@ int shares_check(struct driver *d, const struct owner *o, const struct branch_re
     if (o == NULL)
         o = &d->nobody;
     if (o != &d->nobody && o->flights >= places(d) && !is_small(d, o, branches, n))
-        return err_set(e, TX_EBUSY,
-                       "%zu transactions of client %s are under way, and it may have no more than it leaves to "
-                       "all others",
-                       o->flights, o->name);
+        return err_set(
+            e, TX_EBUSY,
+            "%zu transactions of client %s are under way, and the rest is kept free for other clients",
+            o->flights, o->name);
     for (size_t i = 0; i < n && rc == TX_OK; i++)
         if (ledger_resource(d->ledger, branches[i].resource) != NULL)
             rc = check_resource(d, o, branches[i].resource, e);

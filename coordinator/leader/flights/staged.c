@@ -104,7 +104,7 @@ void staged_vote(struct driver *d, struct flight *f, struct commit_branch *b, co
     f->origin = ORIGIN_INSPECTION;
     f->commit.agents_finish = true;
     if (refused)
-        flights_reason(f, "branch %u on %s is not prepared, and cannot become so any more: %s",
+        flights_reason(f, "branch %u on %s is not prepared, and can no longer be prepared: %s",
                        (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
     flights_do(d, f,
                commit_vote(&f->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,

@@ -61,10 +61,10 @@ static int unquote(const char *key, char **value, struct tx_error *e)
     char *text = *value + 1, *end = strchr(text, **value), *behind;
 
     if (end == NULL)
-        return err_set(e, TX_EINVAL, "%.60s: the quote before the value has none behind it", key);
+        return err_set(e, TX_EINVAL, "%.60s: the value has no closing quote", key);
     behind = textfile_trim(end + 1);
     if (*behind != '\0' && *behind != '#')
-        return err_set(e, TX_EINVAL, "%.60s: there is more behind the quoted value; a comment begins with #",
+        return err_set(e, TX_EINVAL, "%.60s: unexpected text after the quoted value; a comment begins with #",
                        key);
     *end = '\0';
     *value = text;

@@ -61,8 +61,8 @@ int connections_limit(unsigned max, struct tx_error *e)
         return err_set(e, TX_EIO, "limit of open files: %s", strerror(errno));
     if (files.rlim_max < FILES_MIN)
         return err_set(e, TX_EIO,
-                       "limit of open files: %lu are too few, for each connection is one; allow %d at least "
-                       "(ulimit -n, LimitNOFILE)",
+                       "limit of open files: %lu are too few, as each connection needs one; allow %d at "
+                       "least (ulimit -n, LimitNOFILE)",
                        (unsigned long)files.rlim_max, FILES_MIN);
     files.rlim_cur = files.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &files) != 0)

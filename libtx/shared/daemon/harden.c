@@ -87,7 +87,7 @@ int harden(bool low_ports, struct tx_error *e)
     if (capabilities_drop(low_ports) != 0)
         return err_set(e, TX_EIO, "cannot drop capabilities: %s", strerror(errno));
     if (prctl(PR_SET_DUMPABLE, 0, 0, 0, 0) != 0)
-        return err_set(e, TX_EIO, "cannot close its memory to others: %s", strerror(errno));
+        return err_set(e, TX_EIO, "cannot protect its memory from other processes: %s", strerror(errno));
     return TX_OK;
 }
 

@@ -325,7 +325,7 @@ int key_entry_parse(const char *line, struct key_entry *out, struct tx_error *e)
         if (*word == '\0')
             continue;
         if (n == 4)
-            return err_set(e, TX_EINVAL, "«%.80s» is too much; resources have commas between them, no blanks",
+            return err_set(e, TX_EINVAL, "unexpected «%.80s»; separate resources with commas, without blanks",
                            word);
         field[n++] = word;
     }
@@ -386,7 +386,7 @@ int keyring_load(struct keyring *r, const char *path, struct tx_error *e)
     *r = (struct keyring){0};
     if (fd < 0)
         return err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
-    rc = open_checked(&f, fd, path, 022, "write this file, and with it who is believed", e);
+    rc = open_checked(&f, fd, path, 022, "write this file, and so choose who is trusted", e);
     if (rc != TX_OK)
         return rc;
     rc = textfile_each_line(f, path, keyring_line, r, e);

@@ -76,7 +76,7 @@ static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *me
         !secure_unwrap(message, WELCOME_CLEAR, secret, WELCOME_SECRET, c->rx))
         return SECURE_NOTHING;
     if (!secure_verify(secret + KEY_SIZE, &parties))
-        return give_up(c, "its signature is wrong: somebody is between");
+        return give_up(c, "its signature is wrong: somebody may be intercepting the connection");
     memcpy(c->peer, secret, KEY_SIZE);
     if (!c->accept(c->ctx, c->peer)) {
         char text[KEY_TEXT_SIZE], why[sizeof c->why];
@@ -98,9 +98,8 @@ static const char *why_refused(const struct secure_caller *c, const uint8_t secr
                "that "
                "back, or restore a backup";
     if (secret[0] == READY_REFUSED_YOUNG)
-        return "it does not know this program's key; an operator can add it: txadmin key add. But if its group "
-               "should "
-               "not be a new one, it has lost its data directory";
+        return "it does not know this program's key; an operator can add it: txadmin key add. Its "
+               "group is new; if that is unexpected, it has lost its data directory";
     return "it does not know this program's key; an operator can add it: txadmin key add";
 }
 

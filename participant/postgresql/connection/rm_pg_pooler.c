@@ -170,14 +170,12 @@ enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, s
     enum pg_pooler verdict = look_some_times(&l);
 
     if (verdict == PG_POOLER_KEEPS)
-        snprintf(text, size, "a pooler stands between, and leaves the agent its sessions");
+        snprintf(text, size, "a pooler stands between agent and server, and keeps each session for the agent");
     else if (verdict == PG_POOLER_SHARES)
         snprintf(text, size, "%s", PG_POOLER_TEXT ": " PG_POOLER_REMEDY);
     else
-        snprintf(
-            text, size,
-            "a pooler stands between, and whether it leaves the agent its sessions cannot be found out: %s",
-            l.why);
+        snprintf(text, size, "a pooler stands between agent and server, and its mode cannot be found out: %s",
+                 l.why);
     return verdict;
 }
 
