@@ -33,7 +33,7 @@ enum {
     IN_LOOP_US = 500,   /* a forced write to an SSD takes less, to a hard disk more */
 };
 
-static const struct settings *settings;
+static const struct node_settings *settings;
 
 /* The node */
 

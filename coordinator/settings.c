@@ -9,7 +9,7 @@
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/util/words.h"
 
-static struct settings settings;
+static struct node_settings settings;
 
 static const struct conf_key keys[] = {
     {"data_dir", CONF_STRING, &settings.data_dir, "/var/lib/assent", "DIR",
@@ -103,7 +103,7 @@ static int load(int argc, char **argv, struct tx_error *e)
     return settings_check(e);
 }
 
-const struct settings *settings_load(int argc, char **argv, struct tx_error *e)
+const struct node_settings *settings_load(int argc, char **argv, struct tx_error *e)
 {
     return load(argc, argv, e) == TX_OK ? &settings : NULL;
 }

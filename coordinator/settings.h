@@ -9,7 +9,7 @@
 
 #include "libtx/shared/util/err.h"
 
-struct settings {
+struct node_settings {
     char *data_dir, *listen, *advertise, *peer_listen, *peer_advertise, *restore, *log_level;
     char *identity, *keys, *audit_log;
     bool insecure;
@@ -26,7 +26,7 @@ struct settings {
 
 /* Reads the configuration and starts logging at its log level. The result is valid until settings_release().
  * Returns NULL if a setting is wrong; the message in `e` names it. */
-const struct settings *settings_load(int argc, char **argv, struct tx_error *e);
+const struct node_settings *settings_load(int argc, char **argv, struct tx_error *e);
 void settings_release(void);
 
 #endif

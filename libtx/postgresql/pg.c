@@ -98,7 +98,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
 }
 
 /* If the outcome is in doubt, the text says where and how to find it out. */
-static void pg_explain_answer(struct txn_branch *b, const struct pg_reply *r)
+static void pg_explain_answer(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_link *l = b->link;
 
@@ -119,7 +119,7 @@ static void pg_explain_answer(struct txn_branch *b, const struct pg_reply *r)
 static void pg_settle(struct txn_branch *b)
 {
     const struct pg_link *l = b->link;
-    const struct pg_reply *r = &l->query.reply;
+    const struct pg_response *r = &l->query.reply;
 
     if (b->op == OP_LOOK) {
         pg_looked(b, r);

@@ -106,7 +106,7 @@ bool pg_look(struct txn_branch *b)
 
 /* If nobody can find out whether the transaction is the branch or somebody else's, closes the connection. Then
  * at least neither is committed by mistake. */
-void pg_looked(struct txn_branch *b, const struct pg_reply *r)
+void pg_looked(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
     enum pg_fate fate = r->rows ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_fate(b);

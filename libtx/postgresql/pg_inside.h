@@ -46,7 +46,7 @@ struct pg_system *pg_system(const struct txn_branch *b);
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
 /* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and the
  * server. */
-void pg_learn(struct txn_branch *b, const struct pg_reply *r);
+void pg_learn(struct txn_branch *b, const struct pg_response *r);
 
 /* pg_hold.c */
 
@@ -55,6 +55,6 @@ bool pg_holds(struct txn_branch *b);
 /* Begins OP_LOOK. Returns true if the answer is known already, so that nothing was sent. */
 bool pg_look(struct txn_branch *b);
 /* Takes the server's answer to OP_LOOK. */
-void pg_looked(struct txn_branch *b, const struct pg_reply *r);
+void pg_looked(struct txn_branch *b, const struct pg_response *r);
 
 #endif

@@ -100,7 +100,7 @@ static void pg_learn_system(struct pg_watch *w, uint32_t timeline, const char (*
     pg_system_learn(&w->system, &a, PQbackendPID(w->conn), call_now_ms());
 }
 
-static void pg_learn_prepare(struct txn_branch *b, const struct pg_reply *r, struct pg_proof *p)
+static void pg_learn_prepare(struct txn_branch *b, const struct pg_response *r, struct pg_proof *p)
 {
     struct pg_link *l = b->link;
     const struct pg_system *system = &l->watch->system;
@@ -116,7 +116,7 @@ static void pg_learn_prepare(struct txn_branch *b, const struct pg_reply *r, str
     l->unheard = system->standby && (r->unheard || *r->column[PROOF_COLUMNS] == 't');
 }
 
-void pg_learn(struct txn_branch *b, const struct pg_reply *r)
+void pg_learn(struct txn_branch *b, const struct pg_response *r)
 {
     struct pg_link *l = b->link;
     struct pg_proof p = {.timeline = 0};

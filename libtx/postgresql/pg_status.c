@@ -90,7 +90,7 @@ static void status_go_on(struct pg_status *s, uint64_t now)
  * never issued the xid. So nothing that was done under this xid exists there. */
 static bool status_judge(const struct pg_status *s, enum branch_answer *answer)
 {
-    const struct pg_reply *r = &s->query.reply;
+    const struct pg_response *r = &s->query.reply;
 
     if (strcmp(r->sqlstate, "22023") == 0 || strcmp(r->column[0], "aborted") == 0)
         *answer = ANSWER_NO;

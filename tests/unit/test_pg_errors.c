@@ -12,24 +12,24 @@
 
 #include "libtx/postgresql/connection/pg_reply.h"
 
-static struct pg_reply tag(const char *text)
+static struct pg_response tag(const char *text)
 {
-    struct pg_reply r = {.lost = false};
+    struct pg_response r = {.lost = false};
 
     snprintf(r.tag, sizeof r.tag, "%s", text);
     return r;
 }
 
-static struct pg_reply failure(const char *sqlstate, const char *text)
+static struct pg_response failure(const char *sqlstate, const char *text)
 {
-    struct pg_reply r = {.lost = false};
+    struct pg_response r = {.lost = false};
 
     snprintf(r.sqlstate, sizeof r.sqlstate, "%s", sqlstate);
     snprintf(r.text, sizeof r.text, "%s", text);
     return r;
 }
 
-static enum branch_answer judge(enum branch_op op, struct pg_reply r)
+static enum branch_answer judge(enum branch_op op, struct pg_response r)
 {
     return pg_judge(op, &r);
 }
@@ -53,7 +53,7 @@ static void loses_no_answer_that_came(void **state)
 {
     static const enum branch_op ops[] = {OP_PREPARE, OP_COMMIT, OP_COMMIT_PREPARED, OP_ROLLBACK_PREPARED,
                                          OP_ASK};
-    struct pg_reply r = tag("PREPARE TRANSACTION");
+    struct pg_response r = tag("PREPARE TRANSACTION");
 
     (void)state;
     r.lost = true;
@@ -67,7 +67,7 @@ static void loses_no_answer_that_came(void **state)
 
 static void tells_writers_from_readers(void **state)
 {
-    struct pg_reply r = tag("SELECT 1");
+    struct pg_response r = tag("SELECT 1");
 
     (void)state;
     r.rows = true;
@@ -93,7 +93,7 @@ static void waits_for_a_synchronous_standby(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
-        struct pg_reply r = tag(rows[i].tag);
+        struct pg_response r = tag(rows[i].tag);
 
         r.early = true;
         assert_int_equal(pg_judge(rows[i].op, &r), rows[i].answer);
@@ -134,7 +134,7 @@ static void names_a_remedy(void **state)
 
 static void sends_writers_to_the_foreign_server(void **state)
 {
-    struct pg_reply r =
+    struct pg_response r =
         failure("0A000", "cannot PREPARE a transaction that has operated on postgres_fdw foreign tables");
     struct tx_error e;
 
@@ -145,7 +145,7 @@ static void sends_writers_to_the_foreign_server(void **state)
 
 static void explains_cause_and_remedy(void **state)
 {
-    struct pg_reply r = failure("40001", "could not serialize access due to concurrent update");
+    struct pg_response r = failure("40001", "could not serialize access due to concurrent update");
     struct tx_error e;
 
     (void)state;

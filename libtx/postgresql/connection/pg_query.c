@@ -8,7 +8,7 @@
 
 #include "libtx/shared/databases/pg_proof.h"
 
-static void pg_take_error(struct pg_reply *r, const PGresult *res)
+static void pg_take_error(struct pg_response *r, const PGresult *res)
 {
     const char *sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE);
     const char *text = PQresultErrorField(res, PG_DIAG_MESSAGE_PRIMARY);
@@ -20,7 +20,7 @@ static void pg_take_error(struct pg_reply *r, const PGresult *res)
     pg_first_line(r->text, sizeof r->text, text != NULL ? text : PQresultErrorMessage(res));
 }
 
-static void pg_take_row(struct pg_reply *r, const PGresult *res)
+static void pg_take_row(struct pg_response *r, const PGresult *res)
 {
     if (PQntuples(res) == 0)
         return;
@@ -29,7 +29,7 @@ static void pg_take_row(struct pg_reply *r, const PGresult *res)
         snprintf(r->column[i], PG_COLUMN_SIZE, "%s", PQgetvalue(res, 0, i));
 }
 
-static void pg_take(struct pg_reply *r, PGresult *res)
+static void pg_take(struct pg_response *r, PGresult *res)
 {
     switch (PQresultStatus(res)) {
     case PGRES_TUPLES_OK:

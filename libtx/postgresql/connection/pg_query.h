@@ -15,7 +15,7 @@ struct pg_query {
     bool was_nonblocking, unsent;
     bool just_sent;            /* just sent, so there cannot be an answer yet */
     PQnoticeReceiver receiver; /* the connection's own receiver; NULL: it was not replaced */
-    struct pg_reply reply;
+    struct pg_response reply;
 };
 
 /* Sends the SQL. pg_query_step() reports errors. */

@@ -32,12 +32,12 @@ static const char *pg_tag(enum branch_op op)
     }
 }
 
-static bool pg_is(const struct pg_reply *r, const char *sqlstate)
+static bool pg_is(const struct pg_response *r, const char *sqlstate)
 {
     return strcmp(r->sqlstate, sqlstate) == 0;
 }
 
-enum branch_answer pg_judge(enum branch_op op, const struct pg_reply *r)
+enum branch_answer pg_judge(enum branch_op op, const struct pg_response *r)
 {
     const char *tag = pg_tag(op);
     bool finishing = op == OP_COMMIT_PREPARED || op == OP_ROLLBACK_PREPARED;
@@ -92,14 +92,14 @@ const char *pg_remedy(enum branch_op op, const char *sqlstate)
 }
 
 /* The server's text contains this name in every language. */
-static const char *pg_remedy_of(enum branch_op op, const struct pg_reply *r)
+static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r)
 {
     if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)
         return "enlist a connection to the foreign table's own server instead";
     return pg_remedy(op, r->sqlstate);
 }
 
-void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_reply *r)
+void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_response *r)
 {
     const char *remedy = pg_remedy_of(op, r), *what = branch_op_name(op);
 

@@ -11,7 +11,7 @@
 
 enum { PG_COLUMNS = 12, PG_COLUMN_SIZE = 64 };
 
-struct pg_reply {
+struct pg_response {
     bool lost;    /* the connection is lost */
     bool unheard; /* the application receives the notices itself, so `early` is unknown */
     bool early;   /* the server stopped waiting for its synchronous standby: the operation is done, but the
@@ -30,11 +30,11 @@ void pg_first_line(char *out, size_t size, const char *text);
 /* Returns what the reply means for an operation. If the synchronous standby may lack the result, the answer is
  * LOST. A vote is "yes" only with the exact tag: in a failed transaction, PREPARE TRANSACTION succeeds with the
  * tag ROLLBACK (PostgreSQL 15 manual, PREPARE TRANSACTION, Notes). */
-enum branch_answer pg_judge(enum branch_op op, const struct pg_reply *r);
+enum branch_answer pg_judge(enum branch_op op, const struct pg_response *r);
 
 /* Writes an error text like "bank_a: prepare: 40001 could not serialize access …; retry the transaction", with
  * code TX_EROLLBACK. */
-void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_reply *r);
+void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, const struct pg_response *r);
 
 /* Returns what to do about an error of this operation; NULL if only the server's own text explains it. */
 const char *pg_remedy(enum branch_op op, const char *sqlstate);
