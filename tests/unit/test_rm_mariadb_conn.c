@@ -77,6 +77,7 @@ static void test_pool(void **state)
     kit_pool_no_socket(&pool);
     kit_pool_long_statement(&pool);
     kit_pool_long_error(&pool);
+    kit_pool_longest_proof(&pool);
 }
 
 /* A branch's work waits for a connection for ten seconds. */

@@ -314,12 +314,28 @@ static void test_long_lists(void **state)
     kit_end(&k);
 }
 
+static void test_more_receipts_than_a_transaction_has_branches(void **state)
+{
+    char rows[(BRANCH_LIMIT + 1) * sizeof "(" ID("1", "3") ")"], *end = rows;
+    struct kit k;
+
+    (void)state;
+    for (int i = 0; i <= BRANCH_LIMIT; i++)
+        end = stpcpy(end, "(" ID("1", "3") ")");
+    kit_begin(&k, &kit_mariadb, 4, (const char *const[]){"=0", rows, NULL});
+    ask(&k, &(struct situation){.asked = COMMITTED});
+    kit_settle(&k);
+    kit_assert_has(k.log, "\n64 of 0");
+    kit_end(&k);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_answers),
         cmocka_unit_test(test_statements_name_the_branch),
         cmocka_unit_test(test_long_lists),
+        cmocka_unit_test(test_more_receipts_than_a_transaction_has_branches),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

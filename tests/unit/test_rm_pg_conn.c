@@ -73,6 +73,7 @@ static void test_pool(void **state)
     kit_pool_no_socket(&pool);
     kit_pool_long_statement(&pool);
     kit_pool_long_error(&pool);
+    kit_pool_longest_proof(&pool);
 }
 
 static void test_unfit_servers(void **state)

@@ -109,7 +109,7 @@ static void test_questions(void **state)
     static const char *const answers[] = {"({\"prepared\": true})",
                                           "(5|bank)",
                                           "(NULL|7|0/100)",
-                                          "(g|70|4294967290|8589934600|3|2|80)",
+                                          "(g|70|4294967290|8589934600|3|2|80)(h|80|9|8589934600|3|2|80)",
                                           "!57014",
                                           "!57014",
                                           "!57014",
@@ -133,8 +133,9 @@ static void test_questions(void **state)
                                "xid=7 sys=71 tli=1 lsn=0/100\n"
                                "SELECT gid, age, transaction, (SELECT pg_cat -- "
                                "assent-1-,assent-1-5,10,1000,assent-1-2-18446744073709551615-\n"
-                               "1 of 3, 2 in doubt, the oldest for 80 ms\n"
+                               "2 of 3, 2 in doubt, the oldest for 80 ms\n"
                                "g 70 xid=8589934586 sys=71 tli=1\n"
+                               "h 80 xid=8589934601 sys=71 tli=1\n"
                                "SET LOCAL search_path = pg_catalog, pg_temp;\n"
                                "-, as the server says\n"
                                "SELECT (SELECT oid FROM pg_catalog.pg_databa\n"

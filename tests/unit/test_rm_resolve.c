@@ -1,7 +1,7 @@
 /* Tests of how both database drivers reach a server over TCP. The test answers the look-ups of names itself. */
 #include <netinet/tcp.h>
 
-#include "participant/rm/rm_pool.h"
+#include "participant/postgresql/connection/rm_pg.h"
 #include "tests/unit/rm_kit.h"
 
 static const struct kit_kind *const kinds[] = {&kit_pg, &kit_mariadb};
@@ -109,6 +109,8 @@ static void test_postgresql_tries_eight_addresses(void **state)
         answer_look_up(RM_ADDRESS_LIMIT + 1, good);
         assert_int_equal(is_up(1), good == 7);
         assert_int_equal(strstr(k.error, "127.0.0.2") != NULL, good == 8);
+        if (k.up) /* for the password file and the certificate */
+            assert_string_equal(PQhost(((struct pg_conn *)k.rm->pool.conns)->pg), "localhost");
         end();
     }
 }
