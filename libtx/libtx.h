@@ -178,9 +178,9 @@ TX_API void txn_free(txn *t);
 typedef struct txn_rows txn_rows;
 
 /* Executes one statement on a resource, in this transaction's branch there. The first statement begins the
- * branch. `values` are the parameters $1…$n as text, NULL for an SQL null. A value ends at its first zero byte,
- * so pass binary data as hexadecimal digits: UNHEX(?) in MariaDB, decode($1, 'hex') in PostgreSQL. `rows` may
- * be NULL; otherwise the caller frees *rows.
+ * branch. Write parameters as $1…$n for PostgreSQL, and as ? for MariaDB. `values` holds them as text, NULL for
+ * an SQL null. A value ends at its first zero byte, so pass binary data as hexadecimal digits: UNHEX(?) in
+ * MariaDB, decode($1, 'hex') in PostgreSQL. `rows` may be NULL; otherwise the caller frees *rows.
  *
  * After any of these errors the transaction can only be rolled back:
  * TX_ESTATEMENT    the server refused the statement; msg has SQLSTATE and text
