@@ -211,7 +211,7 @@ static void transfer_chooses_the_longest_log(void **state)
     lead_ahead_of_node_2();
     request(replog_transfer, 0);
     assert_int_equal(said[3][RAFT_TIMEOUT_NOW].n, 1);
-    jump(ELECTION_MS);
+    assert_int_equal(result_after(ELECTION_MS), UNDER_WAY);
     assert_int_equal(result_soon(), TX_ETIMEOUT);
     request(replog_transfer, 0);
     assert_int_equal(said[2][RAFT_TIMEOUT_NOW].n, 1); /* the first of equals */
@@ -249,6 +249,32 @@ static void address_changes_once_in_five_seconds(void **state)
     net_close(&net);
 }
 
+static void last_node_stays_and_leads(void **state)
+{
+    (void)state;
+    net_open(&net);
+    net_found(&net, 1);
+    net_wait_leader(&net);
+    assert_refused(request(replog_remove, 1), "the last node");
+    assert_refused(request(replog_transfer, 0), "no other voting member");
+    net_close(&net);
+}
+
+static void interrupted_addition_begins_again(void **state)
+{
+    (void)state;
+    begin_catching_up(0);
+    ask_vote(3, 4, 9, 3);
+    assert_int_equal(net.change_rc, TX_EUNKNOWN);
+    become_leader(5);
+    store_all(2);
+    assert_int_equal(add(4, net.nodes[4].address, 0), UNDER_WAY);
+    assert_null(replog_find_server(node(), 4));
+    store_all(2);
+    assert_non_null(replog_find_server(node(), 4));
+    net_close(&net);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -262,6 +288,8 @@ int main(void)
         cmocka_unit_test(transfer_waits_for_the_whole_log),
         cmocka_unit_test(transfer_chooses_the_longest_log),
         cmocka_unit_test(address_changes_once_in_five_seconds),
+        cmocka_unit_test(last_node_stays_and_leads),
+        cmocka_unit_test(interrupted_addition_begins_again),
     };
 
     log_init("test_replog_change_steps", LOG_WARN);
