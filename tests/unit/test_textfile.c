@@ -119,6 +119,7 @@ static void test_values_and_comments(void **state)
         {"key = \"/x/disk # 1\"  # the first", "/x/disk # 1"},
         {"key = /x/disk#1", "/x/disk#1"},
         {"key\xC2\xA0=\xC2\xA0/x/data\xC2\xA0", "/x/data"},
+        {"key = /x/data\xC2\xA0#\xC2\xA0on the fast disk", "/x/data"},
         {"key = 30s #half a minute", "30s"},
         {"key =", ""},
         {"key = # nothing", ""},
@@ -145,6 +146,7 @@ static void test_what_is_not_certain_is_refused(void **state)
         const char *line, *says;
     } cases[] = {
         {"key = /x/disk #1", "key: the # may be a part of the value, or begin a comment"},
+        {"key = /x/data# on the fast disk", "key: the # may be a part of the value, or begin a comment"},
         {"key = password='o brien # the agent", "key: the # may be a part of the value, or begin a comment"},
         {"key = \"/x/data", "key: the value has no closing quote"},
         {"key = '/x' /y", "key: unexpected text after the quoted value"},
@@ -183,6 +185,27 @@ static void test_a_file_of_that_name_is_not_passed_over(void **state)
     assert_string_equal(value, "/tmp/test_textfile");
 }
 
+static void test_existing_names_are_not_cut(void **state)
+{
+    char relative[] = "test_textfile # XXXXXX", joined[] = "/tmp/test_textfile# XXXXXX";
+    char line[64], *key, *value;
+    int relative_rc, joined_rc;
+
+    (void)state;
+    assert_int_equal(chdir("/tmp"), 0);
+    assert_non_null(mkdtemp(relative));
+    snprintf(line, sizeof line, "key = %s", relative);
+    relative_rc = conf_line_split(line, &key, &value, NULL);
+    rmdir(relative);
+    assert_int_equal(relative_rc, TX_EINVAL);
+    assert_non_null(mkdtemp(joined));
+    snprintf(line, sizeof line, "key = %s", joined);
+    joined_rc = conf_line_split(line, &key, &value, NULL);
+    rmdir(joined);
+    assert_int_equal(joined_rc, TX_OK);
+    assert_string_equal(value, joined);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -193,6 +216,7 @@ int main(void)
         cmocka_unit_test(test_values_and_comments),
         cmocka_unit_test(test_what_is_not_certain_is_refused),
         cmocka_unit_test(test_a_file_of_that_name_is_not_passed_over),
+        cmocka_unit_test(test_existing_names_are_not_cut),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,22 @@
 
 #include "libtx/shared/conf/textfile.h"
 
+/* Text that was copied from a web page often has no-break spaces. */
+static bool is_no_break_space(const char *p)
+{
+    return p[0] == '\xC2' && p[1] == '\xA0';
+}
+
+static bool starts_with_blank(const char *p)
+{
+    return isblank((unsigned char)*p) || is_no_break_space(p);
+}
+
+static bool starts_word(const char *value, const char *p)
+{
+    return p == value || isblank((unsigned char)p[-1]) || (p - value >= 2 && is_no_break_space(p - 2));
+}
+
 /* Returns the # of a comment in a value that is not in quotes; NULL: there is none. A resource's settings may
  * contain quoted parts after a =, and backslashes before literal characters. *open: a quote is not closed, and
  * a # follows it. */
@@ -17,7 +33,7 @@ static char *find_comment(char *value, bool *open)
     bool quoted = false;
 
     for (char *p = value; *p != '\0'; p++) {
-        bool begins = *p == '#' && (p == value || isblank((unsigned char)p[-1]));
+        bool begins = *p == '#' && starts_word(value, p);
 
         if (*p == '\\' && p[1] != '\0')
             p++;
@@ -36,7 +52,15 @@ static char *find_comment(char *value, bool *open)
  * not be cut without notice. */
 static bool may_be_a_path(const char *value, const char *comment)
 {
-    return *value == '/' && (!isblank((unsigned char)comment[1]) || access(value, F_OK) == 0);
+    return (*value == '/' && !starts_with_blank(comment + 1)) || access(value, F_OK) == 0;
+}
+
+/* Returns whether a new path may end in a comment that lacks the blank before its #. */
+static bool may_hide_a_comment(const char *value)
+{
+    const char *hash = strrchr(value, '#');
+
+    return *value == '/' && hash != NULL && starts_with_blank(hash + 1) && access(value, F_OK) != 0;
 }
 
 static int cut_comment(const char *key, char *value, struct tx_error *e)
@@ -44,7 +68,8 @@ static int cut_comment(const char *key, char *value, struct tx_error *e)
     bool open = false;
     char *comment = find_comment(value, &open);
 
-    if (open || (comment != NULL && comment != value && may_be_a_path(value, comment)))
+    if (open ||
+        (comment == NULL ? may_hide_a_comment(value) : comment != value && may_be_a_path(value, comment)))
         return err_set(e, TX_EINVAL,
                        "%.60s: the # may be a part of the value, or begin a comment; put the value into double "
                        "quotes, or the comment into a line of its own",
