@@ -275,6 +275,7 @@ static void test_details(void **state)
          "\"boss\" prepared it as a superuser. Run as one: COMMIT PREPARED 'g'"},
         {COMMIT, NULL, {"!42501", "(agent|7|9|t|f)", "(1)", "!42501"}, "GRANT \"its owner\""},
         {COMMIT, NULL, {"!53100"}, "53100: as the test says; hint: make room"},
+        {COMMIT_APPLICATIONS, NULL, {"(app|7|9|t|f)", "(1)", "=SET", "!55000", "=RESET"}, "is busy with it"},
         {COMMIT, NULL, {"=SELECT"}, "unexpected answer PGRES_COMMAND_OK"},
         {COMMIT, NULL, {"lost"}, "server closed the connection unexpectedly This"},
         {LOOK, NULL, {"(0)", "()"}, "pg_stat_activity WHERE false\n"},
