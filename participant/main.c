@@ -326,6 +326,16 @@ static void run_begin(struct run *run, uv_loop_t *loop)
     run->watching = true;
 }
 
+/* Each resource may hold a thread with a look-up that hangs. libuv has four threads by default, gives half of
+ * its threads to look-ups, and takes another number only from the environment. */
+static void reserve_threads(size_t n_resources)
+{
+    char size[24];
+
+    snprintf(size, sizeof size, "%zu", 4 + 2 * n_resources);
+    setenv("UV_THREADPOOL_SIZE", size, 0);
+}
+
 static int run_agent(struct tx_error *e)
 {
     static struct run run; /* too large for the stack */
@@ -342,6 +352,7 @@ static int run_agent(struct tx_error *e)
         rc = run_load(&run, &options, e);
     if (rc != TX_OK)
         return rc;
+    reserve_threads(options.n_resources);
     uv_loop_init(&loop);
     rc = agent_open(&run.agent, &loop, &options, e);
     if (rc == TX_OK)

@@ -98,7 +98,6 @@ static void conn_free(struct rm_conn *c, char why[TEXT_LIMIT + 1])
     conn_set_state(c, RM_CONN_IDLE, NULL);
     DL_DELETE(p->conns, c);
     p->n_conns--;
-    rm_resolve_cancel(c);
     rm_socket_release(c);
     p->ops->disconnect(c, why);
     free(c);

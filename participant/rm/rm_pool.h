@@ -24,7 +24,7 @@ enum {
     RM_TICK_MS = 250,
     /* A connection is closed if one of these takes longer: */
     RM_CONNECT_TIMEOUT_MS = 10000, /* opening or cleaning it */
-    RM_FINISH_TIMEOUT_MS = 60000,  /* any job except a work */
+    RM_FINISH_TIMEOUT_MS = 60000,  /* any job except a branch's work */
     RM_ABANDON_TIMEOUT_MS = 5000,  /* the rollback of a work */
     RM_ADDRESS_LIMIT = 64,         /* addresses of one host name */
 };
@@ -47,7 +47,7 @@ struct rm_conn {
     bool broken;        /* the pool closes it at its next turn */
     uv_poll_t *poll;    /* in memory of its own, because it outlives the connection until it is closed */
     int fd, events;     /* what `poll` watches */
-    struct rm_name_query *query; /* the look-up of its host name; NULL: none is under way */
+    struct rm_name_query *query; /* the look-up that it waits for, or NULL */
 };
 
 /* What the pool needs from a driver. */
@@ -79,6 +79,7 @@ struct rm_pool {
     uv_timer_t kick, tick;
     struct rm_queue queue;
     struct rm_conn *conns;
+    struct rm_name_query *query; /* NULL: no look-up is under way */
     unsigned n_conns, n_opening;
     unsigned n_held; /* connections that have a branch's work, or are parked */
     bool up, reported, closing;
@@ -139,9 +140,8 @@ struct rm_addresses {
 typedef void (*rm_resolve_cb)(struct rm_conn *c, const struct rm_addresses *a);
 
 /* Looks `host` up (borrowed for the call), and then calls `done`. If it has no address, the connection is lost.
- * False: the host is left to the client library, because it is NULL or numeric, or memory has run out. */
+ * False: the host is left to the client library, because it is NULL or numeric, or memory has run out.
+ * `host` and `done` must be the same for all connections of a pool. */
 bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done);
-/* The connection is about to be freed, so the result of its look-up is ignored. */
-void rm_resolve_cancel(struct rm_conn *c);
 
 #endif

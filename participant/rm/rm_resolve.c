@@ -1,16 +1,16 @@
 /* rm_resolve: looks up a server's host name in the loop's threads, because the client libraries would block;
- * see rm_pool.h. */
+ * see rm_pool.h. All connections of a pool share one look-up, so a name that hangs holds only one thread. */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
+#include <utlist.h>
 
 #include "participant/rm/rm_pool.h"
 
 struct rm_name_query {
     uv_getaddrinfo_t request; /* must be first, because it is cast to this struct */
     struct rm_pool *pool;
-    struct rm_conn *conn; /* NULL: closed meanwhile */
     rm_resolve_cb done;
     char host[];
 };
@@ -22,6 +22,14 @@ static bool resolve_is_numeric(const char *host)
     return inet_pton(AF_INET, host, &any) == 1 || inet_pton(AF_INET6, host, &any) == 1;
 }
 
+static struct rm_conn *resolve_first_waiter(const struct rm_name_query *q)
+{
+    struct rm_conn *c;
+
+    DL_SEARCH_SCALAR(q->pool->conns, c, query, q);
+    return c;
+}
+
 static void resolve_answer(const struct rm_name_query *q, const struct addrinfo *found)
 {
     struct rm_addresses a = {.host = q->host};
@@ -31,11 +39,14 @@ static void resolve_answer(const struct rm_name_query *q, const struct addrinfo 
                         NI_NUMERICHOST) == 0)
             a.n++;
     }
-    q->conn->query = NULL;
-    if (a.n == 0)
-        rm_conn_lost(q->conn, "its host name cannot be resolved");
-    else
-        q->done(q->conn, &a);
+    /* An answer may close connections, so each search starts anew. */
+    for (struct rm_conn *c; (c = resolve_first_waiter(q)) != NULL;) {
+        c->query = NULL;
+        if (a.n == 0)
+            rm_conn_lost(c, "its host name cannot be resolved");
+        else
+            q->done(c, &a);
+    }
 }
 
 static void resolve_ended(uv_getaddrinfo_t *request, int status, struct addrinfo *found)
@@ -43,35 +54,36 @@ static void resolve_ended(uv_getaddrinfo_t *request, int status, struct addrinfo
     struct rm_name_query *q = (struct rm_name_query *)request;
 
     q->pool->open_handles--;
-    if (q->conn != NULL)
-        resolve_answer(q, status == 0 ? found : NULL);
+    q->pool->query = NULL;
+    resolve_answer(q, status == 0 ? found : NULL);
     uv_freeaddrinfo(found);
     free(q);
 }
 
-bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done)
+static struct rm_name_query *resolve_start(struct rm_pool *p, const char *host, rm_resolve_cb done)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};
-    struct rm_name_query *q =
-        host == NULL || resolve_is_numeric(host) ? NULL : calloc(1, sizeof *q + strlen(host) + 1);
+    struct rm_name_query *q = calloc(1, sizeof *q + strlen(host) + 1);
 
     if (q == NULL)
-        return false;
-    q->pool = c->pool;
-    q->conn = c;
+        return NULL;
+    q->pool = p;
     q->done = done;
     strcpy(q->host, host);
-    if (uv_getaddrinfo(c->pool->options.loop, &q->request, resolve_ended, host, NULL, &hints) != 0) {
+    if (uv_getaddrinfo(p->options.loop, &q->request, resolve_ended, host, NULL, &hints) != 0) {
         free(q);
-        return false;
+        return NULL;
     }
-    c->pool->open_handles++;
-    c->query = q;
-    return true;
+    p->open_handles++;
+    return q;
 }
 
-void rm_resolve_cancel(struct rm_conn *c)
+bool rm_resolve(struct rm_conn *c, const char *host, rm_resolve_cb done)
 {
-    if (c->query != NULL)
-        c->query->conn = NULL;
+    if (host == NULL || resolve_is_numeric(host))
+        return false;
+    if (c->pool->query == NULL)
+        c->pool->query = resolve_start(c->pool, host, done);
+    c->query = c->pool->query;
+    return c->query != NULL;
 }

@@ -104,6 +104,31 @@ static void test_applications(void **state)
                  before.threads, before.files);
 }
 
+/* Agents */
+
+/* The last resource comes up while the look-ups of all others still hang. */
+static void test_resources(void **state)
+{
+    struct world_process *agent;
+    char good[128];
+
+    (void)state;
+    if (why_not != NULL)
+        skip();
+    names_set("127.0.0.2 assent.test\n127.0.0.1 bank.test\n");
+    snprintf(good, sizeof good,
+             "--resource.bank_a=postgresql host=bank.test port=%u dbname=bank user=assent_agent",
+             world_server_port(kit.bank[0]));
+    agent = world_agent_new(
+        kit.world, "agent_names", NULL, 0,
+        WORLD_ARGS("--resource.a=postgresql host=a.test", "--resource.b=postgresql host=b.test",
+                   "--resource.c=postgresql host=c.test", "--resource.d=postgresql host=d.test", good));
+    world_process_start(agent, NULL);
+    world_process_await(agent, "name=bank_a state=up", KIT_SETTLE_MS);
+    assert_false(world_process_logged(agent, "state=down"));
+    world_process_kill(agent);
+}
+
 /* Coordinators */
 
 static double leaders_term(const char *coordinators)
@@ -191,6 +216,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_applications),
         cmocka_unit_test(test_coordinators),
         cmocka_unit_test(test_two_addresses),
+        cmocka_unit_test(test_resources),
     };
     int failed;
 

@@ -21,6 +21,7 @@ int uv_getaddrinfo(uv_loop_t *loop, uv_getaddrinfo_t *req, uv_getaddrinfo_cb get
     assert_string_equal(node, "localhost");
     assert_null(service);
     assert_int_equal(hints->ai_socktype, SOCK_STREAM);
+    assert_null(x.request);
     x.request = req;
     x.done = getaddrinfo_cb;
     return 0;
@@ -142,6 +143,20 @@ static void test_a_late_answer_is_ignored(void **state)
     }
 }
 
+static void test_later_connections_wait_for_the_same_look_up(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        begin(kinds[i], "host=localhost");
+        kit_pass(&k, RM_CONNECT_TIMEOUT_MS);
+        assert_false(is_up(1));
+        kit_pass(&k, 250);
+        answer_look_up(1, 0);
+        assert_true(is_up(2));
+        end();
+    }
+}
+
 static int socket_option(int level, int name)
 {
     int value = -1;
@@ -175,6 +190,7 @@ int main(void)
         cmocka_unit_test(test_postgresql_tries_eight_addresses),
         cmocka_unit_test(test_mariadb_tries_the_next_address_next_time),
         cmocka_unit_test(test_a_late_answer_is_ignored),
+        cmocka_unit_test(test_later_connections_wait_for_the_same_look_up),
         cmocka_unit_test(test_addresses_need_no_look_up),
     };
 
