@@ -63,6 +63,18 @@ static bool may_hide_a_comment(const char *value)
     return *value == '/' && hash != NULL && starts_with_blank(hash + 1) && access(value, F_OK) != 0;
 }
 
+/* Returns whether a new path ends in what is a comment in other files: INI, C or SQL. */
+static bool has_foreign_comment(const char *value)
+{
+    if (*value != '/')
+        return false;
+    for (const char *p = value + 1; *p != '\0'; p++) {
+        if (starts_word(value, p) && (*p == ';' || strncmp(p, "//", 2) == 0 || strncmp(p, "--", 2) == 0))
+            return access(value, F_OK) != 0;
+    }
+    return false;
+}
+
 static int cut_comment(const char *key, char *value, struct tx_error *e)
 {
     bool open = false;
@@ -76,7 +88,10 @@ static int cut_comment(const char *key, char *value, struct tx_error *e)
                        key);
     if (comment != NULL)
         *comment = '\0';
-    (void)textfile_trim(value);
+    if (has_foreign_comment(textfile_trim(value)))
+        return err_set(e, TX_EINVAL,
+                       "%.60s: a comment begins with #; if all of this is the path, put it into double quotes",
+                       key);
     return TX_OK;
 }
 
