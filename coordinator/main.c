@@ -368,6 +368,7 @@ static int admin_open(struct tx_error *e)
         .started = uv_now(&node.loop),
         .audit = node.audit,
         .keys = settings->insecure ? NULL : settings->keys,
+        .refused_ms = connections_refused_ms,
         .reply = on_reply,
     };
 

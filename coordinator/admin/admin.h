@@ -39,6 +39,8 @@ struct admin_options {
     uint64_t started;              /* monotonic, in milliseconds */
     struct audit *audit;
     const char *keys; /* this node's keys file, for the verb doctor; NULL: the node runs with `insecure` */
+    /* When this node last refused a connection for lack of room; 0: never. May be NULL. */
+    uint64_t (*refused_ms)(void);
     /* Sends an answer without waiting; drops it if there is no room. */
     void (*reply)(void *ctx, const struct reply_to *to, const struct wire_message *m);
     void *ctx;

@@ -257,7 +257,14 @@ static void check_sessions(struct admin_task *t, cJSON *findings)
 static void check_limits(struct admin_task *t, cJSON *findings)
 {
     const char *limit = driver_limit_reached(t->with->driver, t->now, LIMIT_RECENT_MS);
+    uint64_t refused_ms = t->with->refused_ms != NULL ? t->with->refused_ms() : 0;
 
+    if (refused_ms != 0 && t->now < refused_ms + LIMIT_RECENT_MS)
+        add_finding(
+            findings,
+            (struct finding){"warning", "connections",
+                             "raise max_connections, and the limit of open files (LimitNOFILE) with it"},
+            "connections were refused in the last 10 minutes, because too many were open");
     if (limit != NULL)
         add_finding(findings,
                     (struct finding){"warning", "limits",

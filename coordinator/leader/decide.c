@@ -221,7 +221,8 @@ void decide_request(struct driver *d, const struct reply_to *from, const struct 
     else if (why_malformed(m) != NULL)
         driver_reply_error(d, from, TX_EINVAL, "%s", why_malformed(m));
     else if (flights_full(d))
-        driver_reply_error(d, from, TX_EBUSY, "%zu transactions are under way, and that is the limit",
+        driver_reply_error(d, from, TX_EBUSY,
+                           "%zu transactions are under way, and that is the limit (max_transactions)",
                            d->options.max_transactions);
     else if (shares_check(d, lease != NULL ? lease->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
         driver_reply_error(d, from, e.code, "%s", e.msg);

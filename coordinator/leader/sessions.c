@@ -216,14 +216,16 @@ static bool no_room(struct driver *d, const struct caller *caller, const struct 
     const struct owner *o = caller->key != NULL ? owners_find(d, caller->key) : NULL;
 
     if (HASH_COUNT(d->leases) + HASH_COUNT(d->openings) >= d->options.max_sessions) {
-        driver_reply_error(d, from, TX_EBUSY, "%zu sessions are open, and that is the limit",
+        driver_reply_error(d, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
                            d->options.max_sessions);
         return true;
     }
     if (o == NULL || o->n < d->options.max_sessions_per_key)
         return false;
-    driver_reply_error(d, from, TX_EBUSY, "%zu sessions of client %s are open, and that is the limit for one",
-                       d->options.max_sessions_per_key, o->name);
+    driver_reply_error(
+        d, from, TX_EBUSY,
+        "%zu sessions of client %s are open, and that is the limit for one (max_sessions_per_key)",
+        d->options.max_sessions_per_key, o->name);
     return true;
 }
 

@@ -71,7 +71,7 @@ static const char *connect_remedy(const char *why)
         {"private key file", "let the agent's user alone read it (chmod 600)"},
         {"password",
          "put the role's password into the agent's passfile (passfile=…, PGPASSFILE or ~/.pgpass), for "
-         "this host, port, database and user"},
+         "this host, port, database and user; a blank at the end of its line counts as a part of it"},
         {"pg_hba.conf", "let the agent's role in: a line for it in the server's pg_hba.conf, and reload"},
         {"does not exist", "correct dbname or user (txadmin resource alter), or make them: "
                            "sql/setup-postgresql.sql makes the role"},

@@ -272,6 +272,7 @@ static void test_too_many_connections(void **state)
         world_sleep_ms(300);
         assert_served(old);
     }
+    kit_await_admin(&kit, WORLD_ARGS("doctor"), 0, "raise max_connections");
     assert_bounded();
     tx_client_close(old);
     kit_assert_sound(&kit);

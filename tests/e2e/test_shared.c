@@ -175,7 +175,7 @@ static void test_as_many_clients_as_may_be(void **state)
     for (int i = 0; i < CLIENTS; i++)
         clients[i] = open_client();
     assert_int_equal(try_open_client(&more, &e), TX_EBUSY);
-    assert_non_null(strstr(e.msg, "600 sessions are open, and that is the limit"));
+    assert_non_null(strstr(e.msg, "600 sessions are open, and that is the limit (max_sessions)"));
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, e.msg + strlen("open a session: "));
     for (int i = 0; i < CLIENTS; i++)
         tx_client_close(clients[i]);

@@ -290,7 +290,7 @@ static struct known_agent *agent_get(struct driver *d, const struct caller *call
     if (a == NULL) {
         a = agent_new(d, m);
         if (a == NULL) {
-            driver_reply_error(d, from, TX_EBUSY, "%zu agents are known, and that is the limit",
+            driver_reply_error(d, from, TX_EBUSY, "%zu agents are known, and that is the limit (max_agents)",
                                d->options.max_agents);
             return NULL;
         }

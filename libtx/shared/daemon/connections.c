@@ -50,6 +50,7 @@ static atomic_uint_fast64_t counted_ms;
 static atomic_uint_fast64_t refused;   /* since the start */
 static atomic_uint_fast64_t ended;     /* since that was last logged */
 static atomic_uint_fast64_t looked_ms; /* last search for silent connections */
+static uint64_t refused_ms;            /* when a refusal was last logged; 0: never */
 static uv_timer_t watch;
 static bool watching;
 
@@ -85,13 +86,14 @@ static void on_watch(uv_timer_t *timer)
     static uint_fast64_t told;
     uint_fast64_t now = refused;
 
-    (void)timer;
-    if (now > told)
-        log_line(LOG_WARN, "connections",
-                 "refused=%" PRIuFAST64 " ended=%" PRIuFAST64
-                 " text=\"%u are open, which is what max_connections, or the limit of open files, "
-                 "allows; silent ones make room\"",
-                 now - told, atomic_exchange(&ended, 0), most);
+    if (now == told)
+        return;
+    refused_ms = uv_now(timer->loop);
+    log_line(LOG_WARN, "connections",
+             "refused=%" PRIuFAST64 " ended=%" PRIuFAST64
+             " text=\"%u are open, which is what max_connections, or the limit of open files, "
+             "allows; silent ones make room\"",
+             now - told, atomic_exchange(&ended, 0), most);
     told = now;
 }
 
@@ -101,6 +103,11 @@ void connections_watch(uv_loop_t *loop)
     uv_timer_start(&watch, on_watch, WATCH_MS, WATCH_MS);
     uv_unref((uv_handle_t *)&watch);
     watching = true;
+}
+
+uint64_t connections_refused_ms(void)
+{
+    return refused_ms;
 }
 
 void connections_unwatch(void)

@@ -18,6 +18,8 @@ int connections_limit(unsigned max, struct tx_error *e);
 
 /* Logs refused connections, at most once a second. It does not keep the loop running. */
 void connections_watch(uv_loop_t *loop);
+/* The loop's time when the watch last saw a refused connection; 0: never. */
+uint64_t connections_refused_ms(void);
 /* May be called without connections_watch(). */
 void connections_unwatch(void);
 
