@@ -121,7 +121,7 @@ pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|
               -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/libtx.pc.in
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
-MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.*)
+MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* tests/*.md tests/*/README.md)
 
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \
