@@ -8,7 +8,7 @@
 #include "tests/lib/world_net.h"
 
 enum {
-    WORLD_SERVER_LIMIT = 8,
+    WORLD_SERVER_LIMIT = 16,
     WORLD_NODE_LIMIT = 9,
     WORLD_HOST_LIMIT = 16,
     WORLD_PROCESS_LIMIT = 256,

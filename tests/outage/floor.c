@@ -7,7 +7,6 @@
 #include "tests/lib/doubts.h"
 
 enum {
-    BANKS_MAX = 8,
     CONNECTIONS = 4, /* to each database: with more, or fewer, the databases need more time for each branch */
     BATCH = 16,      /* sent in one round trip */
 };

@@ -8,6 +8,8 @@
 
 #include "tests/lib/world.h"
 
+enum { BANKS_MAX = 16 };
+
 void floor_prepare(struct world *w, struct world_server *const banks[], int n_banks, unsigned transactions);
 /* Commits them in all databases at once, over a few connections to each, many in one round trip. */
 void floor_commit(struct world *w, struct world_server *const banks[], int n_banks, unsigned transactions);

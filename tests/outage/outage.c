@@ -1,5 +1,5 @@
 /* outage: how an agent catches up after a long outage. The agent is stopped, applications commit transactions
- * over two databases and leave their branches to it (TXN_DECISION_LOGGED), and the agent is started again.
+ * over all databases and leave their branches to it (TXN_DECISION_LOGGED), and the agent is started again.
  * Prints how long it takes until nothing is prepared any more, and what that costs the two daemons and the
  * databases, beside what the databases need for the same without Assent (floor.h). Meanwhile another
  * application executes remote statements through the same agent, and the slowest transaction is told.
@@ -19,7 +19,7 @@
 #include "tests/outage/floor.h"
 
 enum {
-    BANKS = 2,
+    PROBED_BANKS = 2,
     THREADS_MAX = 64,
     LOOK_MS = 50,
     LOOK_TIMES = 20,
@@ -28,16 +28,17 @@ enum {
     UP_MS = 60000
 };
 
-static const char *const names[BANKS] = {"bank_a", "bank_b"};
+static char names[BANKS_MAX][16];
 
 static struct settings {
-    unsigned transactions, threads, connections;
+    unsigned transactions, servers, threads, connections;
     bool json, fsync, remote, floor;
 } set;
 
 static const struct conf_key keys[] = {
     {"transactions", CONF_UINT, &set.transactions, "10000", "N",
-     "committed during the outage, two branches each", 1, 1000000, NULL},
+     "committed during the outage, with a branch on each server", 1, 1000000, NULL},
+    {"servers", CONF_UINT, &set.servers, "2", "N", "PostgreSQL servers", PROBED_BANKS, BANKS_MAX, NULL},
     {"threads", CONF_UINT, &set.threads, "16", "N", "of the application that commits them", 1, THREADS_MAX,
      NULL},
     {"connections", CONF_UINT, &set.connections, "16", "N", "of the agent, to each database", 4, 256, NULL},
@@ -50,7 +51,7 @@ static const struct conf_key keys[] = {
 };
 
 static struct world *world;
-static struct world_server *banks[BANKS];
+static struct world_server *banks[BANKS_MAX];
 static struct world_process *coordinator, *agent;
 
 static void stage_open(void)
@@ -66,18 +67,19 @@ static void stage_open(void)
     world = world_new(&options);
     coordinator = world_coordinator_new(world, "coordinator", WORLD_ARGS(transactions));
     world_process_start_ready(coordinator, NULL);
-    for (int i = 0; i < BANKS; i++) {
+    for (unsigned i = 0; i < set.servers; i++) {
+        snprintf(names[i], sizeof names[i], "bank_%u", i + 1);
         banks[i] = world_server_new(world, names[i], &server);
         world_sql(banks[i], "CREATE TABLE payments (id bigint); ALTER TABLE payments OWNER TO app");
         world_sql(banks[i], "GRANT SELECT, INSERT ON payments TO assent_agent");
     }
-    agent = world_agent_new(world, "agent", banks, BANKS, WORLD_ARGS(connections));
+    agent = world_agent_new(world, "agent", banks, set.servers, WORLD_ARGS(connections));
     /* Its first start registers the resources. */
     world_process_start_ready(agent, NULL);
-    for (int i = 0; i < BANKS; i++) {
+    for (unsigned i = 0; i < set.servers; i++) {
         char up[64];
 
-        snprintf(up, sizeof up, "event=resource name=%s state=up", names[i]);
+        snprintf(up, sizeof up, "event=resource name=%.15s state=up", names[i]);
         world_process_await(agent, up, 10000);
     }
     world_sleep_ms(500);
@@ -93,7 +95,7 @@ struct payer {
     char error[320]; /* "": none */
 };
 
-static int pay(tx_client *client, PGconn *const conn[BANKS], unsigned id, struct tx_error *e)
+static int pay(tx_client *client, PGconn *const conn[BANKS_MAX], unsigned id, struct tx_error *e)
 {
     char sql[64];
     txn *t;
@@ -102,7 +104,7 @@ static int pay(tx_client *client, PGconn *const conn[BANKS], unsigned id, struct
     if (rc != TX_OK)
         return rc;
     snprintf(sql, sizeof sql, "INSERT INTO payments VALUES (%u)", id);
-    for (int i = 0; i < BANKS && rc == TX_OK; i++) {
+    for (unsigned i = 0; i < set.servers && rc == TX_OK; i++) {
         rc = txn_enlist_pg(t, names[i], conn[i], e);
         PQclear(rc == TX_OK ? PQexec(conn[i], sql) : NULL);
     }
@@ -116,14 +118,14 @@ static void *payer_run(void *arg)
 {
     struct payer *p = arg;
     struct tx_error e = {0};
-    PGconn *conn[BANKS];
+    PGconn *conn[BANKS_MAX];
 
-    for (int i = 0; i < BANKS; i++)
+    for (unsigned i = 0; i < set.servers; i++)
         conn[i] = world_server_connect(banks[i], "app");
     for (unsigned id = p->first; id <= set.transactions && p->error[0] == '\0'; id += set.threads)
         if (pay(p->client, conn, id, &e) != TX_OK)
             snprintf(p->error, sizeof p->error, "payment %u: %s", id, e.msg);
-    for (int i = 0; i < BANKS; i++)
+    for (unsigned i = 0; i < set.servers; i++)
         PQfinish(conn[i]);
     return NULL;
 }
@@ -175,7 +177,7 @@ static int probe(struct prober *p, struct tx_error *e)
 
     if (rc != TX_OK)
         return rc;
-    for (int i = 0; i < BANKS && rc == TX_OK; i++)
+    for (int i = 0; i < PROBED_BANKS && rc == TX_OK; i++)
         rc = txn_exec(t, names[i], "INSERT INTO payments VALUES (0)", 0, NULL, NULL, e);
     if (rc == TX_OK)
         rc = txn_commit(t, TXN_COMPLETED, e);
@@ -217,7 +219,7 @@ static void *prober_run(void *arg)
 static bool resources_are_up(void *arg)
 {
     (void)arg;
-    return world_resources_up(world, NULL) == BANKS;
+    return world_resources_up(world, NULL) == set.servers;
 }
 
 static void prober_start(struct prober *p, tx_client *client)
@@ -272,7 +274,7 @@ static double cpu_of_servers(void)
 {
     double sum = 0;
 
-    for (int i = 0; i < BANKS; i++) {
+    for (unsigned i = 0; i < set.servers; i++) {
         world_server_end_sessions(banks[i], "usename IN ('app', 'assent_agent')");
         sum += cpu_of(
             (int)world_sql_number(banks[i], "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)"),
@@ -296,13 +298,15 @@ static void await_recovery(void)
 {
     uint64_t moved = world_now_ms(), told = moved, looked;
     long long left = -1, before = -1;
-    PGconn *conn[BANKS];
+    PGconn *conn[BANKS_MAX];
 
-    for (int i = 0; i < BANKS; i++)
+    for (unsigned i = 0; i < set.servers; i++)
         conn[i] = world_server_connect(banks[i], "postgres");
     while (left != 0) {
         looked = world_now_ms();
-        left = prepared(conn[0]) + prepared(conn[1]);
+        left = 0;
+        for (unsigned i = 0; i < set.servers; i++)
+            left += prepared(conn[i]);
         looked = world_now_ms() - looked;
         if (left != before)
             moved = world_now_ms();
@@ -316,7 +320,7 @@ static void await_recovery(void)
         /* A look costs the more the more is left, and the servers have other things to do. */
         world_sleep_ms(left == 0 ? 0 : LOOK_MS + LOOK_TIMES * (unsigned)looked);
     }
-    for (int i = 0; i < BANKS; i++)
+    for (unsigned i = 0; i < set.servers; i++)
         PQfinish(conn[i]);
 }
 
@@ -325,10 +329,10 @@ static void measure_floor(struct result *r)
     double cpu;
     uint64_t start;
 
-    floor_prepare(world, banks, BANKS, set.transactions);
+    floor_prepare(world, banks, (int)set.servers, set.transactions);
     cpu = cpu_of_servers();
     start = world_now_ms();
-    floor_commit(world, banks, BANKS, set.transactions);
+    floor_commit(world, banks, (int)set.servers, set.transactions);
     r->floor_seconds = (double)(world_now_ms() - start) / 1000;
     r->floor_cpu = cpu_of_servers() - cpu;
 }
@@ -355,7 +359,7 @@ static void recover(struct result *r, struct prober *prober, tx_client *client)
 
 static void check_books(void)
 {
-    for (int i = 0; i < BANKS; i++)
+    for (unsigned i = 0; i < set.servers; i++)
         if (world_sql_number(banks[i], "SELECT count(DISTINCT id) FROM payments WHERE id > 0") !=
             (long long)set.transactions)
             world_fail(world, "payments are missing in %s", names[i]);
@@ -364,12 +368,12 @@ static void check_books(void)
 /* Microseconds for each branch. */
 static double us(double seconds)
 {
-    return seconds * 1e6 / (BANKS * set.transactions);
+    return seconds * 1e6 / (set.servers * set.transactions);
 }
 
 static void print_rate(const char *mode, double seconds, double floor_seconds)
 {
-    unsigned branches = BANKS * set.transactions;
+    unsigned branches = set.servers * set.transactions;
 
     printf("%-12s %10u %8.1f %12.0f", mode, branches, seconds, branches / seconds);
     if (set.floor)
@@ -400,7 +404,7 @@ static void print_json(const struct result *r, const struct prober *p)
     char *text;
 
     cJSON_AddNumberToObject(o, "transactions", set.transactions);
-    cJSON_AddNumberToObject(o, "branches", BANKS * set.transactions);
+    cJSON_AddNumberToObject(o, "branches", set.servers * set.transactions);
     cJSON_AddNumberToObject(o, "seconds", r->seconds);
     cJSON_AddNumberToObject(o, "agent_cpu_seconds", r->agent_cpu);
     cJSON_AddNumberToObject(o, "agent_kib", (double)r->agent_kib);
