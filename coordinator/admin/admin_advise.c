@@ -21,13 +21,14 @@ static const char *text_of(const cJSON *o, const char *name)
     return text != NULL ? text : "";
 }
 
-static void add_advice(cJSON *transaction, const char *action, const char *reason, const char *risk)
+static cJSON *add_advice(cJSON *transaction, const char *action, const char *reason, const char *risk)
 {
     cJSON *advice = cJSON_AddObjectToObject(transaction, "advice");
 
     cJSON_AddStringToObject(advice, "action", action);
     cJSON_AddStringToObject(advice, "reason", reason);
     admin_add_text(advice, "risk", risk);
+    return advice;
 }
 
 /* Conclusions */
@@ -98,7 +99,12 @@ static void conclude(struct admin_task *t)
     }
     read_branches(transaction, &c);
     advise(&c, &advice);
-    add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk);
+    /* Only a staged transaction has a record to forget. Any other is listed because of an earlier scan. */
+    if (advice.action == ADVICE_FORGET && c.staged == 0)
+        cJSON_AddTrueToObject(add_advice(transaction, "none", "no branch of it is prepared any more", NULL),
+                              "over");
+    else
+        add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk);
 }
 
 /* Questions */
@@ -140,7 +146,8 @@ static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *que
     return rc;
 }
 
-/* Adds to the transaction: witnesses: [{resource, trace | unanswered}], and advice: {action, reason, risk}. */
+/* Adds to the transaction: witnesses: [{resource, trace | unanswered}], and advice: {action, reason, risk}.
+ * The advice also has over: true if the transaction has ended since a scan saw it. */
 int admin_advise(struct admin_task *t, cJSON *transaction, struct tx_error *e)
 {
     bool decided = strcmp(text_of(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;

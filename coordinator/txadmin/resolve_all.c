@@ -55,6 +55,8 @@ static enum exit_status take_advice(const struct arguments *a, cJSON *item)
         cJSON_GetObjectItemCaseSensitive(cJSON_GetObjectItemCaseSensitive(answer, "transaction"), "advice");
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         replace_text(item, names[i], text_of(advice, names[i]));
+    if (truth_of(advice, "over"))
+        cJSON_AddTrueToObject(item, "over");
     cJSON_Delete(answer);
     return EXIT_DONE;
 }
@@ -78,6 +80,11 @@ static enum exit_status make_plan(struct batch *b)
         if (status != EXIT_DONE && status != EXIT_REFUSED)
             break;
         b->n_acts += is_act(item);
+        if (truth_of(item, "over")) {
+            cJSON_Delete(cJSON_DetachItemViaPointer(b->items, item));
+            b->n--;
+            of--;
+        }
     }
     batch_progress("", 0, 0);
     return status == EXIT_REFUSED ? EXIT_DONE : status;

@@ -214,6 +214,23 @@ static void test_what_nobody_asks_for(void **state)
     close_app(&apps[0]);
 }
 
+/* The leader still lists a transaction that its application rolled back after a scan had reported it. */
+static void test_rolled_back_after_a_scan(void **state)
+{
+    char id[KIT_ID_SIZE];
+
+    (void)state;
+    make_backup();
+    open_app(&apps[0]);
+    leave_prepared(&apps[0], id);
+    restore();
+    kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, id);
+    for (int i = 0; i < 2; i++)
+        world_sql(kit.bank[i], "ROLLBACK PREPARED 'assent-%s-%d'", id, i + 1);
+    close_app(&apps[0]);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
+}
+
 static size_t count_told(int rc)
 {
     size_t n = 0;
@@ -261,6 +278,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(test_commits_under_way, set_up),
         cmocka_unit_test_setup(test_what_nobody_asks_for, set_up),
+        cmocka_unit_test_setup(test_rolled_back_after_a_scan, set_up),
         cmocka_unit_test_setup(test_under_load, set_up),
     };
     const struct CMUnitTest with_mariadb[] = {
