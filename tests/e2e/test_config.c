@@ -195,6 +195,7 @@ static void test_taken_port(void **state)
 
     (void)state;
     a.sin_port = htons((uint16_t)port);
+    assert_int_equal(setsockopt(s, SOL_SOCKET, SO_REUSEADDR, &(int){1}, sizeof(int)), 0);
     assert_int_equal(bind(s, (struct sockaddr *)&a, sizeof a), 0);
     assert_int_equal(listen(s, 1), 0);
     snprintf(listen_at, sizeof listen_at, "tcp://127.0.0.1:%u", port);
