@@ -4,7 +4,6 @@
 #include <netdb.h>
 #include <stdlib.h>
 #include <string.h>
-#include <utlist.h>
 
 #include "participant/rm/rm_pool.h"
 
@@ -24,9 +23,10 @@ static bool resolve_is_numeric(const char *host)
 
 static struct rm_conn *resolve_first_waiter(const struct rm_name_query *q)
 {
-    struct rm_conn *c;
+    struct rm_conn *c = q->pool->conns;
 
-    DL_SEARCH_SCALAR(q->pool->conns, c, query, q);
+    while (c != NULL && c->query != q)
+        c = c->next;
     return c;
 }
 
