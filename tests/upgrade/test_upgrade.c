@@ -148,7 +148,7 @@ static void test_the_next_protocol(void **state)
 
     (void)state;
     versions_use(k, CURRENT);
-    transfer_a_few(k, "ASSENT_WIRE=7-8");
+    transfer_a_few(k, "ASSENT_WIRE=7-9");
 }
 
 /* A node without data gets the others' snapshot, and leads. */

@@ -20,7 +20,7 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
 
-enum { WIRE_OLDEST = 7, WIRE_VERSION = 7 };
+enum { WIRE_OLDEST = 7, WIRE_VERSION = 8 };
 
 struct wire_scratch;
 
@@ -28,7 +28,7 @@ struct wire_versions {
     uint8_t oldest, newest;
 };
 
-/* Returns the versions that this program speaks. In a build with crash points, ASSENT_WIRE=7-8 makes it claim
+/* Returns the versions that this program speaks. In a build with crash points, ASSENT_WIRE=8-9 makes it claim
  * others; their messages are the same. */
 struct wire_versions wire_versions(void);
 /* TX_EPROTO: the message says which side must be upgraded. */
