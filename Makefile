@@ -51,7 +51,7 @@ $(B)/%.o: %.c
 
 $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 	$(say) LINK $@
-	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lraft -luv -lcjson $(MSG_LIBS)
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lraft -lmicrohttpd -luv -lcjson $(MSG_LIBS)
 $(B)/txagentd: $(B)/participant/main.o $(AGENT) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
@@ -84,7 +84,7 @@ $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 # How
 
 RAFT_MIN := 0.22.1
-PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium
+PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium libmicrohttpd
 FLAGS_release := -O2
 FLAGS_test    := -O1 -DASSENT_CRASH_POINTS
 FLAGS_asan    := -O1 -fsanitize=address,undefined,float-cast-overflow -fno-sanitize-recover=all -fno-omit-frame-pointer -DASSENT_CRASH_POINTS
@@ -102,7 +102,7 @@ MSG_LIBS := -lnanomsg -lsodium
 PG_LIBS  := $(shell pkg-config --libs libpq 2>/dev/null)
 MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
-AGENT_LIBS := $(MARIADB_LIBS) $(TX_LIBS)
+AGENT_LIBS := -lmicrohttpd $(MARIADB_LIBS) $(TX_LIBS)
 
 # A line a file; VERBOSE=1 shows the commands.
 Q    := $(if $(VERBOSE),,@)

@@ -47,6 +47,7 @@ static struct this_node {
     struct audit *audit;
     struct gate gate;
     struct server *server;
+    struct http *http; /* NULL: no http_listen */
     struct group *group;
     struct restore *restore; /* NULL: this start restores no backup */
     struct replog *replog;
@@ -211,6 +212,8 @@ static void on_log_closed(void *arg)
     if (node.group != NULL)
         group_close(node.group);
     node.group = NULL;
+    http_close(node.http);
+    node.http = NULL;
     server_close(node.server);
     node.server = NULL;
 }
@@ -445,6 +448,11 @@ static int server_open(struct tx_error *e)
     return rc == TX_OK ? rc : err_wrap(e, rc, "listen");
 }
 
+static void monitor_start(void)
+{
+    connections_exempt(http_socket(node.http));
+}
+
 /* Reports READY to systemd although the node can't serve yet: it waits for an operator's command, and a start
  * that blocked until then would never end. */
 static void log_waiting(void)
@@ -472,6 +480,8 @@ static int node_start(struct tx_error *e)
         return rc;
     rc = line_open(e);
     if (rc == TX_OK)
+        rc = http_open(&node.http, &node.loop, &settings->http, e);
+    if (rc == TX_OK)
         rc = log_open(e);
     if (rc != TX_OK)
         goto no_log;
@@ -484,6 +494,8 @@ static int node_start(struct tx_error *e)
     }
     if (node.restore == NULL)
         node_serve();
+    if (node.http != NULL)
+        monitor_start();
     signals_open();
     if (replog_group(node.replog) == 0)
         log_waiting();
@@ -503,7 +515,9 @@ int main(int argc, char **argv)
     rc = settings != NULL ? TX_OK : e.code;
 
     if (rc == TX_OK)
-        rc = harden(harden_has_low_port(settings->listen) || harden_has_low_port(settings->peer_listen), &e);
+        rc = harden(harden_has_low_port(settings->listen) || harden_has_low_port(settings->peer_listen) ||
+                        harden_has_low_port(settings->http.listen),
+                    &e);
     if (rc == TX_OK)
         rc = connections_limit(settings->max_connections, &e);
     if (rc == TX_OK)

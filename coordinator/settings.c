@@ -60,6 +60,7 @@ static const struct conf_key keys[] = {
      "limit on encrypted channels for one key", 1, 1000000, NULL},
     {"handshake_rate", CONF_UINT, &settings.handshake_rate, "1000", "N",
      "limit on new handshakes per second; further ones get no answer", 1, 100000, NULL},
+    HTTP_CONF_KEYS(settings.http),
     {"log_level", CONF_STRING, &settings.log_level, "info", "LEVEL",
      "detail of the log: error, warn, info or debug; audit lines are always written", 0, 0, NULL},
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},

@@ -7,11 +7,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "libtx/shared/daemon/http/http.h"
 #include "libtx/shared/util/err.h"
 
 struct node_settings {
     char *data_dir, *listen, *advertise, *peer_listen, *peer_advertise, *restore, *log_level;
     char *identity, *keys, *audit_log;
+    struct http_settings http;
     bool insecure;
     unsigned node_id;
     size_t segment_size, snapshot_size;

@@ -8,6 +8,7 @@
 #include "libtx/shared/conf/conf.h"
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
+#include "libtx/shared/daemon/http/http.h"
 #include "libtx/shared/daemon/notify.h"
 #include "libtx/shared/line/address.h"
 #include "libtx/shared/log/log.h"
@@ -18,6 +19,7 @@ static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;
     unsigned connections, max_connections, scan_interval_ms;
     bool insecure;
+    struct http_settings http;
 } conf;
 
 static struct {
@@ -197,6 +199,7 @@ static const struct conf_key keys[] = {
      .help = "time between scans for branches in doubt",
      .min = 100,
      .max = 10000}, /* the coordinator forgets a branch that no scan has seen for 30 s */
+    HTTP_CONF_KEYS(conf.http),
     {.name = "log_level",
      .type = CONF_STRING,
      .target = &conf.log_level,
@@ -212,6 +215,7 @@ struct run {
     struct agent agent;
     struct security security;
     struct named named;
+    struct http *http; /* NULL: no http_listen */
     uv_signal_t term, interrupt;
     bool watching;
 };
@@ -225,6 +229,7 @@ static void run_stopped(void *arg)
     uv_close((uv_handle_t *)&run->term, NULL);
     uv_close((uv_handle_t *)&run->interrupt, NULL);
     connections_unwatch();
+    http_close(run->http);
 }
 
 static void run_signal(uv_signal_t *handle, int number)
@@ -317,6 +322,7 @@ static void run_begin(struct run *run, uv_loop_t *loop)
     harden_warn("txagentd");
     notify("STATUS=Waits for a coordinator");
     connections_watch(loop);
+    connections_exempt(http_socket(run->http));
     uv_signal_init(loop, &run->term);
     uv_signal_init(loop, &run->interrupt);
     run->term.data = run;
@@ -345,7 +351,7 @@ static int run_agent(struct tx_error *e)
     int rc = run_options(&options, name, e);
 
     if (rc == TX_OK)
-        rc = harden(harden_has_low_port(options.listen), e);
+        rc = harden(harden_has_low_port(options.listen) || harden_has_low_port(conf.http.listen), e);
     if (rc == TX_OK)
         rc = connections_limit(conf.max_connections, e);
     if (rc == TX_OK)
@@ -355,6 +361,8 @@ static int run_agent(struct tx_error *e)
     reserve_threads(options.n_resources);
     uv_loop_init(&loop);
     rc = agent_open(&run.agent, &loop, &options, e);
+    if (rc == TX_OK)
+        rc = http_open(&run.http, &loop, &conf.http, e);
     if (rc == TX_OK)
         run_begin(&run, &loop);
     else

@@ -51,6 +51,7 @@ static atomic_uint_fast64_t refused;   /* since the start */
 static atomic_uint_fast64_t ended;     /* since that was last logged */
 static atomic_uint_fast64_t looked_ms; /* last search for silent connections */
 static uint64_t refused_ms;            /* when a refusal was last logged; 0: never */
+static atomic_int exempt = -1;
 static uv_timer_t watch;
 static bool watching;
 
@@ -79,6 +80,11 @@ int connections_limit(unsigned max, struct tx_error *e)
         return err_set(e, TX_ENOMEM, "out of memory");
     most = max;
     return TX_OK;
+}
+
+void connections_exempt(int listener)
+{
+    exempt = listener;
 }
 
 static void on_watch(uv_timer_t *timer)
@@ -194,6 +200,8 @@ __attribute__((visibility("default"))) int accept4(int listener, struct sockaddr
         return fd;
     if (fd < bound && atomic_exchange(&taken[fd], 0) != 0)
         n_taken--; /* that connection is gone, because its descriptor was reused */
+    if (fd < bound && listener == exempt)
+        return fd;
     if (fd < bound && has_room()) {
         taken[fd] = socket_number(fd);
         n_taken++;

@@ -15,6 +15,8 @@
  * limit leaves no room for them. When all are in use, it closes silent ones to make room. Call it once, before
  * the first listener. TX_EIO: the system allows too few files. */
 int connections_limit(unsigned max, struct tx_error *e);
+/* Exempts a listening socket that has a limit of its own, so that monitoring still reaches a full daemon. */
+void connections_exempt(int listener);
 
 /* Logs refused connections, at most once a second. It does not keep the loop running. */
 void connections_watch(uv_loop_t *loop);
