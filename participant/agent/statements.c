@@ -114,7 +114,7 @@ static void statements_keep(struct statements *s, struct branch_statements *b)
     b->reply_len = 0;
     if (s->out.len > REPLY_LARGE)
         memory_note_large();
-    if (s->out.len > REPLY_KEPT && memory_large_blocks() < MEMORY_MOST / 2)
+    if (s->out.len > REPLY_KEPT && memory_large_blocks() < MEMORY_SHARED / 2)
         b->reply = buf_detach(&s->out, &b->reply_len);
     if (s->out.len == 0 || s->out.len > REPLY_KEPT)
         return;

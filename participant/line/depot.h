@@ -15,7 +15,7 @@
 
 enum {
     DEPOT_BYTES =
-        MEMORY_MOST / 2,   /* of all messages; each has more than PART_BYTES, which limits their number */
+        MEMORY_SHARED / 2, /* of all messages; each has more than PART_BYTES, which limits their number */
     DEPOT_IDLE_MS = 60000, /* a message is dropped if its client has not asked about it for so long */
 };
 

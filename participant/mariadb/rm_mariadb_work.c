@@ -34,7 +34,7 @@ static void work_row(struct maria_job *job, const char *const *values, const uns
     for (unsigned i = 0; i < n; i++)
         buf_put_value(&caller->cells, values[i], lengths[i]);
     rm_caller_count_row(caller);
-    if (caller->cells.cap > room && rm_mariadb_flood_fills_memory(caller->cells.cap))
+    if (caller->cells.cap > room && rm_mariadb_flood_fills_memory(w->conn, caller->cells.cap))
         rm_caller_refuse_rows(caller, MARIA_MEMORY_TEXT);
     if (caller->refused != NULL)
         rm_mariadb_conn_cancel(w->conn);

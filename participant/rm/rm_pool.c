@@ -7,6 +7,8 @@
 #include <string.h>
 #include <utlist.h>
 
+#include "libtx/shared/util/memory.h"
+
 enum { POOL_TIMERS = 2 };
 
 static void pool_turn(uv_timer_t *timer);
@@ -60,6 +62,8 @@ static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct r
 {
     c->pool->n_opening -= c->state == RM_CONN_OPENING;
     c->pool->n_held -= conn_is_held(c);
+    if (c->pool->in_reserve == c)
+        c->pool->in_reserve = NULL;
     c->state = state;
     c->job = job;
     c->since_ms = rm_pool_now(c->pool);
@@ -71,6 +75,17 @@ void rm_conn_enter(struct rm_conn *c, enum rm_conn_state state)
     conn_set_state(c, state, NULL);
     if (state != RM_CONN_CLEANING)
         pool_kick(c->pool);
+}
+
+bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large)
+{
+    if (used_bytes > MEMORY_MOST)
+        return false;
+    if (used_bytes <= MEMORY_SHARED || !is_large)
+        return true;
+    if (c->pool->in_reserve == NULL)
+        c->pool->in_reserve = c;
+    return c->pool->in_reserve == c;
 }
 
 void rm_conn_ready(struct rm_conn *c)

@@ -79,6 +79,7 @@ struct rm_pool {
     uv_timer_t kick, tick;
     struct rm_queue queue;
     struct rm_conn *conns;
+    struct rm_conn *in_reserve;  /* the connection that may read large rows while memory is short, or NULL */
     struct rm_name_query *query; /* NULL: no look-up is under way */
     unsigned n_conns, n_opening;
     unsigned n_held; /* connections that have a branch's work, or are parked */
@@ -118,6 +119,11 @@ void rm_conn_close(struct rm_conn *c, int code, const char *why);
 void rm_conn_lost(struct rm_conn *c, const char *why);
 /* The same, but at the next turn. */
 void rm_conn_break(struct rm_conn *c);
+
+/* Whether the connection may go on reading rows while the agent uses `used_bytes`. Beyond MEMORY_SHARED, only
+ * one branch of each resource may read large ones. So a resource that is stuck with all shared memory does not
+ * stop the others. */
+bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 
 /* a connection's socket: rm_socket.c */
 

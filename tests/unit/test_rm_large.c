@@ -47,7 +47,8 @@ static void ignore_row(struct pg_job *job, const PGresult *row)
 static void test_postgresqls_limits(void **state)
 {
     struct pg_job job = {.row = ignore_row};
-    struct pg_conn c = {.base.fd = -1, .job = &job, .in_flight = true};
+    struct rm_pool pool = {0};
+    struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .job = &job, .in_flight = true};
 
     (void)state;
     assert_false(rises(&c, MIB) || c.bulky);
@@ -63,6 +64,19 @@ static void test_postgresqls_limits(void **state)
     assert_false(rm_pg_flood_fills_memory(&c));
     job.row = NULL; /* the agent's own questions have no limit */
     assert_false(rises(&c, ROWS_LIMIT + MIB + 1));
+}
+
+static void test_only_large_results_need_the_reserve(void **state)
+{
+    struct pg_job job = {.row = ignore_row};
+    struct rm_pool pool = {.in_reserve = &(struct rm_conn){0}};
+    struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .job = &job, .in_flight = true};
+
+    (void)state;
+    assert_false(fills(&c, 4096, MEMORY_SHARED - 2 * MIB, MEMORY_SHARED));
+    assert_true(fills(&c, 4096, MEMORY_SHARED, MEMORY_SHARED + 2 * MIB)); /* a large row has begun */
+    assert_false(fills(&c, MIB, MEMORY_SHARED, MEMORY_SHARED + 1));
+    assert_true(fills(&c, 4096, MEMORY_SHARED, MEMORY_SHARED + 1)); /* smaller rows add up */
 }
 
 static void test_a_branch_keeps_no_large_buffer(void **state)
@@ -142,6 +156,43 @@ static void test_many_rows(void **state)
     play(&kit_mariadb, &(struct large_case){end - 1600, MEMORY_MOST + 1, "has memory for", true, false});
 }
 
+static struct rm_work *read_large_row(const char *report, const char *expected)
+{
+    struct rm_work *w = kit_work(&k);
+
+    assert_non_null(w);
+    *k.log = *k.text = '\0';
+    assert_int_equal(kit_exec(&k, w, "SELECT 1", false), TX_OK);
+    kit_settle(&k);
+    kit_assert_has(report, expected);
+    return w;
+}
+
+static void use_share(const struct kit_kind *kind)
+{
+    struct rm_work *works[3];
+
+    kit_begin(&k, kind, 6, NULL);
+    k.answer = answer_rows;
+    next_rows = "(*1500000)";
+    in_use = MEMORY_SHARED + 1;
+    works[0] = read_large_row(k.log, ", changed 0");
+    works[1] = read_large_row(k.text, "more than the agent has memory for");
+    kit_ops->abandon(works[0], kit_answered, &k);
+    kit_settle(&k);
+    works[2] = read_large_row(k.log, ", changed 0");
+    kit_end(&k);
+    for (int i = 0; i < 3; i++)
+        kit_ops->end(works[i]);
+}
+
+static void test_a_resource_has_its_share_when_others_fill_the_memory(void **state)
+{
+    (void)state;
+    use_share(&kit_pg);
+    use_share(&kit_mariadb);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -149,6 +200,8 @@ int main(void)
         cmocka_unit_test(test_a_branch_keeps_no_large_buffer),
         cmocka_unit_test(test_large_rows),
         cmocka_unit_test(test_many_rows),
+        cmocka_unit_test(test_only_large_results_need_the_reserve),
+        cmocka_unit_test(test_a_resource_has_its_share_when_others_fill_the_memory),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,8 +8,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* For an agent: the rows of all statements, in answers under way and in stored ones. */
-enum { MEMORY_MOST = 512 << 20 };
+/* For an agent: the rows of all statements, in answers under way and in stored ones. Any resource may fill
+ * MEMORY_SHARED. The rest is a reserve, in which each resource has a share. */
+enum { MEMORY_SHARED = 512 << 20, MEMORY_MOST = 768 << 20 };
 
 /* Returns the bytes in large blocks, which the system has provided one by one; after memory_reuse(), the bytes
  * in all blocks. */

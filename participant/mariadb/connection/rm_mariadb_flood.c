@@ -28,10 +28,10 @@ bool rm_mariadb_flood_is_bulky(const struct maria_conn *c)
     return c->my->net.max_packet > MARIA_ROW_LARGE;
 }
 
-bool rm_mariadb_flood_fills_memory(size_t bytes)
+bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes)
 {
     if (bytes <= MARIA_ROW_LARGE)
         return false;
     memory_note_large();
-    return memory_large_blocks() > MEMORY_MOST;
+    return !rm_conn_claim_memory(&c->base, memory_large_blocks(), true);
 }

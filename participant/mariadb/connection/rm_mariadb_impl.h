@@ -320,7 +320,7 @@ bool rm_mariadb_flood_rose(const struct maria_conn *c);
 bool rm_mariadb_flood_is_bulky(const struct maria_conn *c);
 /* Whether rows that take this many bytes must not grow, because the agent has too much memory in large
  * blocks. */
-bool rm_mariadb_flood_fills_memory(size_t bytes);
+bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
 #define MARIA_MEMORY_TEXT "the rows are more than the agent has memory for; ask for fewer at a time"
 
 /* the operations */

@@ -424,7 +424,7 @@ static void io_go_on(struct maria_conn *c, int status)
         }
         status = io_start(c, next);
     }
-    if (io_fetches(c) && rm_mariadb_flood_fills_memory(c->my->net.max_packet))
+    if (io_fetches(c) && rm_mariadb_flood_fills_memory(c, c->my->net.max_packet))
         rm_conn_close(&c->base, TX_ETOOBIG, MARIA_MEMORY_TEXT);
     else if (!io_watch(c, status))
         rm_conn_lost(&c->base, "cannot watch its socket");

@@ -222,9 +222,9 @@ struct pg_conn {
     bool gave_up;               /* the server stopped waiting for its standby too early */
     unsigned syncs, statements; /* how many the pipeline still has to bring */
     struct pg_reply reply;
-    /* For rm_pg_flood.c. `result_at`: bytes received up to the last result. `waited`: bytes received in all, on
-     * a local socket. */
-    uint64_t result_at, waited;
+    /* For rm_pg_flood.c: bytes received up to the statement, up to its last result, and in all (counted on a
+     * local socket only). */
+    uint64_t statement_at, result_at, waited;
     size_t blocks;    /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
     bool bulky;       /* libpq has allocated much memory for it */
     bool asks_pooler; /* waits until the agent knows what the pooler does */
@@ -265,7 +265,7 @@ void rm_pg_conn_cancel(struct pg_conn *c);
 bool rm_pg_flood_rises(struct pg_conn *c);
 /* To be called after input was read. True: the row that is arriving is too large, or the unfinished results of
  * all statements together are. */
-bool rm_pg_flood_fills_memory(const struct pg_conn *c);
+bool rm_pg_flood_fills_memory(struct pg_conn *c);
 /* To be called when a result was taken, and when a statement is sent. */
 void rm_pg_flood_ebbs(struct pg_conn *c);
 

@@ -229,6 +229,7 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
     c->one_row = false;
     c->syncs = 0;
     rm_pg_flood_ebbs(c);
+    c->statement_at = c->result_at;
     if (ok == 1 && r->begin)
         ok = conn_put(c, "BEGIN");
     if (ok == 1 && r->statement != NULL)

@@ -48,11 +48,12 @@ bool rm_pg_flood_rises(struct pg_conn *c)
     return bytes > ROW_MOST;
 }
 
-bool rm_pg_flood_fills_memory(const struct pg_conn *c)
+bool rm_pg_flood_fills_memory(struct pg_conn *c)
 {
     size_t now = c->blocks != 0 && brings_rows(c) ? memory_large_blocks() : 0;
+    bool is_large = c->bulky || now > c->blocks + ROW_LARGE || c->result_at - c->statement_at > ROW_LARGE;
 
-    return now > MEMORY_MOST || now > c->blocks + GROWTH_MOST;
+    return now > c->blocks + GROWTH_MOST || !rm_conn_claim_memory(&c->base, now, is_large);
 }
 
 void rm_pg_flood_ebbs(struct pg_conn *c)
