@@ -51,6 +51,7 @@ void finish_request(struct finish *f, enum verdict verdict, enum wire_wait wait,
 {
     *m = (struct wire_message){.type = WIRE_DECIDE};
     m->decide.id = f->txn->id;
+    m->decide.label = f->txn->label.text;
     m->decide.verdict = (uint8_t)verdict;
     m->decide.wait = (uint8_t)wait;
     m->decide.agents_finish = agents_finish;

@@ -124,6 +124,33 @@ TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_op
  * two seconds if coordinators do not answer. `client` may be NULL. */
 TX_API void tx_client_close(tx_client *client);
 
+#define TX_BUCKETS 18
+
+/* One bucket of a cumulative histogram, as in Prometheus: so many commits took at most so long. */
+struct tx_bucket {
+    uint64_t up_to_us, commits;
+};
+
+/* What a client has done since it was opened. Later releases may add fields at the end. */
+struct tx_stats {
+    uint64_t begun;
+    uint64_t rolled_back; /* by txn_rollback() or txn_free() */
+    /* Calls of txn_commit() that ended a transaction, by their result: */
+    uint64_t committed;                   /* TX_OK */
+    uint64_t unfinished;                  /* TX_ETIMEOUT: committed too, and agents finish it */
+    uint64_t aborted;                     /* TX_EROLLBACK */
+    uint64_t in_doubt;                    /* TX_EINDOUBT */
+    uint64_t heuristic;                   /* TX_EHEURISTIC */
+    uint64_t hazard;                      /* TX_EHAZARD */
+    uint64_t commit_us;                   /* the time that all these calls took together */
+    struct tx_bucket latency[TX_BUCKETS]; /* ascending; the last bound is UINT64_MAX, so it counts all */
+};
+
+/* Copies the client's counters, all as of the same moment. Sends no message. Pass sizeof *stats as `size`: then
+ * the program works with every release of the library, which sets fields that it does not know to 0. TX_EINVAL:
+ * an argument is NULL. */
+TX_API int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size);
+
 /* Transaction */
 
 typedef struct txn txn;
@@ -146,6 +173,14 @@ TX_API TX_MUST_USE int txn_begin(tx_client *client, txn **out, struct tx_error *
  * even if the transaction writes to one resource only, which otherwise needs no log entry. After a commit that
  * was not logged it returns "", because there is no outcome to look up. */
 TX_API const char *txn_id(txn *t);
+
+/* Gives the transaction a name for people, such as "checkout 4711". txadmin, the status page and the logs show
+ * it, so it must contain no secret. Sends no message; call it right after txn_begin(). The library copies the
+ * text, and replaces control characters and bytes that are not UTF-8. NULL or "" removes the name.
+ *
+ * No result affects the transaction. TX_ETOOBIG: the name is set, but cut to at most 63 bytes. TX_EINVAL: the
+ * transaction is over. */
+TX_API int txn_set_name(txn *t, const char *name);
 
 /* Commits all branches or none. Returns:
  * 0              committed, as far as `when` says

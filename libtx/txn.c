@@ -2,9 +2,37 @@
 #include "libtx/branch/txn.h"
 
 #include <stdlib.h>
+#include <string.h>
 
+#include "libtx/calls/monitor/tally.h"
 #include "libtx/finish.h"
 #include "libtx/postgresql/identify.h"
+
+/* counters */
+
+static void txn_count(struct tx_client *client, uint64_t *counter)
+{
+    pthread_mutex_lock(&client->mutex);
+    ++*counter;
+    pthread_mutex_unlock(&client->mutex);
+}
+
+static void txn_count_commit(struct tx_client *client, int code, uint64_t took_us)
+{
+    pthread_mutex_lock(&client->mutex);
+    tally_commit(&client->stats, code, took_us);
+    pthread_mutex_unlock(&client->mutex);
+}
+
+int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size)
+{
+    if (client == NULL || stats == NULL || client_check_process(client, NULL) != TX_OK)
+        return TX_EINVAL;
+    pthread_mutex_lock(&client->mutex);
+    tally_copy(&client->stats, stats, size);
+    pthread_mutex_unlock(&client->mutex);
+    return TX_OK;
+}
 
 /* begin */
 
@@ -26,6 +54,7 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
     t->client = client;
     t->begun_ms = call_now_ms();
     txid_format(&t->id, t->text);
+    txn_count(client, &client->stats.begun);
     *out = t;
     return TX_OK;
 }
@@ -34,6 +63,14 @@ const char *txn_id(txn *t)
 {
     t->logged = true;
     return t->unlogged ? "" : t->text;
+}
+
+int txn_set_name(txn *t, const char *name)
+{
+    if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
+        return TX_EINVAL;
+    labels_set(&t->client->session.labels, &t->label, &t->id, name != NULL ? name : "");
+    return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
 }
 
 /* end */
@@ -60,6 +97,7 @@ static int txn_run(struct txn *t, struct finish *f, struct tx_error *error)
     finish_release(f);
     calls_waiter_give(t->client->calls, t->waiter);
     t->waiter = NULL;
+    labels_set(&t->client->session.labels, &t->label, &t->id, "");
     t->over = true;
     if (f->code != TX_OK && error != NULL)
         *error = f->error;
@@ -84,6 +122,7 @@ static int txn_arm(struct txn *t, struct finish **f, struct tx_error *error)
 
 int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
 {
+    uint64_t began_us = tally_now_us();
     struct finish *f;
     int rc;
 
@@ -95,6 +134,7 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
     identify_resources(t);
     finish_commit(f, t, when);
     rc = txn_run(t, f, error);
+    txn_count_commit(t->client, rc, tally_now_us() - began_us);
     free(f);
     return rc;
 }
@@ -108,6 +148,7 @@ int txn_rollback(txn *t, struct tx_error *error)
         return rc;
     finish_rollback(f, t);
     rc = txn_run(t, f, error);
+    txn_count(t->client, &t->client->stats.rolled_back);
     free(f);
     return rc;
 }
@@ -118,6 +159,7 @@ void txn_free(txn *t)
         return;
     if (!t->over)
         (void)txn_rollback(t, NULL);
+    labels_set(&t->client->session.labels, &t->label, &t->id, ""); /* the rollback may have lacked memory */
     for (size_t i = 0; i < t->n_branches; i++) {
         t->branches[i]->driver->release(t->branches[i]);
         free(t->branches[i]);

@@ -8,6 +8,12 @@ static const char *asked_string(const struct admin_task *t, const char *name)
     return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, name));
 }
 
+static void audit_label(void *arg, const struct driver_transaction *transaction)
+{
+    if (transaction->label != NULL)
+        admin_act_tell(arg, "transaction_name", transaction->label);
+}
+
 /* resolve: {id, verdict: "commit" | "abort"} -> id, asked, verdict (the decision that stands now) */
 
 static void on_resolved(void *arg, int rc, enum verdict stands)
@@ -53,6 +59,7 @@ int admin_resolve(struct admin_task *t, struct tx_error *e)
     rc = admin_act_note(t, "resolve", "id", id_text, e);
     if (rc != TX_OK || cJSON_AddStringToObject(t->answer, "asked", text) == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
+    (void)driver_show(t->with->driver, t->now, t->wall, &id, audit_label, t);
     rc = driver_resolve(t->with->driver, t->now, t->wall, &id, verdict, on_resolved, t, e);
     return admin_act_begin(t, rc);
 }
@@ -77,5 +84,6 @@ int admin_forget(struct admin_task *t, struct tx_error *e)
     rc = admin_act_note(t, "forget", "id", id_text, e);
     if (rc != TX_OK)
         return rc;
+    (void)driver_show(t->with->driver, t->now, t->wall, &id, audit_label, t);
     return admin_act_begin(t, driver_forget(t->with->driver, t->now, t->wall, &id, on_done, t, e));
 }

@@ -24,6 +24,7 @@ static cJSON *transaction_json(const struct driver_transaction *t)
 
     txid_format(&t->id, id);
     cJSON_AddStringToObject(o, "id", id);
+    admin_add_text(o, "name", t->label);
     cJSON_AddStringToObject(o, "state", t->state);
     cJSON_AddStringToObject(o, "verdict", verdict_name(t->verdict));
     admin_add_text(o, "origin", t->verdict == VERDICT_NONE ? NULL : origin_name(t->origin));

@@ -190,6 +190,7 @@ static void start(struct driver *d, const struct reply_to *from, const struct wi
                                       .branches = m->branches};
     struct flight *f = flights_add(d, &with);
 
+    flight_set_text(&f->label, m->label);
     flight_wait(f, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
         flights_reason(f, "rolled back by the application");

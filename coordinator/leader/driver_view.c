@@ -11,6 +11,7 @@
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
+#include "coordinator/leader/naming/naming.h"
 #include "coordinator/leader/view_next.h"
 
 /* Branches */
@@ -162,7 +163,7 @@ static void set_decided(struct view *v)
     v->t.verdict = decision->verdict;
     v->t.origin = decision->origin;
     v->t.heuristic = decision->heuristic;
-    v->t.reason = decision->reason;
+    v->t.reason = naming_reason(decision);
     v->t.age_ms = v->wall > decision->at_ms ? v->wall - decision->at_ms : 0;
     if (decision->heuristic != HEURISTIC_NONE)
         v->t.state = "heuristic";
@@ -228,6 +229,7 @@ static bool view_make(struct view *v, const struct txid *id)
         set_decided(v);
     else
         set_undecided(v);
+    v->t.label = naming_find(v->d, id, v->label);
     v->t.left_to_operator = v->standing == STANDING_LOST && v->flight == NULL;
     view_next(v);
     return v->flight != NULL || v->decision != NULL || v->t.n_branches > 0;

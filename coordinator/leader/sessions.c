@@ -8,6 +8,7 @@
 #include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/owners.h"
 #include "coordinator/leader/flights/flights.h"
+#include "coordinator/leader/naming/naming.h"
 #include "libtx/shared/log/crash.h"
 
 static struct lease *lease_find(const struct driver *d, uint64_t session)
@@ -293,6 +294,7 @@ void sessions_heartbeat(struct driver *d, const struct reply_to *from, const str
         sessions_not_open(d, from, m->session);
         return;
     }
+    naming_heard(lease, m);
     if (!sessions_news(d, lease, &m->news)) {
         reply_heartbeat(d, from, lease);
         return;
@@ -366,6 +368,7 @@ static void lease_free(struct driver *d, struct lease *lease)
     ranges_release(&lease->news);
     owner_leave(d, lease->owner);
     HASH_DEL(d->leases, lease);
+    free(lease->labels);
     free(lease);
 }
 

@@ -15,6 +15,7 @@ struct view {
     struct driver_transaction t;
     struct driver_branch branches[BRANCH_LIMIT];
     char next[512];
+    char label[NAME_LIMIT + 1];
 };
 
 /* Sets t.next. Everything else must be filled in. */

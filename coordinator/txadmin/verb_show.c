@@ -20,6 +20,8 @@ static bool is_none(const char *text)
 static void print_head(const cJSON *t)
 {
     printf("Transaction  %s\n", text_of(t, "id"));
+    if (*text_of(t, "name") != '\0')
+        printf("Name         %s\n", text_of(t, "name"));
     printf("State        %s\n", text_of(t, "state"));
     if (is_none(text_of(t, "verdict")))
         printf("Verdict      none yet\n");

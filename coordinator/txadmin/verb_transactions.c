@@ -46,12 +46,13 @@ static void add_row(struct table *table, const cJSON *t)
     table_add(table, age_text(number_of(t, "age_ms")));
     table_add(table, or_dash(text_of(t, "application")));
     table_add(table, or_dash(branches));
+    table_add(table, or_dash(text_of(t, "name")));
 }
 
 enum exit_status verb_transactions(const struct arguments *a)
 {
     bool filtered = a->in_doubt || a->older_ms > 0 || a->resource != NULL;
-    struct list list = {"transactions", "ID|STATE|>AGE|APPLICATION|BRANCHES", add_row,
+    struct list list = {"transactions", "ID|STATE|>AGE|APPLICATION|BRANCHES|NAME", add_row,
                         filtered ? "No such transaction."
                                  : "No transaction is in flight, in doubt or unfinished."};
 

@@ -14,6 +14,7 @@ struct txn {
     struct tx_client *client;
     struct txid id;
     char text[TXID_TEXT_SIZE];
+    struct label label;
     bool logged;   /* txn_id() was called: the ledger must have the outcome */
     bool unlogged; /* over without a record in the ledger: nobody could look it up */
     bool over;

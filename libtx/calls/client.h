@@ -36,7 +36,8 @@ struct tx_client {
     struct app_session session;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
     bool parallel;         /* parallel commit is allowed */
-    pthread_mutex_t mutex; /* guards `notes` and `memories` */
+    pthread_mutex_t mutex; /* guards `stats`, `notes` and `memories` */
+    struct tx_stats stats;
     struct note notes[NOTE_LIMIT];
     size_t n_notes;
     struct client_memory *memories; /* data of the database drivers */

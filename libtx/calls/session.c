@@ -231,12 +231,15 @@ static int session_tell(struct app_session *s, uint64_t session, uint64_t nonce,
     struct wire_message m = {.type = type};
     enum wire_type want = type == WIRE_HEARTBEAT ? WIRE_HEARTBEAT_OK : WIRE_CLOSED;
     const struct wire_message *reply;
+    struct wire_label labels[LABEL_LIMIT];
     struct news news;
     struct call call;
     int rc;
 
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
+    m.heartbeat.labels = labels;
+    m.heartbeat.n_labels = labels_copy(&s->labels, session, labels);
     session_news_take(s, session, &news, &m.heartbeat.news);
     rc = call_sync(&call, s->calls, &m, NULL, want, deadline_ms, &reply, NULL);
     call_end(&call);
@@ -336,12 +339,14 @@ static void session_init(struct app_session *s)
     ranges_init(&s->acknowledged);
     ranges_init(&s->resolved);
     ranges_init(&s->over);
+    labels_init(&s->labels);
     owed_open(&s->owed, s->calls);
     s->lost = true;
 }
 
 static void session_release(struct app_session *s)
 {
+    labels_release(&s->labels);
     owed_close(&s->owed);
     ranges_release(&s->acknowledged);
     ranges_release(&s->resolved);

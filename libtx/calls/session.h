@@ -14,6 +14,7 @@
 #include <stdint.h>
 
 #include "libtx/calls/call.h"
+#include "libtx/calls/monitor/labels.h"
 #include "libtx/calls/owed.h"
 #include "libtx/shared/util/txid.h"
 #include "libtx/shared/wire/ranges.h"
@@ -31,6 +32,7 @@ struct news {
 struct app_session {
     struct calls *calls;
     struct owed owed;
+    struct labels labels;
     char name[NAME_LIMIT + 1];
     uint32_t connect_timeout_ms, session_timeout_ms, transaction_timeout_ms;
 

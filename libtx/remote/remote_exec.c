@@ -90,6 +90,7 @@ static void exec_encode(struct execution *x)
     for (int i = 0; i < s->n_values; i++)
         buf_put_str(&x->cells, s->values[i]);
     x->request.exec = (struct wire_exec){.id = b->txn->id,
+                                         .label = b->txn->label.text,
                                          .branch = b->number,
                                          .number = remote_count(b),
                                          .timeout_ms = b->txn->client->transaction_timeout_ms,

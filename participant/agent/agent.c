@@ -83,6 +83,8 @@ static void agent_item(struct agent *a, const struct wire_work_item *item)
     if (h == NULL)
         return;
     h->asked = true;
+    if (item->label != NULL)
+        branches_set(&h->label, item->label);
     agent_note_verdict(h, (enum work_kind)item->kind);
     h->by_application = h->by_application || (h->state == AT_NONE && item->branch_kind == BRANCH_DIRECT);
     if (item->kind == WORK_PREPARE && !statements_is_by(h, item->owner)) {

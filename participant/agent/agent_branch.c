@@ -46,8 +46,13 @@ void agent_log(const struct agent_branch *h, enum log_level level, const char *e
         lines->left_out = 0;
     }
     txid_format(&h->key.id, id);
-    log_line(level, event, "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\"", id,
-             (unsigned)h->key.number, h->resource->name, branch_state_name(h->state), count, text);
+    if (h->label != NULL)
+        log_line(
+            level, event, "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\" transaction_name=\"%s\"",
+            id, (unsigned)h->key.number, h->resource->name, branch_state_name(h->state), count, text, h->label);
+    else
+        log_line(level, event, "transaction=%s branch=%u resource=%s state=%s%s text=\"%s\"", id,
+                 (unsigned)h->key.number, h->resource->name, branch_state_name(h->state), count, text);
 }
 
 static void agent_tell_stuck(struct agent_branch *h)

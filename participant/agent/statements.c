@@ -290,6 +290,7 @@ static void statements_execute(struct statements *s, struct agent_branch *h, con
             agent_work_lost(h, e.msg);
         return;
     }
+    branches_set(&h->label, x->label);
     statements_count(b, x);
     b->last = last;
     b->executing = true;

@@ -133,6 +133,7 @@ void branches_remove(struct branches *t, struct agent_branch *h)
     free(h->text);
     free(h->backend);
     free(h->stuck);
+    free(h->label);
     free(h);
 }
 

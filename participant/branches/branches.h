@@ -94,6 +94,7 @@ struct agent_branch {
     uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;
     char *proof, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
+    char *label;        /* owned; the transaction's business name, for the log; may be NULL */
     char *backend;      /* owned; NULL: must not be settled. See struct rm_look */
     char *stuck;        /* owned; the reason that was reported last, so that only a new one is reported */
     struct branch_statements *statements; /* owned; NULL: no application used the branch here */

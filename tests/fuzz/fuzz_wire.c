@@ -131,19 +131,20 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const struct wire_report reports[] = {{REPORT_PREPARED, {7, 1, 2, 9}, 1, "a", 0, "xid=5", NULL},
                                                  {REPORT_ANSWER, {0, 0, 9, 0}, 0, "a", 0, NULL, "{}"}};
     static const struct wire_work_item items[] = {
-        {WORK_COMMIT, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", "xid=5", NULL, NULL},
-        {WORK_PREPARE, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", NULL, NULL, "shop"},
-        {WORK_INQUIRE, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "a", NULL, "{}", NULL}};
+        {WORK_COMMIT, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", "xid=5", NULL, NULL, "order 1"},
+        {WORK_PREPARE, {7, 1, 2, 9}, 1, BRANCH_REMOTE, "a", NULL, NULL, "shop", NULL},
+        {WORK_INQUIRE, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "a", NULL, "{}", NULL, NULL}};
     static const struct wire_definition definition = {"a", 7, "postgresql", "host=h"};
     static const struct wire_client_key client = {key, "shop"};
+    static const struct wire_label label = {2, "order 1"};
     const struct wire_message samples[] = {
         {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop"}},
         {WIRE_SESSION, .session = {7, 1, nodes}},
-        {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, news}},
+        {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, news, "order 1"}},
         {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused"}},
-        {WIRE_HEARTBEAT, .heartbeat = {1, 5, news}},
+        {WIRE_HEARTBEAT, .heartbeat = {1, 5, news, 1, &label}},
         {WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes}},
-        {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, news}},
+        {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, news, 1, &label}},
         {.type = WIRE_CLOSED},
         {WIRE_OUTCOME, .outcome = {id}},
         {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_COMMITTED}},
@@ -153,7 +154,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_WORK, .work = {7, 2, 1, 2, items, 1, &definition, nodes, 4, 1, &client}},
         {WIRE_ADMIN, .admin = {"{\"verb\":\"status\"}"}},
         {WIRE_ADMIN_REPLY, .admin = {"{}"}},
-        {WIRE_EXEC, .exec = {id, 1, 1, 60000, 0, "a", "SELECT $1", 1, cells, 6}},
+        {WIRE_EXEC, .exec = {id, 1, 1, 60000, 0, "a", "SELECT $1", 1, cells, 6, "order 1"}},
         {WIRE_ROWS, .rows = {TX_OK, NULL, 1, 2, 1, cells, sizeof cells, 7}},
         {WIRE_ROWS, .rows = {TX_ESTATEMENT, "division by zero", 0, 0, 0, NULL, 0, 0}},
         {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, id, 1, "a", "xid=7"}},

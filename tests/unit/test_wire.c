@@ -21,9 +21,9 @@ static const struct wire_report some_reports[] = {
     {REPORT_FOUND, {5, 6, 7, 8}, 2, "bank_b", 123456789012, NULL, "since long"},
     {REPORT_ANSWER, {0, 0, 9, 0}, 0, "bank_a", 0, NULL, "{\"rows\":[]}"}};
 static const struct wire_work_item some_items[] = {
-    {WORK_COMMIT, {1, 2, 3, 4}, 1, BRANCH_REMOTE, "bank_a", "xid=5", NULL, NULL},
-    {WORK_PREPARE, {1, 2, 3, 5}, 1, BRANCH_REMOTE, "bank_a", NULL, NULL, "shop"},
-    {WORK_INQUIRE, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "bank_a", NULL, "{\"verb\":\"in-doubt\"}", NULL}};
+    {WORK_COMMIT, {1, 2, 3, 4}, 1, BRANCH_REMOTE, "bank_a", "xid=5", NULL, NULL, "order 1"},
+    {WORK_PREPARE, {1, 2, 3, 5}, 1, BRANCH_REMOTE, "bank_a", NULL, NULL, "shop", NULL},
+    {WORK_INQUIRE, {0, 0, 9, 0}, 0, BRANCH_DIRECT, "bank_a", NULL, "{\"verb\":\"in-doubt\"}", NULL, NULL}};
 
 static const char *const some_nodes[] = {"tcp://10.0.0.1:7401", "ipc:///run/assent"};
 
@@ -44,7 +44,7 @@ static const struct wire_client_key some_clients[] = {{some_keys, "shop"}, {some
 static struct wire_message samples[] = {
     {WIRE_OPEN_SESSION, .open_session = {0xABCDEF0123456789, 30000, 60000, "transfer"}},
     {WIRE_SESSION, .session = {0x8899AABBCCDDEEFF, 42, NODES}},
-    {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, NEWS}},
+    {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, NEWS, "order 1"}},
     {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "bank_a: serialization failure"}},
     {WIRE_HEARTBEAT, .heartbeat = {12, 0x1234567890, NEWS}},
     {WIRE_HEARTBEAT_OK, .heartbeat_ok = {NODES}},
@@ -59,7 +59,7 @@ static struct wire_message samples[] = {
      .work = {0x1122334455667788, 88, 1, 2, some_items, 3, some_definitions, NODES, 99, 2, some_clients}},
     {WIRE_ADMIN, .admin = {"{\"verb\":\"status\"}"}},
     {WIRE_ADMIN_REPLY, .admin = {"{\"ok\":true}"}},
-    {WIRE_EXEC, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0}},
+    {WIRE_EXEC, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
     {WIRE_ROWS, .rows = {TX_OK, NULL, 9, 2, 2, NULL, 0}},
     {WIRE_FINISH, .finish = {FINISH_STATUS, id, 3, "bank_a", "xid=5"}},
     {WIRE_FINISHED, .finished = {TX_EINDOUBT, "connection lost", "xid=5"}},
@@ -67,10 +67,10 @@ static struct wire_message samples[] = {
     {WIRE_IDENTIFY, .locate = {"bank_a"}},
     {WIRE_IDENTITY, .identity = {"7391/16384 bank"}},
     {WIRE_IDENTITY, .identity = {NULL}},
-    {WIRE_EXEC_BINARY, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0}},
+    {WIRE_EXEC_BINARY, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
     /* variants: nothing in what may be empty or NULL */
     {WIRE_DECIDE, .decide = {id, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
-    {WIRE_DECIDE, .decide = {id, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS}},
+    {WIRE_DECIDE, .decide = {id, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS, "order 1"}},
     {WIRE_DECIDED, .decided = {VERDICT_COMMIT, 0, HEURISTIC_NONE, NULL}},
     {WIRE_DECIDED, .decided = {VERDICT_STAGED, 0, HEURISTIC_NONE, NULL}},
     {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", NULL}},
@@ -161,6 +161,7 @@ static void same_decide(const struct wire_decide *a, const struct wire_decide *b
     assert_int_equal(a->verdict, b->verdict);
     assert_int_equal(a->wait, b->wait);
     assert_int_equal(a->agents_finish, b->agents_finish);
+    same_text(a->label, b->label);
     assert_int_equal(a->n_branches, b->n_branches);
     for (size_t i = 0; i < a->n_branches; i++) {
         assert_int_equal(a->branches[i].number, b->branches[i].number);
@@ -227,6 +228,7 @@ static void same_work(const struct wire_work *a, const struct wire_work *b)
         same_text(a->items[i].resource, b->items[i].resource);
         same_text(a->items[i].proof, b->items[i].proof);
         same_text(a->items[i].text, b->items[i].text);
+        same_text(a->items[i].label, b->items[i].label);
     }
     assert_int_equal(a->n_definitions, b->n_definitions);
     for (size_t i = 0; i < a->n_definitions; i++) {
@@ -253,6 +255,7 @@ static void same_exec(const struct wire_exec *a, const struct wire_exec *b)
     assert_int_equal(a->mark, b->mark);
     same_text(a->resource, b->resource);
     same_text(a->statement, b->statement);
+    same_text(a->label, b->label);
     assert_int_equal(a->n_values, b->n_values);
     assert_int_equal(a->values_len, b->values_len);
     assert_memory_equal(a->values, b->values, a->values_len);
@@ -494,10 +497,10 @@ static void enumerated_fields_are_checked(void **state)
     struct wire_report report_0 = {0, id, 1, "a", 0, NULL, NULL};
     struct wire_report report_12 = {REPORT_ANSWER + 1, id, 1, "a", 0, NULL, NULL};
     struct wire_report report_unnumbered = {REPORT_HAZARD, id, 0, "a", 0, NULL, NULL};
-    struct wire_work_item item_0 = {0, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL};
-    struct wire_work_item item_5 = {WORK_INQUIRE + 1, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL};
-    struct wire_work_item item_kind = {WORK_COMMIT, id, 1, BRANCH_REMOTE + 1, "a", NULL, NULL, NULL};
-    struct wire_work_item item_unnumbered = {WORK_COMMIT, id, 0, BRANCH_REMOTE, "a", NULL, NULL, NULL};
+    struct wire_work_item item_0 = {0, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL};
+    struct wire_work_item item_5 = {WORK_INQUIRE + 1, id, 1, BRANCH_DIRECT, "a", NULL, NULL, NULL, NULL};
+    struct wire_work_item item_kind = {WORK_COMMIT, id, 1, BRANCH_REMOTE + 1, "a", NULL, NULL, NULL, NULL};
+    struct wire_work_item item_unnumbered = {WORK_COMMIT, id, 0, BRANCH_REMOTE, "a", NULL, NULL, NULL, NULL};
     struct wire_message cases[] = {
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_NONE}},
         {WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_STAGED + 1}},

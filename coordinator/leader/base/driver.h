@@ -136,6 +136,7 @@ struct driver_transaction {
     uint64_t age_ms;
     const char *reason;      /* why it was aborted; may be NULL */
     const char *application; /* the name that its client gave; may be NULL */
+    const char *label;       /* from txn_set_name(); NULL: none, or not known */
     enum session_state session_state;
     bool session_known;
     /* One sentence: what will happen next, and who does it. */

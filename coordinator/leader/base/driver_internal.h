@@ -128,6 +128,7 @@ struct flight {
     struct errand *errands;
     enum origin origin;
     char *reason;        /* why an abort is proposed; may be NULL */
+    char *label;         /* see naming.h; may be NULL */
     uint64_t started_ms; /* on the clock of `now` */
     /* When it was requested; once the decision stands, when this leader saw that. */
     uint64_t since_ms;
@@ -156,6 +157,8 @@ struct lease {
     uint64_t nodes_told;
     struct owner *owner; /* NULL: opened without a key */
     struct flight *flights;
+    struct wire_label *labels; /* from its last heartbeat; owned */
+    size_t n_labels;
     /* Numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges news;
     bool in_news; /* it is in driver.news */
@@ -285,6 +288,7 @@ struct found_key {
 struct doubt {
     struct txid id;
     uint64_t since_ms; /* when this leader first heard of it */
+    char *label;       /* see naming.h; may be NULL. This copy outlives the session */
     struct found *branches;
     UT_hash_handle hh;
 };

@@ -154,4 +154,5 @@ void flight_release(struct flight *f)
     free(f->commit.branches);
     free(f->waiters);
     free(f->reason);
+    free(f->label);
 }

@@ -13,6 +13,7 @@
 #include "coordinator/leader/flights/moments.h"
 #include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/naming/naming.h"
 #include "libtx/shared/log/crash.h"
 
 /* The table */
@@ -82,6 +83,8 @@ struct flight *flights_add(struct driver *d, const struct flight_start *start)
     if (lease != NULL)
         DL_APPEND2(lease->flights, f, mate_prev, mate_next);
     shares_join(d, f);
+    if (start->origin != ORIGIN_CLIENT) /* a client's request brings the label */
+        naming_keep(d, &f->id, &f->label);
     return f;
 }
 
@@ -153,7 +156,7 @@ void flights_answer(struct driver *d, const struct txid *id, const struct flight
     m.decided.completed = f == NULL || commit_completed(&f->commit);
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
-        m.decided.reason = decision->reason;
+        m.decided.reason = naming_reason(decision);
     } else if (m.decided.verdict == VERDICT_ABORT) {
         m.decided.reason = over_reason(d, id->session);
     }
@@ -190,6 +193,7 @@ static struct wire_work_item errand_item(const struct driver *d, const struct wo
     return (struct wire_work_item){
         .kind = errand->kind,
         .id = f->id,
+        .label = f->label,
         .branch = b->number,
         .branch_kind = b->kind,
         .resource = b->resource,
@@ -272,6 +276,7 @@ static size_t leave_unknown_out(struct driver *d, size_t n)
 
 static void propose(struct driver *d, struct flight *f)
 {
+    char text[TEXT_LIMIT + 1];
     size_t n = commit_decided_branches(&f->commit, d->branches);
     struct record r = {.type = RECORD_DECIDE, .session = f->id.session, .sequence = f->id.sequence};
 
@@ -282,7 +287,7 @@ static void propose(struct driver *d, struct flight *f)
     r.decide.verdict = (uint8_t)f->commit.verdict;
     r.decide.origin = (uint8_t)f->origin;
     r.decide.agents_finish = f->commit.agents_finish;
-    r.decide.reason = f->commit.verdict == VERDICT_ABORT ? f->reason : NULL;
+    r.decide.reason = naming_join(f->label, f->commit.verdict == VERDICT_ABORT ? f->reason : NULL, text);
     r.decide.n_branches = n;
     r.decide.branches = d->branches;
     f->ticket = driver_log(d, &r);
@@ -399,6 +404,7 @@ void flights_adopt(struct driver *d, const struct decision *decision)
     if (ledger_branch_standing(d->ledger, &decision->id) == STANDING_LOST)
         return;
     f = flights_add(d, &start);
+    naming_keep(d, &f->id, &f->label);
     if (decision->verdict == VERDICT_STAGED) {
         staged_hold(d, f);
         return;

@@ -13,6 +13,7 @@
 #include "coordinator/leader/flights/moments.h"
 #include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/naming/naming.h"
 
 static struct found_key key_of(const struct txid *id, uint16_t branch, const char *resource)
 {
@@ -66,6 +67,7 @@ static void leave_doubt(struct driver *d, struct found *f)
     if (f->doubt->branches != NULL)
         return;
     HASH_DEL(d->doubts, f->doubt);
+    free(f->doubt->label);
     free(f->doubt);
 }
 
@@ -96,6 +98,7 @@ static struct found *note(struct driver *d, const struct wire_report *r)
         DL_DELETE2(d->heard, f, heard_prev, heard_next);
     }
     DL_APPEND2(d->heard, f, heard_prev, heard_next);
+    naming_keep(d, &r->id, &f->doubt->label);
     f->age_ms = r->age_ms;
     f->heard_ms = d->now;
     return f;
@@ -146,6 +149,7 @@ static struct wire_work_item found_item(const struct driver *d, const struct wor
     (void)d;
     return (struct wire_work_item){.kind = f->kind,
                                    .id = f->key.id,
+                                   .label = f->doubt->label,
                                    .branch = (uint16_t)f->key.branch,
                                    .branch_kind = BRANCH_DIRECT,
                                    .resource = f->key.resource,

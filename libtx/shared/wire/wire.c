@@ -55,6 +55,7 @@ static void encode_decide(struct wire_writer *w, const struct wire_message *m)
     buf_put_u8(w->to, d->agents_finish);
     wire_put_branches(w, d->branches, d->n_branches);
     wire_put_news(w, &d->news);
+    wire_put_label(w, d->label);
 }
 
 static void decode_decide(struct wire_reader *r, struct wire_message *m)
@@ -67,6 +68,7 @@ static void decode_decide(struct wire_reader *r, struct wire_message *m)
     d->agents_finish = wire_get_enum(r, "agents finish", 0, 1);
     d->branches = wire_get_branches(r, &d->n_branches);
     wire_get_news(r, &d->news);
+    d->label = wire_get_label(r);
 }
 
 static void encode_decided(struct wire_writer *w, const struct wire_message *m)
@@ -90,6 +92,7 @@ static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m
     buf_put_u64(w->to, m->heartbeat.session);
     buf_put_u64(w->to, m->heartbeat.nonce);
     wire_put_news(w, &m->heartbeat.news);
+    wire_put_labels(w, m->heartbeat.labels, m->heartbeat.n_labels);
 }
 
 static void encode_heartbeat_ok(struct wire_writer *w, const struct wire_message *m)
@@ -107,6 +110,7 @@ static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
     m->heartbeat.session = wire_get_u64(r, "session");
     m->heartbeat.nonce = wire_get_u64(r, "nonce");
     wire_get_news(r, &m->heartbeat.news);
+    m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
 }
 
 static void encode_outcome(struct wire_writer *w, const struct wire_message *m)
@@ -271,6 +275,7 @@ static void encode_item(struct wire_writer *w, const struct wire_work_item *p)
         wire_put_json(w, p->text);
     else
         wire_put_optional(w, p->kind == WORK_PREPARE ? p->owner : NULL, NAME_LIMIT);
+    wire_put_label(w, p->label);
 }
 
 static void decode_item(struct wire_reader *r, struct wire_work_item *p)
@@ -290,6 +295,7 @@ static void decode_item(struct wire_reader *r, struct wire_work_item *p)
         p->text = wire_get_optional(r, "text", JSON_LIMIT);
     if ((p->text != NULL) != (p->kind == WORK_INQUIRE) || (p->owner != NULL && !wire_name_valid(p->owner)))
         wire_spoil(r, "text");
+    p->label = wire_get_label(r);
 }
 
 static void encode_definition(struct wire_writer *w, const struct wire_definition *p)
@@ -377,6 +383,7 @@ static void encode_exec(struct wire_writer *w, const struct wire_message *m)
     wire_put_str(w, x->statement, ROWS_LIMIT);
     buf_put_u16(w->to, x->n_values);
     wire_put_block(w, x->values, x->values_len);
+    wire_put_label(w, x->label);
 }
 
 static void decode_exec(struct wire_reader *r, struct wire_message *m)
@@ -396,6 +403,7 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     x->statement = wire_get_str(r, "statement", ROWS_LIMIT);
     x->n_values = wire_get_u16(r, "values");
     x->values = wire_get_block(r, "values", 0, x->n_values, &x->values_len);
+    x->label = wire_get_label(r);
 }
 
 static void encode_rows(struct wire_writer *w, const struct wire_message *m)

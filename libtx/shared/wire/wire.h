@@ -67,6 +67,15 @@ struct wire_news {
     const struct range *acknowledged, *resolved;
 };
 
+/* A label is a transaction's business name (txn_set_name()): up to NAME_LIMIT bytes of UTF-8 without control
+ * characters. Messages before version 8 have none. NULL and "" both mean no label, and are decoded as NULL. */
+struct wire_label {
+    uint64_t sequence;
+    char text[NAME_LIMIT + 1];
+};
+
+enum { LABEL_LIMIT = 32 /* labels in a heartbeat */ };
+
 struct wire_open_session {
     uint64_t nonce; /* random; if a request is repeated with the same nonce, it gets the same session while that
                        is open */
@@ -108,6 +117,7 @@ struct wire_decide {
     const struct branch_ref *branches; /* direct ones are prepared; remote ones must still be prepared, with a
                                           proof as for FINISH_PROOF */
     struct wire_news news;
+    const char *label; /* see struct wire_label */
 };
 
 struct wire_decided {
@@ -122,6 +132,8 @@ struct wire_decided {
 struct wire_heartbeat {
     uint64_t session, nonce;
     struct wire_news news;
+    size_t n_labels; /* of open transactions; at most LABEL_LIMIT */
+    const struct wire_label *labels;
 };
 
 struct wire_outcome {
@@ -223,6 +235,7 @@ struct wire_work_item {
     const char *proof; /* from the vote; may be NULL */
     const char *text;  /* WORK_INQUIRE: the question as JSON; else NULL */
     const char *owner; /* WORK_PREPARE: the client that owns the session; NULL: insecure, any client */
+    const char *label; /* see struct wire_label */
 };
 
 /* The registry's entry for a resource that the agent serves. The agent may serve it as the registry defines it,
@@ -278,6 +291,7 @@ struct wire_exec {
     uint16_t n_values;
     const uint8_t *values; /* n_values strings as buf_put_str() writes them; NULL for an SQL null */
     size_t values_len;
+    const char *label; /* see struct wire_label */
 };
 
 struct wire_rows {
@@ -364,6 +378,7 @@ struct wire_scratch {
     struct wire_definition definitions[RESOURCE_LIMIT];
     const char *nodes[NODE_LIMIT];
     struct wire_client_key clients[KEY_LIMIT];
+    struct wire_label labels[LABEL_LIMIT];
 };
 
 /* Appends the message to `out`, in the newest version. TX_ENOMEM; TX_ETOOBIG: a limit of words.h is exceeded.

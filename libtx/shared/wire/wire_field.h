@@ -77,4 +77,12 @@ const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t
 const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,
                               size_t *len);
 
+/* labels: before version 8 these functions write and read nothing */
+
+/* `label` may be NULL. */
+void wire_put_label(struct wire_writer *w, const char *label);
+const char *wire_get_label(struct wire_reader *r);
+void wire_put_labels(struct wire_writer *w, const struct wire_label *labels, size_t n);
+const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n);
+
 #endif

@@ -1,0 +1,94 @@
+/* naming: see naming.h. */
+#include "coordinator/leader/naming/naming.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/utf8.h"
+
+/* Every reason begins with the leader's own words, and none with these. A label contains no newline (wire.h).
+ */
+#define LABEL_PREFIX "name: "
+
+static bool has_label(const struct decision *decision)
+{
+    return decision->reason != NULL && strncmp(decision->reason, LABEL_PREFIX, strlen(LABEL_PREFIX)) == 0;
+}
+
+const char *naming_join(const char *label, const char *reason, char out[TEXT_LIMIT + 1])
+{
+    if (label == NULL)
+        return reason;
+    utf8_format(out, TEXT_LIMIT + 1, LABEL_PREFIX "%s%s%s", label, reason != NULL ? "\n" : "",
+                reason != NULL ? reason : "");
+    return out;
+}
+
+const char *naming_reason(const struct decision *decision)
+{
+    const char *newline;
+
+    if (!has_label(decision))
+        return decision->reason;
+    newline = strchr(decision->reason, '\n');
+    return newline != NULL ? newline + 1 : NULL;
+}
+
+void naming_heard(struct lease *lease, const struct wire_heartbeat *m)
+{
+    free(lease->labels);
+    lease->labels = NULL;
+    lease->n_labels = m->n_labels;
+    if (m->n_labels == 0)
+        return;
+    lease->labels = driver_alloc(m->n_labels, sizeof *m->labels);
+    memcpy(lease->labels, m->labels, m->n_labels * sizeof *m->labels);
+}
+
+static const char *label_in_lease(const struct driver *d, const struct txid *id)
+{
+    const struct lease *lease;
+
+    HASH_FIND(hh, d->leases, &id->session, sizeof id->session, lease);
+    for (size_t i = 0; lease != NULL && i < lease->n_labels; i++)
+        if (lease->labels[i].sequence == id->sequence)
+            return lease->labels[i].text;
+    return NULL;
+}
+
+static const char *label_in_memory(const struct driver *d, const struct txid *id)
+{
+    const struct flight_key key = {id->session, id->sequence};
+    const struct flight *f;
+    const struct doubt *doubt;
+    const char *label;
+
+    HASH_FIND(hh, d->flights, &key, sizeof key, f);
+    if (f != NULL && f->label != NULL)
+        return f->label;
+    label = label_in_lease(d, id);
+    HASH_FIND(hh, d->doubts, id, sizeof *id, doubt);
+    return label == NULL && doubt != NULL ? doubt->label : label;
+}
+
+const char *naming_find(const struct driver *d, const struct txid *id, char room[NAME_LIMIT + 1])
+{
+    const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
+    const char *label;
+
+    if (decision == NULL || !has_label(decision))
+        return label_in_memory(d, id);
+    label = decision->reason + strlen(LABEL_PREFIX);
+    utf8_format(room, NAME_LIMIT + 1, "%.*s", (int)strcspn(label, "\n"), label);
+    utf8_make_line(room);
+    return room;
+}
+
+void naming_keep(const struct driver *d, const struct txid *id, char **label)
+{
+    char room[NAME_LIMIT + 1];
+    const char *text = *label == NULL ? naming_find(d, id, room) : NULL;
+
+    if (text != NULL)
+        *label = strcpy(driver_alloc(1, strlen(text) + 1), text);
+}

@@ -1,0 +1,14 @@
+/* tally: counts a client's commits for tx_client_stats(). The caller does the locking. */
+#ifndef LIBTX_TALLY_H
+#define LIBTX_TALLY_H
+
+#include "libtx/libtx.h"
+
+/* A monotonic clock. */
+uint64_t tally_now_us(void);
+/* Counts a commit that returned `code`. `counts` begins as all zero. */
+void tally_commit(struct tx_stats *counts, int code, uint64_t took_us);
+/* Writes exactly `size` bytes, also if the caller was compiled with a shorter or a longer struct. */
+void tally_copy(const struct tx_stats *counts, struct tx_stats *out, size_t size);
+
+#endif
