@@ -124,6 +124,20 @@ static void test_clear_text(void **state)
 
 /* Added, and revoked */
 
+static void test_keys_from_a_file_have_a_plausible_age(void **state)
+{
+    cJSON *answer = world_admin_json(world, WORLD_ARGS("key", "list"), NULL), *key;
+    const cJSON *keys = cJSON_GetObjectItem(answer, "keys");
+
+    (void)state;
+    assert_true(cJSON_GetArraySize(keys) > 0);
+    cJSON_ArrayForEach(key, keys)
+    {
+        assert_false(cJSON_GetNumberValue(cJSON_GetObjectItem(key, "added_ms")) > 365 * 86400e3);
+    }
+    cJSON_Delete(answer);
+}
+
 static void test_a_key_is_added_while_it_runs(void **state)
 {
     char text[KEY_TEXT_SIZE], words[256];
@@ -307,6 +321,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_wrong_key),
         cmocka_unit_test(test_a_coordinator_that_is_not_believed),
         cmocka_unit_test(test_clear_text),
+        cmocka_unit_test(test_keys_from_a_file_have_a_plausible_age),
         cmocka_unit_test(test_a_key_is_added_while_it_runs),
         cmocka_unit_test(test_what_is_no_key),
         cmocka_unit_test(test_a_key_is_revoked),

@@ -182,13 +182,13 @@ static int open_worker(struct worker *w, struct run *r, unsigned outstanding, st
 }
 
 /* One PULL: it is answered when there is work, which there never is; what it carries counts at once. */
-int decisions_register(const struct world *w, struct tx_error *e)
+int decisions_report(const struct world *w, const struct wire_resource resources[2], struct tx_error *e)
 {
-    static const struct wire_resource resources[2] = {{.name = "bank_a", .kind = "postgresql"},
-                                                      {.name = "bank_b", .kind = "postgresql"}};
+    static uint64_t number;
     struct wire_message m = {
         .type = WIRE_PULL,
-        .pull = {.instance = 1, .number = 1, .name = "decisions", .n_resources = 2, .resources = resources}};
+        .pull = {
+            .instance = 1, .number = ++number, .name = "decisions", .n_resources = 2, .resources = resources}};
     char identity[WORLD_PATH_SIZE];
     const struct settings settings = {.identity = world_identity(w, "agent", identity)};
     const struct wire_message *reply;
@@ -205,6 +205,14 @@ int decisions_register(const struct world *w, struct tx_error *e)
     calls_free(calls);
     security_release(&security);
     return rc == TX_ETIMEOUT ? TX_OK : rc;
+}
+
+int decisions_register(const struct world *w, struct tx_error *e)
+{
+    static const struct wire_resource resources[2] = {{.name = "bank_a", .kind = "postgresql"},
+                                                      {.name = "bank_b", .kind = "postgresql"}};
+
+    return decisions_report(w, resources, e);
 }
 
 int decisions_run(const struct decisions_options *options, uint64_t *done, struct tx_error *e)

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/wire/wire.h"
 #include "tests/lib/world.h"
 
 struct decisions_options {
@@ -25,6 +26,8 @@ struct decisions_options {
 
 /* Makes the resources known to the world's group as an agent does, where none is there to do it. */
 int decisions_register(const struct world *w, struct tx_error *e);
+/* Reports two resources once, as their agent would. */
+int decisions_report(const struct world *w, const struct wire_resource resources[2], struct tx_error *e);
 
 /* Runs to the end. *done is how many were decided to commit. Not 0: one of them was not, or had no answer
  * within a minute. */
