@@ -6,11 +6,12 @@
 #include <string.h>
 
 #include "libtx/shared/conf/conf_value.h"
+#include "libtx/shared/conf/pairs.h"
 #include "libtx/shared/conf/secret.h"
 #include "libtx/shared/conf/textfile.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-enum { KEYWORD_SIZE = 32, VALUE_SIZE = 1024, RECEIPTS_MIN_MS = 3600000 };
+enum { RECEIPTS_MIN_MS = 3600000 };
 
 /* Where the value of a keyword is stored. */
 static struct conf_key settings_key(struct maria_settings *s, const char *keyword)
@@ -36,45 +37,6 @@ static struct conf_key settings_key(struct maria_settings *s, const char *keywor
     while (k->name != NULL && strcmp(k->name, keyword) != 0)
         k++;
     return *k;
-}
-
-/* Reads "keyword =", with blanks around it, and moves *text behind it. False: there is no such thing. */
-static bool settings_keyword(const char **text, char keyword[KEYWORD_SIZE])
-{
-    const char *p = *text + strspn(*text, " \t\n");
-    size_t n = strcspn(p, " \t\n='");
-
-    if (n == 0 || n >= KEYWORD_SIZE)
-        return false;
-    memcpy(keyword, p, n);
-    keyword[n] = '\0';
-    p += n + strspn(p + n, " \t\n");
-    if (*p != '=')
-        return false;
-    *text = p + 1;
-    return true;
-}
-
-/* Reads a value, in quotes or not. A backslash makes the next character literal. False: the value has no end,
- * or is too long. */
-static bool settings_value(const char **text, char value[VALUE_SIZE])
-{
-    const char *p = *text + strspn(*text, " \t\n");
-    bool quoted = *p == '\'';
-    size_t n = 0;
-
-    for (p += quoted; *p != '\0' && (quoted ? *p != '\'' : strchr(" \t\n", *p) == NULL); p++) {
-        if (*p == '\\' && p[1] != '\0')
-            p++;
-        if (n + 1 == VALUE_SIZE)
-            return false;
-        value[n++] = *p;
-    }
-    value[n] = '\0';
-    if (quoted && *p != '\'')
-        return false;
-    *text = p + quoted;
-    return true;
 }
 
 static int settings_one(struct maria_settings *s, const char *keyword, const char *value, bool behind_password,
@@ -114,14 +76,14 @@ static int settings_check(const struct maria_settings *s, struct tx_error *e)
 
 int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e)
 {
-    char keyword[KEYWORD_SIZE] = "", value[VALUE_SIZE];
+    char keyword[PAIR_KEYWORD_SIZE] = "", value[PAIR_VALUE_SIZE];
     bool behind_password = false;
     int rc = TX_OK;
 
     *s = (struct maria_settings){.port = 3306, .ssl_verify = true, .receipts_ms = 7u * 86400000u};
     while (rc == TX_OK && text[strspn(text, " \t\n")] != '\0') {
         behind_password = strcmp(keyword, "password") == 0;
-        if (!settings_keyword(&text, keyword) || !settings_value(&text, value))
+        if (!pair_read(&text, keyword, value))
             return err_set(e, TX_EINVAL,
                            "the settings are not keyword=value; write mariadb host=… dbname=… user=…, and "
                            "values with blanks in single quotes");
