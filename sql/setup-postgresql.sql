@@ -95,6 +95,11 @@ WHERE NOT pg_has_role(:'agent', r, CASE WHEN :'membership_options'::boolean THEN
 \gexec
 \set ON_ERROR_STOP on
 
+-- For txadmin restore-point. The function writes one record into the WAL, and reads nothing.
+SELECT format('GRANT EXECUTE ON FUNCTION pg_create_restore_point(text) TO %I', :'agent')
+WHERE has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRANT OPTION')
+\gexec
+
 -- After a failover, this function shows where the server's new timeline left the previous one. From this the agent can
 -- distinguish a lost branch from a finished one. Reading the file directly needs rights that the agent should not have,
 -- and that a managed service gives to nobody.
@@ -148,6 +153,10 @@ SELECT format('%s lacks %s: it sees and ends sessions of the applications above,
               'for branches of these. Otherwise, as a role with ADMIN OPTION on it: GRANT %2$I TO %1$I', :'agent', r)
 FROM unnest(ARRAY['pg_read_all_stats', 'pg_signal_backend']) AS r
 WHERE NOT pg_has_role(:'agent', r, 'MEMBER')
+UNION ALL
+SELECT format('%s may not call pg_create_restore_point(), so txadmin restore-point must leave this database out. '
+              'Only a superuser can grant that', :'agent')
+WHERE NOT has_function_privilege(:'agent', 'pg_create_restore_point(text)', 'EXECUTE')
 UNION ALL
 SELECT 'Only a superuser can let the agent read where a failover cut the log. Without it the agent reports a branch as '
        'a hazard when a standby takes over between its commit and the answer: check the data then'

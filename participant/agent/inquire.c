@@ -19,6 +19,7 @@ struct agent_inquiry {
     struct agent *agent;
     struct txid id; /* id.sequence is the inquiry's number */
     char resource[NAME_LIMIT + 1];
+    char target[NAME_LIMIT + 1]; /* repeated in the answer; "": none */
     bool diagnose;
     const char *member; /* the name of a text in the answer, see inquire_text() */
     uint64_t scan;      /* waits for the end of this scan or a later one; 0: for none */
@@ -81,6 +82,8 @@ static void inquire_done(void *arg, const char *json, const char *error)
     cJSON *o = json == NULL ? NULL : json_parse(json);
 
     DL_DELETE(q->agent->inquiries, q);
+    if (q->target[0] != '\0')
+        cJSON_AddStringToObject(o, "target", q->target);
     if (q->diagnose)
         inquire_add_strange(q->agent, q->resource, o);
     inquire_tell(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
@@ -273,6 +276,25 @@ static void inquire_moment(struct agent *a, const struct txid *id, struct resour
     inquire_text(a, id, r, "moment", r->ops->moment);
 }
 
+static void inquire_point(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    const char *name = cJSON_GetStringValue(cJSON_GetObjectItem(question, "point"));
+    const char *target = cJSON_GetStringValue(cJSON_GetObjectItem(question, "target"));
+    enum point_step step = POINT_CHECK;
+    struct agent_inquiry *q;
+
+    while (step < POINT_STEP_COUNT && strcmp(point_step_name(step), name) != 0)
+        step++;
+    if (step == POINT_STEP_COUNT || target == NULL || !wire_name_valid(target)) {
+        inquire_tell(a, id, r->name, NULL, "not a step and a target");
+    } else if (r->ops->point == NULL) {
+        inquire_tell(a, id, r->name, NULL, "a service has no restore points or snapshots");
+    } else if ((q = inquiry_new(a, id, r)) != NULL) {
+        snprintf(q->target, sizeof q->target, "%s", target);
+        r->ops->point(r->rm, step, target, inquire_done, q);
+    }
+}
+
 /* Each question has a member of its own, by which the agent recognises it. */
 struct question {
     const char *name;
@@ -288,6 +310,7 @@ static const struct question questions[] = {
     {"diagnose", "diagnose", false, inquire_resource},
     {"identify", "identify", false, inquire_identity},
     {"moment", "moment", false, inquire_moment},
+    {"point", "resource", false, inquire_point},
     {"test", "test", true, inquire_test},
 };
 

@@ -5,6 +5,7 @@
  *   {"scan": "<resource>"}       answered when all prepared branches have been reported
  *   {"diagnose": "<resource>"}   the resource's problems
  *   {"test": "<resource>"}, {"identify": "<resource>"}, {"moment": "<resource>"}   see struct rm_ops
+ *   {"point": "<step>", "resource": "…", "target": "…"}          see point_step.h
  * If something fails, the answer is {"error": "…"}. */
 #ifndef ASSENT_INQUIRE_H
 #define ASSENT_INQUIRE_H

@@ -7,6 +7,7 @@
 #include "participant/mariadb/rm_mariadb.h"
 
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/mariadb/points/rm_mariadb_point.h"
 
 /* for the pool */
 
@@ -83,4 +84,5 @@ const struct rm_ops rm_mariadb_ops = {
     .diagnose = rm_mariadb_diagnose,
     .test = rm_mariadb_test,
     .identify = rm_mariadb_identify,
+    .point = rm_mariadb_point,
 };

@@ -295,6 +295,8 @@ static void find_server(struct maria_inspect *i, const struct maria_reply *reply
     snprintf(text, sizeof text, "receipts reach back to %.40s",
              rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
     finding(i, "ok", "receipts", text, NULL);
+    finding(i, "ok", "restore points",
+            find_is_true(reply, 5) ? "can be created" : "not possible, because the binary log is off", NULL);
 }
 
 /* Looks only at tables in the database that the settings name. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "libtx/shared/conf/textfile.h"
+#include "participant/postgresql/points/rm_pg_point.h"
 
 /* for the pool */
 
@@ -126,4 +127,5 @@ const struct rm_ops rm_pg_ops = {
     .test = rm_pg_test,
     .identify = rm_pg_identify,
     .moment = rm_pg_moment,
+    .point = rm_pg_point,
 };

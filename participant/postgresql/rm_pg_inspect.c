@@ -12,6 +12,7 @@
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
+#include "participant/postgresql/points/rm_pg_point.h"
 
 enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };
 
@@ -63,6 +64,8 @@ enum fact {
     FACT_DATABASE,
     FACT_MEMBER, /* the agent is a member of some role that may be an application's */
     FACT_HISTORY,
+    FACT_LOGS_FOR_POINTS,
+    FACT_MAY_CREATE_POINTS,
 };
 
 /* Follows "WITH given(name)". */
@@ -81,7 +84,7 @@ static const char resource_query[] =
     "         AND starts_with(gid, 'assent-') AND NOT starts_with(gid, (SELECT name FROM given)) ORDER BY "
     "prepared LIMIT 10) s),"
     " current_database(),"
-    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY;
+    " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS;
 
 /* findings */
 
@@ -194,6 +197,17 @@ static void find_history(cJSON *list, const PGresult *r)
         finding(list, "warning", "failover", "the history of timelines " PG_NO_HISTORY_TEXT, remedy);
 }
 
+static void find_points(cJSON *list, const PGresult *r)
+{
+    if (!fact_true(r, FACT_LOGS_FOR_POINTS))
+        finding(list, "ok", "restore points", "not possible, because wal_level is minimal", NULL);
+    else if (fact_true(r, FACT_MAY_CREATE_POINTS))
+        finding(list, "ok", "restore points", "can be created", NULL);
+    else
+        finding(list, "warning", "restore points", PG_POINTS_TEXT,
+                "if you use txadmin restore-point, " PG_POINTS_REMEDY);
+}
+
 static void find_branches(cJSON *list, const PGresult *r)
 {
     char text[2048];
@@ -230,6 +244,7 @@ static char *findings_of(const PGresult *r)
     find_ends(list, r);
     find_history(list, r);
     find_branches(list, r);
+    find_points(list, r);
     json = cJSON_PrintUnformatted(o);
     cJSON_Delete(o);
     return json;

@@ -1,0 +1,29 @@
+/* point_step: the steps by which a database takes part in a restore point or a snapshot. The leader sends each
+ * as the question {"point": "<step>", "resource": "…", "target": "…"}. The target names one attempt, and the
+ * answer repeats it. Every step is safe to repeat. */
+#ifndef ASSENT_POINT_STEP_H
+#define ASSENT_POINT_STEP_H
+
+enum point_step {
+    POINT_CHECK,   /* fails if POINT_MARK is not possible */
+    POINT_MARK,    /* marks the database's log, and returns the position */
+    POINT_RESERVE, /* takes a connection for POINT_EXPORT, which must not wait for one while commits are held */
+    POINT_EXPORT,  /* exports a snapshot, and returns its name and the database's address */
+    POINT_KEEP,    /* renews the connection's lease; fails if the snapshot is gone */
+    POINT_CLOSE,
+    POINT_STEP_COUNT,
+};
+
+enum {
+    POINT_NAME_LIMIT = 50,  /* bytes of the operator's name; PostgreSQL allows 63 for the whole target */
+    POINT_LEASE_MS = 60000, /* an agent closes a snapshot this long after the last step */
+};
+
+static inline const char *point_step_name(enum point_step step)
+{
+    static const char *const names[POINT_STEP_COUNT] = {"check", "mark", "reserve", "export", "keep", "close"};
+
+    return names[step];
+}
+
+#endif

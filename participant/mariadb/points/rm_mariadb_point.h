@@ -1,0 +1,9 @@
+/* rm_mariadb_point: MariaDB's part in restore points: the position of its binary log. */
+#ifndef ASSENT_RM_MARIADB_POINT_H
+#define ASSENT_RM_MARIADB_POINT_H
+
+#include "participant/rm/rm.h"
+
+void rm_mariadb_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
+
+#endif
