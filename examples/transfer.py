@@ -1,0 +1,51 @@
+"""Moves money from an account in one PostgreSQL database to an account in another, like transfer.c.
+
+    python3 transfer.py 'host=… dbname=…' 'host=… dbname=…' [AMOUNT]
+
+It needs psycopg 3, and the key, daemons and tables that transfer.c lists. Expected output of the first run:
+
+    committed: moved 10
+    bank_a: 990
+    bank_b: 1010
+"""
+
+import argparse
+import sys
+
+import assent
+import psycopg
+
+ADD = "UPDATE accounts SET balance = balance + %s WHERE id = 1"
+
+
+def transfer(bank_a: str, bank_b: str, amount: int) -> None:
+    with psycopg.connect(bank_a) as a, psycopg.connect(bank_b) as b, assent.Client() as client:
+        with client.transaction() as t:
+            t.enlist("bank_a", a)
+            t.enlist("bank_b", b)
+            a.execute(ADD, [-amount])
+            b.execute(ADD, [amount])
+        print(f"committed: moved {amount}")
+        for resource, conn in ("bank_a", a), ("bank_b", b):
+            for (balance,) in conn.execute("SELECT balance FROM accounts WHERE id = 1"):
+                print(f"{resource}: {balance}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description="Move money from bank_a to bank_b.")
+    parser.add_argument("bank_a", help="connection string")
+    parser.add_argument("bank_b", help="connection string")
+    parser.add_argument("amount", type=int, nargs="?", default=10)
+    args = parser.parse_args()
+    if args.amount <= 0:
+        parser.error("the amount must be above 0")
+    try:
+        transfer(args.bank_a, args.bank_b, args.amount)
+    except (assent.RolledBack, psycopg.IntegrityError) as error:
+        sys.exit(f"not committed: {error}")
+    except (assent.Error, psycopg.Error) as error:  # InDoubt is among these, so do not simply run it again
+        sys.exit(f"{type(error).__name__}: {error}")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,113 @@
+"""The session with the coordinators."""
+
+import ctypes
+import enum
+import os
+import re
+import sys
+import weakref
+from typing import Self
+
+from ._handle import ClientHandle
+from ._libtx import TxClientOptions, call, encode, libtx
+from ._transaction import Transaction
+from .errors import UsageError
+
+MAX_NAME_BYTES = 63
+MAX_TIMEOUT_MS = 2**32 - 1
+
+
+class Outcome(enum.Enum):
+    """What the coordinators know of a transaction. FORGOTTEN does not mean ABORTED: check the data."""
+
+    COMMITTED = 0
+    ABORTED = 1
+    PENDING = 2
+    FORGOTTEN = 3
+
+
+def _script_name() -> str | None:
+    """libtx's default would call every program "python3"."""
+    name = os.path.basename(sys.argv[0]) if sys.argv else ""
+    return re.sub(r"[^A-Za-z0-9_.-]", "_", name)[:MAX_NAME_BYTES] if name[:1].isalnum() else None
+
+
+def _text_option(name: str, value: str | os.PathLike[str] | None) -> bytes | None:
+    if isinstance(value, os.PathLike):
+        value = os.fspath(value)
+    return None if value is None else encode(name, value)
+
+
+def _timeout_option(name: str, value: int | None) -> int:
+    if value is not None and not (isinstance(value, int) and 1 <= value <= MAX_TIMEOUT_MS):
+        raise UsageError(f"{name} is {value!r}; pass whole milliseconds from 1 to {MAX_TIMEOUT_MS}")
+    return value or 0
+
+
+def _switch_option(name: str, value: bool | None, off: int) -> int:
+    if value not in (None, True, False):  # "false" from a settings file must not switch encryption off
+        raise UsageError(f"{name} is {value!r}; pass True or False")
+    return 0 if value is None else 1 if value else off
+
+
+class Client:
+    """A session with the coordinators. Open one for each process, and share it among threads.
+
+    The options and their defaults are those of `tx_client_options` in libtx(3). So without arguments, it reads
+    ASSENT_COORDINATORS, ASSENT_IDENTITY and ASSENT_KEYS from the environment.
+
+    >>> with assent.Client(application_name="shop", commit_timeout_ms=60_000) as client:
+    ...     with client.transaction() as t:
+    ...         t.execute("bank_a", "SELECT 1")
+    [('1',)]
+    """
+
+    def __init__(
+        self, coordinators: str | None = None, *, application_name: str | None = None,
+        identity: str | os.PathLike[str] | None = None, keys: str | os.PathLike[str] | None = None,
+        connect_timeout_ms: int | None = None, session_timeout_ms: int | None = None,
+        transaction_timeout_ms: int | None = None, commit_timeout_ms: int | None = None,
+        insecure: bool = False, parallel_commit: bool | None = None,
+    ) -> None:
+        self._handle = ClientHandle(TxClientOptions(
+            _text_option("coordinators", coordinators),
+            _text_option("application_name", application_name or _script_name()),
+            _timeout_option("connect_timeout_ms", connect_timeout_ms),
+            _timeout_option("session_timeout_ms", session_timeout_ms),
+            _timeout_option("transaction_timeout_ms", transaction_timeout_ms),
+            _timeout_option("commit_timeout_ms", commit_timeout_ms),
+            _text_option("identity", identity),
+            _text_option("keys", keys),
+            _switch_option("insecure", insecure, off=0),
+            _switch_option("parallel_commit", parallel_commit, off=-1)))
+        self._close = weakref.finalize(self, self._handle.close)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *exception: object) -> None:
+        self.close()
+
+    def close(self) -> None:
+        """Refuse new transactions, and end the session as soon as the open ones are over."""
+        self._close()
+
+    def transaction(self, *, wait: bool = True) -> Transaction:
+        """Return a transaction for a `with` block.
+
+        With `wait=False` the commit returns as soon as the outcome is certain, and agents commit the branches.
+        So the changes may become visible a moment later.
+        """
+        return Transaction(self._handle, self, wait)
+
+    def outcome(self, transaction_id: str) -> Outcome:
+        """Look up a transaction, typically after `InDoubt`. Another process may have begun it.
+
+        >>> with client.transaction() as t:
+        ...     client.outcome(t.id)
+        <Outcome.PENDING: 2>
+        """
+        outcome = ctypes.c_int()
+        with self._handle as pointer:
+            call(libtx().tx_client_outcome, pointer, encode("the transaction's id", transaction_id), outcome)
+        return Outcome(outcome.value)

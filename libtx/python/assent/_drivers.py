@@ -1,0 +1,168 @@
+"""Lends a driver's connection to libtx, and keeps the driver from ending the transaction meanwhile."""
+
+import abc
+import contextlib
+import sys
+from collections.abc import Callable
+from typing import Any, NoReturn
+
+from ._libpq import check_same_libpq
+from .errors import Error, UsageError
+
+PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
+CANCEL_WAIT_SECONDS = 2
+
+# Passes a PGconn to libtx.
+Join = Callable[[int], None]
+
+
+class Loan(abc.ABC):
+    """A connection from `enlist()` to the end of its transaction."""
+
+    def __init__(self, resource: str, connection: Any) -> None:
+        self.resource = resource
+        self.connection = connection
+
+    @abc.abstractmethod
+    def begin(self, join: Join) -> None:
+        """Begin with the connection's own isolation level, and make its commit() and rollback() raise."""
+
+    @abc.abstractmethod
+    def seize(self) -> bool:
+        """Get the connection ready for libtx to end the branch. False: it had to cancel a statement."""
+
+    @abc.abstractmethod
+    def give_back(self, is_committed: bool) -> None:
+        """Leave the connection idle or closed. Raises no driver's error, which would hide the outcome."""
+
+    def refuse(self, why: str) -> NoReturn:
+        raise UsageError(f"enlist {self.resource}: {why}")
+
+
+class PsycopgLoan(Loan):
+    """psycopg 3 asks libpq for the state of the transaction, so it follows what libtx does."""
+
+    has_lock = False
+
+    def begin(self, join: Join) -> None:
+        conn = self.connection
+        if getattr(conn, "_num_transactions", 0) or getattr(conn, "_tpc", None):
+            self.refuse("the connection is inside its own transaction() or tpc_begin(), which would commit it "
+                        "alone. Enlist it first")
+        if not conn.lock.acquire(blocking=False):
+            self.refuse("the connection is busy with another thread's statement, or an unfinished stream()")
+        try:
+            self._join(join)
+        finally:
+            conn.lock.release()
+
+    def _join(self, join: Join) -> None:
+        conn = self.connection
+        modes = self._modes() if conn.pgconn.transaction_status == PQTRANS_IDLE else ""
+        join(conn.pgconn.pgconn_ptr)
+        conn.commit = conn.rollback = self._forbid
+        if modes:  # If this fails, so does the branch, and libtx reports the server's reason.
+            conn.pgconn.exec_(f"SET TRANSACTION{modes}".encode())
+
+    def _modes(self) -> str:
+        conn = self.connection
+        level = conn.isolation_level
+        return ((f" ISOLATION LEVEL {level.name.replace('_', ' ')}" if level else "")
+                + {None: "", True: " READ ONLY", False: " READ WRITE"}[conn.read_only]
+                + {None: "", True: " DEFERRABLE", False: " NOT DEFERRABLE"}[conn.deferrable])
+
+    def _forbid(self) -> NoReturn:
+        raise UsageError(f"{self.resource}: the connection's commit() and rollback() cannot be used during a "
+                         "two-phase transaction. Leave the block to commit, or raise an exception to roll back")
+
+    def seize(self) -> bool:
+        conn = self.connection
+        self.has_lock = conn.lock.acquire(blocking=False)
+        if self.has_lock:
+            return True
+        with contextlib.suppress(conn.Error):
+            conn.cancel()
+        # Another thread now releases the lock. A suspended stream() never does; libtx discards its rows.
+        self.has_lock = conn.lock.acquire(timeout=CANCEL_WAIT_SECONDS)
+        return False
+
+    def give_back(self, is_committed: bool) -> None:
+        conn = self.connection
+        del conn.commit, conn.rollback
+        if not self.has_lock:
+            return
+        conn.lock.release()
+        if not is_committed:
+            # psycopg must see a rollback, to drop prepared statements that refer to objects which are gone.
+            with contextlib.suppress(conn.Error):
+                with conn.lock:
+                    if conn.pgconn.transaction_status == PQTRANS_IDLE:
+                        conn.pgconn.exec_(b"BEGIN")
+                conn.rollback()
+
+
+class Psycopg2Loan(Loan):
+    """psycopg2's methods cannot be replaced. But after tpc_begin() it refuses commit() and rollback()."""
+
+    def begin(self, join: Join) -> None:
+        conn = self.connection
+        if conn.get_transaction_status() != PQTRANS_IDLE:
+            self.refuse("the psycopg2 connection is in a transaction already; even a SELECT begins one. "
+                        "Enlist it before its first statement, or call its commit() or rollback() first")
+        self.had_autocommit = conn.autocommit
+        if self.had_autocommit:
+            conn.autocommit = False
+        try:
+            conn.tpc_begin("assent")  # Sends only BEGIN. The name never reaches the server.
+            join(conn.pgconn_ptr)
+        except (conn.Error, Error):
+            self.give_back(False)
+            raise
+
+    def _execute(self, statement: str) -> None:
+        with self.connection.cursor() as cursor:
+            cursor.execute(statement)
+
+    def seize(self) -> bool:
+        conn = self.connection
+        if conn.closed or conn.get_transaction_status() != PQTRANS_ACTIVE:
+            return True
+        with contextlib.suppress(conn.Error):
+            conn.cancel()
+        with contextlib.suppress(conn.Error):
+            self._execute("SELECT")  # waits for the other thread, on psycopg2's own lock
+        return False
+
+    def give_back(self, is_committed: bool) -> None:
+        conn = self.connection
+        try:
+            # psycopg2 leaves its transaction only by sending ROLLBACK. Without BEGIN the server logs a warning.
+            if conn.get_transaction_status() == PQTRANS_IDLE:
+                self._execute("BEGIN")
+            conn.tpc_rollback()
+            if self.had_autocommit:
+                conn.autocommit = True
+        except conn.Error:
+            conn.close()  # Otherwise psycopg2 would send no BEGIN, and each later statement would commit.
+
+
+def _is_instance(connection: object, module: str, name: str) -> bool:
+    return isinstance(connection, getattr(sys.modules.get(module), name, ()))
+
+
+def borrow(resource: str, connection: Any) -> Loan:
+    """Return the loan for a connection's driver, without importing any driver."""
+    loan: Loan
+    if _is_instance(connection, "psycopg", "Connection"):
+        driver, loan = "psycopg", PsycopgLoan(resource, connection)
+    elif _is_instance(connection, "psycopg2.extensions", "connection") and not connection.async_:
+        driver, loan = "psycopg2", Psycopg2Loan(resource, connection)
+    else:
+        kind = type(connection)
+        raise TypeError(f"enlist {resource}: expected a synchronous connection of psycopg 3 or psycopg2, not "
+                        f"{kind.__module__}.{kind.__name__}. For SQLAlchemy use assent.sqlalchemy.atomic(), "
+                        "and for MariaDB Transaction.execute()")
+    check_same_libpq(driver)
+    if connection.closed:
+        loan.refuse("the connection is closed")
+    return loan

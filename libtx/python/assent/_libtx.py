@@ -1,0 +1,92 @@
+"""libtx.h and libtx_pg.h for ctypes, which releases the interpreter's lock during every call."""
+
+import ctypes
+import functools
+from ctypes import POINTER, c_char_p, c_int, c_longlong, c_size_t, c_uint, c_void_p
+from typing import Any
+
+from . import errors
+
+SONAME = "libtx.so.0"
+TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
+TXN_CONTEXT_SIZE = 256
+
+
+class TxError(ctypes.Structure):
+    _fields_ = [("code", c_int), ("msg", ctypes.c_char * 256)]
+
+    def to_exception(self, code: int, transaction_id: str | None = None) -> errors.Error:
+        return errors.from_code(code, self.msg.decode(errors="replace"), transaction_id)
+
+
+class TxClientOptions(ctypes.Structure):
+    _fields_ = [
+        ("coordinators", c_char_p), ("application_name", c_char_p),
+        ("connect_timeout_ms", c_uint), ("session_timeout_ms", c_uint),
+        ("transaction_timeout_ms", c_uint), ("commit_timeout_ms", c_uint),
+        ("identity", c_char_p), ("keys", c_char_p), ("insecure", c_int), ("parallel_commit", c_int),
+    ]
+
+
+class TxnStatement(ctypes.Structure):
+    _fields_ = [
+        ("resource", c_char_p), ("text", c_char_p), ("n_values", c_int), ("values", POINTER(c_char_p)),
+        ("rows", POINTER(c_void_p)),
+    ]
+
+
+_ERROR, _OUT = POINTER(TxError), POINTER(c_void_p)
+
+# The result's type, then those of the arguments.
+PROTOTYPES: dict[str, tuple[Any, ...]] = {
+    "tx_client_open": (c_int, _OUT, POINTER(TxClientOptions), _ERROR),
+    "tx_client_close": (None, c_void_p),
+    "tx_client_outcome": (c_int, c_void_p, c_char_p, POINTER(c_int), _ERROR),
+    "txn_begin": (c_int, c_void_p, _OUT, _ERROR),
+    "txn_id": (c_char_p, c_void_p),
+    "txn_enlist_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
+    "txn_exec_all": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
+    "txn_export": (c_int, c_void_p, c_char_p, c_char_p, _ERROR),
+    "txn_commit": (c_int, c_void_p, c_int, _ERROR),
+    "txn_rollback": (c_int, c_void_p, _ERROR),
+    "txn_free": (None, c_void_p),
+    "txn_rows_count": (c_int, c_void_p),
+    "txn_rows_columns": (c_int, c_void_p),
+    "txn_rows_name": (c_char_p, c_void_p, c_int),
+    "txn_rows_value": (c_void_p, c_void_p, c_int, c_int),
+    "txn_rows_length": (c_size_t, c_void_p, c_int, c_int),
+    "txn_rows_affected": (c_longlong, c_void_p),
+    "txn_rows_free": (None, c_void_p),
+}
+
+
+@functools.cache
+def libtx() -> ctypes.CDLL:
+    """Load libtx at its first use. By then the driver has usually loaded libpq.so.5, and libtx shares it."""
+    try:
+        library = ctypes.CDLL(SONAME)
+        for name, (result, *arguments) in PROTOTYPES.items():
+            function = getattr(library, name)
+            function.restype, function.argtypes = result, arguments
+    except OSError as cause:
+        raise errors.LibraryError(f"cannot load libtx: {cause}. Install the package libtx0, or add the "
+                                  f"directory of {SONAME} to LD_LIBRARY_PATH") from None
+    except AttributeError as cause:
+        raise errors.LibraryError(f"libtx is older than this package: {cause}. Upgrade libtx") from None
+    return library
+
+
+def call(function: Any, *arguments: object) -> None:
+    """Call a function whose last argument is a `struct tx_error`, and raise its error."""
+    error = TxError()
+    if code := function(*arguments, error):
+        raise error.to_exception(code)
+
+
+def encode(what: str, text: str) -> bytes:
+    """Return a C string. Refuses a zero byte, at which C would silently cut the text."""
+    if not isinstance(text, str):
+        raise TypeError(f"{what} must be a str, not {type(text).__name__}")
+    if "\0" in text:
+        raise errors.UsageError(f"{what} contains a zero byte, which libtx cannot pass on")
+    return text.encode(errors="surrogateescape")

@@ -1,0 +1,67 @@
+"""Parameters and results of the statements that agents execute."""
+
+import ctypes
+import datetime
+import decimal
+import enum
+import uuid
+from collections.abc import Sequence
+
+from ._libtx import TxnStatement, encode, libtx
+
+Parameter = str | int | float | decimal.Decimal | uuid.UUID | datetime.date | datetime.time | None
+
+
+class Rows(list[tuple[str | None, ...]]):
+    """A list of tuples. Each value is the server's text, or None for NULL.
+
+    `columns` has the names of the columns. `affected` counts the rows that the statement changed.
+
+    >>> with client.transaction() as t:
+    ...     rows = t.execute("bank_a", "UPDATE accounts SET balance = 5 WHERE id = 1 RETURNING *")
+    >>> rows, rows.columns, rows.affected
+    ([('1', '5')], ('id', 'balance'), 1)
+    """
+
+    columns: tuple[str, ...] = ()
+    affected: int = 0
+
+
+def _encode_parameter(number: int, value: object) -> bytes | None:
+    if isinstance(value, enum.Enum):
+        value = value.value
+    if value is None:
+        return None
+    if isinstance(value, bool):
+        return b"1" if value else b"0"  # the one spelling that both PostgreSQL and MariaDB accept
+    if isinstance(value, (str, int, float, decimal.Decimal, uuid.UUID, datetime.date, datetime.time)):
+        return encode(f"parameter {number}", str(value))
+    raise TypeError(f"parameter {number}: cannot send {type(value).__name__}; convert it to text. Pass bytes "
+                    "as value.hex(), with decode($1, 'hex') in PostgreSQL or UNHEX(?) in MariaDB")
+
+
+def make_statement(resource: str, text: str, parameters: Sequence[Parameter]) -> TxnStatement:
+    """Return a statement with room for its result. The caller frees `rows[0]`."""
+    if isinstance(parameters, (str, bytes, bytearray)) or not isinstance(parameters, Sequence):
+        raise TypeError(f"parameters must be a list or tuple, not {type(parameters).__name__}")
+    values = [_encode_parameter(number, value) for number, value in enumerate(parameters, 1)]
+    return TxnStatement(encode("the resource", resource), encode("the statement", text), len(values),
+                        (ctypes.c_char_p * len(values))(*values), ctypes.pointer(ctypes.c_void_p()))
+
+
+def _read_value(handle: int, row: int, column: int) -> str | None:
+    lib = libtx()
+    start = lib.txn_rows_value(handle, row, column)
+    if start is None:
+        return None
+    return ctypes.string_at(start, lib.txn_rows_length(handle, row, column)).decode(errors="surrogateescape")
+
+
+def read_rows(handle: int) -> Rows:
+    """Copy a `txn_rows`."""
+    lib = libtx()
+    columns = range(lib.txn_rows_columns(handle))
+    rows = Rows(tuple(_read_value(handle, r, c) for c in columns) for r in range(lib.txn_rows_count(handle)))
+    rows.columns = tuple(lib.txn_rows_name(handle, c).decode(errors="surrogateescape") for c in columns)
+    rows.affected = lib.txn_rows_affected(handle)
+    return rows

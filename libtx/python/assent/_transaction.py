@@ -1,0 +1,221 @@
+"""A transaction and how it ends."""
+
+import contextlib
+import ctypes
+import logging
+import threading
+from collections.abc import Mapping, Sequence
+from typing import Any, Self
+
+from ._drivers import Loan, borrow
+from ._handle import ClientHandle
+from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxError, TxnStatement, call, encode,
+                     libtx)
+from ._rows import Parameter, Rows, make_statement, read_rows
+from .errors import RolledBack, Timeout, UsageError
+
+_log = logging.getLogger("assent")
+
+
+class Transaction:
+    """Commits at the end of its `with` block, and rolls back on an exception. See `Client.transaction()`.
+
+    >>> with client.transaction() as t:
+    ...     t.enlist("bank_a", conn_a)
+    ...     _ = conn_a.execute("UPDATE accounts SET balance = 0")
+    ...     raise LookupError("no such customer")
+    Traceback (most recent call last):
+    LookupError: no such customer
+    >>> conn_a.execute("SELECT balance FROM accounts WHERE id = 1").fetchone()
+    (1000,)
+
+    Afterwards `is_completed` says whether all branches are known to have committed already.
+    """
+
+    def __init__(self, client: ClientHandle, owner: object, wait: bool) -> None:
+        self._client = client
+        self._owner = owner  # the Client, which the garbage collector would close
+        self._when = TXN_COMPLETED if wait else TXN_DECISION_LOGGED
+        self._pointer = ctypes.c_void_p()  # NULL unless the transaction is open
+        self._final_id: str | None = None  # None until it is over
+        self._loans: list[Loan] = []
+        self._lock = threading.RLock()
+        self._refusal: str | None = None  # why commit() and rollback() are not allowed
+        self.is_completed = False
+
+    def __enter__(self) -> Self:
+        with self._locked():
+            if self._pointer or self._final_id is not None:
+                raise UsageError("a transaction serves one `with` block; call client.transaction() again")
+            client = self._client.acquire()
+            try:
+                call(libtx().txn_begin, client, self._pointer)
+            except BaseException:
+                self._free()
+                raise
+        return self
+
+    def __exit__(self, kind: object, exception: BaseException | None, traceback: object) -> None:
+        if exception is not None and self._client.is_inherited():
+            return  # a forked child on its way out
+        with self._locked():
+            if self._pointer:
+                self._finish(commit=exception is None)
+
+    @property
+    def is_open(self) -> bool:
+        """True from the start of the block until the commit or rollback."""
+        return bool(self._pointer)
+
+    @property
+    def id(self) -> str:
+        """The id for `txadmin` and `Client.outcome()`.
+
+        Reading it before the commit makes the coordinators log the outcome even if only one resource is
+        written. After a transaction that they did not log, it is "".
+        """
+        with self._locked():
+            if self._final_id is not None:
+                return self._final_id
+            self._check_open()
+            return str(libtx().txn_id(self._pointer), "ascii")
+
+    def enlist(self, resource: str, connection: object) -> None:
+        """Make a connection of psycopg 3 or psycopg2 the transaction's branch on `resource`.
+
+        Use the connection as always. Until the transaction is over, its commit() and rollback() raise:
+
+        >>> with client.transaction() as t:
+        ...     t.enlist("bank_a", conn_a)
+        ...     conn_a.commit()  # doctest: +ELLIPSIS
+        Traceback (most recent call last):
+        assent.errors.UsageError: bank_a: the connection's commit() and rollback() cannot be used during ...
+        """
+        def join(pgconn: int) -> None:
+            self._call(libtx().txn_enlist_pg, name, pgconn)
+            self._loans.append(loan)
+
+        name = encode("the resource", resource)
+        with self._locked():
+            self._check_open()
+            loan = borrow(resource, connection)
+            loan.begin(join)
+
+    def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
+        """Have the resource's agent execute a statement. If that fails, the transaction cannot commit.
+
+        Write parameters as $1, $2 for PostgreSQL, and as ? for MariaDB. They travel apart from the statement.
+
+        >>> with client.transaction() as t:
+        ...     t.execute("bank_a", "SELECT balance, $1::text FROM accounts WHERE id = $2", ["it's", 1])
+        [('1000', "it's")]
+        """
+        return self.execute_all({resource: (statement, parameters)})[resource]
+
+    def execute_all(self, statements: Mapping[str, tuple[str, Sequence[Parameter]]], *,
+                    last: bool = False) -> dict[str, Rows]:
+        """Execute one statement on each of several resources, all at the same time.
+
+        `last=True` promises that no further statement follows on them, which saves the commit a round trip.
+
+        >>> add = "UPDATE accounts SET balance = balance + $1 WHERE id = 1 RETURNING balance"
+        >>> with client.transaction() as t:
+        ...     t.execute_all({"bank_a": (add, [-10]), "bank_b": (add, [10])}, last=True)
+        {'bank_a': [('990',)], 'bank_b': [('1010',)]}
+        """
+        made = {name: make_statement(name, text, values) for name, (text, values) in statements.items()}
+        try:
+            self._call(libtx().txn_exec_all, (TxnStatement * len(made))(*made.values()), len(made), bool(last))
+            return {name: read_rows(statement.rows[0]) for name, statement in made.items()}
+        finally:
+            for statement in made.values():
+                libtx().txn_rows_free(statement.rows[0])
+
+    def export(self, resource: str) -> str:
+        """Return the context to send along with one request to the service that takes part as `resource`.
+
+        Get a new context for each request. If one of them does not reach the service, the commit fails.
+
+        >>> with client.transaction() as t:
+        ...     ask_stock(f"take {t.export('stock')} bolt 3")
+        'ok'
+        """
+        context = ctypes.create_string_buffer(TXN_CONTEXT_SIZE)
+        self._call(libtx().txn_export, encode("the resource", resource), context)
+        return context.value.decode()
+
+    def commit(self) -> None:
+        """Commit before the end of the block. Raises `RolledBack`, `InDoubt`, `Heuristic` or `Hazard`."""
+        self._end_early(commit=True)
+
+    def rollback(self) -> None:
+        """Roll back before the end of the block. Raises `Heuristic` or `Hazard`."""
+        self._end_early(commit=False)
+
+    def _locked(self) -> contextlib.AbstractContextManager[bool]:
+        self._client.check_process()
+        return self._lock
+
+    def _check_open(self) -> None:
+        if self._final_id is not None:
+            raise UsageError("the transaction is over already", self._final_id)
+        if not self._pointer:
+            raise UsageError("the transaction has not begun; write `with client.transaction() as t:`")
+
+    def _call(self, function: Any, *arguments: object) -> None:
+        error = TxError()
+        with self._locked():
+            self._check_open()
+            if code := function(self._pointer, *arguments, error):
+                # The transaction may go on after a UsageError, and reading its id would change how it commits.
+                raise error.to_exception(code, None if code == UsageError.code else self.id)
+
+    def _end_early(self, commit: bool) -> None:
+        if self._refusal is not None:
+            raise UsageError(self._refusal)
+        self._end(commit)
+
+    def _end(self, commit: bool) -> None:
+        with self._locked():
+            self._check_open()
+            self._finish(commit)
+
+    def _finish(self, commit: bool) -> None:
+        is_committed = False
+        try:
+            busy = [loan.resource for loan in self._loans if not loan.seize()]
+            if commit and not busy:
+                self._commit()
+                is_committed = True
+            else:
+                self._call(libtx().txn_rollback)
+        finally:
+            self._free(is_committed)
+        if commit and busy:
+            raise RolledBack(f"{busy[0]}: rolled back, because the connection was busy at the commit. Wait for "
+                             "other threads, and read or close every stream, inside the block", self.id)
+
+    def _commit(self) -> None:
+        try:
+            self._call(libtx().txn_commit, self._when)
+            self.is_completed = self._when == TXN_COMPLETED
+        except Timeout as late:
+            _log.warning("%s", late)  # It is committed. An exception would invite a second run.
+
+    def _free(self, is_committed: bool = False) -> None:
+        self._final_id = self.id if self._pointer else ""
+        pointer, self._pointer = self._pointer, ctypes.c_void_p()
+        try:
+            libtx().txn_free(pointer)
+        finally:
+            self._give_back(is_committed)
+
+    def _give_back(self, is_committed: bool) -> None:
+        """Return every connection, and then the client, even if Ctrl-C interrupts one of them."""
+        if not self._loans:
+            self._client.release()
+            return
+        try:
+            self._loans.pop().give_back(is_committed)
+        finally:
+            self._give_back(is_committed)

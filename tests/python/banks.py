@@ -1,0 +1,77 @@
+"""What the tests share. stage.c has started the servers."""
+
+import contextlib
+import functools
+import os
+import pathlib
+import signal
+import socket
+import subprocess
+import sys
+import time
+
+import psycopg
+
+ROOT = pathlib.Path(__file__).parents[2]
+BUILD = pathlib.Path(os.environ["ASSENT_BUILD"])
+BANKS = BANK_A, BANK_B = os.environ["STAGE_BANK_A"], os.environ["STAGE_BANK_B"]
+UNCHANGED, MOVED = [1000, 1000], [990, 1010]
+
+
+@functools.cache
+def admin(bank):
+    return psycopg.connect(bank, user="postgres", autocommit=True, options="-c lock_timeout=60s")
+
+
+def sql(conn, statement, *parameters):
+    """Return the first value of the result, if there is one."""
+    with conn.cursor() as cursor:
+        cursor.execute(statement, parameters or None)
+        return cursor.fetchone()[0] if cursor.description else None
+
+
+def balances(account=1):
+    """Waits for branches that still lock the account."""
+    return [sql(admin(b), "SELECT balance FROM accounts WHERE id = %s FOR UPDATE", account) for b in BANKS]
+
+
+def move(t, a, b, account=1):
+    for resource, conn, amount in ("bank_a", a, -10), ("bank_b", b, 10):
+        t.enlist(resource, conn)
+        sql(conn, "UPDATE accounts SET balance = balance + %s WHERE id = %s", amount, account)
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + 120
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+def ask_stock(request):
+    with socket.create_connection(("127.0.0.1", int(os.environ["STAGE_STOCK_PORT"]))) as service:
+        service.sendall(f"{request}\n".encode())
+        return service.makefile().readline().strip()
+
+
+@contextlib.contextmanager
+def stopped(daemon):
+    pid = int(os.environ[f"STAGE_{daemon}_PID"])
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        wait_until(lambda: "(stopped)" in pathlib.Path(f"/proc/{pid}/status").read_text())
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
+def run(*command, cwd=ROOT, status=0, **environment):
+    """Return a command's output."""
+    result = subprocess.run(command, cwd=cwd, env=os.environ | environment, text=True,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    assert result.returncode == status, result.stdout
+    return result.stdout
+
+
+python = functools.partial(run, sys.executable)
+txadmin = functools.partial(run, BUILD / "txadmin", ASSENT_IDENTITY=os.environ["STAGE_OPERATOR_KEY"])

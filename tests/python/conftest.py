@@ -1,0 +1,67 @@
+"""Fixtures. Every test starts with 1000 in each account, and must leave nothing prepared."""
+
+import contextlib
+import types
+
+import assent
+import psycopg
+import psycopg2
+import pytest
+import sqlalchemy
+from banks import BANK_A, BANK_B, BANKS, admin, ask_stock, sql, txadmin, wait_until
+from sqlalchemy.orm import declarative_base
+
+
+@pytest.fixture(scope="session")
+def client():
+    for bank in BANKS:  # A duplicate in this table makes PREPARE TRANSACTION fail.
+        sql(admin(bank), "CREATE TABLE once (n int UNIQUE INITIALLY DEFERRED); ALTER TABLE once OWNER TO app")
+    wait_until(lambda: txadmin("resources").split().count("up") == 4)
+    ask_stock("put bolt 1000")
+    with assent.Client() as client:
+        yield client
+
+
+@pytest.fixture(autouse=True)
+def books(client):
+    yield
+    for bank in BANKS:
+        wait_until(lambda: sql(admin(bank), "SELECT count(*) FROM pg_prepared_xacts") == 0)
+        sql(admin(bank), "UPDATE accounts SET balance = 1000 WHERE balance <> 1000")
+
+
+@pytest.fixture(params=[psycopg, psycopg2], ids=lambda module: module.__name__)
+def driver(request):
+    return request.param
+
+
+@pytest.fixture
+def connect(driver):
+    with contextlib.ExitStack() as stack:
+        yield lambda bank: stack.enter_context(contextlib.closing(driver.connect(bank)))
+
+
+@pytest.fixture
+def a(connect):
+    return connect(BANK_A)
+
+
+@pytest.fixture
+def b(connect):
+    return connect(BANK_B)
+
+
+def map_accounts():
+    class Account(declarative_base()):
+        __tablename__ = "accounts"
+        id = sqlalchemy.Column(sqlalchemy.Integer, primary_key=True)
+        balance = sqlalchemy.Column(sqlalchemy.BigInteger)
+    return Account
+
+
+# SQLAlchemy supports psycopg 3 from version 2 on.
+@pytest.fixture(scope="session", params=["psycopg2"] + ["psycopg"] * (sqlalchemy.__version__ >= "2"))
+def orm(request):
+    a, b = (sqlalchemy.create_engine(f"postgresql+{request.param}://", pool_pre_ping=True,
+                                     connect_args=psycopg.conninfo.conninfo_to_dict(bank)) for bank in BANKS)
+    return types.SimpleNamespace(engine_a=a, engine_b=b, AccountA=map_accounts(), AccountB=map_accounts())

@@ -1,0 +1,91 @@
+/* stage test|bench COMMAND…: runs a command beside two PostgreSQL servers, a coordinator and an agent. Tests
+ * also get MariaDB and the example service. The variables STAGE_* tell the command where they are. */
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "tests/lib/world.h"
+
+enum { ACCOUNTS = 100, BALANCE = 1000 };
+
+static const char *export_number(const char *variable, long number)
+{
+    char text[24];
+
+    snprintf(text, sizeof text, "%ld", number);
+    setenv(variable, text, 1);
+    return getenv(variable);
+}
+
+static struct world_server *open_bank(struct world *w, const char *name, const char *variable)
+{
+    char conninfo[WORLD_PATH_SIZE];
+    struct world_server *s = world_server_new(w, name, NULL);
+
+    world_accounts(s, ACCOUNTS, BALANCE);
+    setenv(variable, world_server_conninfo(s, "app", conninfo), 1);
+    return s;
+}
+
+static void start_daemon(struct world_process *p, const char *pid_variable)
+{
+    world_process_start_ready(p, NULL);
+    export_number(pid_variable, world_process_pid(p));
+}
+
+static void start_stock(struct world *w)
+{
+    char program[WORLD_PATH_SIZE], journal[WORLD_PATH_SIZE];
+    const char *port = export_number("STAGE_STOCK_PORT", world_port(w));
+
+    snprintf(journal, sizeof journal, "%s/stock.journal", world_dir(w));
+    world_program(w, "examples/service", program);
+    world_process_start_ready(world_process_new(w, "stock", WORLD_ARGS(program, journal, port)), NULL);
+}
+
+static void open_stage(struct world *w, bool is_test)
+{
+    struct world_server *banks[3] = {open_bank(w, "bank_a", "STAGE_BANK_A"),
+                                     open_bank(w, "bank_b", "STAGE_BANK_B")};
+    char key[WORLD_PATH_SIZE];
+
+    start_daemon(world_coordinator_new(w, "coordinator", NULL), "STAGE_COORDINATOR_PID");
+    if (is_test) {
+        banks[2] = world_server_new(w, "bank_m", &(struct world_server_options){.mariadb = true});
+        start_stock(w);
+    }
+    start_daemon(world_agent_new(w, "agent", banks, is_test ? 3 : 2, NULL), "STAGE_AGENT_PID");
+    setenv("ASSENT_COORDINATORS", world_coordinators(w), 1);
+    setenv("STAGE_OPERATOR_KEY", world_identity(w, "operator", key), 1);
+}
+
+static bool command_succeeds(char **argv)
+{
+    int status = 1;
+    pid_t pid = fork();
+
+    if (pid == 0) {
+        execvp(argv[0], argv);
+        perror(argv[0]);
+        _exit(127);
+    }
+    return pid > 0 && waitpid(pid, &status, 0) == pid && status == 0;
+}
+
+int main(int argc, char **argv)
+{
+    struct world *w;
+    bool is_test, ok;
+
+    if (argc < 3) {
+        fprintf(stderr, "usage: stage test|bench COMMAND...\n");
+        return 2;
+    }
+    is_test = strcmp(argv[1], "test") == 0;
+    w = world_new(&(struct world_options){.name = "python", .no_fsync = is_test});
+    open_stage(w, is_test);
+    ok = command_succeeds(argv + 2);
+    return world_free(w, !ok) && ok ? 0 : 1;
+}

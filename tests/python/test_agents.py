@@ -1,0 +1,69 @@
+"""Statements through agents, and services."""
+
+import datetime
+import decimal
+
+import assent
+import pytest
+from banks import MOVED, UNCHANGED, ask_stock, balances, move
+
+
+@pytest.mark.parametrize("resource, statement", [("bank_a", "SELECT $1::text"), ("bank_m", "SELECT ?")])
+def test_parameters_stay_values(client, resource, statement):
+    with client.transaction() as t:
+        for value in "'; COMMIT; --", "\\ %s $1 ?", "Grüße 🙂", "", None:
+            assert t.execute(resource, statement, [value]) == [(value,)]
+
+
+def test_types_of_parameters(client):
+    values = True, 2**70, decimal.Decimal("0.10"), float("inf"), datetime.datetime(2024, 2, 29, 1, 2, 3)
+    with client.transaction() as t:
+        rows = t.execute("bank_a", "SELECT $1::bool, $2::numeric, $3::numeric, $4::real, $5::timestamp", values)
+    assert rows == [("t", str(2**70), "0.10", "Infinity", "2024-02-29 01:02:03")]
+
+
+def test_binary_values_of_mariadb(client):
+    data = bytes(range(256))
+    with client.transaction() as t:
+        [(value,)] = t.execute("bank_m", "SELECT UNHEX(?)", [data.hex()])
+    assert value.encode(errors="surrogateescape") == data
+
+
+@pytest.mark.parametrize("resource, statement, parameters, error", [
+    ("bank_a", "SELECT $1", ["a\0b"], assent.UsageError),
+    ("bank_a", "DELETE FROM accounts\0 WHERE false", [], assent.UsageError),
+    ("bank_a", "SELECT $1", "a", TypeError),
+    ("bank_a", "SELECT $1", {"a": 1}, TypeError),
+    ("bank_a", "SELECT $1", [b"a"], TypeError),
+    (None, "SELECT 1", [], TypeError),
+    ("bank_a", "COMMIT", [], assent.Refused),
+    ("nowhere", "SELECT 1", [], assent.NotFound),
+])
+def test_bad_statements(client, resource, statement, parameters, error):
+    with pytest.raises(error), client.transaction() as t:
+        t.execute(resource, statement, parameters)
+
+
+def test_a_failed_statement_prevents_the_commit(client):
+    with pytest.raises(assent.RolledBack), client.transaction() as t:
+        with pytest.raises(assent.StatementError, match="22012") as caught:
+            t.execute_all({"bank_a": ("UPDATE accounts SET balance = 0", []), "bank_b": ("SELECT 1 / 0", [])})
+    assert (caught.value.transaction_id, balances()) == (t.id, UNCHANGED)
+
+
+def test_postgresql_mariadb_and_a_service_commit_together(client, a, b):
+    bolts = int(ask_stock("count bolt").split()[1])
+    with client.transaction() as t:
+        move(t, a, b)
+        assert t.execute("bank_m", "INSERT INTO accounts VALUES (?, 7)", [bolts]).affected == 1
+        assert ask_stock(f"take {t.export('stock')} bolt 3") == "ok"
+    with client.transaction() as t:
+        assert t.execute("bank_m", "SELECT balance FROM accounts WHERE id = ?", [bolts]) == [("7",)]
+    assert (balances(), ask_stock("count bolt")) == (MOVED, f"ok {bolts - 3}")
+
+
+def test_a_lost_request_to_a_service_rolls_back(client, a, b):
+    with pytest.raises(assent.RolledBack, match="stock"), client.transaction() as t:
+        move(t, a, b)
+        t.export("stock")
+    assert balances() == UNCHANGED

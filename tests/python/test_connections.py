@@ -1,0 +1,214 @@
+"""Direct branches, with both drivers."""
+
+import asyncio
+import contextlib
+import gc
+import pickle
+
+import assent
+import psycopg
+import psycopg2
+import pytest
+from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, balances, move, sql, stopped, wait_until
+
+only_psycopg = pytest.mark.parametrize("driver", [psycopg])
+only_psycopg2 = pytest.mark.parametrize("driver", [psycopg2])
+
+
+def assert_usable(conn):
+    """The driver begins and ends transactions of its own again."""
+    assert conn.info.transaction_status == 0
+    sql(conn, "UPDATE accounts SET balance = 0 WHERE id = 2")
+    conn.rollback()
+    assert sql(conn, "SELECT balance FROM accounts WHERE id = 2") == 1000
+    conn.commit()
+    assert not getattr(conn, "notices", [])
+
+
+@pytest.mark.parametrize("wait", [True, False])
+def test_the_block_commits(client, a, b, wait):
+    with client.transaction(wait=wait) as t:
+        move(t, a, b)
+    assert (balances(), t.is_open, t.is_completed) == (MOVED, False, wait)
+    assert_usable(a)
+
+
+@pytest.mark.parametrize("exception", [ValueError, KeyboardInterrupt])
+def test_an_exception_rolls_back(client, a, b, exception):
+    with pytest.raises(exception), client.transaction() as t:
+        move(t, a, b)
+        raise exception
+    assert balances() == UNCHANGED
+    assert_usable(a)
+
+
+def test_two_drivers_and_nobody_keeps_a_reference():
+    with assent.Client().transaction() as t:
+        move(t, psycopg.connect(BANK_A), psycopg2.connect(BANK_B))
+        gc.collect()
+    assert balances() == MOVED
+
+
+@pytest.mark.parametrize("end, expected", [("commit", MOVED), ("rollback", UNCHANGED)])
+def test_ending_early(client, a, b, end, expected):
+    with client.transaction() as t:
+        move(t, a, b)
+        getattr(t, end)()
+        assert balances() == expected
+        with pytest.raises(assent.UsageError, match="over already"):
+            t.commit()
+
+
+@pytest.mark.parametrize("autocommit", [False, True])
+@pytest.mark.parametrize("end", ["commit", "rollback"])
+def test_the_connection_cannot_end_its_branch(client, driver, a, b, end, autocommit):
+    a.autocommit = autocommit
+    with pytest.raises((assent.UsageError, driver.ProgrammingError), match="during a two-phase transaction"):
+        with client.transaction() as t:
+            move(t, a, b)
+            getattr(a, end)()
+    assert (balances(), a.autocommit) == (UNCHANGED, autocommit)
+
+
+def test_the_connections_own_block_cannot_commit(client, a, b):
+    with pytest.raises(Exception, match="during a two-phase transaction"), client.transaction() as t:
+        move(t, a, b)
+        with a:
+            pass
+    assert balances() == UNCHANGED
+
+
+def test_commit_as_a_statement_is_reported(client, a, b):
+    with pytest.raises(assent.Heuristic, match="bank_a: its part is committed"), client.transaction() as t:
+        move(t, a, b)
+        sql(a, "COMMIT")
+    assert balances() == [990, 1000]
+    assert_usable(a)
+
+
+def test_prepare_as_a_statement_is_reported(client, a, b):
+    with pytest.raises(assent.Hazard), client.transaction() as t:
+        move(t, a, b)
+        sql(a, "PREPARE TRANSACTION 'mine'")
+    sql(admin(BANK_A), "ROLLBACK PREPARED 'mine'")
+
+
+def test_a_no_vote(client, a, b):
+    with pytest.raises(assent.RolledBack, match="bank_b.*duplicate key") as caught, client.transaction() as t:
+        move(t, a, b)
+        sql(b, "INSERT INTO once VALUES (1), (1)")
+    copy = pickle.loads(pickle.dumps(caught.value))
+    assert (copy.code, copy.text, copy.transaction_id) == (-11, caught.value.text, t.id)
+    assert t.id in str(copy)
+    assert balances() == UNCHANGED
+    assert_usable(b)
+
+
+@pytest.mark.parametrize("mishap", [
+    lambda conn: sql(conn, "SELECT 1 / 0"),
+    lambda conn: sql(conn, "SELECT pg_terminate_backend(pg_backend_pid())"),
+    lambda conn: conn.close(),
+], ids=["failed", "lost", "closed"])
+def test_an_ignored_mishap_rolls_back(client, driver, a, b, mishap):
+    with pytest.raises(assent.RolledBack, match="bank_b"), client.transaction() as t:
+        move(t, a, b)
+        with contextlib.suppress(driver.Error):
+            mishap(b)
+    assert balances() == UNCHANGED
+
+
+@only_psycopg2
+def test_in_doubt_and_the_look_up(a, b):
+    with assent.Client(commit_timeout_ms=3000) as client:
+        with client.transaction() as t:
+            move(t, a, b)
+            with stopped("COORDINATOR"), pytest.raises(assent.InDoubt) as caught:
+                t.commit()
+        wait_until(lambda: client.outcome(caught.value.transaction_id) is not assent.Outcome.PENDING)
+        assert (client.outcome(t.id), balances()) == (assent.Outcome.COMMITTED, MOVED)
+    assert_usable(a)
+
+
+def test_the_connections_modes_apply(client, driver, a):
+    if driver is psycopg:
+        a.isolation_level, a.read_only, a.deferrable = psycopg.IsolationLevel.REPEATABLE_READ, True, True
+    else:
+        a.set_session("REPEATABLE READ", readonly=True, deferrable=True)
+    with client.transaction() as t:
+        t.enlist("bank_a", a)
+        modes = [sql(a, f"SHOW transaction_{mode}") for mode in ("isolation", "read_only", "deferrable")]
+    assert modes == ["repeatable read", "on", "on"]
+
+
+def test_one_database_needs_no_prepare(client, a):
+    with client.transaction() as t:
+        t.enlist("bank_a", a)
+        sql(a, "UPDATE accounts SET balance = 1 WHERE id = 1; NOTIFY cannot_be_prepared")
+    assert (balances(), t.id) == ([1, 1000], "")
+
+
+def test_a_refused_enlistment_changes_nothing(client, a, b, connect):
+    other = connect(BANK_A)
+    with client.transaction() as t, client.transaction() as second:
+        move(t, a, b)
+        for into, resource, conn in (t, "c", a), (second, "c", a), (t, "bank_a", other), (t, "no name", other):
+            with pytest.raises(assent.UsageError):
+                into.enlist(resource, conn)
+        assert_usable(other)
+        other.close()
+        with pytest.raises(assent.UsageError, match="closed"):
+            t.enlist("c", other)
+    assert balances() == MOVED
+
+
+def test_other_objects_are_refused(client):
+    for thing in None, 4711, asyncio.run(psycopg.AsyncConnection.connect(BANK_A)):
+        with pytest.raises(TypeError, match="synchronous connection"), client.transaction() as t:
+            t.enlist("bank_a", thing)
+
+
+@only_psycopg2
+def test_psycopg2_must_be_idle(client, a):
+    sql(a, "SELECT 1")
+    with pytest.raises(assent.UsageError, match="before its first statement"), client.transaction() as t:
+        t.enlist("bank_a", a)
+
+
+@only_psycopg
+def test_psycopg_brings_its_transaction_along(client, a, b):
+    sql(a, "UPDATE accounts SET balance = 110 WHERE id = 1")
+    with client.transaction() as t:
+        move(t, a, b)
+    assert balances() == [100, 1010]
+
+
+@only_psycopg
+def test_psycopgs_blocks_are_savepoints(client, a, b):
+    with client.transaction() as t:
+        with pytest.raises(assent.UsageError, match="Enlist it first"), a.transaction():
+            t.enlist("bank_a", a)
+        move(t, a, b)
+        with pytest.raises(psycopg.DataError), a.transaction():
+            sql(a, "SELECT 1 / 0")
+    assert balances() == MOVED
+
+
+@only_psycopg
+def test_psycopg_drops_prepared_statements_after_a_rollback(client, a):
+    for kind, value in ("int", 1), ("text", "1"):
+        with client.transaction() as t:
+            t.enlist("bank_a", a)
+            sql(a, f"CREATE TABLE brief AS SELECT 1::{kind}")
+            assert a.execute("TABLE brief", prepare=True).fetchone() == (value,)
+            t.rollback()
+
+
+@only_psycopg
+def test_an_unfinished_stream_rolls_back(client, a, b):
+    with pytest.raises(assent.RolledBack, match="busy"), client.transaction() as t:
+        move(t, a, b)
+        stream = a.cursor().stream("SELECT generate_series(1, 10)")
+        next(stream)
+    stream.close()
+    assert balances() == UNCHANGED
+    assert_usable(a)

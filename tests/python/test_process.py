@@ -1,0 +1,171 @@
+"""The client, threads, fork(), crashes and shared libraries."""
+
+import concurrent.futures
+import os
+import pathlib
+import shutil
+import signal
+import socket
+
+import assent
+import psycopg2
+import pytest
+from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, balances, move, python, sql, stopped,
+                   txadmin, wait_until)
+
+TRANSFER = """
+import sys, assent, psycopg2
+with assent.Client(session_timeout_ms=3000) as client, client.transaction() as t:
+    for resource, bank, amount in zip(["bank_a", "bank_b"], sys.argv[1:], [-10, 10]):
+        t.enlist(resource, conn := psycopg2.connect(bank))
+        conn.cursor().execute("UPDATE accounts SET balance = balance + %s WHERE id = 1", [amount])
+"""
+
+
+@pytest.fixture
+def threads():
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        yield pool
+
+
+@pytest.mark.parametrize("name, value", [
+    ("commit_timeout_ms", -1), ("commit_timeout_ms", 2**32), ("connect_timeout_ms", 0.5),
+    ("insecure", "false"), ("application_name", "a b"), ("keys", "a\0b"),
+])
+def test_a_bad_option_is_named(name, value):
+    with pytest.raises(assent.UsageError, match=name):
+        assent.Client(**{name: value})
+
+
+def test_a_missing_key(tmp_path):
+    with pytest.raises(assent.Error, match="absent.key") as caught:
+        assent.Client(identity=tmp_path / "absent.key")
+    assert (caught.value.code, caught.value.transaction_id) == (-3, None)
+
+
+def test_no_coordinator():
+    with socket.socket() as deaf, pytest.raises(assent.Unreachable):
+        deaf.bind(("127.0.0.1", 0))
+        assent.Client(f"tcp://127.0.0.1:{deaf.getsockname()[1]}", connect_timeout_ms=200)
+
+
+def test_a_transaction_needs_one_block(client):
+    t = client.transaction()
+    with pytest.raises(assent.UsageError, match="has not begun"):
+        t.export("stock")
+    with t, pytest.raises(assent.UsageError, match="one `with` block"), t:
+        pass
+
+
+def test_threads_share_a_client(client, connect, threads):
+    def work(account):
+        a, b = map(connect, BANKS)
+        for _ in range(10):
+            with client.transaction() as t:
+                move(t, a, b, account)
+
+    list(threads.map(work, [1, 1, 2, 2]))
+    assert balances(1) == balances(2) == [800, 1200]
+
+
+def test_threads_take_turns_in_a_transaction(client, threads):
+    with client.transaction() as t:
+        results = list(threads.map(lambda n: t.execute("bank_a", "SELECT $1::int", [n]), range(20)))
+    assert results == [[(str(n),)] for n in range(20)]
+
+
+def test_another_threads_statement_prevents_the_commit(client, driver, a, b, threads):
+    with pytest.raises(assent.RolledBack, match="bank_a.*busy"), client.transaction() as t:
+        move(t, a, b)
+        statement = threads.submit(sql, a, "SELECT pg_sleep(100)")
+        wait_until(lambda: sql(admin(BANK_A), "SELECT bool_or(wait_event = 'PgSleep') FROM pg_stat_activity"))
+    assert isinstance(statement.exception(), driver.OperationalError)
+    assert balances() == UNCHANGED
+
+
+def test_close_lets_open_transactions_finish(a, b, threads):
+    with assent.Client(application_name="closing") as client, client.transaction() as t:
+        move(t, a, b)
+        threads.submit(client.close).result()
+        with pytest.raises(assent.UsageError, match="closed"):
+            client.outcome(t.id)
+        assert "closing" in txadmin("sessions")
+    assert balances() == MOVED
+    wait_until(lambda: "closing" not in txadmin("sessions"))
+
+
+@pytest.mark.parametrize("driver", [psycopg2])
+def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, threads, caplog):
+    with assent.Client(commit_timeout_ms=4000) as client, client.transaction() as t:
+        move(t, a, b)
+        pid = b.info.backend_pid
+        with stopped("AGENT"):
+            with stopped("COORDINATOR"):
+                commit = threads.submit(t.commit)
+                wait_until(lambda: sql(admin(BANK_B), "SELECT state = 'idle' FROM pg_stat_activity "
+                                                      "WHERE pid = %s", pid))
+                sql(admin(BANK_B), "SELECT pg_terminate_backend(%s)", pid)
+            commit.result()
+    assert (balances(), t.is_completed) == (MOVED, False)
+    assert t.id in caplog.text
+
+
+def act_as_child(client, t, connect):
+    for attempt in t.commit, t.rollback, lambda: t.export("stock"), client.transaction().__enter__:
+        with pytest.raises(assent.UsageError, match="fork"):
+            attempt()
+    t.__exit__(SystemExit, SystemExit(), None)
+    client.close()
+    with assent.Client() as own, own.transaction() as t:
+        move(t, *map(connect, BANKS), account=2)
+
+
+def test_fork_in_a_transaction(client, a, b, connect):
+    with client.transaction() as t:
+        move(t, a, b)
+        if (pid := os.fork()) == 0:
+            try:
+                act_as_child(client, t, connect)
+                os._exit(0)
+            finally:
+                os._exit(1)
+        assert os.waitpid(pid, 0)[1] == 0
+    assert balances(1) == balances(2) == MOVED
+
+
+@pytest.mark.parametrize("point, expected", [("all_prepared", UNCHANGED), ("one_committed", MOVED)])
+def test_the_program_dies_in_its_commit(point, expected):
+    python("-c", TRANSFER, *BANKS, status=-signal.SIGKILL, ASSENT_CRASH=f"client.{point}=kill")
+    assert balances() == expected
+
+
+@pytest.fixture
+def second_libpq(tmp_path):
+    """A copy under another soname, as in a binary wheel."""
+    maps = pathlib.Path("/proc/self/maps").read_text().split()
+    copy = pathlib.Path(shutil.copy(next(w for w in maps if "/libpq.so" in w), tmp_path / "libPQ.so.5"))
+    rename_libpq(copy)
+    return copy
+
+
+def rename_libpq(library):
+    library.write_bytes(library.read_bytes().replace(b"libpq.so.5\0", b"libPQ.so.5\0"))
+
+
+def test_psycopg2_with_its_own_libpq(second_libpq, tmp_path):
+    rename_libpq(next(shutil.copytree(psycopg2.__path__[0], tmp_path / "psycopg2").glob("_psycopg*.so")))
+    output = python("-c", TRANSFER, *BANKS, cwd=tmp_path, status=1,
+                    LD_LIBRARY_PATH=f"{tmp_path}:{os.environ['LD_LIBRARY_PATH']}")
+    assert f"LibraryError: psycopg2 uses {second_libpq}, but libtx uses /" in output
+
+
+def test_psycopg_with_a_preloaded_libpq(second_libpq):
+    output = python("examples/transfer.py", *BANKS, status=1, LD_PRELOAD=str(second_libpq))
+    assert f"but libtx uses {second_libpq}" in output
+
+
+@pytest.mark.parametrize("soname, advice", [("libtx.so.absent", "libtx0"), ("libc.so.6", "Upgrade libtx")])
+def test_no_suitable_libtx(monkeypatch, soname, advice):
+    monkeypatch.setattr(assent._libtx, "SONAME", soname)
+    with pytest.raises(assent.LibraryError, match=advice):
+        assent._libtx.libtx.__wrapped__()
