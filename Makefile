@@ -161,6 +161,7 @@ clean:
 	rm -rf build
 
 include tests/tests.mk tests/manual/manual.mk
+include libtx/python/install.mk tests/python/python.mk
 
 help:
 	@echo 'make                 build what is installed'
@@ -176,6 +177,7 @@ help:
 	@echo 'make test            install what is missing, pass all tests'
 	@echo "make test-postgresql POSTGRESQL='13 16 17 18' TESTS=all: the tests of what speaks with PostgreSQL, against servers from npm"
 	@echo 'make test-upgrade    this version together with the released one, upgraded and set back under load'
+	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
 	@echo 'make asan            the tests under ASan and UBSan'
 	@echo 'make tsan            the programs that have threads, under TSan'
 	@echo 'make mallocs         MS=0 SEED=0: every allocation of every unit test fails once, or what MS ms a test allow'
@@ -196,6 +198,7 @@ help:
 	@echo 'make bench           what atomicity costs'
 	@echo 'make bench-peers     the same beside Bitronix'
 	@echo 'make bench-plot      RESULTS=docs/bench.json: a picture of it'
+	@echo 'make bench-python    a transfer in Python beside the same in C'
 	@echo 'make bench-branches  a commit against the number of its branches'
 	@echo 'make bench-profile   one transaction: its steps, messages and forced writes'
 	@echo 'make bench-security  what encryption and authentication cost'
