@@ -33,6 +33,8 @@ static const struct conf_key keys[] = {
      "file that records operators' actions and denied requests [standard error]", 0, 0, NULL},
     {"restore", CONF_STRING, &settings.restore, NULL, "FILE",
      "rebuild the group from this file of txadmin backup; data_dir must be empty", 0, 0, NULL},
+    {"restore_point", CONF_STRING, &settings.restore_point, NULL, "TARGET",
+     "with restore: all databases were restored to this target of txadmin restore-point", 0, 0, NULL},
     {"heartbeat", CONF_DURATION, &settings.heartbeat_ms, "50ms", "TIME", "time between the leader's heartbeats",
      5, 5000, NULL},
     {"election", CONF_DURATION, &settings.election_ms, "300ms", "TIME",
@@ -82,6 +84,10 @@ static int make_addresses(struct tx_error *e)
 
 static int settings_check(struct tx_error *e)
 {
+    if (settings.restore_point != NULL && settings.restore == NULL)
+        return err_set(
+            e, TX_EINVAL,
+            "restore_point: set restore to the point's ledger file too, or remove both after the restore");
     if (settings.heartbeat_ms * 4 > settings.election_ms)
         return err_set(e, TX_EINVAL, "election: must be at least four times heartbeat (%u ms)",
                        settings.heartbeat_ms);

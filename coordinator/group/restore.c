@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "coordinator/ledger/record.h"
+#include "libtx/shared/log/log.h"
 #include "libtx/shared/util/memory.h"
 
 enum { RESTORE_PIECE = 256 << 10 /* bytes in one log record; even the smallest segment holds a few of them */ };
@@ -77,7 +78,20 @@ static int mark_make(const struct restore *r, struct tx_error *e)
     return TX_OK;
 }
 
-int restore_open(struct restore **out, const char *path, const char *data_dir, struct tx_error *e)
+static int restore_load(struct backup *b, const char *path, const char *point, struct tx_error *e)
+{
+    int rc = backup_load(b, path, e);
+
+    if (rc == TX_OK && point != NULL)
+        rc = backup_rewind(b, point, path, e);
+    else if (rc == TX_OK && b->point != NULL)
+        log_line(LOG_WARN, "restore_point_unused", "target=%s remedy=%s", b->point,
+                 "if the databases were restored to this target, restore again with restore_point set to it");
+    return rc == TX_OK ? rc : err_wrap(e, rc, "restore");
+}
+
+int restore_open(struct restore **out, const char *path, const char *point, const char *data_dir,
+                 struct tx_error *e)
 {
     struct restore *r = calloc(1, sizeof *r);
     int rc;
@@ -87,10 +101,8 @@ int restore_open(struct restore **out, const char *path, const char *data_dir, s
     rc = mark_path(r->mark, sizeof r->mark, data_dir, e);
     if (rc == TX_OK)
         rc = assert_empty(data_dir, e);
-    if (rc == TX_OK) {
-        rc = backup_load(&r->backup, path, e);
-        rc = rc == TX_OK ? rc : err_wrap(e, rc, "restore");
-    }
+    if (rc == TX_OK)
+        rc = restore_load(&r->backup, path, point, e);
     if (rc == TX_OK)
         rc = mark_make(r, e);
     if (rc == TX_OK)

@@ -8,7 +8,23 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-enum { BACKUP_MAGIC = 0x424e5341 /* "ASNB" */, BACKUP_VERSION = 1 };
+enum { BACKUP_MAGIC = 0x424e5341 /* "ASNB" */, BACKUP_PLAIN = 1, BACKUP_VERSION = 2 };
+
+void backup_write(const struct backup *b, struct buf *out)
+{
+    buf_put_u32(out, BACKUP_MAGIC);
+    buf_put_u32(out, b->point != NULL ? BACKUP_VERSION : BACKUP_PLAIN);
+    buf_put_u64(out, b->group);
+    buf_put_u64(out, b->index);
+    buf_put_u64(out, b->len);
+    buf_put_bytes(out, b->ledger, b->len);
+    if (b->point != NULL) {
+        buf_put_str(out, b->point);
+        buf_put_u64(out, b->next_session);
+    }
+    if (!out->failed)
+        buf_put_u64(out, XXH3_64bits(out->data, out->len));
+}
 
 void backup_make(const struct ledger *l, uint64_t index, struct buf *out)
 {
@@ -17,14 +33,10 @@ void backup_make(const struct ledger *l, uint64_t index, struct buf *out)
     buf_init(&snapshot);
     ledger_snapshot(l, &snapshot);
     out->failed |= snapshot.failed;
-    buf_put_u32(out, BACKUP_MAGIC);
-    buf_put_u32(out, BACKUP_VERSION);
-    buf_put_u64(out, ledger_group(l));
-    buf_put_u64(out, index);
-    buf_put_u64(out, snapshot.len);
-    buf_put_bytes(out, snapshot.data, snapshot.len);
-    if (!out->failed)
-        buf_put_u64(out, XXH3_64bits(out->data, out->len));
+    backup_write(
+        &(struct backup){
+            .group = ledger_group(l), .index = index, .ledger = snapshot.data, .len = snapshot.len},
+        out);
     buf_release(&snapshot);
 }
 
@@ -66,8 +78,12 @@ static int parse(struct backup *b, const char *path, struct tx_error *e)
     len = cur_u64(&c);
     b->len = len <= b->file.len ? (size_t)len : b->file.len;
     b->ledger = cur_bytes(&c, b->len);
+    if (version > BACKUP_PLAIN) {
+        b->point = cur_str_required(&c, NAME_LIMIT);
+        b->next_session = cur_u64(&c);
+    }
     if (cur_u64(&c) != XXH3_64bits(b->file.data, b->file.len - sizeof(uint64_t)) || !cur_done(&c) ||
-        b->group == 0)
+        b->group == 0 || (b->point != NULL && !wire_name_valid(b->point)))
         return err_set(e, TX_ECORRUPT, "%s is damaged, or not complete", path);
     return TX_OK;
 }
@@ -94,6 +110,19 @@ int backup_load(struct backup *b, const char *path, struct tx_error *e)
     if (rc == TX_OK)
         rc = parse(b, path, e);
     return rc == TX_OK ? try_restore(b, path, e) : rc;
+}
+
+int backup_rewind(struct backup *b, const char *point, const char *path, struct tx_error *e)
+{
+    if (b->point == NULL)
+        return err_set(e, TX_EINVAL,
+                       "%s belongs to no restore point; use the file that txadmin restore-point wrote", path);
+    if (strcmp(b->point, point) != 0)
+        return err_set(e, TX_EINVAL,
+                       "%s belongs to %s, not to %s; ledger and databases must be restored to the same target",
+                       path, b->point, point);
+    ledger_snapshot_rewind(b->file.data + (b->ledger - b->file.data), b->next_session);
+    return try_restore(b, path, e);
 }
 
 void backup_release(struct backup *b)

@@ -2,6 +2,8 @@
  *
  * The file has a magic number and a version (u32 each), the group, a log index and a length (u64 each), a
  * snapshot of the ledger at that index, and a checksum (u64) of everything before it.
+ * Only a restore point's file has version 2. It adds `point` (a string) and `next_session` (u64) before the
+ * checksum.
  */
 #ifndef ASSENT_BACKUP_H
 #define ASSENT_BACKUP_H
@@ -16,14 +18,21 @@ struct backup {
     uint64_t group, index;
     const uint8_t *ledger; /* borrowed from `file` */
     size_t len;
+    const char *point;     /* the target of the restore point that it belongs to; NULL: none */
+    uint64_t next_session; /* with `point`: all sessions with a branch before the point have lower numbers */
     struct buf file;
 };
 
 void backup_make(const struct ledger *l, uint64_t index, struct buf *out);
+/* Encodes everything in `b` except `file`. */
+void backup_write(const struct backup *b, struct buf *out);
 
 /* Reads and checks the whole file, including whether its snapshot can be restored. TX_EIO, TX_ECORRUPT,
  * TX_EPROTO, TX_ENOMEM. Call backup_release() in any case. */
 int backup_load(struct backup *b, const char *path, struct tx_error *e);
+/* The operator says that all databases were restored to `point`, so the loaded ledger lacks no decision.
+ * TX_EINVAL: the backup does not belong to that point. TX_ECORRUPT, TX_ENOMEM. */
+int backup_rewind(struct backup *b, const char *point, const char *path, struct tx_error *e);
 void backup_release(struct backup *b);
 
 #endif

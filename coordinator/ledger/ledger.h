@@ -180,6 +180,9 @@ size_t ledger_heuristic_in(const struct ledger *l, const char *resource);
 /* Writes the whole state as bytes, with a version, and reads it back. ledger_restore() replaces the state.
  * After TX_ECORRUPT, TX_EPROTO or TX_ENOMEM it is unchanged. */
 void ledger_snapshot(const struct ledger *l, struct buf *out);
+/* Changes a valid snapshot in place, for a restore in which the databases went back to its moment too. That
+ * restore treats sessions below `next_session` as expired instead of lost. */
+void ledger_snapshot_rewind(uint8_t *snapshot, uint64_t next_session);
 /* Returns whether a new group can begin with this ledger, which comes from a backup: its numbers must leave
  * enough room for all that the group will ever use. */
 bool ledger_may_begin(const struct ledger *l);

@@ -33,6 +33,9 @@
 enum { RESTORE_PER_MS_BITS = 12 };
 
 enum { LEDGER_SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, LEDGER_SNAPSHOT_VERSION = 4 };
+/* A rewound snapshot has the layout of version 4. Its own version stops older nodes, which would restore it
+ * differently. */
+enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSION_AT = 16 };
 
 /* Writing */
 
@@ -399,7 +402,7 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
 
     if (c->bad || magic != LEDGER_SNAPSHOT_MAGIC || version == 0)
         return err_set(e, TX_ECORRUPT, "not a snapshot of a ledger");
-    if (version > LEDGER_SNAPSHOT_VERSION)
+    if (version > LEDGER_SNAPSHOT_VERSION && version != LEDGER_SNAPSHOT_REWOUND)
         return err_set(
             e, TX_EPROTO,
             "snapshot of the ledger has version %u and this program knows up to %d: upgrade this node",
@@ -439,6 +442,17 @@ out:
 
 /* Restoring a backup */
 
+void ledger_snapshot_rewind(uint8_t *snapshot, uint64_t next_session)
+{
+    le_put(snapshot + SNAPSHOT_VERSION_AT, LEDGER_SNAPSHOT_REWOUND, 4);
+    le_put(snapshot + SNAPSHOT_NEXT_SESSION_AT, next_session, 8);
+}
+
+static bool is_rewound(const uint8_t *snapshot)
+{
+    return le_get(snapshot + SNAPSHOT_VERSION_AT, 4) == LEDGER_SNAPSHOT_REWOUND;
+}
+
 bool ledger_may_begin(const struct ledger *l)
 {
     return l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT;
@@ -473,8 +487,11 @@ static bool has_staged(const struct session_entry *s)
 
 /* Marks the sessions that may have decisions in the lost log. These are sessions that were open when the
  * backup was made, sessions with staged transactions, and sessions that were opened later, whose numbers are
- * in the gap. Any of their transactions may have been committed. */
-static int lose_later_sessions(struct ledger *l, uint64_t at_ms)
+ * in the gap. Any of their transactions may have been committed.
+ *
+ * ◆ If the databases were rewound, none of them has such a commit, so the sessions only expire. Those in the
+ * gap stay lost: their branches can only be in a database that was not rewound. */
+static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
 {
     uint64_t first = behind_restore(l->next_session, at_ms);
     struct session_entry *s, *next;
@@ -483,7 +500,7 @@ static int lose_later_sessions(struct ledger *l, uint64_t at_ms)
     {
         if (s->s.state != SESSION_OPEN && !has_staged(s))
             continue;
-        if (!ranges_add(&l->lost, s->s.id, s->s.id))
+        if (!rewound && !ranges_add(&l->lost, s->s.id, s->s.id))
             return TX_ENOMEM;
         if (s->s.state == SESSION_OPEN)
             ledger_end_session(l, s, SESSION_EXPIRED, at_ms);
@@ -520,7 +537,7 @@ int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms)
     if (rc == 0 && !ledger_may_begin(fresh))
         rc = TX_ECORRUPT;
     if (rc == 0)
-        rc = lose_later_sessions(fresh, at_ms);
+        rc = lose_later_sessions(fresh, at_ms, is_rewound(data));
     if (rc == 0)
         rc = adopt_nodes(fresh, l);
     if (rc == 0) {

@@ -248,7 +248,7 @@ unsigned record_version(const struct record *r)
 {
     if (r->type == RECORD_RESTORE)
         return restore_version(r);
-    return r->type == RECORD_GRANT_KEY ? 5 : RECORD_COMMON;
+    return r->type == RECORD_GRANT_KEY ? RECORD_GRANTS : RECORD_COMMON;
 }
 
 void record_begin(struct buf *entry)

@@ -16,6 +16,7 @@
 
 /* Version 2 added DECLARE_RESOURCE and ALTER_RESOURCE. Version 3 added ADD_KEY, REVOKE_KEY and a session's
  * owner. Version 4 added the verdict STAGED and the origin INSPECTION to DECIDE. Version 5 added GRANT_KEY.
+ * Version 6 added RESTORE with a rewound snapshot.
  *
  * A node stops at an entry that is newer than itself. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If
@@ -24,7 +25,8 @@
  */
 enum {
     RECORD_COMMON = 4, /* the previous release can read it */
-    RECORD_VERSION = 5,
+    RECORD_GRANTS = 5,
+    RECORD_VERSION = 6,
 };
 
 enum record_type {

@@ -95,7 +95,7 @@ static void read_entry(struct ledger *l, const uint8_t *data, size_t len)
         buf_reset(&again);
         record_append(&again, &r);
         fuzz_check(!again.failed);
-        if (reader.version == RECORD_VERSION)
+        if (reader.version >= RECORD_GRANTS)
             fuzz_check(again.len == (size_t)(reader.cur.p - from) && memcmp(again.data, from, again.len) == 0);
         apply(l, index, &r, standings);
     }

@@ -357,6 +357,38 @@ static void test_the_file(void **state)
     kit_release(&k);
 }
 
+/* Session 3 opened during the hold, session 4 after it. */
+static void test_a_rewound_ledger_lacks_no_decision(void **state)
+{
+    static const struct {
+        struct txid id;
+        enum standing standing;
+    } cases[] = {{{GROUP, 1, 1, 101}, STANDING_COMMIT},
+                 {{GROUP, 1, 3, 101}, STANDING_STAGED},
+                 {{GROUP, 1, 4, 101}, STANDING_ABORT},
+                 {{GROUP, 3, 1, 103}, STANDING_ABORT},
+                 {{GROUP, 4, 1, 104}, STANDING_LOST}};
+    struct kit k;
+    struct buf b;
+
+    (void)state;
+    fill(&k);
+    kit_decide(&k, 1, 3, VERDICT_STAGED, ORIGIN_CLIENT, 1);
+    buf_init(&b);
+    ledger_snapshot(k.l, &b);
+    assert_false(b.failed);
+    ledger_snapshot_rewind(b.data, 4);
+    kit_release(&k);
+    kit_init(&k);
+    feed(&k, &b, 0, NOW);
+    kit_decide(&k, 1, 4, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
+    kit_restore(&k);
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_int_equal(ledger_branch_standing(k.l, &cases[i].id), cases[i].standing);
+    buf_release(&b);
+    kit_release(&k);
+}
+
 /* Nor can a node's own ledger be where the next session has no number, or the next change of the keys none. */
 static void test_the_last_numbers(void **state)
 {
@@ -425,6 +457,7 @@ int main(void)
         cmocka_unit_test(test_numbers_grow_whatever_the_clock_says),
         cmocka_unit_test(test_pieces_out_of_order),
         cmocka_unit_test(test_the_file),
+        cmocka_unit_test(test_a_rewound_ledger_lacks_no_decision),
         cmocka_unit_test(test_the_last_numbers),
         cmocka_unit_test(test_numbers_without_an_end),
     };

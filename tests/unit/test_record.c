@@ -253,7 +253,7 @@ static void test_lowest_version(void **state)
     assert_int_equal(entry.data[0], RECORD_COMMON);
     buf_release(&entry);
     entry_of(&entry, records, 3);
-    assert_int_equal(entry.data[0], RECORD_VERSION);
+    assert_int_equal(entry.data[0], RECORD_GRANTS);
     buf_release(&entry);
     entry_of(&entry, records + 3, 1);
     assert_int_equal(entry.data[0], RECORD_VERSION);

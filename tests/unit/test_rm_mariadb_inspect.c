@@ -27,6 +27,7 @@ static const struct situation situations[] = {
      "ok sync_binlog: the binary log is off; -\n"
      "ok replicas: none is connected; -\n"
      "ok receipts: receipts reach back to 2024; -\n"
+     "ok restore points: not possible, because the binary log is off; -\n"
      "ok engines: all tables here are transactional; -\n"
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
      "ok orphans: no branches of other coordinator groups; -\n"},
@@ -48,6 +49,7 @@ static const struct situation situations[] = {
      "warning replicas: 2 connected: after a crash of this server a replica can stop with error 1397, or keep "
      "a branch prepared that is finished here; after a crash, check SHOW REPLICA STATUS\n"
      "ok receipts: receipts reach back to now; -\n"
+     "ok restore points: can be created; -\n"
      "warning engines: 3 tables without transactions, which keep what a branch wrote when it is rolled back: "
      "a,b,c; ALTER TABLE ... ENGINE = InnoDB, or leav\n"
      "warning in doubt: prepared for more than an hour: assent-0000000000000001-2-3-0000000000000004-1 (3600 "
@@ -65,6 +67,7 @@ static const struct situation situations[] = {
      "ok sync_binlog: the binary log is on, and forced to the disk; -\n"
      "ok replicas: none is connected; -\n"
      "ok receipts: receipts reach back to 2024; -\n"
+     "ok restore points: can be created; -\n"
      "ok engines: all tables here are transactional; -\n"
      "error in doubt: XA RECOVER cannot be read; see the agent's log\n"},
     {DIAGNOSE,

@@ -4,14 +4,14 @@
 
 /* What findings are made of, see enum fact in rm_pg_inspect.c: version, user, superuser, slots, prepared, may
  * read statistics, may end sessions, owners that the agent is no member of, superusers, old branches, orphans,
- * database, is a member, may read the history. */
+ * database, is a member, may read the history, logs enough for restore points, may create them. */
 struct situation {
     const char *facts;
     const char *expected;
 };
 
 static const struct situation situations[] = {
-    {"(15.4|agent|off|100|79|t|t|NULL|NULL|NULL|NULL|bank|t|t)",
+    {"(15.4|agent|off|100|79|t|t|NULL|NULL|NULL|NULL|bank|t|t|t|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "ok max_prepared_transactions: 79 of 100 slots are in use; -\n"
      "ok role: every branch that is prepared now can be finished; -\n"
@@ -19,8 +19,9 @@ static const struct situation situations[] = {
      "ok can end backends: sessions that have staged something can be ended; -\n"
      "ok failover: the history of timelines can be read; -\n"
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
-     "ok orphans: no branches of other coordinator groups; -\n"},
-    {"(15.4|agent|on|100|80|f|f|app|boss|NULL|NULL|bank|f|f)",
+     "ok orphans: no branches of other coordinator groups; -\n"
+     "ok restore points: can be created; -\n"},
+    {"(15.4|agent|on|100|80|f|f|app|boss|NULL|NULL|bank|f|f|f|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "warning max_prepared_transactions: 80 of 100 slots are in use; raise max_prepared_transactions (on stan\n"
      "warning role: the agent's role is a superuser; it needs less; sql/setup-postgresql.sql makes a role wi\n"
@@ -29,8 +30,9 @@ static const struct situation situations[] = {
      "ok can end backends: sessions that have staged something can be ended; -\n"
      "ok failover: the history of timelines can be read; -\n"
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
-     "ok orphans: no branches of other coordinator groups; -\n"},
-    {"(15.4|agent|off|0|0|f|f|app|boss|g1 for two hours|g2 for an hour|bank|f|f)",
+     "ok orphans: no branches of other coordinator groups; -\n"
+     "ok restore points: not possible, because wal_level is minimal; -\n"},
+    {"(15.4|agent|off|0|0|f|f|app|boss|g1 for two hours|g2 for an hour|bank|f|f|t|f)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "error max_prepared_transactions: max_prepared_transactions = 0: nothing can be prepared; set it to at "
      "least the number of connect\n"
@@ -46,8 +48,10 @@ static const struct situation situations[] = {
      "warning in doubt: prepared for more than an hour: g1 for two hours; they hold locks and hold up VACUUM; "
      "txad\n"
      "warning orphans: prepared by another coordinator group: g2 for an hour; nobody here finishes them; was "
-     "the coord\n"},
-    {"(15.4|agent|off|100|0|t|f|NULL|boss|NULL|NULL|bank|t|t)",
+     "the coord\n"
+     "warning restore points: the agent's role may not call pg_create_restore_point(); if you use txadmin "
+     "restore-point, run sq\n"},
+    {"(15.4|agent|off|100|0|t|f|NULL|boss|NULL|NULL|bank|t|t|t|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "ok max_prepared_transactions: 0 of 100 slots are in use; -\n"
      "ok pg_read_all_stats: sessions of all roles can be seen; -\n"
@@ -56,8 +60,9 @@ static const struct situation situations[] = {
      "ok can end backends: sessions of the applications whose roles it may take on can be ended; -\n"
      "ok failover: the history of timelines can be read; -\n"
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
-     "ok orphans: no branches of other coordinator groups; -\n"},
-    {"(15.4|agent|off|100|0|t|f|NULL|NULL|NULL|NULL|bank|f|t)",
+     "ok orphans: no branches of other coordinator groups; -\n"
+     "ok restore points: can be created; -\n"},
+    {"(15.4|agent|off|100|0|t|f|NULL|NULL|NULL|NULL|bank|f|t|t|t)",
      "ok connection: PostgreSQL 15.4, database bank, as agent; -\n"
      "ok max_prepared_transactions: 0 of 100 slots are in use; -\n"
      "warning role: agent is a member of no application's role, so branches that applications leave "
@@ -68,7 +73,8 @@ static const struct situation situations[] = {
      "has staged, and not prepared, is not decided before it ends; make agent a member of the applications'\n"
      "ok failover: the history of timelines can be read; -\n"
      "ok in doubt: nothing has been prepared for more than an hour; -\n"
-     "ok orphans: no branches of other coordinator groups; -\n"},
+     "ok orphans: no branches of other coordinator groups; -\n"
+     "ok restore points: can be created; -\n"},
     {"!57014", "error, as the server says\n"},
     {"lost", "error connection: lost; start the server, or correct its setting\n"},
 };

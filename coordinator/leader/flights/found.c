@@ -232,7 +232,7 @@ static void abort_later(struct driver *d, struct found *f, const struct wire_rep
 {
     f->began = (uint8_t)moments_compare(d, r);
     if (flights_find(d, r->id.session, r->id.sequence) != NULL || !began_later(d, f) ||
-        readers_check(d, RECORD_VERSION, NULL) != TX_OK)
+        readers_check(d, RECORD_GRANTS, NULL) != TX_OK)
         return;
     propose_abort(d, &r->id, ORIGIN_INSPECTION,
                   "its session is from before the restore, and it began after that");
