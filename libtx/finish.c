@@ -327,6 +327,15 @@ static void finish_let_go(struct finish *f)
     }
 }
 
+/* A snapshot may keep all commits waiting until the leader knows that the branches are finished. */
+static void finish_report_resolved(struct finish *f)
+{
+    const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {f->txn->id}};
+
+    if (call_start(&f->call, f->txn->client->calls, NULL, &m, NULL, WIRE_ERROR, f->deadline_ms, NULL) == TX_OK)
+        call_end(&f->call);
+}
+
 /* Acknowledges every transaction whose outcome the caller knows. A commit in one phase is acknowledged even if
  * its outcome is unknown: the ledger has no record of it, and must not presume an abort. Reports a transaction
  * as resolved if the coordinator knows it and this client has finished all its direct branches. */
@@ -340,6 +349,8 @@ void finish_release(struct finish *f)
     finish_let_go(f);
     if (f->calling)
         finish_asked(f, TX_ETIMEOUT);
+    if (f->report_at_once && prepared && open == 0)
+        finish_report_resolved(f);
     f->txn->unlogged = !f->asked && f->code != TX_EROLLBACK;
     if (f->code == TX_EINDOUBT && f->asked)
         session_doubt(&f->txn->client->session, f->txn->id.session);

@@ -46,6 +46,7 @@ struct finish {
     bool probed;              /* PHASE_SINGLE: the branch was already asked for the outcome of its commit */
     bool asked;               /* a coordinator may have taken a request to decide or to stage */
     bool completed;           /* the coordinator has reported that all branches are finished */
+    bool report_at_once;      /* see struct wire_decided */
     bool calling;
     enum wire_wait wait; /* what the open call waits for */
     uint64_t again_ms;   /* PHASE_AWAIT: when to ask again; 0: never */

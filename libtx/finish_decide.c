@@ -110,6 +110,7 @@ int finish_answer(struct finish *f, char *reason, struct tx_error *e)
     if (rc == TX_OK) {
         f->verdict = (enum verdict)reply->decided.verdict;
         f->completed = reply->decided.completed;
+        f->report_at_once = reply->decided.report_at_once;
         if (reply->decided.heuristic > f->heuristic)
             f->heuristic = (enum heuristic)reply->decided.heuristic;
         snprintf(reason, TEXT_LIMIT + 1, "%s",

@@ -17,6 +17,8 @@ static const struct access_rule {
     [WIRE_OUTCOME] = {ROLE_CLIENT, "ask for an outcome"},
     [WIRE_LOCATE] = {ROLE_CLIENT | ROLE_AGENT, "look for an agent"},
     [WIRE_IDENTIFY] = {ROLE_CLIENT, "ask which database a resource is"},
+    [WIRE_HOLD] = {ROLE_CLIENT, "open a snapshot"},
+    [WIRE_RESOLVED] = {ROLE_CLIENT, "report finished branches"},
     [WIRE_PULL] = {ROLE_AGENT, "pull work"},
     [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "ask what operators ask"},
 };
@@ -126,6 +128,7 @@ int access_check(const struct ledger *l, const struct caller *c, const struct wi
     case WIRE_CLOSE_SESSION:
         return check_session(l, c, m->heartbeat.session, rule->act, e);
     case WIRE_OUTCOME:
+    case WIRE_RESOLVED:
         return check_session(l, c, m->outcome.id.session, rule->act, e);
     default:
         return TX_OK;

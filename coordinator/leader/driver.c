@@ -14,6 +14,8 @@
 #include "coordinator/leader/flights/found.h"
 #include "coordinator/leader/flights/lookups.h"
 #include "coordinator/leader/flights/moments.h"
+#include "coordinator/leader/holds/client_holds.h"
+#include "coordinator/leader/holds/hold.h"
 #include "coordinator/leader/identities.h"
 #include "coordinator/leader/reports.h"
 #include "coordinator/leader/sessions.h"
@@ -66,6 +68,8 @@ int driver_new(struct driver **out, uint64_t group, const struct driver_options 
 static void clear(struct driver *d, bool tell)
 {
     flights_clear(d, tell);
+    holds_clear(d, tell);
+    client_holds_clear(d);
     sessions_clear(d, tell);
     found_clear(d);
     moments_clear(d);
@@ -123,6 +127,14 @@ static void take_pull(struct driver *d, const struct caller *caller, const struc
     agents_wait(d, a, from, m);
 }
 
+static void take_resolved(struct driver *d, const struct txid *id)
+{
+    struct lease *lease = sessions_touch(d, id->session, id->nonce);
+
+    if (lease != NULL)
+        flights_resolved(d, lease, &(struct range){id->sequence, id->sequence});
+}
+
 void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m)
 {
@@ -155,6 +167,12 @@ void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct 
         break;
     case WIRE_IDENTIFY:
         identities_ask(d, from, m->locate.resource);
+        break;
+    case WIRE_HOLD:
+        client_holds_request(d, caller, from, &m->hold);
+        break;
+    case WIRE_RESOLVED:
+        take_resolved(d, &m->outcome.id);
         break;
     case WIRE_PULL:
         take_pull(d, caller, from, &m->pull);
@@ -189,6 +207,7 @@ void driver_flush(struct driver *d, uint64_t now)
     d->now = now;
     if (!d->leading)
         return;
+    holds_flush(d);
     if (d->lazy_since != 0 && (d->n_records > 0 || now + 1 - d->lazy_since >= LAZY_MS)) {
         d->lazy_since = 0;
         sessions_flush(d);
@@ -300,6 +319,7 @@ int driver_apply(struct driver *d, uint64_t now, uint64_t index, const void *dat
 
     d->now = now;
     d->counters.entries++;
+    d->holds.applied_index = index;
     rc = record_open(&d->reader, data, len, e);
     if (rc != 0)
         return rc;
@@ -326,6 +346,7 @@ void driver_proposed(struct driver *d, uint64_t now, uint64_t ticket, bool commi
         seats_lost(d, ticket);
     }
     trust_proposed(d, ticket, committed);
+    holds_proposed(d, ticket, committed);
     asks_proposed(d, ticket, committed);
     lookups_proposed(d, ticket, committed, decide_answer_outcome);
 }

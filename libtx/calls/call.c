@@ -80,6 +80,8 @@ static bool call_frees(const struct wire_message *m)
     case WIRE_CLOSE_SESSION:
     case WIRE_FINISH:
         return true;
+    case WIRE_HOLD:
+        return m->hold.n_resources == 0;
     case WIRE_EXEC:
     case WIRE_EXEC_BINARY:
         return m->exec.number > 1;

@@ -45,7 +45,7 @@ static struct wire_message samples[] = {
     {WIRE_OPEN_SESSION, .open_session = {0xABCDEF0123456789, 30000, 60000, "transfer"}},
     {WIRE_SESSION, .session = {0x8899AABBCCDDEEFF, 42, NODES}},
     {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, NEWS, "order 1"}},
-    {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "bank_a: serialization failure"}},
+    {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "bank_a: serialization failure", 1}},
     {WIRE_HEARTBEAT, .heartbeat = {12, 0x1234567890, NEWS}},
     {WIRE_HEARTBEAT_OK, .heartbeat_ok = {NODES}},
     {WIRE_CLOSE_SESSION, .heartbeat = {12, 0x1234567890, NEWS}},
@@ -68,6 +68,9 @@ static struct wire_message samples[] = {
     {WIRE_IDENTITY, .identity = {"7391/16384 bank"}},
     {WIRE_IDENTITY, .identity = {NULL}},
     {WIRE_EXEC_BINARY, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
+    {WIRE_HOLD, .hold = {77, 88, 2, (const char *const[]){"bank_a", "bank_b"}}},
+    {WIRE_HELD, .held = {TX_ETIMEOUT, "too late", 88}},
+    {WIRE_RESOLVED, .outcome = {id}},
     /* variants: nothing in what may be empty or NULL */
     {WIRE_DECIDE, .decide = {id, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
     {WIRE_DECIDE, .decide = {id, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS, "order 1"}},
@@ -293,7 +296,21 @@ static void same_small(const struct wire_message *a, const struct wire_message *
         assert_int_equal(a->decided.completed, b->decided.completed);
         assert_int_equal(a->decided.heuristic, b->decided.heuristic);
         same_text(a->decided.reason, b->decided.reason);
+        assert_int_equal(a->decided.report_at_once, b->decided.report_at_once);
         break;
+    case WIRE_HOLD:
+        assert_int_equal(a->hold.token, b->hold.token);
+        assert_int_equal(a->hold.index, b->hold.index);
+        assert_int_equal(a->hold.n_resources, b->hold.n_resources);
+        for (size_t i = 0; i < a->hold.n_resources; i++)
+            same_text(a->hold.resources[i], b->hold.resources[i]);
+        break;
+    case WIRE_HELD:
+        assert_int_equal(a->held.code, b->held.code);
+        same_text(a->held.text, b->held.text);
+        assert_int_equal(a->held.index, b->held.index);
+        break;
+    case WIRE_RESOLVED:
     case WIRE_OUTCOME:
         assert_true(txid_equal(&a->outcome.id, &b->outcome.id));
         break;

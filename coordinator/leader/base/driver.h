@@ -48,6 +48,8 @@ struct driver_options {
     const char *address;
     /* This node's keys file, for keys that the ledger does not know; NULL: none. Borrowed. */
     const struct keyring *bootstrap;
+    /* Names of the clients that may have commits held, for grant_has(); NULL: none. Borrowed. */
+    const char *snapshot_clients;
 };
 
 struct driver_ops {

@@ -7,6 +7,7 @@
  *   found       branches that agents' scans saw prepared
  *   moments     which transactions began after the group was restored from a backup
  *   lookups     questions for outcomes that wait for the log
+ *   hold        snapshots and restore points; `pauses` keeps flights waiting for them
  *   sessions    which clients are alive, and the acknowledgements that they send along
  *   owners      clients, by the names of their keys
  *   decide      requests about transactions
@@ -145,6 +146,7 @@ struct flight {
     struct flight *prev, *next;           /* in driver.due or driver.due_seldom */
     struct flight *end_prev, *end_next;   /* in driver.ends */
     struct flight *mate_prev, *mate_next; /* in lease.flights */
+    struct flight *kept_prev, *kept_next; /* in driver.holds.kept; kept_prev is NULL otherwise */
     UT_hash_handle hh;
 };
 
@@ -347,6 +349,20 @@ struct member {
     unsigned reads;
 };
 
+/* See hold.h, pauses.h and client_holds.h. */
+struct driver_holds {
+    struct holder *holders;
+    struct client_hold *of_clients;
+    size_t n_holders, n_of_clients; /* n_of_clients: without those that have ended */
+    uint64_t last_id, applied_index;
+    struct commit_pause *pauses;
+    struct flight *kept;
+    uint64_t paused_ms;      /* when the present pauses began */
+    bool has_delayed;        /* they have kept a flight */
+    uint64_t rest_until_ms;  /* no pause begins before this */
+    uint64_t hurry_until_ms; /* until then, clients must report finished branches at once */
+};
+
 struct driver {
     uint64_t group;
     struct driver_options options;
@@ -400,6 +416,7 @@ struct driver {
     size_t n_lookups;
     struct open_inquiry *inquiries;
     uint64_t inquiry_number;
+    struct driver_holds holds;
 
     struct record_reader reader;
     struct branch_ref branches[BRANCH_LIMIT];

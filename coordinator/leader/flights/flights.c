@@ -11,6 +11,7 @@
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/moments.h"
+#include "coordinator/leader/flights/pauses.h"
 #include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/naming/naming.h"
@@ -99,6 +100,7 @@ static void drop(struct driver *d, struct flight *f)
 {
     leave_lease(f);
     shares_leave(d, f);
+    pauses_forget(d, f);
     DL_DELETE(*schedule_of(d, f), f);
     if (f->ending_queued)
         DL_DELETE2(d->ends, f, end_prev, end_next);
@@ -154,6 +156,7 @@ void flights_answer(struct driver *d, const struct txid *id, const struct flight
 
     m.decided.verdict = (uint8_t)what_stands(decision, f);
     m.decided.completed = f == NULL || commit_completed(&f->commit);
+    m.decided.report_at_once = d->now < d->holds.hurry_until_ms;
     if (decision != NULL) {
         m.decided.heuristic = (uint8_t)decision->heuristic;
         m.decided.reason = naming_reason(decision);
@@ -355,7 +358,7 @@ void flights_do(struct driver *d, struct flight *f, unsigned actions)
         ask_votes(d, f);
     if (actions & COMMIT_DO_SETTLE)
         staged_settle(d, f);
-    if (actions & COMMIT_DO_PROPOSE)
+    if ((actions & COMMIT_DO_PROPOSE) && !pauses_keep(d, f))
         propose(d, f);
     if (actions & COMMIT_DO_ANSWER)
         answer_waiters(d, f);

@@ -77,6 +77,8 @@ static void encode_decided(struct wire_writer *w, const struct wire_message *m)
     buf_put_u8(w->to, m->decided.completed);
     buf_put_u8(w->to, m->decided.heuristic);
     wire_put_text(w, m->decided.reason);
+    if (w->version >= 8)
+        buf_put_u8(w->to, m->decided.report_at_once);
 }
 
 static void decode_decided(struct wire_reader *r, struct wire_message *m)
@@ -85,6 +87,8 @@ static void decode_decided(struct wire_reader *r, struct wire_message *m)
     m->decided.completed = wire_get_enum(r, "completed", 0, 1);
     m->decided.heuristic = wire_get_enum(r, "heuristic", HEURISTIC_NONE, HEURISTIC_HAZARD);
     m->decided.reason = wire_get_optional(r, "reason", TEXT_LIMIT);
+    if (r->version >= 8)
+        m->decided.report_at_once = wire_get_enum(r, "report at once", 0, 1);
 }
 
 static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m)
@@ -163,6 +167,41 @@ static void encode_identity(struct wire_writer *w, const struct wire_message *m)
 static void decode_identity(struct wire_reader *r, struct wire_message *m)
 {
     m->identity.identity = wire_get_optional(r, "identity", IDENTITY_LIMIT);
+}
+
+static void encode_hold(struct wire_writer *w, const struct wire_message *m)
+{
+    size_t n;
+
+    buf_put_u64(w->to, m->hold.token);
+    buf_put_u64(w->to, m->hold.index);
+    n = wire_put_count(w, m->hold.n_resources, BRANCH_LIMIT);
+    for (size_t i = 0; i < n; i++)
+        wire_put_str(w, m->hold.resources[i], NAME_LIMIT);
+}
+
+static void decode_hold(struct wire_reader *r, struct wire_message *m)
+{
+    m->hold.token = wire_get_u64(r, "token");
+    m->hold.index = wire_get_u64(r, "index");
+    m->hold.resources = r->scratch->held;
+    m->hold.n_resources = wire_get_count(r, "resources", BRANCH_LIMIT);
+    for (size_t i = 0; i < m->hold.n_resources; i++)
+        r->scratch->held[i] = wire_get_name(r, "resource");
+}
+
+static void encode_held(struct wire_writer *w, const struct wire_message *m)
+{
+    buf_put_u32(w->to, (uint32_t)m->held.code);
+    wire_put_text(w, m->held.text);
+    buf_put_u64(w->to, m->held.index);
+}
+
+static void decode_held(struct wire_reader *r, struct wire_message *m)
+{
+    m->held.code = wire_get_code(r);
+    m->held.text = wire_get_text(r, m->held.code);
+    m->held.index = wire_get_u64(r, "index");
 }
 
 /* agent and coordinator */
@@ -530,6 +569,9 @@ static const struct wire_codec wire_codecs[] = {
     [WIRE_IDENTIFY] = {"identify", MESSAGE_LIMIT, encode_locate, decode_locate},
     [WIRE_IDENTITY] = {"identity", MESSAGE_LIMIT, encode_identity, decode_identity},
     [WIRE_EXEC_BINARY] = {"exec_binary", ROWS_LIMIT, encode_exec, decode_exec},
+    [WIRE_HOLD] = {"hold", MESSAGE_LIMIT, encode_hold, decode_hold},
+    [WIRE_HELD] = {"held", MESSAGE_LIMIT, encode_held, decode_held},
+    [WIRE_RESOLVED] = {"resolved", MESSAGE_LIMIT, encode_outcome, decode_outcome},
 };
 
 /* Returns NULL for an unknown type. */

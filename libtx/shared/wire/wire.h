@@ -57,7 +57,13 @@ enum wire_type {
      * parts (wire_part.h). For WIRE_EXEC the agent sends only the part before the first zero byte. An agent
      * that does not know this type answers with an error, and has done nothing. */
     WIRE_EXEC_BINARY,
-    WIRE_LAST = WIRE_EXEC_BINARY,
+    /* application -> coordinator, and the answer; since version 8 */
+    WIRE_HOLD,
+    WIRE_HELD,
+    /* application -> coordinator: it has finished the transaction's direct branches. The leader does not
+     * answer, because the next acknowledgements say the same. */
+    WIRE_RESOLVED,
+    WIRE_LAST = WIRE_RESOLVED,
 };
 
 /* Acknowledgements that a session adds to its requests: numbers that it will never ask about again, and numbers
@@ -125,6 +131,8 @@ struct wire_decided {
     uint8_t completed;  /* 1: every remote branch is finished */
     uint8_t heuristic;  /* enum heuristic: the worst of all branches so far */
     const char *reason; /* of an ABORT; may be NULL */
+    /* 1: send WIRE_RESOLVED, because a snapshot may wait for it. Since version 8. */
+    uint8_t report_at_once;
 };
 
 /* Keeps the session alive, and carries acknowledgements if no other request does. Also used for
@@ -157,6 +165,22 @@ struct wire_located {
 
 struct wire_identity {
     const char *identity; /* from rm_ops.identify(); NULL: nobody can answer at the moment */
+};
+
+/* With resources: asks the leader to hold back commits in them. Without: ends the hold. */
+struct wire_hold {
+    uint64_t token;     /* random; the same in both requests */
+    uint64_t index;     /* at the end: from the first answer; 0: the client has given up */
+    size_t n_resources; /* at most BRANCH_LIMIT */
+    const char *const *resources;
+};
+
+struct wire_held {
+    /* TX_OK: commits are held; at the end: they were held throughout. Otherwise this hold has failed for good,
+     * and text says why. */
+    int32_t code;
+    const char *text;
+    uint64_t index;
 };
 
 /* agents */
@@ -352,7 +376,7 @@ struct wire_message {
         struct wire_decided decided;
         struct wire_heartbeat heartbeat; /* and close_session */
         struct wire_heartbeat_ok heartbeat_ok;
-        struct wire_outcome outcome;
+        struct wire_outcome outcome; /* and resolved */
         struct wire_outcome_is outcome_is;
         struct wire_locate locate; /* and identify */
         struct wire_located located;
@@ -365,6 +389,8 @@ struct wire_message {
         struct wire_finished finished;
         struct wire_error error;
         struct wire_identity identity;
+        struct wire_hold hold;
+        struct wire_held held;
     };
 };
 
@@ -377,6 +403,7 @@ struct wire_scratch {
     struct wire_work_item items[REPORT_LIMIT];
     struct wire_definition definitions[RESOURCE_LIMIT];
     const char *nodes[NODE_LIMIT];
+    const char *held[BRANCH_LIMIT];
     struct wire_client_key clients[KEY_LIMIT];
     struct wire_label labels[LABEL_LIMIT];
 };

@@ -1,0 +1,84 @@
+/* pauses: see pauses.h. */
+#include "coordinator/leader/flights/pauses.h"
+
+#include <string.h>
+
+#include "coordinator/leader/flights/flights.h"
+
+bool pauses_covers(const struct commit_pause *p, const char *resource)
+{
+    for (size_t i = 0; i < p->n_resources; i++)
+        if (strcmp(p->resources[i], resource) == 0)
+            return true;
+    return p->n_resources == 0;
+}
+
+void pauses_begin(struct driver *d, struct commit_pause *p)
+{
+    DL_APPEND(d->holds.pauses, p);
+}
+
+void pauses_end(struct driver *d, struct commit_pause *p)
+{
+    DL_DELETE(d->holds.pauses, p);
+}
+
+static bool pause_stops(const struct driver *d, const struct commit_pause *p, const struct flight *f)
+{
+    if (p->staged_may_commit && ledger_branch_standing(d->ledger, &f->id) == STANDING_STAGED)
+        return false;
+    for (size_t i = 0; i < f->commit.n; i++)
+        if (pauses_covers(p, f->commit.branches[i].resource))
+            return true;
+    return false;
+}
+
+static bool is_stopped(const struct driver *d, const struct flight *f)
+{
+    for (const struct commit_pause *p = d->holds.pauses; p != NULL; p = p->next)
+        if (pause_stops(d, p, f))
+            return true;
+    return false;
+}
+
+void pauses_forget(struct driver *d, struct flight *f)
+{
+    if (f->kept_prev != NULL)
+        DL_DELETE2(d->holds.kept, f, kept_prev, kept_next);
+    f->kept_prev = NULL;
+}
+
+/* ◆ An operator's COMMIT names only the branches that scans have seen, so it may concern any pause. */
+static void overrule_all(struct driver *d)
+{
+    for (struct commit_pause *p = d->holds.pauses; p != NULL; p = p->next)
+        p->overruled = true;
+}
+
+bool pauses_keep(struct driver *d, struct flight *f)
+{
+    pauses_forget(d, f);
+    if (f->commit.verdict == VERDICT_ABORT)
+        return false;
+    if (f->origin == ORIGIN_OPERATOR)
+        overrule_all(d);
+    if (f->origin == ORIGIN_OPERATOR || !is_stopped(d, f))
+        return false;
+    f->ticket = 0;
+    d->holds.has_delayed = true;
+    DL_APPEND2(d->holds.kept, f, kept_prev, kept_next);
+    return true;
+}
+
+void pauses_review(struct driver *d)
+{
+    struct flight *f, *next;
+
+    DL_FOREACH_SAFE2(d->holds.kept, f, next, kept_next)
+    {
+        if (f->commit.state != COMMIT_STAGING && f->commit.state != COMMIT_DECIDING)
+            pauses_forget(d, f); /* an earlier proposal has reached the log meanwhile */
+        else if (!is_stopped(d, f))
+            flights_do(d, f, COMMIT_DO_PROPOSE);
+    }
+}

@@ -1,0 +1,30 @@
+/* pauses: keeps flights from proposing COMMIT or a staged record while a hold lasts. A kept flight stays in its
+ * state, as if the log were slow.
+ */
+#ifndef ASSENT_PAUSES_H
+#define ASSENT_PAUSES_H
+
+#include "coordinator/leader/base/driver_internal.h"
+
+/* The caller provides the storage. */
+struct commit_pause {
+    size_t n_resources; /* 0: all */
+    char (*resources)[NAME_LIMIT + 1];
+    bool staged_may_commit; /* transactions that the ledger has as staged are not kept */
+    bool overruled;         /* set if an operator's COMMIT has passed */
+    struct commit_pause *prev, *next;
+};
+
+bool pauses_covers(const struct commit_pause *p, const char *resource);
+void pauses_begin(struct driver *d, struct commit_pause *p);
+/* The caller must follow up with pauses_review(). */
+void pauses_end(struct driver *d, struct commit_pause *p);
+/* Proposes the verdicts of the kept flights that need not wait any more. */
+void pauses_review(struct driver *d);
+
+/* The flight is about to propose its verdict. Returns true if it must wait. */
+bool pauses_keep(struct driver *d, struct flight *f);
+/* The flight is about to be freed. */
+void pauses_forget(struct driver *d, struct flight *f);
+
+#endif

@@ -1,0 +1,51 @@
+/* backlog: see backlog.h. */
+#include "coordinator/leader/holds/backlog.h"
+
+#include <stdio.h>
+
+#include "coordinator/leader/flights/flights.h"
+
+static const char *awaited_resource(const struct driver *d, const struct commit_pause *p,
+                                    const struct flight *f)
+{
+    bool committed = f->commit.state == COMMIT_RESOLVING && f->commit.verdict == VERDICT_COMMIT;
+    bool staged =
+        f->commit.state < COMMIT_RESOLVING && ledger_branch_standing(d->ledger, &f->id) == STANDING_STAGED;
+
+    for (size_t i = 0; i < f->commit.n; i++) {
+        const struct commit_branch *b = &f->commit.branches[i];
+
+        if ((staged || (committed && b->state == BRANCH_FINISHING)) && pauses_covers(p, b->resource))
+            return b->resource;
+    }
+    return NULL;
+}
+
+static bool note_awaited(const struct driver *d, const struct commit_pause *p, const struct flight *f,
+                         uint64_t until_ms, struct backlog *last)
+{
+    const char *resource = f->since_ms <= until_ms ? awaited_resource(d, p, f) : NULL;
+
+    if (resource == NULL)
+        return false;
+    last->id = f->id;
+    snprintf(last->resource, sizeof last->resource, "%s", resource);
+    return true;
+}
+
+/* Recent flights come first: an outage of another resource may have left very many old ones. */
+struct flight *backlog_find(const struct driver *d, const struct commit_pause *p, uint64_t until_ms,
+                            struct backlog *last)
+{
+    struct flight *const lists[] = {d->due, d->due_seldom};
+    struct flight *f = flights_find(d, last->id.session, last->id.sequence);
+
+    if (f != NULL && note_awaited(d, p, f, until_ms, last))
+        return f;
+    for (size_t i = 0; i < 2; i++)
+        for (f = lists[i]; f != NULL; f = f->next)
+            if (note_awaited(d, p, f, until_ms, last))
+                return f;
+    *last->resource = '\0';
+    return NULL;
+}

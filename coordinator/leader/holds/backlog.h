@@ -1,0 +1,19 @@
+/* backlog: finds the transactions that a snapshot must wait for: those that are staged, and those that are
+ * committed and have an unfinished branch in one of its resources.
+ */
+#ifndef ASSENT_BACKLOG_H
+#define ASSENT_BACKLOG_H
+
+#include "coordinator/leader/flights/pauses.h"
+
+/* The result of the last search. The next one begins there, so that it rarely walks through all flights. */
+struct backlog {
+    struct txid id;
+    char resource[NAME_LIMIT + 1]; /* "": none */
+};
+
+/* Returns one that was decided or staged at `until_ms` or earlier; NULL if there is none. */
+struct flight *backlog_find(const struct driver *d, const struct commit_pause *p, uint64_t until_ms,
+                            struct backlog *last);
+
+#endif

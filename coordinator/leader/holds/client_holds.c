@@ -1,0 +1,164 @@
+/* client_holds: see client_holds.h. */
+#include "coordinator/leader/holds/client_holds.h"
+
+#include <stdlib.h>
+
+#include "coordinator/leader/holds/hold.h"
+
+enum {
+    CLIENT_HOLD_LIMIT = HOLD_LIMIT / 2, /* the rest is for operators */
+    /* Ended holds stay until there are this many, so that a late duplicate does not pause commits again. */
+    CLIENT_HOLD_MEMORY = 1024,
+};
+
+struct client_hold {
+    uint64_t token;
+    struct driver *driver;
+    uint64_t id; /* from hold_begin(); 0: it has ended with `result` */
+    /* ◆ The last log index when it became ready; 0: not yet. A duplicate request can begin a second hold under
+     * the same token at another leader. That one has another index, so it cannot confirm the first. */
+    uint64_t index;
+    bool is_released;
+    struct tx_error result;
+    struct reply_to to;
+    UT_hash_handle hh;
+};
+
+static void reply_held(struct driver *d, const struct reply_to *to, int code, const char *text, uint64_t index)
+{
+    const struct wire_message m = {.type = WIRE_HELD, .held = {code, code != TX_OK ? text : NULL, index}};
+
+    driver_reply(d, to, &m);
+}
+
+static void reply_state(const struct client_hold *c, const struct reply_to *to)
+{
+    reply_held(c->driver, to, c->result.code, c->result.msg, c->index);
+}
+
+static void on_hold_event(void *arg, enum hold_event event, const struct tx_error *e)
+{
+    struct client_hold *c = arg;
+    bool is_awaited = c->index == 0 || c->is_released;
+
+    if (event == HOLD_READY) {
+        c->index = c->driver->holds.applied_index;
+    } else {
+        c->id = 0;
+        c->driver->holds.n_of_clients--;
+    }
+    if (e != NULL)
+        c->result = *e;
+    if (is_awaited)
+        reply_state(c, &c->to);
+}
+
+static void client_hold_free(struct driver *d, struct client_hold *c)
+{
+    HASH_DEL(d->holds.of_clients, c);
+    free(c);
+}
+
+static void forget_oldest_ended(struct driver *d)
+{
+    struct client_hold *c = d->holds.of_clients;
+
+    while (c != NULL && c->id != 0)
+        c = c->hh.next;
+    if (c != NULL)
+        client_hold_free(d, c);
+}
+
+/* A misspelled name must fail: the hold would not cover that database. */
+static int check_hold(const struct driver *d, const struct wire_hold *m, struct tx_error *e)
+{
+    for (size_t i = 0; i < m->n_resources; i++)
+        if (ledger_resource(d->ledger, m->resources[i]) == NULL)
+            return err_set(e, TX_ENOTFOUND, "no resource %s: correct the name, or start its agent",
+                           m->resources[i]);
+    if (d->holds.n_of_clients >= CLIENT_HOLD_LIMIT)
+        return err_set(e, TX_EBUSY, "applications are opening %d snapshots, and that is the limit",
+                       CLIENT_HOLD_LIMIT);
+    return TX_OK;
+}
+
+static void client_hold_begin(struct driver *d, const struct reply_to *from, const struct wire_hold *m)
+{
+    struct client_hold *c = driver_alloc(1, sizeof *c);
+    const struct hold_request request = {.strength = HOLD_FINISHED,
+                                         .n_resources = m->n_resources,
+                                         .resources = m->resources,
+                                         .on_event = on_hold_event,
+                                         .arg = c};
+    struct tx_error e;
+
+    *c = (struct client_hold){.token = m->token, .driver = d, .to = *from};
+    if (check_hold(d, m, &e) != TX_OK || hold_begin(d, d->now, &request, &c->id, &e) != TX_OK) {
+        driver_reply_error(d, from, e.code, "%s", e.msg);
+        free(c);
+        return;
+    }
+    d->holds.n_of_clients++;
+    HASH_ADD(hh, d->holds.of_clients, token, sizeof c->token, c);
+    if (HASH_COUNT(d->holds.of_clients) > CLIENT_HOLD_MEMORY)
+        forget_oldest_ended(d);
+}
+
+/* The client has given up, or has used another leader's hold. c may be NULL. */
+static void client_hold_cancel(struct driver *d, struct client_hold *c, const struct reply_to *from)
+{
+    struct tx_error e;
+
+    err_set(&e, TX_ENOTLEADER, "the leader changed while commits were held");
+    if (c != NULL && c->id != 0) {
+        hold_cancel(d, c->id);
+        on_hold_event(c, HOLD_FAILED, &e);
+    }
+    reply_held(d, from, e.code, e.msg, 0);
+}
+
+static void client_hold_release(struct driver *d, struct client_hold *c, const struct reply_to *from,
+                                uint64_t index)
+{
+    if (c == NULL || index == 0 || index != c->index) {
+        client_hold_cancel(d, c, from);
+    } else if (c->id == 0) {
+        reply_state(c, from);
+    } else {
+        c->to = *from;
+        c->is_released = true;
+        hold_release(d, c->id);
+    }
+}
+
+void client_holds_request(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_hold *m)
+{
+    struct client_hold *c;
+
+    HASH_FIND(hh, d->holds.of_clients, &m->token, sizeof m->token, c);
+    if (caller->key != NULL && !grant_has(d->options.snapshot_clients, caller->name))
+        driver_reply_error(d, from, TX_EDENIED,
+                           "client \"%s\" may not open snapshots, which pause commits; add its name to "
+                           "snapshot_clients on every coordinator",
+                           caller->name);
+    else if (m->n_resources == 0)
+        client_hold_release(d, c, from, m->index);
+    else if (c == NULL)
+        client_hold_begin(d, from, m);
+    else if (c->id != 0 && c->index == 0)
+        c->to = *from;
+    else
+        reply_state(c, from);
+}
+
+void client_holds_clear(struct driver *d)
+{
+    struct client_hold *c, *next;
+
+    HASH_ITER(hh, d->holds.of_clients, c, next)
+    {
+        client_hold_free(d, c);
+    }
+    d->holds.n_of_clients = 0;
+}

@@ -1,0 +1,12 @@
+/* client_holds: serves WIRE_HOLD, with which tx_snapshot_open() has commits held. */
+#ifndef ASSENT_CLIENT_HOLDS_H
+#define ASSENT_CLIENT_HOLDS_H
+
+#include "coordinator/leader/base/driver_internal.h"
+
+void client_holds_request(struct driver *d, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_hold *m);
+/* Must follow holds_clear(). */
+void client_holds_clear(struct driver *d);
+
+#endif

@@ -1,0 +1,269 @@
+/* hold: see hold.h. */
+#include "coordinator/leader/holds/hold.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "coordinator/leader/flights/flights.h"
+#include "coordinator/leader/holds/backlog.h"
+
+enum {
+    /* Clients report finished branches at once for this long after a snapshot, since another may follow. */
+    HOLD_HURRY_MS = 1000,
+    /* After this much of a pause, agents finish the branches of a client that has not reported them. */
+    HOLD_GRACE_MS = 100,
+};
+
+/* Commits pause from HOLDER_APPLYING to HOLDER_MARKING. */
+enum holder_state {
+    /* Waits for the transactions that were decided before it. Their clients report lazily, and their databases
+     * may be down; neither must pause commits. */
+    HOLDER_ANNOUNCED,
+    HOLDER_QUEUED,     /* waits for the next pause */
+    HOLDER_APPLYING,   /* waits for a log entry that follows all earlier proposals */
+    HOLDER_FINISHING,  /* waits for the branches of the last decisions */
+    HOLDER_MARKING,    /* waits for the release */
+    HOLDER_CONFIRMING, /* waits for a log entry that was proposed after the release */
+    HOLDER_GONE,       /* freed by the next holds_flush() */
+};
+
+enum holder_entry { HOLDER_ENTRY_OPEN, HOLDER_ENTRY_COMMITTED, HOLDER_ENTRY_LOST };
+
+struct holder {
+    uint64_t id;
+    enum holder_state state;
+    struct hold_request request; /* its resources are in `pause` */
+    uint64_t asked_ms;
+    uint64_t ticket; /* of the log entry that it waits for */
+    enum holder_entry entry;
+    struct commit_pause pause;
+    struct backlog backlog;
+    struct holder *prev, *next;
+};
+
+/* Control tests leave the hold out, to show that their checks can fail. */
+static bool is_left_out(void)
+{
+#ifdef ASSENT_CRASH_POINTS
+    return getenv("ASSENT_NO_HOLD") != NULL;
+#else
+    return false;
+#endif
+}
+
+static bool is_pausing(const struct holder *h)
+{
+    return h->state >= HOLDER_APPLYING && h->state <= HOLDER_MARKING;
+}
+
+static void end_pause(struct driver *d, struct holder *h)
+{
+    pauses_end(d, &h->pause);
+    pauses_review(d);
+    if (d->holds.pauses == NULL && d->holds.has_delayed)
+        d->holds.rest_until_ms = d->now + (d->now - d->holds.paused_ms);
+}
+
+static void holder_enter(struct driver *d, struct holder *h, enum holder_state state)
+{
+    bool was_pausing = is_pausing(h);
+
+    h->state = state;
+    if (was_pausing != is_pausing(h) && !is_left_out()) {
+        if (was_pausing)
+            end_pause(d, h);
+        else
+            pauses_begin(d, &h->pause);
+    }
+    h->pause.staged_may_commit = state == HOLDER_FINISHING && h->request.strength == HOLD_FINISHED;
+    if (h->pause.staged_may_commit)
+        pauses_review(d);
+    if (state == HOLDER_APPLYING || state == HOLDER_CONFIRMING) {
+        h->ticket = driver_barrier(d);
+        h->entry = HOLDER_ENTRY_OPEN;
+    }
+}
+
+static void holder_notify(struct driver *d, struct holder *h, enum hold_event event, const struct tx_error *e)
+{
+    holder_enter(d, h, event == HOLD_READY ? HOLDER_MARKING : HOLDER_GONE);
+    h->request.on_event(h->request.arg, event, e);
+}
+
+static void holder_free(struct driver *d, struct holder *h)
+{
+    DL_DELETE(d->holds.holders, h);
+    d->holds.n_holders--;
+    free(h->pause.resources);
+    free(h);
+}
+
+/* Holders' calls */
+
+static struct holder *holder_new(struct driver *d, const struct hold_request *request)
+{
+    struct holder *h = driver_alloc(1, sizeof *h);
+
+    h->id = ++d->holds.last_id;
+    h->asked_ms = d->now;
+    h->request = *request;
+    h->request.resources = NULL;
+    if (request->limit_ms == 0)
+        h->request.limit_ms = HOLD_DEFAULT_MS;
+    DL_APPEND(d->holds.holders, h);
+    d->holds.n_holders++;
+    h->pause.n_resources = request->n_resources;
+    h->pause.resources = driver_alloc(request->n_resources + 1, sizeof *h->pause.resources);
+    for (size_t i = 0; i < request->n_resources; i++)
+        snprintf(h->pause.resources[i], sizeof *h->pause.resources, "%s", request->resources[i]);
+    return h;
+}
+
+int hold_begin(struct driver *d, uint64_t now, const struct hold_request *request, uint64_t *id,
+               struct tx_error *e)
+{
+    d->now = now;
+    if (!d->leading)
+        return err_set(e, TX_ENOTLEADER, "this coordinator does not lead its group");
+    if (request->limit_ms > HOLD_MOST_MS)
+        return err_set(e, TX_EINVAL, "commits can be held for %d ms at most, not for %u ms", HOLD_MOST_MS,
+                       request->limit_ms);
+    if (d->holds.n_holders >= HOLD_LIMIT)
+        return err_set(e, TX_EBUSY, "%d snapshots and restore points are being made, and that is the limit",
+                       HOLD_LIMIT);
+    *id = holder_new(d, request)->id;
+    return TX_OK;
+}
+
+static struct holder *holder_find(const struct driver *d, uint64_t id)
+{
+    struct holder *h = d->holds.holders;
+
+    while (h != NULL && h->id != id)
+        h = h->next;
+    return h;
+}
+
+/* ◆ This node may have been deposed without knowing it. If an entry that it proposes now is committed while it
+ * still leads, no other leader has committed anything before. */
+void hold_release(struct driver *d, uint64_t id)
+{
+    struct holder *h = holder_find(d, id);
+
+    if (h != NULL && h->state == HOLDER_MARKING)
+        holder_enter(d, h, HOLDER_CONFIRMING);
+}
+
+void hold_cancel(struct driver *d, uint64_t id)
+{
+    struct holder *h = holder_find(d, id);
+
+    if (h != NULL)
+        holder_enter(d, h, HOLDER_GONE);
+}
+
+/* Steps */
+
+static int explain_timeout(const struct holder *h, unsigned ms, struct tx_error *e)
+{
+    char id[TXID_TEXT_SIZE];
+
+    if (h->state == HOLDER_MARKING)
+        return err_set(e, TX_ETIMEOUT, "the databases took longer than the %u ms for which commits are held",
+                       ms);
+    if (*h->backlog.resource == '\0')
+        return err_set(e, TX_ETIMEOUT, "the coordinators' log took longer than %u ms; see txadmin status", ms);
+    txid_format(&h->backlog.id, id);
+    return err_set(e, TX_ETIMEOUT, "resource %s did not finish a commit within %u ms; see txadmin show %s",
+                   h->backlog.resource, ms, id);
+}
+
+static int holder_check(const struct driver *d, const struct holder *h, struct tx_error *e)
+{
+    if (h->entry == HOLDER_ENTRY_LOST)
+        return err_set(e, TX_ENOTLEADER, "this coordinator may have lost the lead while it held commits");
+    if (h->pause.overruled)
+        return err_set(e, TX_EREFUSED,
+                       "an operator committed a transaction while commits were held; try again");
+    if (h->state == HOLDER_ANNOUNCED && d->now - h->asked_ms >= HOLD_BACKLOG_MS)
+        return explain_timeout(h, HOLD_BACKLOG_MS, e);
+    if (is_pausing(h) && d->now - d->holds.paused_ms >= h->request.limit_ms)
+        return explain_timeout(h, h->request.limit_ms, e);
+    return TX_OK;
+}
+
+static bool has_backlog(struct driver *d, struct holder *h, uint64_t until_ms)
+{
+    struct flight *f;
+
+    if (h->request.strength == HOLD_APPLIED || is_left_out())
+        return false;
+    f = backlog_find(d, &h->pause, until_ms, &h->backlog);
+    if (f != NULL && is_pausing(h) && d->now - d->holds.paused_ms >= HOLD_GRACE_MS)
+        flights_agents_finish(d, f);
+    return f != NULL;
+}
+
+static void holder_step(struct driver *d, struct holder *h)
+{
+    struct tx_error e;
+
+    if (h->request.strength == HOLD_FINISHED)
+        d->holds.hurry_until_ms = d->now + HOLD_HURRY_MS;
+    if (h->state != HOLDER_GONE && holder_check(d, h, &e) != TX_OK)
+        holder_notify(d, h, HOLD_FAILED, &e);
+    if (h->state == HOLDER_ANNOUNCED && !has_backlog(d, h, h->asked_ms))
+        holder_enter(d, h, HOLDER_QUEUED);
+    if (h->state == HOLDER_APPLYING && h->entry == HOLDER_ENTRY_COMMITTED)
+        holder_enter(d, h, HOLDER_FINISHING);
+    if (h->state == HOLDER_FINISHING && !has_backlog(d, h, UINT64_MAX))
+        holder_notify(d, h, HOLD_READY, NULL);
+    if (h->state == HOLDER_CONFIRMING && h->entry == HOLDER_ENTRY_COMMITTED)
+        holder_notify(d, h, HOLD_CONFIRMED, NULL);
+}
+
+/* Nobody joins a pause that has begun. Otherwise overlapping holds could keep commits waiting forever. */
+static void begin_pause(struct driver *d)
+{
+    d->holds.paused_ms = d->now;
+    d->holds.has_delayed = false;
+    for (struct holder *h = d->holds.holders; h != NULL; h = h->next)
+        if (h->state == HOLDER_QUEUED)
+            holder_enter(d, h, HOLDER_APPLYING);
+}
+
+void holds_flush(struct driver *d)
+{
+    struct holder *h, *next;
+
+    for (h = d->holds.holders; h != NULL; h = next) {
+        holder_step(d, h);
+        next = h->next;
+        if (h->state == HOLDER_GONE)
+            holder_free(d, h);
+    }
+    if (d->holds.pauses == NULL && d->now >= d->holds.rest_until_ms)
+        begin_pause(d);
+}
+
+void holds_proposed(struct driver *d, uint64_t ticket, bool committed)
+{
+    for (struct holder *h = d->holds.holders; h != NULL; h = h->next)
+        if (h->ticket == ticket)
+            h->entry = committed ? HOLDER_ENTRY_COMMITTED : HOLDER_ENTRY_LOST;
+}
+
+void holds_clear(struct driver *d, bool tell)
+{
+    struct holder *h, *next;
+    struct tx_error e;
+
+    err_set(&e, TX_ENOTLEADER, "this coordinator has lost the lead");
+    DL_FOREACH_SAFE(d->holds.holders, h, next)
+    {
+        if (tell && h->state != HOLDER_GONE)
+            holder_notify(d, h, HOLD_FAILED, &e);
+        holder_enter(d, h, HOLDER_GONE);
+        holder_free(d, h);
+    }
+}
