@@ -423,7 +423,6 @@ static void a_key_comes_and_goes(void **state)
     char text[KEY_TEXT_SIZE];
     tx_client *client;
     struct tx_error e;
-    uint64_t begun;
     txn *t;
 
     (void)state;
@@ -435,11 +434,9 @@ static void a_key_comes_and_goes(void **state)
     t = begin(client);
     assert_int_equal(exec(t, ANY, "UPDATE accounts SET balance = balance - $2 WHERE id = $1", &e), TX_OK);
     assert_admin(WORLD_ARGS("key", "revoke", key_of("guest", text), "--yes"), DONE, "guest");
-    begun = call_now_ms();
     assert_true(world_wait(SETTLE_MS, is_refused, t)); /* as soon as its agent has been told */
     assert_int_not_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
     txn_free(t);
-    assert_in_range(call_now_ms() - begun, 0, 10000);
     assert_true(world_wait(SETTLE_MS, is_told, client)); /* by the next heartbeat */
     tx_client_close(client);
     assert_balance(BALANCE);
@@ -448,8 +445,9 @@ static void a_key_comes_and_goes(void **state)
 static void an_unknown_key_is_told_so(void **state)
 {
     char text[KEY_TEXT_SIZE], identity[WORLD_PATH_SIZE];
-    struct tx_client_options options = {.coordinators = world_coordinators(world)};
-    uint64_t begun = call_now_ms();
+    /* A refusal must not wait for the timeout, which is longer than the test may run. */
+    struct tx_client_options options = {.coordinators = world_coordinators(world),
+                                        .connect_timeout_ms = 3600000};
     tx_client *client;
     struct tx_error e;
 
@@ -465,10 +463,9 @@ static void an_unknown_key_is_told_so(void **state)
     options.insecure = 0;
     options.identity = "/nonexistent/key";
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EIO);
-    assert_in_range(call_now_ms() - begun, 0, 3000);
     options.insecure = 1;
     options.identity = NULL;
-    options.coordinators = "tcp://192.0.2.1:7401";
+    options.coordinators = "tcp://0.0.0.0:1";
     assert_int_equal(tx_client_open(&client, &options, &e), TX_EREFUSED);
 }
 

@@ -279,14 +279,12 @@ static void a_branch_is_his_who_began_it(void **state)
 static void a_stranger_is_refused(void **state)
 {
     struct tx_error e;
-    uint64_t begun;
 
     (void)state;
     tell(1U << SHOP);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
-    begun = call_now_ms();
-    assert_int_equal(exec_as(STRANGER, 2, 5000, &e), TX_EDENIED);
-    assert_in_range(call_now_ms() - begun, 0, 2500);
+    /* A refusal must not wait for the timeout, which is longer than the test may run. */
+    assert_int_equal(exec_as(STRANGER, 2, 3600000, &e), TX_EDENIED);
     assert_non_null(strstr(e.msg, "txadmin key add"));
     assert_audit("name=unknown");
     assert_audit("act=handshake");

@@ -114,7 +114,7 @@ static void a_lost_decision_holds_up_no_other(void **state)
 {
     static struct call calls[4];
     struct kit *k = kit_start(loses_the_first);
-    uint64_t start;
+    const struct wire_message *reply;
     struct waiter *w;
     struct calls *cs;
     struct tx_error e;
@@ -123,10 +123,9 @@ static void a_lost_decision_holds_up_no_other(void **state)
     assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
     w = calls_waiter_take(cs);
     start_decisions(calls, 4, k, cs, w);
-    start = call_now_ms();
     while (!call_step(&calls[3]))
         calls_wait(cs, w, NULL, 0, call_due_ms(&calls[3]));
-    assert_in_range(call_now_ms() - start, 0, 200); /* the first is asked again after 250 */
+    assert_int_equal(call_result(&calls[3], &reply, &e), TX_OK); /* although nobody has resent the first */
     end_decisions(calls, 4, cs, w);
     calls_waiter_give(cs, w);
     calls_free(cs);
