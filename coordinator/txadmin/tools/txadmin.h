@@ -22,6 +22,15 @@ enum exit_status {
 
 enum { OPERAND_LIMIT = 6 /* one more than any verb takes, to detect too many */ };
 
+enum { SETUP_DATABASE_LIMIT = 8 /* in one run of setup; so many names always fit into an agent's key */ };
+
+struct setup_options {
+    const char *databases[SETUP_DATABASE_LIMIT]; /* borrowed from the command line */
+    size_t n_databases;
+    char *applications, *admin, *directory, *listen, *agent_listen;
+    bool print_sql;
+};
+
 struct arguments {
     /* for all verbs */
     char *coordinators;
@@ -34,6 +43,7 @@ struct arguments {
     bool all, in_doubt, yes, force, wait;
     unsigned older_ms, limit;
     char *resource, *resources, *name, *role;
+    struct setup_options setup;
     /* the words that follow the verb */
     int n_operands;
     const char *operands[OPERAND_LIMIT];
@@ -54,6 +64,11 @@ enum exit_status verb_backup(const struct arguments *a);
 enum exit_status verb_node(const struct arguments *a);
 enum exit_status verb_keygen(const struct arguments *a);
 enum exit_status verb_key(const struct arguments *a);
+enum exit_status verb_setup(const struct arguments *a);
+
+struct tx_error;
+/* Adds the value of one --database to a struct setup_options; the callback of a CONF_EACH option. */
+int setup_collect_database(void *options, const char *rest, const char *value, struct tx_error *e);
 
 /* Prints a transaction as the verb show does. Also used before an operator decides a transaction. */
 void show_print(const cJSON *transaction);

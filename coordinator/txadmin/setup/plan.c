@@ -1,0 +1,175 @@
+/* plan: reads and checks what the operator wants, from options and questions. See setup.h. */
+#include <string.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/setup/setup.h"
+#include "libtx/shared/conf/secret.h"
+#include "libtx/shared/conf/textfile.h"
+
+#define EXAMPLE "'bank_a postgresql host=localhost dbname=bank'"
+
+const char *setup_database_value(const struct setup_database *d, const char *keyword, const char *otherwise,
+                                 char out[SETUP_TEXT_SIZE])
+{
+    char word[PAIR_KEYWORD_SIZE], value[PAIR_VALUE_SIZE];
+    const char *rest = d->settings, *result = otherwise;
+
+    while (pair_read(&rest, word, value)) {
+        if (strcmp(word, keyword) == 0)
+            result = *value != '\0' ? strcpy(out, value) : otherwise;
+    }
+    return result;
+}
+
+static int check_database_settings(const struct setup_database *d, struct tx_error *e)
+{
+    char word[PAIR_KEYWORD_SIZE], value[SETUP_TEXT_SIZE];
+
+    if (secret_within(d->settings))
+        return err_set(e, TX_EINVAL,
+                       "%s: leave the password out. Setup creates one, or uses your passfile=FILE", d->name);
+    for (const char *rest = d->settings; rest[strspn(rest, " ")] != '\0';) {
+        if (!pair_read(&rest, word, value))
+            return err_set(e, TX_EINVAL, "%s: write the settings as keyword=value, as in " EXAMPLE, d->name);
+    }
+    if (*setup_database_value(d, "passfile", "/", value) != '/')
+        return err_set(e, TX_EINVAL, "%s: give passfile as an absolute path", d->name);
+    if (setup_database_value(d, "host", NULL, value) == NULL &&
+        setup_database_value(d, "unix_socket", NULL, value) == NULL)
+        return err_set(e, TX_EINVAL, "%s: the settings need a host, as in " EXAMPLE, d->name);
+    if (setup_database_value(d, "dbname", NULL, value) == NULL)
+        return err_set(e, TX_EINVAL, "%s: the settings need a dbname, as in " EXAMPLE, d->name);
+    if (d->is_mariadb && strpbrk(value, "`,") != NULL)
+        return err_set(e, TX_EINVAL, "%s: a MariaDB dbname must not contain a comma or a backtick", d->name);
+    return TX_OK;
+}
+
+/* `text` is "NAME KIND SETTINGS". */
+static int parse_database(struct setup_database *d, const char *text, struct tx_error *e)
+{
+    int settings_at = 0;
+
+    if (sscanf(text, "%63s%*[ ]%15s %n", d->name, d->kind, &settings_at) != 2 || !wire_name_valid(d->name))
+        return err_set(e, TX_EINVAL,
+                       "a database is NAME KIND SETTINGS, as in " EXAMPLE
+                       ". NAME has up to %d letters, digits and _ . -",
+                       NAME_LIMIT);
+    d->is_mariadb = strcmp(d->kind, "mariadb") == 0;
+    if (!d->is_mariadb && strcmp(d->kind, "postgresql") != 0)
+        return err_set(e, TX_EINVAL, "%s: the kind must be postgresql or mariadb, as in " EXAMPLE, d->name);
+    snprintf(d->settings, sizeof d->settings, "%s", text + settings_at);
+    return check_database_settings(d, e);
+}
+
+static int add_database(struct setup *s, const char *text, struct tx_error *e)
+{
+    struct setup_database d;
+    size_t used = strlen(s->resources);
+
+    if (setup_check_text("a database", text, e) != TX_OK || parse_database(&d, text, e) != TX_OK)
+        return TX_EINVAL;
+    if (grant_has(s->resources, d.name))
+        return err_set(e, TX_EINVAL, "%s is given twice. Each database needs a name of its own", d.name);
+    snprintf(s->resources + used, sizeof s->resources - used, "%s%s", used > 0 ? "," : "", d.name);
+    s->databases[s->n_databases++] = d;
+    return TX_OK;
+}
+
+/* An empty answer means `usual`. */
+static int ask_operator(const char *question, const char *usual, char out[SETUP_TEXT_SIZE], struct tx_error *e)
+{
+    char line[SETUP_TEXT_SIZE];
+    const char *answer;
+
+    fprintf(stderr, *usual != '\0' ? "%s [%s]: " : "%s%s: ", question, usual);
+    if (fgets(line, sizeof line, stdin) == NULL || strchr(line, '\n') == NULL)
+        return err_set(e, TX_EINVAL, "the answer is missing or too long; nothing was done");
+    line[strcspn(line, "\r\n")] = '\0';
+    answer = textfile_trim(line);
+    snprintf(out, SETUP_TEXT_SIZE, "%s", *answer != '\0' ? answer : usual);
+    return TX_OK;
+}
+
+/* A mistake in the answers is only reported, so that the operator can try again. */
+static int ask_for_database(struct setup *s, const char *name, struct tx_error *e)
+{
+    char kind[SETUP_TEXT_SIZE], settings[SETUP_TEXT_SIZE], text[3 * SETUP_TEXT_SIZE];
+
+    if (ask_operator("  Kind, postgresql or mariadb", "postgresql", kind, e) != TX_OK)
+        return TX_EINVAL;
+    snprintf(text, sizeof text, "host=localhost port=%d dbname=%s", strcmp(kind, "mariadb") == 0 ? 3306 : 5432,
+             name);
+    if (ask_operator("  Settings", text, settings, e) != TX_OK)
+        return TX_EINVAL;
+    snprintf(text, sizeof text, "%s %s %s", name, kind, settings);
+    if (add_database(s, text, e) != TX_OK)
+        complain("%s", e->msg);
+    return TX_OK;
+}
+
+static int ask_for_databases(struct setup *s, struct tx_error *e)
+{
+    char name[SETUP_TEXT_SIZE] = "";
+    int rc = TX_OK;
+
+    while (rc == TX_OK && s->n_databases < SETUP_DATABASE_LIMIT) {
+        rc = ask_operator("Name for a database to add, such as bank_a (Enter: no more)", "", name, e);
+        if (rc != TX_OK || *name == '\0')
+            break;
+        rc = ask_for_database(s, name, e);
+    }
+    return rc;
+}
+
+static int read_applications(struct setup *s, struct tx_error *e)
+{
+    if (s->options->applications != NULL)
+        snprintf(s->applications, sizeof s->applications, "%s", s->options->applications);
+    else if (isatty(STDIN_FILENO) && ask_operator("Database users of your applications, separated by commas",
+                                                  "", s->applications, e) != TX_OK)
+        return TX_EINVAL;
+    if (*s->applications == '\0')
+        return err_set(e, TX_EINVAL,
+                       "name the database users of your applications, as in --applications app,billing");
+    return setup_check_text("--applications", s->applications, e);
+}
+
+static int check_addresses(const struct setup_options *o, struct tx_error *e)
+{
+    const char *const addresses[] = {o->listen, o->agent_listen};
+
+    for (size_t i = 0; i < 2; i++) {
+        if (addresses[i] != NULL && setup_check_text("an address", addresses[i], e) != TX_OK)
+            return TX_EINVAL;
+    }
+    return TX_OK;
+}
+
+int setup_read_plan(struct setup *s, struct tx_error *e)
+{
+    int rc = check_addresses(s->options, e);
+
+    for (size_t i = 0; rc == TX_OK && i < s->options->n_databases; i++)
+        rc = add_database(s, s->options->databases[i], e);
+    if (rc == TX_OK && s->n_databases == 0 && isatty(STDIN_FILENO))
+        rc = ask_for_databases(s, e);
+    if (rc != TX_OK)
+        return rc;
+    if (s->n_databases > 0)
+        return read_applications(s, e);
+    if (!setup_has_file(s, "keys") || s->options->print_sql || s->options->applications != NULL)
+        return err_set(e, TX_EINVAL, "name at least one database, as in --database " EXAMPLE);
+    return TX_OK;
+}
+
+int setup_collect_database(void *options, const char *rest, const char *value, struct tx_error *e)
+{
+    struct setup_options *o = options;
+
+    (void)rest;
+    if (o->n_databases == SETUP_DATABASE_LIMIT)
+        return err_set(e, TX_EINVAL, "one run takes at most %d databases. Run setup again for more",
+                       SETUP_DATABASE_LIMIT);
+    o->databases[o->n_databases++] = value;
+    return TX_OK;
+}

@@ -1,0 +1,186 @@
+/* verb_setup: the steps of the verb setup, in their order. See setup.h. */
+#include <poll.h>
+#include <sodium.h>
+#include <string.h>
+
+#include "coordinator/txadmin/setup/setup.h"
+
+#define USUAL_ADDRESS "tcp://127.0.0.1:7401"
+
+enum { START_TIMEOUT_MS = 60000, RESOURCES_POLL_MS = 100 };
+
+static enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e)
+{
+    complain("%s", e->msg);
+    if (a->json)
+        caller_print_failure(e->code);
+    return e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED;
+}
+
+/* The databases come before the settings, so a mistyped database never reaches the agent. */
+static int create_node(struct setup *s, struct tx_error *e)
+{
+    int rc = sodium_init() < 0 ? err_set(e, TX_EIO, "libsodium cannot be used on this machine")
+                               : setup_open_node(s, e);
+
+    if (rc == TX_OK)
+        rc = setup_read_plan(s, e);
+    for (size_t i = 0; rc == TX_OK && i < s->n_databases; i++)
+        rc = setup_prepare_database(s, &s->databases[i], e);
+    if (rc == TX_OK)
+        rc = setup_create_keys(s, e);
+    return rc == TX_OK ? setup_configure(s, e) : rc;
+}
+
+/* Lets the agent's key serve databases that were added after the key was made. */
+static enum exit_status grant_resources(const struct setup *s, const struct arguments *a)
+{
+    char path[SETUP_TEXT_SIZE] = "", key[KEY_TEXT_SIZE];
+    struct identity identity;
+    struct tx_error e;
+    enum exit_status status;
+    cJSON *question, *answer;
+
+    if (setup_read_setting(s, "txagentd.conf", "identity", path, &e) != TX_OK ||
+        identity_load(&identity, path, &e) != TX_OK)
+        return setup_failed(a, &e);
+    key_format(identity.public_key, key);
+    identity_wipe(&identity);
+    question = caller_question("key_add");
+    cJSON_AddStringToObject(question, "name", SETUP_AGENT_KEY_NAME);
+    cJSON_AddStringToObject(question, "roles", "agent");
+    cJSON_AddStringToObject(question, "key", key);
+    cJSON_AddStringToObject(question, "resources", s->resources);
+    status = caller_ask(a, question, &answer);
+    if (status == EXIT_DONE)
+        cJSON_Delete(answer);
+    return status;
+}
+
+/* Returns whether the agent has connected to each of its databases, or failed to. */
+static bool has_tried_all(const struct setup *s, const cJSON *answer)
+{
+    size_t untried = *s->resources != '\0';
+    const cJSON *r;
+
+    for (const char *p = s->resources; *p != '\0'; p++)
+        untried += *p == ',';
+    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(answer, "resources"))
+    {
+        if (untried > 0 && grant_has(s->resources, text_of(r, "resource")) && truth_of(r, "alive") &&
+            truth_of(r, "listed") && strcmp(text_of(r, "error"), "not connected yet") != 0)
+            untried--;
+    }
+    return untried == 0;
+}
+
+/* Gives up silently after the timeout, because doctor reports what is wrong. */
+static enum exit_status await_databases(const struct setup *s, const struct arguments *a)
+{
+    bool is_settled = false;
+
+    for (unsigned ms = 0; !is_settled && ms < a->timeout_ms; ms += RESOURCES_POLL_MS) {
+        enum exit_status status;
+        cJSON *answer;
+
+        poll(NULL, 0, RESOURCES_POLL_MS);
+        status = caller_ask(a, caller_question("resources"), &answer);
+        if (status != EXIT_DONE)
+            return status;
+        is_settled = has_tried_all(s, answer);
+        cJSON_Delete(answer);
+    }
+    return EXIT_DONE;
+}
+
+/* Prints a line that ends in a word for the shell. */
+static void print_command(const char *before, const char *word, const char *after)
+{
+    printf("  %s'", before);
+    for (; *word != '\0'; word++) {
+        if (*word == '\'')
+            fputs("'\\'", stdout);
+        putchar(*word);
+    }
+    printf("'%s\n", after);
+}
+
+static void print_next_steps(const struct setup *s, const struct arguments *a)
+{
+    char path[PATH_MAX];
+
+    printf("\nThe node is running. For txadmin:\n");
+    print_command("export ASSENT_IDENTITY=", a->identity, "");
+    if (!s->is_system)
+        print_command("export ASSENT_KEYS=", a->keys, "");
+    if (strcmp(a->coordinators, USUAL_ADDRESS) != 0)
+        print_command("export ASSENT_COORDINATORS=", a->coordinators, "");
+    printf("Your application uses this key instead, which must belong to its user:\n");
+    print_command("ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
+    if (s->is_system)
+        return;
+    printf("To stop the node:\n");
+    print_command("kill $(cat ", s->directory, "/tx*d.pid)");
+}
+
+static enum exit_status start_agent_and_examine(const struct setup *s, const struct arguments *a)
+{
+    enum exit_status status = *s->resources != '\0' ? grant_resources(s, a) : EXIT_DONE;
+    struct tx_error e;
+
+    if (status != EXIT_DONE)
+        return status;
+    if (setup_start_daemon(s, "txagentd", true, &e) != TX_OK)
+        return setup_failed(a, &e);
+    status = await_databases(s, a);
+    fputc('\n', s->progress);
+    if (status == EXIT_DONE)
+        status = verb_doctor(a);
+    if (!a->json && (status == EXIT_DONE || status == EXIT_FINDINGS))
+        print_next_steps(s, a);
+    if (status == EXIT_FINDINGS)
+        complain("the node cannot work yet. Correct the errors above, then check it with txadmin doctor");
+    return status;
+}
+
+/* Talks to the new node only, whichever group the environment names. */
+static enum exit_status bring_up_node(struct setup *s, const struct arguments *a)
+{
+    char address[SETUP_TEXT_SIZE] = USUAL_ADDRESS, identity[PATH_MAX], keys[PATH_MAX];
+    const struct arguments node = {.coordinators = address,
+                                   .identity = a->identity != NULL ? a->identity : identity,
+                                   .keys = keys,
+                                   .timeout_ms = a->timeout_ms,
+                                   .json = a->json};
+    struct tx_error e;
+
+    setup_path(s, "ops.key", identity);
+    setup_path(s, "keys", keys);
+    if (setup_read_setting(s, "txagentd.conf", "coordinators", address, &e) != TX_OK ||
+        setup_read_resources(s, &e) != TX_OK ||
+        setup_start_daemon(s, "txcoordd", a->setup.listen != NULL, &e) != TX_OK)
+        return setup_failed(a, &e);
+    return start_agent_and_examine(s, &node);
+}
+
+enum exit_status verb_setup(const struct arguments *a)
+{
+    struct setup s = {.options = &a->setup,
+                      .progress = a->json || a->setup.print_sql ? stderr : stdout,
+                      .start_timeout_ms = a->timeout_given ? a->timeout_ms : START_TIMEOUT_MS};
+    struct tx_error e;
+
+    setlinebuf(stdout); /* other programs write between our lines */
+    if (a->insecure || a->keys != NULL)
+        return setup_failed(
+            a, &(struct tx_error){TX_EINVAL, "setup creates its own keys; leave out --insecure and --keys"});
+    if (a->json && a->setup.print_sql)
+        return setup_failed(a, &(struct tx_error){TX_EINVAL, "give either --json or --print-sql"});
+    if (create_node(&s, &e) != TX_OK)
+        return setup_failed(a, &e);
+    if (!a->setup.print_sql)
+        return bring_up_node(&s, a);
+    fprintf(stderr, "Run this SQL. Then start the node: run setup again, with %s.\n",
+            s.is_system ? "no options" : "only --directory");
+    return EXIT_DONE;
+}
