@@ -20,6 +20,8 @@ static bool finish_ready(struct finish *f)
         f->code = err_set(&f->error, TX_EROLLBACK,
                           "rolled back: the transaction is %llu s old, transaction_timeout_ms is %u s",
                           (unsigned long long)(age_ms / 1000), (unsigned)(timeout_ms / 1000));
+    if (roster_victim(&t->listed) != NULL)
+        finish_fail(f, TX_EROLLBACK, roster_victim(&t->listed));
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 

@@ -59,7 +59,8 @@ extern "C" {
     X(TX_ETOOBIG, -17, "larger than a message may be")                                            \
     X(TX_EREFUSED, -18, "refused")                                                                \
     X(TX_EUNKNOWN, -19, "it is not known whether the request took effect")                        \
-    X(TX_EDENIED, -20, "not permitted")
+    X(TX_EDENIED, -20, "not permitted")                                                           \
+    X(TX_EDEADLOCK, -21, "the transaction was the victim of a deadlock")
 
 enum tx_err {
 #define TX_ERROR_ENUM(name, code, text) name = (code),
@@ -119,6 +120,16 @@ struct tx_client_options {
  */
 TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_options *options,
                                       struct tx_error *error);
+
+/* A program passes the version of the interface that it was compiled with, so that a newer library returns no
+ * code that it does not know. The macro does this; bindings for other languages call the function. Interface 1,
+ * which the function tx_client_open() uses, has TX_EROLLBACK in place of TX_EDEADLOCK. */
+#ifndef TX_INTERFACE
+#define TX_INTERFACE 2
+#endif
+TX_API TX_MUST_USE int tx_client_open_for(unsigned version, tx_client **out,
+                                          const struct tx_client_options *options, struct tx_error *error);
+#define tx_client_open(...) tx_client_open_for(TX_INTERFACE, __VA_ARGS__)
 
 /* Ends the session and frees the client. The caller must have freed all its transactions before. Waits up to
  * two seconds if coordinators do not answer. `client` may be NULL. */
@@ -182,9 +193,16 @@ TX_API const char *txn_id(txn *t);
  * transaction is over. */
 TX_API int txn_set_name(txn *t, const char *name);
 
+/* Returns TX_EDEADLOCK if the transaction is the victim of a deadlock across databases, and otherwise 0. Sends
+ * no message. Call it when a statement on an enlisted connection has failed: the library cancels a victim's
+ * statement, and the server reports only that (SQLSTATE 57014; in MariaDB error 1317). Then roll back at once,
+ * because the others wait for this transaction's locks. */
+TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
+
 /* Commits all branches or none. Returns:
  * 0              committed, as far as `when` says
  * TX_EROLLBACK   rolled back everywhere; msg says why
+ * TX_EDEADLOCK   rolled back everywhere, to end a deadlock across databases; run it again
  * TX_EINDOUBT    no answer within commit_timeout_ms: the transaction has committed or rolled back, or will
  *                do so. The library keeps asking while the client is open, and tx_client_outcome() returns
  *                the outcome. If txn_id() returns "", the transaction wrote to one resource only: ask that
@@ -219,6 +237,7 @@ typedef struct txn_rows txn_rows;
  *
  * After any of these errors the transaction can only be rolled back:
  * TX_ESTATEMENT    the server refused the statement; msg has SQLSTATE and text
+ * TX_EDEADLOCK     the transaction is the victim of a deadlock across databases; run it again
  * TX_EREFUSED      the statement would end the transaction, so the agent did not execute it
  * TX_EHEURISTIC    the statement did end the transaction, although its text did not show that. What the
  *                  branch did before is now committed, rolled back or prepared, whatever becomes of the

@@ -54,6 +54,7 @@ int txn_begin(tx_client *client, txn **out, struct tx_error *error)
     t->client = client;
     t->begun_ms = call_now_ms();
     txid_format(&t->id, t->text);
+    roster_add(&client->session.roster, &t->listed, &t->id, t->begun_ms);
     txn_count(client, &client->stats.begun);
     *out = t;
     return TX_OK;
@@ -70,6 +71,7 @@ int txn_set_name(txn *t, const char *name)
     if (t == NULL || client_check_process(t->client, NULL) != TX_OK || t->over)
         return TX_EINVAL;
     labels_set(&t->client->session.labels, &t->label, &t->id, name != NULL ? name : "");
+    roster_set_name(&t->listed, t->label.text);
     return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
 }
 
@@ -94,6 +96,7 @@ static int txn_run(struct txn *t, struct finish *f, struct tx_error *error)
 {
     while (!finish_step(f))
         txn_wait(t, f);
+    roster_remove(&t->listed);
     finish_release(f);
     calls_waiter_give(t->client->calls, t->waiter);
     t->waiter = NULL;
@@ -113,8 +116,10 @@ static int txn_arm(struct txn *t, struct finish **f, struct tx_error *error)
         return err_set(error, TX_EINVAL, "the transaction is over already");
     t->waiter = calls_waiter_take(t->client->calls);
     *f = t->waiter != NULL ? malloc(sizeof **f) : NULL;
-    if (*f != NULL)
+    if (*f != NULL) {
+        roster_begin_end(&t->listed);
         return TX_OK;
+    }
     calls_waiter_give(t->client->calls, t->waiter);
     t->waiter = NULL;
     return err_set(error, TX_ENOMEM, "out of memory or file descriptors; the transaction is still open");
@@ -136,7 +141,7 @@ int txn_commit(txn *t, enum txn_return when, struct tx_error *error)
     rc = txn_run(t, f, error);
     txn_count_commit(t->client, rc, tally_now_us() - began_us);
     free(f);
-    return rc;
+    return rc == TX_EROLLBACK && roster_victim(&t->listed) != NULL ? txn_check(t, error) : rc;
 }
 
 int txn_rollback(txn *t, struct tx_error *error)
@@ -159,6 +164,7 @@ void txn_free(txn *t)
         return;
     if (!t->over)
         (void)txn_rollback(t, NULL);
+    roster_remove(&t->listed);
     labels_set(&t->client->session.labels, &t->label, &t->id, ""); /* the rollback may have lacked memory */
     for (size_t i = 0; i < t->n_branches; i++) {
         t->branches[i]->driver->release(t->branches[i]);

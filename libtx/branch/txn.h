@@ -20,6 +20,7 @@ struct txn {
     bool over;
     uint64_t begun_ms;
     struct waiter *waiter; /* set while the transaction ends */
+    struct roster_entry listed;
     size_t n_branches;
     struct txn_branch *branches[BRANCH_LIMIT]; /* owned */
 };
@@ -31,6 +32,9 @@ int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
                    const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e);
 /* Removes the branch that was added last. The caller owns its link again. */
 void txn_drop_branch(struct txn *t, struct txn_branch *b);
+/* Enters the branch in the client's roster, unless it is there. It must not be dropped afterwards. `backend`:
+ * see struct wire_open_branch. */
+void txn_list_branch(struct txn_branch *b, uint64_t backend);
 /* Returns NULL if the resource has no branch. */
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);
 /* Marks the branch so that it can only be rolled back. `e` says why; the first reason stays. */

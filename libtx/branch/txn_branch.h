@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "libtx/calls/open/roster.h"
 #include "libtx/libtx.h"
 #include "libtx/shared/util/words.h"
 
@@ -89,6 +90,8 @@ struct branch_driver {
     bool (*writes)(struct txn_branch *b);
     /* The transaction is over, and other threads may use the connection from now on. NULL: nothing to do. */
     void (*let_go)(struct txn_branch *b);
+    /* See struct roster_branch. */
+    void (*cancel)(void *link, uint64_t statement);
 };
 
 struct txn_branch {
@@ -112,6 +115,7 @@ struct txn_branch {
     enum branch_op again_op; /* operation to repeat after ANSWER_BUSY … */
     uint64_t again_ms;       /* … and when; 0: nothing to repeat */
     uint64_t busy_ms;        /* since when the branch is busy; 0: not busy */
+    struct roster_branch listed;
     const struct branch_driver *driver;
     void *link; /* the driver's data */
 };

@@ -59,6 +59,24 @@ void txn_drop_branch(struct txn *t, struct txn_branch *b)
     free(b);
 }
 
+void txn_list_branch(struct txn_branch *b, uint64_t backend)
+{
+    if (b->listed.wire.number != 0)
+        return;
+    b->listed = (struct roster_branch){
+        .wire = {b->resource, backend, b->number}, .cancel = b->driver->cancel, .link = b->link};
+    roster_add_branch(&b->txn->listed, &b->listed);
+}
+
+int txn_check(const txn *t, struct tx_error *error)
+{
+    const char *reason = roster_victim(&t->listed);
+
+    if (reason == NULL)
+        return TX_OK;
+    return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);
+}
+
 void txn_poison(struct txn_branch *b, const struct tx_error *e)
 {
     if (b->poisoned)

@@ -93,7 +93,8 @@ static void client_free(struct tx_client *c)
     free(c);
 }
 
-int tx_client_open(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+int tx_client_open_for(unsigned version, tx_client **out, const struct tx_client_options *options,
+                       struct tx_error *error)
 {
     static const struct tx_client_options defaults;
     struct tx_client *c = calloc(1, sizeof *c);
@@ -102,6 +103,7 @@ int tx_client_open(tx_client **out, const struct tx_client_options *options, str
     if (c == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");
     c->process = getpid();
+    c->knows_deadlock = version >= 2;
     pthread_mutex_init(&c->mutex, NULL);
     rc = client_configure(c, options != NULL ? options : &defaults, error);
     if (rc == TX_OK)
@@ -112,6 +114,12 @@ int tx_client_open(tx_client **out, const struct tx_client_options *options, str
     }
     *out = c;
     return TX_OK;
+}
+
+#undef tx_client_open
+int tx_client_open(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return tx_client_open_for(1, out, options, error);
 }
 
 void tx_client_close(tx_client *client)

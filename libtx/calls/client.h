@@ -35,6 +35,7 @@ struct tx_client {
     struct calls *calls;
     struct app_session session;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
+    bool knows_deadlock;   /* the program was compiled with TX_EDEADLOCK */
     bool parallel;         /* parallel commit is allowed */
     pthread_mutex_t mutex; /* guards `stats`, `notes` and `memories` */
     struct tx_stats stats;

@@ -35,10 +35,12 @@ static int session_ask(struct app_session *s, uint64_t *nonce, struct wire_sessi
                                                 .transaction_timeout_ms = s->transaction_timeout_ms,
                                                 .name = s->name};
     rc = call_sync(&call, s->calls, &m, NULL, WIRE_SESSION, now + s->connect_timeout_ms, &reply, e);
-    if (rc == TX_OK)
+    if (rc == TX_OK) {
         *out = reply->session;
-    else
+        roster_obey(&s->roster, out->session, &out->detection);
+    } else {
         err_wrap(e, rc, "open a session");
+    }
     call_end(&call);
     return rc;
 }
@@ -234,14 +236,20 @@ static int session_tell(struct app_session *s, uint64_t session, uint64_t nonce,
     struct wire_label labels[LABEL_LIMIT];
     struct news news;
     struct call call;
+    struct buf report;
     int rc;
 
+    buf_init(&report);
+    m.heartbeat.open = roster_report(&s->roster, session, call_now_ms(), &report);
     m.heartbeat.session = session;
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;
     m.heartbeat.n_labels = labels_copy(&s->labels, session, labels);
     session_news_take(s, session, &news, &m.heartbeat.news);
     rc = call_sync(&call, s->calls, &m, NULL, want, deadline_ms, &reply, NULL);
+    if (rc == TX_OK && type == WIRE_HEARTBEAT)
+        roster_obey(&s->roster, session, &reply->heartbeat_ok.detection);
+    buf_release(&report);
     call_end(&call);
     if (rc == TX_OK)
         session_news_told(s, &news);
@@ -255,8 +263,9 @@ static int session_tell(struct app_session *s, uint64_t session, uint64_t nonce,
 }
 
 /* Returns when the next heartbeat is due; UINT64_MAX if there is no session. */
-static uint64_t session_beat_due(const struct app_session *s)
+static uint64_t session_beat_due(struct app_session *s, uint64_t now)
 {
+    uint64_t report = roster_due_ms(&s->roster, s->id, now);
     uint32_t period = s->session_timeout_ms / KEEPALIVES;
     uint64_t due = s->beat_ms + (period < HEARTBEAT_MOST_MS ? period : HEARTBEAT_MOST_MS);
 
@@ -264,13 +273,15 @@ static uint64_t session_beat_due(const struct app_session *s)
         return UINT64_MAX;
     if (s->news_ms != 0 && s->news_ms + NEWS_MS < due)
         due = s->news_ms + NEWS_MS;
+    if (report < due)
+        due = report;
     return due > s->retry_ms ? due : s->retry_ms;
 }
 
 /* Returns when the keeper must do something next. */
-static uint64_t session_due(struct app_session *s)
+static uint64_t session_due(struct app_session *s, uint64_t now)
 {
-    uint64_t beat = session_beat_due(s), ask = owed_due_ms(&s->owed);
+    uint64_t beat = session_beat_due(s, now), ask = owed_due_ms(&s->owed);
 
     return beat < ask ? beat : ask;
 }
@@ -311,12 +322,12 @@ static void *session_keep(void *arg)
     pthread_mutex_lock(&s->mutex);
     while (!s->closing) {
         now = call_now_ms();
-        due = session_due(s);
+        due = session_due(s, now);
         if (now < due) {
             session_doze(s, now, due);
             continue;
         }
-        if (now >= session_beat_due(s))
+        if (now >= session_beat_due(s, now))
             session_beat(s, now);
         pthread_mutex_unlock(&s->mutex);
         if (call_now_ms() >= owed_due_ms(&s->owed))
@@ -341,6 +352,7 @@ static void session_init(struct app_session *s)
     ranges_init(&s->over);
     labels_init(&s->labels);
     owed_open(&s->owed, s->calls);
+    roster_init(&s->roster);
     s->lost = true;
 }
 
@@ -348,6 +360,7 @@ static void session_release(struct app_session *s)
 {
     labels_release(&s->labels);
     owed_close(&s->owed);
+    roster_release(&s->roster);
     ranges_release(&s->acknowledged);
     ranges_release(&s->resolved);
     ranges_release(&s->over);

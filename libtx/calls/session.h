@@ -15,6 +15,7 @@
 
 #include "libtx/calls/call.h"
 #include "libtx/calls/monitor/labels.h"
+#include "libtx/calls/open/roster.h"
 #include "libtx/calls/owed.h"
 #include "libtx/shared/util/txid.h"
 #include "libtx/shared/wire/ranges.h"
@@ -32,6 +33,7 @@ struct news {
 struct app_session {
     struct calls *calls;
     struct owed owed;
+    struct roster roster;
     struct labels labels;
     char name[NAME_LIMIT + 1];
     uint32_t connect_timeout_ms, session_timeout_ms, transaction_timeout_ms;

@@ -342,4 +342,5 @@ const struct branch_driver mariadb_driver = {
     .release = mariadb_release,
     .leave = mariadb_leave,
     .identity = mariadb_identity,
+    .cancel = mariadb_cancel_statement,
 };

@@ -26,6 +26,7 @@
 #pragma weak mysql_options
 #pragma weak mysql_optionsv
 #pragma weak mysql_read_query_result
+#pragma weak mysql_real_connect
 #pragma weak mysql_real_connect_cont
 #pragma weak mysql_real_connect_start
 #pragma weak mysql_send_query

@@ -112,8 +112,10 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
     xa_xid_receipt(&t->id, b->number, l->receipt);
     xa_xid_key(&t->id, b->number, l->key);
     rc = mariadb_begin(l, e);
-    if (rc == TX_OK)
+    if (rc == TX_OK) {
+        txn_list_branch(b, l->origin.thread);
         return rc;
+    }
     mariadb_sql_operation(l, OP_ROLLBACK, sql);
     mariadb_query_run(&l->query, l->conn, sql);
     txn_drop_branch(t, b);

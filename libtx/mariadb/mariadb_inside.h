@@ -64,6 +64,11 @@ void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
 
 struct mariadb_counts mariadb_counts(const struct mariadb_reply *r);
 
+/* mariadb_cancel.c */
+
+/* See struct roster_branch. */
+void mariadb_cancel_statement(void *link, uint64_t statement);
+
 /* mariadb_ended.c */
 
 /* Call this if the session is not in the branch. The reply to mariadb_sql_ask() shows what became of the data

@@ -65,8 +65,7 @@ static void status_drop(struct mariadb_status *s, uint64_t now)
     s->again_ms = now + MARIADB_PAUSE_MS;
 }
 
-/* Copies the options that say how to reach the server and which certificates to trust. */
-static void status_options(const struct mariadb_status *s)
+void mariadb_copy_options(MYSQL *to, MYSQL *from, bool has_tls)
 {
     static const enum mysql_option texts[] = {
         MYSQL_OPT_SSL_KEY,          MYSQL_OPT_SSL_CERT,
@@ -78,22 +77,21 @@ static void status_options(const struct mariadb_status *s)
         MYSQL_DEFAULT_AUTH,
     };
     unsigned seconds = MARIADB_CONNECT_MS / 1000, protocol;
-    my_bool verify = 0, tls = s->origin->tls;
+    my_bool verify = 0, tls = has_tls;
 
-    (void)mysql_options(s->conn, MYSQL_OPT_NONBLOCK, NULL);
-    (void)mysql_options(s->conn, MYSQL_OPT_CONNECT_TIMEOUT, &seconds);
-    if (mysql_get_optionv(s->lost, MYSQL_OPT_PROTOCOL, &protocol) == 0)
-        (void)mysql_options(s->conn, MYSQL_OPT_PROTOCOL, &protocol);
+    (void)mysql_options(to, MYSQL_OPT_CONNECT_TIMEOUT, &seconds);
+    if (mysql_get_optionv(from, MYSQL_OPT_PROTOCOL, &protocol) == 0)
+        (void)mysql_options(to, MYSQL_OPT_PROTOCOL, &protocol);
     for (size_t i = 0; i < sizeof texts / sizeof texts[0]; i++) {
         const char *value = NULL;
 
-        if (mysql_get_optionv(s->lost, texts[i], &value) == 0 && value != NULL)
-            (void)mysql_optionsv(s->conn, texts[i], value);
+        if (mysql_get_optionv(from, texts[i], &value) == 0 && value != NULL)
+            (void)mysql_optionsv(to, texts[i], value);
     }
     /* Connector/C 3.4 requires TLS and a valid certificate by default. */
-    if (!tls || mysql_get_optionv(s->lost, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify) == 0)
-        (void)mysql_options(s->conn, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
-    (void)mysql_options(s->conn, MYSQL_OPT_SSL_ENFORCE, &tls);
+    if (!tls || mysql_get_optionv(from, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify) == 0)
+        (void)mysql_options(to, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
+    (void)mysql_options(to, MYSQL_OPT_SSL_ENFORCE, &tls);
 }
 
 static void status_ask(struct mariadb_status *s, uint64_t now)
@@ -128,7 +126,8 @@ static void status_connect(struct mariadb_status *s, uint64_t now)
         status_drop(s, now);
         return;
     }
-    status_options(s);
+    (void)mysql_options(s->conn, MYSQL_OPT_NONBLOCK, NULL);
+    mariadb_copy_options(s->conn, s->lost, s->origin->tls);
     s->phase = STATUS_IN_CONNECTING;
     s->waits = mysql_real_connect_start(&connected, s->conn, to->host, to->user, to->passwd, NULL, to->port,
                                         to->unix_socket, 0);

@@ -26,6 +26,9 @@ struct mariadb_origin {
     uint64_t enlisted_ms; /* call_now_ms() */
 };
 
+/* Copies the options that say how to reach the server and which certificates to trust. */
+void mariadb_copy_options(MYSQL *to, MYSQL *from, bool has_tls);
+
 /* Connects with the names and options of `lost`, which must live until mariadb_status_free(). TX_ENOMEM. */
 int mariadb_status_start(struct mariadb_status **out, MYSQL *lost, const struct mariadb_origin *origin,
                          const char key[XA_KEY_SQL_SIZE]);

@@ -213,11 +213,23 @@ static void pg_let_go(struct txn_branch *b)
     l->watch = NULL;
 }
 
+/* PQcancel() returns when the server has signalled the backend. A backend that is idle by then ignores it. */
+static void pg_cancel_statement(void *link, uint64_t statement)
+{
+    const struct pg_link *l = link;
+    char error[256];
+
+    (void)statement;
+    if (l->cancel != NULL && !l->watch->has_left)
+        (void)PQcancel(l->cancel, error, sizeof error);
+}
+
 static void pg_release(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
 
     pg_let_go(b);
+    PQfreeCancel(l->cancel);
     pg_status_free(l->status);
     free(l);
 }
@@ -234,4 +246,5 @@ const struct branch_driver pg_driver = {
     .holds = pg_holds,
     .writes = pg_writes,
     .let_go = pg_let_go,
+    .cancel = pg_cancel_statement,
 };

@@ -78,11 +78,14 @@ static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struc
     if (rc != TX_OK)
         return rc;
     rc = pg_begin(b, e);
-    if (rc == TX_OK)
-        pg_watch_hold(l->watch, b);
-    else
+    if (rc != TX_OK) {
         txn_drop_branch(t, b);
-    return rc;
+        return rc;
+    }
+    pg_watch_hold(l->watch, b);
+    l->cancel = PQgetCancel(l->watch->conn);
+    txn_list_branch(b, (uint32_t)PQbackendPID(l->watch->conn));
+    return TX_OK;
 }
 
 int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error)

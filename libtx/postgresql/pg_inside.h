@@ -20,6 +20,7 @@ struct pg_link {
     bool over;              /* the answer is known without asking the server */
     bool gone;              /* the connection no longer holds the branch; libtx leaves it alone */
     bool interrupted;       /* the connection was busy when the transaction was to end */
+    PGcancel *cancel; /* made at enlisting, because no other thread may read the connection; may be NULL */
     struct pg_query query;
     bool confirming; /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
     bool unheard; /* COMMIT PREPARED would not wait for the synchronous standby, or nobody would see the warning

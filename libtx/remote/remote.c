@@ -44,6 +44,9 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return rc;
     if (t->over)
         return err_set(e, TX_EINVAL, "the transaction is over already");
+    rc = txn_check(t, e);
+    if (rc != TX_OK)
+        return rc;
     *out = resource != NULL ? txn_find_branch(t, resource) : NULL;
     if (*out != NULL && (*out)->driver != &remote_driver)
         return err_set(e, TX_EINVAL, "%s is enlisted with a connection; execute the statement on that",
@@ -103,6 +106,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     if (rc != TX_OK)
         return rc;
     ((struct remote_link *)b->link)->exported = true;
+    txn_list_branch(b, 0);
     t->logged = true; /* the client cannot ask the service for the outcome */
     c = (struct context){.id = t->id,
                          .branch = b->number,
@@ -111,6 +115,21 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     snprintf(c.resource, sizeof c.resource, "%s", b->resource);
     context_format(&c, context);
     return TX_OK;
+}
+
+void remote_yield(struct txn_branch *b)
+{
+    const struct remote_link *l = b->link;
+    struct wire_message m = {.type = WIRE_FINISH};
+    const struct wire_message *reply;
+    struct call call;
+
+    if (b->driver != &remote_driver || l->agent == NULL)
+        return;
+    m.finish = (struct wire_finish){FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->proof};
+    (void)call_sync(&call, b->txn->client->calls, &m, l->agent, WIRE_FINISHED,
+                    call_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);
+    call_end(&call);
 }
 
 /* the driver */

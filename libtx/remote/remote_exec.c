@@ -19,6 +19,7 @@
 #include "libtx/shared/util/err.h"
 
 enum {
+    EXEC_CHECK_MS = 50,   /* a waiting statement checks so often whether it is a deadlock's victim */
     EXEC_LOCATE_MS = 1000 /* an agent unreachable for so long may have moved: locate it */
 };
 
@@ -199,6 +200,9 @@ static bool exec_step(struct execution *x)
 
     if (x->rc != TX_OK || x->reply != NULL)
         return true;
+    x->rc = txn_check(x->branch->txn, &x->error);
+    if (x->rc != TX_OK)
+        return true;
     late = call_now_ms() >= x->look_ms && !call_has_left(&x->call);
     if (!late && !call_step(&x->call))
         return false;
@@ -225,8 +229,10 @@ static bool exec_step(struct execution *x)
 
 static uint64_t exec_due_ms(const struct execution *x)
 {
-    uint64_t due = call_due_ms(&x->call);
+    uint64_t due = call_due_ms(&x->call), check_ms = call_now_ms() + EXEC_CHECK_MS;
 
+    if (roster_is_watched(&x->branch->txn->listed) && check_ms < due)
+        due = check_ms;
     return x->look_ms < due && !call_has_left(&x->call) ? x->look_ms : due;
 }
 
@@ -299,6 +305,7 @@ static int exec_all(struct txn *t, struct execution *x, size_t n, bool last, str
             x[i].waiter = w;
             x[i].deadline_ms = deadline_ms;
             x[i].last = exec_link(&x[i])->last = last;
+            txn_list_branch(x[i].branch, 0);
             exec_encode(&x[i]);
         }
         exec_run(t->client->calls, w, x, n);
@@ -332,6 +339,8 @@ int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int l
     for (size_t i = 0; i < n; i++)
         x[i].statement = &statements[i];
     rc = exec_all(t, x, n, last != 0, error);
+    for (size_t i = 0; rc != TX_OK && !t->over && roster_victim(&t->listed) != NULL && i < t->n_branches; i++)
+        remote_yield(t->branches[i]);
     free(x);
     return rc;
 }

@@ -29,6 +29,10 @@ uint32_t remote_count(struct txn_branch *b);
 /* An answer came with this mark. Only the first mark is kept: after a restart of the agent, later answers may
  * come from a branch that a duplicate request has begun, which has its own mark. */
 void remote_marked(struct txn_branch *b, uint64_t mark);
+/* For a deadlock's victim: has the agent roll the branch back now, so that its locks go. The transaction's end
+ * repeats the request, and handles its errors. Does nothing for a direct branch, on which the application's
+ * next statement would commit by itself. */
+void remote_yield(struct txn_branch *b);
 /* Frees the driver's data. The caller frees the branch itself. */
 void remote_release(struct txn_branch *b);
 

@@ -549,7 +549,7 @@ static void enumerated_fields_are_checked(void **state)
         {WIRE_WORK, .work = {.n_items = 1, .items = &item_unnumbered}},
         {WIRE_EXEC, .exec = {.id = id, .branch = 0, .number = 1, .resource = "a", .statement = "x"}},
         {WIRE_EXEC, .exec = {.id = id, .branch = 1, .number = 0, .resource = "a", .statement = "x"}},
-        {WIRE_ROWS, .rows = {.code = TX_EDENIED - 1}},
+        {WIRE_ROWS, .rows = {.code = TX_EDEADLOCK - 1}},
         {WIRE_FINISH, .finish = {.op = 0, .branch = 1, .resource = "a"}},
         {WIRE_FINISH, .finish = {.op = FINISH_PROOF + 1, .branch = 1, .resource = "a"}},
         {WIRE_FINISH, .finish = {.op = FINISH_STATUS, .branch = 0, .resource = "a"}},

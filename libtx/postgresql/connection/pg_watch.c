@@ -21,6 +21,7 @@ static void watch_result(struct pg_watch *w, const PGresult *res)
     default:
         break;
     }
+    w->has_left = w->track.fate != PG_HELD && w->track.fate != PG_DOUBTFUL;
 }
 
 /* The connection has a new session, perhaps on another server. The old session has ended, and its transaction
@@ -82,6 +83,7 @@ struct pg_watch *pg_watch_of(PGconn *conn)
 void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b)
 {
     w->branch = b;
+    w->has_left = false;
 }
 
 void pg_watch_let_go(struct pg_watch *w)

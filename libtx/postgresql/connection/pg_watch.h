@@ -16,6 +16,7 @@
 #include "libtx/postgresql/connection/pg_track.h"
 
 struct pg_watch {
+    _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */
     PGconn *conn;                    /* NULL: the application has closed it */
     const struct txn_branch *branch; /* the branch that is enlisted with it; NULL: none */
     struct pg_track track;

@@ -36,6 +36,7 @@ static void encode_session(struct wire_writer *w, const struct wire_message *m)
     buf_put_u64(w->to, m->session.group);
     buf_put_u64(w->to, m->session.session);
     wire_put_nodes(w, &m->session.nodes);
+    wire_put_detection(w, &m->session.detection);
 }
 
 static void decode_session(struct wire_reader *r, struct wire_message *m)
@@ -43,6 +44,7 @@ static void decode_session(struct wire_reader *r, struct wire_message *m)
     m->session.group = wire_get_u64(r, "group");
     m->session.session = wire_get_u64(r, "session");
     wire_get_nodes(r, &m->session.nodes);
+    wire_get_detection(r, &m->session.detection);
 }
 
 static void encode_decide(struct wire_writer *w, const struct wire_message *m)
@@ -96,17 +98,20 @@ static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m
     buf_put_u64(w->to, m->heartbeat.session);
     buf_put_u64(w->to, m->heartbeat.nonce);
     wire_put_news(w, &m->heartbeat.news);
+    wire_put_list(w, &m->heartbeat.open);
     wire_put_labels(w, m->heartbeat.labels, m->heartbeat.n_labels);
 }
 
 static void encode_heartbeat_ok(struct wire_writer *w, const struct wire_message *m)
 {
     wire_put_nodes(w, &m->heartbeat_ok.nodes);
+    wire_put_detection(w, &m->heartbeat_ok.detection);
 }
 
 static void decode_heartbeat_ok(struct wire_reader *r, struct wire_message *m)
 {
     wire_get_nodes(r, &m->heartbeat_ok.nodes);
+    wire_get_detection(r, &m->heartbeat_ok.detection);
 }
 
 static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
@@ -114,6 +119,7 @@ static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
     m->heartbeat.session = wire_get_u64(r, "session");
     m->heartbeat.nonce = wire_get_u64(r, "nonce");
     wire_get_news(r, &m->heartbeat.news);
+    wire_get_list(r, "open transactions", &m->heartbeat.open);
     m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
 }
 

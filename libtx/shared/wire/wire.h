@@ -98,13 +98,28 @@ struct wire_nodes {
     const uint8_t *keys; /* n_keys times KEY_SIZE bytes */
 };
 
+/* Encoded entries; see wire_open.h. */
+struct wire_list {
+    const uint8_t *data;
+    size_t len;
+};
+
+/* What the leader asks of a client to detect deadlocks. All zero before version 8. */
+struct wire_detection {
+    uint32_t timeout_ms; /* report transactions from this age on; 0: none */
+    uint32_t pace_ms;    /* time between two reports */
+    struct wire_list victims;
+};
+
 struct wire_session {
     uint64_t group, session;
     struct wire_nodes nodes;
+    struct wire_detection detection;
 };
 
 struct wire_heartbeat_ok {
     struct wire_nodes nodes;
+    struct wire_detection detection;
 };
 
 /* Says when the coordinator answers a WIRE_DECIDE. */
@@ -142,6 +157,7 @@ struct wire_heartbeat {
     struct wire_news news;
     size_t n_labels; /* of open transactions; at most LABEL_LIMIT */
     const struct wire_label *labels;
+    struct wire_list open; /* its old transactions; replaces the last list. Empty before version 8 */
 };
 
 struct wire_outcome {

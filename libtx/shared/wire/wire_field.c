@@ -363,3 +363,43 @@ const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t
 {
     return get_block(r, field, names, values, skip_value, len);
 }
+
+/* deadlock detection */
+
+enum { DETECTION_VERSION = 8 };
+
+void wire_put_list(struct wire_writer *w, const struct wire_list *list)
+{
+    if (w->version < DETECTION_VERSION)
+        return;
+    buf_put_u32(w->to, (uint32_t)list->len);
+    buf_put_bytes(w->to, list->data, list->len);
+}
+
+void wire_get_list(struct wire_reader *r, const char *field, struct wire_list *list)
+{
+    if (r->version < DETECTION_VERSION)
+        return;
+    list->len = wire_get_u32(r, field);
+    list->data = cur_bytes(&r->from, list->len);
+    if (r->from.bad)
+        wire_spoil(r, field);
+}
+
+void wire_put_detection(struct wire_writer *w, const struct wire_detection *d)
+{
+    if (w->version < DETECTION_VERSION)
+        return;
+    buf_put_u32(w->to, d->timeout_ms);
+    buf_put_u32(w->to, d->pace_ms);
+    wire_put_list(w, &d->victims);
+}
+
+void wire_get_detection(struct wire_reader *r, struct wire_detection *d)
+{
+    if (r->version < DETECTION_VERSION)
+        return;
+    d->timeout_ms = wire_get_u32(r, "deadlock timeout");
+    d->pace_ms = wire_get_u32(r, "pace");
+    wire_get_list(r, "victims", &d->victims);
+}

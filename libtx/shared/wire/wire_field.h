@@ -85,4 +85,11 @@ const char *wire_get_label(struct wire_reader *r);
 void wire_put_labels(struct wire_writer *w, const struct wire_label *labels, size_t n);
 const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n);
 
+/* deadlock detection: these functions do nothing before version 8. */
+
+void wire_put_list(struct wire_writer *w, const struct wire_list *list);
+void wire_get_list(struct wire_reader *r, const char *field, struct wire_list *list);
+void wire_put_detection(struct wire_writer *w, const struct wire_detection *d);
+void wire_get_detection(struct wire_reader *r, struct wire_detection *d);
+
 #endif

@@ -1,0 +1,81 @@
+/* roster: a client's open transactions, for deadlock detection (docs/deadlocks.md). The session's keeper
+ * reports the old ones in heartbeats, and marks those that the leader names as victims.
+ *
+ * ◆ The leader only asks. A transaction becomes a victim here, under the same mutex under which its end begins.
+ * So either txn_commit() sees the mark and rolls back, or the request is ignored. This also holds for staged
+ * and one-phase commits, which an ABORT in the log would not stop.
+ *
+ * The client cancels the waiting statement itself, with the rights of its own connection. The transaction's end
+ * waits for the cancel request, which therefore cannot hit a later transaction.
+ */
+#ifndef LIBTX_ROSTER_H
+#define LIBTX_ROSTER_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "libtx/shared/wire/lists/wire_open.h"
+#include "libtx/shared/wire/wire.h"
+
+struct roster_branch {
+    struct wire_open_branch wire;
+    /* Asks the server to stop the statement. It runs in a thread of its own while the application uses the
+     * connection, and may block. NULL: the branch is remote. */
+    void (*cancel)(void *link, uint64_t statement);
+    void *link;
+    struct roster_branch *next;
+};
+
+/* A transaction's entry. It starts zeroed, and only roster.c uses the fields. */
+struct roster_entry {
+    struct roster *roster; /* NULL: not listed */
+    struct roster_entry *prev, *next;
+    struct txid id;
+    uint64_t begun_ms;
+    char name[NAME_LIMIT + 1];
+    struct roster_branch *branches;
+    bool is_ending;
+    atomic_bool is_victim;
+    char reason[TEXT_LIMIT + 1];           /* never changes once is_victim is set */
+    uint64_t choice, statement;            /* see struct wire_victim */
+    const struct roster_branch *cancelled; /* not NULL: `canceller` must be joined */
+    pthread_t canceller;
+    atomic_bool is_cancelling;
+};
+
+struct roster {
+    pthread_mutex_t mutex;
+    struct roster_entry *entries; /* the oldest first */
+    atomic_uint timeout_ms;       /* the leader's deadlock_timeout; 0: it detects nothing */
+    uint32_t pace_ms;
+    uint64_t reported_ms; /* when the last report was made; 0: it was empty */
+};
+
+void roster_init(struct roster *r);
+void roster_release(struct roster *r);
+
+/* For the transaction's thread. The roster borrows entry and branches until roster_remove(). */
+
+void roster_add(struct roster *r, struct roster_entry *t, const struct txid *id, uint64_t now);
+void roster_add_branch(struct roster_entry *t, struct roster_branch *b);
+void roster_set_name(struct roster_entry *t, const char *name);
+/* Returns why the transaction is a victim; NULL: it is none. */
+const char *roster_victim(const struct roster_entry *t);
+/* Returns whether the transaction may become a victim while it waits. */
+bool roster_is_watched(const struct roster_entry *t);
+/* From now on the transaction cannot become a victim. Waits for a cancel request that is under way. */
+void roster_begin_end(struct roster_entry *t);
+/* Includes roster_begin_end(). It may be called twice. */
+void roster_remove(struct roster_entry *t);
+
+/* For the session. */
+
+/* Returns when the next report is due, or when to call again; UINT64_MAX: never. A transaction that begins
+ * later is never due earlier, so txn_begin() need not wake the keeper. */
+uint64_t roster_due_ms(struct roster *r, uint64_t session, uint64_t now);
+/* Writes the report into `memory`, which the result borrows. It is empty if memory runs out. */
+struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory);
+/* Takes the leader's answer. */
+void roster_obey(struct roster *r, uint64_t session, const struct wire_detection *d);
+
+#endif

@@ -1,0 +1,36 @@
+/* mariadb_cancel: stops the waiting statement of a deadlock's victim. MariaDB has no cancel request, but lets
+ * every user kill its own statements from a second connection. */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "libtx/mariadb/mariadb_inside.h"
+
+/* The numbers of both session and statement must match. So nothing happens if the statement is over, or if the
+ * new connection leads to another server. */
+static void cancel_send(MYSQL *conn, unsigned long thread, uint64_t statement)
+{
+    char sql[MARIADB_SQL_SIZE];
+    int n = snprintf(sql, sizeof sql,
+                     "IF EXISTS (SELECT 1 FROM information_schema.PROCESSLIST WHERE ID = %lu"
+                     " AND QUERY_ID = %" PRIu64 ") THEN KILL QUERY ID %" PRIu64 "; END IF",
+                     thread, statement, statement);
+
+    if (mysql_send_query(conn, sql, (unsigned long)n) == 0)
+        (void)mysql_read_query_result(conn);
+}
+
+void mariadb_cancel_statement(void *link, uint64_t statement)
+{
+    static const unsigned seconds = 3;
+    const struct mariadb_link *l = link;
+    const MYSQL *to = l->conn;
+    MYSQL *conn = mysql_init(NULL);
+
+    if (conn == NULL)
+        return;
+    mariadb_copy_options(conn, l->conn, l->origin.tls);
+    (void)mysql_options(conn, MYSQL_OPT_READ_TIMEOUT, &seconds);
+    if (mysql_real_connect(conn, to->host, to->user, to->passwd, NULL, to->port, to->unix_socket, 0) != NULL)
+        cancel_send(conn, l->origin.thread, statement);
+    mysql_close(conn);
+}

@@ -1,0 +1,48 @@
+/* wire_open: the two lists that heartbeats carry for deadlock detection. A client reports its transactions that
+ * are older than deadlock_timeout, and the leader's answer names the victims among them.
+ *
+ * A message holds each list as encoded entries (struct wire_list), so it needs no scratch memory. Decoded
+ * entries borrow their strings from the list. */
+#ifndef ASSENT_WIRE_OPEN_H
+#define ASSENT_WIRE_OPEN_H
+
+#include "libtx/shared/util/buf.h"
+#include "libtx/shared/util/words.h"
+
+enum { OPEN_LIMIT = 1024 /* branches in one report; the oldest transactions come first */ };
+
+enum open_state {
+    OPEN_WORKING,
+    OPEN_VICTIM, /* can only be rolled back */
+    OPEN_ENDING, /* txn_commit() or txn_rollback() has begun, so it cannot become a victim */
+};
+
+struct wire_open_branch {
+    const char *resource;
+    uint64_t backend; /* the server's number for the session of a direct branch; 0: the branch is remote */
+    uint16_t number;
+};
+
+struct wire_open {
+    uint64_t sequence, age_ms;
+    const char *name; /* from txn_set_name(); "": none */
+    enum open_state state;
+    size_t n_branches; /* at least 1 */
+    struct wire_open_branch branches[BRANCH_LIMIT];
+};
+
+struct wire_victim {
+    uint64_t sequence;
+    uint64_t choice;    /* differs each time the leader chooses this transaction; the same in a duplicate */
+    uint64_t statement; /* the server's number for the statement that waits */
+    uint16_t branch;    /* in which it waits */
+    const char *reason;
+};
+
+void wire_open_put(struct buf *list, const struct wire_open *o);
+void wire_victim_put(struct buf *list, const struct wire_victim *v);
+/* Read the next entry. False: the list is over, or the entry is malformed. */
+bool wire_open_next(struct cur *list, struct wire_open *o);
+bool wire_victim_next(struct cur *list, struct wire_victim *v);
+
+#endif
