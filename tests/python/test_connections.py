@@ -9,6 +9,7 @@ import assent
 import psycopg
 import psycopg2
 import pytest
+from assent._libtx import libtx
 from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, balances, move, sql, stopped, wait_until
 
 only_psycopg = pytest.mark.parametrize("driver", [psycopg])
@@ -76,6 +77,28 @@ def test_the_connections_own_block_cannot_commit(client, a, b):
         with a:
             pass
     assert balances() == UNCHANGED
+
+
+def test_a_method_from_before_the_block_cannot_commit(client, driver, a, b):
+    commit = a.commit
+    with pytest.raises(driver.ProgrammingError, match="commit"), client.transaction() as t:
+        move(t, a, b)
+        commit()
+    assert balances() == UNCHANGED
+
+
+@pytest.mark.parametrize("name, expected", [
+    ("txn_begin", UNCHANGED), ("txn_enlist_pg", UNCHANGED), ("txn_commit", MOVED), ("txn_free", MOVED)])
+def test_ctrl_c_while_libtx_works(client, a, b, monkeypatch, name, expected):
+    def interrupted(*arguments, function=getattr(libtx(), name)):
+        function(*arguments)
+        raise KeyboardInterrupt
+
+    monkeypatch.setattr(libtx(), name, interrupted)
+    with pytest.raises(KeyboardInterrupt), client.transaction() as t:
+        move(t, a, b)
+    assert balances() == expected
+    assert_usable(a)
 
 
 def test_commit_as_a_statement_is_reported(client, a, b):

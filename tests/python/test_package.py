@@ -29,8 +29,11 @@ def test_flake8():
 def test_the_package_matches_the_header():
     header = (ROOT / "libtx/libtx.h").read_text()
     assert f'TX_VERSION "{assent.__version__}"' in header
-    options = re.search(r"struct tx_client_options {(.*?)}", re.sub(r"(?s)/\*.*?\*/", "", header), re.S)[1]
-    assert re.findall(r"(\w+);", options) == [name for name, _ in assent._libtx.TxClientOptions._fields_]
+    assert f"TX_BUCKETS {assent._stats.TX_BUCKETS}\n" in header
+    fields = {name: re.findall(r"(\w+)[;[]", body)
+              for name, body in re.findall(r"(?s)struct (\w+) {(.*?)}", re.sub(r"(?s)/\*.*?\*/", "", header))}
+    assert fields["tx_stats"] == list(assent.Stats._fields)
+    assert fields["tx_client_options"] == [name for name, _ in assent._libtx.TxClientOptions._fields_]
 
 
 @pytest.fixture

@@ -96,7 +96,7 @@ def test_close_lets_open_transactions_finish(a, b, threads):
 
 @pytest.mark.parametrize("driver", [psycopg2])
 def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, threads, caplog):
-    with assent.Client(commit_timeout_ms=4000) as client, client.transaction() as t:
+    with assent.Client(commit_timeout_ms=4000) as client, client.transaction("Grüße\0" * 20) as t:
         move(t, a, b)
         pid = b.info.backend_pid
         with stopped("AGENT"):
@@ -106,6 +106,8 @@ def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, threads, caplog):
                                                       "WHERE pid = %s", pid))
                 sql(admin(BANK_B), "SELECT pg_terminate_backend(%s)", pid)
             commit.result()
+            assert "Grüße?Grüße" in txadmin("show", t.id)
+            assert client.stats().unfinished == 1
     assert (balances(), t.is_completed) == (MOVED, False)
     assert t.id in caplog.text
 

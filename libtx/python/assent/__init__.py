@@ -16,13 +16,14 @@ For SQLAlchemy, see `assent.sqlalchemy`.
 
 from ._client import Client, Outcome
 from ._rows import Parameter, Rows
+from ._stats import Stats
 from ._transaction import Transaction
 from .errors import (Busy, Denied, Error, Hazard, Heuristic, InDoubt, LibraryError, NotFound, Refused,
                      RolledBack, StatementError, Timeout, TooBig, Unreachable, UsageError)
 
 __version__ = "0.2.0"
 __all__ = [
-    "Client", "Outcome", "Parameter", "Rows", "Transaction",
+    "Client", "Outcome", "Parameter", "Rows", "Stats", "Transaction",
     "Busy", "Denied", "Error", "Hazard", "Heuristic", "InDoubt", "LibraryError", "NotFound", "Refused",
     "RolledBack", "StatementError", "Timeout", "TooBig", "Unreachable", "UsageError",
 ]

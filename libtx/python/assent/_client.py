@@ -10,6 +10,7 @@ from typing import Self
 
 from ._handle import ClientHandle
 from ._libtx import TxClientOptions, call, encode, libtx
+from ._stats import Stats, read_stats
 from ._transaction import Transaction
 from .errors import UsageError
 
@@ -92,13 +93,15 @@ class Client:
         """Refuse new transactions, and end the session as soon as the open ones are over."""
         self._close()
 
-    def transaction(self, *, wait: bool = True) -> Transaction:
+    def transaction(self, name: str | None = None, *, wait: bool = True) -> Transaction:
         """Return a transaction for a `with` block.
+
+        `name` labels it for people, such as "checkout 4711". txadmin and the logs show its first 63 bytes.
 
         With `wait=False` the commit returns as soon as the outcome is certain, and agents commit the branches.
         So the changes may become visible a moment later.
         """
-        return Transaction(self._handle, self, wait)
+        return Transaction(self._handle, self, name, wait)
 
     def outcome(self, transaction_id: str) -> Outcome:
         """Look up a transaction, typically after `InDoubt`. Another process may have begun it.
@@ -111,3 +114,16 @@ class Client:
         with self._handle as pointer:
             call(libtx().tx_client_outcome, pointer, encode("the transaction's id", transaction_id), outcome)
         return Outcome(outcome.value)
+
+    def stats(self) -> Stats:
+        """Return the client's counters, for your own metrics. Sends no message.
+
+        >>> with assent.Client() as client:
+        ...     with client.transaction() as t:
+        ...         t.enlist("bank_a", conn_a)
+        ...     stats = client.stats()
+        >>> stats.committed, stats.aborted, stats.latency[float("inf")]
+        (1, 0, 1)
+        """
+        with self._handle as pointer:
+            return read_stats(pointer)

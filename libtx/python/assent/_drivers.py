@@ -43,10 +43,13 @@ class PsycopgLoan(Loan):
     """psycopg 3 asks libpq for the state of the transaction, so it follows what libtx does."""
 
     has_lock = False
+    is_guarded = False
 
     def begin(self, join: Join) -> None:
         conn = self.connection
-        if getattr(conn, "_num_transactions", 0) or getattr(conn, "_tpc", None):
+        if isinstance(getattr(conn.commit, "__self__", None), Loan):
+            self.refuse(f"the connection is enlisted already, for {conn.commit.__self__.resource}")
+        if conn._num_transactions or conn._tpc:
             self.refuse("the connection is inside its own transaction() or tpc_begin(), which would commit it "
                         "alone. Enlist it first")
         if not conn.lock.acquire(blocking=False):
@@ -61,6 +64,8 @@ class PsycopgLoan(Loan):
         modes = self._modes() if conn.pgconn.transaction_status == PQTRANS_IDLE else ""
         join(conn.pgconn.pgconn_ptr)
         conn.commit = conn.rollback = self._forbid
+        conn._num_transactions += 1  # psycopg's own guard also stops methods that were looked up earlier
+        self.is_guarded = True
         if modes:  # If this fails, so does the branch, and libtx reports the server's reason.
             conn.pgconn.exec_(f"SET TRANSACTION{modes}".encode())
 
@@ -88,7 +93,9 @@ class PsycopgLoan(Loan):
 
     def give_back(self, is_committed: bool) -> None:
         conn = self.connection
-        del conn.commit, conn.rollback
+        if self.is_guarded:
+            del conn.commit, conn.rollback
+            conn._num_transactions -= 1
         if not self.has_lock:
             return
         conn.lock.release()
@@ -103,6 +110,8 @@ class PsycopgLoan(Loan):
 
 class Psycopg2Loan(Loan):
     """psycopg2's methods cannot be replaced. But after tpc_begin() it refuses commit() and rollback()."""
+
+    had_autocommit = False
 
     def begin(self, join: Join) -> None:
         conn = self.connection
@@ -142,8 +151,10 @@ class Psycopg2Loan(Loan):
             conn.tpc_rollback()
             if self.had_autocommit:
                 conn.autocommit = True
-        except conn.Error:
+        except BaseException as cause:
             conn.close()  # Otherwise psycopg2 would send no BEGIN, and each later statement would commit.
+            if not isinstance(cause, conn.Error):
+                raise
 
 
 def _is_instance(connection: object, module: str, name: str) -> bool:

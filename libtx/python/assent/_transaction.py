@@ -12,7 +12,7 @@ from ._handle import ClientHandle
 from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxError, TxnStatement, call, encode,
                      libtx)
 from ._rows import Parameter, Rows, make_statement, read_rows
-from .errors import RolledBack, Timeout, UsageError
+from .errors import Error, RolledBack, Timeout, UsageError
 
 _log = logging.getLogger("assent")
 
@@ -32,9 +32,10 @@ class Transaction:
     Afterwards `is_completed` says whether all branches are known to have committed already.
     """
 
-    def __init__(self, client: ClientHandle, owner: object, wait: bool) -> None:
+    def __init__(self, client: ClientHandle, owner: object, name: str | None, wait: bool) -> None:
         self._client = client
         self._owner = owner  # the Client, which the garbage collector would close
+        self._name = name
         self._when = TXN_COMPLETED if wait else TXN_DECISION_LOGGED
         self._pointer = ctypes.c_void_p()  # NULL unless the transaction is open
         self._final_id: str | None = None  # None until it is over
@@ -50,6 +51,8 @@ class Transaction:
             client = self._client.acquire()
             try:
                 call(libtx().txn_begin, client, self._pointer)
+                if self._name is not None:
+                    self.set_name(self._name)
             except BaseException:
                 self._free()
                 raise
@@ -80,6 +83,13 @@ class Transaction:
             self._check_open()
             return str(libtx().txn_id(self._pointer), "ascii")
 
+    def set_name(self, name: str) -> None:
+        """Set the label that `Client.transaction()` takes, if you only know it later. "" removes it."""
+        with self._locked():
+            self._check_open()
+            # A label must not fail a transaction. libtx cuts a long one.
+            libtx().txn_set_name(self._pointer, str(name).replace("\0", "?").encode(errors="replace"))
+
     def enlist(self, resource: str, connection: object) -> None:
         """Make a connection of psycopg 3 or psycopg2 the transaction's branch on `resource`.
 
@@ -91,15 +101,16 @@ class Transaction:
         Traceback (most recent call last):
         assent.errors.UsageError: bank_a: the connection's commit() and rollback() cannot be used during ...
         """
-        def join(pgconn: int) -> None:
-            self._call(libtx().txn_enlist_pg, name, pgconn)
-            self._loans.append(loan)
-
         name = encode("the resource", resource)
         with self._locked():
             self._check_open()
             loan = borrow(resource, connection)
-            loan.begin(join)
+            self._loans.append(loan)  # first, because a signal's handler can raise at any point below
+            try:
+                loan.begin(lambda pgconn: self._call(libtx().txn_enlist_pg, name, pgconn))
+            except (Error, loan.connection.Error):
+                self._loans.pop()
+                raise
 
     def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
         """Have the resource's agent execute a statement. If that fails, the transaction cannot commit.
