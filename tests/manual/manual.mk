@@ -4,6 +4,7 @@ manual: $(PROGRAMS)
 	@tests/manual/generate $(B)
 
 check-manual: deps
+	@tests/lib/install-deps manual
 	@$(MAKE) --no-print-directory -j$(JOBS) all
 	@tests/manual/check $(B)
 
