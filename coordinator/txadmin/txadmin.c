@@ -23,6 +23,12 @@ struct verb {
 };
 
 static const struct verb verbs[] = {
+    {"setup", "", 0, 0, "database applications admin print-sql directory listen agent-listen ",
+     "set up a single node on this machine", verb_setup,
+     "Prepares your databases, creates keys and settings in /etc/assent, starts a coordinator and an agent,\n"
+     "and runs doctor. On a terminal it asks for what is missing. Run it again to add a database.\n"
+     "\n"
+     "sudo txadmin setup --applications app --database 'bank_a postgresql host=localhost dbname=bank'"},
     {"status", "", 0, 0, "", "show the state of the coordinator, its log and recovery", verb_status,
      "Each node reports its own state. Only the leader counts resources and branches in doubt."},
     {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",
@@ -129,6 +135,21 @@ static const struct conf_key options[] = {
      0, NULL},
     {"wait", CONF_BOOL, &arguments.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0,
      NULL},
+    {"database", CONF_EACH, &arguments.setup, NULL, "TEXT",
+     "'NAME KIND SETTINGS'; KIND is postgresql or mariadb; repeat for each database", 0, 0,
+     setup_collect_database},
+    {"applications", CONF_STRING, &arguments.setup.applications, NULL, "LIST",
+     "database users of your applications, separated by commas", 0, 0, NULL},
+    {"admin", CONF_STRING, &arguments.setup.admin, NULL, "USER",
+     "database user that runs the SQL [postgres; root for MariaDB]", 0, 0, NULL},
+    {"print-sql", CONF_BOOL, &arguments.setup.print_sql, NULL, NULL,
+     "print the SQL instead of running it, and start nothing", 0, 0, NULL},
+    {"directory", CONF_STRING, &arguments.setup.directory, NULL, "DIR",
+     "keep the node here, without root and systemd", 0, 0, NULL},
+    {"listen", CONF_STRING, &arguments.setup.listen, NULL, "URL",
+     "the coordinator's address [tcp://127.0.0.1:7401]", 0, 0, NULL},
+    {"agent-listen", CONF_STRING, &arguments.setup.agent_listen, NULL, "URL",
+     "the agent's address [tcp://127.0.0.1:7501]", 0, 0, NULL},
 };
 
 enum { TIMEOUT_MS = 10000, OPTION_COUNT = sizeof options / sizeof *options, GENERAL_OPTIONS = 8 };

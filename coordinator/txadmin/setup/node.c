@@ -172,8 +172,9 @@ int setup_create_keys(const struct setup *s, struct tx_error *e)
         provide_key(s, "ops.key", s->person, ops, e) != TX_OK ||
         provide_key(s, "app.key", s->person, app, e) != TX_OK)
         return e->code;
-    snprintf(text, sizeof text, "%s\nnode1 coordinator %s\n%s agent %s %s\nops operator %s\napp client %s\n",
-             KEYS_MARK, node, SETUP_AGENT_KEY_NAME, agent, s->resources, ops, app);
+    snprintf(text, sizeof text,
+             "%s\nnode1 coordinator %s\nagent1 agent %s %s\nops operator %s\napp client %s\n", KEYS_MARK, node,
+             agent, s->resources, ops, app);
     return setup_write_file(s, "keys", text, 0644, SETUP_CALLER, e);
 }
 

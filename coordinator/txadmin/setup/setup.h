@@ -21,7 +21,6 @@ enum {
 };
 
 #define SETUP_SYSTEM_DIRECTORY "/etc/assent"
-#define SETUP_AGENT_KEY_NAME "agent1"
 #define SETUP_AGENT_ROLE "assent_agent"
 
 struct setup_database {

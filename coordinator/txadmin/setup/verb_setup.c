@@ -4,10 +4,11 @@
 #include <string.h>
 
 #include "coordinator/txadmin/setup/setup.h"
+#include "coordinator/txadmin/tools/list.h"
 
 #define USUAL_ADDRESS "tcp://127.0.0.1:7401"
 
-enum { START_TIMEOUT_MS = 60000, RESOURCES_POLL_MS = 100 };
+enum { START_TIMEOUT_MS = 60000, LIST_POLL_MS = 100 };
 
 static enum exit_status setup_failed(const struct arguments *a, const struct tx_error *e)
 {
@@ -32,24 +33,58 @@ static int create_node(struct setup *s, struct tx_error *e)
     return rc == TX_OK ? setup_configure(s, e) : rc;
 }
 
-/* Lets the agent's key serve databases that were added after the key was made. */
-static enum exit_status grant_resources(const struct setup *s, const struct arguments *a)
+/* Fetches a list until it is complete, or the timeout is over. After EXIT_DONE the caller frees *answer. */
+static enum exit_status await_list(const struct arguments *a, const char *name,
+                                   bool (*is_complete)(const cJSON *answer, const char *wanted),
+                                   const char *wanted, cJSON **answer)
 {
-    char path[SETUP_TEXT_SIZE] = "", key[KEY_TEXT_SIZE];
-    struct identity identity;
-    struct tx_error e;
+    cJSON *question = caller_question(name);
+    enum exit_status status = list_fetch(a, question, name, answer);
+
+    for (unsigned ms = 0; status == EXIT_DONE && !is_complete(*answer, wanted) && ms < a->timeout_ms;
+         ms += LIST_POLL_MS) {
+        cJSON_Delete(*answer);
+        poll(NULL, 0, LIST_POLL_MS);
+        status = list_fetch(a, question, name, answer);
+    }
+    cJSON_Delete(question);
+    return status;
+}
+
+static const cJSON *listed_key(const cJSON *answer, const char *key)
+{
+    const cJSON *k;
+
+    cJSON_ArrayForEach(k, cJSON_GetObjectItemCaseSensitive(answer, "keys"))
+    {
+        if (strcmp(text_of(k, "key"), key) == 0)
+            return k;
+    }
+    return NULL;
+}
+
+static bool lists_key(const cJSON *answer, const char *key)
+{
+    return listed_key(answer, key) != NULL;
+}
+
+static enum exit_status extend_grant(const struct setup *s, const struct arguments *a, const cJSON *k)
+{
+    char joined[KEY_GRANT_LIMIT + 1];
     enum exit_status status;
     cJSON *question, *answer;
 
-    if (setup_read_setting(s, "txagentd.conf", "identity", path, &e) != TX_OK ||
-        identity_load(&identity, path, &e) != TX_OK)
-        return setup_failed(a, &e);
-    key_format(identity.public_key, key);
-    identity_wipe(&identity);
+    if (k == NULL)
+        return setup_failed(
+            a, &(struct tx_error){
+                   TX_ENOTFOUND, "the coordinator does not know the agent's key. Add it with txadmin key add"});
+    if (grant_join(text_of(k, "resources"), s->resources, joined, NULL) == TX_OK &&
+        strcmp(joined, text_of(k, "resources")) == 0)
+        return EXIT_DONE;
     question = caller_question("key_add");
-    cJSON_AddStringToObject(question, "name", SETUP_AGENT_KEY_NAME);
-    cJSON_AddStringToObject(question, "roles", "agent");
-    cJSON_AddStringToObject(question, "key", key);
+    cJSON_AddStringToObject(question, "name", text_of(k, "name"));
+    cJSON_AddStringToObject(question, "roles", text_of(k, "roles"));
+    cJSON_AddStringToObject(question, "key", text_of(k, "key"));
     cJSON_AddStringToObject(question, "resources", s->resources);
     status = caller_ask(a, question, &answer);
     if (status == EXIT_DONE)
@@ -57,40 +92,44 @@ static enum exit_status grant_resources(const struct setup *s, const struct argu
     return status;
 }
 
-/* Returns whether the agent has connected to each of its databases, or failed to. */
-static bool has_tried_all(const struct setup *s, const cJSON *answer)
+/* Lets the agent's key serve databases that were added after the key was made. */
+static enum exit_status grant_resources(const struct setup *s, const struct arguments *a)
 {
-    size_t untried = *s->resources != '\0';
+    char path[SETUP_TEXT_SIZE] = "", key[KEY_TEXT_SIZE];
+    struct identity identity;
+    struct tx_error e;
+    enum exit_status status;
+    cJSON *answer;
+
+    if (setup_read_setting(s, "txagentd.conf", "identity", path, &e) != TX_OK ||
+        identity_load(&identity, path, &e) != TX_OK)
+        return setup_failed(a, &e);
+    key_format(identity.public_key, key);
+    identity_wipe(&identity);
+    status =
+        await_list(a, "keys", lists_key, key, &answer); /* a new node first copies its keys file into the log */
+    if (status != EXIT_DONE)
+        return status;
+    status = extend_grant(s, a, listed_key(answer, key));
+    cJSON_Delete(answer);
+    return status;
+}
+
+/* Returns whether the agent has connected to each of its databases, or failed to. */
+static bool has_tried_all(const cJSON *answer, const char *resources)
+{
+    size_t untried = *resources != '\0';
     const cJSON *r;
 
-    for (const char *p = s->resources; *p != '\0'; p++)
+    for (const char *p = resources; *p != '\0'; p++)
         untried += *p == ',';
     cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(answer, "resources"))
     {
-        if (untried > 0 && grant_has(s->resources, text_of(r, "resource")) && truth_of(r, "alive") &&
+        if (untried > 0 && grant_has(resources, text_of(r, "resource")) && truth_of(r, "alive") &&
             truth_of(r, "listed") && strcmp(text_of(r, "error"), "not connected yet") != 0)
             untried--;
     }
     return untried == 0;
-}
-
-/* Gives up silently after the timeout, because doctor reports what is wrong. */
-static enum exit_status await_databases(const struct setup *s, const struct arguments *a)
-{
-    bool is_settled = false;
-
-    for (unsigned ms = 0; !is_settled && ms < a->timeout_ms; ms += RESOURCES_POLL_MS) {
-        enum exit_status status;
-        cJSON *answer;
-
-        poll(NULL, 0, RESOURCES_POLL_MS);
-        status = caller_ask(a, caller_question("resources"), &answer);
-        if (status != EXIT_DONE)
-            return status;
-        is_settled = has_tried_all(s, answer);
-        cJSON_Delete(answer);
-    }
-    return EXIT_DONE;
 }
 
 /* Prints a line that ends in a word for the shell. */
@@ -125,17 +164,20 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
 
 static enum exit_status start_agent_and_examine(const struct setup *s, const struct arguments *a)
 {
-    enum exit_status status = *s->resources != '\0' ? grant_resources(s, a) : EXIT_DONE;
+    enum exit_status status = grant_resources(s, a);
+    cJSON *answer;
     struct tx_error e;
 
     if (status != EXIT_DONE)
         return status;
     if (setup_start_daemon(s, "txagentd", true, &e) != TX_OK)
         return setup_failed(a, &e);
-    status = await_databases(s, a);
+    status = await_list(a, "resources", has_tried_all, s->resources, &answer);
+    if (status != EXIT_DONE)
+        return status;
+    cJSON_Delete(answer);
     fputc('\n', s->progress);
-    if (status == EXIT_DONE)
-        status = verb_doctor(a);
+    status = verb_doctor(a);
     if (!a->json && (status == EXIT_DONE || status == EXIT_FINDINGS))
         print_next_steps(s, a);
     if (status == EXIT_FINDINGS)

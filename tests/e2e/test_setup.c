@@ -1,0 +1,242 @@
+/* test_setup: txadmin setup leaves a node that commits, on servers that ask for passwords. tests/deb runs it
+ * under systemd. The tests build on each other, as repeated runs of setup do. */
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "tests/lib/kit.h"
+
+static struct kit kit; /* its world and banks alone */
+static unsigned ports[2];
+
+/* Every command starts in the world's directory. The node's name needs quoting in settings and shell. */
+static const char prelude[] =
+    "node=\"$PWD/it's #1\"; PATH=${1%/*}:$PATH; listen=tcp://127.0.0.1:$2; agent=tcp://127.0.0.1:$3;"
+    "A=\"host=127.0.0.1 port=$4 dbname=bank\"; B=\"host=127.0.0.1 port=$5 dbname=bank\";"
+    "setup() { grep -qs ^listen \"$node/txagentd.conf\" || set -- --listen $listen --agent-listen $agent "
+    "\"$@\";"
+    "txadmin setup --timeout 50s --directory \"$node\" \"$@\"; };"
+    "export ASSENT_COORDINATORS=ipc://$PWD/nobody; exec 2>&1; eval \"$6\"";
+
+static struct world_output run_in_shell(const char *command)
+{
+    const unsigned numbers[] = {ports[0], ports[1], world_server_port(kit.bank[0]),
+                                world_server_port(kit.bank[1])};
+    char program[WORLD_PATH_SIZE], text[4][8];
+
+    for (size_t i = 0; i < 4; i++)
+        snprintf(text[i], sizeof text[i], "%u", numbers[i]);
+    return world_run(kit.world, WORLD_ARGS("/bin/bash", "-ec", prelude, "bash",
+                                           world_program(kit.world, "txadmin", program), text[0], text[1],
+                                           text[2], text[3], command));
+}
+
+static void assert_command(const char *command, int code, const char *part)
+{
+    struct world_output o = run_in_shell(command);
+
+    if (o.code != code || strstr(o.text, part) == NULL) {
+        fputs(o.text, stderr);
+        fail_msg("%s: expected %d and \"%s\", got %d", command, code, part, o.code);
+    }
+    world_output_release(&o);
+}
+
+static void fail_in_world(const char *message)
+{
+    fail_msg("%s", message);
+}
+
+static int open_servers(void **state)
+{
+    (void)state;
+    kit.world = world_new(&(struct world_options){.name = "setup", .no_fsync = true, .fail = fail_in_world});
+    kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
+    kit.bank[1] = world_server_new(kit.world, "bank_b", &(struct world_server_options){.mariadb = true});
+    for (size_t i = 0; i < 2; i++) {
+        ports[i] = world_port(kit.world);
+        world_accounts(kit.bank[i], 1, 1000);
+    }
+    world_sql(kit.bank[0], "DROP OWNED BY assent_agent; DROP ROLE assent_agent; DROP SCHEMA assent CASCADE");
+    world_sql(kit.bank[1], "DROP USER assent_agent@'127.0.0.1'");
+    world_sql(kit.bank[1], "REVOKE ALL ON assent.receipt FROM app@'127.0.0.1'");
+    world_sql(kit.bank[1], "DROP DATABASE assent");
+    world_server_let_in(kit.bank[0], "host all assent_agent all scram-sha-256");
+    return 0;
+}
+
+/* The daemons are not the world's processes. Each holds a lock on its pid file while it runs. */
+static bool signal_daemon(const char *name, int number)
+{
+    struct flock lock = {.l_type = F_WRLCK};
+    char path[2 * WORLD_PATH_SIZE];
+    bool runs;
+    int fd;
+
+    snprintf(path, sizeof path, "%s/it's #1/%s.pid", world_dir(kit.world), name);
+    fd = open(path, O_RDONLY);
+    if (fd < 0)
+        return false;
+    runs = fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK && lock.l_pid > 0;
+    close(fd);
+    return runs && kill(lock.l_pid, number) == 0;
+}
+
+static bool daemons_have_ended(void *arg)
+{
+    (void)arg;
+    return !signal_daemon("txagentd", 0) && !signal_daemon("txcoordd", 0);
+}
+
+static int end_daemons(void **state)
+{
+    (void)state;
+    signal_daemon("txagentd", SIGKILL);
+    signal_daemon("txcoordd", SIGKILL);
+    return 0;
+}
+
+static void test_mistakes_change_nothing(void **state)
+{
+    static const char *const mistakes[][2] = {
+        {"setup", "name at least one database"},
+        {"setup --database bank_a", "NAME KIND SETTINGS"},
+        {"setup --database \"a,b postgresql $A\"", "NAME KIND SETTINGS"},
+        {"setup --database \"a oracle $A\"", "postgresql or mariadb"},
+        {"setup --database \"a postgresql $A\"", "--applications"},
+        {"setup --database \"a postgresql $A password=x\"", "leave the password out"},
+        {"setup --database \"a postgresql $A passfile=x\"", "absolute path"},
+        {"setup --database \"a postgresql $A user='x\"", "keyword=value"},
+        {"setup --database \"a postgresql $A\ninsecure=on\"", "control characters"},
+        {"setup --database 'a postgresql dbname=bank'", "need a host"},
+        {"setup --database \"a mariadb $B,mysql\"", "comma"},
+        {"setup --database=\"a postgresql $A\"{,}", "given twice"},
+        {"setup --database={1..9}", "at most 8"},
+        {"setup --json --insecure", "\"ok\":\tfalse"},
+        {"mkdir -m 777 open; setup --directory open", "only you can write"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof mistakes / sizeof *mistakes; i++)
+        assert_command(mistakes[i][0], 2, mistakes[i][1]);
+    assert_command("rmdir \"$node\"", 0, "");
+}
+
+static void test_a_node_made_by_hand_is_refused(void **state)
+{
+    (void)state;
+    assert_command("mkdir -m 700 own; echo 'identity = x' >own/txagentd.conf; setup --directory own", 1,
+                   "configured by hand");
+    assert_command("mv own/txagentd.conf own/keys; setup --directory own", 1, "configured by hand");
+}
+
+static void test_failed_sql_configures_nothing(void **state)
+{
+    (void)state;
+    assert_command("setup --database \"a postgresql $A\" --applications nobody", 1,
+                   "role \"nobody\" does not exist");
+    assert_command("setup --database \"b mariadb $B\" --applications nobody", 1,
+                   "Check --database, --applications");
+    assert_command("test ! -e \"$node/txagentd.conf\"", 0, "");
+}
+
+/* script(1) supplies the terminal. The first answers contain a mistake. */
+static void test_questions_lead_to_a_running_node(void **state)
+{
+    (void)state;
+    assert_command("export node listen agent; export -f setup;"
+                   "printf '%s\\n' bank_a oracle \"$A\" bank_a '' \"$A\" '' app |"
+                   "SHELL=/bin/bash script -qec setup /dev/null",
+                   0, "The node is running");
+    assert_command("stat -c %a \"$node\"/*.{key,pass} | uniq | xargs echo modes", 0, "modes 600\n");
+}
+
+static void test_a_second_run_adds_a_database(void **state)
+{
+    (void)state;
+    assert_command("sha256sum \"$node\"/{*.key,*.pass,keys,txcoordd.pid} >sums;"
+                   "printf 'connections = 8 # mine\\r\\n' >>\"$node/txagentd.conf\";"
+                   "setup --database \"bank_b mariadb $B\" --applications app >said || { cat said; false; };"
+                   "sha256sum -c sums; cat \"$node/txagentd.conf\"",
+                   0, "connections = 8 # mine\n");
+    assert_command(
+        "eval \"$(grep '^  export' said)\"; txadmin resource test bank_a; txadmin resource test bank_b", 0,
+        "receipts");
+    assert_int_equal(
+        world_sql_number(kit.bank[1],
+                         "SELECT COUNT(*) FROM mysql.user WHERE user = 'assent_agent' AND password = ''"),
+        0);
+}
+
+static void test_the_application_commits(void **state)
+{
+    (void)state;
+    assert_command("eval \"$(grep '^  .*ASSENT_' said)\"; ${1%/*}/examples/mariadb \"$A user=app\" 127.0.0.1 "
+                   "$5 app '' bank",
+                   0, "committed");
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT balance FROM accounts"), 990);
+    assert_int_equal(world_sql_number(kit.bank[1], "SELECT balance FROM accounts"), 1010);
+}
+
+static void test_printed_sql_works_and_quotes_names(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "CREATE DATABASE shop");
+    world_sql(kit.bank[0], "CREATE ROLE \"o'b\\n `x`;\"");
+    world_sql(kit.bank[1], "CREATE USER 'o''b\\\\n `x`;'@'127.0.0.1'");
+    assert_command(
+        "roles=\"app, o'b\\n \\`x\\`;\";"
+        "setup --print-sql --database \"shop postgresql $A dbname=shop\" --applications \"$roles\" >a.sql;"
+        "setup --print-sql --database \"bank_b mariadb $B\" --applications \"$roles\" >b.sql;"
+        "psql -Xq \"$A dbname=shop user=postgres\" <a.sql; mariadb --no-defaults -h 127.0.0.1 -P $5 -u root "
+        "<b.sql",
+        0, "ready");
+    assert_command("grep -c $(cut -d : -f 5 \"$node/postgresql.pass\") a.sql", 1, "0");
+    assert_command("setup --json >answer || cat answer; head -n 1 answer | grep -x {; grep subject answer; "
+                   "grep '\"errors\":.0' answer",
+                   0, "shop");
+}
+
+static void test_an_existing_role_keeps_its_password(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "ALTER ROLE assent_agent PASSWORD 'theirs'");
+    assert_command("setup --database \"bank_a postgresql $A\" --applications app", 3,
+                   "password authentication failed");
+    assert_command("echo '*:*:*:*:theirs' >\"$node/postgresql.pass\"; setup", 0, "The node is running");
+}
+
+static void test_a_taken_port_is_explained(void **state)
+{
+    (void)state;
+    assert_command("setup --agent-listen $listen", 1, "in use");
+    assert_command("setup --agent-listen $agent", 0, "The node is running");
+}
+
+static void test_the_printed_command_stops_the_node(void **state)
+{
+    (void)state;
+    assert_false(daemons_have_ended(NULL));
+    assert_command("eval \"$(grep '^  kill' said)\"", 0, "");
+    assert_true(world_wait(KIT_SETTLE_MS, daemons_have_ended, NULL));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_mistakes_change_nothing),
+        cmocka_unit_test(test_a_node_made_by_hand_is_refused),
+        cmocka_unit_test(test_failed_sql_configures_nothing),
+        cmocka_unit_test(test_questions_lead_to_a_running_node),
+        cmocka_unit_test(test_a_second_run_adds_a_database),
+        cmocka_unit_test(test_the_application_commits),
+        cmocka_unit_test(test_printed_sql_works_and_quotes_names),
+        cmocka_unit_test(test_an_existing_role_keeps_its_password),
+        cmocka_unit_test(test_a_taken_port_is_explained),
+        cmocka_unit_test(test_the_printed_command_stops_the_node),
+    };
+
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_servers, end_daemons));
+}
