@@ -19,6 +19,7 @@
 #include "coordinator/group/group.h"
 #include "coordinator/group/restore.h"
 #include "coordinator/leader/base/driver.h"
+#include "coordinator/metrics/node_metrics.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
@@ -48,6 +49,7 @@ static struct this_node {
     struct gate gate;
     struct server *server;
     struct http *http; /* NULL: no http_listen */
+    struct node_metrics metrics;
     struct group *group;
     struct restore *restore; /* NULL: this start restores no backup */
     struct replog *replog;
@@ -161,7 +163,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     bool leading = role == REPLOG_LEADER;
 
     (void)ctx;
-    (void)term;
+    node_metrics_note_leader(&node.metrics, term, leader_id);
     learn_group();
     gate_settle(&node.gate, leading, leader_id != 0);
     if (!leading && leader_id == 0)
@@ -188,12 +190,15 @@ static void on_fatal(void *ctx, const struct tx_error *e)
 static void on_proposed(void *arg, enum replog_result result, uint64_t index)
 {
     (void)index;
+    if (result == REPLOG_COMMITTED)
+        node_metrics_note_commit(&node.metrics, (uintptr_t)arg);
     driver_proposed(node.driver, uv_now(&node.loop), (uintptr_t)arg, result == REPLOG_COMMITTED);
 }
 
 static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
 {
     (void)ctx;
+    node_metrics_note_proposal(&node.metrics, ticket);
     replog_propose(node.replog, entry, len, on_proposed, (void *)(uintptr_t)ticket);
 }
 
@@ -232,6 +237,8 @@ static void node_close(void)
     uv_close((uv_handle_t *)&node.hangup, NULL);
     uv_close((uv_handle_t *)&node.look, NULL);
     connections_unwatch();
+    if (node.http != NULL)
+        node_metrics_stop(&node.metrics);
     replog_close(node.replog, on_log_closed, NULL);
 }
 
@@ -448,9 +455,24 @@ static int server_open(struct tx_error *e)
     return rc == TX_OK ? rc : err_wrap(e, rc, "listen");
 }
 
+static const char *node_hindrance(void)
+{
+    if (node.stopping)
+        return "This node is stopping.\n";
+    return node.restore != NULL && !node.ready ? "This node is restoring a backup.\n" : NULL;
+}
+
 static void monitor_start(void)
 {
+    const struct node_metrics_options metrics = {.loop = &node.loop,
+                                                 .driver = node.driver,
+                                                 .replog = node.replog,
+                                                 .group = node.group,
+                                                 .data_dir = settings->data_dir,
+                                                 .hindrance = node_hindrance};
+
     connections_exempt(http_socket(node.http));
+    node_metrics_start(&node.metrics, node.http, &metrics);
 }
 
 /* Reports READY to systemd although the node can't serve yet: it waits for an operator's command, and a start

@@ -14,6 +14,7 @@
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/agent/agent.h"
+#include "participant/metrics/agent_metrics.h"
 
 static struct {
     char *coordinators, *name, *listen, *advertise, *serve, *log_level, *identity, *keys, *statements;
@@ -216,6 +217,7 @@ struct run {
     struct security security;
     struct named named;
     struct http *http; /* NULL: no http_listen */
+    struct agent_metrics metrics;
     uv_signal_t term, interrupt;
     bool watching;
 };
@@ -229,6 +231,8 @@ static void run_stopped(void *arg)
     uv_close((uv_handle_t *)&run->term, NULL);
     uv_close((uv_handle_t *)&run->interrupt, NULL);
     connections_unwatch();
+    if (run->http != NULL)
+        agent_metrics_stop(&run->metrics);
     http_close(run->http);
 }
 
@@ -323,6 +327,8 @@ static void run_begin(struct run *run, uv_loop_t *loop)
     notify("STATUS=Waits for a coordinator");
     connections_watch(loop);
     connections_exempt(http_socket(run->http));
+    if (run->http != NULL)
+        agent_metrics_start(&run->metrics, run->http, &run->agent);
     uv_signal_init(loop, &run->term);
     uv_signal_init(loop, &run->interrupt);
     run->term.data = run;

@@ -253,6 +253,35 @@ static void count(struct driver *d, const struct record *r, const struct ledger_
     }
 }
 
+static enum decision_cause cause_of_decision(const struct driver *d, const struct record *r)
+{
+    const struct flight *f;
+
+    switch (r->decide.origin) {
+    case ORIGIN_CLIENT:
+        return CAUSE_APPLICATION;
+    case ORIGIN_OPERATOR:
+        return CAUSE_OPERATOR;
+    case ORIGIN_COORDINATOR:
+        f = flights_find(d, r->session, r->sequence);
+        return f != NULL && f->cause > CAUSE_REFUSED ? f->cause : CAUSE_REFUSED;
+    default:
+        return CAUSE_RECOVERY;
+    }
+}
+
+static void count_as_leader(struct driver *d, const struct record *r, const struct ledger_result *result)
+{
+    d->counters.led.heuristic += r->type == RECORD_HEURISTIC;
+    d->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
+    if (r->type != RECORD_DECIDE || !result->first)
+        return;
+    if (result->verdict == VERDICT_COMMIT)
+        d->counters.led.commits[cause_of_decision(d, r)]++;
+    else if (result->verdict == VERDICT_ABORT)
+        d->counters.led.aborts[cause_of_decision(d, r)]++;
+}
+
 /* Does what the leader must do about a record that was just applied. */
 static void follow_up(struct driver *d, const struct record *r, const struct ledger_result *result)
 {
@@ -327,8 +356,10 @@ int driver_apply(struct driver *d, uint64_t now, uint64_t index, const void *dat
         if (ledger_apply(d->ledger, index, &r, &result) != 0)
             return err_set(e, TX_ENOMEM, "apply entry %llu: out of memory", (unsigned long long)index);
         count(d, &r, &result);
-        if (d->leading)
+        if (d->leading) {
+            count_as_leader(d, &r, &result);
             follow_up(d, &r, &result);
+        }
     }
     return rc;
 }

@@ -471,6 +471,14 @@ void driver_each_resource(struct driver *d, uint64_t now, bool (*f)(void *arg, c
     }
 }
 
+void driver_each_listed_resource(struct driver *d, uint64_t now,
+                                 bool (*f)(void *arg, const struct driver_resource *r), void *arg)
+{
+    d->now = now;
+    ledger_each_resource(d->ledger, walk_resource,
+                         &(struct resource_walk){.d = d, .now = now, .f = f, .arg = arg});
+}
+
 const char *driver_namesake(struct driver *d, uint64_t now)
 {
     struct known_agent *a, *next;

@@ -31,6 +31,7 @@ static void take_vote(struct driver *d, const struct wire_report *r, enum commit
         flights_reason(f, "branch %u on %s voted no: %s", (unsigned)r->branch, r->resource,
                        r->text != NULL ? r->text : "no reason given");
         f->origin = ORIGIN_COORDINATOR;
+        f->cause = CAUSE_VOTE_NO;
     }
     flights_do(d, f, commit_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
 }

@@ -68,6 +68,7 @@ struct agent {
     struct pull pull;
     struct statements statements;
     struct clients clients;
+    struct agent_meters meters;
     uv_timer_t tick;
     struct log_share lines; /* limits log lines about branches */
     bool tell_resources, ready, stopping;

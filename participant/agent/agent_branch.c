@@ -84,6 +84,7 @@ static void agent_do_by_gid(struct agent_branch *h, unsigned actions)
     struct rm_look l = {gid, h->work, (actions & DO_SETTLE) != 0 ? h->backend : NULL};
 
     gid_format(&h->key.id, (unsigned)h->key.number, gid);
+    h->called_us = histogram_now_us();
     if ((actions & DO_PREPARE) != 0) {
         crash_point(CRASH_AGENT_BEFORE_PREPARE);
         ops->prepare(h->work, gid, agent_answered, h);
@@ -239,6 +240,7 @@ static void agent_answered(void *arg, const struct rm_answer *answer)
 
     if (h->agent->stopping)
         return;
+    meters_note_answer(&h->agent->meters, &h->resource->meters, h, answer->outcome);
     agent_pace_retries(h->share, answer->outcome);
     agent_crash_points(h, answer->outcome);
     if (answer->proof != NULL)

@@ -37,6 +37,7 @@ static void resource_status(void *arg, bool up, const char *error)
         agent_retry_now(r);
     } else {
         inquire_scanned(r, false);
+        meters_note_fault(&r->meters, FAULT_OF_CONNECTION);
     }
 }
 
@@ -115,8 +116,10 @@ static void resource_problem(struct resource *r, const char *problem)
     if (strcmp(r->problem, problem) == 0)
         return;
     snprintf(r->problem, sizeof r->problem, "%s", problem);
-    if (*problem != '\0')
-        resource_log(r, LOG_WARN, r->rm == NULL ? "closed" : "open", problem);
+    if (*problem == '\0')
+        return;
+    meters_note_fault(&r->meters, FAULT_OF_DEFINITION);
+    resource_log(r, LOG_WARN, r->rm == NULL ? "closed" : "open", problem);
 }
 
 static void resource_leave(struct resource *r)

@@ -19,6 +19,7 @@
 #include "libtx/shared/wire/wire.h"
 #include "participant/agent/scan.h"
 #include "participant/branches/branches.h"
+#include "participant/branches/meters.h"
 #include "participant/rm/rm.h"
 
 struct agent;
@@ -50,6 +51,7 @@ struct resource {
     unsigned asked;               /* FINISH_STATUS requests under way */
     struct scan scan;
     struct recovery recovery;
+    struct resource_meters meters;
 };
 
 /* Opens the resource, or waits until the registry defines it. TX_EINVAL: wrong settings, the message says what

@@ -90,6 +90,7 @@ struct agent_branch {
     bool by_application; /* a direct branch, prepared on the application's own connection */
     struct rm_work *work;
     uint64_t touched_ms; /* when the application was last active in it */
+    uint64_t called_us;  /* when the resource was last asked about it */
     uint64_t ended_ms;
     uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;

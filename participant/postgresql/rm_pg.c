@@ -127,5 +127,6 @@ const struct rm_ops rm_pg_ops = {
     .test = rm_pg_test,
     .identify = rm_pg_identify,
     .moment = rm_pg_moment,
+    .slots = rm_pg_slots,
     .point = rm_pg_point,
 };

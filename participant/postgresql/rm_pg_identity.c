@@ -1,5 +1,6 @@
-/* rm_pg_identity: says which database a resource is, for applications that enlist their own connections, and
- * how far its transactions have come; see rm_pg.h. */
+/* rm_pg_identity: says which database a resource is, for applications that enlist their own connections, how
+ * far its transactions have come, and how many it can still prepare; see rm_pg.h. */
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "libtx/shared/databases/identity.h"
@@ -72,6 +73,24 @@ void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg)
                                          .read = read_identity,
                                          .done = done,
                                          .arg = arg};
+
+    identify_submit(rm, &question);
+}
+
+static void read_slots(const struct pg_conn *c, const PGresult *r, char out[TEXT_LIMIT + 1])
+{
+    (void)c;
+    snprintf(out, TEXT_LIMIT + 1, "%s %s", PQgetvalue(r, 0, 0), PQgetvalue(r, 0, 1));
+}
+
+void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg)
+{
+    const struct pg_identify question = {
+        .sql = "SELECT pg_catalog.count(*), pg_catalog.current_setting('max_prepared_transactions')"
+               " FROM pg_catalog.pg_prepared_xacts",
+        .read = read_slots,
+        .done = done,
+        .arg = arg};
 
     identify_submit(rm, &question);
 }

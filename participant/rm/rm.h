@@ -205,6 +205,9 @@ struct rm_ops {
      * has written something before this call has an earlier proof, and every branch that begins after the
      * answer has a later one (pg_proof_is_later()). NULL: the proofs of this kind have no order. */
     void (*moment)(struct rm *rm, rm_text_cb done, void *arg);
+    /* Answers "USED LIMIT": how many transactions the whole server has prepared, and how many it allows. NULL:
+     * this kind has no such limit. */
+    void (*slots)(struct rm *rm, rm_text_cb done, void *arg);
     /* Takes one step of a restore point or snapshot. `target` is a valid name, borrowed for the call. Unlike
      * the other operations, this one may answer from inside the call. NULL: this kind cannot take part. */
     void (*point)(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);

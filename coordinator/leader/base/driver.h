@@ -203,6 +203,9 @@ struct driver_denial {
 bool driver_take_denial(struct driver *d, struct driver_denial *out);
 void driver_each_resource(struct driver *d, uint64_t now, bool (*f)(void *arg, const struct driver_resource *r),
                           void *arg);
+/* Only the resources in the ledger. It looks at no transaction, so `unfinished` is not valid. */
+void driver_each_listed_resource(struct driver *d, uint64_t now,
+                                 bool (*f)(void *arg, const struct driver_resource *r), void *arg);
 
 /* Adds the key of an operator who is named in another node's keys file to the group's keys. Returns true if
  * it has proposed that. Returns false if the ledger already has the key, if the name belongs to a key with
@@ -304,6 +307,17 @@ const char *driver_local_agent(struct driver *d, uint64_t now, const char *resou
 void driver_each_agent(struct driver *d, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg);
 
+/* Why a transaction was decided. From CAUSE_REFUSED on, these are the leader's own reasons to abort. */
+enum decision_cause {
+    CAUSE_APPLICATION,
+    CAUSE_RECOVERY,
+    CAUSE_OPERATOR,
+    CAUSE_REFUSED,
+    CAUSE_VOTE_NO,
+    CAUSE_VOTE_TIMEOUT,
+    DECISION_CAUSES
+};
+
 struct driver_counters {
     /* A transaction that was staged counts in `staged`, and again in `committed` or `aborted`. */
     uint64_t requests, lookups, staged, committed, aborted, entries, records, sessions_opened, sessions_expired,
@@ -314,6 +328,10 @@ struct driver_counters {
     uint64_t answers;
     /* The part of `requests` and `answers` that concerns PULL and LOCATE. */
     uint64_t agent_requests, agent_answers;
+    /* Counted only while this node leads, so a sum over all nodes has no record twice. */
+    struct {
+        uint64_t commits[DECISION_CAUSES], aborts[DECISION_CAUSES], heuristic, sessions_expired;
+    } led;
 };
 void driver_count(const struct driver *d, struct driver_counters *out);
 

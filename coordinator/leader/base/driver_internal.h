@@ -128,6 +128,8 @@ struct flight {
     /* One for each branch; NULL as long as agents have nothing to do (flight.h). */
     struct errand *errands;
     enum origin origin;
+    /* Set if a vote, or the lack of one, made the leader propose ABORT. */
+    enum decision_cause cause;
     char *reason;        /* why an abort is proposed; may be NULL */
     char *label;         /* see naming.h; may be NULL */
     uint64_t started_ms; /* on the clock of `now` */

@@ -553,6 +553,7 @@ static void look(struct driver *d, struct flight *f)
         }
         flights_reason(f, "resource %s did not vote within %u ms", voteless(f), d->options.vote_timeout_ms);
         f->origin = ORIGIN_COORDINATOR;
+        f->cause = CAUSE_VOTE_TIMEOUT;
         step(d, f, COMMIT_OVERDUE);
     }
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libtx/shared/line/channel_traffic.h"
 #include "libtx/shared/line/listener.h"
 #include "libtx/shared/line/stream.h"
 #include "libtx/shared/secure/secure_inside.h"
@@ -125,6 +126,24 @@ void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE])
         secure_server_drop(c->server, key);
 }
 
+/* Counting */
+
+static _Thread_local struct channel_traffic traffic;
+
+struct channel_traffic channel_count_traffic(void)
+{
+    return traffic;
+}
+
+static int count_sent(int rc, size_t len)
+{
+    if (rc == TX_OK) {
+        traffic.sent_messages++;
+        traffic.sent_bytes += len;
+    }
+    return rc;
+}
+
 /* Sending */
 
 static int channel_reply_clear(struct channel *c, const struct reply_to *to, const void *data, size_t len)
@@ -134,7 +153,7 @@ static int channel_reply_clear(struct channel *c, const struct reply_to *to, con
     if (chunk == NULL)
         return TX_EBUSY;
     memcpy(chunk, data, len);
-    return listener_send(c->socket, to->header, to->len, chunk);
+    return count_sent(listener_send(c->socket, to->header, to->len, chunk), len);
 }
 
 /* The top bit marks the last entry in the header's stack (nanomsg RFC, sp-request-reply-01). */
@@ -143,7 +162,7 @@ static int channel_request(struct channel *c, uint32_t id, const void *data, siz
     const uint8_t header[STREAM_HEADER] = {(uint8_t)(id >> 24 | 0x80), (uint8_t)(id >> 16), (uint8_t)(id >> 8),
                                            (uint8_t)id};
 
-    return stream_send(c->stream, header, data, len);
+    return count_sent(stream_send(c->stream, header, data, len), len);
 }
 
 static uint32_t request_of(const uint8_t *header, size_t len)
@@ -190,7 +209,7 @@ int channel_reply(struct channel *c, const struct reply_to *to, const void *data
         listener_free(chunk);
         return TX_OK;
     }
-    return listener_send(c->socket, to->header, to->len, chunk);
+    return count_sent(listener_send(c->socket, to->header, to->len, chunk), len + SECURE_OVERHEAD);
 }
 
 /* The caller's handshake */
@@ -381,6 +400,8 @@ int channel_receive(struct channel *c, struct channel_message *m)
         rc = c->stream != NULL ? caller_next(c, m) : server_next(c, m);
         if (rc != 1)
             return rc;
+        traffic.received_messages++;
+        traffic.received_bytes += m->len;
         if ((c->stream != NULL || m->origin.len > 0) && channel_take(c, m))
             return 1;
         channel_release(m);

@@ -416,5 +416,6 @@ void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 /* A proof for the present moment; see rm.h. */
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
+void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg);
 
 #endif

@@ -1,0 +1,42 @@
+/* node_metrics: /metrics and /readyz of txcoordd. A scrape reads only counters and the lists of nodes and
+ * resources. It must never walk through transactions or sessions, nor touch the disk. */
+#ifndef ASSENT_NODE_METRICS_H
+#define ASSENT_NODE_METRICS_H
+
+#include "coordinator/group/group.h"
+#include "coordinator/metrics/disk_watch.h"
+#include "libtx/shared/daemon/http/http.h"
+#include "libtx/shared/log/histogram.h"
+
+enum { METRICS_PROPOSAL_LIMIT = 4096 /* log entries that are timed at once */ };
+
+/* Borrowed as long as the endpoint is open. */
+struct node_metrics_options {
+    uv_loop_t *loop;
+    struct driver *driver;
+    const struct replog *replog;
+    const struct group *group;
+    const char *data_dir;
+    /* Why the process itself takes no requests, as a line of text; NULL: it takes them. */
+    const char *(*hindrance)(void);
+};
+
+/* All zero at first. It must exist until the loop has ended. */
+struct node_metrics {
+    struct node_metrics_options with;
+    int64_t started_s;
+    struct disk_watch disk;
+    uint64_t elections, elected_term;
+    struct histogram log_append;
+    uint64_t newest_ticket, proposed_us[METRICS_PROPOSAL_LIMIT];
+};
+
+void node_metrics_start(struct node_metrics *m, struct http *http, const struct node_metrics_options *options);
+void node_metrics_stop(struct node_metrics *m);
+
+/* Events of the log. They need no node_metrics_start(). Tickets are the driver's, which rise by one. */
+void node_metrics_note_proposal(struct node_metrics *m, uint64_t ticket);
+void node_metrics_note_commit(struct node_metrics *m, uint64_t ticket);
+void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id);
+
+#endif
