@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/points/point.h"
 
 enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };
 
@@ -27,6 +28,11 @@ static const struct admin_verb verbs[] = {
     {"forget", admin_forget, true, ACTING, "forget a heuristic outcome", "id"},
     {"doctor", admin_doctor, false, READING, "ask the doctor", NULL},
     {"backup", admin_backup, false, ACTING, "make a backup", NULL},
+    {"point_create", admin_point_create, true, ACTING, "create a restore point", "name"},
+    {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL},
+    {"snapshot_open", admin_snapshot_open, true, ACTING, "take a snapshot", NULL},
+    {"snapshot_keep", admin_snapshot_keep, true, ACTING, "keep a snapshot open", "target"},
+    {"snapshot_close", admin_snapshot_close, true, ACTING, "close a snapshot", "target"},
     {"nodes", admin_nodes, false, READING, "list nodes", NULL},
     {"node_init", admin_node_init, false, ACTING, "begin a group", NULL},
     {"node_add", admin_node_add, true, ACTING, "add a node", "node"},
@@ -57,6 +63,9 @@ void admin_free(struct admin *a)
     while (a->tasks != NULL)
         admin_task_free(a->tasks);
     buf_release(&a->backup.file);
+    point_free_all(&a->points);
+    for (size_t i = 0; i < ADMIN_POINT_BACKUPS; i++)
+        buf_release(&a->point_backups[i].file);
     free(a);
 }
 
@@ -111,7 +120,7 @@ static void task_run(struct admin_task *t)
     if (rc != TX_OK)
         t->error.code = rc;
     /* The verb still waits for something. Its end gets an audit line of its own. */
-    if (admin_task_is_act(t) && t->holds > 1)
+    if (admin_task_is_act(t) && !t->quiet && t->holds > 1)
         admin_act_audit(t, AUDIT_BEGUN);
     t->question = NULL;
     admin_task_release(t);

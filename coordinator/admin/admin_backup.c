@@ -1,6 +1,7 @@
 /* admin_backup: the verb backup, which sends the ledger as a file, in pieces. The node keeps one backup until
- * the next one begins. */
+ * the next one begins. Also the verbs for restore points and snapshots. */
 #include <inttypes.h>
+#include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,10 +9,13 @@
 
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/ledger/backup.h"
+#include "coordinator/points/point.h"
 
 enum {
     BACKUP_PIECE = 192 << 10, /* in bytes; the answer has them in hexadecimal, twice as long */
-    LAG_ENTRIES = 1000,       /* a follower may be this far behind under load without a warning */
+    POINT_PIECE =
+        64 << 10,       /* the first piece of a restore point's ledger shares its answer with the resources */
+    LAG_ENTRIES = 1000, /* a follower may be this far behind under load without a warning */
 };
 
 /* Makes a backup of the state that this node has applied. */
@@ -33,10 +37,10 @@ static int begin(struct admin_task *t, struct admin_backup *b, struct tx_error *
     return b->file.failed ? err_set(e, TX_ENOMEM, "no memory for a backup") : TX_OK;
 }
 
-static int add_piece(struct admin_task *t, const struct admin_backup *b, size_t at, struct tx_error *e)
+static int add_piece(cJSON *to, const struct admin_backup *b, size_t at, size_t most, struct tx_error *e)
 {
     static const char digits[] = "0123456789abcdef";
-    size_t n = b->file.len - at < BACKUP_PIECE ? b->file.len - at : BACKUP_PIECE;
+    size_t n = b->file.len - at < most ? b->file.len - at : most;
     char *text = malloc(2 * n + 1);
 
     if (text == NULL)
@@ -46,7 +50,9 @@ static int add_piece(struct admin_task *t, const struct admin_backup *b, size_t 
         text[2 * i + 1] = digits[b->file.data[at + i] & 15];
     }
     text[2 * n] = '\0';
-    cJSON_AddStringToObject(t->answer, "data", text);
+    cJSON_AddStringToObject(to, "data", text);
+    json_add_number(to, "number", b->number);
+    json_add_number(to, "size", b->file.len);
     free(text);
     return TX_OK;
 }
@@ -103,12 +109,127 @@ int admin_backup(struct admin_task *t, struct tx_error *e)
         rc = err_set(e, TX_EREFUSED,
                      "another backup was begun at this node meanwhile, or the node lost the lead; begin again");
     if (rc == TX_OK)
-        rc = add_piece(t, b, (size_t)at, e);
+        rc = add_piece(t->answer, b, (size_t)at, BACKUP_PIECE, e);
     if (rc != TX_OK)
         return rc;
-    json_add_number(t->answer, "number", b->number);
     json_add_number(t->answer, "index", b->index);
-    json_add_number(t->answer, "size", b->file.len);
     add_warning(t);
     return TX_OK;
+}
+
+/* Restore points and snapshots */
+
+static uint64_t random_48_bits(void)
+{
+    uint8_t bytes[6];
+
+    randombytes_buf(bytes, sizeof bytes);
+    return le_get(bytes, sizeof bytes);
+}
+
+static uint64_t task_applied_index(void *arg)
+{
+    const struct admin_task *t = arg;
+    struct replog_status log;
+
+    replog_status(t->with->replog, &log);
+    return log.applied_index;
+}
+
+/* Adds the first piece to the answer, and keeps the file if there are more. */
+static void add_point_backup(struct admin_task *t, struct buf *file)
+{
+    const struct admin_backup b = {.file = *file, .number = random_48_bits()};
+    struct admin_backup *kept;
+
+    if (add_piece(cJSON_AddObjectToObject(t->answer, "backup"), &b, 0, POINT_PIECE, &t->error) != TX_OK ||
+        file->len <= POINT_PIECE)
+        return;
+    kept = &t->admin->point_backups[t->admin->n_point_backups++ % ADMIN_POINT_BACKUPS];
+    buf_release(&kept->file);
+    *kept = b;
+    buf_init(file);
+}
+
+static void on_point_done(void *arg, const struct tx_error *e, struct buf *backup)
+{
+    struct admin_task *t = arg;
+
+    t->error = *e;
+    if (e->code == TX_OK)
+        json_add_number(t->answer, "created_ms", t->wall);
+    if (e->code == TX_OK && backup->len > 0)
+        add_point_backup(t, backup);
+    admin_task_release(t);
+}
+
+/* ◆ Each attempt gets its own target. A failed one leaves its marks in some databases, and PostgreSQL's
+ * recovery stops at the first mark of a name. */
+static int run_point(struct admin_task *t, enum point_step step, struct tx_error *e)
+{
+    bool is_new = step == POINT_CHECK || step == POINT_RESERVE;
+    char target[NAME_LIMIT + 1];
+    const char *name;
+    int rc = admin_task_string(t, is_new ? "name" : "target", &name, e);
+
+    if (rc != TX_OK)
+        return rc;
+    if (!wire_name_valid(name) || (is_new && strlen(name) > POINT_NAME_LIMIT))
+        return err_set(e, TX_EINVAL, "the name is too long, or has characters that are not allowed");
+    if (is_new) {
+        snprintf(target, sizeof target, "%s-%012" PRIx64, name, random_48_bits());
+        admin_act_tell(t, "target", target);
+    }
+    admin_task_hold(t);
+    point_begin(&t->admin->points, t->with->driver, t->now,
+                &(struct point_request){.step = step,
+                                        .target = is_new ? target : name,
+                                        .question = t->question,
+                                        .answer = t->answer,
+                                        .applied_index = task_applied_index,
+                                        .done = on_point_done,
+                                        .arg = t});
+    return TX_OK;
+}
+
+/* point_create: {name, without, max_pause_ms} -> see point.h; also backup: {number, size, data}. */
+int admin_point_create(struct admin_task *t, struct tx_error *e)
+{
+    return run_point(t, POINT_CHECK, e);
+}
+
+/* point_ledger: {number, at} -> number, size, data. */
+int admin_point_ledger(struct admin_task *t, struct tx_error *e)
+{
+    uint64_t at = admin_task_number(t, "at", 0);
+
+    t->quiet = true;
+    for (size_t i = 0; i < ADMIN_POINT_BACKUPS; i++) {
+        const struct admin_backup *b = &t->admin->point_backups[i];
+
+        if (b->number == admin_task_number(t, "number", 0) && at < b->file.len)
+            return add_piece(t->answer, b, (size_t)at, BACKUP_PIECE, e);
+    }
+    return err_set(
+        e, TX_EREFUSED,
+        "the leader has changed, or %d newer restore points have replaced this one's ledger; try again",
+        ADMIN_POINT_BACKUPS);
+}
+
+/* snapshot_open: {name, without, max_pause_ms} -> see point.h. */
+int admin_snapshot_open(struct admin_task *t, struct tx_error *e)
+{
+    return run_point(t, POINT_RESERVE, e);
+}
+
+/* snapshot_keep and snapshot_close: {target, resources}, as snapshot_open returned them. */
+int admin_snapshot_keep(struct admin_task *t, struct tx_error *e)
+{
+    t->quiet = true;
+    return run_point(t, POINT_KEEP, e);
+}
+
+int admin_snapshot_close(struct admin_task *t, struct tx_error *e)
+{
+    return run_point(t, POINT_CLOSE, e);
 }

@@ -73,11 +73,17 @@ struct admin_backup {
     uint64_t number, index;
 };
 
+enum { ADMIN_POINT_BACKUPS = 8 };
+
 struct admin {
     struct admin_options with;
     struct admin_task *tasks;
     size_t n_tasks;
     struct admin_backup backup;
+    struct point *points; /* restore points and snapshots in progress */
+    /* Ledgers of restore points that did not fit into their answer. A new one replaces the oldest. */
+    struct admin_backup point_backups[ADMIN_POINT_BACKUPS];
+    size_t n_point_backups;
 };
 
 struct admin_backup *admin_task_backup(const struct admin_task *t);
@@ -191,6 +197,11 @@ int admin_key_revoke(struct admin_task *t, struct tx_error *e);
 
 int admin_doctor(struct admin_task *t, struct tx_error *e);
 int admin_backup(struct admin_task *t, struct tx_error *e);
+int admin_point_create(struct admin_task *t, struct tx_error *e);
+int admin_point_ledger(struct admin_task *t, struct tx_error *e);
+int admin_snapshot_open(struct admin_task *t, struct tx_error *e);
+int admin_snapshot_keep(struct admin_task *t, struct tx_error *e);
+int admin_snapshot_close(struct admin_task *t, struct tx_error *e);
 int admin_nodes(struct admin_task *t, struct tx_error *e);
 int admin_node_init(struct admin_task *t, struct tx_error *e);
 int admin_node_add(struct admin_task *t, struct tx_error *e);

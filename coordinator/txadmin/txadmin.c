@@ -71,6 +71,21 @@ static const struct verb verbs[] = {
     {"backup", "FILE", 1, 1, "", "save the group's state to a file", verb_backup,
      "If all nodes lose their data, txcoordd --restore FILE rebuilds the group. Decisions made after\n"
      "the backup are missing then, so read the manual's backup.md before you restore."},
+    {"restore-point", "NAME|list|show NAME", 1, 2, "dir without max-pause ",
+     "mark a moment to which all databases can be restored", verb_restore_point,
+     "restore-point NAME        pause commits briefly, mark every database's log, and save the ledger\n"
+     "restore-point list        list the points in --dir; needs no coordinator\n"
+     "restore-point show NAME   show what a restore needs, for a target or the newest point of a name\n"
+     "\n"
+     "You can use a name again: each point gets its own target, which is NAME with a random suffix.\n"
+     "The manual's restore-points.md leads through the restore."},
+    {"snapshot", "[-- COMMAND...]", 0, 0, "without max-pause ",
+     "read or dump all PostgreSQL databases as of one moment", verb_snapshot,
+     "Prints a snapshot for each database, and keeps them open until you press Ctrl-C. Or it runs COMMAND\n"
+     "for each database, with PGHOST, PGPORT, PGDATABASE, ASSENT_RESOURCE and ASSENT_SNAPSHOT set.\n"
+     "It replaces {resource} and {snapshot} in COMMAND, and adds the snapshot's option to pg_dump:\n"
+     "\n"
+     "  txadmin snapshot -- pg_dump -U backup -Fc -f {resource}.dump"},
     {"keygen", "FILE", 1, 1, "name role resources ", "create a key pair", verb_keygen,
      "Writes the secret key to FILE with mode 0600, and never overwrites a file. Prints the public key.\n"
      "With --name and --role it prints a whole line for a keys file. An agent's key also needs\n"
@@ -133,6 +148,12 @@ static const struct conf_key options[] = {
      0, NULL},
     {"resources", CONF_STRING, &arguments.resources, NULL, "LIST", "resources that an agent may serve, or *", 0,
      0, NULL},
+    {"dir", CONF_STRING, &arguments.dir, NULL, "DIR",
+     "where restore points are stored [~/assent-restore-points]", 0, 0, NULL},
+    {"without", CONF_STRING, &arguments.without, NULL, "LIST", "leave out these resources, separated by commas",
+     0, 0, NULL},
+    {"max-pause", CONF_DURATION, &arguments.max_pause_ms, NULL, "TIME",
+     "give up rather than hold commits for longer [1s]", 10, 5000, NULL},
     {"wait", CONF_BOOL, &arguments.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0,
      NULL},
     {"database", CONF_EACH, &arguments.setup, NULL, "TEXT",
@@ -288,6 +309,10 @@ static bool is_key(const char *word)
 static int arguments_read(int argc, char **argv, const struct verb **verb, bool *help)
 {
     for (int i = 1; i < argc; i++) {
+        if (strcmp(argv[i], "--") == 0 && *verb != NULL && (*verb)->run == verb_snapshot) {
+            arguments.command = argv + i + 1;
+            break;
+        }
         if (argv[i][0] == '-' && argv[i][1] == '-' && !is_key(argv[i])) {
             if (option_read(argc, argv, &i, *verb) < 0)
                 return -1;

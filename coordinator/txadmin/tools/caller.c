@@ -45,8 +45,8 @@ struct asking {
     uint32_t id; /* number of the newest request */
     bool connected;
     bool leaderless; /* a node has reported that the group has no leader */
-    /* The question changes the group's nodes, which may take minutes. Waits for its answer until the deadline,
-     * as long as the node answers other questions. */
+    /* The question changes the group's nodes or pauses commits, which may take long. Waits for its answer until
+     * the deadline, as long as the node answers other questions. */
     bool patient;
     struct buf request, probe;
     int code; /* enum tx_err: why the question failed */
@@ -483,7 +483,8 @@ static enum exit_status caller_exchange(const struct arguments *a, cJSON *questi
     /* Start at another number than the previous question of this process, so that a late answer to that one is
      * not mistaken for an answer to this one. */
     c.id = (uint32_t)now_ms() & 0x7fffffff;
-    c.patient = strncmp(text_of(question, "verb"), "node_", 5) == 0;
+    c.patient =
+        strncmp(text_of(question, "verb"), "node_", 5) == 0 || cJSON_HasObjectItem(question, "max_pause_ms");
     if (caller_encode(question, &c.request) != TX_OK ||
         caller_encode(caller_question("nodes"), &c.probe) != TX_OK)
         status = EXIT_REFUSED;
@@ -504,6 +505,17 @@ static enum exit_status caller_exchange(const struct arguments *a, cJSON *questi
     return status;
 }
 
+static void complain_of_answer(const cJSON *answer)
+{
+    const cJSON *p;
+
+    cJSON_ArrayForEach(p, cJSON_GetObjectItem(answer, "problems"))
+    {
+        complain("%s: %s", text_of(p, "resource"), text_of(p, "problem"));
+    }
+    complain("%s", text_of(answer, "error"));
+}
+
 enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer)
 {
     enum exit_status status = caller_exchange(a, question, answer);
@@ -515,7 +527,7 @@ enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **
     if (a->json) {
         status = caller_print_answer(*answer);
     } else {
-        complain("%s", text_of(*answer, "error"));
+        complain_of_answer(*answer);
         cJSON_Delete(*answer);
         status = EXIT_REFUSED;
     }

@@ -44,6 +44,9 @@ struct arguments {
     unsigned older_ms, limit;
     char *resource, *resources, *name, *role;
     struct setup_options setup;
+    char *dir, *without;
+    unsigned max_pause_ms;
+    char *const *command; /* the words after "--"; NULL: there is no "--" */
     /* the words that follow the verb */
     int n_operands;
     const char *operands[OPERAND_LIMIT];
@@ -61,6 +64,8 @@ enum exit_status verb_resolve(const struct arguments *a);
 enum exit_status verb_forget(const struct arguments *a);
 enum exit_status verb_doctor(const struct arguments *a);
 enum exit_status verb_backup(const struct arguments *a);
+enum exit_status verb_restore_point(const struct arguments *a);
+enum exit_status verb_snapshot(const struct arguments *a);
 enum exit_status verb_node(const struct arguments *a);
 enum exit_status verb_keygen(const struct arguments *a);
 enum exit_status verb_key(const struct arguments *a);

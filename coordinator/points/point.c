@@ -1,0 +1,383 @@
+/* point: see point.h. */
+#include "coordinator/points/point.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <utlist.h>
+
+#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/holds/hold.h"
+#include "coordinator/ledger/backup.h"
+#include "libtx/shared/util/json.h"
+#include "libtx/shared/util/utf8.h"
+
+enum {
+    POINT_RESOURCE_LIMIT = 128,
+    POINT_ANSWER_LIMIT = 2048, /* bytes from one agent */
+    POINT_STEP_MS = 3000,      /* for a step outside of the hold */
+};
+
+/* A resource that takes part. */
+struct point_member {
+    struct point *point;
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
+    char problem[TEXT_LIMIT + 1]; /* "": none */
+    bool is_asked;                /* its answer is outstanding */
+    cJSON *answer;
+};
+
+struct point {
+    struct point *prev, *next, **list;
+    struct driver *driver;
+    struct point_request request;
+    char target[NAME_LIMIT + 1];
+    enum point_step step;
+    unsigned limit_ms;
+    uint64_t hold; /* 0: none */
+    uint64_t begun_ms, pause_ms, index;
+    struct buf ledger;
+    struct tx_error error;
+    size_t n;
+    struct point_member members[POINT_RESOURCE_LIMIT];
+};
+
+static void point_advance(struct point *p);
+
+static const char *member_text(const cJSON *o, const char *name)
+{
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(o, name));
+
+    return text != NULL ? text : "";
+}
+
+/* Failures */
+
+/* Commits go on at once. The attempt ends when no answer is outstanding. */
+static void point_fail(struct point *p, int code, const char *why)
+{
+    if (p->error.code == TX_OK)
+        err_set(&p->error, code, "%s", why);
+    if (p->hold != 0)
+        hold_cancel(p->driver, p->hold);
+    p->hold = 0;
+}
+
+static void member_fail(struct point_member *m, int code, const char *why)
+{
+    struct point *p = m->point;
+
+    if (m->problem[0] == '\0')
+        utf8_format(m->problem, sizeof m->problem, "%s", why);
+    if (p->step == POINT_CHECK || p->step == POINT_RESERVE)
+        point_fail(p, TX_EREFUSED,
+                   "not every resource can take part, so nothing was held. Fix that, or leave them out with "
+                   "--without NAME,...");
+    else if (p->step == POINT_MARK || p->step == POINT_EXPORT)
+        point_fail(p, code, "the attempt has failed, and commits go on. Check the resource and try again");
+    else
+        point_fail(p, code, "the snapshot could not be reached in every database");
+}
+
+static void member_late(struct point_member *m)
+{
+    enum point_step step = m->point->step;
+
+    if (!driver_leading(m->point->driver))
+        point_fail(m->point, TX_ENOTLEADER, "the leader has changed, and nothing is held; try again");
+    else if (step == POINT_MARK || step == POINT_EXPORT)
+        member_fail(m, TX_ETIMEOUT, "the database or its agent did not answer within --max-pause");
+    else
+        member_fail(m, TX_ETIMEOUT,
+                    "the database or its agent did not answer, or the agent has no free connection");
+}
+
+/* One step in all resources */
+
+/* ◆ Each leader counts its questions from 1, so only the target shows that an answer is not an older one. */
+static void member_answered(void *arg, const char *json)
+{
+    struct point_member *m = arg;
+    const char *error;
+
+    m->is_asked = false;
+    cJSON_Delete(m->answer);
+    m->answer = json != NULL && strlen(json) <= POINT_ANSWER_LIMIT ? json_parse(json) : NULL;
+    error = member_text(m->answer, "error");
+    if (json == NULL)
+        member_late(m);
+    else if (strcmp(error, "the agent does not understand the question") == 0)
+        member_fail(m, TX_EREFUSED, "its agent is too old; upgrade it");
+    else if (*error != '\0')
+        member_fail(m, TX_EREFUSED, error);
+    else if (strcmp(member_text(m->answer, "target"), m->point->target) != 0)
+        member_fail(m, TX_EPROTO, "the agent's answer is too long, or belongs to another question");
+    point_advance(m->point);
+}
+
+static int member_ask(struct point_member *m, driver_answer_cb answered, struct tx_error *e)
+{
+    const struct point *p = m->point;
+    char question[4 * NAME_LIMIT];
+    const struct driver_inquiry q = {.resource = m->resource,
+                                     .question = question,
+                                     .agent = m->agent,
+                                     .timeout_ms = p->hold != 0 ? p->limit_ms : POINT_STEP_MS};
+
+    snprintf(question, sizeof question, "{\"point\":\"%s\",\"resource\":\"%s\",\"target\":\"%s\"}",
+             point_step_name(p->step), m->resource, p->target);
+    return driver_inquire(p->driver, p->driver->now, &q, answered, m, e);
+}
+
+static void point_ask_all(struct point *p, enum point_step step)
+{
+    struct tx_error e;
+
+    p->step = step;
+    for (struct point_member *m = p->members; m < p->members + p->n; m++) {
+        if (m->problem[0] != '\0')
+            continue;
+        m->is_asked = member_ask(m, member_answered, &e) == TX_OK;
+        if (!m->is_asked)
+            member_fail(m, e.code, e.msg);
+    }
+}
+
+/* The end */
+
+static void point_free(struct point **list, struct point *p)
+{
+    DL_DELETE(*list, p);
+    for (size_t i = 0; i < p->n; i++)
+        cJSON_Delete(p->members[i].answer);
+    buf_release(&p->ledger);
+    free(p);
+}
+
+void point_free_all(struct point **list)
+{
+    for (struct point *p = *list, *next; p != NULL; p = next) {
+        next = p->next;
+        point_free(list, p);
+    }
+}
+
+static cJSON *member_add_to(const struct point_member *m, cJSON *list)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    if (!cJSON_AddItemToArray(list, o)) {
+        cJSON_Delete(o);
+        return NULL;
+    }
+    cJSON_AddStringToObject(o, "resource", m->resource);
+    return o;
+}
+
+static void point_add_results(const struct point *p)
+{
+    static const char *const fields[] = {"lsn",      "timeline", "wal_file", "gtid",
+                                         "snapshot", "host",     "port",     "database"};
+    cJSON *list;
+
+    cJSON_AddStringToObject(p->request.answer, "target", p->target);
+    json_add_number(p->request.answer, "pause_ms", p->pause_ms);
+    list = cJSON_AddArrayToObject(p->request.answer, "resources");
+    for (const struct point_member *m = p->members; m < p->members + p->n; m++) {
+        cJSON *o = member_add_to(m, list);
+
+        cJSON_AddStringToObject(o, "agent", m->agent);
+        for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
+            if (cJSON_HasObjectItem(m->answer, fields[i]))
+                cJSON_AddStringToObject(o, fields[i], member_text(m->answer, fields[i]));
+        }
+    }
+}
+
+static void answer_ignore(void *arg, const char *json)
+{
+    (void)arg;
+    (void)json;
+}
+
+/* Names the resources that failed, and frees the connections that a snapshot has reserved. */
+static void point_give_up(struct point *p)
+{
+    cJSON *list = cJSON_AddArrayToObject(p->request.answer, "problems");
+
+    p->step = POINT_CLOSE;
+    for (struct point_member *m = p->members; m < p->members + p->n; m++) {
+        if (m->problem[0] != '\0')
+            cJSON_AddStringToObject(member_add_to(m, list), "problem", m->problem);
+        if (p->request.step == POINT_RESERVE)
+            (void)member_ask(m, answer_ignore, NULL);
+    }
+}
+
+/* ◆ The sessions are counted now, after all marks: one that opened during the hold may have prepared a branch
+ * before them. */
+static void point_make_backup(struct point *p, struct buf *file)
+{
+    const struct ledger *l = driver_ledger(p->driver);
+    struct ledger_counts counts;
+
+    ledger_count(l, &counts);
+    backup_write(&(struct backup){.group = ledger_group(l),
+                                  .index = p->index,
+                                  .ledger = p->ledger.data,
+                                  .len = p->ledger.len,
+                                  .point = p->target,
+                                  .next_session = counts.next_session},
+                 file);
+    if (p->ledger.failed || file->failed)
+        point_fail(p, TX_ENOMEM, "no memory for a backup");
+}
+
+static void point_end(struct point *p)
+{
+    struct buf file;
+
+    buf_init(&file);
+    if (p->error.code == TX_OK && p->step == POINT_MARK)
+        point_make_backup(p, &file);
+    if (p->error.code == TX_OK)
+        point_add_results(p);
+    else
+        point_give_up(p);
+    p->request.done(p->request.arg, &p->error, &file);
+    buf_release(&file);
+    point_free(p->list, p);
+}
+
+/* The hold */
+
+static void point_held(struct point *p)
+{
+    if (p->step == POINT_CHECK) {
+        p->index = p->request.applied_index(p->request.arg);
+        ledger_snapshot(driver_ledger(p->driver), &p->ledger);
+    }
+    point_ask_all(p, p->step == POINT_CHECK ? POINT_MARK : POINT_EXPORT);
+}
+
+static void point_on_hold(void *arg, enum hold_event event, const struct tx_error *e)
+{
+    struct point *p = arg;
+
+    if (event == HOLD_READY)
+        point_held(p);
+    else
+        p->hold = 0;
+    if (event == HOLD_FAILED) {
+        for (size_t i = 0; i < p->n; i++) {
+            if (p->members[i].is_asked && e->code == TX_ETIMEOUT)
+                member_late(&p->members[i]);
+        }
+        point_fail(p, e->code, e->msg);
+    }
+    point_advance(p);
+}
+
+static void point_hold(struct point *p)
+{
+    const char *resources[POINT_RESOURCE_LIMIT];
+    const struct hold_request request = {.strength = p->step == POINT_CHECK ? HOLD_APPLIED : HOLD_FINISHED,
+                                         .limit_ms = p->limit_ms,
+                                         .n_resources = p->step == POINT_CHECK ? 0 : p->n,
+                                         .resources = resources,
+                                         .on_event = point_on_hold,
+                                         .arg = p};
+
+    for (size_t i = 0; i < p->n; i++)
+        resources[i] = p->members[i].resource;
+    p->begun_ms = p->driver->now;
+    if (hold_begin(p->driver, p->begun_ms, &request, &p->hold, &p->error) != TX_OK)
+        point_end(p);
+}
+
+/* Takes the next step, unless an answer is outstanding. May free the attempt. */
+static void point_advance(struct point *p)
+{
+    for (size_t i = 0; i < p->n; i++) {
+        if (p->members[i].is_asked)
+            return;
+    }
+    if (p->hold != 0) {
+        p->pause_ms = p->driver->now - p->begun_ms;
+        hold_release(p->driver, p->hold);
+    } else if (p->error.code == TX_OK && (p->step == POINT_CHECK || p->step == POINT_RESERVE)) {
+        point_hold(p);
+    } else {
+        point_end(p);
+    }
+}
+
+/* Who takes part */
+
+static struct point_member *member_add(struct point *p, const char *resource, const char *agent)
+{
+    struct point_member *m = p->members + p->n;
+
+    if (p->n == POINT_RESOURCE_LIMIT || !wire_name_valid(resource)) {
+        err_set(&p->error, TX_EINVAL, "at most %d resources can take part, each with a valid name",
+                POINT_RESOURCE_LIMIT);
+        return NULL;
+    }
+    p->n++;
+    m->point = p;
+    snprintf(m->resource, sizeof m->resource, "%s", resource);
+    snprintf(m->agent, sizeof m->agent, "%s", agent);
+    return m;
+}
+
+static bool point_consider(void *arg, const struct driver_resource *r)
+{
+    struct point *p = arg;
+    struct point_member *m;
+    const cJSON *name;
+
+    cJSON_ArrayForEach(name, cJSON_GetObjectItem(p->request.question, "without"))
+    {
+        if (cJSON_IsString(name) && strcmp(name->valuestring, r->name) == 0)
+            return true;
+    }
+    m = member_add(p, r->name, r->agent != NULL ? r->agent : "");
+    if (m != NULL && !r->alive)
+        member_fail(m, TX_EREFUSED, r->denied != NULL ? r->denied : "no running agent serves it");
+    return m != NULL;
+}
+
+static void point_gather(struct point *p, uint64_t now)
+{
+    const cJSON *r;
+
+    p->driver->now = now;
+    if (p->step == POINT_CHECK || p->step == POINT_RESERVE) {
+        driver_each_resource(p->driver, now, point_consider, p);
+    } else {
+        cJSON_ArrayForEach(r, cJSON_GetObjectItem(p->request.question, "resources"))
+        {
+            (void)member_add(p, member_text(r, "resource"), member_text(r, "agent"));
+        }
+    }
+    if (p->n == 0)
+        point_fail(p, TX_EREFUSED, "no resource takes part; see txadmin resources");
+}
+
+void point_begin(struct point **list, struct driver *d, uint64_t now, const struct point_request *request)
+{
+    uint64_t limit_ms = json_number(cJSON_GetObjectItem(request->question, "max_pause_ms"), 0);
+    struct point *p = driver_alloc(1, sizeof *p);
+
+    p->list = list;
+    p->driver = d;
+    p->request = *request;
+    p->step = request->step;
+    p->limit_ms = limit_ms == 0 ? HOLD_DEFAULT_MS : limit_ms < HOLD_MOST_MS ? (unsigned)limit_ms : HOLD_MOST_MS;
+    snprintf(p->target, sizeof p->target, "%s", request->target);
+    buf_init(&p->ledger);
+    DL_APPEND(*list, p);
+    point_gather(p, now);
+    point_ask_all(p, p->step);
+    point_advance(p);
+}

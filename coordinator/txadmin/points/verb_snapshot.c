@@ -1,0 +1,150 @@
+/* verb_snapshot: has the agents export snapshots of one moment, and renews their leases until it ends. See
+ * txadmin.h. */
+#include <signal.h>
+#include <stdio.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "coordinator/txadmin/points/command.h"
+#include "coordinator/txadmin/points/points.h"
+#include "coordinator/txadmin/tools/table.h"
+
+enum {
+    RENEW_S = 5,
+    RENEW_ATTEMPTS = 4, /* failures in a row; a change of the leader causes fewer */
+};
+
+struct open_snapshot {
+    struct arguments arguments; /* without --json, so that later failures go to standard error */
+    cJSON *answer;
+    sigset_t signals; /* blocked, and taken by snapshot_wait() */
+    unsigned failures;
+};
+
+static bool snapshot_send(const struct open_snapshot *s, const char *verb)
+{
+    cJSON *question = cJSON_Duplicate(s->answer, true), *answer = NULL;
+    enum exit_status status;
+
+    cJSON_AddStringToObject(question, "verb", verb);
+    status = caller_ask(&s->arguments, question, &answer);
+    cJSON_Delete(answer);
+    return status == EXIT_DONE;
+}
+
+/* Waits for the next event. Returns the signal that asks this program to end, or 0. */
+static int snapshot_wait(struct open_snapshot *s)
+{
+    int number = sigwaitinfo(&s->signals, NULL);
+
+    if (number == SIGALRM) {
+        s->failures = snapshot_send(s, "snapshot_keep") ? 0 : s->failures + 1;
+        alarm(RENEW_S);
+    }
+    return number < 0 || number == SIGALRM || number == SIGCHLD ? 0 : number;
+}
+
+/* A failed renewal does not stop the command: a snapshot that it has imported stays valid, and an import fails
+ * if the snapshot is gone. */
+static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
+{
+    pid_t pid = command_start(s->arguments.command, resource);
+    bool is_stopped = false;
+    int status = 0;
+
+    if (pid == 0)
+        return false;
+    while (waitpid(pid, &status, WNOHANG) == 0) {
+        int number = snapshot_wait(s);
+
+        if (number != 0 && kill(pid, number) == 0)
+            is_stopped = true;
+    }
+    if (is_stopped || WIFSIGNALED(status))
+        complain("%s: %s was interrupted by a signal", text_of(resource, "resource"), s->arguments.command[0]);
+    else if (status != 0)
+        complain("%s: %s exited with status %d", text_of(resource, "resource"), s->arguments.command[0],
+                 WEXITSTATUS(status));
+    return status == 0 && !is_stopped;
+}
+
+static enum exit_status snapshot_run_all(struct open_snapshot *s)
+{
+    const cJSON *resource;
+
+    cJSON_ArrayForEach(resource, cJSON_GetObjectItem(s->answer, "resources"))
+    {
+        if (!snapshot_run(s, resource))
+            return EXIT_REFUSED;
+    }
+    return EXIT_DONE;
+}
+
+static void snapshot_print(const cJSON *answer)
+{
+    static const char *const columns[] = {"resource", "snapshot", "database", "port", "host"};
+    const cJSON *resource;
+    struct table t;
+
+    table_init(&t, "RESOURCE|SNAPSHOT|DATABASE|PORT|HOST");
+    cJSON_ArrayForEach(resource, cJSON_GetObjectItem(answer, "resources"))
+    {
+        for (size_t i = 0; i < sizeof columns / sizeof *columns; i++)
+            table_add(&t, text_of(resource, columns[i]));
+    }
+    table_print(&t);
+    printf("\nUse pg_dump --snapshot=SNAPSHOT, or SET TRANSACTION SNAPSHOT 'SNAPSHOT'.\n"
+           "The snapshots stay open until you press Ctrl-C.\n");
+}
+
+static enum exit_status snapshot_offer(struct open_snapshot *s, bool json)
+{
+    if (json)
+        (void)caller_print_answer(cJSON_Duplicate(s->answer, true));
+    else
+        snapshot_print(s->answer);
+    fflush(stdout);
+    while (s->failures < RENEW_ATTEMPTS) {
+        if (snapshot_wait(s) != 0)
+            return EXIT_DONE;
+    }
+    complain("the snapshots cannot be kept open; take new ones");
+    return EXIT_REFUSED;
+}
+
+/* Under nohup, SIGHUP stays ignored. */
+static void snapshot_take_signals(sigset_t *signals)
+{
+    static const int numbers[] = {SIGINT, SIGTERM, SIGPIPE, SIGCHLD, SIGALRM};
+    struct sigaction hangup;
+
+    sigemptyset(signals);
+    for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
+        sigaddset(signals, numbers[i]);
+    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN)
+        sigaddset(signals, SIGHUP);
+    signal(SIGCHLD, SIG_DFL);
+    pthread_sigmask(SIG_BLOCK, signals, NULL);
+    alarm(RENEW_S);
+}
+
+enum exit_status verb_snapshot(const struct arguments *a)
+{
+    struct open_snapshot s = {.arguments = *a};
+    enum exit_status status;
+
+    if (a->command != NULL && (a->command[0] == NULL || a->json)) {
+        complain(a->json ? "--json cannot be combined with a command" : "a command must follow --");
+        return points_fail(a, EXIT_USAGE);
+    }
+    status = points_ask(a, "snapshot_open", "snapshot", &s.answer);
+    if (status != EXIT_DONE)
+        return status;
+    s.arguments.json = false;
+    snapshot_take_signals(&s.signals);
+    status = a->command != NULL ? snapshot_run_all(&s) : snapshot_offer(&s, a->json);
+    if (!snapshot_send(&s, "snapshot_close"))
+        complain("the agents close the remaining snapshots within %s", age_text(POINT_LEASE_MS));
+    cJSON_Delete(s.answer);
+    return status;
+}

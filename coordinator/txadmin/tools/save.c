@@ -1,0 +1,147 @@
+/* save: see save.h. */
+#include "coordinator/txadmin/tools/save.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "libtx/shared/util/json.h"
+
+enum { ROUNDS = 1 << 16 /* largest number of pieces */ };
+
+static int digit(char c)
+{
+    return c >= '0' && c <= '9' ? c - '0' : c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
+}
+
+/* Returns the number of bytes written; 0 if the text is not hexadecimal, or if the file cannot be written,
+ * which sets its error indicator. */
+static size_t write_hex(FILE *f, const char *text)
+{
+    size_t n = strlen(text) / 2;
+
+    for (size_t i = 0; i < n; i++) {
+        int high = digit(text[2 * i]), low = digit(text[2 * i + 1]);
+
+        if (high < 0 || low < 0 || putc(high << 4 | low, f) == EOF)
+            return 0;
+    }
+    return n;
+}
+
+static enum exit_status piece_fetch(struct ledger_fetch *fetch, uint64_t at)
+{
+    cJSON *question = caller_question(fetch->verb);
+
+    json_add_number(question, "at", at);
+    json_add_number(question, "number", number_of(fetch->answer, "number"));
+    cJSON_Delete(fetch->answer);
+    return caller_ask(fetch->arguments, question, &fetch->answer);
+}
+
+enum exit_status save_ledger(void *arg, FILE *f)
+{
+    struct ledger_fetch *fetch = arg;
+    uint64_t at = 0, size = 1;
+
+    for (int i = 0; i < ROUNDS && at < size; i++) {
+        enum exit_status status = at == 0 && fetch->answer != NULL ? EXIT_DONE : piece_fetch(fetch, at);
+        size_t n;
+
+        if (status != EXIT_DONE)
+            return status;
+        size = number_of(fetch->answer, "size");
+        n = write_hex(f, text_of(fetch->answer, "data"));
+        if (n == 0) {
+            if (ferror(f))
+                complain("cannot write the file: %s", strerror(errno));
+            else
+                complain("the coordinator's answer is malformed");
+            return EXIT_REFUSED;
+        }
+        at += n;
+    }
+    if (at >= size)
+        return EXIT_DONE;
+    complain("the ledger has %" PRIu64 " bytes, and only %" PRIu64 " could be fetched", size, at);
+    return EXIT_REFUSED;
+}
+
+/* Whether the path is free or a regular file. The backup replaces what is there, which would destroy a device.
+ */
+static bool may_replace(const char *path)
+{
+    struct stat st;
+
+    if (stat(path, &st) < 0 || S_ISREG(st.st_mode))
+        return true;
+    complain("%s: is not a file", path);
+    return false;
+}
+
+/* Opens a file that only its owner can read: the backup contains what is needed to act in a client's session.
+ * Returns NULL with errno set if that fails. */
+static FILE *open_private(const char *path)
+{
+    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    FILE *f = fd >= 0 && fchmod(fd, 0600) == 0 ? fdopen(fd, "w") : NULL;
+
+    if (f == NULL && fd >= 0)
+        close(fd);
+    return f;
+}
+
+/* Forces the directory to the disk, so that the file keeps its new name after a power failure. */
+static bool sync_directory(const char *path)
+{
+    const char *slash = strrchr(path, '/');
+    char *dir = slash == NULL ? strdup(".") : strndup(path, slash == path ? 1 : (size_t)(slash - path));
+    int fd = dir != NULL ? open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;
+    bool done = fd >= 0 && fsync(fd) == 0;
+
+    if (fd >= 0)
+        close(fd);
+    free(dir);
+    return done;
+}
+
+enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg)
+{
+    size_t size = strlen(path) + sizeof ".part";
+    char *part = malloc(size);
+    enum exit_status status;
+    FILE *f;
+
+    if (part == NULL)
+        return EXIT_REFUSED;
+    if (!may_replace(path)) {
+        free(part);
+        return EXIT_USAGE;
+    }
+    snprintf(part, size, "%s.part", path);
+    f = open_private(part);
+    if (f == NULL) {
+        complain("%s: %s", part, strerror(errno));
+        free(part);
+        return EXIT_USAGE;
+    }
+    status = fill(arg, f);
+    if ((fflush(f) != 0 || fsync(fileno(f)) != 0) && status == EXIT_DONE) {
+        complain("cannot write the file: %s", strerror(errno));
+        status = EXIT_REFUSED;
+    }
+    fclose(f);
+    if (status == EXIT_DONE && (rename(part, path) != 0 || !sync_directory(path)))
+        status = EXIT_REFUSED;
+    if (status == EXIT_REFUSED)
+        complain("%s: no backup was made", path);
+    if (status != EXIT_DONE)
+        unlink(part);
+    free(part);
+    return status;
+}
