@@ -119,6 +119,7 @@ UNIT_FILES := coordinator/txcoordd.service participant/txagentd.service
 
 pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|$(shell pkg-config --cflags libpq)|' \
               -e 's|@PG_LIBS@|$(PG_LIBS)|; s|@PRIVATE_LIBS@|$(filter-out $(PG_LIBS),$(TX_LIBS))|' libtx/libtx.pc.in
+COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
 MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* tests/*.md tests/*/README.md)
@@ -137,6 +138,7 @@ install: all
 	  sed 's|/usr/local/|$(PREFIX)/|' docs/man/$$page | $(install_text) "$(ROOT)/share/man/man$${page##*.}/$$page" || exit; done
 	for file in $(MANUAL); do install -D -m644 $$file "$(ROOT)/share/assent/$$file" || exit; done
 	ln -sfnT ../assent/docs "$(ROOT)/share/doc/assent"
+	for file in $(COMPLETIONS); do install -D -m644 libtx/shared/completion.bash "$(ROOT)/$$file" || exit; done
 	install -m644 sql/* "$(ROOT)/share/assent/sql"
 	$(foreach u,$(UNIT_FILES),$(call unit,$(u).in) > "$(ROOT)/lib/systemd/system/$(notdir $(u))" &&) :
 	install -m644 libtx/shared/assent.sysusers "$(ROOT)/lib/sysusers.d/assent.conf"
@@ -144,7 +146,7 @@ install: all
 
 # What install has put there, and no directory that others may use.
 uninstall:
-	cd "$(ROOT)" && rm -f sbin/txcoordd sbin/txagentd bin/txadmin bin/txbench \
+	cd "$(ROOT)" && rm -f sbin/txcoordd sbin/txagentd bin/txadmin bin/txbench $(COMPLETIONS) \
 	  lib/libtx.so lib/libtx.so.0 lib/libtx.a lib/pkgconfig/libtx.pc share/doc/assent \
 	  $(patsubst %,lib/systemd/system/%,$(notdir $(UNIT_FILES))) lib/sysusers.d/assent.conf \
 	  $(patsubst libtx/%,include/%,$(wildcard libtx/libtx.h libtx/libtx_*.h)) \
@@ -160,6 +162,7 @@ systemd-score:
 clean:
 	rm -rf build
 
+include libtx/debian/deb.mk
 include tests/tests.mk tests/manual/manual.mk
 include libtx/python/install.mk tests/python/python.mk
 
@@ -167,6 +170,7 @@ help:
 	@echo 'make                 build what is installed'
 	@echo 'make install         PREFIX=/usr/local DESTDIR='
 	@echo 'make uninstall       with the same'
+	@echo 'make deb             Debian packages, in build/deb'
 	@echo 'make deps            install what is missing (apt)'
 	@echo 'make systemd-score   how exposed the installed systemd units are'
 	@echo 'make clean'
@@ -178,6 +182,7 @@ help:
 	@echo "make test-postgresql POSTGRESQL='13 16 17 18' TESTS=all: the tests of what speaks with PostgreSQL, against servers from npm"
 	@echo 'make test-upgrade    this version together with the released one, upgraded and set back under load'
 	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
+	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/deb/README.md'
 	@echo 'make asan            the tests under ASan and UBSan'
 	@echo 'make tsan            the programs that have threads, under TSan'
 	@echo 'make mallocs         MS=0 SEED=0: every allocation of every unit test fails once, or what MS ms a test allow'
