@@ -7,6 +7,7 @@
  *   -DSTALE       a node that lags behind answers, too: a follower, or a leader that does not know it was deposed
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
  *   -DRESTORED    the log is lost once, and the group begins anew from a backup that is older than the decision
+ *   -DHOLD        somebody makes restore points; with -DSNAPSHOT, snapshots (N=2)
  *   -DLIVE        for liveness: what was told is lost with the process that heard it, until crashes stop
  *   -DFORGETFUL_CLIENT  in doubt it has no memory to go on asking with: then only timeouts settle its branches
  *   -DBREAK_x     breaks rule x, with -DBROKEN
@@ -37,6 +38,7 @@ mtype = { NONE, COMMIT, ABORT, STAGED,                                         /
           ACTIVE, PREPARING, PREPARED, COMMITTED, ROLLED_BACK, EMPTY,          /* a branch in its database */
           YES, NO, LOST,                                                       /* votes */
           VOTING, ASKING, CARRYING_OUT, ROLLING_BACK, OVER, IN_DOUBT, TOO_LATE, DEAD,    /* the client */
+          DRAINING, MARKING,                                                   /* a hold */
           VOTES, DECIDING, RESOLVING };                                        /* the leader's flight */
 
 /* The ledger: what the applied log amounts to (coordinator/ledger/ledger.c). `known`: the session is there and its retention
@@ -89,6 +91,29 @@ bool ask_commit, ask_abort, tell_acknowledged, tell_resolved, tell_close;
 bool tell_stage, client_staged;
 bool settling;               /* agents were told to settle its branches */
 bool is_there[N], is_not[N]; /* told by them: prepared; not, and never will be */
+#endif
+
+#ifdef HOLD
+mtype holder = NONE;
+bool holding;          /* the node that really leads holds commits back */
+mtype backup = NONE;   /* the record in the ledger's backup */
+mtype mark[N] = NONE;  /* the branch at its database's mark */
+bool promised;         /* the application had been told COMMIT before the marks */
+#endif
+
+/* pauses_keep(). A stage that is logged while the hold drains was proposed before it. */
+#if !defined(HOLD) || defined(BREAK_NO_HOLD)
+#define MAY_COMMIT true
+#define MAY_STAGE  true
+#else
+#define MAY_STAGE  (!holding || holder == DRAINING)
+#if defined(BREAK_STAGED_PASSES_HOLD)
+#define MAY_COMMIT (!holding || log_record == STAGED)
+#elif defined(SNAPSHOT)
+#define MAY_COMMIT (!holding || holder == DRAINING && log_record == STAGED)
+#else
+#define MAY_COMMIT (!holding)
+#endif
 #endif
 
 /* For the properties only. */
@@ -295,7 +320,7 @@ end:
 #endif
     :: d_step { log_session != OPEN && log_known -> log_known = false; settle() }
 #ifdef PARALLEL
-    :: d_step { tell_stage && log_record == NONE && log_session == OPEN && log_known && !log_acknowledged ->
+    :: d_step { MAY_STAGE && tell_stage && log_record == NONE && log_session == OPEN && log_known && !log_acknowledged ->
             log_record = STAGED }
 #endif
 #ifdef STALE
@@ -337,13 +362,14 @@ end:
     /* decide_request() */
     :: d_step { ask_commit && flight == NONE && standing(log) == OPEN && REMOTE > 0 ->
             flight = VOTES; asked_votes = true }
-    :: d_step { ask_commit && flight == NONE && (standing(log) == OPEN && REMOTE == 0 || standing(log) == STAGED) ->
+    :: d_step { MAY_COMMIT && ask_commit && flight == NONE &&
+                (standing(log) == OPEN && REMOTE == 0 || standing(log) == STAGED) ->
             flight = DECIDING; propose_commit = true }
     :: d_step { ask_abort && (flight == NONE || flight == VOTES) &&
                 (standing(log) == OPEN || standing(log) == STAGED) ->
             flight = DECIDING; propose_abort = true }
     /* commit_vote(), and COMMIT_OVERDUE: no vote in time counts as no. */
-    :: d_step { flight == VOTES && ALL(VOTED_YES) -> flight = DECIDING; propose_commit = true }
+    :: d_step { MAY_COMMIT && flight == VOTES && ALL(VOTED_YES) -> flight = DECIDING; propose_commit = true }
 #ifdef BREAK_SILENCE_IS_YES
     :: d_step { flight == VOTES && !SOME(VOTED_NO) -> flight = DECIDING; propose_commit = true }
 #else
@@ -381,7 +407,7 @@ end:
 #ifdef BREAK_SOME_PREPARED
     :: d_step { flight == NONE && standing(log) == STAGED && SOME(IS_THERE) ->
 #else
-    :: d_step { flight == NONE && standing(log) == STAGED && ALL(IS_THERE) ->
+    :: d_step { MAY_COMMIT && flight == NONE && standing(log) == STAGED && ALL(IS_THERE) ->
 #endif
             flight = DECIDING; propose_commit = true }
     :: d_step { flight == NONE && standing(log) == STAGED && SOME(IS_NOT) ->
@@ -639,6 +665,58 @@ end:
             tell(ABORT) }
     od
 }
+
+/* A restore point or a snapshot (coordinator/leader/holds/hold.c) */
+
+#ifdef HOLD
+#ifdef BREAK_HOLD_UNAPPLIED
+#define APPLIED true
+#else
+#define APPLIED (!propose_commit)
+#endif
+#if !defined(SNAPSHOT) || defined(BREAK_HOLD_UNFINISHED)
+#define FINISHED true
+#else
+#define FINISHED (log_record != STAGED && (log_record != COMMIT || log_ended || ALL(RESOLVED)))
+#endif
+#ifdef BREAK_LATE_BACKUP
+#define BACKUP log_record
+#else
+#define BACKUP backup
+#endif
+
+#define MARKED(i)          (mark[i] != NONE)
+#define MARKED_PREPARED(i) (mark[i] == PREPARED)
+#define AT_MARK(i)         (db[i] == COMMITTED || db[i] == PREPARED -> db[i] : ROLLED_BACK)
+/* A reader sees the branch; or it is committed after the restore and recovery. */
+#ifdef SNAPSHOT
+#define INCLUDED(i) (mark[i] == COMMITTED)
+#else
+#define INCLUDED(i) \
+    (mark[i] == COMMITTED || mark[i] == PREPARED && (BACKUP == COMMIT || BACKUP == STAGED && ALL(MARKED_PREPARED)))
+#endif
+
+active proctype Holder()
+{
+end:
+    do
+    :: d_step { holder == NONE -> holder = DRAINING; holding = true }
+    :: d_step { holder == DRAINING && APPLIED && FINISHED ->
+            holder = MARKING; promised = told == COMMIT; backup = (log_record == ABORT -> NONE : log_record) }
+    :: d_step { holder == MARKING && !MARKED(0) -> mark[0] = AT_MARK(0) }
+    :: d_step { holder == MARKING && !MARKED(1) -> mark[1] = AT_MARK(1) }
+    /* The limit is over, or another node leads, and the holder does not know it. Such a hold is never confirmed, so
+     * its marks matter only if that rule is broken. */
+#ifdef BREAK_HOLD_UNCONFIRMED
+    :: d_step { holding -> holding = false }
+#endif
+    /* The hold fails, or is confirmed with all marks. Property 5. */
+    :: d_step { holder != NONE ->
+            assert(!ALL(MARKED) || INCLUDED(0) == INCLUDED(1) && (INCLUDED(0) || !promised));
+            holder = NONE; holding = false; promised = false; backup = NONE; EACH(mark[k] = NONE) }
+    od
+}
+#endif
 
 /* What goes wrong */
 
