@@ -348,6 +348,7 @@ static int driver_open(struct tx_error *e)
         .max_transactions = settings->max_transactions,
         .max_agents = settings->max_agents,
         .max_sessions_per_key = settings->max_sessions_per_key,
+        .snapshot_clients = settings->snapshot_clients,
         .bootstrap = gate_file(&node.gate),
         .node_id = settings->node_id,
         .address = settings->client_address,

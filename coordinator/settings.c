@@ -29,6 +29,8 @@ static const struct conf_key keys[] = {
      "file of public keys that the group starts with; add more with txadmin key add", 0, 0, NULL},
     {"insecure", CONF_BOOL, &settings.insecure, "false", "BOOL",
      "turn off encryption and access control; for loopback and ipc:// addresses only", 0, 0, NULL},
+    {"snapshot_clients", CONF_STRING, &settings.snapshot_clients, NULL, "NAMES",
+     "clients that may pause commits with tx_snapshot_open(): key names with commas, or * [none]", 0, 0, NULL},
     {"audit_log", CONF_STRING, &settings.audit_log, NULL, "FILE",
      "file that records operators' actions and denied requests [standard error]", 0, 0, NULL},
     {"restore", CONF_STRING, &settings.restore, NULL, "FILE",
@@ -88,6 +90,10 @@ static int settings_check(struct tx_error *e)
         return err_set(
             e, TX_EINVAL,
             "restore_point: set restore to the point's ledger file too, or remove both after the restore");
+    if (settings.snapshot_clients != NULL && grant_check(settings.snapshot_clients, NULL) != TX_OK)
+        return err_set(e, TX_EINVAL,
+                       "snapshot_clients: write *, or key names with commas and no blanks, in up to %d bytes",
+                       KEY_GRANT_LIMIT);
     if (settings.heartbeat_ms * 4 > settings.election_ms)
         return err_set(e, TX_EINVAL, "election: must be at least four times heartbeat (%u ms)",
                        settings.heartbeat_ms);

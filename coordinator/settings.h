@@ -12,7 +12,7 @@
 
 struct node_settings {
     char *data_dir, *listen, *advertise, *peer_listen, *peer_advertise, *restore, *log_level;
-    char *identity, *keys, *audit_log, *restore_point;
+    char *identity, *keys, *audit_log, *snapshot_clients, *restore_point;
     struct http_settings http;
     bool insecure;
     unsigned node_id;

@@ -304,6 +304,28 @@ TX_API void txn_rows_free(txn_rows *rows);
 TX_API TX_MUST_USE int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE],
                                   struct tx_error *error);
 
+/* Snapshots: reads of several databases as of one moment. libtx_snapshot(3) lists the errors. */
+
+/* It belongs to one thread at a time. */
+typedef struct tx_snapshot tx_snapshot;
+
+/* Makes a closed snapshot. Add connections with tx_snapshot_add_pg() and tx_snapshot_add_mariadb(). */
+TX_API TX_MUST_USE int tx_snapshot_new(tx_client *client, tx_snapshot **out, struct tx_error *error);
+
+/* Begins a read-only REPEATABLE READ transaction on each connection. They see every transaction in all their
+ * databases or in none, and they see all whose txn_commit() has returned 0 before. The caller must not end
+ * these transactions itself. After an error none of them is open.
+ *
+ * Commits in these resources pause during the call. So the coordinators' setting snapshot_clients must name the
+ * client's key; otherwise this returns TX_EDENIED. */
+TX_API TX_MUST_USE int tx_snapshot_open(tx_snapshot *s, struct tx_error *error);
+
+/* Ends the transactions. The snapshot is closed even after an error, and can be opened again. */
+TX_API int tx_snapshot_close(tx_snapshot *s, struct tx_error *error);
+
+/* Closes and frees the snapshot. Call it before closing its connections or its client. `s` may be NULL. */
+TX_API void tx_snapshot_free(tx_snapshot *s);
+
 /* Outcomes */
 
 enum tx_outcome {

@@ -48,6 +48,11 @@ extern "C" {
  * (innodb_flush_log_at_trx_commit, sync_binlog). */
 TX_API TX_MUST_USE int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_error *error);
 
+/* Adds `conn` to a closed snapshot, which borrows it. TX_EINVAL: the connection is not idle, or does not lead
+ * to the primary server of `resource`. */
+TX_API TX_MUST_USE int tx_snapshot_add_mariadb(tx_snapshot *s, const char *resource, MYSQL *conn,
+                                               struct tx_error *error);
+
 #ifdef __cplusplus
 }
 #endif

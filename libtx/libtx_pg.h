@@ -32,6 +32,11 @@ extern "C" {
  * closed, failed, busy, in pipeline mode, in the middle of a COPY, or enlisted twice. */
 TX_API TX_MUST_USE int txn_enlist_pg(txn *t, const char *resource, PGconn *conn, struct tx_error *error);
 
+/* Adds `conn` to a closed snapshot, which borrows it. TX_EINVAL: the connection is not idle, or does not lead
+ * to the primary server of `resource`. */
+TX_API TX_MUST_USE int tx_snapshot_add_pg(tx_snapshot *s, const char *resource, PGconn *conn,
+                                          struct tx_error *error);
+
 #ifdef __cplusplus
 }
 #endif

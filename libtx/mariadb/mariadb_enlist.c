@@ -19,7 +19,7 @@ static int mariadb_check_server(MYSQL *conn, struct tx_error *e)
 }
 
 /* A library that reconnects by itself would continue outside of the branch, so that option is refused. */
-static int mariadb_check_free(MYSQL *conn, struct tx_error *e)
+int mariadb_check_free(MYSQL *conn, struct tx_error *e)
 {
     my_bool reconnects = 0;
 

@@ -75,4 +75,7 @@ void mariadb_cancel_statement(void *link, uint64_t statement);
  * that was written on the connection. Sets b->cause accordingly. */
 void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply *r);
 
+/* TX_EINVAL: the connection cannot take a statement now, reconnects by itself, or its server is too old. */
+int mariadb_check_free(MYSQL *conn, struct tx_error *e);
+
 #endif

@@ -159,3 +159,11 @@ bool identify_mistaken(struct txn_branch *b)
     identify_explain(b, here, served);
     return true;
 }
+
+bool identify_is_other(struct tx_client *client, const char *resource, const char *here,
+                       char served[IDENTITY_LIMIT + 1])
+{
+    if (!identify_is_fresh(client, resource) || identify_differs(client, resource, here, served))
+        identify_ask(client, resource);
+    return identify_differs(client, resource, here, served);
+}

@@ -15,5 +15,8 @@ void identify_resources(struct txn *t);
 /* Returns true if the branch's connection leads to another database than the one that the resource's agent
  * serves; then b->cause says so. Before that it asks the coordinator once more, as above. */
 bool identify_mistaken(struct txn_branch *b);
+/* Does both for a connection that is no branch, and has the identity `here`. If true, sets `served`. */
+bool identify_is_other(struct tx_client *client, const char *resource, const char *here,
+                       char served[IDENTITY_LIMIT + 1]);
 
 #endif

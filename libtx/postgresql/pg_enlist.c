@@ -7,7 +7,7 @@
 
 enum { PG_OLDEST = 130000, PG_BEGIN_SIZE = GID_SIZE + 64 };
 
-static int pg_check_free(const PGconn *conn, struct tx_error *e)
+int pg_check_free(const PGconn *conn, struct tx_error *e)
 {
     if (conn == NULL || PQstatus(conn) != CONNECTION_OK)
         return err_set(e, TX_EINVAL, "the connection is closed");

@@ -58,4 +58,7 @@ bool pg_look(struct txn_branch *b);
 /* Takes the server's answer to OP_LOOK. */
 void pg_looked(struct txn_branch *b, const struct pg_response *r);
 
+/* TX_EINVAL: the connection cannot take a statement now, or its server is too old. */
+int pg_check_free(const PGconn *conn, struct tx_error *e);
+
 #endif

@@ -1,0 +1,19 @@
+/* snapshot_hold: has the leader hold back commits (WIRE_HOLD). */
+#ifndef LIBTX_SNAPSHOT_HOLD_H
+#define LIBTX_SNAPSHOT_HOLD_H
+
+#include "libtx/calls/client.h"
+
+struct snapshot_hold {
+    struct tx_client *client;
+    uint64_t token, index;
+};
+
+/* Returns when all commits in these resources are finished, and new ones wait. If it succeeds, the caller must
+ * call snapshot_hold_end() soon. */
+int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const char *const *resources,
+                        size_t n, struct tx_error *e);
+/* Lets commits go on. ◆ Only TX_OK means that they were held all the time. */
+int snapshot_hold_end(struct snapshot_hold *h, struct tx_error *e);
+
+#endif

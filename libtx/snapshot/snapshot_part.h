@@ -1,0 +1,48 @@
+/* snapshot_part: one connection of a tx_snapshot, and what its kind of database must provide. */
+#ifndef LIBTX_SNAPSHOT_PART_H
+#define LIBTX_SNAPSHOT_PART_H
+
+#include <poll.h>
+
+#include "libtx/calls/client.h"
+
+enum snapshot_op {
+    SNAPSHOT_IDENTIFY, /* asks which database this is */
+    SNAPSHOT_BEGIN,    /* before the hold, so that a database that does not answer pauses no commits */
+    SNAPSHOT_TAKE,     /* during the hold */
+    SNAPSHOT_END,
+};
+
+struct snapshot_part {
+    char resource[NAME_LIMIT + 1];
+    const struct snapshot_driver *driver;
+    void *conn;  /* borrowed */
+    void *query; /* driver->query_size bytes */
+    bool is_running;
+    struct tx_error error;             /* of the last operation */
+    char identity[IDENTITY_LIMIT + 1]; /* after SNAPSHOT_IDENTIFY */
+};
+
+struct snapshot_driver {
+    size_t query_size;
+    /* TX_EINVAL: the connection is closed, busy or in a transaction. */
+    int (*check_idle)(void *conn, struct tx_error *e);
+    /* Returns false if the connection cannot take a statement, because the application has not read a result.
+     */
+    bool (*start)(struct snapshot_part *p, enum snapshot_op op);
+    /* Returns true when the operation is over, and has set p->error if it failed. Otherwise sets *fd. */
+    bool (*step)(struct snapshot_part *p, enum snapshot_op op, struct pollfd *fd);
+    /* Breaks the connection. */
+    void (*abandon)(struct snapshot_part *p);
+};
+
+/* Runs the operation on all parts at once, and returns the first error with its resource's name. A connection
+ * that takes longer than `timeout_ms` is broken. */
+int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapshot_op op, unsigned timeout_ms,
+                       struct tx_error *e);
+
+/* Implements tx_snapshot_add_pg() and tx_snapshot_add_mariadb(). */
+int snapshot_add_part(tx_snapshot *s, const char *resource, const struct snapshot_driver *driver, void *conn,
+                      struct tx_error *e);
+
+#endif

@@ -1,0 +1,349 @@
+/* test_tx_snapshot: an application reads two banks as of one moment, while others transfer money between them.
+ * ASSENT_READS in the environment sets the number of reads under load. */
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/lib/kit.h"
+
+enum { ALL_MONEY = 2 * KIT_ACCOUNTS * KIT_BALANCE, WRITERS = 5, DEFAULT_READS = 150 };
+#define SUM "SELECT sum(balance) FROM accounts"
+
+static struct kit kit;
+static tx_client *client;
+static tx_snapshot *snapshot;
+static PGconn *pg[2];
+static MYSQL *my; /* bank_b, if it is a MariaDB server */
+static struct world_process *writers[WRITERS];
+static unsigned commits;
+static struct tx_error e;
+
+static void expect(int rc, int code, const char *text)
+{
+    if (rc != code || (rc != TX_OK && strstr(e.msg, text) == NULL))
+        fail_msg("%s: %s", tx_strerror(rc), rc != TX_OK ? e.msg : text);
+}
+
+static int add_bank_b(tx_snapshot *s, const char *resource)
+{
+    return my != NULL ? tx_snapshot_add_mariadb(s, resource, my, &e)
+                      : tx_snapshot_add_pg(s, resource, pg[1], &e);
+}
+
+static int set_up(void **state)
+{
+    bool is_mariadb = world_server_is_mariadb(kit.bank[1]);
+
+    (void)state;
+    kit_settle(&kit);
+    client = kit_client(&kit);
+    pg[0] = kit_connect(&kit, 0);
+    pg[1] = is_mariadb ? NULL : kit_connect(&kit, 1);
+    my = is_mariadb ? kit_connect_mariadb(world_server_port(kit.bank[1])) : NULL;
+    if (is_mariadb)
+        assert_int_equal(mysql_query(my, "SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED"), 0);
+    expect(tx_snapshot_new(client, &snapshot, &e), TX_OK, "");
+    expect(tx_snapshot_add_pg(snapshot, "bank_a", pg[0], &e), TX_OK, "");
+    expect(add_bank_b(snapshot, "bank_b"), TX_OK, "");
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    for (int i = 0; i < WRITERS && writers[i] != NULL; i++)
+        world_process_kill(writers[i]);
+    memset(writers, 0, sizeof writers);
+    tx_snapshot_free(snapshot);
+    kit_disconnect_both(pg);
+    mysql_close(my);
+    tx_client_close(client);
+    return 0;
+}
+
+/* The load */
+
+static void start_writers(void)
+{
+    static const enum kit_mode modes[WRITERS] = {KIT_DIRECT, KIT_DIRECT, KIT_REMOTE, KIT_LOGGED, KIT_PARALLEL};
+    static int row; /* a killed writer may leave its row locked for a while */
+    char env[32];
+
+    for (int i = 0; i < WRITERS; i++) {
+        snprintf(env, sizeof env, "KIT_ROW=%d", ++row + 1);
+        writers[i] = kit_start_transfers(&kit, modes[i], 100000000, env);
+    }
+    commits = 0;
+}
+
+/* A writer stops when nobody reads its reports. */
+static void count_commits(void)
+{
+    char line[WORLD_LINE_SIZE];
+
+    for (int i = 0; i < WRITERS; i++)
+        while (world_client_hear(writers[i], line, 0))
+            commits += strncmp(line, "told 0 ", 7) == 0;
+}
+
+/* Reading */
+
+static long long read_mariadb(void)
+{
+    MYSQL_RES *rows;
+    long long sum;
+
+    assert_int_equal(mysql_query(my, SUM), 0);
+    rows = mysql_store_result(my);
+    sum = atoll(mysql_fetch_row(rows)[0]);
+    mysql_free_result(rows);
+    return sum;
+}
+
+static long long read_pg(PGconn *conn)
+{
+    PGresult *rows = PQexec(conn, SUM);
+    long long sum;
+
+    assert_int_equal(PQresultStatus(rows), PGRES_TUPLES_OK);
+    sum = atoll(PQgetvalue(rows, 0, 0));
+    PQclear(rows);
+    return sum;
+}
+
+static long long read_total(void)
+{
+    return read_pg(pg[0]) + (my != NULL ? read_mariadb() : read_pg(pg[1]));
+}
+
+/* An overloaded machine can exceed the hold's limit, or depose leaders. */
+static int open_patiently(void)
+{
+    int rc = TX_ETIMEOUT;
+
+    for (int i = 0; i < 10 && (rc == TX_ETIMEOUT || rc == TX_EBUSY); i++)
+        if ((rc = tx_snapshot_open(snapshot, &e)) != TX_OK)
+            print_message("%s\n", e.msg);
+    return rc;
+}
+
+static long long read_snapshot(void)
+{
+    long long total;
+
+    expect(open_patiently(), TX_OK, "");
+    total = read_total();
+    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
+    return total;
+}
+
+/* Goes on until there were as many commits, so that the reads are under load. */
+static void expect_whole_transfers(unsigned n)
+{
+    uint64_t progress_ms = world_now_ms();
+    unsigned reads = 0;
+
+    for (commits = 0; reads < n || commits < n; reads++) {
+        unsigned before = commits;
+
+        assert_int_equal(read_snapshot(), ALL_MONEY);
+        count_commits();
+        progress_ms = commits > before ? world_now_ms() : progress_ms;
+        assert_true(world_now_ms() < progress_ms + KIT_SETTLE_MS);
+    }
+    print_message("%u reads, %u commits meanwhile\n", reads, commits);
+}
+
+static void expect_half_a_transfer(long long (*read_banks)(void))
+{
+    uint64_t end_ms = world_now_ms() + KIT_SETTLE_MS;
+
+    while (read_banks() == ALL_MONEY) {
+        count_commits();
+        assert_true(world_now_ms() < end_ms);
+    }
+}
+
+/* Tests */
+
+static void only_reads_without_a_snapshot_see_half_a_transfer(void **state)
+{
+    const char *reads = getenv("ASSENT_READS");
+
+    (void)state;
+    start_writers();
+    expect_half_a_transfer(read_total);
+    expect_whole_transfers(reads != NULL ? (unsigned)atoi(reads) : DEFAULT_READS);
+    if (kit.n_nodes > 1) {
+        world_process_kill(kit.node[kit_await_group(&kit)]);
+        expect_whole_transfers(30);
+    }
+}
+
+static void snapshots_without_the_hold_see_half_a_transfer(void **state)
+{
+    (void)state;
+    kit_assert_sound(&kit);
+    world_process_stop(kit.coordinator);
+    world_process_start_ready(kit.coordinator, "ASSENT_NO_HOLD=1");
+    start_writers();
+    expect_half_a_transfer(read_snapshot);
+}
+
+static void it_has_earlier_commits_and_no_later_ones(void **state)
+{
+    long long before = read_pg(pg[0]);
+
+    (void)state;
+    assert_int_equal(world_process_wait(kit_start_transfers(&kit, KIT_PARALLEL, 3, NULL), KIT_SETTLE_MS), 0);
+    expect(open_patiently(), TX_OK, "");
+    assert_int_equal(world_process_wait(kit_start_transfers(&kit, KIT_DIRECT, 1, NULL), KIT_SETTLE_MS), 0);
+    assert_int_equal(read_pg(pg[0]), before - 3);
+    assert_int_equal(read_total(), ALL_MONEY);
+    expect(tx_snapshot_close(snapshot, &e), TX_OK, "");
+    assert_int_equal(read_pg(pg[0]), before - 4);
+}
+
+static void it_waits_for_the_branch_of_a_dead_client(void **state)
+{
+    (void)state;
+    kit_await_crash(kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.decided=kill"),
+                    "client.decided");
+    expect(open_patiently(), TX_OK, "");
+    assert_int_equal(world_prepared_count(kit.bank[0]) + world_prepared_count(kit.bank[1]), 0);
+}
+
+/* The check is skipped while the agent's answer is late. */
+static bool refuses_the_wrong_name(void *arg)
+{
+    tx_snapshot *s;
+    int rc;
+
+    (void)arg;
+    expect(tx_snapshot_new(client, &s, &e), TX_OK, "");
+    rc = add_bank_b(s, "bank_a");
+    tx_snapshot_free(s);
+    return rc == TX_EINVAL && strstr(e.msg, "another server or database") != NULL;
+}
+
+static void mistakes_are_named(void **state)
+{
+    tx_snapshot *other;
+
+    (void)state;
+    assert_true(world_wait(KIT_SETTLE_MS, refuses_the_wrong_name, NULL));
+    expect(tx_snapshot_new(client, &other, &e), TX_OK, "");
+    expect(tx_snapshot_open(other, &e), TX_EINVAL, "no connections");
+    expect(tx_snapshot_add_pg(other, "bank_a", NULL, &e), TX_EINVAL, "closed");
+    expect(add_bank_b(other, "bank b"), TX_EINVAL, "name has");
+    expect(add_bank_b(other, "bank_x"), TX_OK, "");
+    expect(add_bank_b(other, "bank_b"), TX_EINVAL, "added already");
+    expect(tx_snapshot_open(other, &e), TX_ENOTFOUND, "no resource bank_x");
+    expect(open_patiently(), TX_OK, "");
+    expect(tx_snapshot_open(snapshot, &e), TX_EINVAL, "is open");
+    expect(tx_snapshot_open(other, &e), TX_EINVAL, "bank_x: the connection is in a transaction");
+    tx_snapshot_free(other);
+}
+
+static void a_lost_connection_leaves_the_others_idle(void **state)
+{
+    (void)state;
+    kit_end_session(&kit, 1, pg[1]);
+    expect(tx_snapshot_open(snapshot, &e), TX_EIO, "bank_b: connection lost");
+    kit_assert_usable(pg[0]);
+    PQreset(pg[1]);
+    assert_int_equal(read_snapshot(), ALL_MONEY);
+}
+
+/* Returns the result of opening a snapshot of bank_a with another client. `freeze` stops its backend before. */
+static int open_as(const struct tx_client_options *options, bool freeze)
+{
+    int backend = PQbackendPID(pg[0]), rc;
+    tx_client *other;
+    tx_snapshot *s;
+
+    expect(tx_client_open(&other, options, &e), TX_OK, "");
+    expect(tx_snapshot_new(other, &s, &e), TX_OK, "");
+    expect(tx_snapshot_add_pg(s, "bank_a", pg[0], &e), TX_OK, "");
+    assert_int_equal(kill(backend, freeze ? SIGSTOP : 0), 0);
+    rc = tx_snapshot_open(s, &e);
+    (void)kill(backend, SIGCONT);
+    tx_snapshot_free(s);
+    tx_client_close(other);
+    return rc;
+}
+
+static void a_client_needs_the_permission(void **state)
+{
+    char key[WORLD_PATH_SIZE];
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .identity = world_identity(kit.world, "service", key)};
+
+    (void)state;
+    expect(open_as(&options, false), TX_EDENIED, "snapshot_clients");
+    kit_assert_usable(pg[0]);
+}
+
+static void a_silent_database_is_named(void **state)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
+                                              .commit_timeout_ms = 2000};
+
+    (void)state;
+    expect(open_as(&options, true), TX_ETIMEOUT, "bank_a: no answer");
+}
+
+static void a_standby_is_refused(void **state)
+{
+    struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[0], false);
+    PGconn *conn = world_server_connect(standby, "app");
+
+    (void)state;
+    expect(tx_snapshot_add_pg(snapshot, "bank_a", conn, &e), TX_EINVAL, "standby");
+    PQfinish(conn);
+}
+
+static const char *const flags[] = {"--snapshot_clients=reports,client", NULL};
+
+static int open_postgresql(void **state)
+{
+    (void)state;
+    kit_open(&kit, "tx-snapshot", &(struct kit_options){.coordinator_flags = flags, .nodes = 3});
+    return 0;
+}
+
+static int open_mariadb(void **state)
+{
+    (void)state;
+    memset(&kit, 0, sizeof kit);
+    kit_open(&kit, "tx-snapshot-mariadb", &(struct kit_options){.coordinator_flags = flags, .mariadb = true});
+    return 0;
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest postgresql[] = {
+        TEST(it_has_earlier_commits_and_no_later_ones),
+        TEST(it_waits_for_the_branch_of_a_dead_client),
+        TEST(mistakes_are_named),
+        TEST(a_lost_connection_leaves_the_others_idle),
+        TEST(a_client_needs_the_permission),
+        TEST(a_silent_database_is_named),
+        TEST(only_reads_without_a_snapshot_see_half_a_transfer),
+        TEST(a_standby_is_refused),
+    };
+    const struct CMUnitTest mariadb[] = {
+        TEST(it_has_earlier_commits_and_no_later_ones),
+        TEST(mistakes_are_named),
+        TEST(only_reads_without_a_snapshot_see_half_a_transfer),
+        TEST(snapshots_without_the_hold_see_half_a_transfer),
+    };
+    int code;
+
+    kit_main(argc, argv);
+    code = kit_close(&kit, cmocka_run_group_tests(postgresql, open_postgresql, NULL));
+    return code | kit_close(&kit, cmocka_run_group_tests(mariadb, open_mariadb, NULL));
+}
