@@ -19,6 +19,7 @@
 #include "coordinator/group/group.h"
 #include "coordinator/group/restore.h"
 #include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/deadlocks/victims.h"
 #include "coordinator/metrics/node_metrics.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
@@ -339,10 +340,28 @@ static int log_open(struct tx_error *e)
     return replog_open(&node.replog, &node.loop, &options, &callbacks, e);
 }
 
+static void on_deadlock(void *ctx, const struct deadlock *k)
+{
+    static struct log_share lines;
+
+    (void)ctx;
+    if (!log_share_take(&lines, uv_now(&node.loop)))
+        return;
+    log_line(LOG_WARN, "deadlock", "number=%" PRIu64 " victim=%s waits=%zu", k->number, k->waits[0].transaction,
+             k->length);
+    for (const struct deadlock_wait *w = k->waits; w < k->waits + k->n_waits; w++)
+        log_line(LOG_INFO, "deadlock_wait",
+                 "number=%" PRIu64 " transaction=%s name=\"%s\" resource=%s backend=%" PRIu64
+                 " statement=\"%s\"",
+                 k->number, *w->transaction != '\0' ? w->transaction : "none", w->name, w->resource, w->backend,
+                 w->query);
+}
+
 static int driver_open(struct tx_error *e)
 {
     struct driver_options options = {
         .vote_timeout_ms = settings->vote_timeout_ms,
+        .deadlock_timeout_ms = settings->deadlock_timeout_ms,
         .retention_ms = settings->retention_ms,
         .max_sessions = settings->max_sessions,
         .max_transactions = settings->max_transactions,
@@ -353,7 +372,7 @@ static int driver_open(struct tx_error *e)
         .node_id = settings->node_id,
         .address = settings->client_address,
     };
-    struct driver_ops ops = {.reply = on_reply, .propose = on_propose};
+    struct driver_ops ops = {.reply = on_reply, .propose = on_propose, .deadlock = on_deadlock};
     int rc = driver_new(&node.driver, replog_group(node.replog), &options, &ops, e);
 
     if (rc == TX_OK && node.has_snapshot)

@@ -47,6 +47,8 @@ static const struct conf_key keys[] = {
      "take a snapshot and drop the older log after writing this much log", 64 << 10, 1UL << 30, NULL},
     {"vote_timeout", CONF_DURATION, &settings.vote_timeout_ms, "10s", "TIME",
      "roll a transaction back if an agent takes longer than this to prepare its branch", 100, 600000, NULL},
+    {"deadlock_timeout", CONF_DURATION, &settings.deadlock_timeout_ms, "1s", "TIME",
+     "look for deadlocks across databases among transactions of this age; 0s: never", 0, 3600000, NULL},
     {"retention", CONF_DURATION, &settings.retention_ms, "1d", "TIME",
      "how long to remember a commit that its application never acknowledged", 1000, 30 * 86400000UL, NULL},
     {"max_sessions", CONF_UINT, &settings.max_sessions, "10000", "N",

@@ -17,6 +17,7 @@ static const struct admin_verb verbs[] = {
     {"status", admin_status, false, READING, "see the status", NULL},
     {"transactions", admin_transactions, true, READING, "list transactions", NULL},
     {"show", admin_show, true, READING, "see a transaction", NULL},
+    {"deadlocks", admin_deadlocks, true, READING, "list deadlocks", NULL},
     {"look", admin_look, true, READING, "have agents look for prepared branches", NULL},
     {"resources", admin_resources, true, READING, "list resources", NULL},
     {"add_resource", admin_add_resource, true, ACTING, "add a resource", "name"},
@@ -147,6 +148,7 @@ static void task_begin(struct admin_task *t, const struct caller *caller)
 static void note_asker(struct admin_asker *asker, const struct caller *caller)
 {
     asker->known = caller->key != NULL;
+    asker->is_operator = !asker->known || (caller->roles & ROLE_OPERATOR) != 0;
     if (!asker->known)
         return;
     memcpy(asker->key, caller->key, KEY_SIZE);

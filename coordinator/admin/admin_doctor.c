@@ -160,8 +160,8 @@ static bool count_stale(void *arg, const struct driver_transaction *t)
     struct stale *s = arg;
 
     s->left += t->left_to_operator;
-    if (t->left_to_operator || t->age_ms < STALE_MS || strcmp(t->state, "finished") == 0 ||
-        strcmp(t->state, "heuristic") == 0)
+    if (t->left_to_operator || t->age_ms < STALE_MS || strcmp(t->state, "open") == 0 ||
+        strcmp(t->state, "finished") == 0 || strcmp(t->state, "heuristic") == 0)
         return true;
     if (t->verdict != VERDICT_NONE)
         s->decided++;

@@ -84,6 +84,7 @@ static void add_counters(struct admin_task *t)
     json_add_number(o, "sessions_opened", n.sessions_opened);
     json_add_number(o, "sessions_expired", n.sessions_expired);
     json_add_number(o, "recovered", n.recovered);
+    json_add_number(o, "deadlocks", n.deadlocks);
     json_add_number(o, "heuristic", n.heuristic);
     json_add_number(o, "in_flight", n.in_flight);
     json_add_number(o, "agents", n.agents);

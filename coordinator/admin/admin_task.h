@@ -44,6 +44,7 @@ struct admin_verb {
 /* The caller as of the question. It is a copy, because the key may be revoked before the answer is sent. */
 struct admin_asker {
     bool known; /* false: the node runs with `insecure` and authenticates nobody */
+    bool is_operator;
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1];
 };
@@ -164,6 +165,7 @@ void admin_sum_recovery(struct admin_recovery *sum, const struct driver_resource
 void admin_add_recovery(cJSON *to, const struct admin_recovery *r);
 
 int admin_transactions(struct admin_task *t, struct tx_error *e);
+int admin_deadlocks(struct admin_task *t, struct tx_error *e);
 int admin_show(struct admin_task *t, struct tx_error *e);
 /* Adds advice for the operator to a transaction that is part of the answer. Holds the task while agents are
  * asked. */

@@ -1,7 +1,11 @@
-/* admin_transactions: the verbs transactions and show. */
+/* admin_transactions: the verbs transactions, deadlocks and show. */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/leader/deadlocks/victims.h"
 
 static cJSON *branch_json(const struct driver_branch *b)
 {
@@ -111,6 +115,57 @@ int admin_transactions(struct admin_task *t, struct tx_error *e)
     driver_each_transaction(t->with->driver, t->now, t->wall, text == NULL ? NULL : &after, add_transaction,
                             &w);
     return admin_list_end(&w.list, t->answer, "transactions", e);
+}
+
+/* deadlocks: {limit, after} -> one page of the latest deadlocks, the newest first */
+
+static void add_unless_empty(cJSON *o, const char *name, const char *text)
+{
+    admin_add_text(o, name, *text != '\0' ? text : NULL);
+}
+
+/* Statements can contain business data, so observers get none. */
+static cJSON *deadlock_wait_json(const struct admin_task *t, const struct deadlock_wait *w)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    add_unless_empty(o, "transaction", w->transaction);
+    add_unless_empty(o, "application", w->application);
+    add_unless_empty(o, "name", w->name);
+    add_unless_empty(o, "resource", w->resource);
+    json_add_number(o, "backend", w->backend);
+    add_unless_empty(o, "statement", t->asker.is_operator ? w->query : "");
+    return o;
+}
+
+static cJSON *deadlock_json(const struct admin_task *t, const struct deadlock *k)
+{
+    cJSON *o = cJSON_CreateObject(), *waits;
+
+    json_add_number(o, "number", k->number);
+    json_add_number(o, "age_ms", t->wall > k->at_ms ? t->wall - k->at_ms : 0);
+    admin_add_text(o, "victim", k->waits[0].transaction);
+    json_add_number(o, "length", k->length);
+    waits = cJSON_AddArrayToObject(o, "waits");
+    for (size_t i = 0; waits != NULL && i < k->n_waits; i++)
+        cJSON_AddItemToArray(waits, deadlock_wait_json(t, &k->waits[i]));
+    return o;
+}
+
+int admin_deadlocks(struct admin_task *t, struct tx_error *e)
+{
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"));
+    uint64_t after = text != NULL ? strtoull(text, NULL, 10) : UINT64_MAX;
+    struct admin_list list;
+    char key[24];
+
+    admin_list_init(&list, t);
+    for (const struct deadlock *k = victims_history(t->with->driver); k != NULL; k = k->next) {
+        snprintf(key, sizeof key, "%" PRIu64, k->number);
+        if (k->number < after && !admin_list_add(&list, deadlock_json(t, k), key))
+            break;
+    }
+    return admin_list_end(&list, t->answer, "deadlocks", e);
 }
 
 /* show: {id, brief} -> transaction, with advice (admin_advise.c). Unless `brief` is true, each branch also has

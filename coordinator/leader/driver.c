@@ -9,6 +9,7 @@
 #include "coordinator/leader/base/driver_internal.h"
 #include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/trust.h"
+#include "coordinator/leader/deadlocks/detector.h"
 #include "coordinator/leader/decide.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
@@ -74,6 +75,7 @@ static void clear(struct driver *d, bool tell)
     found_clear(d);
     moments_clear(d);
     asks_clear(d, tell);
+    detector_clear(d);
     lookups_clear(d, tell);
     agents_clear(d, tell);
     trust_clear(d);
@@ -198,6 +200,7 @@ void driver_tick(struct driver *d, uint64_t now, uint64_t wall)
     found_tick(d);
     moments_tick(d);
     asks_tick(d);
+    detector_tick(d);
     agents_tick(d);
     trust_tick(d);
 }

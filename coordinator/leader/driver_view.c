@@ -8,6 +8,7 @@
 #include "coordinator/leader/agents/denials.h"
 #include "coordinator/leader/agents/namesakes.h"
 #include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/deadlocks/open_txns.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
@@ -200,6 +201,24 @@ static void set_undecided(struct view *v)
             v->t.age_ms = v->branches[i].prepared_ms;
 }
 
+/* Shows a transaction that only its client has reported so far. */
+static void set_open(struct view *v, const struct open_txn *t)
+{
+    if (t == NULL || v->standing != STANDING_OPEN)
+        return;
+    for (size_t i = 0; i < t->n_branches; i++) {
+        const struct open_branch *b = &t->branches[i];
+
+        branch_add(v, b->number, b->backend != 0 ? BRANCH_DIRECT : BRANCH_REMOTE, b->resource)->state = "open";
+    }
+    qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
+    v->t.state = "open";
+    v->t.age_ms = t->age_ms + (v->now - t->heard_ms);
+    v->t.label = *t->name != '\0' ? t->name : NULL;
+    v->t.reason = t->choices > 0 ? t->reason : NULL;
+    v->t.next = "waits for its application to commit or roll back, and keeps its locks until then";
+}
+
 /* Returns false if nothing is known of the transaction. */
 static bool view_make(struct view *v, const struct txid *id)
 {
@@ -232,6 +251,8 @@ static bool view_make(struct view *v, const struct txid *id)
     v->t.label = naming_find(v->d, id, v->label);
     v->t.left_to_operator = v->standing == STANDING_LOST && v->flight == NULL;
     view_next(v);
+    if (v->flight == NULL && v->decision == NULL && v->t.n_branches == 0)
+        set_open(v, open_txns_find(v->d, id));
     return v->flight != NULL || v->decision != NULL || v->t.n_branches > 0;
 }
 
@@ -297,6 +318,8 @@ static void list_all(struct driver *d, struct txid_list *l)
             flights_find(d, doubt->id.session, doubt->id.sequence) == NULL)
             list_add(l, &doubt->id);
     }
+    for (const struct open_txn *t = d->open; t != NULL; t = t->hh.next)
+        list_add(l, &t->id);
     if (l->n > 0)
         qsort(l->items, l->n, sizeof *l->items, compare_txid);
 }

@@ -7,6 +7,7 @@
 
 #include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/owners.h"
+#include "coordinator/leader/deadlocks/open_txns.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/naming/naming.h"
 #include "libtx/shared/log/crash.h"
@@ -119,12 +120,14 @@ struct lease *sessions_touch(struct driver *d, uint64_t session, uint64_t nonce)
 
 static struct wire_message opened_message(struct driver *d, uint64_t session)
 {
-    return (struct wire_message){.type = WIRE_SESSION, .session = {d->group, session, nodes_list(d)}};
+    return (struct wire_message){.type = WIRE_SESSION,
+                                 .session = {d->group, session, nodes_list(d), open_txns_answer(d, NULL)}};
 }
 
-static struct wire_message alive_message(struct driver *d)
+static struct wire_message alive_message(struct driver *d, const struct lease *lease)
 {
-    return (struct wire_message){.type = WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes_list(d)}};
+    return (struct wire_message){.type = WIRE_HEARTBEAT_OK,
+                                 .heartbeat_ok = {nodes_list(d), open_txns_answer(d, lease)}};
 }
 
 /* Notes that this answer brings the client the list of coordinators. */
@@ -147,7 +150,7 @@ static void reply_session(struct driver *d, const struct reply_to *to, uint64_t 
 
 static void reply_heartbeat(struct driver *d, const struct reply_to *to, struct lease *lease)
 {
-    struct wire_message ok = alive_message(d);
+    struct wire_message ok = alive_message(d, lease);
 
     note_listed(d, lease, to, false);
     driver_reply(d, to, &ok);
@@ -163,7 +166,8 @@ void sessions_list_nodes(struct driver *d)
     d->nodes_changed = false;
     HASH_ITER(hh, d->leases, lease, next)
     {
-        struct wire_message m = lease->listed_at_opening ? opened_message(d, lease->id) : alive_message(d);
+        struct wire_message m =
+            lease->listed_at_opening ? opened_message(d, lease->id) : alive_message(d, lease);
 
         if (lease->listed.len > 0)
             driver_reply(d, &lease->listed, &m);
@@ -295,6 +299,7 @@ void sessions_heartbeat(struct driver *d, const struct reply_to *from, const str
         return;
     }
     naming_heard(lease, m);
+    open_txns_report(d, lease, &m->open);
     if (!sessions_news(d, lease, &m->news)) {
         reply_heartbeat(d, from, lease);
         return;
@@ -365,6 +370,7 @@ static void lease_free(struct driver *d, struct lease *lease)
 {
     stop_news(d, lease);
     stop_heartbeat(d, lease);
+    open_txns_report(d, lease, &(struct wire_list){NULL, 0});
     ranges_release(&lease->news);
     owner_leave(d, lease->owner);
     HASH_DEL(d->leases, lease);

@@ -34,9 +34,13 @@ static const struct verb verbs[] = {
     {"transactions", "", 0, 0, "in-doubt older resource all limit ", "list unfinished transactions",
      verb_transactions,
      "Lists transactions that are preparing, staged, in doubt, or decided but unfinished, and heuristic\n"
-     "outcomes. --all adds finished transactions that their application has not acknowledged yet."},
+     "outcomes. --all adds finished transactions that their application has not acknowledged yet.\n"
+     "Transactions that are still open appear when they are older than deadlock_timeout."},
     {"show", "ID", 1, 1, "", "show a transaction's branches, locks, waiters and next step", verb_show,
      "Asks the agents which locks each branch holds and which sessions wait for them."},
+    {"deadlocks", "", 0, 0, "limit ", "list the latest deadlocks across databases", verb_deadlocks,
+     "The first row of a deadlock is its victim. Each row waits for the next, and the last for the first.\n"
+     "Only operators see the statements. A new leader starts with an empty list."},
     {"resources", "", 0, 0, "limit ", "list databases and services, and the agents that serve them",
      verb_resources, "IN DOUBT counts the branches that are prepared there and not finished."},
     {"resource", "list|add|alter|remove|test ...", 1, 4, "limit ", "define and test resources", verb_resource,

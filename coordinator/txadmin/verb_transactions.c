@@ -1,4 +1,4 @@
-/* verb_transactions: see txadmin.h. */
+/* verb_transactions: the verbs transactions and deadlocks; see txadmin.h. */
 #include <stdio.h>
 #include <string.h>
 
@@ -57,4 +57,31 @@ enum exit_status verb_transactions(const struct arguments *a)
                                  : "No transaction is in flight, in doubt or unfinished."};
 
     return list_print(a, question(a), &list);
+}
+
+static void add_deadlock_rows(struct table *table, const cJSON *deadlock)
+{
+    const cJSON *waits = cJSON_GetObjectItemCaseSensitive(deadlock, "waits"), *w;
+
+    cJSON_ArrayForEach(w, waits)
+    {
+        table_add_number(table, number_of(deadlock, "number"));
+        table_add(table, age_text(number_of(deadlock, "age_ms")));
+        table_add(table, or_dash(text_of(w, "transaction")));
+        table_add(table, w == waits->child ? "yes" : "no");
+        table_add(table, or_dash(text_of(w, "application")));
+        table_add(table, or_dash(text_of(w, "name")));
+        table_add(table, text_of(w, "resource"));
+        table_add_number(table, number_of(w, "backend"));
+        table_add(table, or_dash(text_of(w, "statement")));
+    }
+}
+
+enum exit_status verb_deadlocks(const struct arguments *a)
+{
+    static const struct list list = {
+        "deadlocks", ">NUMBER|>AGO|TRANSACTION|VICTIM|APPLICATION|NAME|WAITED IN|>BACKEND|STATEMENT",
+        add_deadlock_rows, "This leader has found no deadlock."};
+
+    return list_print(a, caller_question("deadlocks"), &list);
 }

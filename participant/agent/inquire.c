@@ -21,6 +21,7 @@ struct agent_inquiry {
     char resource[NAME_LIMIT + 1];
     char target[NAME_LIMIT + 1]; /* repeated in the answer; "": none */
     bool diagnose;
+    bool is_about_waits;
     const char *member; /* the name of a text in the answer, see inquire_text() */
     uint64_t scan;      /* waits for the end of this scan or a later one; 0: for none */
 };
@@ -295,6 +296,29 @@ static void inquire_point(struct agent *a, const struct txid *id, struct resourc
     }
 }
 
+static bool inquiry_reads_waits(const struct agent *a, const struct resource *r)
+{
+    for (const struct agent_inquiry *q = a->inquiries; q != NULL; q = q->next) {
+        if (q->is_about_waits && strcmp(q->resource, r->name) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* One at a time, or these questions would take all connections of a slow database. */
+static void inquire_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
+{
+    struct agent_inquiry *q;
+
+    (void)question;
+    if (r->ops->waits == NULL || inquiry_reads_waits(a, r)) {
+        inquire_tell(a, id, r->name, NULL, "its lock waits cannot be read now");
+    } else if ((q = inquiry_new(a, id, r)) != NULL) {
+        q->is_about_waits = true;
+        r->ops->waits(r->rm, inquire_done, q);
+    }
+}
+
 /* Each question has a member of its own, by which the agent recognises it. */
 struct question {
     const char *name;
@@ -311,6 +335,7 @@ static const struct question questions[] = {
     {"identify", "identify", false, inquire_identity},
     {"moment", "moment", false, inquire_moment},
     {"point", "resource", false, inquire_point},
+    {"waits", "waits", false, inquire_waits},
     {"test", "test", true, inquire_test},
 };
 

@@ -4,6 +4,7 @@
  *   {"trace": "<transaction>", "resource": "…"}                  see trace()
  *   {"scan": "<resource>"}       answered when all prepared branches have been reported
  *   {"diagnose": "<resource>"}   the resource's problems
+ *   {"waits": "<resource>"}      who waits for whose locks
  *   {"test": "<resource>"}, {"identify": "<resource>"}, {"moment": "<resource>"}   see struct rm_ops
  *   {"point": "<step>", "resource": "…", "target": "…"}          see point_step.h
  * If something fails, the answer is {"error": "…"}. */

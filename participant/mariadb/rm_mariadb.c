@@ -84,5 +84,6 @@ const struct rm_ops rm_mariadb_ops = {
     .diagnose = rm_mariadb_diagnose,
     .test = rm_mariadb_test,
     .identify = rm_mariadb_identify,
+    .waits = rm_mariadb_waits,
     .point = rm_mariadb_point,
 };

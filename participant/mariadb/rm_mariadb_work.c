@@ -231,6 +231,7 @@ struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*los
     if (w == NULL)
         return NULL;
     w->job.base.holds = true;
+    w->job.base.gid = w->gid;
     w->job.start = work_start;
     w->job.replied = work_replied;
     w->job.base.dropped = work_dropped;

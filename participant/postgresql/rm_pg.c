@@ -126,6 +126,7 @@ const struct rm_ops rm_pg_ops = {
     .diagnose = rm_pg_diagnose,
     .test = rm_pg_test,
     .identify = rm_pg_identify,
+    .waits = rm_pg_waits,
     .moment = rm_pg_moment,
     .slots = rm_pg_slots,
     .point = rm_pg_point,

@@ -226,6 +226,7 @@ struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(vo
         return NULL;
     snprintf(w->gid, sizeof w->gid, "%s", gid);
     w->job.base.holds = true;
+    w->job.base.gid = w->gid;
     w->job.start = work_start;
     w->job.replied = work_replied;
     w->job.base.dropped = work_dropped;

@@ -205,6 +205,8 @@ struct rm_ops {
      * has written something before this call has an earlier proof, and every branch that begins after the
      * answer has a later one (pg_proof_is_later()). NULL: the proofs of this kind have no order. */
     void (*moment)(struct rm *rm, rm_text_cb done, void *arg);
+    /* Says which sessions wait for whose locks; see rm_waits.h. NULL: this kind cannot find out. */
+    void (*waits)(struct rm *rm, rm_json_cb done, void *arg);
     /* Answers "USED LIMIT": how many transactions the whole server has prepared, and how many it allows. NULL:
      * this kind has no such limit. */
     void (*slots)(struct rm *rm, rm_text_cb done, void *arg);

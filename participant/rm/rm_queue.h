@@ -10,6 +10,7 @@ enum { RM_WAITING_LIMIT = 4096 }; /* works that wait for a connection */
 /* Anything that needs a connection for itself for a while. A driver's own job begins with this. */
 struct rm_job {
     struct rm_job *prev, *next;
+    const char *gid;    /* of a branch's work; otherwise NULL */
     bool holds;         /* a branch's work: it keeps its connection for long, so it can't have a reserved one */
     bool first;         /* short, and somebody waits for it: goes before the jobs that wait already */
     int code;           /* why it is rejected; 0: it is not */

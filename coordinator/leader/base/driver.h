@@ -26,6 +26,7 @@
 #include "libtx/shared/wire/wire.h"
 
 struct driver;
+struct deadlock;
 
 struct driver_options {
     /* How long to wait for an agent's vote on a remote branch [10000]. */
@@ -36,6 +37,8 @@ struct driver_options {
     unsigned agent_timeout_ms;
     /* How long to keep the commits of an expired session that its client has not acknowledged [1 day]. */
     unsigned retention_ms;
+    /* The age from which transactions are checked for deadlocks [0: never]. */
+    unsigned deadlock_timeout_ms;
     /* Limit of open sessions. The ledger also keeps up to this many ended ones for look-ups [10000]. */
     size_t max_sessions;
     /* Limit of open sessions for all keys of one name together [1000]. */
@@ -60,6 +63,8 @@ struct driver_ops {
     /* Proposes one log entry and takes ownership of it. The caller must report the end of the proposal with
      * driver_proposed(ticket); if the entry was committed, only after driver_apply(). */
     void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t ticket);
+    /* The leader has chosen the victim of a deadlock (victims.h). May be NULL. */
+    void (*deadlock)(void *ctx, const struct deadlock *k);
 };
 
 /* Options that are 0 get their defaults. If the group is not known yet, pass 0 and call driver_name() before
@@ -129,8 +134,9 @@ struct driver_branch {
  * either: then it is in doubt and waits for its client. Borrowed during the callback. */
 struct driver_transaction {
     struct txid id;
-    /* "preparing", "staging", "staged", "inspecting" (staged, and agents are checking which branches are
-     * prepared), "deciding", "in doubt", "committing", "aborting", "finished", "heuristic" */
+    /* "open" (its client reports it as old), "preparing", "staging", "staged", "inspecting" (staged, and agents
+     * are checking which branches are prepared), "deciding", "in doubt", "committing", "aborting", "finished",
+     * "heuristic" */
     const char *state;
     enum verdict verdict; /* VERDICT_NONE if undecided; never VERDICT_STAGED */
     enum origin origin;
@@ -321,7 +327,7 @@ enum decision_cause {
 struct driver_counters {
     /* A transaction that was staged counts in `staged`, and again in `committed` or `aborted`. */
     uint64_t requests, lookups, staged, committed, aborted, entries, records, sessions_opened, sessions_expired,
-        recovered, heuristic;
+        recovered, heuristic, deadlocks;
     /* strangers: messages about transactions of another group. stranger_group: the group of the last one. */
     uint64_t strangers, stranger_group;
     size_t in_flight, agents;

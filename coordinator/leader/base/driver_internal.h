@@ -163,6 +163,7 @@ struct lease {
     struct flight *flights;
     struct wire_label *labels; /* from its last heartbeat; owned */
     size_t n_labels;
+    struct open_txn *open; /* belongs to open_txns.c */
     /* Numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges news;
     bool in_news; /* it is in driver.news */
@@ -275,6 +276,7 @@ struct served_resource {
     size_t found;                     /* its entries in driver.found */
     size_t flights;                   /* with an unfinished branch in it */
     unsigned changes;                 /* counts changes of its agents and of what they serve */
+    uint64_t waits_asked_ms;          /* belongs to detector.c */
     struct served_identity *identity; /* belongs to identities.c; NULL: nobody has asked */
     struct served_moment *moment;     /* belongs to moments.c; NULL: it was not asked for */
     UT_hash_handle hh;
@@ -418,6 +420,13 @@ struct driver {
     size_t n_lookups;
     struct open_inquiry *inquiries;
     uint64_t inquiry_number;
+
+    /* These belong to the files in deadlocks/. */
+    struct open_txn *open;
+    size_t n_open_branches;
+    struct lock_look *look, *last_look; /* `look` waits for answers; both may be NULL */
+    struct deadlock *deadlocks;
+    struct buf victims; /* for the message that is being made */
     struct driver_holds holds;
 
     struct record_reader reader;

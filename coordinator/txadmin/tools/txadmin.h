@@ -56,6 +56,7 @@ struct arguments {
 
 enum exit_status verb_status(const struct arguments *a);
 enum exit_status verb_transactions(const struct arguments *a);
+enum exit_status verb_deadlocks(const struct arguments *a);
 enum exit_status verb_show(const struct arguments *a);
 enum exit_status verb_resources(const struct arguments *a);
 enum exit_status verb_resource(const struct arguments *a);

@@ -366,6 +366,7 @@ void rm_mariadb_prune(struct rm_pool *pool);
 
 void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
+void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg);

@@ -228,6 +228,7 @@ struct pg_conn {
     size_t blocks;    /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
     bool bulky;       /* libpq has allocated much memory for it */
     bool asks_pooler; /* waits until the agent knows what the pooler does */
+    uint64_t pid;     /* the server's; behind a pooler libpq has another */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
     /* The server's system identifier and timeline. On a primary, both stay the same while the connection
      * lasts. */
@@ -412,6 +413,7 @@ void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned l
                 void *arg);
 void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg);
+void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
 /* A proof for the present moment; see rm.h. */

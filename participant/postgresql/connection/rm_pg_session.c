@@ -3,6 +3,7 @@
  *   look up the host ─▶ connect ─▶ ask for facts about the session ─▶ examine the pooler, if any ─▶ ready
  */
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "participant/postgresql/connection/rm_pg.h"
@@ -31,6 +32,7 @@ static void session_replied(struct pg_job *job, struct pg_conn *c, const struct 
         rm_conn_lost(&c->base, refusal);
         return;
     }
+    c->pid = strtoull(PQgetvalue(r, 0, 0), NULL, 10);
     snprintf(c->backend, sizeof c->backend,
              "pid OPERATOR(pg_catalog.=) %s AND backend_start OPERATOR(pg_catalog.=) '%s'", PQgetvalue(r, 0, 0),
              PQgetvalue(r, 0, 1));

@@ -1,0 +1,278 @@
+/* lock_look: see lock_look.h. */
+#include "coordinator/leader/deadlocks/lock_look.h"
+
+#include <sodium.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/json.h"
+
+enum {
+    VICTIM_GRACE_MS = 2000, /* how long a victim's client gets to end the wait */
+    VICTIM_CHOICES = 3,     /* if it fails so often, the next transaction is chosen */
+};
+
+/* The branch that works in a database session. */
+struct backend_owner {
+    struct backend_key key;
+    struct open_txn *txn; /* NULL: not reported, or disputed */
+    uint16_t branch;
+    bool is_proved; /* an agent says so, not a client */
+    UT_hash_handle hh;
+};
+
+static const char *member_text(const cJSON *o, const char *name)
+{
+    const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(o, name));
+
+    return text != NULL ? text : "";
+}
+
+static struct backend_key backend_of(const struct lock_question *q, const cJSON *o)
+{
+    return (struct backend_key){q->server, json_number(cJSON_GetObjectItem(o, "backend"), 0)};
+}
+
+/* Owners */
+
+static struct backend_owner *backend_owner_find(const struct lock_look *look, const struct backend_key *key)
+{
+    struct backend_owner *o;
+
+    HASH_FIND(hh, look->owners, key, sizeof *key, o);
+    return o;
+}
+
+/* Agents' claims must come first. A session that two clients claim belongs to neither. */
+static void backend_owner_add(struct lock_look *look, const struct backend_owner *claim)
+{
+    struct backend_owner *o = backend_owner_find(look, &claim->key);
+
+    if (o == NULL) {
+        o = driver_alloc(1, sizeof *o);
+        *o = *claim;
+        HASH_ADD(hh, look->owners, key, sizeof o->key, o);
+    } else if (!o->is_proved && o->txn != claim->txn) {
+        o->txn = NULL;
+    }
+}
+
+static void claim_remote(const struct driver *d, struct lock_look *look, const struct lock_question *q,
+                         const cJSON *branch)
+{
+    struct backend_owner claim = {.key = backend_of(q, branch), .is_proved = true};
+    struct txid id;
+    unsigned number;
+
+    if (!gid_parse(member_text(branch, "gid"), &id, &number))
+        return;
+    claim.txn = open_txns_find(d, &id);
+    claim.branch = (uint16_t)number;
+    backend_owner_add(look, &claim);
+}
+
+static void claim_direct(struct lock_look *look, struct open_txn *t, const struct open_branch *b)
+{
+    for (size_t i = 0; b->backend != 0 && i < look->n_questions; i++) {
+        const struct lock_question *q = &look->questions[i];
+
+        if (strcmp(q->resource, b->resource) == 0)
+            backend_owner_add(
+                look, &(struct backend_owner){.key = {q->server, b->backend}, .txn = t, .branch = b->number});
+    }
+}
+
+/* A connection goes from one transaction to the next. So a report counts only if it came after the wait was
+ * first seen. */
+static struct open_txn *if_reported_since(struct open_txn *t, uint64_t since_ms)
+{
+    return t != NULL && t->heard_ms > since_ms ? t : NULL;
+}
+
+/* Waits */
+
+static struct lock_wait *lock_wait_find(const struct lock_look *look, const struct backend_key *key)
+{
+    struct lock_wait *w;
+
+    HASH_FIND(hh, look->waits, key, sizeof *key, w);
+    return w;
+}
+
+static void lock_wait_read_holders(struct lock_wait *w, const char *text)
+{
+    while (*text != '\0' && w->n_holders < LOOK_HOLDERS) {
+        struct lock_holder h = {.since_ms = w->since_ms};
+        size_t len = strcspn(text, " ");
+        char word[GID_SIZE];
+        unsigned number;
+
+        snprintf(word, sizeof word, "%.*s", (int)len, text);
+        h.backend = strtoull(word, NULL, 10);
+        if (h.backend != 0 || gid_parse(word, &h.prepared, &number))
+            w->holders[w->n_holders++] = h;
+        text += len + (text[len] == ' ');
+    }
+}
+
+/* Several agents, and several resources in one server, report the same wait. */
+static void lock_wait_add(struct lock_look *look, const struct lock_question *q, const cJSON *o)
+{
+    struct backend_key key = backend_of(q, o);
+    struct lock_wait *w;
+
+    if (look->graph.n_nodes == LOOK_WAITS || key.backend == 0 || lock_wait_find(look, &key) != NULL)
+        return;
+    w = driver_alloc(1, sizeof *w);
+    w->key = key;
+    w->node = look->graph.n_nodes++;
+    w->statement = json_number(cJSON_GetObjectItem(o, "statement"), 0);
+    w->since_ms = look->ended_ms;
+    w->resource = q->resource;
+    w->query = member_text(o, "query");
+    lock_wait_read_holders(w, member_text(o, "holders"));
+    look->nodes[w->node] = w;
+    HASH_ADD(hh, look->waits, key, sizeof w->key, w);
+}
+
+static void lock_wait_continue(struct lock_wait *w, const struct lock_wait *before)
+{
+    if (before == NULL || before->statement != w->statement)
+        return;
+    w->since_ms = before->since_ms;
+    for (struct lock_holder *h = w->holders; h < w->holders + w->n_holders; h++) {
+        for (const struct lock_holder *old = before->holders; old < before->holders + before->n_holders;
+             old++) {
+            if (old->backend == h->backend && txid_equal(&old->prepared, &h->prepared))
+                h->since_ms = old->since_ms;
+        }
+    }
+}
+
+static void lock_wait_assign(struct lock_wait *w, const struct backend_owner *o)
+{
+    if (o == NULL || if_reported_since(o->txn, w->since_ms) == NULL)
+        return;
+    w->txn = o->txn;
+    w->branch = o->branch;
+    w->sibling = w->txn->waits;
+    w->txn->waits = w;
+    for (size_t i = 0; i < w->txn->n_branches; i++) {
+        if (w->txn->branches[i].number == w->branch)
+            w->resource = w->txn->branches[i].resource;
+    }
+}
+
+static void read_waits_answer(const struct driver *d, struct lock_look *look, struct lock_question *q)
+{
+    const char *server = member_text(q->answer, "server");
+    const cJSON *branches = cJSON_GetObjectItem(q->answer, "branches");
+    const cJSON *waits = cJSON_GetObjectItem(q->answer, "waits"), *o;
+    uint8_t hash[crypto_hash_sha256_BYTES];
+
+    if (*server == '\0')
+        return;
+    crypto_hash_sha256(hash, (const uint8_t *)server, strlen(server));
+    q->server = le_get(hash, sizeof q->server);
+    cJSON_ArrayForEach(o, branches)
+    {
+        claim_remote(d, look, q, o);
+    }
+    cJSON_ArrayForEach(o, waits)
+    {
+        lock_wait_add(look, q, o);
+    }
+}
+
+/* Edges */
+
+/* A transaction that is a victim already comes first, then the youngest. The id breaks ties. */
+static uint64_t victim_rank(const struct driver *d, const struct open_txn *t)
+{
+    uint64_t age_ms = t->age_ms + (d->now - t->heard_ms);
+    uint64_t youth = age_ms < UINT32_MAX ? UINT32_MAX - age_ms : 1;
+    uint64_t is_victim = t->state == OPEN_VICTIM || t->choices > 0;
+
+    if (t->state == OPEN_ENDING || t->choices >= VICTIM_CHOICES)
+        return 0;
+    return is_victim << 63 | youth << 24 | (t->id.session & 0xfff) << 12 | (t->id.sequence & 0xfff);
+}
+
+static void edge_add(struct cycle_graph *g, const struct lock_wait *from, const struct lock_wait *to,
+                     uint64_t rank)
+{
+    if (to == NULL || g->n_edges == LOOK_EDGES)
+        return;
+    if (g->edges == NULL)
+        g->edges = driver_alloc(LOOK_EDGES, sizeof *g->edges);
+    g->edges[g->n_edges++] = (struct cycle_edge){from->node, to->node, rank};
+}
+
+static void edges_to_holder(const struct driver *d, struct lock_look *look, const struct lock_wait *w,
+                            const struct lock_holder *h)
+{
+    const struct backend_key key = {w->key.server, h->backend};
+    const struct backend_owner *o = backend_owner_find(look, &key);
+    const struct lock_wait *itself = lock_wait_find(look, &key);
+    const struct open_txn *t =
+        if_reported_since(o != NULL ? o->txn : open_txns_find(d, &h->prepared), h->since_ms);
+
+    edge_add(&look->graph, w, itself, 0);
+    for (const struct lock_wait *other = t != NULL ? t->waits : NULL; other != NULL; other = other->sibling) {
+        if (other != itself)
+            edge_add(&look->graph, w, other, victim_rank(d, t));
+    }
+}
+
+static void edges_from(const struct driver *d, struct lock_look *look, const struct lock_wait *w)
+{
+    if (w->txn != NULL && w->txn->choices > 0 &&
+        d->now - w->txn->chosen_ms < VICTIM_GRACE_MS + open_txns_pace_ms(d))
+        return;
+    for (size_t i = 0; i < w->n_holders; i++) {
+        if (w->holders[i].since_ms < look->ended_ms)
+            edges_to_holder(d, look, w, &w->holders[i]);
+    }
+}
+
+void lock_look_join(struct driver *d, struct lock_look *look, const struct lock_look *before)
+{
+    look->ended_ms = d->now;
+    for (size_t i = 0; i < look->n_questions; i++)
+        read_waits_answer(d, look, &look->questions[i]);
+    if (before == NULL || look->waits == NULL)
+        return;
+    for (struct open_txn *t = d->open; t != NULL; t = t->hh.next) {
+        t->waits = NULL;
+        for (size_t i = 0; i < t->n_branches; i++)
+            claim_direct(look, t, &t->branches[i]);
+    }
+    for (struct lock_wait *w = look->waits; w != NULL; w = w->hh.next) {
+        lock_wait_continue(w, lock_wait_find(before, &w->key));
+        lock_wait_assign(w, backend_owner_find(look, &w->key));
+    }
+    for (size_t i = 0; i < look->graph.n_nodes; i++)
+        edges_from(d, look, look->nodes[i]);
+}
+
+void lock_look_free(struct lock_look *look)
+{
+    struct backend_owner *o, *next;
+
+    if (look == NULL)
+        return;
+    HASH_ITER(hh, look->owners, o, next)
+    {
+        HASH_DEL(look->owners, o);
+        free(o);
+    }
+    for (size_t i = 0; i < look->graph.n_nodes; i++) {
+        HASH_DEL(look->waits, look->nodes[i]);
+        free(look->nodes[i]);
+    }
+    for (size_t i = 0; i < look->n_questions; i++)
+        cJSON_Delete(look->questions[i].answer);
+    free(look->graph.edges);
+    free(look);
+}

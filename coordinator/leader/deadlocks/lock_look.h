@@ -1,0 +1,72 @@
+/* lock_look: one look at the lock waits of all databases. It joins the agents' answers (rm_waits.h) and the
+ * clients' reports into a graph.
+ *
+ * The nodes are the database sessions that wait. An edge leads to a holder that waits itself. If the holder is
+ * a branch of a transaction, edges also lead to that transaction's other waiting sessions. No database sees
+ * this second kind, and only it has a rank. So a cycle within one database is left to that database, and a
+ * transaction that merely stands in a queue is no victim: the next one would take its place.
+ *
+ * The answers come from different moments, so their waits may never have existed together. An edge therefore
+ * counts only if the look before had it too, for the same statement. All such waits existed between the two. */
+#ifndef ASSENT_LOCK_LOOK_H
+#define ASSENT_LOCK_LOOK_H
+
+#include <cjson/cJSON.h>
+
+#include "coordinator/leader/deadlocks/cycles.h"
+#include "coordinator/leader/deadlocks/open_txns.h"
+
+enum {
+    LOOK_QUESTIONS = ASK_LIMIT / 2,
+    LOOK_WAITS = 4096,
+    LOOK_HOLDERS = 64, /* of one wait */
+    LOOK_EDGES = 1 << 17,
+};
+
+struct backend_key {
+    uint64_t server; /* a hash of its name */
+    uint64_t backend;
+};
+
+struct lock_holder {
+    uint64_t backend;     /* 0: a prepared branch … */
+    struct txid prepared; /* … of this transaction */
+    uint64_t since_ms;    /* the end of the first of the successive looks that saw it */
+};
+
+struct lock_wait {
+    struct backend_key key;
+    size_t node;
+    uint64_t statement, since_ms;
+    const char *resource, *query;
+    size_t n_holders;
+    struct lock_holder holders[LOOK_HOLDERS];
+    /* Valid only while the look is evaluated. */
+    struct open_txn *txn; /* NULL: the session belongs to no reported transaction */
+    uint16_t branch;
+    struct lock_wait *sibling; /* in txn.waits */
+    UT_hash_handle hh;
+};
+
+struct lock_question {
+    struct driver *driver;
+    char resource[NAME_LIMIT + 1];
+    cJSON *answer;   /* owned; NULL: none */
+    uint64_t server; /* see struct backend_key; 0: unknown */
+};
+
+struct lock_look {
+    struct lock_question questions[LOOK_QUESTIONS];
+    size_t n_questions, n_unanswered;
+    uint64_t ended_ms;
+    struct backend_owner *owners;
+    struct lock_wait *waits, *nodes[LOOK_WAITS];
+    struct cycle_graph graph;
+};
+
+/* Builds the graph, when all questions have ended. `before` is the previous look, or NULL. */
+void lock_look_join(struct driver *d, struct lock_look *look, const struct lock_look *before);
+/* `look` may be NULL. */
+void lock_look_free(struct lock_look *look);
+
+#endif

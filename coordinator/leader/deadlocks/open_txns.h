@@ -1,0 +1,40 @@
+/* open_txns: the transactions that clients have reported as older than deadlock_timeout. */
+#ifndef ASSENT_OPEN_TXNS_H
+#define ASSENT_OPEN_TXNS_H
+
+#include "coordinator/leader/base/driver_internal.h"
+#include "libtx/shared/wire/lists/wire_open.h"
+
+struct open_branch {
+    char resource[NAME_LIMIT + 1];
+    uint64_t backend; /* as its client claims; 0: remote */
+    uint16_t number;
+};
+
+struct open_txn {
+    struct txid id;
+    char name[NAME_LIMIT + 1];
+    enum open_state state;
+    uint64_t heard_ms, age_ms; /* age_ms: as it was at heard_ms */
+    size_t n_branches;
+    struct open_branch *branches;
+    unsigned choices;   /* how often this leader has chosen it as a victim … */
+    uint64_t chosen_ms; /* … and when it last did */
+    struct wire_victim victim;
+    char reason[TEXT_LIMIT + 1];  /* of `victim` */
+    struct lock_wait *waits;      /* valid only while a look is evaluated */
+    bool is_listed;               /* in the report that is being read */
+    struct open_txn *prev, *next; /* in lease.open */
+    UT_hash_handle hh;
+};
+
+/* Replaces the session's transactions by those in the list. */
+void open_txns_report(struct driver *d, struct lease *lease, const struct wire_list *list);
+/* Returns NULL if there is none. */
+struct open_txn *open_txns_find(const struct driver *d, const struct txid *id);
+/* The time between two reports of a client, and between two looks. */
+uint32_t open_txns_pace_ms(const struct driver *d);
+/* Returns what to ask of this session's client, valid until the next call. `lease` may be NULL. */
+struct wire_detection open_txns_answer(struct driver *d, const struct lease *lease);
+
+#endif

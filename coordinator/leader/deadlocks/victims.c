@@ -1,0 +1,114 @@
+/* victims: see victims.h. */
+#include "coordinator/leader/deadlocks/victims.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "libtx/shared/util/utf8.h"
+
+enum { LOOK_VICTIMS = 64 /* further cycles wait for the next look */ };
+
+const struct deadlock *victims_history(const struct driver *d)
+{
+    return d->deadlocks;
+}
+
+void victims_keep(struct driver *d, size_t n)
+{
+    while (d->deadlocks != NULL && d->counters.deadlocks - d->deadlocks->prev->number >= n) {
+        struct deadlock *oldest = d->deadlocks->prev;
+
+        DL_DELETE(d->deadlocks, oldest);
+        free(oldest);
+    }
+}
+
+static void deadlock_add_wait(const struct driver *d, struct deadlock *k, const struct lock_wait *w)
+{
+    struct deadlock_wait *to = &k->waits[k->n_waits++];
+    const struct session *s;
+
+    to->backend = w->key.backend;
+    snprintf(to->resource, sizeof to->resource, "%s", w->resource);
+    utf8_format(to->query, sizeof to->query, "%s", w->query);
+    if (w->txn == NULL)
+        return;
+    s = ledger_session(d->ledger, w->txn->id.session);
+    txid_format(&w->txn->id, to->transaction);
+    snprintf(to->application, sizeof to->application, "%s", s != NULL ? s->name : "");
+    memcpy(to->name, w->txn->name, sizeof to->name);
+}
+
+static void reason_append(char reason[TEXT_LIMIT + 1], const char *separator, const char *word)
+{
+    size_t len = strlen(reason);
+
+    utf8_format(reason + len, TEXT_LIMIT + 1 - len, "%s%s", separator, word);
+}
+
+static bool deadlock_repeats_resource(const struct deadlock *k, size_t at)
+{
+    for (size_t i = 0; i < at; i++) {
+        if (strcmp(k->waits[i].resource, k->waits[at].resource) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* The victim's client gets no statement of another one. */
+static void deadlock_explain(const struct deadlock *k, char reason[TEXT_LIMIT + 1])
+{
+    size_t others = 0;
+
+    for (size_t i = 0; i < k->n_waits; i++) {
+        if (!deadlock_repeats_resource(k, i))
+            reason_append(reason, i == 0 ? "deadlock across " : ", ", k->waits[i].resource);
+    }
+    for (size_t i = 1; i < k->n_waits; i++) {
+        if (*k->waits[i].transaction != '\0')
+            reason_append(reason, others++ == 0 ? " with " : ", ", k->waits[i].transaction);
+    }
+    reason_append(reason, "",
+                  k->length > 1
+                      ? "; run the transaction again"
+                      : ": it waits for another branch of its own; change this data through one resource");
+}
+
+static void deadlock_note(struct driver *d, const struct lock_look *look, const size_t *path, size_t length)
+{
+    struct deadlock *k = driver_alloc(1, sizeof *k);
+
+    k->number = ++d->counters.deadlocks;
+    k->at_ms = driver_wall(d);
+    k->length = length;
+    for (size_t i = 0; i < length && i < DEADLOCK_WAITS_KEPT; i++)
+        deadlock_add_wait(d, k, look->nodes[path[i]]);
+    deadlock_explain(k, look->nodes[path[0]]->txn->reason);
+    if (d->ops.deadlock != NULL)
+        d->ops.deadlock(d->ops.ctx, k);
+    DL_PREPEND(d->deadlocks, k);
+    victims_keep(d, DEADLOCKS_KEPT);
+}
+
+static void victim_choose(struct driver *d, struct lock_look *look, const size_t *path, size_t length)
+{
+    const struct lock_wait *w = look->nodes[path[0]];
+    struct open_txn *t = w->txn;
+
+    if (t->choices++ == 0)
+        deadlock_note(d, look, path, length);
+    t->chosen_ms = d->now;
+    t->victim = (struct wire_victim){t->id.sequence, driver_wall(d), w->statement, w->branch, t->reason};
+    for (w = t->waits; w != NULL; w = w->sibling)
+        cycles_remove(&look->graph, w->node);
+}
+
+void victims_choose(struct driver *d, struct lock_look *look)
+{
+    size_t *path = driver_alloc(look->graph.n_nodes + 1, sizeof *path), length;
+
+    for (int i = 0; i < LOOK_VICTIMS && (length = cycles_find(&look->graph, path)) > 0; i++)
+        victim_choose(d, look, path, length);
+    free(path);
+}

@@ -1,0 +1,35 @@
+/* victims: chooses the victims of a look's cycles, and keeps the latest deadlocks for operators. */
+#ifndef ASSENT_VICTIMS_H
+#define ASSENT_VICTIMS_H
+
+#include "coordinator/leader/deadlocks/lock_look.h"
+
+enum {
+    DEADLOCKS_KEPT = 100,
+    DEADLOCK_WAITS_KEPT = 32, /* of one cycle */
+    DEADLOCK_QUERY_SIZE = 256,
+};
+
+struct deadlock_wait {
+    char transaction[TXID_TEXT_SIZE]; /* "": the session belongs to no reported transaction */
+    char application[NAME_LIMIT + 1], name[NAME_LIMIT + 1], resource[NAME_LIMIT + 1];
+    uint64_t backend;
+    char query[DEADLOCK_QUERY_SIZE];
+};
+
+struct deadlock {
+    uint64_t number; /* counts this node's deadlocks, from 1 */
+    uint64_t at_ms;  /* wall clock */
+    size_t length, n_waits;
+    struct deadlock_wait waits[DEADLOCK_WAITS_KEPT]; /* the victim's first; each waits for the next */
+    struct deadlock *prev, *next;
+};
+
+/* The victims' clients learn of it in the answer to their next report. */
+void victims_choose(struct driver *d, struct lock_look *look);
+/* Returns the list of the deadlocks that this leader keeps, the newest first. */
+const struct deadlock *victims_history(const struct driver *d);
+/* Forgets all deadlocks but the latest n. */
+void victims_keep(struct driver *d, size_t n);
+
+#endif

@@ -1,0 +1,100 @@
+/* rm_mariadb_waits: says which sessions of a MariaDB server wait for which in InnoDB; see rm_waits.h. It needs
+ * the right PROCESS. */
+#include <stdlib.h>
+
+#include "libtx/shared/databases/identity.h"
+#include "libtx/shared/util/memory.h"
+#include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/rm/rm_waits.h"
+
+struct maria_waits {
+    struct maria_job job; /* must be first, because it is cast to this struct */
+    rm_json_cb done;
+    void *arg;
+};
+
+/* Two conditions keep false waits out:
+ * - InnoDB refreshes these tables only if nobody has read them for 100 ms. So a wait counts only if it began
+ *   during the session's present statement. Its start is rounded down to a second.
+ * - All transactions that have not written have the id 0. Such a holder counts only if it is the only one with
+ *   locks, apart from the waiter. */
+static const char maria_waits_sql[] =
+    "SET STATEMENT time_zone = 'SYSTEM' FOR"
+    " SELECT p.ID, p.QUERY_ID, COALESCE(MAX(LEFT(p.INFO, " RM_QUERY_LIMIT ")), ''),"
+    "   GROUP_CONCAT(h.trx_mysql_thread_id ORDER BY h.trx_wait_started SEPARATOR ' ' LIMIT " RM_HOLDERS_LIMIT
+    ")"
+    " FROM information_schema.INNODB_TRX t"
+    " STRAIGHT_JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id AND p.COMMAND <> 'Sleep'"
+    "   AND t.trx_wait_started >= NOW() - INTERVAL (p.TIME + 2) SECOND"
+    " STRAIGHT_JOIN information_schema.INNODB_LOCK_WAITS w ON w.requesting_trx_id = t.trx_id"
+    "   AND w.requested_lock_id = t.trx_requested_lock_id"
+    " STRAIGHT_JOIN information_schema.INNODB_TRX h ON h.trx_id = w.blocking_trx_id"
+    " WHERE h.trx_mysql_thread_id <> p.ID AND h.trx_lock_structs > 0 AND (h.trx_id <> 0 OR 1 + (t.trx_id = 0) ="
+    "   (SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_id = 0 AND trx_lock_structs > 0))"
+    " GROUP BY p.ID, p.QUERY_ID ORDER BY MIN(t.trx_started) LIMIT " RM_WAITS_LIMIT;
+
+static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
+{
+    static const char *const sql[] = {"SELECT CONCAT_WS(' ', " MARIADB_WHEREABOUTS ")", maria_waits_sql};
+
+    (void)job;
+    rm_mariadb_send(c, sql, 2, false);
+}
+
+static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
+{
+    for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
+        const struct maria_conn *c = (const struct maria_conn *)conn;
+
+        if (conn->state == RM_CONN_PARKED)
+            rm_waits_add_branch(answer, c->thread, c->gid);
+        else if (conn->job != NULL && conn->job->gid != NULL)
+            rm_waits_add_branch(answer, c->thread, conn->job->gid);
+    }
+}
+
+static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_reply *reply)
+{
+    cJSON *answer = rm_waits_new(rm_mariadb_value(reply, 0, 0));
+    MYSQL_ROW row;
+
+    maria_waits_add_branches(answer, c->base.pool);
+    while ((row = mysql_fetch_row(reply->results[1].rows)) != NULL)
+        rm_waits_add(answer, (const char *const *)row);
+    return answer;
+}
+
+static void maria_waits_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+{
+    struct maria_waits *w = (struct maria_waits *)job;
+    char error[TEXT_LIMIT + 1] = "out of memory";
+    cJSON *answer = NULL;
+
+    if (rm_mariadb_all_done(reply, 2))
+        answer = maria_waits_read(c, reply);
+    else
+        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
+    rm_mariadb_conn_release(c, true);
+    rm_waits_end(answer, error, w->done, w->arg);
+    free(w);
+}
+
+static void maria_waits_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct maria_waits *w = (struct maria_waits *)job;
+
+    (void)code;
+    w->done(w->arg, NULL, text);
+    free(w);
+}
+
+void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg)
+{
+    struct maria_waits *w = malloc(sizeof *w);
+
+    if (w == NULL)
+        memory_exhausted("an inquiry");
+    *w = (struct maria_waits){{.start = maria_waits_start, .replied = maria_waits_replied}, done, arg};
+    w->job.base = (struct rm_job){.first = true, .dropped = maria_waits_dropped};
+    rm_pool_submit(&rm->pool, &w->job.base);
+}

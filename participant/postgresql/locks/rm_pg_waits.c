@@ -1,0 +1,106 @@
+/* rm_pg_waits: says which sessions of a PostgreSQL database wait for which; see rm_waits.h. Every role may read
+ * this. Only the statements' texts need pg_read_all_stats. */
+#include <stdlib.h>
+
+#include "libtx/shared/util/memory.h"
+#include "participant/postgresql/connection/rm_pg.h"
+#include "participant/rm/rm_waits.h"
+
+struct pg_waits {
+    struct pg_job job; /* must be first, because it is cast to this struct */
+    rm_json_cb done;
+    void *arg;
+};
+
+enum { RESULT_SERVER = 2, RESULT_WAITS };
+
+/* pg_blocking_pids() returns 0 for every prepared transaction. So the query finds those itself: they hold the
+ * same lock in a conflicting mode (PostgreSQL 15 manual, "Conflicting Lock Modes"). */
+static const char pg_waits_sql[] = PG_OWN_NAMES
+    "SET LOCAL jit = off;"
+    " SELECT extract(epoch FROM pg_postmaster_start_time());"
+    " WITH modes(mode, mask, conflicts) AS (VALUES ('AccessShareLock', 1, 128), ('RowShareLock', 2, 192),"
+    "   ('RowExclusiveLock', 4, 240), ('ShareUpdateExclusiveLock', 8, 248), ('ShareLock', 16, 236),"
+    "   ('ShareRowExclusiveLock', 32, 252), ('ExclusiveLock', 64, 254), ('AccessExclusiveLock', 128, 255)),"
+    " locks AS MATERIALIZED (SELECT pid, granted, virtualtransaction, transactionid, mask, conflicts,"
+    "   (locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text"
+    "   AS tag FROM pg_locks JOIN modes USING (mode) WHERE pid IS NULL OR NOT granted),"
+    " held AS MATERIALIZED (SELECT p.gid, l.tag, l.mask FROM pg_prepared_xacts p"
+    "   JOIN locks x ON x.transactionid = p.transaction AND x.granted"
+    "   JOIN locks l ON l.virtualtransaction = x.virtualtransaction AND l.granted"
+    "   WHERE p.gid ~ '^" GID_PREFIX "[0-9a-f-]+$')"
+    " SELECT w.pid, abs(hashtext(concat(w.virtualtransaction, w.tag, a.query_start))::bigint),"
+    "   left(a.query, " RM_QUERY_LIMIT "), array_to_string(("
+    "     ARRAY(SELECT gid FROM held h WHERE h.tag = w.tag AND h.mask & w.conflicts <> 0)"
+    "     || array_remove(pg_blocking_pids(w.pid), 0)::text[])[1:" RM_HOLDERS_LIMIT "], ' ')"
+    " FROM locks w JOIN pg_stat_activity a USING (pid) WHERE a.datname = current_database()"
+    " ORDER BY a.xact_start LIMIT " RM_WAITS_LIMIT;
+
+static void pg_waits_start(struct pg_job *job, struct pg_conn *c)
+{
+    (void)job;
+    rm_pg_send(c, pg_waits_sql);
+}
+
+static void pg_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
+{
+    for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
+        if (conn->job != NULL && conn->job->gid != NULL)
+            rm_waits_add_branch(answer, ((const struct pg_conn *)conn)->pid, conn->job->gid);
+    }
+}
+
+/* Copies of a server have the same system identifier, so its name includes the time of its start. */
+static cJSON *pg_waits_read(const struct pg_conn *c, const char *started, const PGresult *r)
+{
+    const char *row[RM_WAIT_COLUMNS];
+    char server[IDENTITY_LIMIT + 1];
+    cJSON *answer;
+
+    snprintf(server, sizeof server, "%s %s", c->system, started);
+    answer = rm_waits_new(server);
+    pg_waits_add_branches(answer, c->base.pool);
+    for (int i = 0; i < PQntuples(r); i++) {
+        for (int k = 0; k < RM_WAIT_COLUMNS; k++)
+            row[k] = PQgetvalue(r, i, k);
+        rm_waits_add(answer, row);
+    }
+    return answer;
+}
+
+static void pg_waits_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    struct pg_waits *w = (struct pg_waits *)job;
+    const char *started = rm_pg_value(rm_pg_result(reply, RESULT_SERVER), 0);
+    const PGresult *r = rm_pg_result(reply, RESULT_WAITS);
+    char error[TEXT_LIMIT + 1] = "out of memory";
+    cJSON *answer = NULL;
+
+    if (started != NULL && PQnfields(r) == RM_WAIT_COLUMNS)
+        answer = pg_waits_read(c, started, r);
+    else
+        rm_pg_error_text(rm_pg_result(reply, reply->n - 1), error, sizeof error);
+    rm_pg_conn_release(c, true);
+    rm_waits_end(answer, error, w->done, w->arg);
+    free(w);
+}
+
+static void pg_waits_dropped(struct rm_job *job, int code, const char *text)
+{
+    struct pg_waits *w = (struct pg_waits *)job;
+
+    (void)code;
+    w->done(w->arg, NULL, text);
+    free(w);
+}
+
+void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg)
+{
+    struct pg_waits *w = malloc(sizeof *w);
+
+    if (w == NULL)
+        memory_exhausted("an inquiry");
+    *w = (struct pg_waits){{.start = pg_waits_start, .replied = pg_waits_replied}, done, arg};
+    w->job.base = (struct rm_job){.first = true, .dropped = pg_waits_dropped};
+    rm_pool_submit(&rm->pool, &w->job.base);
+}

@@ -1,0 +1,30 @@
+/* rm_waits: builds the answer of rm_ops.waits(), which says who waits for whose locks:
+ *
+ *   {"server": "…",                                 the same for all resources that share sessions
+ *    "branches": [{"backend": n, "gid": "…"}, …],   the agent's own sessions that have a branch
+ *    "waits": [{"backend": n, "statement": n, "query": "…", "holders": "…"}, …]}
+ *
+ * `backend` is the server's number for a session. `statement` stays the same while that session waits.
+ * `holders` are separated by blanks: backends, and gids of prepared branches that have no session. */
+#ifndef ASSENT_RM_WAITS_H
+#define ASSENT_RM_WAITS_H
+
+#include <cjson/cJSON.h>
+
+#include "participant/rm/rm.h"
+
+/* Limits, as SQL. */
+#define RM_WAITS_LIMIT "512"  /* waiting sessions */
+#define RM_HOLDERS_LIMIT "64" /* holders for each of them */
+#define RM_QUERY_LIMIT "200"  /* characters of a statement */
+
+enum { RM_WAIT_BACKEND, RM_WAIT_STATEMENT, RM_WAIT_QUERY, RM_WAIT_HOLDERS, RM_WAIT_COLUMNS };
+
+cJSON *rm_waits_new(const char *server);
+void rm_waits_add_branch(cJSON *answer, uint64_t backend, const char *gid);
+/* No column may be NULL. */
+void rm_waits_add(cJSON *answer, const char *const row[RM_WAIT_COLUMNS]);
+/* Calls `done` with the answer and frees it. If `answer` is NULL, calls it with the error. */
+void rm_waits_end(cJSON *answer, const char *error, rm_json_cb done, void *arg);
+
+#endif
