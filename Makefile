@@ -49,6 +49,8 @@ $(B)/%.o: %.c
 	$(Q)mkdir -p $(@D)
 	$(Q)$(CC) $(ALL_CFLAGS) -c -o $@ $<
 
+$(B)/coordinator/page/page.o: $(addprefix coordinator/page/page.,html css js)
+
 $(B)/txcoordd: $(B)/coordinator/main.o $(COORD) $(SHARED) $(DAEMON)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lraft -lmicrohttpd -luv -lcjson $(MSG_LIBS)
@@ -163,7 +165,7 @@ clean:
 	rm -rf build
 
 include libtx/debian/deb.mk
-include tests/tests.mk tests/manual/manual.mk
+include tests/tests.mk tests/manual/manual.mk tests/page/page.mk
 include libtx/python/install.mk tests/python/python.mk
 
 help:
@@ -183,6 +185,7 @@ help:
 	@echo 'make test-upgrade    this version together with the released one, upgraded and set back under load'
 	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
 	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/deb/README.md'
+	@echo 'make test-page       the status page in Chromium, and ESLint; SCREENSHOTS=dir saves pictures'
 	@echo 'make asan            the tests under ASan and UBSan'
 	@echo 'make tsan            the programs that have threads, under TSan'
 	@echo 'make mallocs         MS=0 SEED=0: every allocation of every unit test fails once, or what MS ms a test allow'

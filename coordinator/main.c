@@ -21,6 +21,7 @@
 #include "coordinator/leader/base/driver.h"
 #include "coordinator/leader/deadlocks/victims.h"
 #include "coordinator/metrics/node_metrics.h"
+#include "coordinator/page/page.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "coordinator/settings.h"
@@ -51,6 +52,7 @@ static struct this_node {
     struct server *server;
     struct http *http; /* NULL: no http_listen */
     struct node_metrics metrics;
+    struct page *page; /* likewise */
     struct group *group;
     struct restore *restore; /* NULL: this start restores no backup */
     struct replog *replog;
@@ -218,6 +220,7 @@ static void on_log_closed(void *arg)
     if (node.group != NULL)
         group_close(node.group);
     node.group = NULL;
+    page_stop(node.page);
     http_close(node.http);
     node.http = NULL;
     server_close(node.server);
@@ -288,6 +291,7 @@ static void node_release(void)
 {
     driver_free(node.driver);
     admin_free(node.admin);
+    page_free(node.page);
     audit_close(node.audit);
     gate_release(&node.gate);
     restore_free(node.restore);
@@ -387,6 +391,25 @@ static int driver_open(struct tx_error *e)
     return rc;
 }
 
+static const char *node_hindrance(void)
+{
+    if (node.stopping)
+        return "This node is stopping.\n";
+    return node.restore != NULL && !node.ready ? "This node is restoring a backup.\n" : NULL;
+}
+
+static int page_start(const struct admin_options *admin, struct tx_error *e)
+{
+    const struct page_options options = {.loop = &node.loop,
+                                         .http = node.http,
+                                         .admin = *admin,
+                                         .appends = &node.metrics.log_append,
+                                         .wall_ms = server_wall_ms,
+                                         .hindrance = node_hindrance};
+
+    return page_open(&node.page, &options, e);
+}
+
 static int admin_open(struct tx_error *e)
 {
     struct admin_options options = {
@@ -401,8 +424,9 @@ static int admin_open(struct tx_error *e)
         .refused_ms = connections_refused_ms,
         .reply = on_reply,
     };
+    int rc = admin_new(&node.admin, &options, e);
 
-    return admin_new(&node.admin, &options, e);
+    return rc == TX_OK && node.http != NULL ? page_start(&options, e) : rc;
 }
 
 static void signals_open(void)
@@ -473,13 +497,6 @@ static int server_open(struct tx_error *e)
     int rc = server_new(&node.server, &node.loop, &options, e);
 
     return rc == TX_OK ? rc : err_wrap(e, rc, "listen");
-}
-
-static const char *node_hindrance(void)
-{
-    if (node.stopping)
-        return "This node is stopping.\n";
-    return node.restore != NULL && !node.ready ? "This node is restoring a backup.\n" : NULL;
 }
 
 static void monitor_start(void)

@@ -1,0 +1,413 @@
+// The status page. It polls its node, builds each section anew from `state`, and changes only what differs on the
+// screen. Data becomes text nodes and never HTML.
+
+const REFRESH_MS = 2000;
+const PATIENCE_MS = 5000; // longer than the node waits for an agent
+const PLOT_MS = 600000;
+const INSPECTIONS = 10; // per refresh; each costs a query in every database of the transaction
+const REINSPECT_MS = 10000; // for a transaction whose detail is closed
+const LOCK_LIMIT = 100; // an agent lists no more for a branch
+const BLOCKED_LIMIT = 50;
+
+const state = {
+  data: null, // the last complete answers
+  heard: null, // when they came
+  failure: null, // why the last refresh failed
+  inspections: new Map(), // by transaction id: {at, transaction}
+  copied: null, // the command that was copied a moment ago
+  isPaused: false,
+  isInspecting: false,
+};
+
+// Elements
+
+// Control characters and marks that reverse the direction could disguise a text.
+const visible = (text) => String(text).replace(/[\p{Cc}\p{Bidi_Control}]/gu, ' ');
+
+function element(tag, attributes, ...children) {
+  const isDrawing = tag === 'svg' || tag === 'path';
+  const node = isDrawing ? document.createElementNS('http://www.w3.org/2000/svg', tag) : document.createElement(tag);
+  for (const [name, value] of Object.entries(attributes)) node.setAttribute(name, value);
+  for (const child of children.flat(Infinity)) {
+    if (child || child === 0) node.append(child instanceof Node ? child : visible(child));
+  }
+  return node;
+}
+
+const toned = (tone, text) => element('span', { class: tone }, text);
+const note = (...text) => element('p', { class: 'quiet' }, text);
+const code = (text) => text && element('code', {}, text);
+
+// `columns` maps each heading to the function that makes a row's cell. Empty columns are left out.
+function table(caption, rows, columns) {
+  const used = Object.entries(columns).filter(([, cell]) => rows.some((row) => cell(row) || cell(row) === 0));
+  const cells = (row) => used.map(([heading, cell]) => element('td', { 'data-label': heading }, cell(row)));
+  return rows.length > 0 && element('table', {},
+    caption && element('caption', {}, caption),
+    element('thead', {}, element('tr', {}, used.map(([heading]) => element('th', { scope: 'col' }, heading)))),
+    element('tbody', {}, rows.map((row) => element('tr', {}, cells(row)))));
+}
+
+function patchNode(node, wanted) {
+  if (node.nodeType === Node.TEXT_NODE) {
+    if (node.data !== wanted.data) node.data = wanted.data;
+    return;
+  }
+  for (const name of node.getAttributeNames()) {
+    if (name !== 'open' && !wanted.hasAttribute(name)) node.removeAttribute(name);
+  }
+  for (const { name, value } of wanted.attributes) {
+    if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+  }
+  patchChildren(node, wanted);
+}
+
+// Reuses the nodes on the screen, so that selections and open details survive a refresh.
+function patchChildren(parent, wanted) {
+  const spare = [...parent.childNodes];
+  const nodes = [...wanted.childNodes].map((child) => {
+    const index = spare.findIndex((node) => node.nodeName === child.nodeName && node.id === child.id);
+    if (index < 0) return child;
+    patchNode(spare[index], child);
+    return spare.splice(index, 1)[0];
+  });
+  spare.forEach((node) => node.remove());
+  nodes.forEach((node, i) => {
+    if (parent.childNodes[i] !== node) parent.insertBefore(node, parent.childNodes[i] ?? null);
+  });
+}
+
+const fill = (id, content) => patchChildren(document.getElementById(id), element('div', {}, content));
+
+// Words
+
+const figure = (n) => n.toLocaleString('en', { maximumSignificantDigits: 3 });
+const count = (n, one, many = `${one}s`) => `${n.toLocaleString('en')} ${n === 1 ? one : many}`;
+const unlessNone = (word) => word !== 'none' && word;
+
+function age(ms) {
+  const s = Math.floor(ms / 1000);
+  if (s < 60) return `${s} s`;
+  if (s < 3600) return `${Math.floor(s / 60)} min ${s % 60} s`;
+  if (s < 86400) return `${Math.floor(s / 3600)} h ${Math.floor(s / 60) % 60} min`;
+  return `${Math.floor(s / 86400)} d ${Math.floor(s / 3600) % 24} h`;
+}
+
+// Transactions
+
+// What the agents found in all branches. An agent's answer is passed on unchecked, so a bad one must not stop the page.
+const findings = (branches, kind) => branches.flatMap(({ resource, inspection }) =>
+  Array.isArray(inspection?.[kind]) ? inspection[kind].map((item) => ({ ...item, resource })) : []);
+
+// Adds the last inspection to a listed transaction, unless its state has changed since.
+function assess(listed) {
+  const shown = state.inspections.get(listed.id)?.transaction;
+  const { branches = listed.branches, advice, witnesses = [] } = shown?.state === listed.state ? shown : {};
+  return { ...listed, branches, advice, witnesses, locks: findings(branches, 'locks'), blocked: findings(branches, 'blocked') };
+}
+
+// Agents can inspect only prepared branches, and a transaction that is still open has none.
+const isEnding = (t) => t.state !== 'open';
+
+const byHarm = (a, b) => b.blocked.length - a.blocked.length || b.locks.length - a.locks.length || b.age_ms - a.age_ms;
+
+function harm({ branches, blocked, locks }) {
+  const atLeast = (items, limit) => (items.length >= limit ? 'at least ' : '');
+  const unknown = branches.filter((b) => !b.inspection).map((b) => b.resource);
+  const parts = [
+    blocked.length > 0 && `blocks ${atLeast(blocked, BLOCKED_LIMIT)}${count(blocked.length, 'session')}`,
+    locks.length > 0 && `holds ${atLeast(locks, LOCK_LIMIT)}${count(locks.length, 'lock')}`,
+    unknown.length > 0 && `locks in ${unknown.join(', ')} not known`,
+  ];
+  return toned(blocked.length > 0 ? 'bad' : 'quiet', parts.filter(Boolean).join(', ') || 'blocks nobody');
+}
+
+// Returns an explanation, and the commands that the coordinator accepts in this state.
+function remedy(t) {
+  const [commit, abort, forget] = [`resolve ${t.id} commit`, `resolve ${t.id} abort`, `forget ${t.id}`];
+  if (t.left_to_operator) {
+    if (!t.advice) return ['This shows the advice and asks before it acts:', `resolve ${t.id}`];
+    const { action, reason, risk } = t.advice;
+    const commands = { commit: [commit], abort: [abort], forget: [forget], look: [commit, abort] }[action] ?? [];
+    return [`Advice: ${action}: ${reason}.${risk ? ` Careful: ${risk}.` : ''}`, ...commands];
+  }
+  if (!isEnding(t)) return ['Its application is still working in it, so there is nothing to resolve.'];
+  if (t.state === 'in doubt') return ['To roll it back now and release its locks:', abort];
+  if (t.state === 'inspecting') {
+    return ['Its application may have been told that it committed, so bring its agents back if you can. ' +
+      'Otherwise look in each database: commit if every branch is prepared, and abort if one never can be.', commit, abort];
+  }
+  if (t.branches.some((b) => b.state === 'committing' || b.state === 'rolling back')) {
+    return ['The decision is final, and agents carry it out as soon as they can. To see what stops them:', 'doctor'];
+  }
+  if (t.state === 'heuristic') return ['Check that the databases agree, and repair them if not. Then:', forget];
+  return ['It is being decided, so it cannot be resolved by hand. If that takes long:', 'doctor'];
+}
+
+const commandLine = (text) => element('p', { class: 'command' }, code(text),
+  element('button', { type: 'button', 'aria-live': 'polite' }, state.copied === text ? 'Copied' : 'Copy'));
+
+function facts(t) {
+  const all = {
+    Transaction: code(t.id),
+    Verdict: unlessNone(t.verdict) ? `${t.verdict}, decided by ${t.origin}` : 'none yet',
+    Reason: t.reason,
+    Outcome: unlessNone(t.heuristic),
+    Session: `${t.session} (${t.session_state ?? 'not known'})`,
+    Next: t.next,
+  };
+  return element('dl', {}, Object.entries(all).map(([name, value]) =>
+    value && [element('dt', {}, name), element('dd', {}, value)]));
+}
+
+function preparedFor({ inspection, prepared_ms: ms }) {
+  if (inspection && !inspection.prepared) return 'no';
+  return ms > 0 ? age(ms) : inspection && (inspection.prepared_at ?? 'yes');
+}
+
+const detailTables = (t) => [
+  table('Blocked sessions', t.blocked, {
+    Resource: (s) => s.resource, PID: (s) => s.pid, User: (s) => s.user, Application: (s) => s.application,
+    Waiting: (s) => age(s.waiting_ms), Query: (s) => code(s.query),
+  }),
+  table('Branches', t.branches, {
+    Branch: (b) => b.branch, Resource: (b) => b.resource, Kind: (b) => b.kind,
+    State: (b) => unlessNone(b.heuristic) || b.state, Prepared: preparedFor, Owner: (b) => b.inspection?.owner,
+    Problem: (b) => [b.problem, b.unanswered].filter(Boolean).join('; '),
+  }),
+  table('Locks', t.locks, { Resource: (l) => l.resource, Type: (l) => l.type, Object: (l) => l.relation, Mode: (l) => l.mode }),
+  table('What the agents know', t.witnesses, {
+    Resource: (w) => w.resource, Begun: (w) => w.trace?.begun?.toString(), Prepared: (w) => w.trace?.prepared?.toString(),
+    Committed: (w) => w.trace?.committed?.toString(), Told: (w) => w.trace?.told, Problem: (w) => w.unanswered,
+  }),
+];
+
+const isExpanded = (id) => Boolean(document.getElementById(id)?.open);
+
+function transactionView(t) {
+  const [explanation, ...commands] = remedy(t);
+  return element('details', { id: t.id },
+    element('summary', {},
+      element('span', {}, t.name ? element('b', { dir: 'auto' }, t.name) : code(t.id), ' ',
+        toned('quiet', t.application && `from ${t.application}`)),
+      toned({ heuristic: 'bad', open: 'quiet' }[t.state] ?? 'warn', t.state),
+      isEnding(t) ? harm(t) : toned('quiet', 'not prepared; locks not known'), element('span', {}, age(t.age_ms))),
+    isExpanded(t.id) && element('div', { class: 'detail' }, facts(t), element('p', {}, explanation),
+      commands.map((command) => commandLine(`txadmin ${command}`)), detailTables(t)));
+}
+
+function transactionsView(transactions, total) {
+  if (total === 0) return note('None is older than a second.');
+  const more = total > transactions.length;
+  return [
+    more && note(`These are ${transactions.length} of ${total}; others may do more harm. `, code('txadmin transactions'), ' lists all.'),
+    transactions.map(transactionView),
+  ];
+}
+
+// Group and resources
+
+// A node doesn't know the others' http_listen, but it is usually the same port on another host.
+function leaderHint(status) {
+  const leader = status.nodes.find((n) => n.role === 'leader');
+  if (!leader) return note('Only a leader knows them, and this node has none.');
+  const hostOf = (node) => /^tcp:\/\/([\w.-]+|\[[\da-f:]+\]):\d+$/i.exec(node?.address)?.[1];
+  const isElsewhere = hostOf(leader) && hostOf(leader) !== hostOf(status.nodes.find((n) => n.node === status.node));
+  const href = `${location.protocol}//${hostOf(leader)}${location.port && `:${location.port}`}/`;
+  return note(`Only the leader knows them. Open the page of node ${leader.node}`,
+    isElsewhere && [', probably at ', element('a', { href }, href)], '.');
+}
+
+const groupView = (status) => [
+  table(null, status.nodes, {
+    Node: (n) => element('b', {}, n.node, n.node === status.node && ' (this)'),
+    Role: (n) => n.role,
+    State: (n) => toned({ up: 'good', silent: 'warn' }[n.state] ?? 'bad', n.state),
+    Behind: (n) => (n.lag === undefined ? 'not known' : count(behind(status, n), 'entry', 'entries')),
+    Address: (n) => n.address,
+  }),
+  note(`Term ${status.log.term} · ${count(status.ledger.open_sessions, 'open session')}`),
+];
+
+// `lag` compares with the answering node, which may itself be behind.
+const behind = (status, node) => Math.max(...status.nodes.map((n) => n.last_index ?? 0)) - node.last_index;
+
+function resourcesView({ resources, total, truncated }) {
+  if (total === 0) return note('None yet. Start txagentd beside a database.');
+  return [
+    table(null, [...resources].sort((a, b) => a.up - b.up), {
+      Resource: (r) => element('b', {}, r.resource),
+      Kind: (r) => r.kind,
+      State: (r) => (r.up ? toned('good', 'up') : toned('bad', r.alive ? 'down' : 'no agent')),
+      Agent: (r) => r.agent && [r.agent, r.agents > 1 && ` +${r.agents - 1}`, !r.alive && `, silent for ${age(r.heard_ms)}`],
+      'In doubt': (r) => (r.up ? [r.in_doubt, r.in_doubt > 0 && `, oldest ${age(r.oldest_ms)}`] : 'not known'),
+      Recovery: (r) => r.recovery && `${r.recovery.resolved} of ${r.recovery.found}`,
+    }),
+    resources.map((r) => r.error && element('p', { class: 'bad' }, `${r.resource}: ${r.error}`)),
+    truncated && note(`These are ${resources.length} of ${total}. `, code('txadmin resources'), ' lists all.'),
+  ];
+}
+
+// Plots
+
+function roundUp(value) {
+  const power = 10 ** Math.floor(Math.log10(value));
+  return power * [1, 2, 5, 10].find((factor) => factor * power >= value);
+}
+
+// A missing step or value interrupts the line. "h0" makes a lone point visible.
+function curve(steps, valueOf, top) {
+  return steps.filter((step) => valueOf(step) !== null).map((step, i, all) => {
+    const point = `${((PLOT_MS - step.ago) / 1000).toFixed(1)} ${(100 - 100 * valueOf(step) / top).toFixed(1)}`;
+    return all[i - 1]?.ago === step.ago + step.span ? `L${point}` : `M${point}h0`;
+  }).join('');
+}
+
+// `series` maps one or two names to functions that return a step's value, or null.
+function plot(steps, unit, series) {
+  const lines = Object.entries(series).map(([name, valueOf], i) => ({ name, valueOf, tone: ['accent', 'warn'][i] }));
+  const peak = Math.max(0, ...lines.flatMap((line) => steps.map(line.valueOf)));
+  const top = roundUp(peak || 1);
+  const last = steps.findLast((step) => step.ago < PATIENCE_MS);
+  const now = ({ valueOf }) => (last && valueOf(last) !== null ? figure(valueOf(last)) + unit : '–');
+  const label = `The last ten minutes. The highest value is ${figure(peak)}${unit}.`;
+  return [
+    element('p', { class: 'legend' }, lines.map((line) => toned(line.tone, `${line.name} ${now(line)}`))),
+    element('div', { class: 'axis' }, figure(top) + unit),
+    element('svg', { viewBox: `0 0 ${PLOT_MS / 1000} 100`, preserveAspectRatio: 'none', role: 'img', 'aria-label': label },
+      lines.map((line) => element('path', { class: line.tone, d: curve(steps, line.valueOf, top) }))),
+    element('div', { class: 'axis' }, ['10 min ago', '5 min ago', 'now'].map((text) => element('span', {}, text))),
+  ];
+}
+
+function renderPlots({ status, history }) {
+  const steps = history.steps.map(([ago, span, commits, aborts, mean, p99]) => ({ ago, span, commits, aborts, mean, p99 }));
+  fill('throughput', plot(steps, '/s', { commits: (s) => 1000 * s.commits / s.span, aborts: (s) => 1000 * s.aborts / s.span }));
+  fill('latency', [
+    plot(steps, ' ms', { mean: (s) => s.mean / 1000 || null, '99% within': (s) => s.p99 / 1000 || null }),
+    status.role !== 'leader' && note('A node measures this only while it leads.'),
+  ]);
+}
+
+// The whole page
+
+// Returns a tone and a text. The text has no running time, because screen readers announce every change.
+function summary(transactions) {
+  const asOf = state.heard ? ` What you see is from ${state.heard.toLocaleTimeString()}.` : '';
+  if (state.isPaused) return ['warn', `Paused.${asOf}`];
+  if (state.failure) return ['bad', `${state.failure} Reconnecting…${asOf}`];
+  if (!state.data) return ['quiet', 'Connecting…'];
+  const { status, resources, total } = state.data;
+  const some = (n, one, many) => n > 0 && count(n, one, many);
+  const urgent = [
+    !status.leader && 'No leader: this node cannot commit',
+    some(transactions.filter((t) => t.blocked.length > 0).length, 'transaction blocks others', 'transactions block others'),
+    some(status.ledger.heuristic, 'heuristic outcome'),
+    resources && some(status.resources.total - status.resources.up, 'resource is down', 'resources are down'),
+  ].filter(Boolean);
+  const all = [...urgent, transactions.some(isEnding) && some(total, 'unfinished transaction'),
+    some(status.nodes.filter((n) => !n.alive).length, 'node is down', 'nodes are down'), status.warning].filter(Boolean);
+  if (all.length > 0) return [urgent.length > 0 ? 'bad' : 'warn', all.join(' · ')];
+  return resources ? ['good', 'All nodes and resources are up, and no commit is stuck.'] : ['quiet', 'All nodes are up. This one is a follower.'];
+}
+
+function render() {
+  const focused = document.activeElement;
+  const transactions = state.data?.transactions.map(assess).sort(byHarm);
+  const [tone, text] = summary(transactions);
+  fill('summary', element('p', { class: `banner ${tone}` }, text));
+  fill('pause', state.isPaused ? 'Resume' : 'Pause');
+  document.body.classList.toggle('stale', Boolean(state.failure));
+  if (!state.data) return;
+  const { status, resources, total } = state.data;
+  document.title = `${tone === 'bad' ? '(!) ' : ''}Assent node ${status.node}`;
+  fill('identity', `Node ${status.node}, ${status.role} · group ${status.group} · version ${status.version} · up ${age(status.uptime_ms)}`);
+  fill('transactions', resources ? transactionsView(transactions, total) : leaderHint(status));
+  fill('resources', resources ? resourcesView(resources) : leaderHint(status));
+  fill('group', groupView(status));
+  renderPlots(state.data);
+  if (document.activeElement !== focused) focused?.focus({ preventScroll: true }); // its row has moved
+}
+
+// Asking the node
+
+async function ask(path) {
+  // The base leaves out a password in the page's address, which fetch() would refuse.
+  const url = new URL(`api/${path}`, location.origin + location.pathname);
+  let response, text;
+  try {
+    response = await fetch(url, { signal: AbortSignal.timeout(PATIENCE_MS) });
+    text = await response.text();
+  } catch (cause) {
+    throw new Error('This node does not answer.', { cause });
+  }
+  const answer = response.ok ? JSON.parse(text) : { error: `${response.status} ${text.trim().slice(0, 200)}` };
+  if (!answer.ok) throw new Error(`This node answers "${answer.error}".`);
+  return answer;
+}
+
+async function load() {
+  const [status, history] = [await ask('status'), await ask('history')];
+  if (status.role !== 'leader') return { status, history, transactions: [] };
+  const [resources, list] = [await ask('resources'), await ask('transactions')];
+  // Old heuristic outcomes can fill the list, and must not hide the transactions that hold locks.
+  const inDoubt = list.truncated ? (await ask('in-doubt')).transactions : [];
+  const byId = new Map([...inDoubt, ...list.transactions].map((t) => [t.id, t]));
+  return { status, history, resources, transactions: [...byId.values()], total: list.total };
+}
+
+// Returns the transactions whose inspection is most overdue.
+function dueInspections() {
+  const dueAt = (t) => {
+    const last = state.inspections.get(t.id);
+    const isSettled = last?.transaction?.state === t.state && state.data.transactions.length > INSPECTIONS;
+    return (last?.at ?? 0) + (isExpanded(t.id) ? -REINSPECT_MS : isSettled * REINSPECT_MS);
+  };
+  return state.data.transactions.filter((t) => isEnding(t) && dueAt(t) <= performance.now())
+    .sort((a, b) => dueAt(a) - dueAt(b)).slice(0, INSPECTIONS);
+}
+
+// Runs beside the refresh, because an agent may take seconds. After a failure the harm shows as not known.
+async function inspect() {
+  state.isInspecting = true;
+  for (const id of state.inspections.keys()) {
+    if (!state.data.transactions.some((t) => t.id === id)) state.inspections.delete(id);
+  }
+  try {
+    for (const { id } of dueInspections()) {
+      const { transaction } = await ask(`show/${id}`).catch(() => ({}));
+      if (state.isPaused || state.failure) return;
+      state.inspections.set(id, { at: performance.now(), transaction });
+    }
+    render();
+  } finally {
+    state.isInspecting = false;
+  }
+}
+
+async function refresh() {
+  const began = performance.now();
+  if (!state.isPaused) {
+    const result = await load().then((data) => ({ data, heard: new Date(), failure: null }), (e) => ({ failure: e.message }));
+    if (!state.isPaused) Object.assign(state, result);
+  }
+  setTimeout(refresh, began + REFRESH_MS - performance.now());
+  render();
+  if (!state.isPaused && !state.failure && !state.isInspecting && !document.hidden) inspect();
+}
+
+// navigator.clipboard does not exist on a page that came over plain HTTP from another machine.
+function copy(command) {
+  getSelection().selectAllChildren(command);
+  state.copied = document.execCommand('copy') ? command.textContent : null;
+  setTimeout(() => { state.copied = null; }, REFRESH_MS);
+}
+
+document.addEventListener('toggle', render, true);
+document.addEventListener('click', ({ target }) => {
+  if (!target.matches('button')) return;
+  if (target.id === 'pause') state.isPaused = !state.isPaused;
+  else copy(target.previousSibling);
+  render();
+});
+refresh();

@@ -1,0 +1,200 @@
+// test_page.js SCENE: the status page in headless Chromium, against the real group that scene.c runs.
+// The steps build on each other. CHROMIUM names the browser if it is not on the PATH.
+const assert = require('node:assert/strict');
+const { execSync, spawn } = require('node:child_process');
+const { once } = require('node:events');
+const { createInterface } = require('node:readline');
+const { test } = require('node:test');
+const { setTimeout: sleep } = require('node:timers/promises');
+const axe = require('axe-core');
+const { chromium } = require('playwright-core');
+
+const PATIENCE_MS = 60000;
+const TOKEN = '0123456789abcdef0123456789abcdef';
+const HOSTILE = '"></script><img src=x onerror=alert(1)>&amp;\'$(id)\\';
+const { CHROMIUM, SCREENSHOTS, LOAD_SECONDS = 0 } = process.env;
+
+const scene = spawn(process.argv[2], { stdio: ['pipe', 'pipe', 'inherit'] });
+const sceneExit = once(scene, 'exit');
+const answers = createInterface(scene.stdout)[Symbol.asyncIterator]();
+const complaints = [];
+let browser, page, ports, checkout;
+
+async function order(command) {
+  scene.stdin.write(`${command}\n`);
+  const { done, value } = await answers.next();
+  assert(!done, `the scene ended at: ${command}`);
+  return value;
+}
+
+async function until(holds) {
+  for (const end = Date.now() + PATIENCE_MS; !await holds(); await sleep(200)) assert(Date.now() < end, `never true: ${holds}`);
+}
+
+const url = (node, path = '') => `http://127.0.0.1:${ports[node - 1]}/${path}`;
+const row = (id) => page.locator(`[id="${id}"]`);
+const see = (selector, text) => page.locator(selector, { hasText: text }).first().waitFor();
+const nextRefresh = () => page.waitForResponse('**/api/status');
+const focusedRow = () => page.evaluate(() => document.activeElement.closest('details')?.id);
+
+async function openBrowser() {
+  browser = await chromium.launch({
+    executablePath: CHROMIUM ?? execSync('command -v chromium').toString().trim(),
+    args: ['--disable-gpu', '--disable-quic', '--no-first-run', '--disable-background-networking',
+      '--disable-component-update', '--disable-sync', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
+  });
+  page = await browser.newPage({ permissions: ['clipboard-read'], httpCredentials: { username: 'any', password: TOKEN } });
+  page.setDefaultTimeout(PATIENCE_MS);
+  page.on('pageerror', (error) => complaints.push(error.stack));
+  page.on('console', (message) => message.text().startsWith('Failed to load resource') || complaints.push(message.text()));
+  page.on('request', (request) => /^http:\/\/127\.0\.0\.1:\d+\/($|api\/)/.test(request.url()) || complaints.push(request.url()));
+}
+
+async function eachLook(action) {
+  for (const [width, colorScheme] of [[390, 'light'], [390, 'dark'], [1400, 'dark'], [1400, 'light']]) {
+    await page.setViewportSize({ width, height: 800 });
+    await page.emulateMedia({ colorScheme });
+    await action(width, colorScheme);
+  }
+}
+
+const pictures = (name) => SCREENSHOTS &&
+  eachLook((width, scheme) => page.screenshot({ path: `${SCREENSHOTS}/${name}-${width}-${scheme}.png`, fullPage: true }));
+
+// Runs the command exactly as the page prints it.
+async function runOffered(id, verb) {
+  const command = await row(id).locator('.command code', { hasText: verb }).textContent();
+  assert.equal(await order(`${command} --yes`), '0');
+}
+
+const steps = {
+  async 'a healthy group, with plots from before the page was opened'() {
+    const end = Date.now() + LOAD_SECONDS * 1000;
+    for (; Date.now() < end; await sleep(200)) await order('transfer 5');
+    await until(async () => {
+      await order('transfer 2');
+      return (await (await fetch(url(1, 'api/history'))).json()).steps.some(([, , commits]) => commits > 0);
+    });
+    await page.goto(url(1));
+    await see('#summary', 'no commit is stuck');
+    await see('#group tr', /1 \(this\)leaderup0 entries/);
+    await see('#resources tr', /bank_bpostgresqlupagent_b/);
+    for (const plot of ['#throughput svg', '#latency svg']) {
+      assert.match(await page.getAttribute(plot, 'aria-label'), /highest value is [0.]*[1-9]/);
+    }
+  },
+
+  async 'a stuck branch rises above an older one once it blocks a session'() {
+    await order('stick refund 208');
+    await see('summary', 'holds');
+    checkout = await order('stick checkout 4711');
+    await see('details:nth-of-type(2)', /checkout 4711.*holds/);
+    for (const key of ['Tab', 'Tab', 'Tab', 'Enter']) await page.keyboard.press(key);
+    const pid = await order('block billing');
+    await see('details:first-of-type', /checkout 4711.*in doubt.*blocks 1 session/);
+    await see('details tr', new RegExp(`bank_a${pid}appbilling.*UPDATE accounts`));
+    await see('#summary', '1 transaction blocks others');
+    assert.equal(await focusedRow(), checkout);
+    await pictures('stuck');
+  },
+
+  async 'the keyboard copies the command, and a refresh keeps focus and selection'() {
+    const command = `txadmin resolve ${checkout} abort`;
+    for (const key of ['Tab', 'Enter']) await page.keyboard.press(key);
+    assert.equal(await page.evaluate(() => navigator.clipboard.readText()), command);
+    await nextRefresh();
+    await nextRefresh();
+    assert.equal(await page.evaluate(() => getSelection().toString()), command);
+    assert.equal(await focusedRow(), checkout);
+  },
+
+  async 'contrast and structure pass axe, and nothing is wider than the screen'() {
+    await page.evaluate(axe.source);
+    await eachLook(async (width, scheme) => {
+      assert(await page.evaluate(() => document.documentElement.scrollWidth) <= width);
+      if ((width === 390) !== (scheme === 'dark')) return; // each width and each scheme once
+      const violations = await page.evaluate(async () => (await window.axe.run({ resultTypes: ['violations'] })).violations);
+      assert.deepEqual(violations.map((v) => `${v.id}: ${v.nodes[0].html}`), []);
+    });
+  },
+
+  async 'the offered commands make it vanish, but not from a paused page'() {
+    await runOffered(checkout, 'resolve');
+    await see('summary', /checkout 4711.*heuristic.*blocks nobody/);
+    await row(checkout).evaluate((details) => { details.open = true; });
+    await see('.command', 'forget');
+    await page.click('#pause');
+    await runOffered(checkout, 'forget');
+    await sleep(2500);
+    assert.equal(await row(checkout).count(), 1);
+    await page.click('#pause');
+    await row(checkout).waitFor({ state: 'detached' });
+  },
+
+  async 'hostile names stay text'() {
+    const id = await order(`stick ${HOSTILE}`);
+    await order(`block ${HOSTILE}`);
+    await row(id).locator('summary').click();
+    assert.equal(await row(id).locator('summary b').textContent(), HOSTILE);
+    assert.equal(await row(id).locator('[data-label=Application]').textContent(), HOSTILE);
+    assert.equal(await page.locator('img').count(), 0);
+  },
+
+  async 'the routes offer no other verb, and require the token'() {
+    for (const path of ['backup', 'keys', `forget/${checkout}`, 'show/', `show/${checkout}","verb":"forget`]) {
+      assert.equal((await fetch(url(1, `api/${path}`))).status, 404, path);
+    }
+    assert.equal((await fetch(url(3, 'api/status'))).status, 401);
+    assert.equal((await (await fetch(url(2, 'api/transactions'))).json()).ok, false);
+  },
+
+  async 'a long list says what it leaves out'() {
+    for (let i = 0; i < 100; i++) await order(`stick batch ${i}`);
+    await see('#transactions', 'These are 100 of 102');
+  },
+
+  async 'without an agent the harm is unknown, and only a few questions wait for it'() {
+    await order('kill agent_a');
+    const { transactions } = await (await fetch(url(1, 'api/transactions'))).json();
+    const responses = await Promise.all(transactions.slice(-10).map(({ id }) => fetch(url(1, `api/show/${id}`))));
+    assert.deepEqual(new Set(responses.map((r) => r.status)), new Set([200, 429]));
+    await see('#resources tr', /bank_a.*no agent/);
+    await see('details[open] summary', 'locks in bank_a not known');
+    await pictures('outage');
+  },
+
+  async 'a follower behind a token names the leader, dies, and comes back'() {
+    await page.goto(url(3));
+    await see('#transactions', 'Open the page of node 1');
+    await order('kill node_3');
+    await see('#summary', /does not answer.*What you see is from/);
+    await pictures('lost');
+    await order('start node_3');
+    await see('#summary', 'This one is a follower');
+  },
+
+  async 'a node without a majority says so, and stops cleanly under the open page'() {
+    await order('kill node_2');
+    assert.equal(await order('stop node_1'), '0');
+    await see('#summary', /2 nodes are down.*no majority/);
+    assert.equal(await order('stop node_3'), '0');
+  },
+};
+
+test('the status page', async (t) => {
+  try {
+    await openBrowser();
+    ports = (await order(`open ${TOKEN}`)).split(' ');
+    for (const [name, step] of Object.entries(steps)) {
+      let hasPassed = false;
+      await t.test(name, () => step().then(() => { hasPassed = true; }));
+      assert.deepEqual(complaints, []);
+      if (!hasPassed) assert.fail(`the page shows:\n${await page.innerText('body')}`);
+    }
+  } finally {
+    scene.stdin.end();
+    await browser?.close();
+    await sceneExit;
+  }
+  assert.equal(scene.exitCode, 0);
+});
