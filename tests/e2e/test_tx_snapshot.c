@@ -49,12 +49,17 @@ static int set_up(void **state)
     return 0;
 }
 
-static int tear_down(void **state)
+static void kill_writers(void)
 {
-    (void)state;
     for (int i = 0; i < WRITERS && writers[i] != NULL; i++)
         world_process_kill(writers[i]);
     memset(writers, 0, sizeof writers);
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    kill_writers();
     tx_snapshot_free(snapshot);
     kit_disconnect_both(pg);
     mysql_close(my);
@@ -179,12 +184,13 @@ static void only_reads_without_a_snapshot_see_half_a_transfer(void **state)
         world_process_kill(kit.node[kit_await_group(&kit)]);
         expect_whole_transfers(30);
     }
+    kill_writers();
+    kit_assert_sound(&kit);
 }
 
 static void snapshots_without_the_hold_see_half_a_transfer(void **state)
 {
     (void)state;
-    kit_assert_sound(&kit);
     world_process_stop(kit.coordinator);
     world_process_start_ready(kit.coordinator, "ASSENT_NO_HOLD=1");
     start_writers();

@@ -51,6 +51,10 @@ enum {
     X(NO_SCAN, "agents never look for branches in doubt", 60)                               \
     X(NO_END, "records are never ended", 60)                                                \
     X(UNORDERED, "a node applies its entries otherwise than the others", 60)                \
+    X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                      \
+    X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                 \
+    X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 200)       \
+    X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                \
     X(PHASE_TWO_EARLY, "a client commits what is but staged", 60)                           \
     X(FENCE_HITS_STAGED, "what is staged is aborted with its session", 60)                  \
     X(BACKEND_LIVES, "a branch counts as missing while its session lives", 400)             \
@@ -111,6 +115,9 @@ enum sabotage {
     X(late_double)       \
     X(staged)            \
     X(spared)            \
+    X(restore_point)     \
+    X(snapshot_read)     \
+    X(hold_broken)       \
     X(inspected)         \
     X(taken)
 

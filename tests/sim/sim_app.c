@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "libtx/branch/txn.h"
+#include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 
@@ -451,6 +452,7 @@ static void *work_loop(void *arg)
     w->app = a;
     while (!world_calm()) {
         one_transaction(w);
+        sim_hold_read_snapshot(a->client);
         fiber_sleep(sim_random(sim_chance(500) ? 3000000 : 60000));
         if (sim_chance(2000))
             ask_doubts(a);

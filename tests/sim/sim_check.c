@@ -28,6 +28,7 @@ struct truth {
     struct branch_truth branches[BRANCHES]; /* by number */
     struct txid id;                         /* once a branch of it is known */
     enum verdict stands;
+    uint64_t promised; /* the step at which told_commit was set */
     bool meddled, heuristic;
     bool told_commit, told_rollback, told_doubt;
     bool untold; /* what its client owed about it is lost */
@@ -156,10 +157,24 @@ void check_meddled(const struct txid *id)
     truth_of(id->session, id->sequence)->meddled = true;
 }
 
+bool check_is_meddled(const struct txid *id)
+{
+    return truth_of(id->session, id->sequence)->meddled;
+}
+
+bool check_promised_before(const struct txid *id, uint64_t step)
+{
+    const struct truth *t = truth_of(id->session, id->sequence);
+
+    return t->told_commit && t->promised < step;
+}
+
 void check_told(const struct txid *id, int code)
 {
     struct truth *t = truth_of(id->session, id->sequence);
 
+    if (!t->told_commit)
+        t->promised = sim_tally->steps;
     t->told_commit = t->told_commit || code == TX_OK || code == TX_ETIMEOUT;
     t->told_rollback = t->told_rollback || code == TX_EROLLBACK;
     t->told_doubt = t->told_doubt || code == TX_EINDOUBT;

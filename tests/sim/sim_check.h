@@ -13,6 +13,9 @@ struct work_item;
 
 /* An operator has acted on it: its branches may differ, and somebody must be told of it. */
 void check_meddled(const struct txid *id);
+bool check_is_meddled(const struct txid *id);
+/* Returns whether it was reported as committed before this step. */
+bool check_promised_before(const struct txid *id, uint64_t step);
 /* What a leader tells an agent to do. */
 void check_orders(const char *node, const struct wire_work *work);
 /* The ledger is no larger than what is in flight. */

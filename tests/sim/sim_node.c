@@ -266,6 +266,16 @@ const struct ledger *node_ledger(const struct proc *p)
     return n == NULL || n->driver == NULL ? NULL : driver_ledger(n->driver);
 }
 
+struct driver *node_driver(const struct proc *p)
+{
+    return ((struct node *)p->data)->driver;
+}
+
+uint64_t node_now_ms(const struct proc *p)
+{
+    return uv_now(&((struct node *)p->data)->loop);
+}
+
 uint64_t node_applied(const struct proc *p)
 {
     const struct node *n = node_of(p);

@@ -56,6 +56,11 @@ static struct backend *find_backend(unsigned server, const char *text)
 
 /* works */
 
+const struct work_item *server_works(unsigned server)
+{
+    return servers[server].works;
+}
+
 static void move(struct work_item *w, enum work_state to, const char *why)
 {
     if (w->state == to)
@@ -64,6 +69,7 @@ static void move(struct work_item *w, enum work_state to, const char *why)
              (unsigned long long)w->id.sequence, w->number, state_names[w->state], state_names[to], why);
     w->after_vote = w->state == WORK_PREPARED && to == WORK_ROLLED_BACK;
     w->state = to;
+    w->reached[to] = sim_tally->steps;
     if (to != WORK_ROLLED_BACK && w->xid > servers[w->server].forced_xid)
         servers[w->server].forced_xid = w->xid;
     w->prepared_us = sim_now_us;

@@ -35,8 +35,9 @@ struct work_item {
     bool taken;      /* its application has ended it, which only libtx may do */
     bool after_vote; /* rolled back although it was prepared */
     uint64_t prepared_us;
-    struct proc *holder;     /* whose connection it is */
-    struct backend *backend; /* NULL: an agent's */
+    uint64_t reached[WORK_ROLLED_BACK + 1]; /* the step at which it got into each state; 0: never */
+    struct proc *holder;                    /* whose connection it is */
+    struct backend *backend;                /* NULL: an agent's */
     unsigned incarnation;
     struct work_item *next;
 };
@@ -76,6 +77,8 @@ struct server_request {
 
 const char *server_name(unsigned server);
 bool server_up(unsigned server);
+/* All that it ever had, linked by `next`. */
+const struct work_item *server_works(unsigned server);
 struct backend *server_connect(unsigned server);
 struct work_item *server_begin(unsigned server, struct backend *backend, const struct txid *id,
                                unsigned number);

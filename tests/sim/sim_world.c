@@ -8,6 +8,7 @@
 #include "libtx/shared/log/crash.h"
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/util/err.h"
+#include "tests/sim/sim_hold.h"
 #include "tests/sim/sim_server.h"
 
 enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NODES };
@@ -340,6 +341,7 @@ static void tick(void *arg, uint64_t x)
     (void)x;
     bring_back();
     drive_change();
+    sim_hold_make_point(leader());
     if (!world.calm && sim_now_us >= world.next_fault_us) {
         world.next_fault_us = sim_now_us + sim_random(600000);
         fault();

@@ -28,6 +28,10 @@ extern struct place places[SIM_NODES];
 /* sim_node. Of a node that is not up: nothing. */
 bool node_leads(const struct proc *p);
 const struct ledger *node_ledger(const struct proc *p);
+/* Only in the node's own loop. */
+struct driver *node_driver(const struct proc *p);
+uint64_t node_now_ms(const struct proc *p);
+/* 0 if it is not up. */
 uint64_t node_applied(const struct proc *p);
 /* Asks the leader, in its loop; replaces: the number of a node whose place it takes, or 0. The newest result: 1
  * while it is under way. */

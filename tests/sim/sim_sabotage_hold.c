@@ -1,0 +1,17 @@
+/* sim_sabotage_hold: breaks the leader's rules of a hold on purpose. sim_hold.c breaks the holder's. */
+#include "coordinator/leader/holds/backlog.h"
+#include "tests/sim/sim.h"
+
+__typeof__(pauses_keep) __real_pauses_keep, __wrap_pauses_keep;
+__typeof__(backlog_find) __real_backlog_find, __wrap_backlog_find;
+
+bool __wrap_pauses_keep(struct driver *d, struct flight *f)
+{
+    return sim_options.sabotage != SABOTAGE_NO_HOLD && __real_pauses_keep(d, f);
+}
+
+struct flight *__wrap_backlog_find(const struct driver *d, const struct commit_pause *p, uint64_t until_ms,
+                                   struct backlog *last)
+{
+    return sim_options.sabotage != SABOTAGE_HOLD_UNFINISHED ? __real_backlog_find(d, p, until_ms, last) : NULL;
+}
