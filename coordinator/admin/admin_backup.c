@@ -127,15 +127,6 @@ static uint64_t random_48_bits(void)
     return le_get(bytes, sizeof bytes);
 }
 
-static uint64_t task_applied_index(void *arg)
-{
-    const struct admin_task *t = arg;
-    struct replog_status log;
-
-    replog_status(t->with->replog, &log);
-    return log.applied_index;
-}
-
 /* Adds the first piece to the answer, and keeps the file if there are more. */
 static void add_point_backup(struct admin_task *t, struct buf *file)
 {
@@ -186,7 +177,6 @@ static int run_point(struct admin_task *t, enum point_step step, struct tx_error
                                         .target = is_new ? target : name,
                                         .question = t->question,
                                         .answer = t->answer,
-                                        .applied_index = task_applied_index,
                                         .done = on_point_done,
                                         .arg = t});
     return TX_OK;

@@ -285,6 +285,15 @@ static void count_as_leader(struct driver *d, const struct record *r, const stru
         d->counters.led.aborts[cause_of_decision(d, r)]++;
 }
 
+static bool adopt_one(void *arg, const struct decision *decision)
+{
+    struct driver *d = arg;
+
+    if (!decision->ended)
+        flights_adopt(d, decision);
+    return true;
+}
+
 /* Does what the leader must do about a record that was just applied. */
 static void follow_up(struct driver *d, const struct record *r, const struct ledger_result *result)
 {
@@ -338,6 +347,9 @@ static void follow_up(struct driver *d, const struct record *r, const struct led
         break;
     case RECORD_RESTORE:
         trust_restored(d);
+        /* This node took the lead with an empty ledger. */
+        if (r->restore.at + r->restore.len == r->restore.total && d->flights == NULL)
+            ledger_each_decision(d->ledger, adopt_one, d);
         break;
     }
 }
@@ -393,15 +405,6 @@ void driver_snapshot(const struct driver *d, struct buf *out)
 int driver_restore(struct driver *d, const void *data, size_t len, struct tx_error *e)
 {
     return ledger_restore(d->ledger, data, len, e);
-}
-
-static bool adopt_one(void *arg, const struct decision *decision)
-{
-    struct driver *d = arg;
-
-    if (!decision->ended)
-        flights_adopt(d, decision);
-    return true;
 }
 
 void driver_role(struct driver *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id)

@@ -254,7 +254,7 @@ static void point_end(struct point *p)
 static void point_held(struct point *p)
 {
     if (p->step == POINT_CHECK) {
-        p->index = p->request.applied_index(p->request.arg);
+        p->index = p->driver->holds.applied_index;
         ledger_snapshot(driver_ledger(p->driver), &p->ledger);
     }
     point_ask_all(p, p->step == POINT_CHECK ? POINT_MARK : POINT_EXPORT);

@@ -23,9 +23,6 @@ struct point_request {
     const cJSON *question; /* "max_pause_ms" limits the hold */
     /* Gets "target", "pause_ms" and "resources"; after a failure, "problems" with "resource" and "problem". */
     cJSON *answer;
-    /* Commits are held, and no database has been marked yet. Returns the log index that the ledger has reached.
-     */
-    uint64_t (*applied_index)(void *arg);
     /* Called once, perhaps from inside point_begin(). `backup` is a restore point's ledger; the callee may take
      * its memory. */
     void (*done)(void *arg, const struct tx_error *e, struct buf *backup);
