@@ -215,6 +215,7 @@ help:
 	@echo 'make bench-failover  what a failover takes'
 	@echo 'make bench-recovery  how fast branches in doubt are resolved'
 	@echo 'make bench-outage    how an agent catches up after a long outage'
+	@echo 'make bench-pause     how long restore points and snapshots pause commits'
 	@echo 'make bench-distance  round trips of a commit on each network path'
 	@echo 'make bench-footprint memory, disk and connections of each program'
 

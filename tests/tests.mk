@@ -60,7 +60,7 @@ run-tests:
 # matter. The others are about coordinators, the network, MariaDB or the installation, with any PostgreSQL.
 POSTGRESQL ?= 13 16 17 18
 TESTS ?= commit one_phase_direct rm_pg managed
-TESTS_all := standby one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
+TESTS_all := standby point_in_time one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
              roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct
 test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresql
 run-postgresql:
@@ -168,7 +168,7 @@ proof: deps
 	@tests/lib/prove
 
 # What shows, breaks and measures all of it together. (The archive comes last, whatever order make has them in.)
-HARNESSES := $(foreach h,demo soak failover recovery outage,$(B)/tests/$(h)/$(h))
+HARNESSES := $(foreach h,demo soak failover recovery outage pause,$(B)/tests/$(h)/$(h))
 $(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/bench/bench_stats.o
 $(B)/tests/soak/soak: $(call obj,$(wildcard tests/soak/*.c))
 $(B)/tests/failover/failover: $(call obj,$(wildcard tests/failover/*.c))

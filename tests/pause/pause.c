@@ -1,0 +1,180 @@
+/* pause: measures how long txadmin restore-point and txadmin snapshot pause commits, as applications see it.
+ *
+ * Clients transfer money between two PostgreSQL servers as fast as they can. The figure for one command is the
+ * longest txn_commit() that ended during it or just after it. That includes the commit's own work, so it is an
+ * upper bound. txadmin status, which holds nothing, takes turns with the two as a control.
+ */
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <uv.h>
+
+#include "libtx/libtx_pg.h"
+#include "libtx/shared/conf/conf.h"
+#include "tests/bench/bench.h"
+#include "tests/lib/world.h"
+
+enum { CLIENTS_MAX = 64, COMMANDS = 3, REST_MS = 50, WAIT_MS = 30000 };
+
+static unsigned n_clients, rounds;
+static const struct conf_key keys[] = {
+    {"clients", CONF_UINT, &n_clients, "8", "N", "threads that transfer money", 1, CLIENTS_MAX, NULL},
+    {"rounds", CONF_UINT, &rounds, "100", "N", "runs of each command", 1, 100000, NULL},
+    {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
+};
+
+static struct payer {
+    pthread_t thread;
+    atomic_uint_fast64_t commits, longest_ns;
+    uint64_t commits_seen;
+} payers[CLIENTS_MAX];
+
+static struct world *world;
+static struct world_server *banks[2];
+static tx_client *client;
+static atomic_bool is_over;
+
+static int payer_transfer(struct payer *p, PGconn *conn[2], struct tx_error *e)
+{
+    txn *t = NULL;
+    int rc = txn_begin(client, &t, e);
+    uint64_t ns;
+    char sql[96];
+
+    for (int i = 0; i < 2 && rc == TX_OK; i++) {
+        snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + %d WHERE id = %td", 2 * i - 1,
+                 p - payers + 1);
+        rc = txn_enlist_pg(t, world_server_name(banks[i]), conn[i], e);
+        if (rc == TX_OK)
+            PQclear(PQexec(conn[i], sql));
+    }
+    ns = uv_hrtime();
+    if (rc == TX_OK)
+        rc = txn_commit(t, TXN_COMPLETED, e);
+    ns = uv_hrtime() - ns;
+    if (ns > p->longest_ns)
+        p->longest_ns = ns;
+    txn_free(t);
+    return rc;
+}
+
+static void *payer_run(void *arg)
+{
+    PGconn *conn[2] = {world_server_connect(banks[0], "app"), world_server_connect(banks[1], "app")};
+    struct payer *p = arg;
+    struct tx_error e = {0};
+
+    while (!is_over && payer_transfer(p, conn, &e) == TX_OK)
+        p->commits++;
+    if (!is_over)
+        fprintf(stderr, "pause: %s\n", e.msg);
+    PQfinish(conn[0]);
+    PQfinish(conn[1]);
+    return NULL;
+}
+
+static bool payer_has_committed(void *arg)
+{
+    struct payer *p = arg;
+
+    return p->commits > p->commits_seen;
+}
+
+/* Waits for the commits that are under way. Returns the longest one since the last call, in seconds. */
+static double take_longest(void)
+{
+    uint64_t longest = 0;
+
+    for (unsigned i = 0; i < n_clients; i++)
+        payers[i].commits_seen = payers[i].commits;
+    for (unsigned i = 0; i < n_clients; i++) {
+        uint64_t ns;
+
+        if (!world_wait(WAIT_MS, payer_has_committed, &payers[i]))
+            world_fail(world, "a client has stopped committing");
+        ns = atomic_exchange(&payers[i].longest_ns, 0);
+        longest = ns > longest ? ns : longest;
+    }
+    return (double)longest / 1e9;
+}
+
+static void measure_command(const char *const *command, struct bench_samples *samples)
+{
+    struct world_output o;
+
+    world_sleep_ms(REST_MS);
+    (void)take_longest();
+    o = world_admin(world, command);
+    if (o.code != 0 || !bench_sample(samples, take_longest()))
+        world_fail(world, "txadmin %s: %s", command[0], o.error);
+    world_output_release(&o);
+}
+
+static void measure_commands(void)
+{
+    const char *const *commands[COMMANDS] = {WORLD_ARGS("status"),
+                                             WORLD_ARGS("restore-point", "bench", "--dir", world_dir(world)),
+                                             WORLD_ARGS("snapshot", "--", "true")};
+    struct bench_samples samples[COMMANDS] = {0};
+    uint64_t begun_ms = world_now_ms(), commits = 0;
+
+    for (unsigned i = 0; i < rounds * COMMANDS; i++)
+        measure_command(commands[i % COMMANDS], &samples[i % COMMANDS]);
+    for (unsigned i = 0; i < n_clients; i++)
+        commits += payers[i].commits;
+    printf("%u clients, %.0f commits/s. The longest commit during each of %u runs, in ms:\n%-16s%8s%8s\n",
+           n_clients, (double)commits * 1e3 / (double)(world_now_ms() - begun_ms), rounds, "txadmin", "median",
+           "p99");
+    for (int i = 0; i < COMMANDS; i++) {
+        struct bench_figures f = bench_figures_of(&samples[i], 1);
+
+        printf("%-16s%8.1f%8.1f\n", commands[i][0], f.p50_ms, f.p99_ms);
+        free(samples[i].items);
+    }
+}
+
+static bool both_banks_are_up(void *w)
+{
+    return world_resources_up(w, NULL) == 2;
+}
+
+static void pause_world_open(void)
+{
+    struct tx_error e;
+
+    world = world_new(&(struct world_options){.name = "pause"});
+    world_process_start_ready(world_coordinator_new(world, "coordinator", NULL), NULL);
+    for (int i = 0; i < 2; i++) {
+        banks[i] = world_server_new(world, i == 0 ? "bank_a" : "bank_b", NULL);
+        world_accounts(banks[i], CLIENTS_MAX, 0);
+    }
+    world_process_start_ready(world_agent_new(world, "agent", banks, 2, NULL), NULL);
+    if (!world_wait(WAIT_MS, both_banks_are_up, world))
+        world_fail(world, "the agent does not reach the servers");
+    if (tx_client_open(&client, &(struct tx_client_options){.coordinators = world_coordinators(world)}, &e) !=
+        TX_OK)
+        world_fail(world, "%s", e.msg);
+}
+
+int main(int argc, char **argv)
+{
+    struct tx_error e;
+
+    if (conf_load(keys, "pause", "Measures how long restore points and snapshots pause commits.", NULL, argc,
+                  argv, &e) != TX_OK) {
+        fprintf(stderr, "pause: %s\n", e.msg);
+        return 2;
+    }
+    pause_world_open();
+    for (unsigned i = 0; i < n_clients; i++)
+        pthread_create(&payers[i].thread, NULL, payer_run, &payers[i]);
+    measure_commands();
+    is_over = true;
+    for (unsigned i = 0; i < n_clients; i++)
+        pthread_join(payers[i].thread, NULL);
+    tx_client_close(client);
+    if (world_sum_balances(world) != 0)
+        world_fail(world, "the books do not balance");
+    return !world_free(world, false);
+}
