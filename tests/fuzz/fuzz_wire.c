@@ -141,7 +141,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop"}},
         {WIRE_SESSION, .session = {7, 1, nodes}},
         {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, news, "order 1"}},
-        {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused"}},
+        {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused", 1}},
         {WIRE_HEARTBEAT, .heartbeat = {1, 5, news, 1, &label}},
         {WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes}},
         {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, news, 1, &label}},
@@ -159,6 +159,9 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_ROWS, .rows = {TX_ESTATEMENT, "division by zero", 0, 0, 0, NULL, 0, 0}},
         {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, id, 1, "a", "xid=7"}},
         {WIRE_FINISHED, .finished = {TX_EINDOUBT, "lost", "xid=7"}},
+        {WIRE_HOLD, .hold = {5, 0, 1, (const char *const[]){"a"}}},
+        {WIRE_HELD, .held = {TX_ETIMEOUT, "late", 3}},
+        {WIRE_RESOLVED, .outcome = {id}},
         {WIRE_ERROR, .error = {TX_ENOTLEADER, "ask the leader", "tcp://h:1"}},
     };
     struct buf b;

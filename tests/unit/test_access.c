@@ -97,6 +97,8 @@ static const struct {
     {{WIRE_OUTCOME, .outcome = {{GROUP, OF_NOBODY, 1, 103}}}, ROLE_CLIENT},
     {{WIRE_LOCATE, .locate = {"bank_a"}}, ROLE_CLIENT | ROLE_AGENT},
     {{WIRE_IDENTIFY, .locate = {"bank_a"}}, ROLE_CLIENT},
+    {{WIRE_HOLD, .hold = {.token = 1}}, ROLE_CLIENT},
+    {{WIRE_RESOLVED, .outcome = {{GROUP, OF_NOBODY, 1, 103}}}, ROLE_CLIENT},
     {{WIRE_PULL, .pull = {.name = "agent"}}, ROLE_AGENT},
     {{WIRE_ADMIN, .admin = {"{}"}}, ROLE_OPERATOR | ROLE_OBSERVER},
     /* no requests to a coordinator */
