@@ -124,7 +124,7 @@ pc_file = sed -e 's|@PREFIX@|$(PREFIX)|; s|@VERSION@|$(VERSION)|; s|@PG_CFLAGS@|
 COMPLETIONS := $(addprefix share/bash-completion/completions/,$(notdir $(PROGRAMS)))
 install_text := install -m644 /dev/stdin
 # These keep their paths below share/assent, so that the links between them work there.
-MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* tests/*.md tests/*/README.md)
+MANUAL := README.md LICENSE $(wildcard docs/*.* docs/man/* examples/*.* examples/monitoring/* tests/*.md tests/*/README.md)
 
 install: all
 	install -d "$(ROOT)/sbin" "$(ROOT)/bin" "$(ROOT)/lib/pkgconfig" "$(ROOT)/include" \
@@ -165,7 +165,7 @@ clean:
 	rm -rf build
 
 include libtx/debian/deb.mk
-include tests/tests.mk tests/manual/manual.mk tests/page/page.mk
+include tests/tests.mk tests/manual/manual.mk tests/monitoring/monitoring.mk tests/page/page.mk
 include libtx/python/install.mk tests/python/python.mk
 
 help:
@@ -186,6 +186,7 @@ help:
 	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
 	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/deb/README.md'
 	@echo 'make test-page       the status page in Chromium, and ESLint; SCREENSHOTS=dir saves pictures'
+	@echo 'make test-monitoring the alert rules, with promtool and a real Prometheus'
 	@echo 'make asan            the tests under ASan and UBSan'
 	@echo 'make tsan            the programs that have threads, under TSan'
 	@echo 'make mallocs         MS=0 SEED=0: every allocation of every unit test fails once, or what MS ms a test allow'
@@ -217,6 +218,7 @@ help:
 	@echo 'make bench-outage    how an agent catches up after a long outage'
 	@echo 'make bench-pause     how long restore points and snapshots pause commits'
 	@echo 'make bench-distance  round trips of a commit on each network path'
+	@echo 'make bench-scrape    what /metrics costs with 64 resources and 10,000 transactions in flight'
 	@echo 'make bench-footprint memory, disk and connections of each program'
 
 -include $(shell find $(B) -name '*.d' 2>/dev/null)

@@ -94,7 +94,7 @@ run-mallocs:
 # What has threads: libtx's keeper of a session, threads that share a client, a participant's, the log's writers, the
 # drivers' look-ups; the e2e ones start both daemons in this variant, too. All else is one thread, in which TSan has
 # nothing to see; nor does it know the fibers of the simulator (test_sim).
-THREADED := $(patsubst %,$(B)/tests/e2e/test_%,threads parts exec_all service mariadb participant) \
+THREADED := $(patsubst %,$(B)/tests/e2e/test_%,http threads parts exec_all service mariadb participant) \
             $(patsubst %,$(B)/tests/unit/test_%,call call_many call_secure finish agent_secure service_open service_jobs wal replog replog_raft)
 build-tsan: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=tsan all $(THREADED:$(B)/%=build/tsan/%)
 tsan: build-tsan ; @$(MAKE) --no-print-directory V=tsan run-thread-tests

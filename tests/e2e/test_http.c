@@ -1,0 +1,175 @@
+/* test_http: whom the HTTP endpoint of a daemon answers, and its limits. */
+#include <poll.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "libtx/shared/daemon/http/http.h"
+#include "tests/lib/kit.h"
+#include "tests/lib/monitored.h"
+
+#define BEARER "Authorization: Bearer " MONITORED_TOKEN "\r\n"
+#define LOCAL " HTTP/1.1\r\nHost: localhost\r\n"
+
+static struct world *world;
+static struct monitored node;
+
+static void fail_test(const char *message)
+{
+    fail_msg("%s", message);
+}
+
+/* max_connections is below the endpoint's own limit, and must not apply to it. */
+static int open_group(void **state)
+{
+    (void)state;
+    world = world_new(&(struct world_options){.name = "http", .fail = fail_test});
+    monitored_init(&node, world);
+    node.process = world_coordinator_new(
+        world, "coordinator",
+        WORLD_ARGS(MONITORED_FLAGS(&node), "--http_hosts=tx1.example", "--max_connections=16"));
+    world_process_start_ready(node.process, NULL);
+    return 0;
+}
+
+static void assert_answer(const struct monitored *m, const char *head, const char *part)
+{
+    static char request[4 * HTTP_REQUEST_LIMIT];
+    const char *answer;
+
+    snprintf(request, sizeof request, "%sConnection: close\r\n\r\n", head);
+    answer = monitored_receive(m, monitored_send(m, request));
+    if (strstr(answer, part) == NULL)
+        fail_msg("%.200s got no \"%s\", but: %s", head, part, answer);
+}
+
+static void test_answers_and_refusals(void **state)
+{
+    static const char *const cases[][2] = {
+        {"GET /healthz" LOCAL BEARER, " 200 OK"},
+        {"HEAD /readyz?verbose" LOCAL BEARER, " 200 OK"},
+        {"GET /metrics" LOCAL BEARER, "text/plain; version=0.0.4"},
+        {"GET /healthz" LOCAL "Authorization: Basic bWU6MDEyMzQ1Njc4OWFiY2RlZi10b2tlbg==\r\n", " 200 OK"},
+        {"GET /healthz" LOCAL "Authorization: Basic bWU6d3Jvbmc=\r\n", " 401 "},
+        {"GET /healthz" LOCAL "Authorization: Basic !\r\n", " 401 "},
+        {"GET /metrics" LOCAL "Authorization: Bearer " MONITORED_TOKEN "x\r\n", " 401 "},
+        {"GET /metrics" LOCAL, " 401 "},
+        {"GET /" LOCAL, "WWW-Authenticate: Basic"},
+        {"GET /healthz HTTP/1.1\r\nHost: tx1.example:80\r\n" BEARER, " 200 OK"},
+        {"GET /healthz HTTP/1.1\r\nHost: other.example\r\n" BEARER, " 421 "},
+        {"GET /healthz HTTP/1.0\r\nHost: other.example\r\n" BEARER, " 421 "},
+        {"GET /healthz HTTP/1.0\r\n" BEARER, " 200 OK"},
+        {"POST /metrics" LOCAL BEARER, " 405 "},
+        {"GET /metrics" LOCAL BEARER "Content-Length: 1000000000\r\n", " 413 "},
+        {"GET /metrics" LOCAL BEARER "Transfer-Encoding: chunked\r\n", " 413 "},
+        {"GET /metrics/more" LOCAL BEARER, " 404 "},
+        {"GET /healthz" LOCAL BEARER "\r\nGET /second" LOCAL BEARER, "ok\nHTTP/1.1 404 "},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        assert_answer(&node, cases[i][0], cases[i][1]);
+}
+
+static void test_large_requests(void **state)
+{
+    static char head[2 * HTTP_REQUEST_LIMIT];
+
+    (void)state;
+    snprintf(head, sizeof head, "GET /%0*d" LOCAL BEARER, HTTP_PATH_LIMIT, 0);
+    assert_answer(&node, head, " 414 ");
+    snprintf(head, sizeof head, "GET /healthz" LOCAL BEARER "Cookie: %0*d\r\n\r\n", HTTP_REQUEST_LIMIT, 0);
+    assert_null(strstr(monitored_receive(&node, monitored_send(&node, head)), " 200 OK"));
+}
+
+static void restart_node(void)
+{
+    assert_int_equal(world_process_stop(node.process), 0);
+    world_process_start_ready(node.process, NULL);
+}
+
+static bool trickle_is_ended(void *arg)
+{
+    const int *fd = arg;
+
+    world_sleep_ms(200);
+    return send(*fd, "x", 1, MSG_NOSIGNAL) < 0;
+}
+
+static void test_slow_callers_are_limited_and_ended(void **state)
+{
+    int fds[HTTP_PER_ADDRESS_LIMIT];
+
+    (void)state;
+    restart_node();
+    for (int i = 0; i < HTTP_PER_ADDRESS_LIMIT; i++)
+        fds[i] = monitored_send(&node, "GET /healthz" LOCAL BEARER "\r\nGET /healthz" LOCAL "Cookie: ");
+    assert_string_equal(monitored_get(&node, "/healthz"), "");
+    assert_int_equal(world_group_leader(world, 1), 1);
+    assert_true(world_wait(KIT_SETTLE_MS + HTTP_TIMEOUT_MS, trickle_is_ended, &fds[0]));
+    close(fds[0]);
+    for (int i = 1; i < HTTP_PER_ADDRESS_LIMIT; i++)
+        assert_non_null(strstr(monitored_receive(&node, fds[i]), " 200 OK"));
+    monitored_await(&node, "/healthz", " 200 OK");
+}
+
+static void test_stops_while_requests_wait(void **state)
+{
+    struct pollfd fds[HTTP_PER_ADDRESS_LIMIT];
+
+    (void)state;
+    for (int i = 0; i < HTTP_PER_ADDRESS_LIMIT; i++)
+        fds[i] = (struct pollfd){monitored_send(&node, "GET /metrics" LOCAL BEARER "\r\n"), POLLIN, 0};
+    assert_true(poll(fds, HTTP_PER_ADDRESS_LIMIT, KIT_SETTLE_MS) > 0);
+    restart_node();
+    for (int i = 0; i < HTTP_PER_ADDRESS_LIMIT; i++)
+        close(fds[i].fd);
+}
+
+static void test_a_port_in_use(void **state)
+{
+    struct world_process *daemons[] = {
+        world_coordinator_new(world, "second", WORLD_ARGS(MONITORED_FLAGS(&node))),
+        world_agent_new(world, "agent", NULL, 0, WORLD_ARGS(MONITORED_FLAGS(&node), "--serve=bank_a")),
+    };
+
+    (void)state;
+    for (int i = 0; i < 2; i++) {
+        world_process_start(daemons[i], NULL);
+        assert_int_equal(world_process_wait(daemons[i], KIT_SETTLE_MS), 1);
+        assert_true(world_process_logged(daemons[i], "http_listen: cannot listen on 127.0.0.1:"));
+    }
+}
+
+static void test_a_waiting_node_without_a_token(void **state)
+{
+    struct monitored m;
+
+    (void)state;
+    monitored_init(&m, world);
+    m.process = world_node_new(world, 2, false, WORLD_ARGS("--http_listen", m.listen));
+    world_process_start(m.process, NULL);
+    world_process_await(m.process, "event=waiting", KIT_SETTLE_MS);
+    assert_answer(&m, "GET /healthz" LOCAL, " 200 OK");
+    assert_answer(&m, "GET /readyz" LOCAL, "not a member");
+    assert_answer(&m, "GET /metrics" LOCAL, "\nassent_ready 0\n");
+    assert_answer(&m, "GET /metrics HTTP/1.1\r\nHost: other.example\r\n", " 421 ");
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_answers_and_refusals),
+        cmocka_unit_test(test_large_requests),
+        cmocka_unit_test(test_slow_callers_are_limited_and_ended),
+        cmocka_unit_test(test_stops_while_requests_wait),
+        cmocka_unit_test(test_a_port_in_use),
+        cmocka_unit_test(test_a_waiting_node_without_a_token),
+    };
+    bool failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests(tests, open_group, NULL) != 0;
+    return world_free(world, failed) && !failed ? 0 : 1;
+}
