@@ -166,6 +166,7 @@ clean:
 
 include libtx/debian/deb.mk
 include tests/tests.mk tests/manual/manual.mk tests/monitoring/monitoring.mk tests/page/page.mk
+include tests/pause/pause.mk
 include libtx/python/install.mk tests/python/python.mk
 
 help:
