@@ -212,6 +212,7 @@ help:
 	@echo 'make bench-branches  a commit against the number of its branches'
 	@echo 'make bench-profile   one transaction: its steps, messages and forced writes'
 	@echo 'make bench-security  what encryption and authentication cost'
+	@echo 'make bench-deadlock  what deadlock detection costs'
 	@echo 'make bench-group     coordinators alone, one and three'
 	@echo 'make bench-etcd      ROUNDS=5: the same beside the puts of etcd; two minutes a round'
 	@echo 'make bench-failover  what a failover takes'

@@ -60,7 +60,7 @@ run-tests:
 # matter. The others are about coordinators, the network, MariaDB or the installation, with any PostgreSQL.
 POSTGRESQL ?= 13 16 17 18
 TESTS ?= commit one_phase_direct rm_pg managed
-TESTS_all := standby point_in_time one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
+TESTS_all := deadlock standby point_in_time one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
              roles tls pg_branches pg_facts pg_holds pg_synchronous managed bench by_hand rm_pg_settle rm_pg one_phase_direct
 test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresql
 run-postgresql:
@@ -94,7 +94,7 @@ run-mallocs:
 # What has threads: libtx's keeper of a session, threads that share a client, a participant's, the log's writers, the
 # drivers' look-ups; the e2e ones start both daemons in this variant, too. All else is one thread, in which TSan has
 # nothing to see; nor does it know the fibers of the simulator (test_sim).
-THREADED := $(patsubst %,$(B)/tests/e2e/test_%,http threads parts exec_all service mariadb participant) \
+THREADED := $(patsubst %,$(B)/tests/e2e/test_%,http deadlock threads parts exec_all service mariadb participant) \
             $(patsubst %,$(B)/tests/unit/test_%,call call_many call_secure finish agent_secure service_open service_jobs wal replog replog_raft)
 build-tsan: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=tsan all $(THREADED:$(B)/%=build/tsan/%)
 tsan: build-tsan ; @$(MAKE) --no-print-directory V=tsan run-thread-tests
@@ -234,6 +234,8 @@ run: deps ; @$(call released,demo/demo) --run
 bench: deps ; @$(call released,demo/demo) --bench $(BENCH_ARGS)
 bench-security: deps
 	@$(call released,demo/demo) --bench --modes=clear,direct --base=clear $(BENCH_ARGS)
+bench-deadlock: deps
+	@$(call released,demo/demo) --bench --detection --modes=clear,direct --base=clear --clients=1,8 $(BENCH_ARGS)
 # Beside another transaction manager that Debian packages.
 bench-peers: deps
 	@tests/lib/install-deps peers
@@ -262,7 +264,7 @@ bench-failover: deps ; @$(call released,failover/failover) $(BENCH_ARGS)
 bench-recovery: deps ; @$(call released,recovery/recovery) $(BENCH_ARGS)
 bench-outage: deps ; @$(call released,outage/outage) $(BENCH_ARGS)
 
-.PHONY: demo run soak sim sim-nightly fuzz fuzz-corpus bench bench-security bench-peers bench-plot bench-branches \
+.PHONY: demo run soak sim sim-nightly fuzz fuzz-corpus bench bench-deadlock bench-security bench-peers bench-plot bench-branches \
         bench-profile bench-group bench-etcd bench-failover bench-recovery bench-outage build-tests build-test \
         build-asan build-tsan build-fuzz test asan tsan run-tests run-thread-tests test-postgresql run-postgresql \
         build-upgrade test-upgrade run-upgrade mallocs run-mallocs model model-full proof coverage run-coverage lint \

@@ -72,6 +72,8 @@ int txn_check(const txn *t, struct tx_error *error)
 {
     const char *reason = roster_victim(&t->listed);
 
+    if (client_check_process(t->client, error) != TX_OK)
+        return TX_EINVAL;
     if (reason == NULL)
         return TX_OK;
     return err_set(error, t->client->knows_deadlock ? TX_EDEADLOCK : TX_EROLLBACK, "%s", reason);

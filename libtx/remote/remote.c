@@ -44,8 +44,7 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return rc;
     if (t->over)
         return err_set(e, TX_EINVAL, "the transaction is over already");
-    rc = txn_check(t, e);
-    if (rc != TX_OK)
+    if (roster_victim(&t->listed) != NULL && (rc = txn_check(t, e)) != TX_OK)
         return rc;
     *out = resource != NULL ? txn_find_branch(t, resource) : NULL;
     if (*out != NULL && (*out)->driver != &remote_driver)

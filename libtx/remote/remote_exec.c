@@ -200,9 +200,10 @@ static bool exec_step(struct execution *x)
 
     if (x->rc != TX_OK || x->reply != NULL)
         return true;
-    x->rc = txn_check(x->branch->txn, &x->error);
-    if (x->rc != TX_OK)
+    if (roster_victim(&x->branch->txn->listed) != NULL) {
+        x->rc = txn_check(x->branch->txn, &x->error);
         return true;
+    }
     late = call_now_ms() >= x->look_ms && !call_has_left(&x->call);
     if (!late && !call_step(&x->call))
         return false;

@@ -21,21 +21,34 @@ static void declare(struct world *w, const char *coordinator, const char *resour
     world_output_release(&o);
 }
 
-/* A coordinator beside the stage's that is insecure, for the mode clear: its address, as a flag. */
-static void start_clear(const struct stage *s, char flag[WORLD_PATH_SIZE])
+/* Starts an insecure coordinator beside the stage's. Writes its address as txbench's flag `name`. */
+static void start_clear(const struct stage *s, const char *name, const char *deadlock_timeout,
+                        char flag[WORLD_PATH_SIZE])
 {
-    char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 16], listen[64], resource[WORLD_LINE_SIZE];
+    char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], listen[64], resource[WORLD_LINE_SIZE];
 
-    snprintf(data, sizeof data, "%s/clear.data", world_dir(s->world));
+    snprintf(data, sizeof data, "%s/%s.data", world_dir(s->world), name);
     snprintf(listen, sizeof listen, "tcp://127.0.0.1:%u", world_port(s->world));
-    snprintf(flag, WORLD_PATH_SIZE, "--clear_coordinators=%s", listen);
-    world_process_start_ready(
-        world_process_new(s->world, "clear",
-                          WORLD_ARGS(world_program(s->world, "txcoordd", program), "--insecure=true",
-                                     "--data_dir", data, "--listen", listen)),
-        NULL);
+    snprintf(flag, WORLD_PATH_SIZE, "--%s=%s", name, listen);
+    world_process_start_ready(world_process_new(s->world, name,
+                                                WORLD_ARGS(world_program(s->world, "txcoordd", program),
+                                                           "--insecure=true", "--data_dir", data, "--listen",
+                                                           listen, "--deadlock_timeout", deadlock_timeout)),
+                              NULL);
     for (unsigned i = 0; i < s->databases; i++)
         declare(s->world, listen, stage_resource(i, resource));
+}
+
+/* Gives the mode direct a coordinator that differs from that of the mode clear only in deadlock detection. */
+static const char *start_detecting(const struct stage *s, char flag[WORLD_PATH_SIZE])
+{
+    start_clear(s, "coordinators", "1s", flag);
+    unsetenv("ASSENT_IDENTITY");
+    unsetenv("ASSENT_KEYS");
+    setenv("ASSENT_INSECURE", "1", 1);
+    fprintf(stderr,
+            "Deadlock detection is on in the mode direct and off in the mode clear. Neither encrypts.\n");
+    return flag;
 }
 
 /* «--KEY=ITEM…», each item of all databases behind a separator of its own. */
@@ -117,10 +130,11 @@ static int take_options(int argc, char **argv, struct stage_options *o)
 
 int txbench_job(int argc, char **argv)
 {
-    char program[WORLD_PATH_SIZE], clear[WORLD_PATH_SIZE], connections[32];
+    char program[WORLD_PATH_SIZE], clear[WORLD_PATH_SIZE], detecting[WORLD_PATH_SIZE], connections[32];
     const char **args = calloc((size_t)argc + 8, sizeof *args);
     struct stage_options options = {.name = "bench", .databases = 2};
     int taken = take_options(argc, argv, &options), n = 0, code;
+    bool compares_detection = taken < argc && strcmp(argv[taken], "--detection") == 0;
     char *databases, *resources, *status;
     struct stage s;
 
@@ -130,14 +144,16 @@ int txbench_job(int argc, char **argv)
              2 * AGENT_CONNECTIONS / (options.databases + 2));
     options.agent_flags = WORLD_ARGS(connections);
     stage_open(&s, &options);
-    start_clear(&s, clear);
+    start_clear(&s, "clear_coordinators", compares_detection ? "0s" : "1s", clear);
     args[n++] = world_program(s.world, "txbench", program);
     args[n++] = databases = list_flag(&s, "databases", ';', conninfo_item);
     args[n++] = resources = list_flag(&s, "resources", ',', resource_item);
     args[n++] = status = status_flag(&s);
     args[n++] = "--init=true";
     args[n++] = clear;
-    for (int i = taken; i < argc; i++)
+    if (compares_detection)
+        args[n++] = start_detecting(&s, detecting);
+    for (int i = taken + compares_detection; i < argc; i++)
         args[n++] = argv[i];
     setenv("ASSENT_COORDINATORS", world_coordinators(s.world), 1);
     code = run(&s, program, args);

@@ -111,7 +111,8 @@ static void turn(struct world *w)
 
 static void lead(struct world *w)
 {
-    static const struct driver_options options = {.node_id = NODE, .address = "tcp://h:1"};
+    static const struct driver_options options = {
+        .deadlock_timeout_ms = 1000, .node_id = NODE, .address = "tcp://h:1"};
     static const uint64_t members[] = {NODE};
     const struct driver_ops ops = {.ctx = w, .reply = on_reply, .propose = on_propose};
 

@@ -133,6 +133,7 @@ static enum book_word word_of(int rc)
     case TX_ETIMEOUT:
         return BOOK_COMMITTED;
     case TX_EROLLBACK:
+    case TX_EDEADLOCK:
         return BOOK_ABORTED;
     case TX_EINDOUBT:
         return BOOK_DOUBT;

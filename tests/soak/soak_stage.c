@@ -131,8 +131,7 @@ static void open_bank(struct soak *s, unsigned i)
 
     p->server = bank;
     world_accounts(bank, SOAK_ACCOUNTS, SOAK_BALANCE);
-    /* Who waits for a row that a branch in doubt holds gives up; there is no detection of deadlocks across
-     * servers. */
+    /* Who waits for a row that a branch in doubt holds gives up. */
     if (is_mariadb) {
         world_sql(bank, "CREATE TABLE receipts (id bigint PRIMARY KEY, delta bigint NOT NULL)");
         return;

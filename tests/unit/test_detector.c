@@ -1,0 +1,310 @@
+/* test_detector: a client's roster and the leader's detector together, with a scripted agent and a clock of the
+ * test's own. Transaction i has the backend i + 1 in both banks. */
+#include <unistd.h>
+
+#include "libtx/calls/open/roster.h"
+#include "tests/unit/driver_kit.h"
+
+enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };
+
+#define WAIT(backend, holders) "{\"backend\":" #backend ",\"statement\":#,\"holders\":\"" holders "\"}"
+
+static struct scene {
+    struct kit *k;
+    struct roster roster;
+    struct roster_entry txn[TXNS];
+    struct roster_branch branch[TXNS][2];
+    atomic_int cancels[TXNS][2];
+    const char *waits[2]; /* of each bank; # stands for the statement's number */
+    bool statements_change, is_silent;
+    unsigned reports, questions;
+    uint32_t pull;
+    uint64_t sequence;
+} s;
+
+static void cancel_slowly(void *link, uint64_t statement)
+{
+    (void)statement;
+    usleep(2000);
+    ++*(atomic_int *)link;
+}
+
+static void begin(int i, uint64_t backend)
+{
+    struct txid id = kit_id(s.k, ++s.sequence);
+
+    memset(&s.txn[i], 0, sizeof s.txn[i]);
+    roster_add(&s.roster, &s.txn[i], &id, s.k->now);
+    for (int bank = 0; bank < 2; bank++) {
+        s.branch[i][bank] = (struct roster_branch){{kit_resources[bank].name, backend, (uint16_t)(bank + 1)},
+                                                   cancel_slowly,
+                                                   &s.cancels[i][bank],
+                                                   NULL};
+        roster_add_branch(&s.txn[i], &s.branch[i][bank]);
+    }
+}
+
+static void send_list(struct wire_list open)
+{
+    struct wire_message m = {WIRE_HEARTBEAT,
+                             .heartbeat = {.session = s.k->session, .nonce = KIT_NONCE, .open = open}};
+
+    assert_true(kit_answer(s.k, kit_ask(s.k, &m), &m));
+    roster_obey(&s.roster, s.k->session, &m.heartbeat_ok.detection);
+}
+
+static void report(void)
+{
+    struct buf memory = {0};
+
+    send_list(roster_report(&s.roster, s.k->session, s.k->now, &memory));
+    buf_release(&memory);
+    s.reports++;
+}
+
+static void answer_questions(void)
+{
+    struct wire_report reports[2] = {{0}};
+    struct wire_message m;
+    char json[2][512];
+    size_t n = 0;
+
+    for (bool has_work = kit_answer(s.k, s.pull, &m); has_work && n < m.work.n_items && n < 2; n++) {
+        const struct wire_work_item *item = &m.work.items[n];
+        int bank = strcmp(item->resource, "bank_b") == 0;
+
+        snprintf(json[n], sizeof json[n], "{\"server\":\"%d\",\"waits\":[%s]}", bank, s.waits[bank]);
+        for (char *p = json[n]; (p = strchr(p, '#')) != NULL;)
+            *p = s.statements_change && s.questions / 2 % 2 == 1 ? '8' : '7';
+        reports[n] = (struct wire_report){
+            .kind = REPORT_ANSWER, .id = item->id, .resource = item->resource, .text = json[n]};
+        s.questions++;
+    }
+    s.pull = kit_pull(s.k, reports, n);
+}
+
+static void pass(uint64_t ms)
+{
+    for (uint64_t i = 0; i < ms; i += STEP_MS) {
+        kit_pass(s.k, STEP_MS);
+        answer_questions();
+        if (!s.is_silent && roster_due_ms(&s.roster, s.k->session, s.k->now) <= s.k->now)
+            report();
+    }
+}
+
+/* One bit for each transaction. */
+static unsigned victims(void)
+{
+    unsigned bits = 0;
+
+    for (int i = 0; i < TXNS; i++)
+        bits |= roster_victim(&s.txn[i]) != NULL ? 1U << i : 0;
+    return bits;
+}
+
+static void end_all(void)
+{
+    for (int i = 0; i < TXNS; i++)
+        roster_remove(&s.txn[i]);
+}
+
+/* The first two transactions wait for each other. */
+static int set_up(void **state)
+{
+    (void)state;
+    memset(&s, 0, sizeof s);
+    roster_init(&s.roster);
+    s.k = kit_new(&(struct driver_options){.deadlock_timeout_ms = 1000});
+    s.waits[0] = WAIT(2, "1");
+    s.waits[1] = WAIT(1, "2");
+    send_list((struct wire_list){NULL, 0});
+    for (int i = 0; i < TXNS; i++) {
+        begin(i, (uint64_t)i + 1);
+        pass(STEP_MS);
+    }
+    return 0;
+}
+
+static int tear_down(void **state)
+{
+    (void)state;
+    end_all();
+    roster_release(&s.roster);
+    kit_free(s.k);
+    return 0;
+}
+
+static void expect_victims(uint64_t after_ms, unsigned bits)
+{
+    pass(after_ms);
+    assert_int_equal(victims(), bits);
+}
+
+static void the_youngest_is_cancelled_within_two_seconds_and_before_its_end(void **state)
+{
+    (void)state;
+    expect_victims(800, 0);
+    expect_victims(1000, 2);
+    assert_non_null(strstr(roster_victim(&s.txn[1]), "across bank_a, bank_b with 000000000000abcd-1-1-"));
+    roster_begin_end(&s.txn[1]);
+    assert_int_equal(s.cancels[1][0], 1);
+    pass(LONG_MS);
+    assert_int_equal(s.cancels[1][0] + s.cancels[1][1], 1);
+}
+
+static void young_transactions_cause_no_message(void **state)
+{
+    (void)state;
+    for (int i = 0; i < 30; i++) {
+        roster_remove(&s.txn[i % TXNS]);
+        begin(i % TXNS, 1);
+        pass(300);
+    }
+    assert_int_equal(s.reports + s.questions, 0);
+}
+
+static void messages_end_with_the_last_old_transaction(void **state)
+{
+    (void)state;
+    pass(LONG_MS);
+    end_all();
+    pass(500);
+    assert_true(s.reports > 0 && s.questions > 0);
+    s.reports = s.questions = 0;
+    pass(LONG_MS);
+    assert_int_equal(s.reports + s.questions, 0);
+}
+
+static void a_committing_transaction_is_spared(void **state)
+{
+    (void)state;
+    roster_begin_end(&s.txn[1]);
+    expect_victims(LONG_MS, 1);
+}
+
+static void a_commit_that_overtakes_the_choice_wins(void **state)
+{
+    struct driver_counters n = {0};
+
+    (void)state;
+    pass(1150);
+    s.is_silent = true;
+    pass(500);
+    driver_count(s.k->d, &n);
+    assert_int_equal(n.deadlocks, 1);
+    roster_begin_end(&s.txn[1]);
+    report();
+    assert_int_equal(victims(), 0);
+    kit_expect_outcome(s.k, 2, TX_OUTCOME_PENDING);
+}
+
+static void waits_of_changing_statements_are_no_deadlock(void **state)
+{
+    (void)state;
+    s.statements_change = true;
+    expect_victims(LONG_MS, 0);
+}
+
+static void a_report_from_before_the_waits_does_not_count(void **state)
+{
+    (void)state;
+    s.waits[0] = "";
+    pass(LONG_MS);
+    s.is_silent = true;
+    s.waits[0] = WAIT(2, "1");
+    pass(LONG_MS);
+    report();
+    assert_int_equal(victims(), 0);
+}
+
+static void a_cycle_in_one_database_is_left_to_it(void **state)
+{
+    (void)state;
+    s.waits[0] = WAIT(1, "2") "," WAIT(2, "1");
+    s.waits[1] = "";
+    expect_victims(LONG_MS, 0);
+}
+
+static void a_transaction_that_only_queues_is_spared(void **state)
+{
+    (void)state;
+    s.waits[0] = WAIT(2, "3") "," WAIT(3, "1");
+    expect_victims(LONG_MS, 2);
+}
+
+static void a_session_that_two_claim_makes_no_victim(void **state)
+{
+    (void)state;
+    roster_remove(&s.txn[2]);
+    begin(2, 2);
+    expect_victims(LONG_MS, 0);
+}
+
+static void another_is_chosen_if_cancelling_fails(void **state)
+{
+    (void)state;
+    expect_victims(LONG_MS, 2);
+    expect_victims(2 * LONG_MS, 3);
+}
+
+static void a_new_leader_keeps_the_victim(void **state)
+{
+    (void)state;
+    expect_victims(2000, 2);
+    kit_fail_over(s.k);
+    kit_agent(s.k);
+    expect_victims(LONG_MS, 2);
+}
+
+static void a_leader_can_switch_detection_off(void **state)
+{
+    (void)state;
+    s.k->options.deadlock_timeout_ms = 0;
+    kit_fail_over(s.k);
+    kit_agent(s.k);
+    expect_victims(LONG_MS, 0);
+    assert_int_equal(s.reports + s.questions, 1);
+}
+
+static void damaged_reports_and_answers_make_no_victim(void **state)
+{
+    struct buf memory = {0};
+    size_t len = roster_report(&s.roster, s.k->session, s.k->now + LONG_MS, &memory).len;
+
+    (void)state;
+    s.waits[0] = "1,null,{\"backend\":2,\"holders\":7}," WAIT(3, "  -1 x assent-");
+    for (size_t i = 0; i < len; i++) {
+        send_list((struct wire_list){memory.data, i});
+        memory.data[i] ^= 0xff;
+        send_list((struct wire_list){memory.data, len});
+        memory.data[i] ^= 0xff;
+        pass(STEP_MS);
+    }
+    buf_release(&memory);
+    assert_int_equal(victims(), 0);
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(the_youngest_is_cancelled_within_two_seconds_and_before_its_end),
+        TEST(young_transactions_cause_no_message),
+        TEST(messages_end_with_the_last_old_transaction),
+        TEST(a_committing_transaction_is_spared),
+        TEST(a_commit_that_overtakes_the_choice_wins),
+        TEST(waits_of_changing_statements_are_no_deadlock),
+        TEST(a_report_from_before_the_waits_does_not_count),
+        TEST(a_cycle_in_one_database_is_left_to_it),
+        TEST(a_transaction_that_only_queues_is_spared),
+        TEST(a_session_that_two_claim_makes_no_victim),
+        TEST(another_is_chosen_if_cancelling_fails),
+        TEST(a_new_leader_keeps_the_victim),
+        TEST(a_leader_can_switch_detection_off),
+        TEST(damaged_reports_and_answers_make_no_victim),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
