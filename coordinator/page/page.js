@@ -14,6 +14,7 @@ const state = {
   heard: null, // when they came
   failure: null, // why the last refresh failed
   inspections: new Map(), // by transaction id: {at, transaction}
+  expanded: new Set(), // ids; a transaction leaves the list for a second when it is decided
   copied: null, // the command that was copied a moment ago
   isPaused: false,
   isInspecting: false,
@@ -57,7 +58,7 @@ function patchNode(node, wanted) {
     if (name !== 'open' && !wanted.hasAttribute(name)) node.removeAttribute(name);
   }
   for (const { name, value } of wanted.attributes) {
-    if (node.getAttribute(name) !== value) node.setAttribute(name, value);
+    if (name !== 'open' && node.getAttribute(name) !== value) node.setAttribute(name, value);
   }
   patchChildren(node, wanted);
 }
@@ -113,7 +114,7 @@ const byHarm = (a, b) => b.blocked.length - a.blocked.length || b.locks.length -
 
 function harm({ branches, blocked, locks }) {
   const atLeast = (items, limit) => (items.length >= limit ? 'at least ' : '');
-  const unknown = branches.filter((b) => !b.inspection).map((b) => b.resource);
+  const unknown = branches.filter((b) => !b.inspection?.blocked && b.inspection?.prepared !== false).map((b) => b.resource);
   const parts = [
     blocked.length > 0 && `blocks ${atLeast(blocked, BLOCKED_LIMIT)}${count(blocked.length, 'session')}`,
     locks.length > 0 && `holds ${atLeast(locks, LOCK_LIMIT)}${count(locks.length, 'lock')}`,
@@ -182,11 +183,11 @@ const detailTables = (t) => [
   }),
 ];
 
-const isExpanded = (id) => Boolean(document.getElementById(id)?.open);
+const isExpanded = (id) => state.expanded.has(id);
 
 function transactionView(t) {
   const [explanation, ...commands] = remedy(t);
-  return element('details', { id: t.id },
+  return element('details', { id: t.id, ...isExpanded(t.id) && { open: '' } },
     element('summary', {},
       element('span', {}, t.name ? element('b', { dir: 'auto' }, t.name) : code(t.id), ' ',
         toned('quiet', t.application && `from ${t.application}`)),
@@ -196,12 +197,13 @@ function transactionView(t) {
       commands.map((command) => commandLine(`txadmin ${command}`)), detailTables(t)));
 }
 
-function transactionsView(transactions, total) {
-  if (total === 0) return note('None is older than a second.');
+function transactionsView(transactions, { total, status }) {
   const more = total > transactions.length;
   return [
+    total === 0 && note('None is older than a second.'),
+    status.resources.up < status.resources.total && note('A resource that is down may have more, which nobody can see now.'),
     more && note(`These are ${transactions.length} of ${total}; others may do more harm. `, code('txadmin transactions'), ' lists all.'),
-    transactions.map(transactionView),
+    element('div', { class: transactions.length > 12 ? 'long' : '' }, transactions.map(transactionView)),
   ];
 }
 
@@ -319,10 +321,10 @@ function render() {
   fill('pause', state.isPaused ? 'Resume' : 'Pause');
   document.body.classList.toggle('stale', Boolean(state.failure));
   if (!state.data) return;
-  const { status, resources, total } = state.data;
+  const { status, resources } = state.data;
   document.title = `${tone === 'bad' ? '(!) ' : ''}Assent node ${status.node}`;
   fill('identity', `Node ${status.node}, ${status.role} · group ${status.group} · version ${status.version} · up ${age(status.uptime_ms)}`);
-  fill('transactions', resources ? transactionsView(transactions, total) : leaderHint(status));
+  fill('transactions', resources ? transactionsView(transactions, state.data) : leaderHint(status));
   fill('resources', resources ? resourcesView(resources) : leaderHint(status));
   fill('group', groupView(status));
   renderPlots(state.data);
@@ -342,7 +344,7 @@ async function ask(path) {
     throw new Error('This node does not answer.', { cause });
   }
   const answer = response.ok ? JSON.parse(text) : { error: `${response.status} ${text.trim().slice(0, 200)}` };
-  if (!answer.ok) throw new Error(`This node answers "${answer.error}".`);
+  if (!answer.ok) throw new Error(`This node answers "${answer.error}".`, { cause: response.status });
   return answer;
 }
 
@@ -356,14 +358,15 @@ async function load() {
   return { status, history, resources, transactions: [...byId.values()], total: list.total };
 }
 
-// Returns the transactions whose inspection is most overdue.
+// Returns the transactions to inspect next: the expanded ones, then the most overdue.
 function dueInspections() {
+  const now = performance.now();
   const dueAt = (t) => {
     const last = state.inspections.get(t.id);
     const isSettled = last?.transaction?.state === t.state && state.data.transactions.length > INSPECTIONS;
-    return (last?.at ?? 0) + (isExpanded(t.id) ? -REINSPECT_MS : isSettled * REINSPECT_MS);
+    return (last?.at ?? 0) + (isExpanded(t.id) ? -now : isSettled * REINSPECT_MS);
   };
-  return state.data.transactions.filter((t) => isEnding(t) && dueAt(t) <= performance.now())
+  return state.data.transactions.filter((t) => isEnding(t) && dueAt(t) <= now)
     .sort((a, b) => dueAt(a) - dueAt(b)).slice(0, INSPECTIONS);
 }
 
@@ -375,8 +378,8 @@ async function inspect() {
   }
   try {
     for (const { id } of dueInspections()) {
-      const { transaction } = await ask(`show/${id}`).catch(() => ({}));
-      if (state.isPaused || state.failure) return;
+      const { transaction, cause } = await ask(`show/${id}`).catch((error) => error);
+      if (state.isPaused || state.failure || cause === 429) return; // 429: other viewers' questions come first
       state.inspections.set(id, { at: performance.now(), transaction });
     }
     render();
@@ -403,7 +406,10 @@ function copy(command) {
   setTimeout(() => { state.copied = null; }, REFRESH_MS);
 }
 
-document.addEventListener('toggle', render, true);
+document.addEventListener('toggle', ({ target }) => {
+  state.expanded[target.open ? 'add' : 'delete'](target.id);
+  render();
+}, true);
 document.addEventListener('click', ({ target }) => {
   if (!target.matches('button')) return;
   if (target.id === 'pause') state.isPaused = !state.isPaused;

@@ -70,7 +70,7 @@ async function runOffered(id, verb) {
 const steps = {
   async 'a healthy group, with plots from before the page was opened'() {
     const end = Date.now() + LOAD_SECONDS * 1000;
-    for (; Date.now() < end; await sleep(200)) await order('transfer 5');
+    for (; Date.now() < end; await sleep(200)) await order('transfer 3');
     await until(async () => {
       await order('transfer 2');
       return (await (await fetch(url(1, 'api/history'))).json()).steps.some(([, , commits]) => commits > 0);
@@ -121,7 +121,6 @@ const steps = {
   async 'the offered commands make it vanish, but not from a paused page'() {
     await runOffered(checkout, 'resolve');
     await see('summary', /checkout 4711.*heuristic.*blocks nobody/);
-    await row(checkout).evaluate((details) => { details.open = true; });
     await see('.command', 'forget');
     await page.click('#pause');
     await runOffered(checkout, 'forget');
