@@ -18,8 +18,9 @@
 -- is measured by the server's own clock. So the server must not run with sysdate-is-now: an application's SET timestamp
 -- could then make a receipt look old.
 --
--- The agent needs PROCESS to see whether the session that prepared a branch is gone. XA RECOVER, XA COMMIT and XA
--- ROLLBACK need no right in MariaDB: every user who can log in can list and finish any branch.
+-- The agent needs PROCESS to see whether the session that prepared a branch is gone, and to read the lock waits from
+-- which the leader finds deadlocks. It needs no right to kill: a victim cancels its own statement. XA RECOVER, XA COMMIT
+-- and XA ROLLBACK need no right in MariaDB: every user who can log in can list and finish any branch.
 
 SET @agent = COALESCE(@agent, 'assent_agent@localhost');
 SET @applications = COALESCE(@applications, '');

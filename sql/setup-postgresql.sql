@@ -82,8 +82,9 @@ WHERE trim(a) <> ''
     \gexec
 \endif
 
--- The agent needs these two roles for two tasks. It shows operators which sessions wait for a branch in doubt, and
--- their queries. And it settles branches that an application staged and abandoned: the session that may still prepare
+-- The agent needs these two roles for two tasks. It shows operators which sessions wait for a branch in doubt or
+-- in a deadlock, and their queries.
+-- And it settles branches that an application staged and abandoned: the session that may still prepare
 -- such a branch is identified by its pid and start time, and the agent ends it. With these roles it may end any session
 -- except a superuser's, but it ends only sessions that were identified in this way. Without them it can only end
 -- sessions of the roles above, by becoming these roles. (Before PostgreSQL 16, a role that inherits nothing cannot do

@@ -148,6 +148,7 @@ static void scrape_decisions(struct scrape *s, const struct driver *d)
     scrape_causes(s, n.led.aborts, DECISION_CAUSES);
     scrape_number(s, "assent_heuristic_outcomes_total", n.led.heuristic,
                   "Heuristic outcomes and hazards of branches that this node has logged as leader.");
+    scrape_number(s, "assent_deadlocks_total", n.deadlocks, "Victims of deadlocks that this node has chosen.");
     scrape_number(s, "assent_sessions_expired_total", n.led.sessions_expired,
                   "Sessions that timed out while this node led.");
     scrape_number(s, "assent_transactions_in_flight", n.in_flight,

@@ -8,7 +8,7 @@
 #include "coordinator/leader/deadlocks/victims.h"
 #include "libtx/shared/util/json.h"
 
-enum { LOOK_ANSWER_MS = 1000 /* then the look goes on without this agent */ };
+enum { LOOK_ANSWER_MS = 5000 /* then the look goes on without this agent */ };
 
 static void detector_evaluate(struct driver *d)
 {

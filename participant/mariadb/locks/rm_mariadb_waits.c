@@ -17,21 +17,23 @@ struct maria_waits {
  * - InnoDB refreshes these tables only if nobody has read them for 100 ms. So a wait counts only if it began
  *   during the session's present statement. Its start is rounded down to a second.
  * - All transactions that have not written have the id 0. Such a holder counts only if it is the only one with
- *   locks, apart from the waiter. */
+ *   locks.
+ * A queue of n sessions has n * n / 2 rows in INNODB_LOCK_WAITS. The server indexes only grouped tables, so
+ * without the groups this would take seconds. Holders that don't wait themselves come first. */
 static const char maria_waits_sql[] =
     "SET STATEMENT time_zone = 'SYSTEM' FOR"
-    " SELECT p.ID, p.QUERY_ID, COALESCE(MAX(LEFT(p.INFO, " RM_QUERY_LIMIT ")), ''),"
-    "   GROUP_CONCAT(h.trx_mysql_thread_id ORDER BY h.trx_wait_started SEPARATOR ' ' LIMIT " RM_HOLDERS_LIMIT
-    ")"
+    " WITH h AS (SELECT trx_id, MIN(trx_mysql_thread_id) AS thread, MIN(trx_wait_started) AS since"
+    "   FROM information_schema.INNODB_TRX WHERE trx_lock_structs > 0 GROUP BY trx_id HAVING COUNT(*) = 1),"
+    " w AS (SELECT requested_lock_id,"
+    "     GROUP_CONCAT(thread ORDER BY since, thread SEPARATOR ' ' LIMIT " RM_HOLDERS_LIMIT ") AS holders"
+    "   FROM information_schema.INNODB_LOCK_WAITS STRAIGHT_JOIN h ON trx_id = blocking_trx_id"
+    "   GROUP BY requested_lock_id)"
+    " SELECT p.ID, p.QUERY_ID, COALESCE(LEFT(p.INFO, " RM_QUERY_LIMIT "), ''), COALESCE(w.holders, '')"
     " FROM information_schema.INNODB_TRX t"
-    " STRAIGHT_JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id AND p.COMMAND <> 'Sleep'"
-    "   AND t.trx_wait_started >= NOW() - INTERVAL (p.TIME + 2) SECOND"
-    " STRAIGHT_JOIN information_schema.INNODB_LOCK_WAITS w ON w.requesting_trx_id = t.trx_id"
-    "   AND w.requested_lock_id = t.trx_requested_lock_id"
-    " STRAIGHT_JOIN information_schema.INNODB_TRX h ON h.trx_id = w.blocking_trx_id"
-    " WHERE h.trx_mysql_thread_id <> p.ID AND h.trx_lock_structs > 0 AND (h.trx_id <> 0 OR 1 + (t.trx_id = 0) ="
-    "   (SELECT COUNT(*) FROM information_schema.INNODB_TRX WHERE trx_id = 0 AND trx_lock_structs > 0))"
-    " GROUP BY p.ID, p.QUERY_ID ORDER BY MIN(t.trx_started) LIMIT " RM_WAITS_LIMIT;
+    " STRAIGHT_JOIN information_schema.PROCESSLIST p ON p.ID = t.trx_mysql_thread_id"
+    " STRAIGHT_JOIN w ON w.requested_lock_id = t.trx_requested_lock_id"
+    " WHERE p.COMMAND <> 'Sleep' AND t.trx_wait_started >= NOW() - INTERVAL (p.TIME + 2) SECOND"
+    " ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
 
 static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
 {
