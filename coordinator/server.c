@@ -145,6 +145,7 @@ static void server_dispatch(struct server *s, const struct caller *caller, const
     case WIRE_LOCATE:
     case WIRE_IDENTIFY:
     case WIRE_HOLD:
+    case WIRE_LOCK:
     case WIRE_RESOLVED:
     case WIRE_PULL:
         driver_request(s->driver, uv_now(s->loop), server_wall_ms(), caller, from, m);

@@ -336,6 +336,16 @@ static void finish_report_resolved(struct finish *f)
         call_end(&f->call);
 }
 
+/* The acknowledgement would release the locks too, but later, and a change of leaders can lose it. */
+static void finish_unlock(struct finish *f, bool resolved)
+{
+    const struct wire_message m = {.type = WIRE_LOCK,
+                                   .lock = {f->txn->id, {.op = resolved ? LOCK_FINISHED : LOCK_RELEASE}}};
+
+    if (f->txn->lock_requests > 0)
+        owed_add(&f->txn->client->session.owed, &m);
+}
+
 /* Acknowledges every transaction whose outcome the caller knows. A commit in one phase is acknowledged even if
  * its outcome is unknown: the ledger has no record of it, and must not presume an abort. Reports a transaction
  * as resolved if the coordinator knows it and this client has finished all its direct branches. */
@@ -352,8 +362,10 @@ void finish_release(struct finish *f)
     if (f->report_at_once && prepared && open == 0)
         finish_report_resolved(f);
     f->txn->unlogged = !f->asked && f->code != TX_EROLLBACK;
-    if (f->code == TX_EINDOUBT && f->asked)
+    if (f->code == TX_EINDOUBT && f->asked) {
         session_doubt(&f->txn->client->session, f->txn->id.session);
-    else
-        session_over(&f->txn->client->session, &f->txn->id, prepared && open == 0);
+        return;
+    }
+    finish_unlock(f, prepared && open == 0);
+    session_over(&f->txn->client->session, &f->txn->id, prepared && open == 0);
 }

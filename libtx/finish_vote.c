@@ -20,6 +20,8 @@ static bool finish_ready(struct finish *f)
         f->code = err_set(&f->error, TX_EROLLBACK,
                           "rolled back: the transaction is %llu s old, transaction_timeout_ms is %u s",
                           (unsigned long long)(age_ms / 1000), (unsigned)(timeout_ms / 1000));
+    if (t->lock_failure.code != TX_OK)
+        f->code = err_set(&f->error, TX_EROLLBACK, "rolled back: %s", t->lock_failure.msg);
     if (roster_victim(&t->listed) != NULL)
         finish_fail(f, TX_EROLLBACK, roster_victim(&t->listed));
     for (size_t i = 0; i < t->n_branches; i++) {
@@ -97,7 +99,7 @@ bool finish_step_vote(struct finish *f)
     if (no != NULL) {
         finish_fail_branch(f, no);
         finish_enter(f, PHASE_ROLLBACK);
-    } else if (writers + prepared + remote == 0) {
+    } else if (writers + prepared + remote == 0 && f->txn->lock_requests == 0) {
         finish_enter(f, PHASE_OVER); /* nobody wrote, and every branch has committed */
     } else if (writers + remote == 1 && prepared == 0 && !f->txn->logged) {
         finish_enter(f, PHASE_SINGLE);

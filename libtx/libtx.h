@@ -60,7 +60,9 @@ extern "C" {
     X(TX_EREFUSED, -18, "refused")                                                                \
     X(TX_EUNKNOWN, -19, "it is not known whether the request took effect")                        \
     X(TX_EDENIED, -20, "not permitted")                                                           \
-    X(TX_EDEADLOCK, -21, "the transaction was the victim of a deadlock")
+    X(TX_EDEADLOCK, -21, "the transaction was the victim of a deadlock")                          \
+    X(TX_ELOCKED, -22, "somebody else holds the lock")                                            \
+    X(TX_ELOCKLOST, -23, "the lock was lost")
 
 enum tx_err {
 #define TX_ERROR_ENUM(name, code, text) name = (code),

@@ -18,6 +18,7 @@ static const struct access_rule {
     [WIRE_LOCATE] = {ROLE_CLIENT | ROLE_AGENT, "look for an agent"},
     [WIRE_IDENTIFY] = {ROLE_CLIENT, "ask which database a resource is"},
     [WIRE_HOLD] = {ROLE_CLIENT, "open a snapshot"},
+    [WIRE_LOCK] = {ROLE_CLIENT, "use a lock"},
     [WIRE_RESOLVED] = {ROLE_CLIENT, "report finished branches"},
     [WIRE_PULL] = {ROLE_AGENT, "pull work"},
     [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "ask what operators ask"},
@@ -127,6 +128,8 @@ int access_check(const struct ledger *l, const struct caller *c, const struct wi
     case WIRE_HEARTBEAT:
     case WIRE_CLOSE_SESSION:
         return check_session(l, c, m->heartbeat.session, rule->act, e);
+    case WIRE_LOCK:
+        return check_session(l, c, m->lock.id.session, rule->act, e);
     case WIRE_OUTCOME:
     case WIRE_RESOLVED:
         return check_session(l, c, m->outcome.id.session, rule->act, e);

@@ -18,6 +18,7 @@
 #include "coordinator/leader/holds/client_holds.h"
 #include "coordinator/leader/holds/hold.h"
 #include "coordinator/leader/identities.h"
+#include "coordinator/leader/locks/lock_calls.h"
 #include "coordinator/leader/reports.h"
 #include "coordinator/leader/sessions.h"
 
@@ -71,6 +72,7 @@ static void clear(struct driver *d, bool tell)
     flights_clear(d, tell);
     holds_clear(d, tell);
     client_holds_clear(d);
+    lock_calls_clear(d, tell);
     sessions_clear(d, tell);
     found_clear(d);
     moments_clear(d);
@@ -137,6 +139,18 @@ static void take_resolved(struct driver *d, const struct txid *id)
         flights_resolved(d, lease, &(struct range){id->sequence, id->sequence});
 }
 
+static void take_lock(struct driver *d, const struct reply_to *from, const struct wire_lock *m)
+{
+    struct lease *lease = sessions_touch(d, m->id.session, m->id.nonce);
+
+    if (!driver_ours(d, &m->id))
+        driver_reply_error(d, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+    else if (lease == NULL)
+        sessions_not_open(d, from, m->id.session);
+    else
+        lock_calls_request(d, lease, from, m);
+}
+
 void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m)
 {
@@ -172,6 +186,9 @@ void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct 
         break;
     case WIRE_HOLD:
         client_holds_request(d, caller, from, &m->hold);
+        break;
+    case WIRE_LOCK:
+        take_lock(d, from, &m->lock);
         break;
     case WIRE_RESOLVED:
         take_resolved(d, &m->outcome.id);
@@ -211,6 +228,7 @@ void driver_flush(struct driver *d, uint64_t now)
     if (!d->leading)
         return;
     holds_flush(d);
+    lock_calls_flush(d);
     if (d->lazy_since != 0 && (d->n_records > 0 || now + 1 - d->lazy_since >= LAZY_MS)) {
         d->lazy_since = 0;
         sessions_flush(d);
@@ -328,6 +346,8 @@ static void follow_up(struct driver *d, const struct record *r, const struct led
     case RECORD_DROP_SESSION:
     case RECORD_ACKNOWLEDGE:
     case RECORD_FORGET:
+    case RECORD_LOCK:
+    case RECORD_BREAK_LOCK:
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:
@@ -393,6 +413,7 @@ void driver_proposed(struct driver *d, uint64_t now, uint64_t ticket, bool commi
     }
     trust_proposed(d, ticket, committed);
     holds_proposed(d, ticket, committed);
+    lock_calls_proposed(d, ticket, committed);
     asks_proposed(d, ticket, committed);
     lookups_proposed(d, ticket, committed, decide_answer_outcome);
 }

@@ -11,6 +11,7 @@
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/locks/lock_calls.h"
 #include "coordinator/leader/sessions.h"
 
 static int not_leader(const struct driver *d, struct tx_error *e)
@@ -154,6 +155,21 @@ int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct tx
         return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
     asks_add(d, driver_log(d, &r), done, arg)->stands = decision->verdict;
     return 0;
+}
+
+/* Locks */
+
+int driver_break_lock(struct driver *d, uint64_t now, uint64_t wall, const char *name, uint64_t token,
+                      driver_done_cb done, void *arg, struct tx_error *e)
+{
+    struct record r = {.type = RECORD_BREAK_LOCK, .break_lock = {name, token}};
+    int rc = admit(d, now, wall, e);
+
+    if (rc == TX_OK)
+        rc = lock_calls_may_break(d, name, token, e);
+    if (rc == TX_OK)
+        (void)asks_add(d, driver_log(d, &r), done, arg);
+    return rc;
 }
 
 /* Unfinished branches of a resource */

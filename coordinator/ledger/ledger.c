@@ -493,9 +493,16 @@ int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struc
         [RECORD_ADD_KEY] = apply_add_key,
         [RECORD_REVOKE_KEY] = apply_revoke_key,
         [RECORD_GRANT_KEY] = apply_grant_key,
+        [RECORD_LOCK] = ledger_apply_lock,
+        [RECORD_BREAK_LOCK] = ledger_apply_break,
     };
+    int rc;
 
     assert((size_t)r->type < sizeof apply / sizeof apply[0] && apply[r->type] != NULL);
     memset(result, 0, sizeof *result);
-    return apply[r->type](l, index, r, result);
+    l->locks.now_ms = r->at_ms;
+    rc = apply[r->type](l, index, r, result);
+    if (rc == 0 && l->locks.lockers != NULL)
+        ledger_settle_locks(l, r);
+    return rc;
 }

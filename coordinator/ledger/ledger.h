@@ -1,6 +1,6 @@
-/* ledger: the state machine that the log replicates: sessions, decisions, resources, nodes and keys. Pure: it
- * uses no clock and no I/O, and writes no log lines. The same records in the same order give the same state
- * on every node; even the snapshots are equal byte for byte.
+/* ledger: the state machine that the log replicates: sessions, decisions, locks, resources, nodes and keys.
+ * Pure: it uses no clock and no I/O, and writes no log lines. The same records in the same order give the same
+ * state on every node; even the snapshots are equal byte for byte.
  *
  * A decision is a write-once register: the first RECORD_DECIDE of a transaction wins, and every later one
  * returns the first. Before that, the register may say STAGED, which is no decision yet: the transaction is
@@ -159,6 +159,11 @@ uint64_t ledger_keys_version(const struct ledger *l);
 /* Returns whether all active keys of this name have these roles and this grant. */
 bool ledger_key_fits(const struct ledger *l, const char *name, unsigned roles, const char *grant);
 bool ledger_session_owned(const struct session *s);
+
+/* See locks/lock_table.h. Borrowed until the next ledger_apply(). */
+const struct lock_table *ledger_locks(const struct ledger *l);
+/* Returns whether the group has ever used a lock. Then its log and snapshots have version RECORD_LOCKS. */
+bool ledger_uses_locks(const struct ledger *l);
 
 /* These functions walk in a fixed order and stop when the callback returns false. */
 void ledger_each_session(const struct ledger *l, bool (*f)(void *arg, const struct session *s), void *arg);

@@ -3,6 +3,7 @@
 #include "coordinator/ledger/ledger.h"
 
 #include <assert.h>
+#include <stdio.h>
 
 #include "coordinator/ledger/ledger_table.h"
 
@@ -89,6 +90,33 @@ static bool decide_makes_record(const struct ledger *l, const struct record *r)
     return s != NULL && r->decide.verdict == VERDICT_ABORT && r->decide.n_branches > 0;
 }
 
+/* ◆ A transaction that has lost a lock is aborted instead of committed or staged, whoever asks. The text of the
+ * proposal stays in front of the reason. Proofs of a stage prove no outcome, so they are left out. */
+static int decide_without_lock(struct ledger *l, uint64_t index, const struct record *r, const char *lock)
+{
+    struct decision_branch branches[BRANCH_LIMIT];
+    struct decision d = decision_of(index, r, branches);
+    char reason[TEXT_LIMIT + 1];
+
+    for (size_t i = 0; d.verdict == VERDICT_STAGED && i < d.n_branches; i++)
+        branches[i].proof = NULL;
+    snprintf(reason, sizeof reason, "%s%san operator has broken its lock \"%s\"",
+             d.reason != NULL ? d.reason : "", d.reason != NULL ? "\n" : "", lock);
+    d.verdict = VERDICT_ABORT;
+    d.origin = ORIGIN_COORDINATOR;
+    d.reason = reason;
+    return ledger_make_record(l, ledger_find_session(l, r->session), &d, false);
+}
+
+static int decide_first(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
+{
+    const char *lock = r->decide.verdict != VERDICT_ABORT ? ledger_lost_lock(l, r->session, r->sequence) : NULL;
+
+    result->verdict = lock != NULL ? VERDICT_ABORT : (enum verdict)r->decide.verdict;
+    result->first = true;
+    return lock != NULL ? decide_without_lock(l, index, r, lock) : decision_make(l, index, r);
+}
+
 /* ◆ The lost log may have a decision that somebody was told of. So only an operator may decide by what is
  * left, or an inspection that has seen that the transaction began after the restore: then there is no such
  * decision. */
@@ -113,18 +141,10 @@ int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, stru
     }
     if (s != NULL && ranges_contains(&s->acknowledged, r->sequence))
         return 0;
-    if (ledger_is_lost(l, r->session, r->sequence)) {
-        if (!decides_lost(r))
-            return 0;
-        result->verdict = (enum verdict)r->decide.verdict;
-        result->first = true;
-        return decision_make(l, index, r);
-    }
-    if (decide_makes_record(l, r)) {
-        result->verdict = (enum verdict)r->decide.verdict;
-        result->first = true;
-        return decision_make(l, index, r);
-    }
+    if (ledger_is_lost(l, r->session, r->sequence))
+        return decides_lost(r) ? decide_first(l, index, r, result) : 0;
+    if (decide_makes_record(l, r))
+        return decide_first(l, index, r, result);
     if (s != NULL || ledger_never_opened(l, r->session)) {
         result->verdict = VERDICT_ABORT;
         result->fenced = r->decide.verdict != VERDICT_ABORT;

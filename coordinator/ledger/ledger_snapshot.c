@@ -36,6 +36,9 @@ enum { LEDGER_SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, LEDGER_SNAPSHOT_VERSION 
 /* A rewound snapshot has the layout of version 4. Its own version stops older nodes, which would restore it
  * differently. */
 enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSION_AT = 16 };
+/* Version 7 is written once the group has used a lock. A flag after the next session says whether the snapshot
+ * is rewound, and the locks follow the keys. There is no version 5. */
+enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
 
 /* Writing */
 
@@ -121,9 +124,11 @@ static void put_key(struct buf *b, const struct known_key *e)
 void ledger_snapshot(const struct ledger *l, struct buf *out)
 {
     buf_put_u32(out, LEDGER_SNAPSHOT_MAGIC);
-    buf_put_u32(out, LEDGER_SNAPSHOT_VERSION);
+    buf_put_u32(out, ledger_uses_locks(l) ? LEDGER_SNAPSHOT_LOCKS : LEDGER_SNAPSHOT_VERSION);
     buf_put_u64(out, l->group);
     buf_put_u64(out, l->next_session);
+    if (ledger_uses_locks(l))
+        buf_put_u8(out, false);
     buf_put_u64(out, HASH_CNT(hh, l->sessions));
     for (const struct session_entry *s = l->sessions; s != NULL; s = s->hh.next)
         put_session(out, s);
@@ -141,6 +146,8 @@ void ledger_snapshot(const struct ledger *l, struct buf *out)
     buf_put_u64(out, HASH_COUNT(l->keys));
     for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next)
         put_key(out, e);
+    if (ledger_uses_locks(l))
+        lock_snapshot_put(&l->locks, out);
 }
 
 /* Reading. These functions return TX_ECORRUPT or TX_ENOMEM. */
@@ -370,7 +377,7 @@ static bool settled(const struct ledger *l)
         if (ledger_session_may_go(s) || (s->s.state == SESSION_OPEN && owner_revoked(l, &s->s)))
             return false;
     }
-    return true;
+    return ledger_locks_settled(l);
 }
 
 static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
@@ -378,6 +385,8 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
     int rc;
 
     l->next_session = cur_u64(c);
+    if (version >= LEDGER_SNAPSHOT_LOCKS)
+        (void)get_flag(c);
     if (c->bad || l->next_session == 0 || l->next_session >= LEDGER_NUMBER_LIMIT)
         return TX_ECORRUPT;
     rc = get_table(l, c, version, get_session);
@@ -391,6 +400,8 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
         rc = get_ranges(&l->lost, c);
     if (rc == 0 && version >= 3)
         rc = get_keys(l, c, version);
+    if (rc == 0 && version >= LEDGER_SNAPSHOT_LOCKS)
+        rc = lock_snapshot_get(&l->locks, c);
     return rc == 0 && (!cur_done(c) || !settled(l)) ? TX_ECORRUPT : rc;
 }
 
@@ -402,11 +413,12 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
 
     if (c->bad || magic != LEDGER_SNAPSHOT_MAGIC || version == 0)
         return err_set(e, TX_ECORRUPT, "not a snapshot of a ledger");
-    if (version > LEDGER_SNAPSHOT_VERSION && version != LEDGER_SNAPSHOT_REWOUND)
+    if (version > LEDGER_SNAPSHOT_VERSION && version != LEDGER_SNAPSHOT_REWOUND &&
+        version != LEDGER_SNAPSHOT_LOCKS)
         return err_set(
             e, TX_EPROTO,
             "snapshot of the ledger has version %u and this program knows up to %d: upgrade this node",
-            (unsigned)version, LEDGER_SNAPSHOT_VERSION);
+            (unsigned)version, LEDGER_SNAPSHOT_LOCKS);
     if (group != l->group)
         return err_set(e, TX_ECORRUPT, "snapshot of the ledger of another group (%016llx, not %016llx)",
                        (unsigned long long)group, (unsigned long long)l->group);
@@ -442,20 +454,31 @@ out:
 
 /* Restoring a backup */
 
+static bool has_rewound_flag(const uint8_t *snapshot)
+{
+    return le_get(snapshot + SNAPSHOT_VERSION_AT, 4) >= LEDGER_SNAPSHOT_LOCKS;
+}
+
 void ledger_snapshot_rewind(uint8_t *snapshot, uint64_t next_session)
 {
-    le_put(snapshot + SNAPSHOT_VERSION_AT, LEDGER_SNAPSHOT_REWOUND, 4);
+    if (has_rewound_flag(snapshot))
+        snapshot[SNAPSHOT_REWOUND_AT] = true;
+    else
+        le_put(snapshot + SNAPSHOT_VERSION_AT, LEDGER_SNAPSHOT_REWOUND, 4);
     le_put(snapshot + SNAPSHOT_NEXT_SESSION_AT, next_session, 8);
 }
 
 static bool is_rewound(const uint8_t *snapshot)
 {
+    if (has_rewound_flag(snapshot))
+        return snapshot[SNAPSHOT_REWOUND_AT];
     return le_get(snapshot + SNAPSHOT_VERSION_AT, 4) == LEDGER_SNAPSHOT_REWOUND;
 }
 
 bool ledger_may_begin(const struct ledger *l)
 {
-    return l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT;
+    return l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
+           l->locks.next_token < RESTORE_LIMIT;
 }
 
 /* Returns the first number to use after a restore. `next` is the next number according to the backup, below
@@ -510,6 +533,9 @@ static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
         return TX_ENOMEM;
     l->next_session = first;
     l->keys_version = behind_restore(l->keys_version, at_ms);
+    l->locks.now_ms = at_ms;
+    if (ledger_uses_locks(l))
+        l->locks.next_token = behind_restore(l->locks.next_token, at_ms);
     return 0;
 }
 

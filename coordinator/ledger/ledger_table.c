@@ -27,6 +27,7 @@ void ledger_clear(struct ledger *l)
     ledger_remove_node(l, n);
     HASH_ITER(hh, l->keys, k, next_key)
     ledger_remove_key(l, k);
+    lock_table_clear(&l->locks);
 }
 
 /* Sessions */

@@ -13,6 +13,7 @@
 #include <uthash.h>
 
 #include "coordinator/ledger/ledger.h"
+#include "coordinator/ledger/locks/lock_table.h"
 #include "libtx/shared/wire/ranges.h"
 
 struct decision_entry;
@@ -68,6 +69,7 @@ struct ledger {
     struct node_entry *nodes;
     struct known_key *keys;
     uint64_t keys_version;
+    struct lock_table locks;
     size_t n_heuristic; /* decisions with a heuristic outcome */
     /* Sessions that continued after the backup, so some of their decisions may be missing. */
     struct ranges lost;
@@ -141,6 +143,16 @@ bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence)
 /* Returns whether the transaction was staged when the backup was made. Then its decision, if there was one,
  * is in the lost log. */
 bool ledger_staged_lost(const struct ledger *l, const struct decision_entry *e);
+
+/* Apply RECORD_LOCK and RECORD_BREAK_LOCK. */
+int ledger_apply_lock(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
+int ledger_apply_break(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
+/* Returns the name of a lock that an operator took from the transaction; NULL: there is none. */
+const char *ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);
+/* Releases the lockers that the record has ended. Call it after every record. */
+void ledger_settle_locks(struct ledger *l, const struct record *r);
+/* Returns whether no locker is left that should have ended. */
+bool ledger_locks_settled(const struct ledger *l);
 
 /* Applies RECORD_DECIDE. */
 int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);

@@ -127,6 +127,10 @@ static bool valid(const struct record *r)
     case RECORD_REVOKE_KEY:
     case RECORD_GRANT_KEY:
         return key_valid(r);
+    case RECORD_LOCK:
+        return r->lock.op <= LOCK_WITHDRAW && lock_request_valid(&r->lock);
+    case RECORD_BREAK_LOCK:
+        return r->break_lock.name != NULL && text_valid(r->break_lock.name, LOCK_NAME_LIMIT);
     }
     return false;
 }
@@ -228,6 +232,13 @@ static void put_body(struct buf *b, const struct record *r)
     case RECORD_GRANT_KEY:
         put_key(b, r);
         break;
+    case RECORD_LOCK:
+        lock_request_put(b, &r->lock);
+        break;
+    case RECORD_BREAK_LOCK:
+        buf_put_str(b, r->break_lock.name);
+        buf_put_u64(b, r->break_lock.token);
+        break;
     }
 }
 
@@ -241,13 +252,15 @@ static unsigned restore_version(const struct record *r)
     uint64_t version =
         r->restore.at == 0 && r->restore.len >= SNAPSHOT_HEAD ? le_get(r->restore.data + 4, 4) : 0;
 
-    return version <= RECORD_COMMON ? RECORD_COMMON : RECORD_VERSION;
+    return version <= RECORD_COMMON ? RECORD_COMMON : version <= RECORD_REWIND ? RECORD_REWIND : RECORD_LOCKS;
 }
 
 unsigned record_version(const struct record *r)
 {
     if (r->type == RECORD_RESTORE)
         return restore_version(r);
+    if (r->type == RECORD_LOCK || r->type == RECORD_BREAK_LOCK)
+        return RECORD_LOCKS;
     return r->type == RECORD_GRANT_KEY ? RECORD_GRANTS : RECORD_COMMON;
 }
 
@@ -407,6 +420,13 @@ static void get_body(struct record_reader *reader, struct record *r)
     case RECORD_GRANT_KEY:
         get_key(c, r);
         break;
+    case RECORD_LOCK:
+        lock_request_get(c, &r->lock);
+        break;
+    case RECORD_BREAK_LOCK:
+        r->break_lock.name = cur_str_required(c, LOCK_NAME_LIMIT);
+        r->break_lock.token = cur_u64(c);
+        break;
     }
 }
 
@@ -454,6 +474,8 @@ const char *record_type_name(enum record_type t)
         [RECORD_ADD_KEY] = "add key",
         [RECORD_REVOKE_KEY] = "revoke key",
         [RECORD_GRANT_KEY] = "grant key",
+        [RECORD_LOCK] = "lock",
+        [RECORD_BREAK_LOCK] = "break lock",
     };
 
     if ((size_t)t >= sizeof names / sizeof names[0] || names[t] == NULL)

@@ -9,6 +9,7 @@
 
 #include <stdint.h>
 
+#include "libtx/shared/locks/lock_request.h"
 #include "libtx/shared/secure/keys.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
@@ -16,7 +17,7 @@
 
 /* Version 2 added DECLARE_RESOURCE and ALTER_RESOURCE. Version 3 added ADD_KEY, REVOKE_KEY and a session's
  * owner. Version 4 added the verdict STAGED and the origin INSPECTION to DECIDE. Version 5 added GRANT_KEY.
- * Version 6 added RESTORE with a rewound snapshot.
+ * Version 6 added RESTORE with a rewound snapshot. Version 7 added LOCK and BREAK_LOCK.
  *
  * A node stops at an entry that is newer than itself. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If
@@ -26,7 +27,9 @@
 enum {
     RECORD_COMMON = 4, /* the previous release can read it */
     RECORD_GRANTS = 5,
-    RECORD_VERSION = 6,
+    RECORD_REWIND = 6,
+    RECORD_LOCKS = 7,
+    RECORD_VERSION = 7,
 };
 
 enum record_type {
@@ -52,11 +55,13 @@ enum record_type {
     RECORD_ADD_KEY,
     RECORD_REVOKE_KEY, /* for good; the sessions opened with it expire */
     RECORD_GRANT_KEY,  /* more resources for an agent, for all keys of its name */
+    RECORD_LOCK,       /* a client's request for a named lock */
+    RECORD_BREAK_LOCK, /* by an operator */
 };
 
 struct record {
     enum record_type type;
-    /* Unused in OPEN_SESSION, RESTORE, and the records about resources, nodes and keys. */
+    /* Unused in OPEN_SESSION, RESTORE, BREAK_LOCK, and the records about resources, nodes and keys. */
     uint64_t session, sequence;
     uint64_t at_ms;
     union {
@@ -106,6 +111,11 @@ struct record {
             /* ADD, GRANT: the resources, for grant_has(). ADD: may be empty. */
             const char *grant;
         } key;
+        struct lock_request lock; /* with an op up to LOCK_WITHDRAW */
+        struct {
+            const char *name;
+            uint64_t token; /* owners with a greater one are spared */
+        } break_lock;
     };
 };
 

@@ -15,12 +15,14 @@ struct txn {
     struct txid id;
     char text[TXID_TEXT_SIZE];
     struct label label;
-    bool logged;   /* txn_id() was called: the ledger must have the outcome */
+    bool logged;   /* after txn_id() or a lock: the ledger must have the outcome */
     bool unlogged; /* over without a record in the ledger: nobody could look it up */
     bool over;
     uint64_t begun_ms;
     struct waiter *waiter; /* set while the transaction ends */
     struct roster_entry listed;
+    uint64_t lock_requests;       /* how often it has asked for a lock */
+    struct tx_error lock_failure; /* why it must not commit; code 0: it may */
     size_t n_branches;
     struct txn_branch *branches[BRANCH_LIMIT]; /* owned */
 };

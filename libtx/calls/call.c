@@ -79,6 +79,7 @@ static bool call_frees(const struct wire_message *m)
     case WIRE_HEARTBEAT:
     case WIRE_CLOSE_SESSION:
     case WIRE_FINISH:
+    case WIRE_LOCK:
         return true;
     case WIRE_HOLD:
         return m->hold.n_resources == 0;
@@ -123,6 +124,9 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     c->deadline_ms = deadline_ms;
     call_begin_parts(c, m);
     c->pause_ms = call_first_pause_ms(c);
+    if (m->type == WIRE_LOCK &&
+        (m->lock.request.op == LOCK_AWAIT_GRANT || m->lock.request.op == LOCK_AWAIT_LOSS))
+        c->held_ms = LOCK_WATCH_MS;
     c->election_ms = CALL_SHORT_MS;
     calls_lock(cs);
     c->id = calls_number(cs);

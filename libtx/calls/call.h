@@ -74,6 +74,7 @@ struct call {
     unsigned line;         /* number of the connection to `at` on which it was sent */
     unsigned redirects;    /* redirects followed at once since the last pause */
     unsigned pause_ms, election_ms;
+    unsigned held_ms; /* the leader may hold back its answer for so long; that is no silence */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms; /* when to check next whether the connection still exists */
     struct buf request;

@@ -87,7 +87,7 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     c->sent_before = c->sent;
     c->sent = true;
     c->line = p->line;
-    c->again_ms = now + c->pause_ms;
+    c->again_ms = now + c->pause_ms + c->held_ms;
     c->look_ms = now + CALL_LOOK_MS;
 }
 

@@ -57,14 +57,16 @@ static void owed_trim(struct owed *o)
 void owed_add(struct owed *o, const struct wire_message *m)
 {
     struct debt *d = calloc(1, sizeof *d);
+    enum wire_type want = m->type == WIRE_LOCK ? WIRE_LOCKED : WIRE_DECIDED;
 
-    if (d == NULL ||
-        call_start(&d->call, o->calls, NULL, m, NULL, WIRE_DECIDED, UINT64_MAX - 1, NULL) != TX_OK) {
+    if (d == NULL || call_start(&d->call, o->calls, NULL, m, NULL, want, UINT64_MAX - 1, NULL) != TX_OK) {
         free(d);
         return;
     }
-    d->id = m->decide.id;
-    d->verdict = (enum verdict)m->decide.verdict;
+    if (m->type == WIRE_DECIDE) {
+        d->id = m->decide.id;
+        d->verdict = (enum verdict)m->decide.verdict;
+    }
     d->since_ms = call_now_ms();
     d->bytes = d->call.request.len;
     pthread_mutex_lock(&o->mutex);

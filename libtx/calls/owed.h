@@ -40,7 +40,8 @@ void owed_open(struct owed *o, struct calls *calls);
 void owed_close(struct owed *o);
 
 /* Sends a WIRE_DECIDE without acknowledgements, and keeps it. If this fails, agents find the outcome without
- * it. */
+ * it. Also takes a WIRE_LOCK that gives up a lock; if that fails, the next acknowledgements release the lock.
+ */
 void owed_add(struct owed *o, const struct wire_message *m);
 
 /* Returns the verdict that is kept for this transaction, answered or not; NONE: none is kept (any more). */

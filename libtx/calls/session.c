@@ -86,6 +86,8 @@ static int session_renew(struct app_session *s, struct tx_error *e)
         return session_join(s, e);
     if (!s->lost)
         return TX_OK;
+    if (s->closing)
+        return err_set(e, TX_EINVAL, "the client is closing");
     s->opening = true;
     pthread_mutex_unlock(&s->mutex);
     rc = session_ask(s, &nonce, &w, &failure);
@@ -392,6 +394,19 @@ static void session_end(struct app_session *s, uint64_t deadline)
     }
     if (!s->lost)
         (void)session_tell(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, deadline);
+}
+
+void session_abandon(struct app_session *s)
+{
+    uint64_t id, nonce;
+
+    pthread_mutex_lock(&s->mutex);
+    s->closing = true;
+    id = s->id;
+    nonce = s->nonce;
+    pthread_mutex_unlock(&s->mutex);
+    (void)session_tell(s, id, nonce, WIRE_CLOSE_SESSION, call_now_ms() + CLOSE_MS);
+    session_lost(s, id);
 }
 
 void session_close(struct app_session *s)

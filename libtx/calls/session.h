@@ -60,6 +60,9 @@ int session_open(struct app_session *s, struct tx_error *e);
 /* Sends the remaining acknowledgements, closes the session, and resends unanswered verdicts once more. Takes at
  * most two seconds. */
 void session_close(struct app_session *s);
+/* Ends the session at the group while other threads still use it. They get TX_ESESSION, and no new one is
+ * opened. */
+void session_abandon(struct app_session *s);
 
 /* Issues the id of a new transaction. If the last session was lost, opens a new one first. Errors are those of
  * session_open(). */

@@ -133,6 +133,8 @@ void fuzz_ledger_entry(struct buf *entry)
         {.type = RECORD_ADD_KEY, .key = {{1}, "shop", ROLE_CLIENT, ""}},
         {.type = RECORD_ADD_KEY, .key = {{2}, "bank", ROLE_AGENT, "a,b"}},
         {.type = RECORD_GRANT_KEY, .key = {.key = {2}, .name = "bank", .grant = "b,c"}},
+        {.type = RECORD_LOCK, .lock = {LOCK_ACQUIRE, 0, 1, 1, 0, "stock"}},
+        {.type = RECORD_BREAK_LOCK, .break_lock = {"stock", 1}},
         {.type = RECORD_ADD_NODE, .node = {1, "tcp://h:1"}},
         {.type = RECORD_ADD_NODE, .node = {2, "tcp://h:2"}},
         {.type = RECORD_REMOVE_NODE, .node = {.id = 2}},

@@ -81,6 +81,8 @@ static size_t samples(struct record out[MOST_SAMPLES])
     out[n++] = (struct record){.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLE_CLIENT, ""}};
     out[n++] = (struct record){.type = RECORD_REVOKE_KEY, .key = {.key = SOME_KEY, .name = name63}};
     out[n++] = (struct record){.type = RECORD_GRANT_KEY, .key = {.key = SOME_KEY, .name = "a", .grant = "b,c"}};
+    out[n++] = (struct record){.type = RECORD_LOCK, .lock = {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}};
+    out[n++] = (struct record){.type = RECORD_BREAK_LOCK, .break_lock = {"stock/7", 9}};
     return n;
 }
 
@@ -109,6 +111,16 @@ static void assert_same_decide(const struct record *a, const struct record *b)
 static void assert_same_body(const struct record *a, const struct record *b)
 {
     switch (a->type) {
+    case RECORD_LOCK:
+        assert_true(a->lock.op == b->lock.op && a->lock.is_shared == b->lock.is_shared);
+        assert_true(a->lock.number == b->lock.number && a->lock.thread == b->lock.thread);
+        assert_int_equal(a->lock.handle, b->lock.handle);
+        assert_string_equal(a->lock.name, b->lock.name);
+        break;
+    case RECORD_BREAK_LOCK:
+        assert_int_equal(a->break_lock.token, b->break_lock.token);
+        assert_string_equal(a->break_lock.name, b->break_lock.name);
+        break;
     case RECORD_OPEN_SESSION:
         assert_int_equal(a->open_session.nonce, b->open_session.nonce);
         assert_int_equal(a->open_session.session_timeout_ms, b->open_session.session_timeout_ms);
@@ -546,7 +558,7 @@ static void test_type_names(void **state)
     for (int t = RECORD_OPEN_SESSION; t <= RECORD_REVOKE_KEY; t++)
         assert_string_not_equal(record_type_name((enum record_type)t), "unknown");
     assert_string_equal(record_type_name((enum record_type)0), "unknown");
-    assert_string_equal(record_type_name((enum record_type)(RECORD_GRANT_KEY + 1)), "unknown");
+    assert_string_equal(record_type_name((enum record_type)(RECORD_BREAK_LOCK + 1)), "unknown");
     assert_string_equal(record_type_name((enum record_type)200), "unknown");
 }
 

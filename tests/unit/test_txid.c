@@ -305,7 +305,7 @@ static void every_code_has_its_text(void **state)
     TX_ERROR_LIST(CHECK)
 #undef CHECK
     assert_string_equal(tx_strerror(1), "unknown error");
-    assert_string_equal(tx_strerror(TX_EDEADLOCK - 1), "unknown error");
+    assert_string_equal(tx_strerror(TX_ELOCKLOST - 1), "unknown error");
 }
 
 int main(void)

@@ -70,6 +70,8 @@ static struct wire_message samples[] = {
     {WIRE_EXEC_BINARY, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
     {WIRE_HOLD, .hold = {77, 88, 2, (const char *const[]){"bank_a", "bank_b"}}},
     {WIRE_HELD, .held = {TX_ETIMEOUT, "too late", 88}},
+    {WIRE_LOCK, .lock = {{1, 2, 3, 4}, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}},
+    {WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}},
     {WIRE_RESOLVED, .outcome = {id}},
     /* variants: nothing in what may be empty or NULL */
     {WIRE_DECIDE, .decide = {id, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
@@ -304,6 +306,16 @@ static void same_small(const struct wire_message *a, const struct wire_message *
         assert_int_equal(a->hold.n_resources, b->hold.n_resources);
         for (size_t i = 0; i < a->hold.n_resources; i++)
             same_text(a->hold.resources[i], b->hold.resources[i]);
+        break;
+    case WIRE_LOCK:
+        assert_true(txid_equal(&a->lock.id, &b->lock.id));
+        assert_int_equal(a->lock.request.handle, b->lock.request.handle);
+        assert_string_equal(a->lock.request.name, b->lock.request.name);
+        break;
+    case WIRE_LOCKED:
+        assert_int_equal(a->locked.state, b->locked.state);
+        assert_int_equal(a->locked.token, b->locked.token);
+        assert_string_equal(a->locked.text, b->locked.text);
         break;
     case WIRE_HELD:
         assert_int_equal(a->held.code, b->held.code);
@@ -549,7 +561,7 @@ static void enumerated_fields_are_checked(void **state)
         {WIRE_WORK, .work = {.n_items = 1, .items = &item_unnumbered}},
         {WIRE_EXEC, .exec = {.id = id, .branch = 0, .number = 1, .resource = "a", .statement = "x"}},
         {WIRE_EXEC, .exec = {.id = id, .branch = 1, .number = 0, .resource = "a", .statement = "x"}},
-        {WIRE_ROWS, .rows = {.code = TX_EDEADLOCK - 1}},
+        {WIRE_ROWS, .rows = {.code = TX_ELOCKLOST - 1}},
         {WIRE_FINISH, .finish = {.op = 0, .branch = 1, .resource = "a"}},
         {WIRE_FINISH, .finish = {.op = FINISH_PROOF + 1, .branch = 1, .resource = "a"}},
         {WIRE_FINISH, .finish = {.op = FINISH_STATUS, .branch = 0, .resource = "a"}},

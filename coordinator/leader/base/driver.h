@@ -240,6 +240,10 @@ const char *driver_limit_reached(const struct driver *d, uint64_t now, uint64_t 
 typedef void (*driver_done_cb)(void *arg, int rc, enum verdict stands);
 int driver_resolve(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    driver_done_cb done, void *arg, struct tx_error *e);
+/* Takes a lock from its owners up to this token. TX_ENOTFOUND: it has none. TX_EREFUSED: all of them are
+ * decided transactions. Also TX_EBUSY, TX_ENOTLEADER. */
+int driver_break_lock(struct driver *d, uint64_t now, uint64_t wall, const char *name, uint64_t token,
+                      driver_done_cb done, void *arg, struct tx_error *e);
 /* Deletes the record of a heuristic outcome. TX_EREFUSED: the transaction has no heuristic outcome. Also
  * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
 int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, driver_done_cb done,

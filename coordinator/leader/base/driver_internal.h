@@ -8,6 +8,7 @@
  *   moments     which transactions began after the group was restored from a backup
  *   lookups     questions for outcomes that wait for the log
  *   hold        snapshots and restore points; `pauses` keeps flights waiting for them
+ *   lock_calls  unanswered requests about named locks
  *   sessions    which clients are alive, and the acknowledgements that they send along
  *   owners      clients, by the names of their keys
  *   decide      requests about transactions
@@ -367,6 +368,13 @@ struct driver_holds {
     uint64_t hurry_until_ms; /* until then, clients must report finished branches at once */
 };
 
+/* See lock_calls.h. */
+struct driver_locks {
+    struct lock_call *logged, *watches; /* both in the order of their arrival */
+    size_t n_calls;
+    uint64_t wakeups; /* of the ledger's locks, when the watches were last checked */
+};
+
 struct driver {
     uint64_t group;
     struct driver_options options;
@@ -428,6 +436,7 @@ struct driver {
     struct deadlock *deadlocks;
     struct buf victims; /* for the message that is being made */
     struct driver_holds holds;
+    struct driver_locks locks;
 
     struct record_reader reader;
     struct branch_ref branches[BRANCH_LIMIT];

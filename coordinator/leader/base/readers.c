@@ -13,6 +13,8 @@ void driver_node_reads(struct driver *d, uint64_t id, unsigned version)
 
 int readers_check(const struct driver *d, unsigned version, struct tx_error *e)
 {
+    if (version <= RECORD_LOCKS && ledger_uses_locks(d->ledger))
+        return TX_OK; /* the log has such records already, so a node that is down must not stop locks */
     for (size_t i = 0; i < d->n_members; i++) {
         const struct member *m = &d->members[i];
 

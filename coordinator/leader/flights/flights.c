@@ -15,6 +15,7 @@
 #include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/naming/naming.h"
+#include "coordinator/ledger/locks/lock_table.h"
 #include "libtx/shared/log/crash.h"
 
 /* The table */
@@ -303,6 +304,8 @@ static void queue_end(struct driver *d, struct flight *f)
     f->ending_queued = true;
     DL_APPEND2(d->ends, f, end_prev, end_next);
     driver_lazily(d);
+    if (locker_find(ledger_locks(d->ledger), f->id.session, f->id.sequence) != NULL)
+        (void)driver_barrier(d); /* the end releases locks, so it must not wait */
 }
 
 void flights_flush(struct driver *d)

@@ -7,22 +7,26 @@
 
 /* All limits of the protocol. */
 enum {
-    NAME_LIMIT = 63,         /* bytes of a resource's, agent's or application's name */
-    ADDRESS_LIMIT = 127,     /* bytes of a nanomsg address */
-    TEXT_LIMIT = 255,        /* bytes of a reason or an error in a message or record */
-    SETTINGS_LIMIT = 1023,   /* bytes of a resource's settings in the registry */
-    PROOF_LIMIT = 127,       /* bytes of a resource manager's proof */
-    IDENTITY_LIMIT = 255,    /* bytes that identify a database */
-    BRANCH_LIMIT = 64,       /* branches of a transaction */
-    RANGE_LIMIT = 64,        /* ranges of sequence numbers in a message */
-    REPORT_LIMIT = 256,      /* reports or work items in a message */
-    RESOURCE_LIMIT = 64,     /* resources of an agent */
-    NODE_LIMIT = 16,         /* coordinators in a message or ledger; a group has at most five */
-    NODE_KEY_LIMIT = 64,     /* coordinators' keys in a message */
-    OUTSTANDING_LIMIT = 64,  /* unanswered requests on a connection (nanomsg drops replies beyond that) */
-    VALUE_LIMIT = 65535,     /* parameters of a statement */
-    MESSAGE_LIMIT = 1 << 20, /* bytes of a message to or from a coordinator */
-    ROWS_LIMIT = 16 << 20,   /* bytes of a message between application and agent */
+    NAME_LIMIT = 63,           /* bytes of a resource's, agent's or application's name */
+    ADDRESS_LIMIT = 127,       /* bytes of a nanomsg address */
+    TEXT_LIMIT = 255,          /* bytes of a reason or an error in a message or record */
+    SETTINGS_LIMIT = 1023,     /* bytes of a resource's settings in the registry */
+    PROOF_LIMIT = 127,         /* bytes of a resource manager's proof */
+    IDENTITY_LIMIT = 255,      /* bytes that identify a database */
+    BRANCH_LIMIT = 64,         /* branches of a transaction */
+    RANGE_LIMIT = 64,          /* ranges of sequence numbers in a message */
+    REPORT_LIMIT = 256,        /* reports or work items in a message */
+    RESOURCE_LIMIT = 64,       /* resources of an agent */
+    NODE_LIMIT = 16,           /* coordinators in a message or ledger; a group has at most five */
+    NODE_KEY_LIMIT = 64,       /* coordinators' keys in a message */
+    OUTSTANDING_LIMIT = 64,    /* unanswered requests on a connection (nanomsg drops replies beyond that) */
+    LOCK_NAME_LIMIT = 127,     /* bytes of a lock's name */
+    LOCK_QUEUE_LIMIT = 1024,   /* owners and waiters of a lock */
+    LOCK_SESSION_LIMIT = 1024, /* locks that a session holds or waits for */
+    LOCK_GROUP_LIMIT = 100000, /* the same for all sessions together */
+    VALUE_LIMIT = 65535,       /* parameters of a statement */
+    MESSAGE_LIMIT = 1 << 20,   /* bytes of a message to or from a coordinator */
+    ROWS_LIMIT = 16 << 20,     /* bytes of a message between application and agent */
 };
 
 /* The kind of a resource that serves itself: a program that embeds libtx's participant. txagentd opens all

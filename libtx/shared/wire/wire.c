@@ -210,6 +210,39 @@ static void decode_held(struct wire_reader *r, struct wire_message *m)
     m->held.index = wire_get_u64(r, "index");
 }
 
+static void encode_lock(struct wire_writer *w, const struct wire_message *m)
+{
+    wire_put_txid(w, &m->lock.id);
+    lock_request_put(w->to, &m->lock.request);
+}
+
+static void decode_lock(struct wire_reader *r, struct wire_message *m)
+{
+    struct cur rest;
+
+    m->lock.id = wire_get_txid(r);
+    rest = r->from;
+    lock_request_get(&rest, &m->lock.request);
+    if (rest.bad || !lock_request_valid(&m->lock.request))
+        wire_spoil(r, "request");
+    else
+        r->from = rest;
+}
+
+static void encode_locked(struct wire_writer *w, const struct wire_message *m)
+{
+    buf_put_u8(w->to, m->locked.state);
+    buf_put_u64(w->to, m->locked.token);
+    wire_put_text(w, m->locked.text);
+}
+
+static void decode_locked(struct wire_reader *r, struct wire_message *m)
+{
+    m->locked.state = wire_get_enum(r, "state", LOCK_GONE, LOCK_FULL);
+    m->locked.token = wire_get_u64(r, "token");
+    m->locked.text = wire_get_optional(r, "text", TEXT_LIMIT);
+}
+
 /* agent and coordinator */
 
 static void encode_resource(struct wire_writer *w, const struct wire_resource *p)
@@ -578,6 +611,8 @@ static const struct wire_codec wire_codecs[] = {
     [WIRE_HOLD] = {"hold", MESSAGE_LIMIT, encode_hold, decode_hold},
     [WIRE_HELD] = {"held", MESSAGE_LIMIT, encode_held, decode_held},
     [WIRE_RESOLVED] = {"resolved", MESSAGE_LIMIT, encode_outcome, decode_outcome},
+    [WIRE_LOCK] = {"lock", MESSAGE_LIMIT, encode_lock, decode_lock},
+    [WIRE_LOCKED] = {"locked", MESSAGE_LIMIT, encode_locked, decode_locked},
 };
 
 /* Returns NULL for an unknown type. */

@@ -15,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "libtx/shared/locks/lock_request.h"
 #include "libtx/shared/secure/keys.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/err.h"
@@ -63,7 +64,10 @@ enum wire_type {
     /* application -> coordinator: it has finished the transaction's direct branches. The leader does not
      * answer, because the next acknowledgements say the same. */
     WIRE_RESOLVED,
-    WIRE_LAST = WIRE_RESOLVED,
+    /* application -> coordinator, and the answer; since version 8 */
+    WIRE_LOCK,
+    WIRE_LOCKED,
+    WIRE_LAST = WIRE_LOCKED,
 };
 
 /* Acknowledgements that a session adds to its requests: numbers that it will never ask about again, and numbers
@@ -197,6 +201,17 @@ struct wire_held {
     int32_t code;
     const char *text;
     uint64_t index;
+};
+
+struct wire_lock {
+    struct txid id; /* of the transaction or the tx_lock handle */
+    struct lock_request request;
+};
+
+struct wire_locked {
+    uint8_t state;    /* enum lock_state */
+    uint64_t token;   /* of the first lock that `id` holds; 0: none */
+    const char *text; /* BROKEN: the lock's name; FULL: the limit; otherwise NULL */
 };
 
 /* agents */
@@ -407,6 +422,8 @@ struct wire_message {
         struct wire_identity identity;
         struct wire_hold hold;
         struct wire_held held;
+        struct wire_lock lock;
+        struct wire_locked locked;
     };
 };
 

@@ -1,0 +1,104 @@
+/* lock_table: who owns each named lock and who waits for it. It is part of the ledger, and as pure. It knows
+ * nothing of decisions; ledger_locks.c says when a locker ends.
+ *
+ * A locker is a transaction or a tx_lock handle. Both have a sequence number of their session. A locker numbers
+ * its requests and sends one at a time, so the number of the last one identifies duplicates and late ones.
+ *
+ * Every node must get the same result from the same records, in every release. So these rules can change only
+ * with a new type of record. For the same reason the leader enforces the limits, and this table has none.
+ */
+#ifndef ASSENT_LOCK_TABLE_H
+#define ASSENT_LOCK_TABLE_H
+
+#include <uthash.h>
+
+#include "libtx/shared/locks/lock_request.h"
+#include "libtx/shared/util/buf.h"
+
+/* One locker's place among the owners or the waiters of one lock. After an upgrade a locker has two. */
+struct lock_claim {
+    struct named_lock *lock;
+    struct locker *locker;
+    uint64_t request;  /* the number of the request that made it */
+    uint64_t token;    /* 0: it waits */
+    uint64_t since_ms; /* the leader's wall clock when it was queued or granted */
+    bool is_shared;
+    struct lock_claim *prev, *next;           /* in lock.owners or lock.waiters */
+    struct lock_claim *mate_prev, *mate_next; /* in locker.claims */
+};
+
+/* It exists only while it has an owner. */
+struct named_lock {
+    struct lock_claim *owners, *waiters;
+    size_t n_claims;
+    uint64_t search; /* the last search for a deadlock that reached it */
+    struct named_lock *search_next;
+    UT_hash_handle hh;
+    char name[];
+};
+
+struct locker {
+    uint64_t session, sequence; /* the table's key */
+    uint64_t request, thread;   /* of its last request; thread 0: it is decided, and needs no thread to end */
+    enum lock_state state;      /* what became of that request; LOCK_BROKEN is final */
+    bool is_handle;
+    char broken[LOCK_NAME_LIMIT + 1]; /* LOCK_BROKEN: the first lock that it lost */
+    struct lock_claim *claims;        /* ordered by request; with LOCK_QUEUED the last one waits */
+    struct lock_session *home;
+    struct locker *prev, *next;           /* in home.lockers */
+    struct locker *wait_prev, *wait_next; /* in home.waiting, with LOCK_QUEUED */
+    UT_hash_handle hh;
+};
+
+struct lock_session {
+    uint64_t id;
+    size_t n_lockers, n_claims;
+    struct locker *lockers, *waiting;
+    UT_hash_handle hh;
+};
+
+/* All zeros is an empty table. */
+struct lock_table {
+    struct named_lock *locks;
+    struct locker *lockers;
+    struct lock_session *sessions;
+    uint64_t next_token; /* 0: the group has never used a lock */
+    size_t n_claims;
+    uint64_t now_ms;   /* of the record that is being applied */
+    uint64_t wakeups;  /* grows when a waiter or an owner may have something to learn; differs between nodes */
+    uint64_t searches; /* differs between nodes */
+};
+
+/* lock_table.c: storage. The functions that add return NULL if memory runs out, and then change nothing. */
+
+struct named_lock *lock_table_find(const struct lock_table *t, const char *name);
+struct lock_session *lock_table_session(const struct lock_table *t, uint64_t id);
+struct locker *locker_find(const struct lock_table *t, uint64_t session, uint64_t sequence);
+struct locker *locker_add(struct lock_table *t, uint64_t session, uint64_t sequence);
+void locker_set_state(struct locker *k, enum lock_state state);
+/* Returns its newest claim; NULL: it has none. */
+struct lock_claim *locker_last_claim(const struct locker *k);
+/* It must have no claims. */
+void locker_remove(struct lock_table *t, struct locker *k);
+/* Adds a copy of *from as the last owner, or without a token as the last waiter. */
+struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from);
+/* Returns the claim's lock, or NULL if that has gone with it. */
+struct named_lock *lock_claim_remove(struct lock_table *t, struct lock_claim *c);
+void lock_table_clear(struct lock_table *t);
+
+/* lock_rules.c */
+
+/* Applies a request with an op up to LOCK_WITHDRAW. Returns 0 or TX_ENOMEM. */
+int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence, const struct lock_request *r);
+/* Takes the lock away from this owner, and passes it on. */
+void lock_rules_break(struct lock_table *t, struct lock_claim *c);
+/* Removes the locker, and passes its locks on. */
+void lock_rules_release(struct lock_table *t, struct locker *k);
+
+/* lock_snapshot.c */
+
+void lock_snapshot_put(const struct lock_table *t, struct buf *b);
+/* Fills an empty table. After TX_ECORRUPT or TX_ENOMEM the caller must clear it. */
+int lock_snapshot_get(struct lock_table *t, struct cur *c);
+
+#endif

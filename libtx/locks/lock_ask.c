@@ -1,0 +1,143 @@
+/* lock_ask: see lock_ask.h. */
+#include "libtx/locks/lock_ask.h"
+
+#include <stdatomic.h>
+#include <sys/param.h>
+
+/* Unlike a pthread_t, this number is never reused. */
+static uint64_t thread_number(void)
+{
+    static atomic_uint_fast64_t last;
+    static _Thread_local uint64_t own;
+
+    if (own == 0)
+        own = ++last;
+    return own;
+}
+
+int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mode, int wait_ms,
+                  struct tx_error *e)
+{
+    *r = (struct lock_request){.op = wait_ms == 0 ? LOCK_TRY : LOCK_ACQUIRE,
+                               .is_shared = mode == TX_LOCK_SHARED,
+                               .thread = thread_number(),
+                               .name = name};
+    if (mode != TX_LOCK_EXCLUSIVE && mode != TX_LOCK_SHARED)
+        return err_set(e, TX_EINVAL, "mode: neither TX_LOCK_EXCLUSIVE nor TX_LOCK_SHARED");
+    return lock_name_check(name, e);
+}
+
+uint64_t lock_ask_until(int wait_ms)
+{
+    return wait_ms < 0 ? UINT64_MAX : call_now_ms() + (uint64_t)wait_ms;
+}
+
+static int still_locked(struct tx_error *e)
+{
+    return err_set(e, TX_ELOCKED, "somebody else holds it; txadmin locks shows who");
+}
+
+static int judge_lock_state(const struct wire_locked *answer, struct tx_error *e)
+{
+    const char *text = answer->text != NULL ? answer->text : "";
+
+    switch ((enum lock_state)answer->state) {
+    case LOCK_GRANTED:
+        return TX_OK;
+    case LOCK_QUEUED:
+    case LOCK_TAKEN:
+        return still_locked(e);
+    case LOCK_DEADLOCK:
+        return err_set(e, TX_EDEADLOCK,
+                       "deadlock: the wait depends on a lock of the caller; release it and try again");
+    case LOCK_BROKEN:
+        return err_set(e, TX_ELOCKLOST, "an operator has broken \"%s\"", text);
+    case LOCK_FULL:
+        return err_set(e, TX_EBUSY, "%s; see txadmin locks", text);
+    case LOCK_GONE:
+        break;
+    }
+    return err_set(e, TX_ELOCKLOST, "the group has already ended its owner");
+}
+
+/* Sends the request with this op. `token` may be NULL. */
+static int lock_exchange(struct tx_client *client, const struct wire_lock *lock, enum lock_op op,
+                         uint64_t deadline_ms, uint64_t *token, struct tx_error *e)
+{
+    struct wire_message m = {.type = WIRE_LOCK, .lock = *lock};
+    const struct wire_message *reply;
+    struct call call;
+    int rc;
+
+    m.lock.request.op = (uint8_t)op;
+    rc = call_sync(&call, client->calls, &m, NULL, WIRE_LOCKED, deadline_ms, &reply, e);
+    if (rc == TX_OK && token != NULL)
+        *token = reply->locked.token;
+    if (rc == TX_OK && op != LOCK_WITHDRAW && op != LOCK_RELEASE)
+        rc = judge_lock_state(&reply->locked, e);
+    else if (rc == TX_EPROTO)
+        rc = err_wrap(e, TX_EREFUSED, "the leader runs an older version: upgrade it first");
+    else if (rc == TX_ESESSION)
+        session_lost(&client->session, lock->id.session);
+    call_end(&call);
+    return rc;
+}
+
+static bool is_silence(int rc)
+{
+    return rc == TX_ETIMEOUT || rc == TX_EUNREACHABLE;
+}
+
+int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, uint64_t *token,
+                  struct tx_error *e)
+{
+    enum lock_op op = (enum lock_op)m->request.op;
+    int rc = lock_exchange(client, m, op, call_now_ms() + client->commit_timeout_ms, token, e);
+
+    while (rc == TX_ELOCKED && op == LOCK_ACQUIRE && call_now_ms() < until_ms) {
+        uint64_t silent_ms = call_now_ms() + 2 * LOCK_WATCH_MS + client->commit_timeout_ms;
+
+        rc = lock_exchange(client, m, LOCK_AWAIT_GRANT, MIN(until_ms, silent_ms), token, e);
+        if (is_silence(rc) && until_ms < silent_ms)
+            return still_locked(e);
+    }
+    return rc;
+}
+
+/* An answer proves that the session lasts for its timeout from when the request was sent. The leader keeps a
+ * watch waiting, so a check follows each of them. */
+int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e)
+{
+    uint32_t patience_ms = client->session.session_timeout_ms / 2;
+    uint64_t confirmed_ms = call_now_ms();
+
+    for (;;) {
+        uint64_t asked_ms = call_now_ms();
+        int rc = lock_exchange(client, m, LOCK_CHECK,
+                               MAX(confirmed_ms + patience_ms, asked_ms + patience_ms / 4), NULL, e);
+
+        if (rc != TX_OK || call_now_ms() >= until_ms)
+            return rc;
+        confirmed_ms = asked_ms;
+        rc = lock_exchange(client, m, LOCK_AWAIT_LOSS, MIN(until_ms, asked_ms + patience_ms / 4), NULL, e);
+        if (rc != TX_OK && !is_silence(rc))
+            return rc;
+    }
+}
+
+int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock_op op, uint32_t patience_ms,
+                  struct tx_error *e)
+{
+    struct wire_message owed = {.type = WIRE_LOCK, .lock = *m};
+    int rc = lock_exchange(client, m, op, call_now_ms() + patience_ms, NULL, e);
+
+    owed.lock.request.op = (uint8_t)op;
+    if (is_silence(rc) || rc == TX_ENOMEM)
+        owed_add(&client->session.owed, &owed);
+    return rc == TX_ESESSION ? TX_OK : rc;
+}
+
+int lock_ask_result(int rc, const char *name, struct tx_error *e)
+{
+    return rc == TX_OK ? rc : err_wrap(e, rc == TX_ESESSION ? TX_ELOCKLOST : rc, "lock \"%s\"", name);
+}

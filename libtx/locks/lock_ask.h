@@ -1,0 +1,38 @@
+/* lock_ask: the requests that transactions and tx_lock handles send about their locks. */
+#ifndef LIBTX_LOCK_ASK_H
+#define LIBTX_LOCK_ASK_H
+
+#include "libtx/calls/client.h"
+#include "libtx/libtx_lock.h"
+
+enum { LOCK_UNDO_MS = 1000 /* how long a failed request waits until it is undone */ };
+
+/* It never changes after tx_lock_acquire(). */
+struct tx_lock {
+    struct tx_client *client;
+    struct wire_lock granted; /* the request; it borrows `name` */
+    uint64_t token;
+    char name[LOCK_NAME_LIMIT + 1];
+};
+
+/* Checks the caller's arguments, and fills in all of *r but its number and handle. TX_EINVAL. */
+int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mode, int wait_ms,
+                  struct tx_error *e);
+/* Returns when a wait that begins now ends. */
+uint64_t lock_ask_until(int wait_ms);
+
+/* Sends the request and waits for the grant, in the queue up to until_ms. Errors are those of libtx_lock.h, and
+ * TX_ESESSION. After an error the request may still be granted, so the caller must undo it. */
+int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, uint64_t *token,
+                  struct tx_error *e);
+/* Waits up to until_ms for the loss of a granted request. Errors are those of tx_lock_watch(), and TX_ESESSION.
+ */
+int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e);
+/* Sends LOCK_WITHDRAW or LOCK_RELEASE for the request. If it is not logged within patience_ms, the session
+ * keeps resending it. */
+int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock_op op, uint32_t patience_ms,
+                  struct tx_error *e);
+/* Turns a result into one for the application: names the lock, and reports an ended session as a loss. */
+int lock_ask_result(int rc, const char *name, struct tx_error *e);
+
+#endif
