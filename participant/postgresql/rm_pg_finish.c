@@ -36,12 +36,14 @@ static void finish_ask_proof(struct pg_finish *f)
     rm_pg_send_statement(f->conn, &s);
 }
 
+/* The connection may still have an application's role, and only the agent's own may read the history. */
 static void finish_ask_history(struct pg_finish *f)
 {
-    char sql[96];
+    char question[96], sql[128];
 
     f->phase = PG_IN_HISTORY;
-    rm_pg_lineage_question(f->conn, sql);
+    rm_pg_lineage_question(f->conn, question);
+    snprintf(sql, sizeof sql, "%s%s", f->conn->role[0] != '\0' ? "SET LOCAL role TO DEFAULT; " : "", question);
     rm_pg_send(f->conn, sql);
 }
 
@@ -340,7 +342,7 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
         finish_done(f, reply);
         return;
     case PG_IN_HISTORY:
-        finish_history_known(f, first);
+        finish_history_known(f, rm_pg_result(reply, reply->n - 1));
         return;
     case PG_IN_PROOF:
         finish_proved(f, first);

@@ -130,6 +130,22 @@ static void test_facts_about_the_agents_role(void **state)
     kit_end(&k);
 }
 
+/* The application's role stays set, because another branch waits. */
+static void test_the_history_is_read_in_the_agents_role(void **state)
+{
+    const struct rm_finish gone = {.gid = "B", .proof = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
+
+    (void)state;
+    begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)");
+    kit_script(&k, "!42501", OWNED, "=SET", DONE, "=RESET");
+    commit("A");
+    kit_script(&k, "=SET", "!42704", "!58P01", DONE, "=RESET");
+    kit_ops->commit(k.rm, &gone, kit_answered, &k);
+    commit("C");
+    kit_assert_has(k.sql, "SET LOCAL role TO DEFAULT; SELECT assent.timeline_history()\n");
+    kit_end(&k);
+}
+
 static void test_the_standby_is_waited_for(void **state)
 {
 #define TRIAL(prepare, rollback) "~COMMIT PREPARED", "(t)", "=BEGIN", "=SET", prepare, "(1)", rollback, RESETS
@@ -169,6 +185,7 @@ int main(void)
         cmocka_unit_test(test_a_role_is_kept_only_for_the_next_branch),
         cmocka_unit_test(test_a_remembered_owner_is_tried_once),
         cmocka_unit_test(test_facts_about_the_agents_role),
+        cmocka_unit_test(test_the_history_is_read_in_the_agents_role),
         cmocka_unit_test(test_the_standby_is_waited_for),
     };
 
