@@ -1,0 +1,72 @@
+/* agent_kit: an agent without a network or a loop, with the resources "bank" and "shop". The test moves its
+ * clock. Its log lines and whatever the test notes go into one transcript. */
+#ifndef ASSENT_AGENT_KIT_H
+#define ASSENT_AGENT_KIT_H
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include <stdio.h>
+#include <string.h>
+
+#include "participant/agent/agent.h"
+
+enum { GROUP = 7, SCAN_INTERVAL_MS = 30000 };
+
+static struct agent agent;
+static struct resource *const bank = &agent.resources[0], *const shop = &agent.resources[1];
+static uint64_t now_ms;
+static char transcript[4096];
+
+#define note(...) snprintf(transcript + strlen(transcript), sizeof transcript - strlen(transcript), __VA_ARGS__)
+/* Checks what has happened since the last check. */
+#define assert_happened(expected) (assert_string_equal(transcript, expected), *transcript = '\0')
+
+uint64_t uv_now(const uv_loop_t *loop)
+{
+    (void)loop;
+    return now_ms;
+}
+
+/* Notes the event, and the pairs from `state` on. */
+static inline void note_line(void *arg, const char *line)
+{
+    const char *event = strstr(line, "event=") + 6;
+
+    (void)arg;
+    note("[%.*s%s] ", (int)strcspn(event, " "), event, strstr(line, " state=") ? strstr(line, " state=") : "");
+}
+
+static inline void agent_kit_open(const struct rm_ops *ops)
+{
+    static struct pull_line leader;
+
+    memset(&agent, 0, sizeof agent);
+    agent.group = GROUP;
+    agent.n_resources = 2;
+    agent.pull.leader = &leader;
+    agent.options.scan_interval_ms = SCAN_INTERVAL_MS;
+    outbox_init(&agent.outbox);
+    branches_init(&agent.branches, 0);
+    *shop = *bank =
+        (struct resource){.agent = &agent, .name = "bank", .ops = ops, .rm = (void *)&agent, .up = true};
+    strcpy(shop->name, "shop");
+    now_ms = 100000;
+    *transcript = '\0';
+    log_divert(note_line, NULL);
+}
+
+static inline int agent_kit_close(void **state)
+{
+    (void)state;
+    statements_release(&agent.statements);
+    branches_release(&agent.branches);
+    outbox_release(&agent.outbox);
+    return 0;
+}
+
+#endif

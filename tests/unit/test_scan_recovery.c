@@ -1,0 +1,195 @@
+/* Tests of when an agent looks at a resource, and of the progress that it derives from these looks. */
+#include "tests/unit/agent_kit.h"
+
+enum { PAGE = 8 * REPORT_LIMIT, BUSY = 64 };
+
+static rm_list_cb listed;
+
+static void list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
+                 void *arg)
+{
+    (void)rm;
+    assert_ptr_equal(arg, bank);
+    assert_string_equal(prefix, GID_PREFIX "0000000000000007-");
+    note("%s(%s) ", limit == PAGE ? "page" : limit == 1 ? "count" : "?", after);
+    listed = done;
+}
+
+static int set_up(void **state)
+{
+    static const struct rm_ops ops = {.kind = "test", .list = list};
+
+    (void)state;
+    agent_kit_open(&ops);
+    return 0;
+}
+
+static void turn_after(unsigned ms)
+{
+    now_ms += ms;
+    scan_turn(bank);
+    recovery_turn(bank);
+}
+
+#define assert_looks_after(ms, look) \
+    (turn_after((ms)-1), assert_happened(""), turn_after(1), assert_happened(look))
+
+static void answer_after(unsigned ms, uint32_t in_doubt)
+{
+    now_ms += ms;
+    agent.tell_resources = false;
+    listed(bank, &(struct rm_list){.total = in_doubt, .in_doubt = in_doubt, .oldest_ms = in_doubt ? 9000 : 0});
+}
+
+/* A page of names that belong to no branch. */
+static void answer_names(int n, uint64_t age_ms)
+{
+    static struct rm_found found[PAGE];
+
+    for (int i = 0; i < n; i++)
+        found[i] = (struct rm_found){i == n - 1 ? "last" : "other", age_ms, NULL};
+    listed(bank, &(struct rm_list){
+                     .found = found, .n = n, .total = (uint32_t)n, .in_doubt = age_ms ? (uint32_t)n : 0});
+}
+
+static void begin_recovery(void)
+{
+    turn_after(0);
+    answer_after(0, 900);
+    assert_happened(
+        "page() [recovery state=begins in_doubt=900 resolved=0 remaining=900 rate=0 oldest_ms=9000] ");
+}
+
+static void test_progress_from_begin_to_end(void **state)
+{
+    (void)state;
+    begin_recovery();
+    assert_true(agent.tell_resources);
+    assert_int_equal(bank->scan.in_doubt, 900);
+    assert_int_equal(bank->scan.oldest_ms, 9000);
+    assert_false(bank->scan.clear);
+    assert_looks_after(1000, "count() ");
+    turn_after(0);
+    answer_after(200, 780);
+    assert_int_equal(bank->recovery.rate, 100);
+    assert_looks_after(4000, "count() "); /* twenty times as long as the last look took */
+    answer_after(0, 580);
+    assert_happened("[recovery state=runs in_doubt=900 resolved=320 remaining=580 rate=50 oldest_ms=9000] ");
+    assert_looks_after(1000, "count() ");
+    answer_after(2800, 0);
+    assert_happened("[recovery state=ends in_doubt=900 resolved=900 remaining=0 rate=100 oldest_ms=0] ");
+    assert_false(bank->recovery.running);
+}
+
+static void test_a_stuck_recovery_is_left_to_the_scans(void **state)
+{
+    (void)state;
+    begin_recovery();
+    assert_looks_after(1000, "count() ");
+    answer_after(0, 900);
+    assert_looks_after(SCAN_INTERVAL_MS - 1000, "page() ");
+    answer_after(0, 900);
+    assert_happened("");
+    recovery_seen(bank, 950, 1);
+    assert_happened("[recovery state=runs in_doubt=950 resolved=0 remaining=950 rate=0 oldest_ms=1] ");
+    now_ms += 5000;
+    agent.tell_resources = false;
+    recovery_seen(bank, 900, 1);
+    assert_true(agent.tell_resources);
+    assert_happened("[recovery state=runs in_doubt=950 resolved=50 remaining=900 rate=10 oldest_ms=1] ");
+}
+
+static void test_a_failed_look_is_no_progress(void **state)
+{
+    (void)state;
+    begin_recovery();
+    assert_looks_after(1000, "count() ");
+    listed(bank, &(struct rm_list){.n = -1});
+    assert_int_equal(bank->recovery.remaining, 900);
+    bank->up = false;
+    turn_after(SCAN_INTERVAL_MS);
+    assert_happened("");
+}
+
+static void test_a_failed_scan_is_repeated_soon(void **state)
+{
+    (void)state;
+    turn_after(0);
+    listed(bank, &(struct rm_list){.n = -1});
+    assert_happened("page() ");
+    assert_true(bank->scan.all);
+    assert_looks_after(1000, "page() ");
+    answer_after(0, 0);
+    assert_false(bank->scan.all || agent.tell_resources);
+    assert_true(bank->scan.clear);
+    assert_looks_after(SCAN_INTERVAL_MS, "page() ");
+    assert_false(bank->scan.clear);
+    assert_int_equal(bank->scan.begun, 3);
+}
+
+static void test_the_next_page_waits_for_the_coordinator(void **state)
+{
+    (void)state;
+    scan_request(bank, false);
+    turn_after(0);
+    agent.outbox.last = 5;
+    answer_names(PAGE, 0);
+    turn_after(5000);
+    assert_happened("page() ");
+    agent.outbox.received = 5;
+    turn_after(0);
+    turn_after(0);
+    assert_happened("page(last) ");
+    answer_names(PAGE - 1, 0);
+    assert_int_equal(bank->scan.in_doubt, PAGE); /* only the first page has the totals */
+    assert_looks_after(SCAN_INTERVAL_MS, "page() ");
+}
+
+static void test_a_busy_resource_gets_a_pause_between_pages(void **state)
+{
+    (void)state;
+    bank->share.n = BUSY;
+    turn_after(0);
+    now_ms += 100;
+    answer_names(PAGE, 0);
+    assert_happened("page() ");
+    assert_looks_after(1900, "page(last) ");
+    answer_names(PAGE, 0);
+    bank->share.n_paused = 1;
+    turn_after(0);
+    assert_happened("page(last) ");
+    answer_names(PAGE, 0);
+    bank->share.n_paused = 0;
+    scan_request(bank, false);
+    turn_after(0);
+    assert_happened("page(last) ");
+}
+
+static void test_strange_names_begin_no_recovery(void **state)
+{
+    (void)state;
+    for (int scan = 0; scan < 2; scan++) {
+        turn_after(SCAN_INTERVAL_MS);
+        answer_names(2, 3000);
+        assert_happened("page() ");
+        assert_int_equal(bank->scan.strange.n, 2);
+        assert_string_equal(bank->scan.strange.text, "other (for 3 s), last (for 3 s)");
+    }
+}
+
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, agent_kit_close)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_progress_from_begin_to_end),
+        TEST(test_a_stuck_recovery_is_left_to_the_scans),
+        TEST(test_a_failed_look_is_no_progress),
+        TEST(test_a_failed_scan_is_repeated_soon),
+        TEST(test_the_next_page_waits_for_the_coordinator),
+        TEST(test_a_busy_resource_gets_a_pause_between_pages),
+        TEST(test_strange_names_begin_no_recovery),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
