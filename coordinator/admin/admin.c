@@ -27,6 +27,8 @@ static const struct admin_verb verbs[] = {
     {"sessions", admin_sessions, true, READING, "list sessions", NULL},
     {"resolve", admin_resolve, true, ACTING, "resolve a transaction", "id"},
     {"forget", admin_forget, true, ACTING, "forget a heuristic outcome", "id"},
+    {"locks", admin_locks, true, READING, "list locks", NULL},
+    {"unlock", admin_unlock, true, ACTING, "break a lock", "name"},
     {"doctor", admin_doctor, false, READING, "ask the doctor", NULL},
     {"backup", admin_backup, false, ACTING, "make a backup", NULL},
     {"point_create", admin_point_create, true, ACTING, "create a restore point", "name"},

@@ -1,7 +1,11 @@
-/* admin_resolve: the verbs with which an operator decides a transaction: resolve and forget. */
+/* admin_resolve: the verbs with which an operator overrules an application: resolve and forget, locks and
+ * unlock. */
+#include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"
+#include "coordinator/ledger/locks/lock_table.h"
 
 static const char *asked_string(const struct admin_task *t, const char *name)
 {
@@ -86,4 +90,83 @@ int admin_forget(struct admin_task *t, struct tx_error *e)
         return rc;
     (void)driver_show(t->with->driver, t->now, t->wall, &id, audit_label, t);
     return admin_act_begin(t, driver_forget(t->with->driver, t->now, t->wall, &id, on_done, t, e));
+}
+
+/* locks: {name, limit, after} -> locks: owners and waiters, by lock. A row's key is its position. */
+
+static void add_locker(cJSON *o, const struct ledger *l, const struct locker *k)
+{
+    const struct session *s = ledger_session(l, k->session);
+    char id[TXID_TEXT_SIZE];
+
+    txid_format(&(struct txid){ledger_group(l), k->session, k->sequence, s->nonce}, id);
+    json_add_number(o, "session", k->session);
+    admin_add_text(o, "application", s->name);
+    admin_add_text(o, "transaction", k->is_handle ? NULL : id);
+}
+
+static cJSON *claim_json(const struct admin_task *t, const struct lock_claim *c)
+{
+    const struct ledger *l = driver_ledger(t->with->driver);
+    bool is_decided = ledger_decision(l, c->locker->session, c->locker->sequence) != NULL;
+    cJSON *o = cJSON_CreateObject();
+
+    admin_add_text(o, "name", c->lock->name);
+    admin_add_text(o, "mode", c->is_shared ? "shared" : "exclusive");
+    admin_add_text(o, "state", c->token == 0 ? "waiting" : is_decided ? "finishing" : "held");
+    json_add_number(o, "token", c->token);
+    json_add_number(o, "age_ms", t->wall > c->since_ms ? t->wall - c->since_ms : 0);
+    add_locker(o, l, c->locker);
+    return o;
+}
+
+struct claim_rows {
+    struct admin_list list;
+    uint64_t position, after;
+};
+
+static void add_claims(const struct admin_task *t, struct claim_rows *rows, const struct lock_claim *c)
+{
+    char key[24];
+
+    for (; c != NULL; c = c->next) {
+        if (++rows->position <= rows->after)
+            continue;
+        snprintf(key, sizeof key, "%" PRIu64, rows->position);
+        (void)admin_list_add(&rows->list, admin_list_full(&rows->list) ? NULL : claim_json(t, c), key);
+    }
+}
+
+int admin_locks(struct admin_task *t, struct tx_error *e)
+{
+    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "name"));
+    const char *after = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"));
+    const struct lock_table *table = ledger_locks(driver_ledger(t->with->driver));
+    const struct named_lock *lock = name != NULL ? lock_table_find(table, name) : table->locks;
+    struct claim_rows rows = {.after = after != NULL ? strtoull(after, NULL, 10) : 0};
+
+    admin_list_init(&rows.list, t);
+    for (; lock != NULL; lock = name != NULL ? NULL : lock->hh.next) {
+        add_claims(t, &rows, lock->owners);
+        add_claims(t, &rows, lock->waiters);
+    }
+    return admin_list_end(&rows.list, t->answer, "locks", e);
+}
+
+/* unlock: {name, token} -> name */
+
+int admin_unlock(struct admin_task *t, struct tx_error *e)
+{
+    uint64_t token = admin_task_number(t, "token", 0);
+    const char *name = "";
+    char text[24];
+    int rc = admin_task_string(t, "name", &name, e);
+
+    if (rc == TX_OK)
+        rc = admin_act_note(t, "unlock", "name", name, e);
+    if (rc != TX_OK)
+        return rc;
+    snprintf(text, sizeof text, "%" PRIu64, token);
+    admin_act_tell(t, "token", text);
+    return admin_act_begin(t, driver_break_lock(t->with->driver, t->now, t->wall, name, token, on_done, t, e));
 }

@@ -174,6 +174,8 @@ int admin_look(struct admin_task *t, struct tx_error *e);
 
 int admin_resolve(struct admin_task *t, struct tx_error *e);
 int admin_forget(struct admin_task *t, struct tx_error *e);
+int admin_locks(struct admin_task *t, struct tx_error *e);
+int admin_unlock(struct admin_task *t, struct tx_error *e);
 /* Begins the answer to a change: its verb, and what it acts on. TX_ENOMEM. */
 int admin_act_note(struct admin_task *t, const char *verb, const char *name, const char *value,
                    struct tx_error *e);

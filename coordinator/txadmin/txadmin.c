@@ -69,6 +69,17 @@ static const struct verb verbs[] = {
      "forget --all   drop all decisions of operators that every branch has followed\n"
      "\n"
      "A heuristic outcome stays on the list until you forget it. The command asks before it acts."},
+    {"lock", "NAME -- COMMAND...", 1, 1, "shared wait nonblock conflict-exit-code lease ",
+     "run a command under a lock", verb_lock,
+     "Waits for the lock, runs COMMAND with the fencing token in ASSENT_LOCK_TOKEN, and exits with its\n"
+     "status. Passes signals on. If the lock is lost, it ends COMMAND and exits with 6.\n"
+     "It needs a key with the role client."},
+    {"locks", "[NAME]", 0, 1, "limit ", "list the owners and waiters of locks", verb_locks,
+     "Waiters are listed in the order in which they get the lock. An owner is \"finishing\" if it is a\n"
+     "decided transaction with unfinished branches."},
+    {"unlock", "NAME", 1, 1, "yes ", "break a lock", verb_unlock,
+     "Takes the lock from its owners, whose transactions are then rolled back at their commit.\n"
+     "A transaction that is already decided keeps it. The command asks before it acts."},
     {"doctor", "", 0, 0, "", "find problems and say how to fix them", verb_doctor,
      "Checks the coordinators and, through the agents, the settings of each resource.\n"
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
@@ -118,7 +129,8 @@ static const struct verb verbs[] = {
 
 enum { VERB_COUNT = sizeof verbs / sizeof *verbs };
 
-static struct arguments arguments;
+static struct arguments arguments = {
+    .lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
 static bool wants_help, wants_version;
 
 /* The format is that of a daemon's settings, except that a CONF_BOOL option takes no value. The general options
@@ -160,6 +172,15 @@ static const struct conf_key options[] = {
      "give up rather than hold commits for longer [1s]", 10, 5000, NULL},
     {"wait", CONF_BOOL, &arguments.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0,
      NULL},
+    {"shared", CONF_BOOL, &arguments.lock.shared, NULL, NULL, "share the lock with other shared owners", 0, 0,
+     NULL},
+    {"wait", CONF_DURATION, &arguments.lock.wait_ms, NULL, "TIME",
+     "wait at most so long for the lock [forever]", 0, 24 * 86400000, NULL},
+    {"nonblock", CONF_BOOL, &arguments.lock.nonblock, NULL, NULL, "do not wait for the lock", 0, 0, NULL},
+    {"conflict-exit-code", CONF_UINT, &arguments.lock.conflict_status, NULL, "N",
+     "exit status if others hold the lock [1]", 0, 255, NULL},
+    {"lease", CONF_DURATION, &arguments.lock.lease_ms, NULL, "TIME",
+     "others get the lock after so long a silence of this process [30s]", 1000, 3600000, NULL},
     {"database", CONF_EACH, &arguments.setup, NULL, "TEXT",
      "'NAME KIND SETTINGS'; KIND is postgresql or mariadb; repeat for each database", 0, 0,
      setup_collect_database},
@@ -193,13 +214,20 @@ static bool listed(const char *list, const char *name)
     return false;
 }
 
+/* Two options are named "wait": that of the verb lock has a value. */
+static bool verb_takes(const struct verb *v, const struct conf_key *k)
+{
+    return listed(v->options, k->name) &&
+           (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (v->run == verb_lock));
+}
+
 static void print_option(const struct conf_key *k)
 {
     char left[40];
 
     snprintf(left, sizeof left, "--%s%s%s", k->name, k->argument != NULL ? " " : "",
              k->argument != NULL ? k->argument : "");
-    printf("  %-22s%s\n", left, k->help);
+    printf("  %-20s  %s\n", left, k->help);
 }
 
 static void print_general_options(void)
@@ -233,7 +261,7 @@ static void print_verb_help(const struct verb *v)
     if (*v->options != '\0')
         printf("\nOptions:\n");
     for (int i = GENERAL_OPTIONS; i < OPTION_COUNT; i++) {
-        if (listed(v->options, options[i].name))
+        if (verb_takes(v, &options[i]))
             print_option(&options[i]);
     }
     print_general_options();
@@ -254,7 +282,7 @@ static const struct conf_key *option_find(const char *name, size_t len, const st
 {
     for (int i = 0; i < OPTION_COUNT; i++) {
         if (strlen(options[i].name) == len && strncmp(options[i].name, name, len) == 0 &&
-            (i < GENERAL_OPTIONS || (v != NULL && listed(v->options, options[i].name))))
+            (i < GENERAL_OPTIONS || (v != NULL && verb_takes(v, &options[i]))))
             return &options[i];
     }
     return NULL;
@@ -313,7 +341,7 @@ static bool is_key(const char *word)
 static int arguments_read(int argc, char **argv, const struct verb **verb, bool *help)
 {
     for (int i = 1; i < argc; i++) {
-        if (strcmp(argv[i], "--") == 0 && *verb != NULL && (*verb)->run == verb_snapshot) {
+        if (strcmp(argv[i], "--") == 0 && *verb != NULL && strstr((*verb)->operands, "-- COMMAND") != NULL) {
             arguments.command = argv + i + 1;
             break;
         }

@@ -12,12 +12,13 @@
 
 enum exit_status {
     EXIT_DONE = 0,
-    EXIT_REFUSED = 1,  /* the coordinator refused, or the operation failed */
-    EXIT_USAGE = 2,    /* wrong arguments; nothing was sent */
-    EXIT_FINDINGS = 3, /* doctor has found errors, or resolve --all has left transactions */
-    EXIT_SILENCE = 4,  /* no coordinator answered in time */
-    EXIT_DENIED = 5,   /* the operator's key is unknown or lacks the role, or the keys file lists none of the
-                          coordinators */
+    EXIT_REFUSED = 1,   /* the coordinator refused, or the operation failed */
+    EXIT_USAGE = 2,     /* wrong arguments; nothing was sent */
+    EXIT_FINDINGS = 3,  /* doctor has found errors, or resolve --all has left transactions */
+    EXIT_SILENCE = 4,   /* no coordinator answered in time */
+    EXIT_DENIED = 5,    /* the operator's key is unknown or lacks the role, or the keys file lists none of the
+                           coordinators */
+    EXIT_LOCK_LOST = 6, /* lock: the command has lost its lock, or may have */
 };
 
 enum { OPERAND_LIMIT = 6 /* one more than any verb takes, to detect too many */ };
@@ -29,6 +30,14 @@ struct setup_options {
     size_t n_databases;
     char *applications, *admin, *directory, *listen, *agent_listen;
     bool print_sql;
+};
+
+enum { LOCK_OPTION_UNSET = INT32_MAX };
+
+struct lock_options {
+    bool shared, nonblock;
+    unsigned wait_ms, conflict_status; /* may be LOCK_OPTION_UNSET */
+    unsigned lease_ms;                 /* 0: the default */
 };
 
 struct arguments {
@@ -44,6 +53,7 @@ struct arguments {
     unsigned older_ms, limit;
     char *resource, *resources, *name, *role;
     struct setup_options setup;
+    struct lock_options lock;
     char *dir, *without;
     unsigned max_pause_ms;
     char *const *command; /* the words after "--"; NULL: there is no "--" */
@@ -71,6 +81,12 @@ enum exit_status verb_node(const struct arguments *a);
 enum exit_status verb_keygen(const struct arguments *a);
 enum exit_status verb_key(const struct arguments *a);
 enum exit_status verb_setup(const struct arguments *a);
+enum exit_status verb_locks(const struct arguments *a);
+enum exit_status verb_unlock(const struct arguments *a);
+/* Returns the command's status, which may be any number. */
+enum exit_status verb_lock(const struct arguments *a);
+/* Complains and returns false if the first operand is no name for a lock. */
+bool lock_operand_valid(const struct arguments *a);
 
 struct tx_error;
 /* Adds the value of one --database to a struct setup_options; the callback of a CONF_EACH option. */
