@@ -41,6 +41,16 @@ def move(t, a, b, account=1):
         sql(conn, "UPDATE accounts SET balance = balance + %s WHERE id = %s", amount, account)
 
 
+def assert_usable(conn):
+    """The driver begins and ends transactions of its own again."""
+    assert conn.info.transaction_status == 0
+    sql(conn, "UPDATE accounts SET balance = 0 WHERE id = 2")
+    conn.rollback()
+    assert sql(conn, "SELECT balance FROM accounts WHERE id = 2") == 1000
+    conn.commit()
+    assert not getattr(conn, "notices", [])
+
+
 def wait_until(condition):
     deadline = time.monotonic() + 120
     while not condition():

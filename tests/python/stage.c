@@ -51,7 +51,8 @@ static void open_stage(struct world *w, bool is_test)
                                      open_bank(w, "bank_b", "STAGE_BANK_B")};
     char key[WORLD_PATH_SIZE];
 
-    start_daemon(world_coordinator_new(w, "coordinator", NULL), "STAGE_COORDINATOR_PID");
+    start_daemon(world_coordinator_new(w, "coordinator", WORLD_ARGS("--snapshot_clients=client")),
+                 "STAGE_COORDINATOR_PID");
     if (is_test) {
         banks[2] = world_server_new(w, "bank_m", &(struct world_server_options){.mariadb = true});
         start_stock(w);

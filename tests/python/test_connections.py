@@ -10,20 +10,11 @@ import psycopg
 import psycopg2
 import pytest
 from assent._libtx import libtx
-from banks import BANK_A, BANK_B, MOVED, UNCHANGED, admin, balances, move, sql, stopped, wait_until
+from banks import (BANK_A, BANK_B, MOVED, UNCHANGED, admin, assert_usable, balances, move, sql, stopped,
+                   wait_until)
 
 only_psycopg = pytest.mark.parametrize("driver", [psycopg])
 only_psycopg2 = pytest.mark.parametrize("driver", [psycopg2])
-
-
-def assert_usable(conn):
-    """The driver begins and ends transactions of its own again."""
-    assert conn.info.transaction_status == 0
-    sql(conn, "UPDATE accounts SET balance = 0 WHERE id = 2")
-    conn.rollback()
-    assert sql(conn, "SELECT balance FROM accounts WHERE id = 2") == 1000
-    conn.commit()
-    assert not getattr(conn, "notices", [])
 
 
 @pytest.mark.parametrize("wait", [True, False])

@@ -1,15 +1,18 @@
 """The session with the coordinators."""
 
+import contextlib
 import ctypes
 import enum
 import os
 import re
 import sys
 import weakref
+from collections.abc import Iterator, Mapping
 from typing import Self
 
 from ._handle import ClientHandle
 from ._libtx import TxClientOptions, call, encode, libtx
+from ._snapshot import open_snapshot
 from ._stats import Stats, read_stats
 from ._transaction import Transaction
 from .errors import UsageError
@@ -102,6 +105,19 @@ class Client:
         So the changes may become visible a moment later.
         """
         return Transaction(self._handle, self, name, wait)
+
+    @contextlib.contextmanager
+    def snapshot(self, connections: Mapping[str, object]) -> Iterator[None]:
+        """Let idle connections, by resource name, read their databases as of one moment in a `with` block.
+
+        Commits pause while it opens, so the coordinators' setting snapshot_clients must name the client's key.
+
+        >>> with client.snapshot({"bank_a": conn_a, "bank_b": conn_b}):
+        ...     sum(c.execute("SELECT sum(balance) FROM accounts").fetchone()[0] for c in (conn_a, conn_b))
+        Decimal('200000')
+        """
+        with open_snapshot(self._handle, connections):
+            yield
 
     def outcome(self, transaction_id: str) -> Outcome:
         """Look up a transaction, typically after `InDoubt`. Another process may have begun it.

@@ -17,11 +17,16 @@ Join = Callable[[int], None]
 
 
 class Loan(abc.ABC):
-    """A connection from `enlist()` to the end of its transaction."""
+    """A connection from `enlist()` or `snapshot()` to the end of the block."""
 
-    def __init__(self, resource: str, connection: Any) -> None:
+    def __init__(self, resource: str, connection: Any, is_snapshot: bool) -> None:
         self.resource = resource
         self.connection = connection
+        self.is_snapshot = is_snapshot  # then libtx must get it idle, and chooses the isolation level
+
+    @abc.abstractmethod
+    def pgconn(self) -> Any:
+        """Return the address of the PGconn, or None if the driver has freed it."""
 
     @abc.abstractmethod
     def begin(self, join: Join) -> None:
@@ -32,11 +37,14 @@ class Loan(abc.ABC):
         """Get the connection ready for libtx to end the branch. False: it had to cancel a statement."""
 
     @abc.abstractmethod
-    def give_back(self, is_committed: bool) -> None:
-        """Leave the connection idle or closed. Raises no driver's error, which would hide the outcome."""
+    def give_back(self, is_clean: bool) -> None:
+        """Leave the connection idle or closed. Raises no driver's error, which would hide the outcome.
+
+        `is_clean`: libtx has ended the transaction, and has undone no write.
+        """
 
     def refuse(self, why: str) -> NoReturn:
-        raise UsageError(f"enlist {self.resource}: {why}")
+        raise UsageError(f"{self.resource}: {why}")
 
 
 class PsycopgLoan(Loan):
@@ -44,6 +52,9 @@ class PsycopgLoan(Loan):
 
     has_lock = False
     is_guarded = False
+
+    def pgconn(self) -> Any:
+        return self.connection.pgconn.pgconn_ptr
 
     def begin(self, join: Join) -> None:
         conn = self.connection
@@ -61,8 +72,8 @@ class PsycopgLoan(Loan):
 
     def _join(self, join: Join) -> None:
         conn = self.connection
-        modes = self._modes() if conn.pgconn.transaction_status == PQTRANS_IDLE else ""
-        join(conn.pgconn.pgconn_ptr)
+        modes = self._modes() if conn.pgconn.transaction_status == PQTRANS_IDLE and not self.is_snapshot else ""
+        join(self.pgconn())
         conn.commit = conn.rollback = self._forbid
         conn._num_transactions += 1  # psycopg's own guard also stops methods that were looked up earlier
         self.is_guarded = True
@@ -77,6 +88,8 @@ class PsycopgLoan(Loan):
                 + {None: "", True: " DEFERRABLE", False: " NOT DEFERRABLE"}[conn.deferrable])
 
     def _forbid(self) -> NoReturn:
+        if self.is_snapshot:
+            self.refuse("the connection's commit() and rollback() cannot be used during a snapshot")
         raise UsageError(f"{self.resource}: the connection's commit() and rollback() cannot be used during a "
                          "two-phase transaction. Leave the block to commit, or raise an exception to roll back")
 
@@ -91,7 +104,7 @@ class PsycopgLoan(Loan):
         self.has_lock = conn.lock.acquire(timeout=CANCEL_WAIT_SECONDS)
         return False
 
-    def give_back(self, is_committed: bool) -> None:
+    def give_back(self, is_clean: bool) -> None:
         conn = self.connection
         if self.is_guarded:
             del conn.commit, conn.rollback
@@ -99,7 +112,7 @@ class PsycopgLoan(Loan):
         if not self.has_lock:
             return
         conn.lock.release()
-        if not is_committed:
+        if not is_clean:
             # psycopg must see a rollback, to drop prepared statements that refer to objects which are gone.
             with contextlib.suppress(conn.Error):
                 with conn.lock:
@@ -113,6 +126,9 @@ class Psycopg2Loan(Loan):
 
     had_autocommit = False
 
+    def pgconn(self) -> Any:
+        return self.connection.pgconn_ptr
+
     def begin(self, join: Join) -> None:
         conn = self.connection
         if conn.get_transaction_status() != PQTRANS_IDLE:
@@ -123,7 +139,9 @@ class Psycopg2Loan(Loan):
             conn.autocommit = False
         try:
             conn.tpc_begin("assent")  # Sends only BEGIN. The name never reaches the server.
-            join(conn.pgconn_ptr)
+            if self.is_snapshot:
+                self._execute("ROLLBACK")  # psycopg2 does not notice this
+            join(self.pgconn())
         except (conn.Error, Error):
             self.give_back(False)
             raise
@@ -142,7 +160,7 @@ class Psycopg2Loan(Loan):
             self._execute("SELECT")  # waits for the other thread, on psycopg2's own lock
         return False
 
-    def give_back(self, is_committed: bool) -> None:
+    def give_back(self, is_clean: bool) -> None:
         conn = self.connection
         try:
             # psycopg2 leaves its transaction only by sending ROLLBACK. Without BEGIN the server logs a warning.
@@ -161,19 +179,39 @@ def _is_instance(connection: object, module: str, name: str) -> bool:
     return isinstance(connection, getattr(sys.modules.get(module), name, ()))
 
 
-def borrow(resource: str, connection: Any) -> Loan:
+def _make_loan(resource: str, connection: Any, is_snapshot: bool) -> Loan:
     """Return the loan for a connection's driver, without importing any driver."""
     loan: Loan
     if _is_instance(connection, "psycopg", "Connection"):
-        driver, loan = "psycopg", PsycopgLoan(resource, connection)
+        driver, loan = "psycopg", PsycopgLoan(resource, connection, is_snapshot)
     elif _is_instance(connection, "psycopg2.extensions", "connection") and not connection.async_:
-        driver, loan = "psycopg2", Psycopg2Loan(resource, connection)
+        driver, loan = "psycopg2", Psycopg2Loan(resource, connection, is_snapshot)
     else:
         kind = type(connection)
-        raise TypeError(f"enlist {resource}: expected a synchronous connection of psycopg 3 or psycopg2, not "
+        raise TypeError(f"{resource}: expected a synchronous connection of psycopg 3 or psycopg2, not "
                         f"{kind.__module__}.{kind.__name__}. For SQLAlchemy use assent.sqlalchemy.atomic(), "
                         "and for MariaDB Transaction.execute()")
     check_same_libpq(driver)
     if connection.closed:
         loan.refuse("the connection is closed")
     return loan
+
+
+def lend(loans: list[Loan], resource: str, connection: Any, join: Join, is_snapshot: bool = False) -> None:
+    """Begin a loan and add it to `loans`. A connection that is refused stays as it was."""
+    loan = _make_loan(resource, connection, is_snapshot)
+    loans.append(loan)  # first, because a signal's handler can raise at any point below
+    try:
+        loan.begin(join)
+    except (Error, connection.Error):
+        loans.pop()
+        raise
+
+
+def give_back_all(loans: list[Loan], is_clean: bool) -> None:
+    """End every loan, even if Ctrl-C interrupts one of them."""
+    if loans:
+        try:
+            loans.pop().give_back(is_clean)
+        finally:
+            give_back_all(loans, is_clean)

@@ -4,7 +4,7 @@ import ctypes
 import os
 import threading
 
-from ._libtx import TxClientOptions, call, libtx
+from ._libtx import TX_INTERFACE, TxClientOptions, call, libtx
 from .errors import UsageError
 
 
@@ -17,7 +17,7 @@ class ClientHandle:
         self._lock = threading.RLock()  # a signal handler or the garbage collector may call close()
         self._users = 1
         self._is_closed = False
-        call(libtx().tx_client_open, self._pointer, options)
+        call(libtx().tx_client_open_for, TX_INTERFACE, self._pointer, options)
 
     def is_inherited(self) -> bool:
         return os.getpid() != self._pid
@@ -37,6 +37,8 @@ class ClientHandle:
         return self._pointer
 
     def release(self, *exception: object) -> None:
+        if self.is_inherited():
+            return
         with self._lock:
             self._users -= 1
             is_last = self._users == 0
@@ -48,6 +50,5 @@ class ClientHandle:
 
     def close(self) -> None:
         """Give up the owner's share. Call it only once."""
-        if not self.is_inherited():
-            self._is_closed = True
-            self.release()
+        self._is_closed = True
+        self.release()

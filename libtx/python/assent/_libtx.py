@@ -8,6 +8,7 @@ from typing import Any
 from . import errors
 
 SONAME = "libtx.so.0"
+TX_INTERFACE = 2
 TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
 TXN_CONTEXT_SIZE = 256
 
@@ -39,16 +40,21 @@ _ERROR, _OUT = POINTER(TxError), POINTER(c_void_p)
 
 # The result's type, then those of the arguments.
 PROTOTYPES: dict[str, tuple[Any, ...]] = {
-    "tx_client_open": (c_int, _OUT, POINTER(TxClientOptions), _ERROR),
+    "tx_client_open_for": (c_int, c_uint, _OUT, POINTER(TxClientOptions), _ERROR),
     "tx_client_close": (None, c_void_p),
     "tx_client_outcome": (c_int, c_void_p, c_char_p, POINTER(c_int), _ERROR),
     "tx_client_stats": (c_int, c_void_p, c_void_p, c_size_t),
+    "tx_snapshot_new": (c_int, c_void_p, _OUT, _ERROR),
+    "tx_snapshot_add_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
+    "tx_snapshot_open": (c_int, c_void_p, _ERROR),
+    "tx_snapshot_free": (None, c_void_p),
     "txn_begin": (c_int, c_void_p, _OUT, _ERROR),
     "txn_id": (c_char_p, c_void_p),
     "txn_set_name": (c_int, c_void_p, c_char_p),
     "txn_enlist_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
     "txn_exec_all": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
     "txn_export": (c_int, c_void_p, c_char_p, c_char_p, _ERROR),
+    "txn_check": (c_int, c_void_p, _ERROR),
     "txn_commit": (c_int, c_void_p, c_int, _ERROR),
     "txn_rollback": (c_int, c_void_p, _ERROR),
     "txn_free": (None, c_void_p),

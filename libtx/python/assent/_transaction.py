@@ -2,18 +2,20 @@
 
 import contextlib
 import ctypes
+import functools
 import logging
 import threading
 from collections.abc import Mapping, Sequence
 from typing import Any, Self
 
-from ._drivers import Loan, borrow
+from ._drivers import Loan, give_back_all, lend
 from ._handle import ClientHandle
 from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxError, TxnStatement, call, encode,
                      libtx)
 from ._rows import Parameter, Rows, make_statement, read_rows
-from .errors import Error, RolledBack, Timeout, UsageError
+from .errors import Deadlock, Error, Hazard, Heuristic, RolledBack, Timeout, UsageError
 
+_FINAL = Deadlock, Heuristic, Hazard
 _log = logging.getLogger("assent")
 
 
@@ -41,6 +43,7 @@ class Transaction:
         self._final_id: str | None = None  # None until it is over
         self._loans: list[Loan] = []
         self._lock = threading.RLock()
+        self._deadlock: Error | None = None  # set by the rollback of a victim
         self._refusal: str | None = None  # why commit() and rollback() are not allowed
         self.is_completed = False
 
@@ -64,6 +67,9 @@ class Transaction:
         with self._locked():
             if self._pointer:
                 self._finish(commit=exception is None)
+        # A victim's driver reports only that its statement was cancelled.
+        if self._deadlock and isinstance(exception, Exception) and not isinstance(exception, _FINAL):
+            raise self._deadlock from exception
 
     @property
     def is_open(self) -> bool:
@@ -104,13 +110,7 @@ class Transaction:
         name = encode("the resource", resource)
         with self._locked():
             self._check_open()
-            loan = borrow(resource, connection)
-            self._loans.append(loan)  # first, because a signal's handler can raise at any point below
-            try:
-                loan.begin(lambda pgconn: self._call(libtx().txn_enlist_pg, name, pgconn))
-            except (Error, loan.connection.Error):
-                self._loans.pop()
-                raise
+            lend(self._loans, resource, connection, functools.partial(self._call, libtx().txn_enlist_pg, name))
 
     def execute(self, resource: str, statement: str, parameters: Sequence[Parameter] = ()) -> Rows:
         """Have the resource's agent execute a statement. If that fails, the transaction cannot commit.
@@ -199,7 +199,7 @@ class Transaction:
                 self._commit()
                 is_committed = True
             else:
-                self._call(libtx().txn_rollback)
+                self._roll_back()
         finally:
             self._free(is_committed)
         if commit and busy:
@@ -213,20 +213,19 @@ class Transaction:
         except Timeout as late:
             _log.warning("%s", late)  # It is committed. An exception would invite a second run.
 
+    def _roll_back(self) -> None:
+        error = TxError()
+        if code := libtx().txn_check(self._pointer, error):
+            self._deadlock = error.to_exception(code, self.id)
+        self._call(libtx().txn_rollback)
+
     def _free(self, is_committed: bool = False) -> None:
         self._final_id = self.id if self._pointer else ""
         pointer, self._pointer = self._pointer, ctypes.c_void_p()
         try:
             libtx().txn_free(pointer)
         finally:
-            self._give_back(is_committed)
-
-    def _give_back(self, is_committed: bool) -> None:
-        """Return every connection, and then the client, even if Ctrl-C interrupts one of them."""
-        if not self._loans:
-            self._client.release()
-            return
-        try:
-            self._loans.pop().give_back(is_committed)
-        finally:
-            self._give_back(is_committed)
+            try:
+                give_back_all(self._loans, is_committed)
+            finally:
+                self._client.release()

@@ -34,6 +34,11 @@ class RolledBack(Error):
     code = -11
 
 
+class Deadlock(RolledBack):
+    """The transaction was the victim of a deadlock across databases. Leave its block, and run it again."""
+    code = -21
+
+
 class InDoubt(Error):
     """All branches will commit, or none, but the outcome is not known yet. Ask `Client.outcome()`."""
     code = -12
@@ -98,7 +103,7 @@ class Denied(Error):
     code = -20
 
 
-_CLASSES = {kind.code: kind for kind in Error.__subclasses__()}
+_CLASSES = {kind.code: kind for kind in [*Error.__subclasses__(), Deadlock]}
 
 
 def from_code(code: int, text: str, transaction_id: str | None = None) -> Error:
