@@ -166,7 +166,7 @@ clean:
 
 include libtx/debian/deb.mk
 include tests/tests.mk tests/manual/manual.mk tests/monitoring/monitoring.mk tests/page/page.mk
-include tests/pause/pause.mk
+include tests/pause/pause.mk tests/locks/locks.mk
 include libtx/python/install.mk tests/python/python.mk
 
 help:
@@ -184,6 +184,7 @@ help:
 	@echo 'make test            install what is missing, pass all tests'
 	@echo "make test-postgresql POSTGRESQL='13 16 17 18' TESTS=all: the tests of what speaks with PostgreSQL, against servers from npm"
 	@echo 'make test-upgrade    this version together with the released one, upgraded and set back under load'
+	@echo 'make test-paused-owner LOCK_ROUNDS=1000: a lock owner that sleeps beyond its lease, with etcd as the control'
 	@echo 'make test-python     the Python package: mypy, flake8, doctests, and tests with real servers'
 	@echo 'make test-deb        STEPS=upgrade: the packages on a clean Debian, as root; tests/deb/README.md'
 	@echo 'make test-page       the status page in Chromium, and ESLint; SCREENSHOTS=dir saves pictures'
@@ -212,6 +213,7 @@ help:
 	@echo 'make bench-branches  a commit against the number of its branches'
 	@echo 'make bench-profile   one transaction: its steps, messages and forced writes'
 	@echo 'make bench-security  what encryption and authentication cost'
+	@echo 'make bench-locks     named locks beside those of etcd'
 	@echo 'make bench-deadlock  what deadlock detection costs'
 	@echo 'make bench-group     coordinators alone, one and three'
 	@echo 'make bench-etcd      ROUNDS=5: the same beside the puts of etcd; two minutes a round'

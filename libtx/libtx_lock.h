@@ -1,5 +1,5 @@
 /* libtx_lock: named locks. They stand in the same log as the decisions, so a transaction that has lost its lock
- * cannot commit. See tx_lock_acquire(3).
+ * cannot commit. See libtx_lock(3).
  *
  * A name has 1 to 127 bytes of UTF-8 without control characters. All clients of a group share the names.
  * Waiters are served in the order of their arrival. A lock is lost if the client's session expires, or if an

@@ -55,6 +55,10 @@ enum {
     X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                 \
     X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 200)       \
     X(LATE_BACKUP, "a restore point copies the ledger after the marks", 200)                \
+    X(LOCK_UNCHECKED, "a transaction commits although its lock was broken", 60)             \
+    X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                 \
+    X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                   \
+    X(LOCK_RELEASED_EARLY, "a lock is released before the branches are finished", 60)       \
     X(PHASE_TWO_EARLY, "a client commits what is but staged", 60)                           \
     X(FENCE_HITS_STAGED, "what is staged is aborted with its session", 60)                  \
     X(BACKEND_LIVES, "a branch counts as missing while its session lives", 400)             \
@@ -118,6 +122,9 @@ enum sabotage {
     X(restore_point)     \
     X(snapshot_read)     \
     X(hold_broken)       \
+    X(lock_granted)      \
+    X(lock_broken)       \
+    X(lock_deadlock)     \
     X(inspected)         \
     X(taken)
 

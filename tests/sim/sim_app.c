@@ -11,6 +11,7 @@
 
 #include "libtx/branch/txn.h"
 #include "tests/sim/sim_hold.h"
+#include "tests/sim/sim_lock.h"
 #include "tests/sim/sim_server.h"
 #include "tests/sim/sim_world.h"
 
@@ -370,6 +371,7 @@ static void one_transaction(struct worker *w)
     sim_tally->outcomes[OUTCOME_UNTOLD]++; /* until it is told */
     sim_tell(a->proc->name, "%llu/%llu begins", (unsigned long long)t->id.session,
              (unsigned long long)t->id.sequence);
+    sim_lock_take(t);
     if (logged)
         (void)txn_id(t);
     good = do_work(w, t, &m);
@@ -502,6 +504,7 @@ void app_main(void *arg)
     for (size_t i = 0; i < a->n_doubts; i++)
         check_doubt_ends(&a->doubt_ids[i]);
     tx_client_close(a->client);
+    sim_lock_check();
     a->finished = true;
     sim_tell(p->name, "has finished");
 }

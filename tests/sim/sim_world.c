@@ -9,6 +9,7 @@
 #include "libtx/shared/log/log.h"
 #include "libtx/shared/util/err.h"
 #include "tests/sim/sim_hold.h"
+#include "tests/sim/sim_lock.h"
 #include "tests/sim/sim_server.h"
 
 enum { TICK_US = 20000, REST_US = 90000000, SETUP_US = 60000000, NOBODY = SIM_NODES };
@@ -342,6 +343,7 @@ static void tick(void *arg, uint64_t x)
     bring_back();
     drive_change();
     sim_hold_make_point(leader());
+    sim_lock_break(leader());
     if (!world.calm && sim_now_us >= world.next_fault_us) {
         world.next_fault_us = sim_now_us + sim_random(600000);
         fault();

@@ -1,0 +1,16 @@
+# Named locks beside etcd's, and their rules in the simulator. Included by the Makefile.
+
+SIM_WRAP += ledger_lost_lock ledger_settle_locks ledger_apply_lock
+
+$(B)/tests/locks/bench_locks: $(call obj,$(wildcard tests/locks/*.c)) $(B)/tests/all.a
+	$(say) LINK $@
+	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(AGENT_LIBS)
+
+LOCK_ROUNDS ?= 1000
+bench-locks test-paused-owner: export ASSENT_ETCD := $(CURDIR)/build/etcd/usr/bin
+bench-locks: deps
+	@tests/bench/etcd --fetch && $(call released,locks/bench_locks) $(BENCH_ARGS)
+test-paused-owner: deps
+	@tests/bench/etcd --fetch && export LOCK_ROUNDS=$(LOCK_ROUNDS) && $(call released,e2e/test_lock_paused)
+
+.PHONY: bench-locks test-paused-owner

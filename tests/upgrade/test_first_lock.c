@@ -1,0 +1,99 @@
+/* test_first_lock: a group with the released version's data takes its first lock only when all nodes are new.
+ */
+#include <string.h>
+
+#include "libtx/libtx_lock.h"
+#include "tests/lib/versions.h"
+
+enum { NODES = 3, PAIRS = 500 /* more than a snapshot's worth of log */ };
+
+static struct kit kit;
+
+static tx_client *open_client(void)
+{
+    tx_client *client = NULL;
+
+    assert_int_equal(tx_client_open(&client,
+                                    &(struct tx_client_options){.coordinators = world_coordinators(kit.world)},
+                                    NULL),
+                     TX_OK);
+    return client;
+}
+
+static void assert_no_locks_yet(tx_client *client, const char *why)
+{
+    struct tx_error e;
+    tx_lock *lock;
+
+    kit_make_leader(&kit, 1);
+    assert_int_equal(tx_lock_acquire(client, "a", TX_LOCK_EXCLUSIVE, 0, &lock, &e), TX_EREFUSED);
+    assert_non_null(strstr(e.msg, why));
+    kit_transfer(&kit, client);
+}
+
+static bool takes_a_lock(void *client)
+{
+    tx_lock *lock;
+
+    return tx_lock_acquire(client, "b", TX_LOCK_EXCLUSIVE, 0, &lock, NULL) == TX_OK &&
+           tx_lock_release(lock, NULL) == TX_OK;
+}
+
+static void test_rolling_upgrade(void **state)
+{
+    tx_client *client = open_client();
+
+    (void)state;
+    assert_no_locks_yet(client, "the leader runs an older version");
+    versions_change(&kit, kit.node[1], CURRENT);
+    versions_change(&kit, kit.node[2], CURRENT);
+    assert_no_locks_yet(client, "node 3 runs an older version");
+    versions_change(&kit, kit.node[3], CURRENT);
+    assert_true(world_wait(KIT_SETTLE_MS, takes_a_lock, client));
+    tx_client_close(client);
+}
+
+/* Node 3 gets the lock with a snapshot. After the restart, node 1 stays down and reports no version. */
+static void test_the_migrated_data(void **state)
+{
+    tx_client *client = open_client();
+    tx_lock *lock;
+
+    (void)state;
+    versions_use(&kit, CURRENT);
+    assert_int_equal(tx_lock_acquire(client, "a", TX_LOCK_EXCLUSIVE, 0, &lock, NULL), TX_OK);
+    kit_remove_node(&kit, 3);
+    for (int i = 0; i < PAIRS; i++)
+        assert_true(takes_a_lock(client));
+    kit_add_node(&kit, 3);
+    kit_make_leader(&kit, 3);
+    assert_int_equal(tx_lock_watch(lock, 0, NULL), TX_OK);
+    for (unsigned id = 1; id <= NODES; id++)
+        world_process_kill(kit.node[id]);
+    for (unsigned id = 2; id <= NODES; id++)
+        world_process_start(kit.node[id], NULL);
+    assert_true(takes_a_lock(client));
+    assert_int_equal(tx_lock_watch(lock, 0, NULL), TX_OK);
+    kit_transfer(&kit, client);
+    assert_int_equal(tx_lock_release(lock, NULL), TX_OK);
+    tx_client_close(client);
+    kit_assert_sound(&kit);
+}
+
+static int open_group(void **state)
+{
+    static const char *const flags[] = {"--snapshot_size", "64k", NULL};
+
+    (void)state;
+    versions_open(&kit, "first_lock", &(struct kit_options){.nodes = NODES, .coordinator_flags = flags});
+    return 0;
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {cmocka_unit_test(test_rolling_upgrade),
+                                       cmocka_unit_test(test_the_migrated_data)};
+
+    kit_main(argc, argv);
+    return kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
+}
