@@ -10,8 +10,9 @@ import weakref
 from collections.abc import Iterator, Mapping
 from typing import Self
 
-from ._handle import ClientHandle
-from ._libtx import TxClientOptions, call, encode, libtx
+from ._handle import Handle
+from ._libtx import TX_INTERFACE, TxClientOptions, call, encode, libtx
+from ._lock import Lock, hold_lock
 from ._snapshot import open_snapshot
 from ._stats import Stats, read_stats
 from ._transaction import Transaction
@@ -73,7 +74,9 @@ class Client:
         transaction_timeout_ms: int | None = None, commit_timeout_ms: int | None = None,
         insecure: bool = False, parallel_commit: bool | None = None,
     ) -> None:
-        self._handle = ClientHandle(TxClientOptions(
+        self._handle = Handle(libtx().tx_client_close, "the client is closed")
+        self._close = weakref.finalize(self, self._handle.close)
+        call(libtx().tx_client_open_for, TX_INTERFACE, self._handle.pointer, TxClientOptions(
             _text_option("coordinators", coordinators),
             _text_option("application_name", application_name or _script_name()),
             _timeout_option("connect_timeout_ms", connect_timeout_ms),
@@ -84,7 +87,6 @@ class Client:
             _text_option("keys", keys),
             _switch_option("insecure", insecure, off=0),
             _switch_option("parallel_commit", parallel_commit, off=-1)))
-        self._close = weakref.finalize(self, self._handle.close)
 
     def __enter__(self) -> Self:
         return self
@@ -118,6 +120,20 @@ class Client:
         """
         with open_snapshot(self._handle, connections):
             yield
+
+    @contextlib.contextmanager
+    def lock(self, name: str, *, wait_ms: int | None, shared: bool = False) -> Iterator[Lock]:
+        """Hold a named lock for a `with` block, which may span many transactions.
+
+        Raises `Locked` if others still hold it after `wait_ms`. None has no limit, and Ctrl-C has to wait too.
+
+        >>> with client.lock("interest", wait_ms=5000) as lock, client.transaction() as t:
+        ...     t.require(lock)
+        ...     t.execute("bank_a", "UPDATE accounts SET balance = balance * 1.01").affected
+        100
+        """
+        with hold_lock(self._handle, name, shared, wait_ms) as lock:
+            yield lock
 
     def outcome(self, transaction_id: str) -> Outcome:
         """Look up a transaction, typically after `InDoubt`. Another process may have begun it.

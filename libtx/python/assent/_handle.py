@@ -1,23 +1,24 @@
-"""The lifetime of a `tx_client`."""
+"""The lifetime of a `tx_client` or `tx_lock`."""
 
 import ctypes
 import os
 import threading
+from collections.abc import Callable
 
-from ._libtx import TX_INTERFACE, TxClientOptions, call, libtx
 from .errors import UsageError
 
 
-class ClientHandle:
-    """Counts the users of a `tx_client`, so that close() in one thread cannot free it under another."""
+class Handle:
+    """Counts the users of a C object, so that close() in one thread cannot free it under another."""
 
-    def __init__(self, options: TxClientOptions) -> None:
-        self._pointer = ctypes.c_void_p()
+    def __init__(self, free: Callable[[ctypes.c_void_p], None], closed_text: str) -> None:
+        self.pointer = ctypes.c_void_p()  # the owner has libtx fill it
+        self._free = free
+        self._closed_text = closed_text
         self._pid = os.getpid()
         self._lock = threading.RLock()  # a signal handler or the garbage collector may call close()
         self._users = 1
         self._is_closed = False
-        call(libtx().tx_client_open_for, TX_INTERFACE, self._pointer, options)
 
     def is_inherited(self) -> bool:
         return os.getpid() != self._pid
@@ -32,9 +33,9 @@ class ClientHandle:
         self.check_process()
         with self._lock:
             if self._is_closed:
-                raise UsageError("the client is closed")
+                raise UsageError(self._closed_text)
             self._users += 1
-        return self._pointer
+        return self.pointer
 
     def release(self, *exception: object) -> None:
         if self.is_inherited():
@@ -43,7 +44,7 @@ class ClientHandle:
             self._users -= 1
             is_last = self._users == 0
         if is_last:
-            libtx().tx_client_close(self._pointer)
+            self._free(self.pointer)
 
     __enter__ = acquire
     __exit__ = release

@@ -1,4 +1,4 @@
-"""libtx.h and libtx_pg.h for ctypes, which releases the interpreter's lock during every call."""
+"""The public headers for ctypes, which releases the interpreter's lock during every call."""
 
 import ctypes
 import functools
@@ -44,6 +44,10 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "tx_client_close": (None, c_void_p),
     "tx_client_outcome": (c_int, c_void_p, c_char_p, POINTER(c_int), _ERROR),
     "tx_client_stats": (c_int, c_void_p, c_void_p, c_size_t),
+    "tx_lock_acquire": (c_int, c_void_p, c_char_p, c_int, c_int, _OUT, _ERROR),
+    "tx_lock_token": (ctypes.c_uint64, c_void_p),
+    "tx_lock_watch": (c_int, c_void_p, c_int, _ERROR),
+    "tx_lock_release": (c_int, c_void_p, _ERROR),
     "tx_snapshot_new": (c_int, c_void_p, _OUT, _ERROR),
     "tx_snapshot_add_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
     "tx_snapshot_open": (c_int, c_void_p, _ERROR),
@@ -54,6 +58,8 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "txn_enlist_pg": (c_int, c_void_p, c_char_p, c_void_p, _ERROR),
     "txn_exec_all": (c_int, c_void_p, POINTER(TxnStatement), c_size_t, c_int, _ERROR),
     "txn_export": (c_int, c_void_p, c_char_p, c_char_p, _ERROR),
+    "txn_lock": (c_int, c_void_p, c_char_p, c_int, c_int, _ERROR),
+    "txn_require_lock": (c_int, c_void_p, c_void_p, _ERROR),
     "txn_check": (c_int, c_void_p, _ERROR),
     "txn_commit": (c_int, c_void_p, c_int, _ERROR),
     "txn_rollback": (c_int, c_void_p, _ERROR),

@@ -6,12 +6,12 @@ import functools
 from collections.abc import Iterator, Mapping
 
 from ._drivers import Loan, give_back_all, lend
-from ._handle import ClientHandle
+from ._handle import Handle
 from ._libtx import call, encode, libtx
 
 
 @contextlib.contextmanager
-def open_snapshot(client: ClientHandle, connections: Mapping[str, object]) -> Iterator[None]:
+def open_snapshot(client: Handle, connections: Mapping[str, object]) -> Iterator[None]:
     snapshot = ctypes.c_void_p()
     loans: list[Loan] = []
     with client as pointer:

@@ -9,9 +9,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any, Self
 
 from ._drivers import Loan, give_back_all, lend
-from ._handle import ClientHandle
+from ._handle import Handle
 from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxError, TxnStatement, call, encode,
                      libtx)
+from ._lock import Lock, lock_arguments
 from ._rows import Parameter, Rows, make_statement, read_rows
 from .errors import Deadlock, Error, Hazard, Heuristic, RolledBack, Timeout, UsageError
 
@@ -34,7 +35,7 @@ class Transaction:
     Afterwards `is_completed` says whether all branches are known to have committed already.
     """
 
-    def __init__(self, client: ClientHandle, owner: object, name: str | None, wait: bool) -> None:
+    def __init__(self, client: Handle, owner: object, name: str | None, wait: bool) -> None:
         self._client = client
         self._owner = owner  # the Client, which the garbage collector would close
         self._name = name
@@ -154,6 +155,20 @@ class Transaction:
         context = ctypes.create_string_buffer(TXN_CONTEXT_SIZE)
         self._call(libtx().txn_export, encode("the resource", resource), context)
         return context.value.decode()
+
+    def lock(self, name: str, *, wait_ms: int | None = None, shared: bool = False) -> None:
+        """Hold a named lock until the transaction is finished. Call it before reading anything.
+
+        Raises `Locked` if others still hold it after `wait_ms`, or at the transaction's timeout.
+        """
+        self._call(libtx().txn_lock, *lock_arguments(name, shared, wait_ms))
+
+    def require(self, lock: Lock) -> None:
+        """Commit only if this lock from `Client.lock()` is still held. Raises `LockLost` if it is lost now."""
+        if not isinstance(lock, Lock):
+            raise TypeError(f"expected the Lock from `with client.lock(...)`, not {type(lock).__name__}")
+        with lock._handle as pointer:
+            self._call(libtx().txn_require_lock, pointer)
 
     def commit(self) -> None:
         """Commit before the end of the block. Raises `RolledBack`, `InDoubt`, `Heuristic` or `Hazard`."""

@@ -103,6 +103,16 @@ class Denied(Error):
     code = -20
 
 
+class Locked(Error):
+    """Somebody else holds the lock."""
+    code = -22
+
+
+class LockLost(Error):
+    """The client's session has expired, or an operator has broken the lock."""
+    code = -23
+
+
 _CLASSES = {kind.code: kind for kind in [*Error.__subclasses__(), Deadlock]}
 
 
