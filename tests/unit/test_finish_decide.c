@@ -21,6 +21,7 @@ static struct {
     bool silent_once; /* or only those that wait for completion */
     int abort_code;   /* what a request for ABORT is answered; 0: ABORT */
     bool tells_outcomes;
+    uint64_t hurried;       /* the transaction whose finished branches must be reported at once */
     char asked[8];          /* requests for decisions: what they wait for */
     unsigned news[COMMITS]; /* how many transactions each of them acknowledged */
     unsigned n;
@@ -49,6 +50,8 @@ static void note_request(char letter)
 static int decide(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     (void)k;
+    if (in->type == WIRE_RESOLVED)
+        return 0;
     kit_answer_well(in, out);
     if (in->type == WIRE_OUTCOME) {
         out->outcome_is.outcome = TX_OUTCOME_PENDING;
@@ -56,6 +59,7 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     }
     if (in->type != WIRE_DECIDE)
         return 1;
+    out->decided.report_at_once = in->decide.id.sequence == play.hurried;
     note_request(in->decide.wait == WAIT_COMPLETED ? 'c' : 'd');
     if (play.n < COMMITS)
         play.news[play.n++] = count_acknowledged(&in->decide.news);
@@ -235,6 +239,25 @@ static void test_one_branch_is_rolled_back(void **state)
     tx_client_close(client);
 }
 
+static void test_branches_are_reported_at_once_only_on_request(void **state)
+{
+    struct tx_client *client = open_client(0);
+    struct tx_error e;
+    unsigned reports;
+
+    (void)state;
+    pthread_mutex_lock(&kit->mutex);
+    play.hurried = 2;
+    pthread_mutex_unlock(&kit->mutex);
+    for (int i = 0; i < COMMITS; i++)
+        assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
+    tx_client_close(client);
+    pthread_mutex_lock(&kit->mutex);
+    reports = kit->asked[WIRE_RESOLVED];
+    pthread_mutex_unlock(&kit->mutex);
+    assert_int_equal(reports, 1);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -245,6 +268,7 @@ int main(void)
         TEST(test_an_agent_is_silent),
         TEST(test_nobody_can_roll_back),
         TEST(test_one_branch_is_rolled_back),
+        TEST(test_branches_are_reported_at_once_only_on_request),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
