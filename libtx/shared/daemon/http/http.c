@@ -132,11 +132,11 @@ static const char *http_header(struct MHD_Connection *c, const char *name)
 /* A browser cannot ask its user for a bearer token, so the token also counts as the password of any user. */
 static bool is_authorized(const struct http_guard *g, struct MHD_Connection *c)
 {
-    const char *header = http_header(c, "Authorization");
+    const char *header = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization");
     char *password = NULL;
     bool is_admitted;
 
-    if (strncasecmp(header, "Bearer ", 7) == 0)
+    if (header != NULL && strncasecmp(header, "Bearer ", 7) == 0)
         return http_guard_admits(g, header + 7 + strspn(header + 7, " "));
     MHD_free(MHD_basic_auth_get_username_password(c, &password));
     is_admitted = http_guard_admits(g, password);
