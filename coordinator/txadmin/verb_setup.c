@@ -1,4 +1,4 @@
-/* verb_setup: the steps of the verb setup, in their order. See setup.h. */
+/* verb_setup: the steps of the verb setup, in their order. See setup/setup.h. */
 #include <poll.h>
 #include <sodium.h>
 #include <string.h>
