@@ -41,12 +41,11 @@ static const char reserve_sql[] =
     " WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout');"
     " COMMIT; BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
 
+static const char export_sql[] = PG_OWN_NAMES "SELECT json_build_object('snapshot', pg_export_snapshot())";
+
 static const char *const step_sql[POINT_STEP_COUNT] = {
-    [POINT_CHECK] = check_sql,
-    [POINT_RESERVE] = reserve_sql,
-    [POINT_EXPORT] = PG_OWN_NAMES "SELECT json_build_object('snapshot', pg_export_snapshot())",
-    [POINT_KEEP] = "SELECT '{}'",
-    [POINT_CLOSE] = "ROLLBACK",
+    [POINT_CHECK] = check_sql,    [POINT_RESERVE] = reserve_sql, [POINT_EXPORT] = export_sql,
+    [POINT_KEEP] = "SELECT '{}'", [POINT_CLOSE] = "ROLLBACK",
 };
 
 static void pg_point_send(struct pg_job *job, struct pg_conn *c)

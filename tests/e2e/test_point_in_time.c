@@ -1,0 +1,360 @@
+/* test_point_in_time: takes restore points under load, and restores the databases and the ledger to each of
+ * them, as docs/restore-points.md describes. PostgreSQL recovers from its WAL archive, MariaDB from its binary
+ * log. */
+#include <unistd.h>
+
+#include "tests/e2e/points_kit.h"
+
+enum { POINTS = 3 };
+
+static char base_gtid[WORLD_NAME_SIZE], crashed_ids[POINTS][KIT_ID_SIZE];
+
+static void shell(const char *script, const char *first, const char *second)
+{
+    struct world_output o = world_run(kit.world, WORLD_ARGS("/bin/sh", "-ec", script, "sh", first, second));
+
+    if (o.code != 0)
+        fail_msg("%s: %s", script, o.error);
+    world_output_release(&o);
+}
+
+/* Backups */
+
+static void take_base_backup(struct world_server *s)
+{
+    char archive[WORLD_PATH_SIZE + 16];
+
+    if (world_server_is_mariadb(s)) {
+        char *gtid = world_sql_text(s, "SELECT @@gtid_binlog_pos");
+
+        snprintf(base_gtid, sizeof base_gtid, "%s", gtid);
+        free(gtid);
+    } else {
+        snprintf(archive, sizeof archive, "%s.archive", s->data);
+        world_server_directory(kit.world, archive);
+        world_sql(s, "ALTER SYSTEM SET archive_mode = on");
+        world_sql(s, "ALTER SYSTEM SET archive_command = 'cp %%p %s/%%f'", archive);
+        world_sql(s, "ALTER SYSTEM SET restore_command = 'cp %s/%%f %%p'", archive);
+    }
+    world_server_stop(s);
+    shell("cp -a \"$1\" \"$1.base\"", s->data, "");
+    world_server_start(s);
+}
+
+static void open_banks(bool mariadb)
+{
+    points_open(
+        "point_in_time",
+        &(struct kit_options){.nodes = 1,
+                              .agent_flags = WORLD_ARGS("--scan_interval", "10s"),
+                              .mariadb = mariadb,
+                              .settings = mariadb ? WORLD_ARGS("log-bin=binlog", "sync-binlog=1") : NULL});
+    for (int i = 0; i < 2; i++) {
+        world_process_stop(kit.agent[i]);
+        take_base_backup(kit.bank[i]);
+    }
+    kit_settle(&kit);
+    for (int i = 0; i < 2; i++)
+        world_process_await(kit.agent[i], "state=up", KIT_SETTLE_MS);
+    load_start();
+    assert_true(load_goes_on(KIT_SETTLE_MS));
+}
+
+static bool has_archived(void *server)
+{
+    world_sleep_ms(POLL_MS);
+    return world_sql_number(server,
+                            "SELECT count(*) FROM pg_ls_archive_statusdir() WHERE name LIKE '%%.ready'") == 0;
+}
+
+/* Leaves only base backups, archives, and MariaDB as the source of its binary log. */
+static void lose_everything(void)
+{
+    assert_true(load_goes_on(KIT_SETTLE_MS));
+    load_kill();
+    kit.world->options.no_fsync = true;
+    world_process_kill(kit.node[1]);
+    for (int i = 0; i < 2; i++) {
+        world_process_kill(kit.agent[i]);
+        if (world_server_is_mariadb(kit.bank[i]))
+            continue;
+        world_sql(kit.bank[i], "SELECT pg_switch_wal()");
+        assert_true(world_wait(KIT_SETTLE_MS, has_archived, kit.bank[i]));
+        world_server_kill(kit.bank[i]);
+    }
+}
+
+/* bank_b writes its point late, so that commits have time to pass between the two points if nothing holds them.
+ */
+static cJSON *take_slow_point(bool is_held)
+{
+    PGconn *gate = gate_shut();
+    struct world_process *txadmin = txadmin_start(WORLD_ARGS("restore-point", "nightly", PATIENT));
+
+    gate_await_agent();
+    assert_int_equal(load_goes_on(is_held ? 200 : KIT_SETTLE_MS), !is_held);
+    PQfinish(gate);
+    assert_int_equal(world_process_wait(txadmin, KIT_SETTLE_MS), 0);
+    return txadmin_answer(WORLD_ARGS("restore-point", "show", "nightly"));
+}
+
+/* The restore */
+
+static bool is_promoted(void *server)
+{
+    world_sleep_ms(POLL_MS);
+    return world_sql_number(server, "SELECT pg_is_in_recovery()::int") == 0;
+}
+
+static void replay_binary_log(struct world_server *s, const char *gtid)
+{
+    world_sql(s,
+              "SET GLOBAL gtid_slave_pos = '%s';"
+              "CHANGE MASTER TO master_host = '127.0.0.1', master_port = %u, master_user = 'root', "
+              "master_use_gtid = slave_pos;"
+              "START REPLICA UNTIL master_gtid_pos = '%s'",
+              base_gtid, world_server_port(kit.bank[1]), gtid);
+    assert_int_equal(world_sql_number(s, "SELECT MASTER_GTID_WAIT('%s', 60)", gtid), 0);
+    world_sql(s, "STOP REPLICA; RESET REPLICA ALL");
+    world_server_stop(s);
+    world_server_start(s);
+}
+
+static struct world_server *restore_bank(const cJSON *point, int i)
+{
+    bool mariadb = world_server_is_mariadb(kit.bank[i]);
+    char name[32], target[128], timeline[64];
+    struct world_server *s;
+
+    snprintf(name, sizeof name, "restored_%u", ++kit.n_clients);
+    snprintf(target, sizeof target, "recovery_target_name=%s", text_of(point, "target"));
+    snprintf(timeline, sizeof timeline, "recovery_target_timeline=%s", bank_field(point, i, "timeline"));
+    s = world_server_make(
+        kit.world, name,
+        &(struct world_server_options){
+            .mariadb = mariadb,
+            .settings = mariadb ? WORLD_ARGS("server-id=2")
+                                : WORLD_ARGS(target, timeline, "recovery_target_action=promote")});
+    shell("cp -a \"$1.base\" \"$2\"; touch \"$2/recovery.signal\"", kit.bank[i]->data, s->data);
+    world_server_start(s);
+    if (mariadb)
+        replay_binary_log(s, bank_field(point, i, "gtid"));
+    else
+        assert_true(world_wait(KIT_SETTLE_MS, is_promoted, s));
+    memcpy(s->name, kit.bank[i]->name, sizeof s->name); /* the agent takes the resource's name from here */
+    return s;
+}
+
+/* `target` may be NULL. */
+static struct world_process *restore_ledger(const cJSON *point, const char *target)
+{
+    struct world_process *p = world_process_make(
+        kit.world, "restored", (const char *const *)kit.node[1]->argv,
+        WORLD_ARGS("--restore", text_of(point, "ledger"), target != NULL ? "--restore_point" : NULL, target));
+
+    world_node_wipe(kit.world, 1);
+    world_process_start(p, NULL);
+    return p;
+}
+
+static bool nothing_is_prepared(void *arg)
+{
+    struct world_server **banks = arg;
+
+    world_sleep_ms(POLL_MS);
+    return world_prepared_count(banks[0]) + world_prepared_count(banks[1]) == 0;
+}
+
+struct books {
+    long long prepared; /* branches, before the agent started */
+    long long money, receipts;
+    long long of_crashed; /* transfers of clients that died after their commit */
+    bool have_same_receipts;
+};
+
+static void read_books(struct books *b, struct kit *restored)
+{
+    char *receipts[2];
+
+    for (int i = 0; i < 2; i++) {
+        b->money += world_sql_number(restored->bank[i], "SELECT sum(balance) FROM accounts");
+        receipts[i] = kit_all_receipts(restored, i);
+    }
+    b->receipts = receipts_in(restored->bank[0]);
+    for (int i = 1; i < POINTS; i++)
+        b->of_crashed += kit_receipts(restored, crashed_ids[i]) == 2;
+    b->have_same_receipts = strcmp(receipts[0], receipts[1]) == 0;
+    print_message("%lld branches were prepared; %lld transfers, %lld in all accounts\n", b->prepared,
+                  b->receipts, b->money);
+    free(receipts[0]);
+    free(receipts[1]);
+}
+
+static struct books restore_all(const cJSON *point, bool is_held)
+{
+    static struct kit restored;
+    struct world_process *node, *agent;
+    struct books b = {0};
+
+    for (int i = 0; i < 2; i++) {
+        restored.bank[i] = restore_bank(point, i);
+        b.prepared += world_prepared_count(restored.bank[i]);
+    }
+    node = restore_ledger(point, text_of(point, "target"));
+    world_process_await(node, "event=ready", KIT_SETTLE_MS);
+    agent =
+        world_agent_new(kit.world, "restored_agent", restored.bank, 2, WORLD_ARGS("--scan_interval", "200ms"));
+    world_process_start_ready(agent, NULL);
+    assert_true(world_wait(KIT_SETTLE_MS, nothing_is_prepared, restored.bank));
+    if (is_held)
+        kit_await_admin(&kit, WORLD_ARGS("transactions", "--json"), 0, "\"transactions\":\t[]");
+    read_books(&b, &restored);
+    world_process_kill(agent);
+    world_process_kill(node);
+    for (int i = 0; i < 2; i++)
+        world_server_kill(restored.bank[i]);
+    return b;
+}
+
+/* Returns the number of branches that were prepared at the point. */
+static long long assert_restores(const cJSON *point, long long receipts_before, int of_crashed)
+{
+    struct books b = restore_all(point, true);
+
+    assert_int_equal(b.money, ALL_MONEY);
+    assert_true(b.have_same_receipts);
+    assert_true(b.receipts >= receipts_before);
+    assert_int_equal(b.of_crashed, of_crashed);
+    return b.prepared;
+}
+
+/* Tests */
+
+static cJSON *points[POINTS], *control;
+static long long receipts_before[POINTS];
+
+/* Before each point a client dies at another step. Those that die after the first point were told of a commit.
+ */
+static void crash_client(int i)
+{
+    static const char *const crashes[POINTS] = {"ASSENT_CRASH=client.stage_sent=kill",
+                                                "ASSENT_CRASH=client.decided=kill",
+                                                "ASSENT_CRASH=client.parallel_told=kill"};
+    static struct kit_account account;
+    struct world_process *client;
+    const char row[] = {(char)('1' + i), '\0'};
+
+    setenv("KIT_ROW", row, 1);
+    client = kit_start_transfers(&kit, i == 1 ? KIT_DIRECT : KIT_PARALLEL, 100, crashes[i]);
+    kit_hear(client, &account, KIT_SETTLE_MS);
+    assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), -SIGKILL);
+    memcpy(crashed_ids[i], account.told[account.n - 1].id, KIT_ID_SIZE);
+    unsetenv("KIT_ROW");
+}
+
+static bool is_finished(void *id)
+{
+    struct world_output o = world_admin(kit.world, WORLD_ARGS("transactions"));
+    bool is_gone = o.code == 0 && strstr(o.text, id) == NULL;
+
+    world_output_release(&o);
+    world_sleep_ms(is_gone ? 0 : 100);
+    return is_gone;
+}
+
+/* A failed attempt comes first, and leaves a mark for the same name in bank_a. */
+static int take_points(void **state)
+{
+    PGconn *gate;
+
+    (void)state;
+    open_banks(false);
+    gate_install();
+    gate = gate_shut();
+    kit_await_admin(&kit, WORLD_ARGS("restore-point", "nightly", "--max-pause=200ms"), 1,
+                    "bank_b: the database");
+    PQfinish(gate);
+    for (int i = 0; i < POINTS; i++) {
+        /* A commit by recovery has a proof without an LSN, and must not coincide with the next point. */
+        assert_true(i != 1 || world_wait(KIT_SETTLE_MS, is_finished, crashed_ids[0]));
+        assert_true(load_goes_on(KIT_SETTLE_MS));
+        receipts_before[i] = receipts_in(kit.bank[0]);
+        crash_client(i);
+        points[i] =
+            i == 1 ? take_slow_point(true) : txadmin_answer(WORLD_ARGS("restore-point", "nightly", PATIENT));
+    }
+    world_process_stop(kit.node[1]);
+    world_process_start_ready(kit.node[1], "ASSENT_NO_HOLD=1");
+    kit_await_agents(&kit);
+    assert_true(load_goes_on(KIT_SETTLE_MS));
+    control = take_slow_point(false);
+    lose_everything();
+    return 0;
+}
+
+/* Each restore adds a timeline to the archive, which the next one must not follow. */
+static void test_the_books_balance_at_each_point(void **state)
+{
+    long long prepared = 0;
+
+    (void)state;
+    for (int i = 0; i < POINTS; i++)
+        prepared += assert_restores(points[i], receipts_before[i], i);
+    assert_true(prepared > 0);
+}
+
+static void test_without_the_hold_they_do_not(void **state)
+{
+    (void)state;
+    assert_int_not_equal(restore_all(control, false).money, ALL_MONEY);
+}
+
+static void test_the_ledger_must_belong_to_the_target(void **state)
+{
+    struct world_process *node = restore_ledger(points[0], text_of(points[1], "target"));
+
+    (void)state;
+    assert_int_not_equal(world_process_wait(node, KIT_SETTLE_MS), 0);
+    assert_true(world_process_logged(node, "must be restored to the same target"));
+    node = restore_ledger(points[0], NULL);
+    world_process_await(node, "event=ready", KIT_SETTLE_MS);
+    assert_true(world_process_logged(node, "event=restore_point_unused"));
+    world_process_kill(node);
+}
+
+/* One client dies with both branches prepared, so the binary log ends with an open XA transaction. */
+static void test_with_mariadb(void **state)
+{
+    long long before;
+    cJSON *point;
+
+    (void)state;
+    open_banks(true);
+    kit_await_crash(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"), "client.all_prepared");
+    before = receipts_in(kit.bank[0]);
+    point = txadmin_answer(WORLD_ARGS("restore-point", "mixed", PATIENT));
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "show", "mixed"), 0, bank_field(point, 1, "gtid"));
+    kit_assert_admin(&kit, WORLD_ARGS("snapshot"), 1, "bank_b: MariaDB cannot pass a snapshot");
+    lose_everything();
+    assert_true(assert_restores(point, before, 0) >= 2);
+    cJSON_Delete(point);
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest postgresql[] = {
+        cmocka_unit_test(test_the_books_balance_at_each_point),
+        cmocka_unit_test(test_without_the_hold_they_do_not),
+        cmocka_unit_test(test_the_ledger_must_belong_to_the_target),
+    };
+    const struct CMUnitTest mariadb[] = {cmocka_unit_test(test_with_mariadb)};
+    int failed;
+
+    kit_main(argc, argv);
+    failed = kit_close(&kit, cmocka_run_group_tests(postgresql, take_points, NULL));
+    kit.world = NULL;
+    for (int i = 0; i < POINTS; i++)
+        cJSON_Delete(points[i]);
+    cJSON_Delete(control);
+    return kit_close(&kit, cmocka_run_group_tests(mariadb, NULL, NULL)) || failed;
+}
