@@ -38,7 +38,6 @@ mtype = { NONE, COMMIT, ABORT, STAGED,                                         /
           ACTIVE, PREPARING, PREPARED, COMMITTED, ROLLED_BACK, EMPTY,          /* a branch in its database */
           YES, NO, LOST,                                                       /* votes */
           VOTING, ASKING, CARRYING_OUT, ROLLING_BACK, OVER, IN_DOUBT, TOO_LATE, DEAD,    /* the client */
-          DRAINING, MARKING,                                                   /* a hold */
           VOTES, DECIDING, RESOLVING };                                        /* the leader's flight */
 
 /* The ledger: what the applied log amounts to (coordinator/ledger/ledger.c). `known`: the session is there and its retention
@@ -94,26 +93,23 @@ bool is_there[N], is_not[N]; /* told by them: prepared; not, and never will be *
 #endif
 
 #ifdef HOLD
-mtype holder = NONE;
+bool marking;          /* the holder takes the marks */
 bool holding;          /* the node that really leads holds commits back */
 mtype backup = NONE;   /* the record in the ledger's backup */
 mtype mark[N] = NONE;  /* the branch at its database's mark */
 bool promised;         /* the application had been told COMMIT before the marks */
 #endif
 
-/* pauses_keep(). A stage that is logged while the hold drains was proposed before it. */
+/* pauses_keep() */
 #if !defined(HOLD) || defined(BREAK_NO_HOLD)
-#define MAY_COMMIT true
-#define MAY_STAGE  true
+#define MAY_STAGE true
 #else
-#define MAY_STAGE  (!holding || holder == DRAINING)
-#if defined(BREAK_STAGED_PASSES_HOLD)
-#define MAY_COMMIT (!holding || log_record == STAGED)
-#elif defined(SNAPSHOT)
-#define MAY_COMMIT (!holding || holder == DRAINING && log_record == STAGED)
-#else
-#define MAY_COMMIT (!holding)
+#define MAY_STAGE (!holding)
 #endif
+#ifdef BREAK_STAGED_PASSES_HOLD
+#define MAY_COMMIT (MAY_STAGE || log_record == STAGED)
+#else
+#define MAY_COMMIT MAY_STAGE
 #endif
 
 /* For the properties only. */
@@ -696,24 +692,34 @@ end:
     (mark[i] == COMMITTED || mark[i] == PREPARED && (BACKUP == COMMIT || BACKUP == STAGED && ALL(MARKED_PREPARED)))
 #endif
 
+/* The last mark, the confirmation, and property 5. */
+inline confirm(i)
+{
+    mark[i] = AT_MARK(i);
+    assert(INCLUDED(0) == INCLUDED(1) && (INCLUDED(0) || !promised));
+    marking = false; holding = false; promised = false; backup = NONE;
+    EACH(mark[k] = NONE)
+}
+
 active proctype Holder()
 {
 end:
     do
-    :: d_step { holder == NONE -> holder = DRAINING; holding = true }
-    :: d_step { holder == DRAINING && APPLIED && FINISHED ->
-            holder = MARKING; promised = told == COMMIT; backup = (log_record == ABORT -> NONE : log_record) }
-    :: d_step { holder == MARKING && !MARKED(0) -> mark[0] = AT_MARK(0) }
-    :: d_step { holder == MARKING && !MARKED(1) -> mark[1] = AT_MARK(1) }
+    /* The cut. Holding commits before it only delays steps, as the model may do anyway. */
+    :: d_step { !marking && APPLIED && FINISHED ->
+            marking = true; holding = true;
+            promised = told == COMMIT; backup = (log_record == ABORT -> NONE : log_record) }
+    :: d_step { marking && !SOME(MARKED) -> mark[0] = AT_MARK(0) }
+    :: d_step { MARKED(0) -> confirm(1) }
+#if REMOTE == 1 /* otherwise the two branches are alike */
+    :: d_step { marking && !SOME(MARKED) -> mark[1] = AT_MARK(1) }
+    :: d_step { MARKED(1) -> confirm(0) }
+#endif
     /* The limit is over, or another node leads, and the holder does not know it. Such a hold is never confirmed, so
      * its marks matter only if that rule is broken. */
 #ifdef BREAK_HOLD_UNCONFIRMED
     :: d_step { holding -> holding = false }
 #endif
-    /* The hold fails, or is confirmed with all marks. Property 5. */
-    :: d_step { holder != NONE ->
-            assert(!ALL(MARKED) || INCLUDED(0) == INCLUDED(1) && (INCLUDED(0) || !promised));
-            holder = NONE; holding = false; promised = false; backup = NONE; EACH(mark[k] = NONE) }
     od
 }
 #endif
