@@ -172,7 +172,6 @@ static void agent_work(void *arg, const struct wire_work *work)
 
     if (!agent_group(a, work->group))
         return;
-    a->meters.worked_ms = agent_now(a);
     agent_clients(a, work);
     outbox_received(&a->outbox, work->received);
     if (work->introduce)

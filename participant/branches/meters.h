@@ -15,7 +15,6 @@ struct resource_meters {
 struct agent_meters {
     struct histogram prepare, phase_two;
     uint64_t rollbacks;
-    uint64_t worked_ms; /* when a leader of the agent's own group last answered a PULL */
 };
 
 void meters_note_fault(struct resource_meters *r, enum resource_fault kind);

@@ -230,6 +230,12 @@ bool pull_connected(const struct pull *p)
     return p->leader != NULL;
 }
 
+/* Each PULL postpones the empty WORK of an idle leader, so a lack of WORK proves nothing. */
+bool pull_is_served(const struct pull *p)
+{
+    return pull_connected(p) && !p->is_foreign && pull_now(p) >= p->refused_until_ms;
+}
+
 /* looking for the leader */
 
 /* Reconnects to the coordinators that have been silent for too long. */
@@ -355,6 +361,7 @@ static void pull_error(struct pull *p, struct pull_line *l, const struct wire_er
         if (strcmp(p->reason, error->text) != 0)
             log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", l->address, error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
+        p->refused_until_ms = pull_now(p) + PULL_RENEW_MS + PULL_SILENCE_MS;
         if (error->code == TX_EPROTO && request == p->pull_request)
             pull_refused(p, error->text);
     }
@@ -426,6 +433,7 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
         pull_error(p, l, &m.error, in->id);
     } else if (m.type == WIRE_WORK && l == p->leader) {
         p->believed.group = p->believed.group == 0 ? m.work.group : p->believed.group;
+        p->is_foreign = m.work.group != p->believed.group;
         pull_learn(p, &m.work.nodes);
         if (m.work.n_items > 0)
             p->worked_ms = pull_now(p);

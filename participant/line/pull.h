@@ -77,6 +77,8 @@ struct pull {
     uint64_t worked_ms;                             /* when the leader last sent work */
     uint32_t request, pull_request;                 /* numbers of the newest request and of the newest PULL */
     size_t n_reports;                               /* in the newest PULL */
+    uint64_t refused_until_ms;                      /* the last refusal counts until then */
+    bool is_foreign;                                /* the newest WORK came from another group */
     struct believed believed;
     struct buf out;
     struct wire_scratch *scratch;
@@ -89,6 +91,8 @@ int pull_open(struct pull *p, const struct pull_options *options, struct tx_erro
 /* Sends a PULL at the end of this turn of the loop. */
 void pull_wake(struct pull *p);
 bool pull_connected(const struct pull *p);
+/* Whether a leader of the agent's own group answers, and has refused no recent PULL. */
+bool pull_is_served(const struct pull *p);
 /* Closes all connections and handles; the handles close on the loop. Also allowed if pull_open() has failed or
  * was never called (all zeros). Call pull_release() when the loop has ended. */
 void pull_close(struct pull *p);

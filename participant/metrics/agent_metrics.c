@@ -7,14 +7,12 @@
 
 #include "libtx/shared/daemon/http/scrape.h"
 
-enum { LEADER_SILENCE_MS = 3000 /* a leader answers its agents every second, even without work */ };
-
 /* NULL: the agent is ready. One resource that is down does not keep it from serving the others. */
 static const char *agent_why_unready(const struct agent *a)
 {
     if (a->stopping)
         return "This agent is stopping.\n";
-    if (!a->ready || !pull_connected(&a->pull) || agent_now(a) - a->meters.worked_ms > LEADER_SILENCE_MS)
+    if (a->group == 0 || !pull_is_served(&a->pull))
         return "No leader serves this agent. See event=coordinator in its log.\n";
     return NULL;
 }

@@ -9,6 +9,7 @@
 #include <libpq-fe.h>
 
 #include "libtx/shared/conf/secret.h"
+#include "libtx/shared/daemon/http/http_guard.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "tests/fuzz/targets.h"
 
@@ -44,6 +45,23 @@ static void try_postgresql(const char *text)
     PQconninfoFree(parsed);
 }
 
+/* The text as http_listen, as http_hosts and as a Host header. Nothing listens. */
+static void try_http(char *text)
+{
+    struct http_guard g;
+    struct tx_error e = {0};
+
+    if (http_guard_load(&g, &(struct http_settings){.listen = text}, &e) == TX_OK)
+        fuzz_check(strstr(text, "127.") != NULL || strstr(text, "localhost") != NULL ||
+                   g.address.any.sa_family == AF_INET6);
+    g.hosts = text;
+    if (http_guard_knows_host(&g, "a.example"))
+        fuzz_check(strcasestr(text, "a.example") != NULL);
+    g.hosts = "";
+    if (http_guard_knows_host(&g, text))
+        fuzz_check(strstr(text, "example") == NULL);
+}
+
 void fuzz_settings_run(const uint8_t *data, size_t len)
 {
     char *text = fuzz_text(data, len);
@@ -52,6 +70,7 @@ void fuzz_settings_run(const uint8_t *data, size_t len)
     if (strstr(text, "/dev") == NULL && strstr(text, "/proc") == NULL)
         try_mariadb(text);
     try_postgresql(text);
+    try_http(text);
     free(text);
 }
 

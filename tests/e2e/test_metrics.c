@@ -1,0 +1,220 @@
+/* test_metrics: the metrics and the readiness of both daemons follow what happens to a real group. */
+#include <math.h>
+#include <stdio.h>
+#include <time.h>
+
+#include "tests/lib/decisions.h"
+#include "tests/lib/doubts.h"
+#include "tests/lib/kit.h"
+#include "tests/lib/monitored.h"
+
+#define BANK "{resource=\"bank_a\"}"
+
+static struct monitored_group group;
+
+static void fail_test(const char *message)
+{
+    fail_msg("%s", message);
+}
+
+static int open_group(void **state)
+{
+    (void)state;
+    monitored_group_open(&group,
+                         &(struct world_options){.name = "metrics", .no_fsync = true, .fail = fail_test});
+    return 0;
+}
+
+static void await_equal(const struct monitored *m, const char *series, double value)
+{
+    monitored_await_value(m, series, value, value);
+}
+
+static void await_positive(const struct monitored *m, const char *series)
+{
+    monitored_await_value(m, series, 1e-6, INFINITY);
+}
+
+static int sum_of_nodes(const char *series)
+{
+    double sum = 0;
+
+    for (int id = 1; id <= 3; id++)
+        sum += monitored_value(&group.node[id], series);
+    assert_true(sum >= 0);
+    return (int)sum;
+}
+
+/* Asking for the id makes a single branch commit in two phases. */
+static int commit_a_note(tx_client *client)
+{
+    txn *t = kit_begin(client);
+    struct tx_error e;
+    int rc;
+
+    assert_non_null(txn_id(t));
+    assert_int_equal(txn_exec(t, "bank_a", "INSERT INTO notes VALUES (1)", 0, NULL, NULL, &e), TX_OK);
+    rc = txn_commit(t, TXN_COMPLETED, &e);
+    txn_free(t);
+    return rc;
+}
+
+static void test_a_commit_and_an_abort(void **state)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(group.world)};
+    const struct monitored *leader = monitored_leader(&group);
+    struct tx_error e;
+    tx_client *client;
+
+    (void)state;
+    world_sql(group.bank, "CREATE TABLE notes (n int UNIQUE INITIALLY DEFERRED); GRANT ALL ON notes TO PUBLIC");
+    assert_int_equal(tx_client_open(&client, &options, &e), TX_OK);
+    assert_int_equal(commit_a_note(client), TX_OK);
+    assert_int_equal(commit_a_note(client), TX_EROLLBACK);
+    await_equal(leader, "assent_open_sessions", 1);
+    tx_client_close(client);
+    assert_int_equal(sum_of_nodes("assent_commits_total{cause=\"application\"}"), 1);
+    assert_int_equal(sum_of_nodes("assent_aborts_total{cause=\"vote_no\"}"), 1);
+    await_equal(&group.agent, "assent_commit_step_seconds_count{step=\"prepare\"}", 2);
+    await_equal(&group.agent, "assent_commit_step_seconds_bucket{step=\"phase_two\",le=\"10\"}", 1);
+    await_positive(&group.agent, "assent_received_bytes_total");
+    await_positive(leader, "assent_commit_step_seconds_bucket{step=\"log_append\",le=\"10\"}");
+    await_positive(leader, "assent_forced_write_seconds_total");
+    await_positive(leader, "assent_sent_bytes_total");
+    await_positive(leader, "assent_disk_free_bytes");
+}
+
+static void test_branches_that_the_agent_may_not_finish(void **state)
+{
+    const struct monitored *leader = monitored_leader(&group);
+
+    (void)state;
+    assert_int_equal(world_process_stop(group.agent.process), 0);
+    world_sql(group.bank, "REVOKE app FROM assent_agent");
+    doubts_make(group.world, group.bank, &(struct doubts){.commits = 2, .aborts = 1});
+    world_sql(group.bank, "BEGIN; PREPARE TRANSACTION 'foreign'");
+    world_process_start_ready(group.agent.process, NULL);
+    await_equal(leader, "assent_in_doubt_branches" BANK, 3);
+    monitored_await_value(leader, "assent_in_doubt_oldest_seconds" BANK, 1, 900);
+    await_equal(leader, "assent_recovery_found_branches" BANK, 3);
+    await_equal(&group.agent, "assent_prepared_max_slots" BANK, 200);
+    await_equal(&group.agent, "assent_prepared_free_slots" BANK, 196);
+    await_positive(&group.agent, "assent_phase_two_retries_total" BANK);
+    world_sql(group.bank, "GRANT app TO assent_agent");
+    await_equal(leader, "assent_in_doubt_branches" BANK, 0);
+    await_equal(leader, "assent_in_doubt_oldest_seconds" BANK, 0);
+    await_equal(&group.agent, "assent_agent_rollbacks_total", 1);
+}
+
+static void test_figures_of_a_dead_database_are_absent(void **state)
+{
+    const struct monitored *leader = monitored_leader(&group);
+    double now_s = (double)time(NULL);
+
+    (void)state;
+    world_server_kill(group.bank);
+    await_equal(leader, "assent_resource_up" BANK, 0);
+    await_equal(leader, "assent_resource_agents" BANK, 1);
+    monitored_await_value(&group.agent,
+                          "assent_resource_last_error_time_seconds{resource=\"bank_a\",kind=\"connection\"}",
+                          now_s, now_s + 900);
+    assert_true(isnan(monitored_value(leader, "assent_in_doubt_branches" BANK)) != 0);
+    assert_true(isnan(monitored_value(&group.agent, "assent_prepared_free_slots" BANK)) != 0);
+}
+
+static void test_nodes_fail(void **state)
+{
+    struct monitored *first = monitored_leader(&group), *second;
+    struct world_output o;
+    char series[64];
+
+    (void)state;
+    world_process_kill(first->process);
+    second = monitored_leader(&group);
+    monitored_await_value(second, "assent_elections_total", 2, INFINITY);
+    snprintf(series, sizeof series, "assent_node_up{node=\"%td\"}", first - group.node);
+    await_equal(second, series, 0);
+    world_process_start_ready(first->process, NULL);
+    snprintf(series, sizeof series, "assent_node_lag_entries{node=\"%td\"}", first - group.node);
+    await_equal(second, series, 0);
+    world_process_kill(first->process);
+    o = world_admin(group.world, WORLD_ARGS("--coordinators",
+                                            world_node_address(group.world, (unsigned)(second - group.node)),
+                                            "resource", "add", "unserved", "postgresql", "dbname=none"));
+    assert_int_equal(o.code, 0);
+    world_output_release(&o);
+    await_equal(second, "assent_resource_agents{resource=\"unserved\"}", 0);
+    await_positive(second, series);
+    world_process_start_ready(first->process, NULL);
+}
+
+static void test_readiness_needs_a_majority(void **state)
+{
+    (void)state;
+    world_process_kill(group.node[1].process);
+    world_process_kill(group.node[2].process);
+    monitored_await(&group.node[3], "/readyz", " 503 ");
+    monitored_await(&group.agent, "/readyz", " 503 ");
+    monitored_await(&group.node[3], "/healthz", " 200 OK");
+    monitored_await(&group.agent, "/healthz", " 200 OK");
+    world_process_start_ready(group.node[2].process, NULL);
+    monitored_await(&group.node[2], "/readyz", " 200 OK");
+    monitored_await(&group.node[3], "/readyz", " 200 OK");
+    monitored_await(&group.agent, "/readyz", " 200 OK");
+}
+
+static void test_a_refused_agent_is_not_ready(void **state)
+{
+    const char *node = world_node_address(group.world, 3);
+    struct world_output o =
+        world_admin(group.world, WORLD_ARGS("--coordinators", node, "key", "revoke", "agent", "--yes"));
+
+    (void)state;
+    if (o.code != 0)
+        fail_msg("%s", o.error);
+    world_output_release(&o);
+    monitored_await(&group.agent, "/readyz", " 503 ");
+    assert_int_equal(world_process_stop(group.agent.process), 0);
+}
+
+static void test_a_snapshot(void **state)
+{
+    struct world *w = world_new(&(struct world_options){.name = "snapshot", .fail = fail_test});
+    const struct decisions_options load = {
+        .coordinators = world_coordinators(w), .outstanding = 32, .count = 2000};
+    struct monitored m;
+    struct tx_error e;
+    uint64_t done;
+
+    (void)state;
+    monitored_init(&m, w);
+    m.process = world_coordinator_new(w, "coordinator", WORLD_ARGS(MONITORED_FLAGS(&m), "--snapshot_size=64k"));
+    world_process_start_ready(m.process, NULL);
+    await_equal(&m, "assent_snapshot_size_bytes", 0);
+    assert_int_equal(decisions_register(w, &e), TX_OK);
+    assert_int_equal(decisions_run(&load, &done, &e), TX_OK);
+    await_positive(&m, "assent_snapshot_size_bytes");
+    await_equal(&m, "assent_commits_total{cause=\"application\"}", (double)done);
+    assert_int_equal(world_process_stop(m.process), 0);
+    world_process_start_ready(m.process, NULL);
+    await_equal(&m, "assent_commits_total{cause=\"application\"}", 0);
+    assert_true(world_free(w, false));
+}
+
+int main(int argc, char **argv)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_a_commit_and_an_abort),
+        cmocka_unit_test(test_branches_that_the_agent_may_not_finish),
+        cmocka_unit_test(test_figures_of_a_dead_database_are_absent),
+        cmocka_unit_test(test_nodes_fail),
+        cmocka_unit_test(test_readiness_needs_a_majority),
+        cmocka_unit_test(test_a_refused_agent_is_not_ready),
+        cmocka_unit_test(test_a_snapshot),
+    };
+    bool failed;
+
+    kit_main(argc, argv);
+    failed = cmocka_run_group_tests(tests, open_group, NULL) != 0;
+    return world_free(group.world, failed) && !failed ? 0 : 1;
+}
