@@ -131,7 +131,8 @@ static int tear_down(void **state)
     (void)state;
     end_all();
     roster_release(&s.roster);
-    kit_free(s.k);
+    if (s.k != NULL)
+        kit_free(s.k);
     return 0;
 }
 
@@ -248,12 +249,22 @@ static void another_is_chosen_if_cancelling_fails(void **state)
     expect_victims(2 * LONG_MS, 3);
 }
 
+/* If this fails halfway, the kit cannot be freed. */
+static void fail_over(void)
+{
+    struct kit *k = s.k;
+
+    s.k = NULL;
+    kit_fail_over(k);
+    s.k = k;
+    kit_agent(k);
+}
+
 static void a_new_leader_keeps_the_victim(void **state)
 {
     (void)state;
     expect_victims(2000, 2);
-    kit_fail_over(s.k);
-    kit_agent(s.k);
+    fail_over();
     expect_victims(LONG_MS, 2);
 }
 
@@ -261,8 +272,7 @@ static void a_leader_can_switch_detection_off(void **state)
 {
     (void)state;
     s.k->options.deadlock_timeout_ms = 0;
-    kit_fail_over(s.k);
-    kit_agent(s.k);
+    fail_over();
     expect_victims(LONG_MS, 0);
     assert_int_equal(s.reports + s.questions, 1);
 }
