@@ -2,6 +2,7 @@
  * unlock. */
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "coordinator/admin/admin_task.h"

@@ -141,7 +141,7 @@ static double run_turn(const struct lock_case *c, bool is_etcd)
 
 static void print_case(unsigned nodes, const struct lock_case *c, size_t rounds)
 {
-    double ours[ROUND_LIMIT], theirs[ROUND_LIMIT], a, b;
+    double ours[ROUND_LIMIT] = {0}, theirs[ROUND_LIMIT] = {0}, a, b;
     int digits = c->run == make_pairs ? 0 : 2;
 
     for (size_t i = 0; i < rounds; i++) {

@@ -2,6 +2,7 @@
 #include "coordinator/leader/locks/lock_calls.h"
 
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "coordinator/leader/base/readers.h"
 #include "coordinator/leader/flights/flights.h"
@@ -101,18 +102,22 @@ void lock_calls_flush(struct driver *d)
     d->locks.wakeups = wakeups;
 }
 
-void lock_calls_clear(struct driver *d, bool tell)
+static void drop_lock_calls(struct driver *d, struct lock_call **list, bool tell)
 {
     struct lock_call *c, *next;
 
-    DL_CONCAT(d->locks.logged, d->locks.watches);
-    d->locks.watches = NULL;
-    DL_FOREACH_SAFE(d->locks.logged, c, next)
+    DL_FOREACH_SAFE(*list, c, next)
     {
         if (tell)
             driver_reply_error(d, &c->to, TX_ENOTLEADER, "this coordinator has lost the lead");
-        drop_lock_call(d, &d->locks.logged, c);
+        drop_lock_call(d, list, c);
     }
+}
+
+void lock_calls_clear(struct driver *d, bool tell)
+{
+    drop_lock_calls(d, &d->locks.logged, tell);
+    drop_lock_calls(d, &d->locks.watches, tell);
 }
 
 /* Requests */

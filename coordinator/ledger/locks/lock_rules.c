@@ -1,6 +1,6 @@
 /* lock_rules: grants, queues, upgrades and deadlocks. See lock_table.h. */
-#include <assert.h>
 #include <stdio.h>
+#include <string.h>
 #include <utlist.h>
 
 #include "coordinator/ledger/locks/lock_table.h"
@@ -87,8 +87,10 @@ static bool follow_owner(const struct lock_table *t, const struct locker *owner,
             continue;
         if (w == start)
             return true;
-        if (lock->search != t->searches)
-            LL_PREPEND2(*todo, lock, search_next);
+        if (lock->search == t->searches)
+            continue;
+        lock->search_next = *todo;
+        *todo = lock;
         lock->search = t->searches;
     }
     return false;

@@ -3,6 +3,8 @@
 #include "coordinator/ledger/locks/lock_table.h"
 
 #include <assert.h>
+#include <stdlib.h>
+#include <string.h>
 #include <utlist.h>
 
 struct named_lock *lock_table_find(const struct lock_table *t, const char *name)
@@ -51,7 +53,7 @@ struct locker *locker_add(struct lock_table *t, uint64_t session, uint64_t seque
     if (k == NULL)
         return NULL;
     *k = (struct locker){.session = session, .sequence = sequence, .state = LOCK_GONE};
-    HASH_ADD_KEYPTR(hh, t->lockers, k, 2 * sizeof session, k);
+    HASH_ADD(hh, t->lockers, session, 2 * sizeof session, k);
     if (k->hh.tbl != NULL && (k->home = lock_session_get(t, session)) == NULL)
         HASH_DEL(t->lockers, k);
     if (k->home == NULL) {
@@ -112,9 +114,19 @@ static struct lock_claim **list_of_claim(const struct lock_claim *c)
     return c->token != 0 ? &c->lock->owners : &c->lock->waiters;
 }
 
-static int by_request(const struct lock_claim *a, const struct lock_claim *b)
+/* Only a snapshot brings claims out of order. Then the later ones move behind the new one. */
+static void insert_by_request(struct locker *k, struct lock_claim *c)
 {
-    return a->request < b->request ? -1 : 1;
+    struct lock_claim *next;
+
+    DL_APPEND2(k->claims, c, mate_prev, mate_next);
+    for (struct lock_claim *other = k->claims; other != c; other = next) {
+        next = other->mate_next;
+        if (other->request < c->request)
+            continue;
+        DL_DELETE2(k->claims, other, mate_prev, mate_next);
+        DL_APPEND2(k->claims, other, mate_prev, mate_next);
+    }
 }
 
 struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from)
@@ -129,7 +141,7 @@ struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const 
     *c = *from;
     c->lock = lock;
     DL_APPEND(*list_of_claim(c), c);
-    DL_INSERT_INORDER2(c->locker->claims, c, by_request, mate_prev, mate_next);
+    insert_by_request(c->locker, c);
     lock->n_claims++;
     c->locker->home->n_claims++;
     t->n_claims++;
