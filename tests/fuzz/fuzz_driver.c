@@ -402,7 +402,7 @@ static void put_outcome(struct buf *to, uint64_t sequence)
 static void put_beat(struct buf *to, enum wire_type type)
 {
     static const struct range range = {1, 1};
-    const struct wire_message m = {type, .heartbeat = {1, 5, {1, 1, &range, &range}, 0, NULL}};
+    const struct wire_message m = {type, .heartbeat = {1, 5, {1, 1, &range, &range}, 0, NULL, {NULL, 0}}};
 
     put_request(to, SHOP, &m);
 }

@@ -139,12 +139,12 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const struct wire_label label = {2, "order 1"};
     const struct wire_message samples[] = {
         {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop"}},
-        {WIRE_SESSION, .session = {7, 1, nodes}},
+        {WIRE_SESSION, .session = {7, 1, nodes, {1000, 200, {NULL, 0}}}},
         {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, news, "order 1"}},
         {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused", 1}},
-        {WIRE_HEARTBEAT, .heartbeat = {1, 5, news, 1, &label}},
-        {WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes}},
-        {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, news, 1, &label}},
+        {WIRE_HEARTBEAT, .heartbeat = {1, 5, news, 1, &label, {NULL, 0}}},
+        {WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes, {1000, 200, {NULL, 0}}}},
+        {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, news, 1, &label, {NULL, 0}}},
         {.type = WIRE_CLOSED},
         {WIRE_OUTCOME, .outcome = {id}},
         {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_COMMITTED}},
