@@ -16,7 +16,7 @@ enum snapshot_op {
 struct snapshot_part {
     char resource[NAME_LIMIT + 1];
     const struct snapshot_driver *driver;
-    void *conn;  /* borrowed */
+    void *conn;  /* borrowed; NULL: start() has found it closed */
     void *query; /* driver->query_size bytes */
     bool is_running;
     struct tx_error error;             /* of the last operation */

@@ -11,15 +11,38 @@ static const char *const pg_snapshot_sql[] = {
     [SNAPSHOT_END] = "ROLLBACK",
 };
 
+struct pg_snapshot_query {
+    struct pg_query query;  /* must be first */
+    struct pg_watch *watch; /* from SNAPSHOT_BEGIN to SNAPSHOT_END */
+};
+
 static int pg_snapshot_check(void *conn, struct tx_error *e)
 {
     if (PQtransactionStatus(conn) == PQTRANS_INTRANS)
         return err_set(e, TX_EINVAL, "the connection is in a transaction; end that first");
+    if (conn != NULL && pg_watch_of(conn) == NULL)
+        return err_set(e, TX_ENOMEM, "out of memory");
     return pg_check_free(conn, e);
+}
+
+/* A pool or a language's driver may close the connection while the snapshot is open. Returns false then. */
+static bool pg_snapshot_watch(struct snapshot_part *p, enum snapshot_op op)
+{
+    struct pg_snapshot_query *q = p->query;
+
+    if (op == SNAPSHOT_BEGIN) {
+        q->watch = pg_watch_of(p->conn); /* pg_snapshot_check() has made it */
+        q->watch->in_snapshot = true;
+    } else if (op == SNAPSHOT_END && !pg_watch_leave_snapshot(q->watch)) {
+        p->conn = NULL;
+    }
+    return p->conn != NULL;
 }
 
 static bool pg_snapshot_start(struct snapshot_part *p, enum snapshot_op op)
 {
+    if (!pg_snapshot_watch(p, op))
+        return false;
     if (PQtransactionStatus(p->conn) == PQTRANS_ACTIVE || PQpipelineStatus(p->conn) != PQ_PIPELINE_OFF)
         return false;
     pg_query_start(p->query, p->conn, pg_snapshot_sql[op]);
@@ -53,8 +76,8 @@ static void pg_snapshot_abandon(struct snapshot_part *p)
 
 int tx_snapshot_add_pg(tx_snapshot *s, const char *resource, PGconn *conn, struct tx_error *error)
 {
-    static const struct snapshot_driver driver = {sizeof(struct pg_query), pg_snapshot_check, pg_snapshot_start,
-                                                  pg_snapshot_step, pg_snapshot_abandon};
+    static const struct snapshot_driver driver = {sizeof(struct pg_snapshot_query), pg_snapshot_check,
+                                                  pg_snapshot_start, pg_snapshot_step, pg_snapshot_abandon};
 
     return snapshot_add_part(s, resource, &driver, conn, error);
 }

@@ -185,7 +185,11 @@ static void only_reads_without_a_snapshot_see_half_a_transfer(void **state)
         expect_whole_transfers(30);
     }
     kill_writers();
-    kit_assert_sound(&kit);
+    /* Not kit_assert_sound(): a long run has more receipts than MariaDB's group_concat() returns. */
+    assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
+    assert_int_equal(world_sum_balances(kit.world), ALL_MONEY);
+    assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"),
+                     world_sql_number(kit.bank[1], "SELECT count(*) FROM receipts"));
 }
 
 static void snapshots_without_the_hold_see_half_a_transfer(void **state)
@@ -262,6 +266,17 @@ static void a_lost_connection_leaves_the_others_idle(void **state)
     assert_int_equal(read_snapshot(), ALL_MONEY);
 }
 
+static void a_closed_connection_is_left_alone(void **state)
+{
+    (void)state;
+    expect(open_patiently(), TX_OK, "");
+    PQfinish(pg[1]);
+    pg[1] = NULL;
+    expect(tx_snapshot_close(snapshot, &e), TX_EINVAL, "bank_b: the connection was closed");
+    expect(tx_snapshot_open(snapshot, &e), TX_EINVAL, "bank_b: the connection is closed");
+    kit_assert_usable(pg[0]);
+}
+
 /* Returns the result of opening a snapshot of bank_a with another client. `freeze` stops its backend before. */
 static int open_as(const struct tx_client_options *options, bool freeze)
 {
@@ -336,6 +351,7 @@ int main(int argc, char **argv)
         TEST(it_waits_for_the_branch_of_a_dead_client),
         TEST(mistakes_are_named),
         TEST(a_lost_connection_leaves_the_others_idle),
+        TEST(a_closed_connection_is_left_alone),
         TEST(a_client_needs_the_permission),
         TEST(a_silent_database_is_named),
         TEST(only_reads_without_a_snapshot_see_half_a_transfer),

@@ -32,12 +32,17 @@ static void watch_reset(struct pg_watch *w)
     w->system = (struct pg_system){.until_ms = 0};
 }
 
+static void watch_free_if_unused(struct pg_watch *w)
+{
+    if (w->conn == NULL && w->branch == NULL && !w->in_snapshot)
+        free(w);
+}
+
 static void watch_closed(struct pg_watch *w)
 {
     watch_reset(w);
     w->conn = NULL;
-    if (w->branch == NULL)
-        free(w);
+    watch_free_if_unused(w);
 }
 
 static int watch_event(PGEventId id, void *info, void *unused)
@@ -91,6 +96,14 @@ void pg_watch_let_go(struct pg_watch *w)
     if (w == NULL)
         return;
     w->branch = NULL;
-    if (w->conn == NULL)
-        free(w);
+    watch_free_if_unused(w);
+}
+
+bool pg_watch_leave_snapshot(struct pg_watch *w)
+{
+    bool is_open = w->conn != NULL;
+
+    w->in_snapshot = false;
+    watch_free_if_unused(w);
+    return is_open;
 }

@@ -19,6 +19,7 @@ struct pg_watch {
     _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */
     PGconn *conn;                    /* NULL: the application has closed it */
     const struct txn_branch *branch; /* the branch that is enlisted with it; NULL: none */
+    bool in_snapshot;                /* an open tx_snapshot uses it */
     struct pg_track track;
     struct pg_system system;
 };
@@ -28,5 +29,7 @@ struct pg_watch *pg_watch_of(PGconn *conn);
 void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b);
 /* Frees the watch if the connection is closed. `w` may be NULL. */
 void pg_watch_let_go(struct pg_watch *w);
+/* Clears `in_snapshot`. Returns false, and may free the watch, if the connection is closed. */
+bool pg_watch_leave_snapshot(struct pg_watch *w);
 
 #endif
