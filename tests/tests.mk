@@ -94,7 +94,7 @@ run-mallocs:
 # What has threads: libtx's keeper of a session, threads that share a client, a participant's, the log's writers, the
 # drivers' look-ups; the e2e ones start both daemons in this variant, too. All else is one thread, in which TSan has
 # nothing to see; nor does it know the fibers of the simulator (test_sim).
-THREADED := $(patsubst %,$(B)/tests/e2e/test_%,http deadlock threads parts exec_all service mariadb participant) \
+THREADED := $(patsubst %,$(B)/tests/e2e/test_%,http business_names locks deadlock threads parts exec_all service mariadb participant) \
             $(patsubst %,$(B)/tests/unit/test_%,call call_many call_secure finish agent_secure service_open service_jobs wal replog replog_raft)
 build-tsan: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=tsan all $(THREADED:$(B)/%=build/tsan/%)
 tsan: build-tsan ; @$(MAKE) --no-print-directory V=tsan run-thread-tests
@@ -118,7 +118,7 @@ run-coverage: $(UNITS) $(B)/tests/sim/sim
 # Small mistakes, one at a time, and which of them no test notices (tests/mutants/README.md): make mutants N=60 SEED=1
 # FILES='coordinator/wal/wal.c' AGAIN=1.
 MUTANT_TESTS := $(filter-out %/test_sim %/test_fuzz_corpus,$(UNITS)) $(B)/tests/sim/sim \
-                $(patsubst %,$(B)/tests/e2e/test_%,rm_pg rm_pg_settle resource pooler look_up large rm_mariadb rm_mariadb_recovery)
+                $(patsubst %,$(B)/tests/e2e/test_%,commit names rm_pg rm_pg_settle resource pooler look_up large rm_mariadb rm_mariadb_recovery)
 mutants: build-mutants ; @$(MAKE) --no-print-directory V=test run-mutants
 build-mutants: deps ; @$(MAKE) --no-print-directory -j$(JOBS) V=test prepare-mutants
 prepare-mutants: $(PROGRAMS) $(MUTANT_TESTS) $(B)/tests/mutants/mistakes $(B)/tests/mutants/first.o

@@ -178,7 +178,7 @@ static bool is_for_people(size_t i)
     static const char *const names[] = {"assert", "log_line", "crash_point", "va_start",
                                         "va_end", "sizeof",   NULL};
 
-    return is_any(i, names);
+    return is_any(i, names) || (is(i, "if") && is(closing(i + 1) + 1, "crash_point"));
 }
 
 /* A statement begins at i: a call or an assignment is forgotten. */
@@ -247,7 +247,7 @@ static void swap_arguments(size_t a, size_t comma, size_t end)
 static void try_arguments(size_t i)
 {
     static const char *const not_calls[] = {"if",       "while",  "for",     "switch", "return", "err_set",
-                                            "err_wrap", "strcmp", "strncmp", "memcmp", NULL};
+                                            "err_wrap", "strcmp", "strncmp", "memcmp", "calloc", NULL};
     size_t comma, end;
 
     if (tokens[i].kind != TOKEN_WORD || !is(i + 1, "(") || is_any(i, not_calls))

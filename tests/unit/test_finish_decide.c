@@ -68,7 +68,8 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     return !play.silent && !(play.silent_once && in->decide.wait == WAIT_COMPLETED);
 }
 
-/* the driver: «lost» branches lose their votes, others vote yes */
+/* The driver: "lost" branches lose their votes, "dies" loses its commit, and "untold" votes no, but may still
+ * be prepared. Others succeed. */
 
 static bool ready(struct txn_branch *b)
 {
@@ -86,8 +87,13 @@ static void start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 static bool step(struct txn_branch *b)
 {
     b->answer = b->op == OP_PREPARE && strncmp(b->resource, "lost", 4) == 0 ? ANSWER_LOST : ANSWER_YES;
+    if (b->op == OP_COMMIT_PREPARED && strcmp(b->resource, "dies") == 0)
+        b->answer = ANSWER_LOST;
+    b->untold = strcmp(b->resource, "untold") == 0;
+    if (b->untold && b->op == OP_PREPARE)
+        b->answer = ANSWER_NO;
     b->wrote = true;
-    if (b->answer == ANSWER_LOST)
+    if (b->answer != ANSWER_YES)
         err_set(&b->cause, TX_EROLLBACK, "%s: lost", b->resource);
     return true;
 }
@@ -258,6 +264,29 @@ static void test_branches_are_reported_at_once_only_on_request(void **state)
     assert_int_equal(reports, 1);
 }
 
+static void test_the_unfinished_branch_is_named(void **state)
+{
+    struct tx_client *client = open_client(LONG_MS);
+    struct tx_error e;
+
+    (void)state;
+    play.silent_once = true;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "dies", "b", &e), TX_ETIMEOUT);
+    assert_string_equal(e.msg, "committed; the branch on dies is not finished yet, its agent will finish it");
+    tx_client_close(client);
+}
+
+static void test_a_branch_that_may_be_prepared_is_handed_over(void **state)
+{
+    struct tx_client *client = open_client(LONG_MS);
+    struct tx_error e;
+
+    (void)state;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "a", "untold", &e), TX_EROLLBACK);
+    assert_asked("d");
+    tx_client_close(client);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -266,6 +295,8 @@ int main(void)
         TEST(test_each_transaction_is_acknowledged_once),
         TEST(test_completion_takes_too_long),
         TEST(test_an_agent_is_silent),
+        TEST(test_the_unfinished_branch_is_named),
+        TEST(test_a_branch_that_may_be_prepared_is_handed_over),
         TEST(test_nobody_can_roll_back),
         TEST(test_one_branch_is_rolled_back),
         TEST(test_branches_are_reported_at_once_only_on_request),
