@@ -163,9 +163,10 @@ static bool is_reading(const char *json)
 {
     static const char *const verbs[] = {"status",   "transactions", "show",  "resources",
                                         "sessions", "doctor",       "nodes", "keys"};
-    static const char *const acts[] = {
-        "add_resource", "alter_resource", "remove_resource", "test_resource", "resolve", "forget",    "backup",
-        "node_init",    "node_add",       "node_remove",     "node_transfer", "key_add", "key_revoke"};
+    static const char *const acts[] = {"add_resource", "alter_resource", "remove_resource", "test_resource",
+                                       "resolve",      "forget",         "backup",          "node_init",
+                                       "node_add",     "node_remove",    "node_transfer",   "key_add",
+                                       "key_revoke",   "unlock"};
     cJSON *o = cJSON_Parse(json);
     const char *verb = cJSON_GetStringValue(member(o, "verb"));
     bool reading = verb == NULL, act = false;
@@ -349,6 +350,8 @@ void fuzz_admin_seed(struct fuzz_sink *to)
          "{\"verb\":\"node_init\"}"},
         {"{\"verb\":\"node_add\",\"node\":4,\"address\":\"tcp://h:4\",\"replaces\":2}",
          "{\"verb\":\"node_remove\",\"node\":3,\"force\":true}", "{\"verb\":\"node_transfer\",\"node\":0}"},
+        {"{\"verb\":\"locks\",\"limit\":9,\"after\":\"1\"}", "{\"verb\":\"unlock\",\"name\":\"b\",\"token\":3}",
+         "{\"verb\":\"locks\",\"name\":\"b\"}"},
         {"{\"verb\":\"keys\"}",
          "{\"verb\":\"key_add\",\"key\":\"CQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=\",\"name\":\"till\","
          "\"roles\":"

@@ -169,6 +169,9 @@ static void bring_near(const struct world *w, struct wire_message *m)
     case WIRE_OUTCOME:
         m->outcome.id = near_id(w, m->outcome.id);
         break;
+    case WIRE_LOCK:
+        m->lock.id = near_id(w, m->lock.id);
+        break;
     case WIRE_HEARTBEAT:
     case WIRE_CLOSE_SESSION:
         id = near_id(w, (struct txid){.session = m->heartbeat.session, .sequence = 1});
@@ -191,6 +194,8 @@ static struct txid about(const struct wire_message *m)
         return m->decide.id;
     case WIRE_OUTCOME:
         return m->outcome.id;
+    case WIRE_LOCK:
+        return m->lock.id;
     default:
         return (struct txid){0};
     }
@@ -207,7 +212,7 @@ static bool is_request(const struct wire_message *m)
 {
     return m->type == WIRE_OPEN_SESSION || m->type == WIRE_DECIDE || m->type == WIRE_HEARTBEAT ||
            m->type == WIRE_CLOSE_SESSION || m->type == WIRE_OUTCOME || m->type == WIRE_LOCATE ||
-           m->type == WIRE_PULL;
+           m->type == WIRE_PULL || m->type == WIRE_LOCK;
 }
 
 /* Who is permitted to speak for a session has opened it, or has another key of the same name. */
@@ -449,6 +454,26 @@ static void seed_staged(struct buf *b)
     put_outcome(b, 4);
 }
 
+static void put_lock(struct buf *to, uint64_t sequence, uint8_t op)
+{
+    const struct wire_message m = {WIRE_LOCK, .lock = {{FUZZ_GROUP, 1, sequence, 5}, {op, 0, 1, 1, 0, "a"}}};
+
+    put_request(to, SHOP, &m);
+}
+
+static void seed_locks(struct buf *b)
+{
+    put_begin(b);
+    put_lock(b, 1, LOCK_TRY);
+    put_lock(b, 2, LOCK_ACQUIRE);
+    put_lock(b, 2, LOCK_AWAIT_GRANT);
+    put_decide(b, 1, BRANCH_DIRECT, VERDICT_COMMIT);
+    put_lock(b, 1, LOCK_FINISHED);
+    buf_put_u8(b, 5);
+    put_lock(b, 2, LOCK_AWAIT_LOSS);
+    put_beat(b, WIRE_CLOSE_SESSION);
+}
+
 static void seed_stranger(struct buf *b)
 {
     const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {6, 3000, 6000, "till"}};
@@ -468,7 +493,8 @@ static void seed_stranger(struct buf *b)
 
 void fuzz_driver_seed(struct fuzz_sink *to)
 {
-    static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote, seed_staged, seed_stranger};
+    static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote, seed_staged, seed_locks,
+                                                  seed_stranger};
     struct buf b;
 
     for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {

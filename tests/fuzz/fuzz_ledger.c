@@ -11,7 +11,7 @@
 #include "tests/fuzz/targets.h"
 
 /* Magic (u32), version (u32), group (u64), as ledger_snapshot.c has them. */
-enum { AT_VERSION = 4, AT_GROUP = 8, SNAPSHOT_HEAD = 16 };
+enum { AT_VERSION = 4, AT_GROUP = 8, SNAPSHOT_HEAD = 16, AT_REWOUND = 24 /* with locks */ };
 
 static bool ask_decision(void *arg, const struct decision *d)
 {
@@ -92,11 +92,15 @@ static void use_restored(struct ledger *l, const uint8_t *data, size_t len)
 
     buf_init(&again);
     ledger_snapshot(l, &again);
+    if (ledger_uses_locks(l))
+        again.data[AT_REWOUND] = data[AT_REWOUND]; /* it describes the backup, not the ledger */
     if (memcmp(again.data, data, AT_GROUP) == 0)
         fuzz_check(again.len == len && memcmp(again.data, data, len) == 0);
     buf_release(&again);
     fuzz_ledger_check(l);
     restore_as_backup(data, len);
+    if (!ledger_may_begin(l))
+        return; /* further records could exhaust its numbers */
     buf_init(&entry);
     record_begin(&entry);
     fuzz_ledger_entry(&entry);
@@ -140,6 +144,8 @@ void fuzz_ledger_seed(struct fuzz_sink *to)
     ledger_snapshot(l, &b);
     fuzz_put_buf(to, &b);
     ledger_snapshot(sample, &b);
+    fuzz_put(to, b.data, b.len);
+    ledger_snapshot_rewind(b.data, 9);
     fuzz_put_buf(to, &b);
     ledger_free(l);
     ledger_free(sample);

@@ -104,6 +104,33 @@ static void read_entry(struct ledger *l, const uint8_t *data, size_t len)
     free(standings);
 }
 
+/* A node that starts from a snapshot after any record must end up like one that has applied them all. */
+static void check_restarts(const struct ledger *l, const uint8_t *data, size_t len)
+{
+    static struct record_reader reader;
+    struct ledger *other = ledger_new(FUZZ_GROUP);
+    struct ledger_result result;
+    struct buf expected, state;
+    struct record r = {0};
+
+    buf_init(&expected);
+    buf_init(&state);
+    ledger_snapshot(l, &expected);
+    fuzz_check(other != NULL && record_open(&reader, data, len, NULL) == 0);
+    ledger_snapshot(other, &state);
+    for (uint64_t index = 1; record_next(&reader, &r, NULL) == 1 && r.type != RECORD_RESTORE; index++) {
+        fuzz_check(ledger_restore(other, state.data, state.len, NULL) == 0);
+        fuzz_check(ledger_apply(other, index, &r, &result) == 0);
+        buf_reset(&state);
+        ledger_snapshot(other, &state);
+    }
+    if (r.type != RECORD_RESTORE) /* a snapshot lacks the pieces of an incomplete backup */
+        fuzz_check(state.len == expected.len && memcmp(state.data, expected.data, state.len) == 0);
+    buf_release(&expected);
+    buf_release(&state);
+    ledger_free(other);
+}
+
 void fuzz_record_run(const uint8_t *data, size_t len)
 {
     struct ledger *l = ledger_new(FUZZ_GROUP);
@@ -116,6 +143,8 @@ void fuzz_record_run(const uint8_t *data, size_t len)
     if (len > 0) {
         exact[0] = (uint8_t)(1 + (exact[0] + RECORD_VERSION - 1) % RECORD_VERSION);
         read_entry(l, exact, len);
+        if (ledger_uses_locks(l))
+            check_restarts(l, exact, len);
     }
     fuzz_ledger_check(l);
     free(exact);
@@ -133,8 +162,6 @@ void fuzz_ledger_entry(struct buf *entry)
         {.type = RECORD_ADD_KEY, .key = {{1}, "shop", ROLE_CLIENT, ""}},
         {.type = RECORD_ADD_KEY, .key = {{2}, "bank", ROLE_AGENT, "a,b"}},
         {.type = RECORD_GRANT_KEY, .key = {.key = {2}, .name = "bank", .grant = "b,c"}},
-        {.type = RECORD_LOCK, .lock = {LOCK_ACQUIRE, 0, 1, 1, 0, "stock"}},
-        {.type = RECORD_BREAK_LOCK, .break_lock = {"stock", 1}},
         {.type = RECORD_ADD_NODE, .node = {1, "tcp://h:1"}},
         {.type = RECORD_ADD_NODE, .node = {2, "tcp://h:2"}},
         {.type = RECORD_REMOVE_NODE, .node = {.id = 2}},
@@ -145,6 +172,16 @@ void fuzz_ledger_entry(struct buf *entry)
         {.type = RECORD_OPEN_SESSION, .open_session = {1, 30000, 60000, "shop", {1}}},
         {.type = RECORD_OPEN_SESSION, .open_session = {2, 30000, 60000, "shop", {0}}},
         {.type = RECORD_OPEN_SESSION, .open_session = {3, 30000, 60000, "shop", {0}}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 6, .lock = {LOCK_TRY, 0, 1, 1, 0, "a"}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 7, .lock = {LOCK_ACQUIRE, 1, 1, 2, 7, "b"}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 1, .lock = {LOCK_REQUIRE, 1, 1, 2, 7, "b"}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 8, .lock = {LOCK_ACQUIRE, 1, 1, 3, 0, "b"}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 8, .lock = {LOCK_ACQUIRE, 0, 2, 3, 0, "b"}},
+        {.type = RECORD_LOCK, .session = 3, .sequence = 1, .lock = {LOCK_ACQUIRE, 0, 1, 1, 0, "a"}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 9, .lock = {LOCK_ACQUIRE, 0, 1, 4, 0, "a"}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 3, .lock = {LOCK_ACQUIRE, 1, 1, 5, 0, "a"}},
+        {.type = RECORD_LOCK, .session = 1, .sequence = 4, .lock = {LOCK_WITHDRAW, 0, 1, 1, 0, "a"}},
+        {.type = RECORD_BREAK_LOCK, .break_lock = {"a", 1}},
         {.type = RECORD_DECIDE,
          .session = 1,
          .sequence = 1,

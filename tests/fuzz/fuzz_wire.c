@@ -161,6 +161,8 @@ void fuzz_wire_seed(struct fuzz_sink *to)
         {WIRE_FINISHED, .finished = {TX_EINDOUBT, "lost", "xid=7"}},
         {WIRE_HOLD, .hold = {5, 0, 1, (const char *const[]){"a"}}},
         {WIRE_HELD, .held = {TX_ETIMEOUT, "late", 3}},
+        {WIRE_LOCK, .lock = {id, {LOCK_ACQUIRE, 1, 1, 1, 2, "a"}}},
+        {WIRE_LOCKED, .locked = {LOCK_BROKEN, 3, "a"}},
         {WIRE_RESOLVED, .outcome = {id}},
         {WIRE_ERROR, .error = {TX_ENOTLEADER, "ask the leader", "tcp://h:1"}},
     };

@@ -143,6 +143,19 @@ static void test_a_broken_lock_aborts_whoever_asks(void **state)
     assert_null(ledger_decision(k.l, 2, 1)->branches[0].proof);
 }
 
+/* Breaking the first reader grants the second one's upgrade, with a token that the operator has not seen. */
+static void test_a_break_takes_the_upgrade_too(void **state)
+{
+    (void)state;
+    take(1, "a", SHARED);
+    take(2, "a", SHARED);
+    take(2, "a", EXCLUSIVE);
+    take(3, "a", EXCLUSIVE);
+    break_a(2);
+    assert_int_equal(state_of(2, 1), LOCK_BROKEN);
+    assert_int_equal(state_of(3, 1), LOCK_GRANTED);
+}
+
 static void test_unfinished_branches_keep_the_lock(void **state)
 {
     (void)state;
@@ -219,25 +232,34 @@ static void test_damaged_snapshots(void **state)
     buf_release(&b);
 }
 
+static void apply_bytes(const uint8_t *entry, size_t len)
+{
+    static struct record_reader reader;
+    struct record r;
+
+    assert_int_equal(record_open(&reader, entry, len, NULL), 0);
+    assert_int_equal(record_next(&reader, &r, NULL), 1);
+    kit_apply(&k, r);
+}
+
 /* These bytes are on users' disks. */
 static void test_format(void **state)
 {
 #define U64(n) n, 0, 0, 0, 0, 0, 0, 0
 #define NAME_A 2, 0, 0, 0, 'a', 0
     static const uint8_t entry[] = {7, 20, U64(2), U64(3), U64(4), 1, 1, U64(5), U64(6), U64(3), NAME_A};
+    static const uint8_t broken[] = {7, 21, U64(0), U64(0), U64(4), NAME_A, U64(1)};
     static const uint8_t locks[] = {U64(2), U64(1), U64(2), U64(3), U64(5), U64(6), 2,      1,      1, 0, 0, 0,
                                     0,      U64(1), NAME_A, U64(2), U64(3), U64(5), U64(1), U64(4), 1};
-    static struct record_reader reader;
-    struct record r;
     struct buf b;
 
     (void)state;
-    assert_int_equal(record_open(&reader, entry, sizeof entry, NULL), 0);
-    assert_int_equal(record_next(&reader, &r, NULL), 1);
-    kit_apply(&k, r);
+    apply_bytes(entry, sizeof entry);
     b = snapshot_in(7);
     assert_memory_equal(b.data + b.len - sizeof locks, locks, sizeof locks);
     buf_release(&b);
+    apply_bytes(broken, sizeof broken);
+    assert_int_equal(state_of(2, 3), LOCK_BROKEN);
 }
 
 int main(void)
@@ -249,6 +271,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_a_handle_counts_for_its_thread, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_duplicate_and_late_requests, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_broken_lock_aborts_whoever_asks, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_break_takes_the_upgrade_too, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_unfinished_branches_keep_the_lock, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_tokens_grow_across_restores, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_damaged_snapshots, set_up, tear_down),

@@ -50,10 +50,16 @@ static void stop_waiting(struct lock_table *t, struct locker *k, enum lock_state
 void lock_rules_break(struct lock_table *t, struct lock_claim *c)
 {
     struct locker *k = c->locker;
+    struct lock_claim *next;
 
     if (k->state != LOCK_BROKEN)
         snprintf(k->broken, sizeof k->broken, "%s", c->lock->name);
     stop_waiting(t, k, LOCK_BROKEN);
+    for (struct lock_claim *upgrade = c->mate_next; upgrade != NULL; upgrade = next) {
+        next = upgrade->mate_next;
+        if (upgrade->lock == c->lock)
+            give_up_claim(t, upgrade);
+    }
     give_up_claim(t, c);
     t->wakeups++;
 }

@@ -63,6 +63,12 @@ static int get_locker(struct lock_table *t, struct cur *c)
     return 0;
 }
 
+/* `lock` is NULL for its first claim. */
+static bool is_in_written_order(const struct named_lock *lock, bool is_owner)
+{
+    return lock == NULL ? is_owner : lock->hh.next == NULL && (!is_owner || lock->waiters == NULL);
+}
+
 static int get_claim(struct lock_table *t, struct cur *c)
 {
     const char *name = cur_str_required(c, LOCK_NAME_LIMIT);
@@ -75,7 +81,7 @@ static int get_claim(struct lock_table *t, struct cur *c)
     is_shared = cur_u8(c);
     claim.is_shared = is_shared == 1;
     if (c->bad || *name == '\0' || claim.locker == NULL || is_shared > 1 || claim.token >= t->next_token ||
-        (claim.token == 0 && lock_table_find(t, name) == NULL))
+        !is_in_written_order(lock_table_find(t, name), claim.token != 0))
         return TX_ECORRUPT;
     return lock_claim_add(t, name, &claim) == NULL ? TX_ENOMEM : 0;
 }
