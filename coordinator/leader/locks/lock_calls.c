@@ -2,7 +2,10 @@
 #include "coordinator/leader/locks/lock_calls.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "coordinator/leader/base/readers.h"
 #include "coordinator/leader/flights/flights.h"
@@ -12,8 +15,9 @@ struct lock_call {
     struct reply_to to;
     uint64_t session, sequence, number;
     enum lock_op op;
-    uint64_t ticket; /* in locks.logged: the entry that it waits for */
-    uint64_t due_ms; /* in locks.watches */
+    uint64_t ticket;                   /* in locks.logged: the entry that it waits for */
+    uint64_t due_ms;                   /* in locks.watches */
+    char claimed[LOCK_NAME_LIMIT + 1]; /* in locks.logged: the lock whose limit it counts for; "": none */
     struct lock_call *prev, *next;
 };
 
@@ -66,7 +70,7 @@ void lock_calls_proposed(struct driver *d, uint64_t ticket, bool committed)
 {
     struct lock_call *c, *next;
 
-    lock_calls_flush(d); /* the next owner is in a greater hurry than the last one */
+    lock_calls_flush(d); /* answers the next owner before the last one */
     DL_FOREACH_SAFE(d->locks.logged, c, next)
     {
         if (c->ticket != ticket)
@@ -122,22 +126,56 @@ void lock_calls_clear(struct driver *d, bool tell)
 
 /* Requests */
 
-/* Counts what is in the ledger, so the requests of one log write can exceed a limit together. */
-static int check_lock_limits(const struct lock_table *t, const struct wire_lock *m, struct tx_error *e)
-{
-    const struct locker *k = locker_find(t, m->id.session, m->id.sequence);
-    const struct lock_session *s = lock_table_session(t, m->id.session);
-    const struct named_lock *lock = lock_table_find(t, m->request.name);
+struct lock_usage {
+    size_t of_group, of_session, of_lock;
+};
 
-    if (k != NULL && (m->request.number <= k->request || m->request.op == LOCK_WITHDRAW))
+/* Counts what is in the ledger, and what is on its way there. */
+static struct lock_usage count_lock_usage(const struct driver *d, uint64_t session, const char *name)
+{
+    const struct lock_table *t = ledger_locks(d->ledger);
+    const struct lock_session *s = lock_table_session(t, session);
+    const struct named_lock *lock = lock_table_find(t, name);
+    size_t n_lockers = HASH_COUNT(t->lockers);
+    struct lock_usage used = {MAX(t->n_claims, n_lockers), s != NULL ? MAX(s->n_claims, s->n_lockers) : 0,
+                              lock != NULL ? lock->n_claims : 0};
+
+    for (const struct lock_call *c = d->locks.logged; c != NULL; c = c->next) {
+        if (*c->claimed == '\0')
+            continue;
+        used.of_group++;
+        used.of_session += c->session == session;
+        used.of_lock += strcmp(c->claimed, name) == 0;
+    }
+    return used;
+}
+
+/* A duplicate, a late request and a known locker's withdrawal add nothing to the ledger. */
+static bool adds_nothing(const struct driver *d, const struct lock_call *c)
+{
+    const struct locker *k = locker_find(ledger_locks(d->ledger), c->session, c->sequence);
+
+    for (const struct lock_call *o = d->locks.logged; o != NULL; o = o->next)
+        if (o->session == c->session && o->sequence == c->sequence && o->number == c->number)
+            return true;
+    return k != NULL && (c->number <= k->request || c->op == LOCK_WITHDRAW);
+}
+
+/* A full queue does not stop the transactions of the handle that owns the lock. */
+static int admit_lock_call(const struct driver *d, struct lock_call *c, const char *name, struct tx_error *e)
+{
+    const struct lock_usage used = count_lock_usage(d, c->session, name);
+
+    if (adds_nothing(d, c))
         return TX_OK;
-    if (t->n_claims >= LOCK_GROUP_LIMIT || HASH_COUNT(t->lockers) >= LOCK_GROUP_LIMIT)
+    if (used.of_group >= LOCK_GROUP_LIMIT)
         return err_set(e, TX_EBUSY, "the group has reached its limit of %d locks and waiters",
                        LOCK_GROUP_LIMIT);
-    if (s != NULL && (s->n_claims >= LOCK_SESSION_LIMIT || s->n_lockers >= LOCK_SESSION_LIMIT))
+    if (used.of_session >= LOCK_SESSION_LIMIT)
         return err_set(e, TX_EBUSY, "this client has reached its limit of %d locks", LOCK_SESSION_LIMIT);
-    if (lock != NULL && lock->n_claims >= LOCK_QUEUE_LIMIT && m->request.op != LOCK_REQUIRE)
+    if (used.of_lock >= LOCK_QUEUE_LIMIT && c->op != LOCK_REQUIRE)
         return err_set(e, TX_EBUSY, "it has reached its limit of %d owners and waiters", LOCK_QUEUE_LIMIT);
+    snprintf(c->claimed, sizeof c->claimed, "%s", name);
     return TX_OK;
 }
 
@@ -158,7 +196,7 @@ static void log_lock_request(struct driver *d, struct lock_call *c, const struct
 
     if (lock_name_check(r.lock.name, &e) != TX_OK || check_lock_readers(d, &e) != TX_OK) {
         driver_reply_error(d, &c->to, e.code, "%s", e.msg);
-    } else if (check_lock_limits(ledger_locks(d->ledger), m, &e) != TX_OK) {
+    } else if (admit_lock_call(d, c, r.lock.name, &e) != TX_OK) {
         driver_reply(d, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
     } else {
         flights_flush(d); /* finished transactions release their locks first */

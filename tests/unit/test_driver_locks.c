@@ -1,0 +1,71 @@
+/* test_driver_locks: when the leader answers requests about named locks, and its limits. */
+#include "tests/unit/driver_kit.h"
+
+static uint32_t ask_lock(struct kit *k, uint64_t sequence, uint8_t op, const char *name)
+{
+    return kit_ask(k, &(struct wire_message){WIRE_LOCK, .lock = {kit_id(k, sequence), {op, 0, 1, 1, 0, name}}});
+}
+
+static enum lock_state answered_state(struct kit *k, uint32_t request)
+{
+    struct wire_message m;
+
+    assert_true(kit_answer(k, request, &m));
+    assert_int_equal(m.type, WIRE_LOCKED);
+    return (enum lock_state)m.locked.state;
+}
+
+/* No time passes here, so the waiter cannot have polled. */
+static void test_the_logged_release_wakes_the_waiter(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    uint32_t first = ask_lock(k, 1, LOCK_ACQUIRE, "a"), second = ask_lock(k, 2, LOCK_ACQUIRE, "a"), release;
+
+    (void)state;
+    kit_flush(k);
+    kit_expect_silence(k, first);
+    kit_apply(k);
+    assert_int_equal(answered_state(k, first), LOCK_GRANTED);
+    assert_int_equal(answered_state(k, second), LOCK_QUEUED);
+    second = ask_lock(k, 2, LOCK_AWAIT_GRANT, "a");
+    release = ask_lock(k, 1, LOCK_RELEASE, NULL);
+    kit_flush(k);
+    kit_expect_silence(k, second);
+    kit_expect_silence(k, release);
+    kit_apply(k);
+    assert_int_equal(answered_state(k, second), LOCK_GRANTED);
+    assert_int_equal(answered_state(k, release), LOCK_GONE);
+    kit_free(k);
+}
+
+static void test_limits_count_requests_under_way(void **state)
+{
+    struct kit *k = kit_new(NULL);
+    uint32_t duplicate, other;
+    uint64_t second = kit_session(k, 5);
+
+    (void)state;
+    for (uint64_t i = 1; i <= LOCK_QUEUE_LIMIT; i++)
+        (void)ask_lock(k, i, LOCK_ACQUIRE, "a");
+    duplicate = ask_lock(k, 1, LOCK_ACQUIRE, "a");
+    assert_int_equal(answered_state(k, ask_lock(k, LOCK_SESSION_LIMIT + 1, LOCK_ACQUIRE, "b")), LOCK_FULL);
+    k->session = second;
+    k->nonce = 5;
+    assert_int_equal(answered_state(k, ask_lock(k, 1, LOCK_ACQUIRE, "a")), LOCK_FULL);
+    other = ask_lock(k, 2, LOCK_ACQUIRE, "b");
+    kit_turn(k);
+    assert_int_equal(answered_state(k, duplicate), LOCK_GRANTED);
+    assert_int_equal(answered_state(k, other), LOCK_GRANTED);
+    assert_int_equal(answered_state(k, ask_lock(k, 3, LOCK_ACQUIRE, "a")), LOCK_FULL);
+    kit_free(k);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_the_logged_release_wakes_the_waiter),
+        cmocka_unit_test(test_limits_count_requests_under_way),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
