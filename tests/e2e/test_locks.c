@@ -250,6 +250,26 @@ static void test_command_ends_with_its_lock(void **state)
         world_process_start(kit.node[id], NULL);
 }
 
+/* script(1) provides the terminal. The grandchild ignores SIGTERM, outlives its parent, and holds a file lock
+ * for as long as it lives. */
+static void test_children_end_with_the_lock_on_a_terminal(void **state)
+{
+    char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], line[4 * WORLD_PATH_SIZE];
+    struct world_process *p;
+
+    (void)state;
+    snprintf(
+        line, sizeof line,
+        "'%s' --identity '%s' lock --lease=8s a -- flock alive sh -c 'trap \"\" TERM; echo running; sleep 60'; "
+        "test $? = 6 && flock --nonblock alive true",
+        world_program(kit.world, "txadmin", program), world_identity(kit.world, "client", key));
+    p = world_process_new(kit.world, "terminal", WORLD_ARGS("/usr/bin/script", "-qec", line, "/dev/null"));
+    world_process_start(p, "SHELL=/bin/sh");
+    world_process_await(p, "running", KIT_SETTLE_MS);
+    break_lock("a");
+    assert_exits(p, 0);
+}
+
 static void test_permissions(void **state)
 {
     tx_lock *lock = acquire("a", TX_LOCK_SHARED);
@@ -276,6 +296,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(test_owner_and_queue_survive_a_failover, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_command_status_and_signals, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_command_ends_with_its_lock, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_children_end_with_the_lock_on_a_terminal, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_permissions, set_up, tear_down),
     };
 

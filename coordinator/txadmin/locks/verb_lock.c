@@ -14,6 +14,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "coordinator/txadmin/locks/descendants.h"
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/locks/lock_ask.h"
 #include "libtx/shared/line/thread.h"
@@ -27,7 +28,8 @@ struct locked_run {
     struct tx_error error; /* belongs to the thread until it is joined */
     pthread_t thread;
     sigset_t awaited, inherited;
-    pid_t child, target; /* target, for kill(): the child or its process group */
+    pid_t child, target; /* target, for kill(): the child or its process group; 0: neither is left */
+    pid_t root;          /* all its descendants belong to the command */
 };
 
 static int fail_run(const struct arguments *a, const struct tx_error *e)
@@ -118,47 +120,73 @@ static _Noreturn void exec_command(const struct locked_run *r, pid_t parent)
     _exit(cause == ENOENT ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE);
 }
 
-/* The command gets a process group of its own, so that signals reach its children too. On a terminal that would
- * cut it off from the keyboard and from the shell's job control. */
+/* The command gets a process group of its own, except on a terminal: there that would cut it off from the
+ * keyboard and from the shell's job control.
+ *
+ * txadmin adopts the command's orphans, so it finds them among its own descendants. But if it has inherited
+ * children through exec(), it searches only below the command. */
 static bool start_command(struct locked_run *r)
 {
-    bool is_group = !has_terminal();
+    bool is_group = !has_terminal(), has_children = waitpid(-1, NULL, WNOHANG) >= 0;
     pid_t parent = getpid();
 
+    (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     r->child = fork();
     if (r->child >= 0 && is_group)
         (void)setpgid(r->child, 0); /* in both processes, since either may come first */
     if (r->child == 0)
         exec_command(r, parent);
     r->target = is_group ? -r->child : r->child;
+    r->root = has_children ? r->child : parent;
     return r->child > 0;
 }
 
+/* Returns the command's status if it was among them, and otherwise -1. */
+static int reap_children(struct locked_run *r)
+{
+    int status, result = -1;
+    pid_t pid;
+
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        if (pid == r->child)
+            result = WIFEXITED(status) ? WEXITSTATUS(status) : STATUS_SIGNAL + WTERMSIG(status);
+        if (pid == r->target)
+            r->target = 0;
+    }
+    return result;
+}
+
 /* Returns the command's status, or -1 if the watch has ended first. A terminal signals the command itself. */
-static int await_command(const struct locked_run *r)
+static int await_command(struct locked_run *r)
 {
     int status;
 
     for (siginfo_t info = next_signal(r); info.si_signo != SIGRTMIN; info = next_signal(r)) {
-        if (info.si_signo == SIGCHLD && waitpid(r->child, &status, WNOHANG) == r->child)
-            return WIFEXITED(status) ? WEXITSTATUS(status) : STATUS_SIGNAL + WTERMSIG(status);
+        if (info.si_signo == SIGCHLD && (status = reap_children(r)) >= 0)
+            return status;
         if (info.si_signo != SIGCHLD && (info.si_code != SI_KERNEL || info.si_signo == SIGHUP))
-            kill(r->target, info.si_signo);
+            (void)descendants_signal(r->root, r->target, info.si_signo);
     }
     return -1;
 }
 
-/* The watch gives up after half of the lease, so the command is dead after three quarters. */
-static void stop_command(const struct locked_run *r)
+/* Repeats the signal for a quarter of the lease, or until no process is left. */
+static void outwait_command(struct locked_run *r, int number)
 {
     uint64_t until_ms = call_now_ms() + r->client->session.session_timeout_ms / 4;
 
-    (void)prctl(PR_SET_CHILD_SUBREAPER, 1); /* to wait for its children too */
-    kill(r->target, SIGTERM);
-    while (waitpid(r->target, NULL, WNOHANG) >= 0 && call_now_ms() < until_ms)
+    while (descendants_signal(r->root, r->target, number) > 0 && call_now_ms() < until_ms) {
         (void)poll(NULL, 0, STOP_LOOK_MS);
-    if (r->target < 0 || waitpid(r->child, NULL, WNOHANG) == 0)
-        kill(r->target, SIGKILL);
+        (void)reap_children(r);
+    }
+}
+
+/* The watch gives up after half of the lease, so the command is dead after three quarters. */
+static void stop_command(struct locked_run *r)
+{
+    (void)descendants_signal(r->root, r->target, SIGTERM);
+    outwait_command(r, 0);
+    outwait_command(r, SIGKILL);
     (void)waitpid(r->child, NULL, 0);
 }
 
