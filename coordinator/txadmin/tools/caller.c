@@ -513,7 +513,10 @@ static void complain_of_answer(const cJSON *answer)
     {
         complain("%s: %s", text_of(p, "resource"), text_of(p, "problem"));
     }
-    complain("%s", text_of(answer, "error"));
+    if (strstr(text_of(answer, "error"), "verb that this coordinator knows") != NULL)
+        complain("the coordinator is too old for this command; upgrade it");
+    else
+        complain("%s", text_of(answer, "error"));
 }
 
 enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer)
