@@ -584,7 +584,8 @@ int main(int argc, char **argv)
     if (rc == TX_OK)
         rc = restore_check(settings->data_dir, &e);
     if (rc == TX_OK && settings->restore != NULL)
-        rc = restore_open(&node.restore, settings->restore, settings->restore_point, settings->data_dir, &e);
+        rc = restore_open(&node.restore, settings->restore, settings->restore_point, settings->restore_partial,
+                          settings->data_dir, &e);
     if (rc != TX_OK)
         goto out;
     buf_init(&node.snapshot);

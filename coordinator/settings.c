@@ -37,6 +37,8 @@ static const struct conf_key keys[] = {
      "rebuild the group from this file of txadmin backup; data_dir must be empty", 0, 0, NULL},
     {"restore_point", CONF_STRING, &settings.restore_point, NULL, "TARGET",
      "with restore: all databases were restored to this target of txadmin restore-point", 0, 0, NULL},
+    {"restore_partial", CONF_BOOL, &settings.restore_partial, "false", "BOOL",
+     "with restore_point: also roll back undecided branches in resources that the point left out", 0, 0, NULL},
     {"heartbeat", CONF_DURATION, &settings.heartbeat_ms, "50ms", "TIME", "time between the leader's heartbeats",
      5, 5000, NULL},
     {"election", CONF_DURATION, &settings.election_ms, "300ms", "TIME",

@@ -78,20 +78,36 @@ static int mark_make(const struct restore *r, struct tx_error *e)
     return TX_OK;
 }
 
-static int restore_load(struct backup *b, const char *path, const char *point, struct tx_error *e)
+/* ◆ Resources that were left out keep later transactions, whose decisions this ledger lacks. The new group
+ * would roll back their prepared branches, even if other branches are committed. */
+static int restore_rewind(struct backup *b, const char *path, const char *point, bool allows_partial,
+                          struct tx_error *e)
+{
+    int rc = backup_rewind(b, point, path, e);
+
+    if (rc == TX_OK && b->is_partial && !allows_partial)
+        return err_set(e, TX_EREFUSED,
+                       "the point left resources out (see txadmin restore-point show). Agents would roll back "
+                       "their prepared branches, even of committed transactions. Finish those first, then set "
+                       "restore_partial = true");
+    return rc;
+}
+
+static int restore_load(struct backup *b, const char *path, const char *point, bool allows_partial,
+                        struct tx_error *e)
 {
     int rc = backup_load(b, path, e);
 
     if (rc == TX_OK && point != NULL)
-        rc = backup_rewind(b, point, path, e);
+        rc = restore_rewind(b, path, point, allows_partial, e);
     else if (rc == TX_OK && b->point != NULL)
         log_line(LOG_WARN, "restore_point_unused", "target=%s remedy=%s", b->point,
                  "if the databases were restored to this target, restore again with restore_point set to it");
     return rc == TX_OK ? rc : err_wrap(e, rc, "restore");
 }
 
-int restore_open(struct restore **out, const char *path, const char *point, const char *data_dir,
-                 struct tx_error *e)
+int restore_open(struct restore **out, const char *path, const char *point, bool allows_partial,
+                 const char *data_dir, struct tx_error *e)
 {
     struct restore *r = calloc(1, sizeof *r);
     int rc;
@@ -102,7 +118,7 @@ int restore_open(struct restore **out, const char *path, const char *point, cons
     if (rc == TX_OK)
         rc = assert_empty(data_dir, e);
     if (rc == TX_OK)
-        rc = restore_load(&r->backup, path, point, e);
+        rc = restore_load(&r->backup, path, point, allows_partial, e);
     if (rc == TX_OK)
         rc = mark_make(r, e);
     if (rc == TX_OK)

@@ -18,9 +18,9 @@ int restore_check(const char *data_dir, struct tx_error *e);
 
 /* Reads the backup from `path`, and puts the mark into data_dir, which must be empty. TX_EREFUSED (not empty),
  * TX_EIO, TX_ECORRUPT, TX_EPROTO, TX_ENOMEM. `point`: see backup_rewind(); NULL: the databases were not
- * restored. */
-int restore_open(struct restore **out, const char *path, const char *point, const char *data_dir,
-                 struct tx_error *e);
+ * restored. A point that left a resource out is TX_EREFUSED without `allows_partial`. */
+int restore_open(struct restore **out, const char *path, const char *point, bool allows_partial,
+                 const char *data_dir, struct tx_error *e);
 /* The number that the new group must have. */
 uint64_t restore_group(const struct restore *r);
 /* Proposes all pieces. Call it when this node leads. `done` is called when all pieces are applied and the mark

@@ -21,6 +21,7 @@ void backup_write(const struct backup *b, struct buf *out)
     if (b->point != NULL) {
         buf_put_str(out, b->point);
         buf_put_u64(out, b->next_session);
+        buf_put_u8(out, b->is_partial);
     }
     if (!out->failed)
         buf_put_u64(out, XXH3_64bits(out->data, out->len));
@@ -81,6 +82,7 @@ static int parse(struct backup *b, const char *path, struct tx_error *e)
     if (version > BACKUP_PLAIN) {
         b->point = cur_str_required(&c, NAME_LIMIT);
         b->next_session = cur_u64(&c);
+        b->is_partial = cur_u8(&c) != 0;
     }
     if (cur_u64(&c) != XXH3_64bits(b->file.data, b->file.len - sizeof(uint64_t)) || !cur_done(&c) ||
         b->group == 0 || (b->point != NULL && !wire_name_valid(b->point)))

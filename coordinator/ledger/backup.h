@@ -2,8 +2,8 @@
  *
  * The file has a magic number and a version (u32 each), the group, a log index and a length (u64 each), a
  * snapshot of the ledger at that index, and a checksum (u64) of everything before it.
- * Only a restore point's file has version 2. It adds `point` (a string) and `next_session` (u64) before the
- * checksum.
+ * Only a restore point's file has version 2. It adds `point` (a string), `next_session` (u64) and
+ * `is_partial` (u8) before the checksum.
  */
 #ifndef ASSENT_BACKUP_H
 #define ASSENT_BACKUP_H
@@ -20,6 +20,7 @@ struct backup {
     size_t len;
     const char *point;     /* the target of the restore point that it belongs to; NULL: none */
     uint64_t next_session; /* with `point`: all sessions with a branch before the point have lower numbers */
+    bool is_partial;       /* with `point`: it left a resource out */
     struct buf file;
 };
 

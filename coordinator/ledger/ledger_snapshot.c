@@ -564,6 +564,8 @@ int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms)
         rc = TX_ECORRUPT;
     if (rc == 0)
         rc = lose_later_sessions(fresh, at_ms, is_rewound(data));
+    if (rc == 0 && is_rewound(data))
+        rc = ledger_complete_proofs(fresh);
     if (rc == 0)
         rc = adopt_nodes(fresh, l);
     if (rc == 0) {

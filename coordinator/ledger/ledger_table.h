@@ -169,4 +169,7 @@ bool ledger_session_may_go(const struct session_entry *s);
  * of the session's state. */
 void ledger_settle_session(struct ledger *l, struct session_entry *s);
 
+/* ledger_rewind.c: for a restore to a restore point. After TX_ENOMEM, the ledger can only be freed. */
+int ledger_complete_proofs(struct ledger *l);
+
 #endif

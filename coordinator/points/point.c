@@ -33,6 +33,7 @@ struct point {
     struct point_request request;
     char target[NAME_LIMIT + 1];
     enum point_step step;
+    bool is_partial; /* a resource is left out */
     unsigned limit_ms;
     uint64_t hold; /* 0: none */
     uint64_t begun_ms, pause_ms, index;
@@ -227,7 +228,8 @@ static void point_make_backup(struct point *p, struct buf *file)
                                   .ledger = p->ledger.data,
                                   .len = p->ledger.len,
                                   .point = p->target,
-                                  .next_session = counts.next_session},
+                                  .next_session = counts.next_session,
+                                  .is_partial = p->is_partial},
                  file);
     if (p->ledger.failed || file->failed)
         point_fail(p, TX_ENOMEM, "no memory for a backup");
@@ -338,8 +340,10 @@ static bool point_consider(void *arg, const struct driver_resource *r)
 
     cJSON_ArrayForEach(name, cJSON_GetObjectItem(p->request.question, "without"))
     {
-        if (cJSON_IsString(name) && strcmp(name->valuestring, r->name) == 0)
+        if (cJSON_IsString(name) && strcmp(name->valuestring, r->name) == 0) {
+            p->is_partial = true;
             return true;
+        }
     }
     m = member_add(p, r->name, r->agent != NULL ? r->agent : "");
     if (m != NULL && !r->alive)

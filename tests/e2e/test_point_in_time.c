@@ -5,6 +5,8 @@
 
 #include "tests/e2e/points_kit.h"
 
+#define GRANT_APP "SET client_min_messages = warning; GRANT app TO assent_agent"
+
 enum { POINTS = 3 };
 
 static char base_gtid[WORLD_NAME_SIZE], crashed_ids[POINTS][KIT_ID_SIZE];
@@ -56,8 +58,6 @@ static void open_banks(bool mariadb)
     kit_settle(&kit);
     for (int i = 0; i < 2; i++)
         world_process_await(kit.agent[i], "state=up", KIT_SETTLE_MS);
-    load_start();
-    assert_true(load_goes_on(KIT_SETTLE_MS));
 }
 
 static bool has_archived(void *server)
@@ -137,20 +137,23 @@ static struct world_server *restore_bank(const cJSON *point, int i)
                                 : WORLD_ARGS(target, timeline, "recovery_target_action=promote")});
     shell("cp -a \"$1.base\" \"$2\"; touch \"$2/recovery.signal\"", kit.bank[i]->data, s->data);
     world_server_start(s);
-    if (mariadb)
+    if (mariadb) {
         replay_binary_log(s, bank_field(point, i, "gtid"));
-    else
+    } else {
         assert_true(world_wait(KIT_SETTLE_MS, is_promoted, s));
+        world_sql(s, GRANT_APP); /* one point is taken without it */
+    }
     memcpy(s->name, kit.bank[i]->name, sizeof s->name); /* the agent takes the resource's name from here */
     return s;
 }
 
-/* `target` may be NULL. */
-static struct world_process *restore_ledger(const cJSON *point, const char *target)
+/* `target` and `flag` may be NULL. */
+static struct world_process *restore_ledger(const cJSON *point, const char *target, const char *flag)
 {
-    struct world_process *p = world_process_make(
-        kit.world, "restored", (const char *const *)kit.node[1]->argv,
-        WORLD_ARGS("--restore", text_of(point, "ledger"), target != NULL ? "--restore_point" : NULL, target));
+    struct world_process *p =
+        world_process_make(kit.world, "restored", (const char *const *)kit.node[1]->argv,
+                           WORLD_ARGS("--restore", text_of(point, "ledger"),
+                                      target != NULL ? "--restore_point" : NULL, target, flag));
 
     world_node_wipe(kit.world, 1);
     world_process_start(p, NULL);
@@ -200,7 +203,7 @@ static struct books restore_all(const cJSON *point, bool is_held)
         restored.bank[i] = restore_bank(point, i);
         b.prepared += world_prepared_count(restored.bank[i]);
     }
-    node = restore_ledger(point, text_of(point, "target"));
+    node = restore_ledger(point, text_of(point, "target"), NULL);
     world_process_await(node, "event=ready", KIT_SETTLE_MS);
     agent =
         world_agent_new(kit.world, "restored_agent", restored.bank, 2, WORLD_ARGS("--scan_interval", "200ms"));
@@ -230,16 +233,15 @@ static long long assert_restores(const cJSON *point, long long receipts_before, 
 
 /* Tests */
 
-static cJSON *points[POINTS], *control;
+static cJSON *points[POINTS], *control, *in_recovery, *partial;
 static long long receipts_before[POINTS];
 
-/* Before each point a client dies at another step. Those that die after the first point were told of a commit.
- */
+/* Before each point a client dies at another step. Those that die after the first point have committed. */
 static void crash_client(int i)
 {
     static const char *const crashes[POINTS] = {"ASSENT_CRASH=client.stage_sent=kill",
                                                 "ASSENT_CRASH=client.decided=kill",
-                                                "ASSENT_CRASH=client.parallel_told=kill"};
+                                                "ASSENT_CRASH=client.staged=kill"};
     static struct kit_account account;
     struct world_process *client;
     const char row[] = {(char)('1' + i), '\0'};
@@ -252,14 +254,25 @@ static void crash_client(int i)
     unsetenv("KIT_ROW");
 }
 
-static bool is_finished(void *id)
+static bool has_finished_all(void *bank)
 {
-    struct world_output o = world_admin(kit.world, WORLD_ARGS("transactions"));
-    bool is_gone = o.code == 0 && strstr(o.text, id) == NULL;
+    world_sleep_ms(POLL_MS);
+    return world_prepared_count(bank) == 0;
+}
 
-    world_output_release(&o);
-    world_sleep_ms(is_gone ? 0 : 100);
-    return is_gone;
+/* Recovery has committed a parallel commit in bank_a, and may not in bank_b. Its proofs have no LSN. */
+static void take_point_in_recovery(void)
+{
+    do {
+        world_sql(kit.bank[1], GRANT_APP);
+        crash_client(2);
+        world_sql(kit.bank[1], "REVOKE app FROM assent_agent");
+        world_process_stop(kit.agent[1]); /* its connections still have the role */
+        world_process_start_ready(kit.agent[1], NULL);
+    } while (has_finished_all(kit.bank[1]));
+    assert_true(world_wait(KIT_SETTLE_MS, has_finished_all, kit.bank[0]));
+    in_recovery = txadmin_answer(WORLD_ARGS("restore-point", "recovering", PATIENT));
+    world_sql(kit.bank[1], GRANT_APP);
 }
 
 /* A failed attempt comes first, and leaves a mark for the same name in bank_a. */
@@ -269,14 +282,15 @@ static int take_points(void **state)
 
     (void)state;
     open_banks(false);
+    take_point_in_recovery();
+    partial = txadmin_answer(WORLD_ARGS("restore-point", "partial", "--without=bank_b", PATIENT));
+    load_start();
     gate_install();
     gate = gate_shut();
     kit_await_admin(&kit, WORLD_ARGS("restore-point", "nightly", "--max-pause=200ms"), 1,
                     "bank_b: the database");
     PQfinish(gate);
     for (int i = 0; i < POINTS; i++) {
-        /* A commit by recovery has a proof without an LSN, and must not coincide with the next point. */
-        assert_true(i != 1 || world_wait(KIT_SETTLE_MS, is_finished, crashed_ids[0]));
         assert_true(load_goes_on(KIT_SETTLE_MS));
         receipts_before[i] = receipts_in(kit.bank[0]);
         crash_client(i);
@@ -303,6 +317,24 @@ static void test_the_books_balance_at_each_point(void **state)
     assert_true(prepared > 0);
 }
 
+static void test_a_commit_by_recovery_is_no_hazard(void **state)
+{
+    (void)state;
+    assert_int_equal(assert_restores(in_recovery, 1, 0), 1);
+}
+
+static void test_a_partial_point_needs_consent(void **state)
+{
+    struct world_process *node = restore_ledger(partial, text_of(partial, "target"), NULL);
+
+    (void)state;
+    world_process_await(node, "left resources out", KIT_SETTLE_MS);
+    assert_int_not_equal(world_process_wait(node, KIT_SETTLE_MS), 0);
+    node = restore_ledger(partial, text_of(partial, "target"), "--restore_partial=true");
+    world_process_await(node, "event=ready", KIT_SETTLE_MS);
+    world_process_kill(node);
+}
+
 static void test_without_the_hold_they_do_not(void **state)
 {
     (void)state;
@@ -311,12 +343,12 @@ static void test_without_the_hold_they_do_not(void **state)
 
 static void test_the_ledger_must_belong_to_the_target(void **state)
 {
-    struct world_process *node = restore_ledger(points[0], text_of(points[1], "target"));
+    struct world_process *node = restore_ledger(points[0], text_of(points[1], "target"), NULL);
 
     (void)state;
     assert_int_not_equal(world_process_wait(node, KIT_SETTLE_MS), 0);
     assert_true(world_process_logged(node, "must be restored to the same target"));
-    node = restore_ledger(points[0], NULL);
+    node = restore_ledger(points[0], NULL, NULL);
     world_process_await(node, "event=ready", KIT_SETTLE_MS);
     assert_true(world_process_logged(node, "event=restore_point_unused"));
     world_process_kill(node);
@@ -330,6 +362,8 @@ static void test_with_mariadb(void **state)
 
     (void)state;
     open_banks(true);
+    load_start();
+    assert_true(load_goes_on(KIT_SETTLE_MS));
     kit_await_crash(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"), "client.all_prepared");
     before = receipts_in(kit.bank[0]);
     point = txadmin_answer(WORLD_ARGS("restore-point", "mixed", PATIENT));
@@ -344,6 +378,8 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest postgresql[] = {
         cmocka_unit_test(test_the_books_balance_at_each_point),
+        cmocka_unit_test(test_a_commit_by_recovery_is_no_hazard),
+        cmocka_unit_test(test_a_partial_point_needs_consent),
         cmocka_unit_test(test_without_the_hold_they_do_not),
         cmocka_unit_test(test_the_ledger_must_belong_to_the_target),
     };
@@ -356,5 +392,7 @@ int main(int argc, char **argv)
     for (int i = 0; i < POINTS; i++)
         cJSON_Delete(points[i]);
     cJSON_Delete(control);
+    cJSON_Delete(in_recovery);
+    cJSON_Delete(partial);
     return kit_close(&kit, cmocka_run_group_tests(mariadb, NULL, NULL)) || failed;
 }
