@@ -19,7 +19,7 @@ static struct scene {
     bool statements_change, is_silent;
     unsigned reports, questions;
     uint32_t pull;
-    uint64_t sequence;
+    uint64_t sequence, answer_ms;
 } s;
 
 static void cancel_slowly(void *link, uint64_t statement)
@@ -80,6 +80,7 @@ static void answer_questions(void)
             .kind = REPORT_ANSWER, .id = item->id, .resource = item->resource, .text = json[n]};
         s.questions++;
     }
+    kit_pass(s.k, n > 0 ? s.answer_ms : 0);
     s.pull = kit_pull(s.k, reports, n);
 }
 
@@ -175,6 +176,17 @@ static void messages_end_with_the_last_old_transaction(void **state)
     s.reports = s.questions = 0;
     pass(LONG_MS);
     assert_int_equal(s.reports + s.questions, 0);
+}
+
+static void slow_databases_are_asked_less_often(void **state)
+{
+    (void)state;
+    s.waits[0] = "";
+    pass(LONG_MS);
+    s.questions = 0;
+    s.answer_ms = 500;
+    pass(LONG_MS); /* not counting the time for answers */
+    assert_in_range(s.questions / 2, 2, LONG_MS / (2 * s.answer_ms) + 1);
 }
 
 static void a_committing_transaction_is_spared(void **state)
@@ -303,6 +315,7 @@ int main(void)
         TEST(the_youngest_is_cancelled_within_two_seconds_and_before_its_end),
         TEST(young_transactions_cause_no_message),
         TEST(messages_end_with_the_last_old_transaction),
+        TEST(slow_databases_are_asked_less_often),
         TEST(a_committing_transaction_is_spared),
         TEST(a_commit_that_overtakes_the_choice_wins),
         TEST(waits_of_changing_statements_are_no_deadlock),

@@ -25,6 +25,8 @@ static void detector_answered(void *arg, const char *json)
     struct driver *d = q->driver;
 
     q->answer = json != NULL ? json_parse(json) : NULL;
+    if (json != NULL)
+        d->look->slowest_ms = d->now - d->look->begun_ms;
     if (--d->look->n_unanswered == 0 && d->leading)
         detector_evaluate(d);
 }
@@ -64,6 +66,7 @@ static void detector_ask_resource(struct driver *d, const char *resource)
 static void detector_look(struct driver *d)
 {
     d->look = driver_alloc(1, sizeof *d->look);
+    d->look->begun_ms = d->now;
     for (const struct open_txn *t = d->open; t != NULL; t = t->hh.next) {
         for (size_t i = 0; t->n_branches > 1 && i < t->n_branches; i++)
             detector_ask_resource(d, t->branches[i].resource);
@@ -72,9 +75,17 @@ static void detector_look(struct driver *d)
         detector_evaluate(d);
 }
 
+/* A database with long queues is slow to list them. It spends at most a third of its time on that. */
+static bool detector_pauses(const struct driver *d, const struct lock_look *last)
+{
+    uint64_t paused_ms = d->now - last->ended_ms;
+
+    return paused_ms < open_txns_pace_ms(d) || paused_ms < 2 * last->slowest_ms;
+}
+
 void detector_tick(struct driver *d)
 {
-    if (d->look != NULL || (d->last_look != NULL && d->now - d->last_look->ended_ms < open_txns_pace_ms(d)))
+    if (d->look != NULL || (d->last_look != NULL && detector_pauses(d, d->last_look)))
         return;
     if (d->open != NULL) {
         detector_look(d);

@@ -58,7 +58,8 @@ struct lock_question {
 struct lock_look {
     struct lock_question questions[LOOK_QUESTIONS];
     size_t n_questions, n_unanswered;
-    uint64_t ended_ms;
+    uint64_t begun_ms, ended_ms;
+    uint64_t slowest_ms; /* how long its last answer took */
     struct backend_owner *owners;
     struct lock_wait *waits, *nodes[LOOK_WAITS];
     struct cycle_graph graph;
