@@ -330,6 +330,7 @@ static void mariadb_release(struct txn_branch *b)
     struct mariadb_link *l = b->link;
 
     mariadb_status_free(l->status);
+    mysql_close(l->login);
     free(l);
 }
 

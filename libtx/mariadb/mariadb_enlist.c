@@ -113,6 +113,7 @@ static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link
     xa_xid_key(&t->id, b->number, l->key);
     rc = mariadb_begin(l, e);
     if (rc == TX_OK) {
+        l->login = mariadb_copy_login(l->conn, l->origin.tls);
         txn_list_branch(b, l->origin.thread);
         return rc;
     }

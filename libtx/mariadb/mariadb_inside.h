@@ -20,6 +20,7 @@ struct mariadb_counts {
 
 struct mariadb_link {
     MYSQL *conn;      /* the application's connection */
+    MYSQL *login;     /* see mariadb_copy_login(); may be NULL */
     bool no_binlog;   /* the server writes no binary log */
     bool over;        /* the answer is known without asking the server */
     unsigned tries;   /* further statements that this operation tried after the first one failed */
@@ -66,6 +67,9 @@ struct mariadb_counts mariadb_counts(const struct mariadb_reply *r);
 
 /* mariadb_cancel.c */
 
+/* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
+ * Another thread cannot read them from `from` itself: mysql_change_user() and a reconnect free them. */
+MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls);
 /* See struct roster_branch. */
 void mariadb_cancel_statement(void *link, uint64_t statement);
 
