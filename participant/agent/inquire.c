@@ -9,10 +9,16 @@
 #include <sys/random.h>
 #include <utlist.h>
 
+#include "libtx/shared/log/log.h"
 #include "libtx/shared/util/json.h"
 #include "participant/agent/agent.h"
 
-enum { INQUIRIES_LIMIT = 64 };
+enum {
+    INQUIRIES_LIMIT = 64,
+    WAITS_TRIES = 3,       /* after so many failures in a row the agent warns, and pauses … */
+    WAITS_PAUSE_MS = 1000, /* … this much longer after each one */
+    WAITS_PAUSES_MOST = 60,
+};
 
 struct agent_inquiry {
     struct agent_inquiry *prev, *next; /* in agent->inquiries */
@@ -305,17 +311,39 @@ static bool inquiry_reads_waits(const struct agent *a, const struct resource *r)
     return false;
 }
 
+/* The leader asks several times a second, and each failure would be a line in the database's log. */
+static void waits_note_failure(struct resource *r, const char *error)
+{
+    r->waits_failures += r->waits_failures < WAITS_TRIES + WAITS_PAUSES_MOST;
+    if (r->waits_failures == WAITS_TRIES)
+        log_line(LOG_WARN, "waits_unreadable", "resource=%s error=\"%s\"", r->name, error);
+    if (r->waits_failures > WAITS_TRIES)
+        r->waits_retry_ms = agent_now(r->agent) + (uint64_t)(r->waits_failures - WAITS_TRIES) * WAITS_PAUSE_MS;
+}
+
+static void waits_done(void *arg, const char *json, const char *error)
+{
+    struct agent_inquiry *q = arg;
+    struct resource *r = agent_resource_named(q->agent, q->resource);
+
+    if (json != NULL || !r->up)
+        r->waits_failures = 0;
+    else
+        waits_note_failure(r, error);
+    inquire_done(q, json, error);
+}
+
 /* One at a time, or these questions would take all connections of a slow database. */
 static void inquire_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct agent_inquiry *q;
 
     (void)question;
-    if (r->ops->waits == NULL || inquiry_reads_waits(a, r)) {
+    if (r->ops->waits == NULL || inquiry_reads_waits(a, r) || agent_now(a) < r->waits_retry_ms) {
         inquire_tell(a, id, r->name, NULL, "its lock waits cannot be read now");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         q->is_about_waits = true;
-        r->ops->waits(r->rm, inquire_done, q);
+        r->ops->waits(r->rm, waits_done, q);
     }
 }
 

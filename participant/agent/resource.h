@@ -49,6 +49,8 @@ struct resource {
     uint64_t definition;          /* mark of the newest definition in the registry; 0: none came yet */
     struct branch_share share;    /* its part of the table of branches */
     unsigned asked;               /* FINISH_STATUS requests under way */
+    unsigned waits_failures;      /* how often in a row its lock waits could not be read … */
+    uint64_t waits_retry_ms;      /* … and when to try again */
     struct scan scan;
     struct recovery recovery;
     struct resource_meters meters;

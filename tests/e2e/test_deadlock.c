@@ -109,6 +109,15 @@ static void test_five(void **state)
     play_ring("ababb", REMOTE, 0);
 }
 
+static void test_without_the_right_to_read_statements(void **state)
+{
+    (void)state;
+    world_sql(banks[PG_A], "REVOKE pg_read_all_stats FROM assent_agent; ALTER ROLE assent_agent NOINHERIT");
+    play_ring("ac", 0, 0);
+    world_sql(banks[PG_A], "ALTER ROLE assent_agent INHERIT; GRANT pg_read_all_stats TO assent_agent");
+    kit_assert_admin(&kit, WORLD_ARGS("deadlocks", "--limit", "1"), 0, "insufficient privilege");
+}
+
 static void test_an_old_program_gets_the_code_that_it_knows(void **state)
 {
     (void)state;
@@ -273,6 +282,73 @@ static void test_operators_see_open_transactions_and_the_cycle(void **state)
     kit_await_admin(&kit, WORLD_ARGS("transactions"), 0, "No transaction");
 }
 
+static void *insert_slowly_and_wait(void *arg)
+{
+    static const struct txn_statement both[] = {
+        {.resource = "bank_a", .text = "UPDATE accounts SET balance = balance WHERE id = 1"},
+        {.resource = "bank_b",
+         .text = "INSERT INTO counted (n) SELECT SLEEP(IF(seq = 2, 3, 0)) FROM seq_1_to_2"}};
+    struct player *p = arg;
+
+    p->rc = txn_exec_all(p->t, both, 2, 0, &p->error);
+    txn_free(p->t);
+    return NULL;
+}
+
+static bool has_inserted(void *bank)
+{
+    return world_sql_number(bank, "SELECT AUTO_INCREMENT FROM information_schema.TABLES"
+                                  " WHERE TABLE_NAME = 'counted'") > 1;
+}
+
+/* The slow INSERT holds the table's AUTO-INC lock, but only until the statement ends. */
+static void test_a_lock_that_ends_with_its_statement_makes_no_victim(void **state)
+{
+    (void)state;
+    world_sql(banks[MARIA_B], "CREATE TABLE counted (id int AUTO_INCREMENT PRIMARY KEY, n int)");
+    player_take(&players[0], PG_A, 1);
+    player_begin(&players[1]);
+    assert_int_equal(pthread_create(&players[1].thread, NULL, insert_slowly_and_wait, &players[1]), 0);
+    assert_true(world_wait(KIT_SETTLE_MS, has_inserted, banks[MARIA_B]));
+    assert_int_equal(player_run(players, MARIA_B, "INSERT INTO counted (n) VALUES (1)"), TX_OK);
+    txn_free(players->t);
+    pthread_join(players[1].thread, NULL);
+    assert_int_equal(players[1].rc, TX_OK);
+}
+
+/* mysql_change_user() frees the connection's user and password, perhaps while another thread cancels. */
+static void test_cancelling_does_not_read_the_applications_connection(void **state)
+{
+    (void)state;
+    player_take(&players[0], MARIA_B, 1);
+    players[1].t = kit_begin(players->client);
+    assert_int_equal(player_add(&players[1], PG_A, 1, -1), TX_OK);
+    assert_int_equal(player_enlist(&players[1], MARIA_B), TX_OK);
+    players[1].my->user[0] = '?';
+    player_give(&players[0], PG_A, 1);
+    player_give(&players[1], MARIA_B, 1);
+    players_await(players, 2);
+}
+
+static bool logs_unreadable_waits(void *agent)
+{
+    return world_process_logged(agent, "event=waits_unreadable") &&
+           world_process_logged(agent, "view pg_locks");
+}
+
+static void test_an_agent_says_why_it_cannot_read_waits(void **state)
+{
+    bool is_logged;
+
+    (void)state;
+    world_sql(banks[PG_A], "REVOKE SELECT ON pg_locks FROM PUBLIC");
+    start_ring("ac");
+    is_logged = world_wait(KIT_SETTLE_MS, logs_unreadable_waits, kit.agent[PG_A]);
+    world_sql(banks[PG_A], "GRANT SELECT ON pg_locks TO PUBLIC");
+    players_await(players, 2);
+    assert_true(is_logged);
+}
+
 static uint64_t queue_ends_ms;
 
 /* All lock in the same order, and each waits for longer than deadlock_timeout. */
@@ -365,6 +441,7 @@ int main(int argc, char **argv)
         TEST(test_two_remote),
         TEST(test_two_mixed),
         TEST(test_five),
+        TEST(test_without_the_right_to_read_statements),
         TEST(test_an_old_program_gets_the_code_that_it_knows),
         TEST(test_through_prepared_remote_branches),
         TEST(test_preparing_and_staged_transactions_are_no_victims),
@@ -374,6 +451,9 @@ int main(int argc, char **argv)
         TEST(test_two_resources_in_one_server),
         TEST(test_a_victim_cannot_commit_in_one_phase),
         TEST(test_operators_see_open_transactions_and_the_cycle),
+        TEST(test_a_lock_that_ends_with_its_statement_makes_no_victim),
+        TEST(test_cancelling_does_not_read_the_applications_connection),
+        TEST(test_an_agent_says_why_it_cannot_read_waits),
         TEST(test_a_queue_has_no_victim),
         TEST(test_a_commit_stays_one_request),
         TEST(test_the_leader_dies_during_detection),

@@ -13,17 +13,23 @@ struct maria_waits {
     void *arg;
 };
 
-/* Two conditions keep false waits out:
+/* Servers in containers can have the same names and paths. A UUID ends with a number that the server drew at
+ * its start, and its hardware address. */
+static const char maria_server_sql[] = "SELECT CONCAT_WS(' ', " MARIADB_WHEREABOUTS ", RIGHT(UUID(), 17))";
+
+/* Three conditions keep false waits out:
  * - InnoDB refreshes these tables only if nobody has read them for 100 ms. So a wait counts only if it began
  *   during the session's present statement. Its start is rounded down to a second.
  * - All transactions that have not written have the id 0. Such a holder counts only if it is the only one with
  *   locks.
+ * - An AUTO-INC lock ends with its statement. So a holder counts only if it is idle or waits itself.
  * A queue of n sessions has n * n / 2 rows in INNODB_LOCK_WAITS. The server indexes only grouped tables, so
  * without the groups this would take seconds. Holders that don't wait themselves come first. */
 static const char maria_waits_sql[] =
     "SET STATEMENT time_zone = 'SYSTEM' FOR"
     " WITH h AS (SELECT trx_id, MIN(trx_mysql_thread_id) AS thread, MIN(trx_wait_started) AS since"
-    "   FROM information_schema.INNODB_TRX WHERE trx_lock_structs > 0 GROUP BY trx_id HAVING COUNT(*) = 1),"
+    "   FROM information_schema.INNODB_TRX WHERE trx_lock_structs > 0 GROUP BY trx_id"
+    "   HAVING COUNT(*) = 1 AND (COUNT(trx_query) = 0 OR since IS NOT NULL)),"
     " w AS (SELECT requested_lock_id,"
     "     GROUP_CONCAT(thread ORDER BY since, thread SEPARATOR ' ' LIMIT " RM_HOLDERS_LIMIT ") AS holders"
     "   FROM information_schema.INNODB_LOCK_WAITS STRAIGHT_JOIN h ON trx_id = blocking_trx_id"
@@ -37,7 +43,7 @@ static const char maria_waits_sql[] =
 
 static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
 {
-    static const char *const sql[] = {"SELECT CONCAT_WS(' ', " MARIADB_WHEREABOUTS ")", maria_waits_sql};
+    static const char *const sql[] = {maria_server_sql, maria_waits_sql};
 
     (void)job;
     rm_mariadb_send(c, sql, 2, false);

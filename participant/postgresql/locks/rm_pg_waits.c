@@ -15,7 +15,11 @@ struct pg_waits {
 enum { RESULT_SERVER = 2, RESULT_WAITS };
 
 /* pg_blocking_pids() returns 0 for every prepared transaction. So the query finds those itself: they hold the
- * same lock in a conflicting mode (PostgreSQL 15 manual, "Conflicting Lock Modes"). */
+ * same lock in a conflicting mode (PostgreSQL 15 manual, "Conflicting Lock Modes").
+ *
+ * Reading pg_locks stops the lock manager and copies every lock, so the query does it only if a session waits.
+ * Without pg_read_all_stats it cannot know that, and backend_type is null. It omits the types of locks that are
+ * held only for a moment: two looks can see such a wait although the statement makes progress. */
 static const char pg_waits_sql[] = PG_OWN_NAMES
     "SET LOCAL jit = off;"
     " SELECT extract(epoch FROM pg_postmaster_start_time());"
@@ -24,7 +28,10 @@ static const char pg_waits_sql[] = PG_OWN_NAMES
     "   ('ShareRowExclusiveLock', 32, 252), ('ExclusiveLock', 64, 254), ('AccessExclusiveLock', 128, 255)),"
     " locks AS MATERIALIZED (SELECT pid, granted, virtualtransaction, transactionid, mask, conflicts,"
     "   (locktype, database, relation, page, tuple, virtualxid, transactionid, classid, objid, objsubid)::text"
-    "   AS tag FROM pg_locks JOIN modes USING (mode) WHERE pid IS NULL OR NOT granted),"
+    "   AS tag FROM pg_locks JOIN modes USING (mode) WHERE (pid IS NULL OR NOT granted)"
+    "   AND locktype NOT IN ('extend', 'page', 'frozenid', 'spectoken')"
+    "   AND EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database()"
+    "     AND (wait_event_type = 'Lock' OR backend_type IS NULL))),"
     " held AS MATERIALIZED (SELECT p.gid, l.tag, l.mask FROM pg_prepared_xacts p"
     "   JOIN locks x ON x.transactionid = p.transaction AND x.granted"
     "   JOIN locks l ON l.virtualtransaction = x.virtualtransaction AND l.granted"
