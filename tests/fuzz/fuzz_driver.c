@@ -26,6 +26,7 @@ struct entry {
 struct world {
     struct driver *d;
     uint64_t now, index;
+    uint64_t held_index; /* from the last WIRE_HELD */
     size_t n_entries;
     struct entry entries[ENTRIES];
     uint32_t asked;
@@ -71,6 +72,8 @@ static void on_reply(void *ctx, const struct reply_to *to, const struct wire_mes
     fuzz_check(wire_decode(&again, b.data, b.len, &reply_scratch, NULL) == TX_OK);
     memcpy(&number, to->header, sizeof number);
     fuzz_check(number < w->asked);
+    if (m->type == WIRE_HELD)
+        w->held_index = m->held.index;
     if (m->type == WIRE_DECIDED)
         note_verdict(w, &w->about[number], m->decided.verdict);
     if (m->type == WIRE_OUTCOME_IS && m->outcome_is.outcome == TX_OUTCOME_COMMITTED)
@@ -112,7 +115,7 @@ static void turn(struct world *w)
 static void lead(struct world *w)
 {
     static const struct driver_options options = {
-        .deadlock_timeout_ms = 1000, .node_id = NODE, .address = "tcp://h:1"};
+        .deadlock_timeout_ms = 1000, .snapshot_clients = "shop", .node_id = NODE, .address = "tcp://h:1"};
     static const uint64_t members[] = {NODE};
     const struct driver_ops ops = {.ctx = w, .reply = on_reply, .propose = on_propose};
 
@@ -166,6 +169,10 @@ static void bring_near(const struct world *w, struct wire_message *m)
     case WIRE_DECIDE:
         m->decide.id = near_id(w, m->decide.id);
         break;
+    case WIRE_HOLD:
+        m->hold.index = m->hold.index != 0 ? w->held_index : 0;
+        break;
+    case WIRE_RESOLVED:
     case WIRE_OUTCOME:
         m->outcome.id = near_id(w, m->outcome.id);
         break;
@@ -192,6 +199,7 @@ static struct txid about(const struct wire_message *m)
     switch (m->type) {
     case WIRE_DECIDE:
         return m->decide.id;
+    case WIRE_RESOLVED:
     case WIRE_OUTCOME:
         return m->outcome.id;
     case WIRE_LOCK:
@@ -212,7 +220,7 @@ static bool is_request(const struct wire_message *m)
 {
     return m->type == WIRE_OPEN_SESSION || m->type == WIRE_DECIDE || m->type == WIRE_HEARTBEAT ||
            m->type == WIRE_CLOSE_SESSION || m->type == WIRE_OUTCOME || m->type == WIRE_LOCATE ||
-           m->type == WIRE_PULL || m->type == WIRE_LOCK;
+           m->type == WIRE_PULL || m->type == WIRE_LOCK || m->type == WIRE_HOLD || m->type == WIRE_RESOLVED;
 }
 
 /* Who is permitted to speak for a session has opened it, or has another key of the same name. */
@@ -474,6 +482,27 @@ static void seed_locks(struct buf *b)
     put_beat(b, WIRE_CLOSE_SESSION);
 }
 
+static void put_hold(struct buf *to, uint64_t token, bool begins)
+{
+    static const char *const resources[] = {"b"};
+
+    put_request(to, SHOP, &(struct wire_message){WIRE_HOLD, .hold = {token, !begins, begins, resources}});
+}
+
+/* The first hold delays a commit. The second waits for that commit's branches, and loses its leader. */
+static void seed_holds(struct buf *b)
+{
+    put_begin(b);
+    put_hold(b, 1, true);
+    put_decide(b, 1, BRANCH_DIRECT, VERDICT_COMMIT);
+    put_hold(b, 1, false);
+    put_hold(b, 2, true);
+    put_request(b, SHOP, &(struct wire_message){WIRE_RESOLVED, .outcome = {{FUZZ_GROUP, 1, 1, 5}}});
+    put_decide(b, 2, BRANCH_DIRECT, VERDICT_STAGED);
+    buf_put_u8(b, 6);
+    put_hold(b, 2, false);
+}
+
 static void seed_stranger(struct buf *b)
 {
     const struct wire_message open = {WIRE_OPEN_SESSION, .open_session = {6, 3000, 6000, "till"}};
@@ -493,8 +522,8 @@ static void seed_stranger(struct buf *b)
 
 void fuzz_driver_seed(struct fuzz_sink *to)
 {
-    static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote, seed_staged, seed_locks,
-                                                  seed_stranger};
+    static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote, seed_staged,
+                                                  seed_locks,  seed_holds,  seed_stranger};
     struct buf b;
 
     for (size_t i = 0; i < sizeof seeds / sizeof *seeds; i++) {
