@@ -4,7 +4,11 @@
 
 static struct wire_scratch scratch;
 
-static const struct txid id = {0x1122334455667788, 12, 345678, 0xFEDCBA9876543210};
+#define SAMPLE_ID                                          \
+    {                                                      \
+        0x1122334455667788, 12, 345678, 0xFEDCBA9876543210 \
+    }
+static const struct txid id = SAMPLE_ID;
 static const struct range some_ranges[] = {{1, 1}, {3, 9}, {12, UINT64_MAX}};
 static const struct branch_ref some_branches[] = {{1, BRANCH_DIRECT, "bank_a", "xid=77", NULL},
                                                   {2, BRANCH_REMOTE, "bank.b-2", NULL, "tcp://10.0.0.1:7402"},
@@ -44,13 +48,13 @@ static const struct wire_client_key some_clients[] = {{some_keys, "shop"}, {some
 static struct wire_message samples[] = {
     {WIRE_OPEN_SESSION, .open_session = {0xABCDEF0123456789, 30000, 60000, "transfer"}},
     {WIRE_SESSION, .session = {0x8899AABBCCDDEEFF, 42, NODES}},
-    {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, NEWS, "order 1"}},
+    {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, NEWS, "order 1"}},
     {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "bank_a: serialization failure", 1}},
     {WIRE_HEARTBEAT, .heartbeat = {12, 0x1234567890, NEWS}},
     {WIRE_HEARTBEAT_OK, .heartbeat_ok = {NODES}},
     {WIRE_CLOSE_SESSION, .heartbeat = {12, 0x1234567890, NEWS}},
     {.type = WIRE_CLOSED},
-    {WIRE_OUTCOME, .outcome = {id}},
+    {WIRE_OUTCOME, .outcome = {SAMPLE_ID}},
     {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_FORGOTTEN}},
     {WIRE_LOCATE, .locate = {"bank_a"}},
     {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", some_keys}},
@@ -59,23 +63,24 @@ static struct wire_message samples[] = {
      .work = {0x1122334455667788, 88, 1, 2, some_items, 3, some_definitions, NODES, 99, 2, some_clients}},
     {WIRE_ADMIN, .admin = {"{\"verb\":\"status\"}"}},
     {WIRE_ADMIN_REPLY, .admin = {"{\"ok\":true}"}},
-    {WIRE_EXEC, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
+    {WIRE_EXEC, .exec = {SAMPLE_ID, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
     {WIRE_ROWS, .rows = {TX_OK, NULL, 9, 2, 2, NULL, 0}},
-    {WIRE_FINISH, .finish = {FINISH_STATUS, id, 3, "bank_a", "xid=5"}},
+    {WIRE_FINISH, .finish = {FINISH_STATUS, SAMPLE_ID, 3, "bank_a", "xid=5"}},
     {WIRE_FINISHED, .finished = {TX_EINDOUBT, "connection lost", "xid=5"}},
     {WIRE_ERROR, .error = {TX_ENOTLEADER, "node 2 leads", "tcp://10.0.0.2:7401"}},
     {WIRE_IDENTIFY, .locate = {"bank_a"}},
     {WIRE_IDENTITY, .identity = {"7391/16384 bank"}},
     {WIRE_IDENTITY, .identity = {NULL}},
-    {WIRE_EXEC_BINARY, .exec = {id, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
+    {WIRE_EXEC_BINARY,
+     .exec = {SAMPLE_ID, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
     {WIRE_HOLD, .hold = {77, 88, 2, (const char *const[]){"bank_a", "bank_b"}}},
     {WIRE_HELD, .held = {TX_ETIMEOUT, "too late", 88}},
     {WIRE_LOCK, .lock = {{1, 2, 3, 4}, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}},
     {WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}},
-    {WIRE_RESOLVED, .outcome = {id}},
+    {WIRE_RESOLVED, .outcome = {SAMPLE_ID}},
     /* variants: nothing in what may be empty or NULL */
-    {WIRE_DECIDE, .decide = {id, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
-    {WIRE_DECIDE, .decide = {id, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS, "order 1"}},
+    {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
+    {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS, "order 1"}},
     {WIRE_DECIDED, .decided = {VERDICT_COMMIT, 0, HEURISTIC_NONE, NULL}},
     {WIRE_DECIDED, .decided = {VERDICT_STAGED, 0, HEURISTIC_NONE, NULL}},
     {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", NULL}},
@@ -83,8 +88,8 @@ static struct wire_message samples[] = {
     {WIRE_WORK, .work = {.keys_version = 7}},
     {WIRE_WORK, .work = {.group = 1}},
     {WIRE_ROWS, .rows = {TX_ESTATEMENT, "42601: syntax error", 0, 0, 0, NULL, 0}},
-    {WIRE_FINISH, .finish = {FINISH_PROOF, id, 3, "bank_a", "statements=2"}},
-    {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, id, 3, "bank_a", NULL}},
+    {WIRE_FINISH, .finish = {FINISH_PROOF, SAMPLE_ID, 3, "bank_a", "statements=2"}},
+    {WIRE_FINISH, .finish = {FINISH_ONE_PHASE, SAMPLE_ID, 3, "bank_a", NULL}},
     {WIRE_FINISHED, .finished = {TX_OK, NULL, NULL}},
     {WIRE_FINISHED, .finished = {TX_OK, NULL, "xid=5 epoch=1700000000.123456"}},
     {WIRE_ERROR, .error = {TX_EBUSY, "too many sessions", NULL}},
