@@ -4,10 +4,12 @@
  * Every thread has its own session and its own connection to the leader. Both systems answer a lock and an
  * unlock only after a majority has forced it to disk. Assent encrypts its connections, and etcd does not.
  */
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "libtx/libtx_lock.h"
 #include "tests/lib/etcd.h"
@@ -155,6 +157,28 @@ static void print_case(unsigned nodes, const struct lock_case *c, size_t rounds)
     fflush(stdout);
 }
 
+/* Overwrites one block, which is the cheapest forced write. */
+static void print_disk_limit(void)
+{
+    struct world *w = world_new(&(struct world_options){.name = "bench-locks"});
+    char path[WORLD_PATH_SIZE];
+    double began_ms = exact_ms();
+    unsigned writes = 0;
+    int fd;
+
+    snprintf(path, sizeof path, "%s/forced", world_dir(w));
+    fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd < 0)
+        world_fail(w, "cannot create %s", path);
+    for (; exact_ms() - began_ms < turn.ms; writes++)
+        if (pwrite(fd, &writes, sizeof writes, 0) < 0 || fdatasync(fd) != 0)
+            world_fail(w, "cannot write %s", path);
+    printf("the disk alone: %.0f pairs of forced writes a second\n",
+           writes * 1e3 / 2 / (exact_ms() - began_ms));
+    close(fd);
+    world_free(w, false);
+}
+
 static void open_both(unsigned nodes)
 {
     struct tx_error e;
@@ -190,6 +214,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "usage: bench_locks [ROUNDS [MS]], with 1 to %d rounds\n", ROUND_LIMIT);
         return 2;
     }
+    print_disk_limit();
     printf("%5s  %-26s %9s %9s %8s\n", "nodes", "", "Assent", "etcd", "speed-up");
     for (unsigned nodes = 1; nodes <= 3; nodes += 2) {
         open_both(nodes);
