@@ -459,6 +459,8 @@ static void line_look(struct pull_line *l)
     struct channel_state state = channel_state(&l->channel);
     bool opened = state.open && (!l->open || state.lost != l->lost);
 
+    if (state.lost != l->lost)
+        l->version = 0; /* the coordinator may have been upgraded */
     l->open = state.open;
     l->lost = state.lost;
     if (state.open || state.refused)

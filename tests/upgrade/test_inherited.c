@@ -53,6 +53,48 @@ static void test_staged_by_the_other_version(void **state)
     }
 }
 
+/* Its branch in bank_a is remote, and that in bank_b is direct. */
+static txn *begin_named(tx_client *client, PGconn *conn)
+{
+    txn *t = kit_begin(client);
+
+    assert_int_equal(txn_set_name(t, "checkout 4711"), TX_OK);
+    assert_int_equal(
+        txn_exec(t, "bank_a", "UPDATE accounts SET balance = balance - 1 WHERE id = 1", 0, NULL, NULL, NULL),
+        TX_OK);
+    kit_enlist(t, "bank_b", conn);
+    kit_exec(conn, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
+    return t;
+}
+
+/* The agents are the released ones throughout. */
+static void test_business_names_beside_released_programs(void **state)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(kit.world)};
+    PGconn *conn = kit_connect(&kit, 1);
+    char id[KIT_ID_SIZE];
+    tx_client *client;
+    txn *t;
+
+    (void)state;
+    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    kit_commit(begin_named(client, conn), TXN_COMPLETED);
+    versions_change(&kit, kit.node[1], CURRENT);
+    kit_await_agents(&kit);
+    kit_commit(begin_named(client, conn), TXN_COMPLETED); /* the client notices the restart */
+    t = begin_named(client, conn);
+    snprintf(id, sizeof id, "%s", txn_id(t));
+    world_process_kill(kit.agent[1]);
+    kit_commit(t, TXN_DECISION_LOGGED);
+    kit_assert_admin(&kit, WORLD_ARGS("show", id), 0, "Name         checkout 4711");
+    versions_change(&kit, kit.node[1], RELEASED);
+    kit_await_admin(&kit, WORLD_ARGS("show", id), 0, "name: checkout 4711");
+    world_process_start_ready(kit.agent[1], NULL);
+    kit_assert_sound(&kit);
+    tx_client_close(client);
+    PQfinish(conn);
+}
+
 /* The node's data is lost; what it had decided since the backup is left to an operator. */
 static void restore(const char *file, enum version v)
 {
@@ -126,6 +168,7 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup(test_business_names_beside_released_programs, set_up),
         cmocka_unit_test_setup(test_staged_by_the_other_version, set_up),
         cmocka_unit_test_setup(test_backup_of_the_other_version, set_up),
         cmocka_unit_test_setup(test_no_way_back_with_a_new_record, set_up),

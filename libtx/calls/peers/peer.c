@@ -186,7 +186,10 @@ bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
     struct channel_state state = channel_state(&p->channel);
     bool opened = state.open && (!p->open || state.lost != p->lost);
 
-    p->line += state.lost != p->lost;
+    if (state.lost != p->lost) {
+        p->line++;
+        p->version = 0; /* the peer may have been upgraded */
+    }
     p->lost = state.lost;
     p->open = state.open;
     if (state.open)
