@@ -297,7 +297,9 @@ static void count_as_leader(struct driver *d, const struct record *r, const stru
     d->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
     if (r->type != RECORD_DECIDE || !result->first)
         return;
-    if (result->verdict == VERDICT_COMMIT)
+    if (result->verdict != r->decide.verdict) /* it has lost a lock */
+        d->counters.led.aborts[CAUSE_REFUSED]++;
+    else if (result->verdict == VERDICT_COMMIT)
         d->counters.led.commits[cause_of_decision(d, r)]++;
     else if (result->verdict == VERDICT_ABORT)
         d->counters.led.aborts[cause_of_decision(d, r)]++;

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "libtx/libtx_lock.h"
 #include "tests/lib/decisions.h"
 #include "tests/lib/doubts.h"
 #include "tests/lib/kit.h"
@@ -84,6 +85,34 @@ static void test_a_commit_and_an_abort(void **state)
     await_positive(leader, "assent_disk_free_bytes");
 }
 
+static void run_txadmin(const char *const *args)
+{
+    struct world_output o = world_admin(group.world, args);
+
+    if (o.code != 0)
+        fail_msg("%s", o.error);
+    world_output_release(&o);
+}
+
+/* The application asks for a commit, and the ledger turns it into an abort. */
+static void test_an_abort_for_a_broken_lock(void **state)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(group.world)};
+    tx_client *client;
+    txn *t;
+
+    (void)state;
+    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    t = kit_begin(client);
+    assert_int_equal(txn_lock(t, "a", TX_LOCK_EXCLUSIVE, KIT_SETTLE_MS, NULL), TX_OK);
+    run_txadmin(WORLD_ARGS("unlock", "a", "--yes"));
+    assert_int_equal(txn_commit(t, TXN_COMPLETED, NULL), TX_EROLLBACK);
+    txn_free(t);
+    tx_client_close(client);
+    assert_int_equal(sum_of_nodes("assent_aborts_total{cause=\"application\"}"), 0);
+    assert_int_equal(sum_of_nodes("assent_aborts_total{cause=\"refused\"}"), 1);
+}
+
 static void test_branches_that_the_agent_may_not_finish(void **state)
 {
     const struct monitored *leader = monitored_leader(&group);
@@ -106,6 +135,34 @@ static void test_branches_that_the_agent_may_not_finish(void **state)
     await_equal(&group.agent, "assent_agent_rollbacks_total", 1);
 }
 
+static void test_a_heuristic_outcome(void **state)
+{
+    const struct tx_client_options options = {.coordinators = world_coordinators(group.world)};
+    const struct monitored *leader = monitored_leader(&group);
+    PGconn *conn = world_server_connect(group.bank, "app");
+    char id[KIT_ID_SIZE];
+    tx_client *client;
+    txn *t;
+
+    (void)state;
+    assert_int_equal(tx_client_open(&client, &options, NULL), TX_OK);
+    t = kit_begin(client);
+    snprintf(id, sizeof id, "%s", txn_id(t));
+    kit_enlist(t, "bank_a", conn);
+    kit_exec(conn, "INSERT INTO accounts VALUES (-1, 0)");
+    world_sql(group.bank, "REVOKE app FROM assent_agent");
+    kit_commit(t, TXN_DECISION_LOGGED);
+    world_sql(group.bank, "ROLLBACK PREPARED 'assent-%s-1'", id);
+    world_sql(group.bank, "GRANT app TO assent_agent");
+    await_equal(leader, "assent_heuristic_transactions", 1);
+    await_equal(leader, "assent_transactions_in_flight", 0);
+    assert_int_equal(sum_of_nodes("assent_heuristic_outcomes_total"), 1);
+    run_txadmin(WORLD_ARGS("forget", id, "--yes"));
+    await_equal(leader, "assent_heuristic_transactions", 0);
+    tx_client_close(client);
+    PQfinish(conn);
+}
+
 static void test_figures_of_a_dead_database_are_absent(void **state)
 {
     const struct monitored *leader = monitored_leader(&group);
@@ -125,7 +182,6 @@ static void test_figures_of_a_dead_database_are_absent(void **state)
 static void test_nodes_fail(void **state)
 {
     struct monitored *first = monitored_leader(&group), *second;
-    struct world_output o;
     char series[64];
 
     (void)state;
@@ -138,11 +194,8 @@ static void test_nodes_fail(void **state)
     snprintf(series, sizeof series, "assent_node_lag_entries{node=\"%td\"}", first - group.node);
     await_equal(second, series, 0);
     world_process_kill(first->process);
-    o = world_admin(group.world, WORLD_ARGS("--coordinators",
-                                            world_node_address(group.world, (unsigned)(second - group.node)),
-                                            "resource", "add", "unserved", "postgresql", "dbname=none"));
-    assert_int_equal(o.code, 0);
-    world_output_release(&o);
+    run_txadmin(WORLD_ARGS("--coordinators", world_node_address(group.world, (unsigned)(second - group.node)),
+                           "resource", "add", "unserved", "postgresql", "dbname=none"));
     await_equal(second, "assent_resource_agents{resource=\"unserved\"}", 0);
     await_positive(second, series);
     world_process_start_ready(first->process, NULL);
@@ -166,13 +219,9 @@ static void test_readiness_needs_a_majority(void **state)
 static void test_a_refused_agent_is_not_ready(void **state)
 {
     const char *node = world_node_address(group.world, 3);
-    struct world_output o =
-        world_admin(group.world, WORLD_ARGS("--coordinators", node, "key", "revoke", "agent", "--yes"));
 
     (void)state;
-    if (o.code != 0)
-        fail_msg("%s", o.error);
-    world_output_release(&o);
+    run_txadmin(WORLD_ARGS("--coordinators", node, "key", "revoke", "agent", "--yes"));
     monitored_await(&group.agent, "/readyz", " 503 ");
     assert_int_equal(world_process_stop(group.agent.process), 0);
 }
@@ -205,7 +254,9 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_a_commit_and_an_abort),
+        cmocka_unit_test(test_an_abort_for_a_broken_lock),
         cmocka_unit_test(test_branches_that_the_agent_may_not_finish),
+        cmocka_unit_test(test_a_heuristic_outcome),
         cmocka_unit_test(test_figures_of_a_dead_database_are_absent),
         cmocka_unit_test(test_nodes_fail),
         cmocka_unit_test(test_readiness_needs_a_majority),
