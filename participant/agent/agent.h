@@ -71,7 +71,7 @@ struct agent {
     struct agent_meters meters;
     uv_timer_t tick;
     struct log_share lines; /* limits log lines about branches */
-    bool tell_resources, ready, stopping;
+    bool tell_resources, stopping;
     unsigned ticks;
     struct agent_inquiry *inquiries;           /* under way; see inquire.c */
     struct wire_resource told[RESOURCE_LIMIT]; /* the resources that the newest PULL names */

@@ -127,6 +127,46 @@ static void test_stops_while_requests_wait(void **state)
         close(fds[i].fd);
 }
 
+/* Leaves all requests unanswered until /last comes. Their late answers must not reach that one. */
+static void serve_only_last(void *arg, const struct http_request *request)
+{
+    if (strcmp(request->rest, "last") != 0)
+        return;
+    for (uint64_t ticket = 1; ticket < request->ticket; ticket++)
+        http_answer_text(&(struct http_request){.http = request->http, .ticket = ticket}, 200, "late");
+    http_answer_text(request, 200, "last");
+    uv_stop(arg);
+}
+
+/* Without the limit, /last would be served at once, and no request would time out. */
+static void test_a_full_endpoint_recovers_when_requests_time_out(void **state)
+{
+    int fds[HTTP_CONNECTION_LIMIT + 1], timeouts = 0;
+    struct monitored m;
+    struct tx_error e;
+    struct http *http;
+    uv_loop_t loop;
+
+    (void)state;
+    monitored_init(&m, world);
+    assert_int_equal(uv_loop_init(&loop), 0);
+    assert_int_equal(http_open(&http, &loop, &(struct http_settings){.listen = m.listen}, &e), TX_OK);
+    http_route(http, "/*", serve_only_last, &loop);
+    for (unsigned i = 0; i <= HTTP_CONNECTION_LIMIT; i++) {
+        m.source = i / HTTP_PER_ADDRESS_LIMIT;
+        fds[i] = monitored_send(&m, i < HTTP_CONNECTION_LIMIT ? "GET / HTTP/1.0\r\n\r\n"
+                                                              : "GET /last HTTP/1.0\r\n\r\n");
+    }
+    uv_run(&loop, UV_RUN_DEFAULT);
+    assert_non_null(strstr(monitored_receive(&m, fds[HTTP_CONNECTION_LIMIT]), "\r\n\r\nlast"));
+    for (int i = 0; i < HTTP_CONNECTION_LIMIT; i++)
+        timeouts += strstr(monitored_receive(&m, fds[i]), " 504 ") != NULL;
+    assert_true(timeouts > 0);
+    http_close(http);
+    uv_run(&loop, UV_RUN_DEFAULT);
+    assert_int_equal(uv_loop_close(&loop), 0);
+}
+
 static void test_a_port_in_use(void **state)
 {
     struct world_process *daemons[] = {
@@ -164,6 +204,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_large_requests),
         cmocka_unit_test(test_slow_callers_are_limited_and_ended),
         cmocka_unit_test(test_stops_while_requests_wait),
+        cmocka_unit_test(test_a_full_endpoint_recovers_when_requests_time_out),
         cmocka_unit_test(test_a_port_in_use),
         cmocka_unit_test(test_a_waiting_node_without_a_token),
     };

@@ -71,10 +71,12 @@ int monitored_send(const struct monitored *m, const char *text)
 {
     const struct sockaddr_in to = {
         .sin_family = AF_INET, .sin_port = htons((uint16_t)m->port), .sin_addr = {htonl(INADDR_LOOPBACK)}};
+    const struct sockaddr_in from = {.sin_family = AF_INET, .sin_addr = {htonl(INADDR_LOOPBACK + m->source)}};
     const struct timeval patience = {.tv_sec = MONITORED_WAIT_S};
     int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
 
-    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) != 0)
+    if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience) != 0 ||
+        (m->source != 0 && bind(fd, (const struct sockaddr *)&from, sizeof from) != 0))
         world_fail(m->world, "socket: %s", strerror(errno));
     if (connect(fd, (const struct sockaddr *)&to, sizeof to) != 0) {
         close(fd);

@@ -10,6 +10,7 @@ struct monitored {
     struct world *world;
     struct world_process *process;
     unsigned port;
+    unsigned source; /* requests come from 127.0.0.1 plus this */
     char listen[32], token_file[WORLD_PATH_SIZE];
 };
 
