@@ -97,8 +97,10 @@ function age(ms) {
 // Transactions
 
 // What the agents found in all branches. An agent's answer is passed on unchecked, so a bad one must not stop the page.
+// For a branch whose session has ended, MariaDB reports the locks and waiters of all such branches.
 const findings = (branches, kind) => branches.flatMap(({ resource, inspection }) =>
-  Array.isArray(inspection?.[kind]) ? inspection[kind].map((item) => ({ ...item, resource })) : []);
+  Array.isArray(inspection?.[kind]) ? inspection[kind].map((item) => ({ ...item, resource, isCertain: inspection.connected !== false })) : []);
+const areCertain = (items) => items.every((item) => item.isCertain);
 
 // Adds the last inspection to a listed transaction, unless its state has changed since.
 function assess(listed) {
@@ -116,8 +118,8 @@ function harm({ branches, blocked, locks }) {
   const atLeast = (items, limit) => (items.length >= limit ? 'at least ' : '');
   const unknown = branches.filter((b) => !b.inspection?.blocked && b.inspection?.prepared !== false).map((b) => b.resource);
   const parts = [
-    blocked.length > 0 && `blocks ${atLeast(blocked, BLOCKED_LIMIT)}${count(blocked.length, 'session')}`,
-    locks.length > 0 && `holds ${atLeast(locks, LOCK_LIMIT)}${count(locks.length, 'lock')}`,
+    blocked.length > 0 && `${areCertain(blocked) ? 'blocks' : 'may block'} ${atLeast(blocked, BLOCKED_LIMIT)}${count(blocked.length, 'session')}`,
+    locks.length > 0 && `${areCertain(locks) ? 'holds' : 'may hold'} ${atLeast(locks, LOCK_LIMIT)}${count(locks.length, 'lock')}`,
     unknown.length > 0 && `locks in ${unknown.join(', ')} not known`,
   ];
   return toned(blocked.length > 0 ? 'bad' : 'quiet', parts.filter(Boolean).join(', ') || 'blocks nobody');
@@ -171,6 +173,7 @@ const detailTables = (t) => [
     Resource: (s) => s.resource, PID: (s) => s.pid, User: (s) => s.user, Application: (s) => s.application,
     Waiting: (s) => age(s.waiting_ms), Query: (s) => code(s.query),
   }),
+  !areCertain(t.blocked) && note('They may wait for another branch: MariaDB does not distinguish branches whose session has ended.'),
   table('Branches', t.branches, {
     Branch: (b) => b.branch, Resource: (b) => b.resource, Kind: (b) => b.kind,
     State: (b) => unlessNone(b.heuristic) || b.state, Prepared: preparedFor, Owner: (b) => b.inspection?.owner,
@@ -301,9 +304,12 @@ function summary(transactions) {
   if (!state.data) return ['quiet', 'Connecting…'];
   const { status, resources, total } = state.data;
   const some = (n, one, many) => n > 0 && count(n, one, many);
+  const blockers = transactions.filter((t) => t.blocked.length > 0);
+  const certain = blockers.filter((t) => areCertain(t.blocked)).length;
   const urgent = [
     !status.leader && 'No leader: this node cannot commit',
-    some(transactions.filter((t) => t.blocked.length > 0).length, 'transaction blocks others', 'transactions block others'),
+    some(certain, 'transaction blocks others', 'transactions block others'),
+    some(blockers.length - certain, 'transaction may block others', 'transactions may block others'),
     some(status.ledger.heuristic, 'heuristic outcome'),
     resources && some(status.resources.total - status.resources.up, 'resource is down', 'resources are down'),
   ].filter(Boolean);

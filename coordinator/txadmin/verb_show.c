@@ -130,6 +130,22 @@ static void print_blocked(const cJSON *branches)
     print_section(&table);
 }
 
+static void print_uncertain_blocking(const cJSON *branches)
+{
+    const cJSON *b;
+
+    cJSON_ArrayForEach(b, branches)
+    {
+        const cJSON *inspection = member(b, "inspection");
+
+        if (cJSON_IsFalse(member(inspection, "connected")) &&
+            cJSON_GetArraySize(member(inspection, "blocked")) > 0)
+            printf("\nThe sessions in %s may wait for another branch: MariaDB does not distinguish branches "
+                   "whose session has ended.\n",
+                   text_of(b, "resource"));
+    }
+}
+
 static void add_numbers(struct table *table, const cJSON *numbers)
 {
     const cJSON *number;
@@ -183,6 +199,7 @@ void show_print(const cJSON *transaction)
     print_branches(branches);
     print_locks(branches);
     print_blocked(branches);
+    print_uncertain_blocking(branches);
     print_witnesses(member(transaction, "witnesses"));
     if (*text_of(transaction, "next") != '\0')
         printf("\nNext: %s\n", text_of(transaction, "next"));

@@ -127,7 +127,14 @@ static void branch_known(struct maria_inspect *i, const struct maria_reply *repl
     if (v.thread != 0)
         json_add_number(i->answer, "thread", v.thread);
     cJSON_AddBoolToObject(i->answer, "connected", v.connected);
-    branch_ask_waiting(i, v.connected ? v.thread : 0);
+    if (v.listed || (v.written && !v.committed)) {
+        branch_ask_waiting(i, v.connected ? v.thread : 0);
+        return;
+    }
+    /* It is finished or not prepared yet, so the query would find those who wait for other branches. */
+    cJSON_AddArrayToObject(i->answer, "locks");
+    cJSON_AddArrayToObject(i->answer, "blocked");
+    inspect_end(i, NULL);
 }
 
 static const char *branch_text(const char *value)

@@ -1,4 +1,4 @@
-/* scene: three coordinators, two PostgreSQL servers and their agents, for test_page.js. It reads one command a
+/* scene: three coordinators, PostgreSQL, MariaDB and their agents, for test_page.js. It reads one command a
  * line and answers each with one line. At the end of its input it takes everything down. Node 3 requires a
  * token. */
 #include <stdio.h>
@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "libtx/shared/databases/xa_xid.h"
+#include "libtx/shared/util/utf8.h"
 #include "tests/lib/kit.h"
 
 enum { NODES = 3, STUCK_LIMIT = 128, HOUR_MS = 3600000 };
@@ -15,7 +17,8 @@ static unsigned ports[NODES + 1];
 static tx_client *client;
 static txn *stuck[STUCK_LIMIT];
 static int n_stuck;
-static PGconn *conns[2], *victim;
+static PGconn *conn, *victim;
+static MYSQL *mariadb_victim;
 
 static void open_nodes(const char *token)
 {
@@ -51,48 +54,94 @@ static void open_scene(char *token)
 
     open_nodes(token);
     for (int i = 0; i < 2; i++) {
-        kit.bank[i] = world_server_new(kit.world, i == 0 ? "bank_a" : "bank_b", NULL);
+        kit.bank[i] = world_server_new(kit.world, i == 0 ? "bank_a" : "bank_b",
+                                       &(struct world_server_options){.mariadb = i == 1});
         world_accounts(kit.bank[i], STUCK_LIMIT + 1, KIT_BALANCE);
         kit.agent[i] = world_agent_new(kit.world, i == 0 ? "agent_a" : "agent_b", &kit.bank[i], 1,
                                        WORLD_ARGS("--scan_interval", "500ms"));
         world_process_start_ready(kit.agent[i], NULL);
     }
     kit_await_agents(&kit);
-    kit_connect_both(&kit, conns);
+    conn = kit_connect(&kit, 0);
     setenv("ASSENT_COORDINATORS", world_coordinators(kit.world), 1);
     if (tx_client_open(&client, &options, &e) != TX_OK)
         world_fail(kit.world, "%s", e.msg);
     printf("%u %u %u", ports[1], ports[2], ports[3]);
 }
 
-static void transfer(char *count)
+static txn *write_in_both(txn *t)
 {
-    for (long n = strtol(count, NULL, 10); n > 0; n--) {
-        txn *t = kit_begin(client);
+    static const char sql[] = "UPDATE accounts SET balance = balance + 1 WHERE id = 1";
 
-        for (int i = 0; i < 2; i++) {
-            kit_enlist(t, world_server_name(kit.bank[i]), conns[i]);
-            kit_exec(conns[i], "UPDATE accounts SET balance = balance WHERE id = 1");
-        }
-        kit_commit(t, TXN_COMPLETED);
-    }
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(txn_exec(t, world_server_name(kit.bank[i]), sql, 0, NULL, NULL, NULL), TX_OK);
+    return t;
 }
 
-/* Leaves what a commit leaves that hangs after its first PREPARE. Answers with the id. */
-static void stick(char *name)
+static void transfer(char *count)
+{
+    for (long n = strtol(count, NULL, 10); n > 0; n--)
+        kit_commit(write_in_both(kit_begin(client)), TXN_COMPLETED);
+}
+
+/* Begins a transaction that lasts until the scene ends. Answers with its id. */
+static txn *begin_lasting(const char *name)
 {
     txn *t = kit_begin(client);
-    char sql[256];
 
     if (n_stuck == STUCK_LIMIT)
         world_fail(kit.world, "too many stuck transactions");
     stuck[n_stuck++] = t;
     txn_set_name(t, name);
+    printf("%s", txn_id(t));
+    return t;
+}
+
+static void leave_open(char *name)
+{
+    write_in_both(begin_lasting(name));
+}
+
+/* Imitates a commit that hangs after its first PREPARE. */
+static void stick(char *name)
+{
+    txn *t = begin_lasting(name);
+    char sql[256];
+
     snprintf(sql, sizeof sql,
              "BEGIN; UPDATE accounts SET balance = 0 WHERE id = %d; PREPARE TRANSACTION 'assent-%s-1'",
              n_stuck + 1, txn_id(t));
-    kit_exec(conns[0], sql);
-    printf("%s", txn_id(t));
+    kit_exec(conn, sql);
+}
+
+/* The same in MariaDB. The session ends, and leaves its branch behind. */
+static void stick_in_mariadb(char *name)
+{
+    MYSQL *my = kit_connect_mariadb(world_server_port(kit.bank[1]));
+    char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], sql[1024];
+    struct txid id;
+
+    assert_true(txid_parse(txn_id(begin_lasting(name)), &id));
+    xa_xid_format(&id, 1, xid);
+    xa_xid_receipt(&id, 1, receipt);
+    snprintf(sql, sizeof sql,
+             "BEGIN NOT ATOMIC XA START %s; UPDATE accounts SET balance = 0 WHERE id = %d; %s;"
+             " XA END %s; XA PREPARE %s; END",
+             xid, n_stuck + 1, receipt, xid, xid);
+    assert_int_equal(mysql_query(my, sql), 0);
+    mysql_close(my);
+}
+
+/* Lets a session wait so many seconds for the newest stuck transaction. Answers with its thread. */
+static void block_in_mariadb(char *seconds)
+{
+    char sql[256];
+
+    mariadb_victim = kit_connect_mariadb(world_server_port(kit.bank[1]));
+    snprintf(sql, sizeof sql, "SELECT 1 FROM accounts WHERE id = %d FOR UPDATE WAIT %.9s", n_stuck + 1,
+             seconds);
+    assert_int_equal(mysql_send_query(mariadb_victim, sql, strlen(sql)), 0);
+    printf("%lu", mysql_thread_id(mariadb_victim));
 }
 
 /* Lets a session of this application wait for the newest stuck transaction. Answers with its pid. */
@@ -109,6 +158,7 @@ static void block(char *application)
     printf("%d", PQbackendPID(victim));
 }
 
+/* Answers with the exit code and the output. */
 static void run_txadmin(char *words)
 {
     const char *args[8] = {0};
@@ -118,7 +168,8 @@ static void run_txadmin(char *words)
         args[n] = strsep(&words, " ");
     o = world_admin(kit.world, args);
     fputs(o.error, stderr);
-    printf("%d", o.code);
+    utf8_make_line(o.text);
+    printf("%d %s", o.code, o.text);
     world_output_release(&o);
 }
 
@@ -152,9 +203,17 @@ static void obey(char *line)
     static const struct {
         const char *name;
         void (*run)(char *argument);
-    } commands[] = {{"open", open_scene},   {"transfer", transfer},   {"stick", stick},
-                    {"block", block},       {"txadmin", run_txadmin}, {"kill", kill_process},
-                    {"stop", stop_process}, {"start", start_process}};
+    } commands[] = {{"open", open_scene},
+                    {"transfer", transfer},
+                    {"stick", stick},
+                    {"block", block},
+                    {"txadmin", run_txadmin},
+                    {"kill", kill_process},
+                    {"stop", stop_process},
+                    {"start", start_process},
+                    {"leave-open", leave_open},
+                    {"stick-mariadb", stick_in_mariadb},
+                    {"block-mariadb", block_in_mariadb}};
     const char *name = strsep(&line, " ");
 
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
@@ -181,6 +240,7 @@ int main(void)
         txn_free(stuck[--n_stuck]);
     tx_client_close(client);
     PQfinish(victim);
-    kit_disconnect_both(conns);
+    PQfinish(conn);
+    mysql_close(mariadb_victim);
     return kit_close(&kit, 0);
 }

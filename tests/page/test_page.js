@@ -64,7 +64,7 @@ const pictures = (name) => SCREENSHOTS &&
 // Runs the command exactly as the page prints it.
 async function runOffered(id, verb) {
   const command = await row(id).locator('.command code', { hasText: verb }).textContent();
-  assert.equal(await order(`${command} --yes`), '0');
+  assert.match(await order(`${command} --yes`), /^0 /);
 }
 
 const steps = {
@@ -78,7 +78,7 @@ const steps = {
     await page.goto(url(1));
     await see('#summary', 'no commit is stuck');
     await see('#group tr', /1 \(this\)leaderup0 entries/);
-    await see('#resources tr', /bank_bpostgresqlupagent_b/);
+    await see('#resources tr', /bank_bmariadbupagent_b/);
     for (const plot of ['#throughput svg', '#latency svg']) {
       assert.match(await page.getAttribute(plot, 'aria-label'), /highest value is [0.]*[1-9]/);
     }
@@ -139,6 +139,28 @@ const steps = {
     assert.equal(await page.locator('img').count(), 0);
   },
 
+  async 'an open transaction has its name, and no command'() {
+    const id = await order('leave-open report 9');
+    await row(id).locator('summary', { hasText: /report 9.*open.*locks not known/ }).click();
+    await row(id).locator('tr', { hasText: 'bank_bremoteopen' }).waitFor();
+    assert.equal(await row(id).locator('.command').count(), 0);
+  },
+
+  async 'MariaDB cannot say which branch blocks a session, but a finished one does not'() {
+    const innocent = await order('stick-mariadb innocent');
+    await order('stick-mariadb culprit');
+    const thread = await order('block-mariadb 3600');
+    await see('summary', /culprit.*may block 1 session/);
+    await row(innocent).locator('summary', { hasText: 'may block 1 session' }).click();
+    await see('details tr', new RegExp(`bank_b${thread}app.*FOR UPDATE`));
+    await see('#summary', '1 transaction blocks others · 2 transactions may block others');
+    assert.match(await order(`txadmin show ${innocent}`), /bank_b may wait for another branch/);
+    await pictures('mariadb');
+    await runOffered(innocent, 'resolve');
+    await see('summary', /innocent.*heuristic.*blocks nobody/);
+    await runOffered(innocent, 'forget');
+  },
+
   async 'the routes offer no other verb, and require the token'() {
     for (const path of ['backup', 'keys', `forget/${checkout}`, 'show/', `show/${checkout}","verb":"forget`]) {
       assert.equal((await fetch(url(1, `api/${path}`))).status, 404, path);
@@ -149,7 +171,7 @@ const steps = {
 
   async 'a long list says what it leaves out'() {
     for (let i = 0; i < 100; i++) await order(`stick batch ${i}`);
-    await see('#transactions', 'These are 100 of 102');
+    await see('#transactions', 'These are 101 of 104'); // 100 in doubt, and the open one
   },
 
   async 'without an agent the harm is unknown, and only a few questions wait for it'() {

@@ -95,7 +95,7 @@ static const struct situation situations[] = {
      "\"blocked\":[{\"pid\":7,\"user\":\"app\",\"application\":\"\",\"query\":\"UPDATE "
      "t\",\"waiting_ms\":80}]}\n"},
     {INSPECT,
-     {"()", "=0", "()", "=0", "(1)", "=0", "()", "()"},
+     {"()", "=0", "()", "=0", "(1)", "=0", "()"},
      "XA RECOVER\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
      "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n"
@@ -103,7 +103,6 @@ static const struct situation situations[] = {
      "SELECT 1 FROM assent.receipt WHERE gid = X'0\n"
      "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n"
      "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zon\n"
-     "SELECT t.trx_mysql_thread_id, p.USER, LEFT(t\n"
      "{\"prepared\":false,\"committed\":true,\"connected\":false,\"locks\":[],\"blocked\":[]}\n"},
     {INSPECT,
      {"!1142"},
