@@ -110,6 +110,17 @@ static void restore(const char *file, enum version v)
     world_process_start_ready(kit.node[1], NULL);
 }
 
+/* The released leader rolls a branch back if a scan reports it while the operator's decision is being logged.
+ */
+static void resolve_lost(const char *id, enum version v)
+{
+    for (int i = 0; v == RELEASED && i < 2; i++)
+        world_process_kill(kit.agent[i]);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "commit");
+    for (int i = 0; v == RELEASED && i < 2; i++)
+        world_process_start_ready(kit.agent[i], NULL);
+}
+
 static void restore_with(enum version from, enum version to)
 {
     static struct kit_account account;
@@ -125,7 +136,7 @@ static void restore_with(enum version from, enum version to)
     restore(file, to);
     versions_change_all(&kit, to);
     kit_await_admin(&kit, WORLD_ARGS("transactions", "--in-doubt"), 0, id);
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", id, "commit", "--yes"), 0, "commit");
+    resolve_lost(id, to);
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
