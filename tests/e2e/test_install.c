@@ -121,10 +121,8 @@ static void test_uninstall(void **state)
 /* Exactly the functions that the installed headers declare. */
 static void test_exported_symbols(void **state)
 {
-    char *declared = shell("cat %s/usr/include/libtx*.h | tr '\\n' ' ' | tr ';{}' '\\n\\n\\n' | grep '^ "
-                           "*\\(/\\*.*\\*/ *\\)*TX_API\\|TX_API ' |"
-                           " grep -v define | grep -o '[a-z_]*(' | tr -d '(' | grep '^tx' | sort -u",
-                           root);
+    char *declared =
+        shell("sed -n 's/^TX_API [^(]*[ *]\\([a-z_]*\\)(.*/\\1/p' %s/usr/include/libtx*.h | sort -u", root);
     char *shared = shell("nm -D --defined-only %s/usr/lib/libtx.so | awk '{print $NF}' | sort -u", root);
     char *archive = shell("nm -g --defined-only %s/usr/lib/libtx.a | awk 'NF == 3 {print $3}' | sort -u", root);
 
