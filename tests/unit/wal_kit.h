@@ -39,7 +39,7 @@ struct kit_image {
 
 static inline void kit_mkdir(char path[KIT_PATH])
 {
-    snprintf(path, KIT_PATH, "/tmp/assent-wal-XXXXXX");
+    snprintf(path, KIT_PATH, "%s/assent-wal-XXXXXX", getenv("TMPDIR") != NULL ? getenv("TMPDIR") : "/tmp");
     assert_non_null(mkdtemp(path));
 }
 
