@@ -33,15 +33,16 @@ static int create_node(struct setup *s, struct tx_error *e)
     return rc == TX_OK ? setup_configure(s, e) : rc;
 }
 
+typedef bool list_condition(const cJSON *answer, const char *wanted, unsigned waited_ms);
+
 /* Fetches a list until it is complete, or the timeout is over. After EXIT_DONE the caller frees *answer. */
-static enum exit_status await_list(const struct arguments *a, const char *name,
-                                   bool (*is_complete)(const cJSON *answer, const char *wanted),
+static enum exit_status await_list(const struct arguments *a, const char *name, list_condition *is_complete,
                                    const char *wanted, cJSON **answer)
 {
     cJSON *question = caller_question(name);
     enum exit_status status = list_fetch(a, question, name, answer);
 
-    for (unsigned ms = 0; status == EXIT_DONE && !is_complete(*answer, wanted) && ms < a->timeout_ms;
+    for (unsigned ms = 0; status == EXIT_DONE && !is_complete(*answer, wanted, ms) && ms < a->timeout_ms;
          ms += LIST_POLL_MS) {
         cJSON_Delete(*answer);
         poll(NULL, 0, LIST_POLL_MS);
@@ -63,8 +64,9 @@ static const cJSON *listed_key(const cJSON *answer, const char *key)
     return NULL;
 }
 
-static bool lists_key(const cJSON *answer, const char *key)
+static bool lists_key(const cJSON *answer, const char *key, unsigned waited_ms)
 {
+    (void)waited_ms;
     return listed_key(answer, key) != NULL;
 }
 
@@ -115,8 +117,9 @@ static enum exit_status grant_resources(const struct setup *s, const struct argu
     return status;
 }
 
-/* Returns whether the agent has connected to each of its databases, or failed to. */
-static bool has_tried_all(const cJSON *answer, const char *resources)
+/* Returns whether the agent has connected to each of its databases, or failed to. Only a report from during the
+ * wait counts: before that, the leader may show the state from before the agent's restart. */
+static bool has_tried_all(const cJSON *answer, const char *resources, unsigned waited_ms)
 {
     size_t untried = *resources != '\0';
     const cJSON *r;
@@ -126,10 +129,26 @@ static bool has_tried_all(const cJSON *answer, const char *resources)
     cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(answer, "resources"))
     {
         if (untried > 0 && grant_has(resources, text_of(r, "resource")) && truth_of(r, "alive") &&
-            truth_of(r, "listed") && strcmp(text_of(r, "error"), "not connected yet") != 0)
+            number_of(r, "heard_ms") < waited_ms && truth_of(r, "listed") &&
+            strcmp(text_of(r, "error"), "not connected yet") != 0)
             untried--;
     }
     return untried == 0;
+}
+
+static void explain_failed_logins(const struct setup *s, const cJSON *answer)
+{
+    const cJSON *r;
+
+    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(answer, "resources"))
+    {
+        const char *error = text_of(r, "error");
+
+        if (strstr(error, "password authentication failed") != NULL || strstr(error, "(using password") != NULL)
+            complain("%s: if the agent's role existed before, it has kept its old password. Give it the one in "
+                     "%s/%s.pass, or name your own passfile=FILE",
+                     text_of(r, "resource"), s->directory, text_of(r, "kind"));
+    }
 }
 
 /* Prints a line that ends in a word for the shell. */
@@ -175,6 +194,7 @@ static enum exit_status start_agent_and_examine(const struct setup *s, const str
     status = await_list(a, "resources", has_tried_all, s->resources, &answer);
     if (status != EXIT_DONE)
         return status;
+    explain_failed_logins(s, answer);
     cJSON_Delete(answer);
     fputc('\n', s->progress);
     status = verb_doctor(a);

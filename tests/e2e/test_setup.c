@@ -199,12 +199,49 @@ static void test_printed_sql_works_and_quotes_names(void **state)
                    0, "shop");
 }
 
+static void test_a_postgresql_administrator_with_a_password(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[0], "CREATE ROLE boss LOGIN SUPERUSER PASSWORD 'sesame'");
+    world_server_let_in(kit.bank[0], "host all assent_agent,boss all scram-sha-256");
+    assert_command("PGPASSWORD=wrong setup --admin boss --database \"bank_a postgresql $A\" --applications app",
+                   1, "authentication failed for user \"boss\"");
+    assert_command("umask 077; echo '*:*:*:boss:sesame' >boss.pass; cp \"$node/postgresql.pass\" own.pass;"
+                   "PGPASSFILE=boss.pass setup --admin boss --applications app "
+                   "--database \"bank_a postgresql $A passfile=$PWD/own.pass\"",
+                   0, "The node is running");
+}
+
+/* The client discards what is typed before its prompt, so the password is typed again and again. */
+static void test_a_mariadb_administrator_is_asked_for_the_password(void **state)
+{
+    (void)state;
+    world_sql(kit.bank[1], "GRANT ALL ON *.* TO boss@localhost IDENTIFIED BY 'sesame', boss@'127.0.0.1' "
+                           "IDENTIFIED BY 'sesame' WITH GRANT OPTION");
+    assert_command(
+        "export node place; export -f setup;"
+        "socket=$(mariadb --no-defaults -N -h 127.0.0.1 -P $5 -u root -e 'SELECT CONCAT(@@datadir, @@socket)');"
+        "chmod o+x ${socket%/*};"
+        "for place in \"unix_socket=$socket dbname=bank\" \"$B\"; do "
+        "while echo sesame; do sleep 0.2; done | SHELL=/bin/bash script -qec "
+        "'setup --admin boss --applications app --database \"bank_b mariadb $place\"' /dev/null; done",
+        0, "Enter password");
+}
+
+static void test_a_purged_daemon_is_explained(void **state)
+{
+    (void)state;
+    assert_command("mkdir -m 700 half; cp \"$node\"/{keys,agent.key} half;"
+                   "setup --directory half --print-sql --database \"a postgresql $A\" --applications app",
+                   1, "node1.key is missing");
+}
+
 static void test_an_existing_role_keeps_its_password(void **state)
 {
     (void)state;
     world_sql(kit.bank[0], "ALTER ROLE assent_agent PASSWORD 'theirs'");
     assert_command("setup --database \"bank_a postgresql $A\" --applications app", 3,
-                   "password authentication failed");
+                   "#1/postgresql.pass, or name your own");
     assert_command("echo '*:*:*:*:theirs' >\"$node/postgresql.pass\"; setup", 0, "The node is running");
 }
 
@@ -233,6 +270,9 @@ int main(void)
         cmocka_unit_test(test_a_second_run_adds_a_database),
         cmocka_unit_test(test_the_application_commits),
         cmocka_unit_test(test_printed_sql_works_and_quotes_names),
+        cmocka_unit_test(test_a_postgresql_administrator_with_a_password),
+        cmocka_unit_test(test_a_mariadb_administrator_is_asked_for_the_password),
+        cmocka_unit_test(test_a_purged_daemon_is_explained),
         cmocka_unit_test(test_an_existing_role_keeps_its_password),
         cmocka_unit_test(test_a_taken_port_is_explained),
         cmocka_unit_test(test_the_printed_command_stops_the_node),

@@ -91,6 +91,19 @@ static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
     return TX_OK;
 }
 
+/* Purging one daemon's package deletes its key and settings, but the keys file still names that key. */
+static int refuse_lost_key(const struct setup *s, const char *settings, const char *key, struct tx_error *e)
+{
+    char identity[SETUP_TEXT_SIZE] = "";
+    int rc = setup_read_setting(s, settings, "identity", identity, e);
+
+    if (rc != TX_OK || *identity != '\0' || !setup_has_file(s, "keys") || setup_has_file(s, key))
+        return rc;
+    return err_set(e, TX_EREFUSED,
+                   "%s/%s is missing. Restore it, or see \"After a purge\" in setup.md in the manual",
+                   s->directory, key);
+}
+
 int setup_open_node(struct setup *s, struct tx_error *e)
 {
     char path[PATH_MAX];
@@ -102,7 +115,9 @@ int setup_open_node(struct setup *s, struct tx_error *e)
         (s->is_system && check_system(s, e) != TX_OK) ||
         open_node_directory(s, s->is_system ? SETUP_SYSTEM_DIRECTORY : s->options->directory, e) != TX_OK)
         return e->code;
-    return refuse_foreign_node(s, e);
+    if (refuse_foreign_node(s, e) != TX_OK || refuse_lost_key(s, "txcoordd.conf", "node1.key", e) != TX_OK)
+        return e->code;
+    return refuse_lost_key(s, "txagentd.conf", "agent.key", e);
 }
 
 /* Passwords. Databases of one kind share a password, because two of them may share a server and its roles. */

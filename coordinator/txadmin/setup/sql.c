@@ -106,6 +106,7 @@ static int run_psql(const struct setup *s, const struct setup_database *d, FILE 
     const char *const argv[] = {"/sbin/runuser", "-u",    "postgres", "--",     "env", "--chdir=/",
                                 "psql",          "-XqAt", "-d",       conninfo, NULL};
     const char *const *psql = argv + 6;
+    const char *own_passfile = getenv("PGPASSFILE");
     FILE *f = fmemopen(conninfo, sizeof conninfo - 1, "w");
     bool by_socket;
 
@@ -118,7 +119,7 @@ static int run_psql(const struct setup *s, const struct setup_database *d, FILE 
      */
     fprintf(f, "port=5432 connect_timeout=30 %s", d->settings);
     if (setup_database_value(d, "passfile", NULL, value) != NULL)
-        fputs(" passfile=''", f);
+        put_quoted(f, " passfile=", own_passfile != NULL ? own_passfile : "", "");
     put_quoted(f, " user=", s->options->admin != NULL ? s->options->admin : "postgres",
                by_socket ? " host=" POSTGRESQL_SOCKETS : "");
     fclose(f);
@@ -207,8 +208,6 @@ static void pass_network_settings(struct client_command *c, const struct setup_d
     pass_setting(c, "--host", d, "host", NULL);
     pass_setting(c, "--port", d, "port", "3306");
     c->argv[c->n++] = "--protocol=tcp";
-    if (isatty(STDIN_FILENO) && getenv("MYSQL_PWD") == NULL)
-        c->argv[c->n++] = "--password";
 }
 
 static int run_mariadb(const struct setup *s, const struct setup_database *d, FILE *script, struct tx_error *e)
@@ -221,10 +220,15 @@ static int run_mariadb(const struct setup *s, const struct setup_database *d, FI
                      uses_socket_login(s, d, MARIADB_SOCKET);
 
     pass_setting(&c, "--database", d, "dbname", NULL);
-    if (pass_setting(&c, "--socket", d, "unix_socket", by_socket ? MARIADB_SOCKET : NULL))
+    by_socket = pass_setting(&c, "--socket", d, "unix_socket", by_socket ? MARIADB_SOCKET : NULL);
+    if (by_socket)
         c.argv[c.n++] = "--protocol=socket";
     else
         pass_network_settings(&c, d);
+    /* Unlike psql, this client asks for a password only on request. */
+    if ((!by_socket || !s->is_system || s->options->admin != NULL) && isatty(STDIN_FILENO) &&
+        getenv("MYSQL_PWD") == NULL)
+        c.argv[c.n++] = "--password";
     return setup_run_program(s, c.argv, script, e);
 }
 
