@@ -94,6 +94,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
         return;
     }
     pg_sql(b, op, sql);
+    l->watch->wait_has_ended = false;
     pg_query_start(&l->query, pg_conn(b), sql);
 }
 
@@ -165,6 +166,12 @@ static bool pg_confirm(struct txn_branch *b)
     return true;
 }
 
+static void pg_take_forwarded_notice(struct pg_link *l)
+{
+    l->query.reply.early |= l->watch->wait_has_ended;
+    l->watch->wait_has_ended = false;
+}
+
 static bool pg_step(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
@@ -173,7 +180,10 @@ static bool pg_step(struct txn_branch *b)
         return true;
     if (b->op == OP_STATUS)
         return pg_step_status(b);
-    if (!pg_query_step(&l->query) || pg_confirm(b))
+    if (!pg_query_step(&l->query))
+        return false;
+    pg_take_forwarded_notice(l);
+    if (pg_confirm(b))
         return false;
     pg_settle(b);
     return true;
@@ -202,6 +212,7 @@ static void pg_abandon(struct txn_branch *b)
         return;
     }
     pg_query_abandon(&l->query);
+    pg_take_forwarded_notice(l);
     pg_settle(b);
 }
 

@@ -1,6 +1,7 @@
 """The client, threads, fork(), crashes and shared libraries."""
 
 import concurrent.futures
+import contextlib
 import os
 import pathlib
 import shutil
@@ -10,9 +11,10 @@ import socket
 import assent
 import psycopg2
 import pytest
-from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, balances, move, python, sql, stopped,
-                   txadmin, wait_until)
+from banks import (BANK_A, BANK_B, BANKS, MOVED, UNCHANGED, admin, assert_usable, balances, move, python, sql,
+                   stopped, txadmin, wait_until)
 
+IS_IDLE = "SELECT state = 'idle' FROM pg_stat_activity WHERE pid = %s"
 TRANSFER = """
 import sys, assent, psycopg2
 with assent.Client(session_timeout_ms=3000) as client, client.transaction() as t:
@@ -83,6 +85,37 @@ def test_another_threads_statement_prevents_the_commit(client, driver, a, b, thr
     assert balances() == UNCHANGED
 
 
+def test_a_statement_during_the_commit_waits_and_commits_nothing(client, a, b, threads):
+    pid = b.info.backend_pid
+    with client.transaction() as t:
+        move(t, a, b)
+        with stopped("COORDINATOR"):
+            commit = threads.submit(t.commit)
+            wait_until(lambda: sql(admin(BANK_B), IS_IDLE, pid))
+            late = threads.submit(sql, b, "UPDATE accounts SET balance = 0 WHERE id = 2")
+            assert concurrent.futures.wait([late], timeout=0.2).not_done
+        commit.result()
+    assert late.exception() is None or "read-only" in str(late.exception())
+    b.rollback()
+    assert (balances(1), balances(2)) == (MOVED, UNCHANGED)
+    assert_usable(b)
+
+
+def test_a_signal_handler_closes_a_connection_at_the_commit(client, a, b, threads):
+    def signal_and_resume(pid):
+        with pause:
+            wait_until(lambda: sql(admin(BANK_B), IS_IDLE, pid))
+            os.kill(os.getpid(), signal.SIGUSR1)
+
+    previous = signal.signal(signal.SIGUSR1, lambda *_: b.close())
+    with contextlib.ExitStack() as pause, client.transaction() as t:
+        move(t, a, b)
+        pause.enter_context(stopped("COORDINATOR"))
+        threads.submit(signal_and_resume, b.info.backend_pid)
+    signal.signal(signal.SIGUSR1, previous)
+    assert b.closed and balances() == MOVED
+
+
 def test_close_lets_open_transactions_finish(a, b, threads):
     with assent.Client(application_name="closing") as client, client.transaction() as t:
         move(t, a, b)
@@ -102,8 +135,7 @@ def test_a_commit_that_an_agent_must_finish_is_no_error(a, b, threads, caplog):
         with stopped("AGENT"):
             with stopped("COORDINATOR"):
                 commit = threads.submit(t.commit)
-                wait_until(lambda: sql(admin(BANK_B), "SELECT state = 'idle' FROM pg_stat_activity "
-                                                      "WHERE pid = %s", pid))
+                wait_until(lambda: sql(admin(BANK_B), IS_IDLE, pid))
                 sql(admin(BANK_B), "SELECT pg_terminate_backend(%s)", pid)
             commit.result()
             assert "Grüße?Grüße" in txadmin("show", t.id)

@@ -1,7 +1,10 @@
 """Reads as of one moment."""
 
+from unittest import mock
+
 import assent
 import pytest
+from assent._libtx import libtx
 from banks import BANKS, MOVED, UNCHANGED, assert_usable, move, sql
 
 
@@ -27,9 +30,11 @@ def test_it_is_read_only(client, driver, a):
     assert_usable(a)
 
 
-def test_a_connection_is_closed_inside(client, a, b):
+def test_a_connection_is_closed_inside(client, a, b, monkeypatch):
+    monkeypatch.setattr(libtx(), "tx_snapshot_free", free := mock.Mock(wraps=libtx().tx_snapshot_free))
     with client.snapshot({"bank_a": a, "bank_b": b}):
         b.close()
+    free.assert_called_once()
     assert_usable(a)
 
 

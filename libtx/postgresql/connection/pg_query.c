@@ -57,12 +57,18 @@ static void find_own_receiver(void)
     PQfinish(none);
 }
 
+bool pg_is_ended_wait(const PGresult *notice)
+{
+    const char *function = PQresultErrorField(notice, PG_DIAG_SOURCE_FUNCTION);
+
+    return function != NULL && strcmp(function, PG_SYNCHRONOUS_WAIT) == 0;
+}
+
 static void query_notice(void *arg, const PGresult *res)
 {
     struct pg_query *q = arg;
-    const char *function = PQresultErrorField(res, PG_DIAG_SOURCE_FUNCTION);
 
-    if (function != NULL && strcmp(function, PG_SYNCHRONOUS_WAIT) == 0)
+    if (pg_is_ended_wait(res))
         q->reply.early = true;
     else
         q->receiver(NULL, res);

@@ -33,4 +33,7 @@ void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
  * Afterwards the state is the same as when pg_query_step() has returned true. */
 void pg_query_abandon(struct pg_query *q);
 
+/* Returns whether the notice says that the server has stopped waiting for its synchronous standby. */
+bool pg_is_ended_wait(const PGresult *notice);
+
 #endif

@@ -4,6 +4,8 @@
 #include <libpq-events.h>
 #include <stdlib.h>
 
+#include "libtx/postgresql/connection/pg_query.h"
+
 static void watch_result(struct pg_watch *w, const PGresult *res)
 {
     const char *sqlstate;
@@ -17,6 +19,9 @@ static void watch_result(struct pg_watch *w, const PGresult *res)
         sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE); /* NULL: libpq's own error */
         if (sqlstate != NULL)
             pg_track_error(&w->track, sqlstate, PQresultErrorField(res, PG_DIAG_MESSAGE_PRIMARY));
+        break;
+    case PGRES_NONFATAL_ERROR: /* only if a notice receiver calls PQfireResultCreateEvents() */
+        w->wait_has_ended |= pg_is_ended_wait(res);
         break;
     default:
         break;

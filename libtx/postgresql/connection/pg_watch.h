@@ -20,6 +20,7 @@ struct pg_watch {
     PGconn *conn;                    /* NULL: the application has closed it */
     const struct txn_branch *branch; /* the branch that is enlisted with it; NULL: none */
     bool in_snapshot;                /* an open tx_snapshot uses it */
+    bool wait_has_ended; /* the application has forwarded a notice for which pg_is_ended_wait() holds */
     struct pg_track track;
     struct pg_system system;
 };

@@ -2,18 +2,25 @@
 
 import abc
 import contextlib
+import operator
 import sys
 from collections.abc import Callable
+from functools import partial
 from typing import Any, NoReturn
 
 from ._libpq import check_same_libpq
+from ._libtx import libtx
 from .errors import Error, UsageError
 
 PQTRANS_IDLE, PQTRANS_ACTIVE = 0, 1
 CANCEL_WAIT_SECONDS = 2
+# In these versions a connection's mutex is the first field after the object's header (psycopg/connection.h).
+PSYCOPG2_KNOWN_LAYOUTS = "2.8", "2.9"
 
 # Passes a PGconn to libtx.
 Join = Callable[[int], None]
+# Calls of C functions.
+Steps = list[Callable[[], Any]]
 
 
 class Loan(abc.ABC):
@@ -42,6 +49,10 @@ class Loan(abc.ABC):
 
         `is_clean`: libtx has ended the transaction, and has undone no write.
         """
+
+    def fence(self) -> tuple[Steps, Steps]:
+        """Return what `end_branches()` runs before and after libtx."""
+        return [], []
 
     def refuse(self, why: str) -> NoReturn:
         raise UsageError(f"{self.resource}: {why}")
@@ -74,11 +85,18 @@ class PsycopgLoan(Loan):
         conn = self.connection
         modes = self._modes() if conn.pgconn.transaction_status == PQTRANS_IDLE and not self.is_snapshot else ""
         join(self.pgconn())
+        self.notice_handler, conn.pgconn.notice_handler = conn.pgconn.notice_handler, self._forward_notice
         conn.commit = conn.rollback = self._forbid
         conn._num_transactions += 1  # psycopg's own guard also stops methods that were looked up earlier
         self.is_guarded = True
         if modes:  # If this fails, so does the branch, and libtx reports the server's reason.
             conn.pgconn.exec_(f"SET TRANSACTION{modes}".encode())
+
+    def _forward_notice(self, notice: Any) -> None:
+        """libtx must see the warning that the server has stopped waiting for its synchronous standby."""
+        libtx().PQfireResultCreateEvents(self.pgconn(), notice.pgresult_ptr)
+        if self.notice_handler:
+            self.notice_handler(notice)
 
     def _modes(self) -> str:
         conn = self.connection
@@ -107,6 +125,7 @@ class PsycopgLoan(Loan):
     def give_back(self, is_clean: bool) -> None:
         conn = self.connection
         if self.is_guarded:
+            conn.pgconn.notice_handler = self.notice_handler
             del conn.commit, conn.rollback
             conn._num_transactions -= 1
         if not self.has_lock:
@@ -160,6 +179,18 @@ class Psycopg2Loan(Loan):
             self._execute("SELECT")  # waits for the other thread, on psycopg2's own lock
         return False
 
+    def fence(self) -> tuple[Steps, Steps]:
+        """Hold the mutex that psycopg2 takes for each statement. It has no method for that."""
+        if not sys.modules["psycopg2"].__version__.startswith(PSYCOPG2_KNOWN_LAYOUTS):
+            return [], []
+        lib, mutex = libtx(), id(self.connection) + object.__basicsize__
+        # psycopg2 sends no BEGIN until give_back(). So a write that has waited would commit on its own.
+        # The maps are lazy: they read the pointer under the mutex.
+        begin = map(lib.PQclear, map(lib.PQexec, map(getattr, [self.connection], ["pgconn_ptr"]),
+                                     [b"BEGIN READ ONLY"]))
+        unlock = partial(lib.pthread_mutex_unlock, mutex)
+        return [partial(lib.pthread_mutex_lock, mutex)], [begin.__next__, unlock]
+
     def give_back(self, is_clean: bool) -> None:
         conn = self.connection
         try:
@@ -167,6 +198,8 @@ class Psycopg2Loan(Loan):
             if conn.get_transaction_status() == PQTRANS_IDLE:
                 self._execute("BEGIN")
             conn.tpc_rollback()
+            if conn.get_transaction_status() != PQTRANS_IDLE:
+                self._execute("SELECT")  # tpc_rollback() can forget a BEGIN that another thread has just sent
             if self.had_autocommit:
                 conn.autocommit = True
         except BaseException as cause:
@@ -206,6 +239,23 @@ def lend(loans: list[Loan], resource: str, connection: Any, join: Join, is_snaps
     except (Error, connection.Error):
         loans.pop()
         raise
+
+
+def end_branches(loans: list[Loan], function: Any, *arguments: object) -> Any:
+    """Call a function of libtx that ends the connections' transactions, while other threads wait for them.
+
+    map() runs all steps without bytecode between them. So no signal handler can run there, and wait forever
+    in conn.close() for a mutex that its own thread holds.
+    """
+    fences = [loan.fence() for loan in loans]
+    before = [step for steps, _ in fences for step in steps]
+    after = [step for _, steps in fences for step in steps]
+    run: Callable[[Any], Any] = operator.call
+    results = map(run, [*before, partial(function, *arguments), *after])
+    try:
+        return list(results)[len(before)]
+    finally:
+        list(results)  # after an exception, the remaining steps
 
 
 def give_back_all(loans: list[Loan], is_clean: bool) -> None:

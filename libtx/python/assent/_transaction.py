@@ -8,7 +8,7 @@ import threading
 from collections.abc import Mapping, Sequence
 from typing import Any, Self
 
-from ._drivers import Loan, give_back_all, lend
+from ._drivers import Loan, end_branches, give_back_all, lend
 from ._handle import Handle
 from ._libtx import (TXN_COMPLETED, TXN_CONTEXT_SIZE, TXN_DECISION_LOGGED, TxError, TxnStatement, call, encode,
                      libtx)
@@ -223,7 +223,7 @@ class Transaction:
 
     def _commit(self) -> None:
         try:
-            self._call(libtx().txn_commit, self._when)
+            self._call(functools.partial(end_branches, self._loans, libtx().txn_commit), self._when)
             self.is_completed = self._when == TXN_COMPLETED
         except Timeout as late:
             _log.warning("%s", late)  # It is committed. An exception would invite a second run.
@@ -232,7 +232,7 @@ class Transaction:
         error = TxError()
         if code := libtx().txn_check(self._pointer, error):
             self._deadlock = error.to_exception(code, self.id)
-        self._call(libtx().txn_rollback)
+        self._call(functools.partial(end_branches, self._loans, libtx().txn_rollback))
 
     def _free(self, is_committed: bool = False) -> None:
         self._final_id = self.id if self._pointer else ""
