@@ -27,6 +27,15 @@
 extern "C" {
 #endif
 
+#ifndef TX_INTERFACE
+#define TX_INTERFACE 2
+#endif
+#if defined(__GNUC__) && TX_INTERFACE >= 2
+#define TX_LINK_AS(symbol) __asm__(symbol)
+#else
+#define TX_LINK_AS(symbol)
+#endif
+
 #if defined(__GNUC__)
 #define TX_API __attribute__((visibility("default")))
 #define TX_MUST_USE __attribute__((warn_unused_result))
@@ -121,17 +130,14 @@ struct tx_client_options {
  * this program's key, or this program trusts none of them), TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM.
  */
 TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_options *options,
-                                      struct tx_error *error);
+                                      struct tx_error *error) TX_LINK_AS("tx_client_open_2");
 
-/* A program passes the version of the interface that it was compiled with, so that a newer library returns no
- * code that it does not know. The macro does this; bindings for other languages call the function. Interface 1,
- * which the function tx_client_open() uses, has TX_EROLLBACK in place of TX_EDEADLOCK. */
-#ifndef TX_INTERFACE
-#define TX_INTERFACE 2
-#endif
-TX_API TX_MUST_USE int tx_client_open_for(unsigned version, tx_client **out,
-                                          const struct tx_client_options *options, struct tx_error *error);
-#define tx_client_open(...) tx_client_open_for(TX_INTERFACE, __VA_ARGS__)
+/* A newer library must return no code that a program does not know. So the symbol tx_client_open, which
+ * programs of the first release use, opens a client that has TX_EROLLBACK in place of TX_EDEADLOCK. This header
+ * links tx_client_open() to the symbol below, unless TX_INTERFACE is 1. Bindings for other languages call it by
+ * name. */
+TX_API TX_MUST_USE int tx_client_open_2(tx_client **out, const struct tx_client_options *options,
+                                        struct tx_error *error);
 
 /* Ends the session and frees the client. The caller must have freed all its transactions before. Waits up to
  * two seconds if coordinators do not answer. `client` may be NULL. */

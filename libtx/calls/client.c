@@ -1,4 +1,5 @@
 /* client: see client.h, and libtx.h for the public functions. */
+#define TX_INTERFACE 1 /* this file defines the symbols of all interfaces */
 #include "libtx/calls/client.h"
 
 #include <errno.h>
@@ -93,7 +94,7 @@ static void client_free(struct tx_client *c)
     free(c);
 }
 
-int tx_client_open_for(unsigned version, tx_client **out, const struct tx_client_options *options,
+static int client_open(unsigned version, tx_client **out, const struct tx_client_options *options,
                        struct tx_error *error)
 {
     static const struct tx_client_options defaults;
@@ -116,10 +117,14 @@ int tx_client_open_for(unsigned version, tx_client **out, const struct tx_client
     return TX_OK;
 }
 
-#undef tx_client_open
 int tx_client_open(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
 {
-    return tx_client_open_for(1, out, options, error);
+    return client_open(1, out, options, error);
+}
+
+int tx_client_open_2(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+{
+    return client_open(2, out, options, error);
 }
 
 void tx_client_close(tx_client *client)

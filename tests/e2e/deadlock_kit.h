@@ -9,6 +9,8 @@
 
 #include "tests/lib/kit.h"
 
+__typeof__(tx_client_open) open_as_released __asm__("tx_client_open");
+
 enum { PG_A, MARIA_B, PG_C, BANKS };
 
 static const char *const bank_names[BANKS] = {"bank_a", "bank_b", "bank_c"};
@@ -39,7 +41,7 @@ static inline void player_begin(struct player *p)
     const struct tx_client_options o = {.coordinators = world_coordinators(kit.world), .parallel_commit = 1};
 
     if (p->client == NULL && p->is_old_program)
-        assert_int_equal((tx_client_open)(&p->client, &o, NULL), TX_OK);
+        assert_int_equal(open_as_released(&p->client, &o, NULL), TX_OK);
     else if (p->client == NULL)
         assert_int_equal(tx_client_open(&p->client, &o, NULL), TX_OK);
     p->t = kit_begin(p->client);

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import Self
 
 from ._handle import Handle
-from ._libtx import TX_INTERFACE, TxClientOptions, call, encode, libtx
+from ._libtx import TxClientOptions, call, encode, libtx
 from ._lock import Lock, hold_lock
 from ._snapshot import open_snapshot
 from ._stats import Stats, read_stats
@@ -76,7 +76,7 @@ class Client:
     ) -> None:
         self._handle = Handle(libtx().tx_client_close, "the client is closed")
         self._close = weakref.finalize(self, self._handle.close)
-        call(libtx().tx_client_open_for, TX_INTERFACE, self._handle.pointer, TxClientOptions(
+        call(libtx().tx_client_open_2, self._handle.pointer, TxClientOptions(
             _text_option("coordinators", coordinators),
             _text_option("application_name", application_name or _script_name()),
             _timeout_option("connect_timeout_ms", connect_timeout_ms),

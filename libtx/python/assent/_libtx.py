@@ -8,7 +8,6 @@ from typing import Any
 from . import errors
 
 SONAME = "libtx.so.0"
-TX_INTERFACE = 2
 TXN_COMPLETED, TXN_DECISION_LOGGED = 0, 1
 TXN_CONTEXT_SIZE = 256
 
@@ -40,7 +39,7 @@ _ERROR, _OUT = POINTER(TxError), POINTER(c_void_p)
 
 # The result's type, then those of the arguments.
 PROTOTYPES: dict[str, tuple[Any, ...]] = {
-    "tx_client_open_for": (c_int, c_uint, _OUT, POINTER(TxClientOptions), _ERROR),
+    "tx_client_open_2": (c_int, _OUT, POINTER(TxClientOptions), _ERROR),
     "tx_client_close": (None, c_void_p),
     "tx_client_outcome": (c_int, c_void_p, c_char_p, POINTER(c_int), _ERROR),
     "tx_client_stats": (c_int, c_void_p, c_void_p, c_size_t),
