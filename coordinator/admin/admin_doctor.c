@@ -327,8 +327,7 @@ static void check_keys(struct admin_task *t, cJSON *findings)
             findings,
             (struct finding){"warning", "keys",
                              "make another one, keep it elsewhere, and txadmin key add NAME operator KEY"},
-            "operators have %zu keys: if the last one is lost, nobody can change anything any more",
-            n.operators);
+            "operator keys: %zu. If the last one is lost, nobody can change anything any more", n.operators);
     if (n.coordinators < voters)
         add_finding(
             findings,

@@ -288,7 +288,7 @@ static void test_doctor_on_keys(void **state)
     copied = world_run(world, WORLD_ARGS("/bin/cp", keys, mine));
     assert_int_equal(copied.code, 0);
     world_output_release(&copied);
-    assert_admin(WORLD_ARGS("doctor"), DONE, "operators have 1 keys|txadmin key add");
+    assert_admin(WORLD_ARGS("doctor"), DONE, "operator keys: 1.|txadmin key add");
     assert_status_as("eve", DENIED, "does not know");
     assert_admin(WORLD_ARGS("doctor"), DONE, "locked out|a program with the key|txadmin key list");
     assert_int_equal(chmod(keys, 0666), 0);

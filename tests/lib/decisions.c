@@ -184,11 +184,12 @@ static int open_worker(struct worker *w, struct run *r, unsigned outstanding, st
 /* One PULL: it is answered when there is work, which there never is; what it carries counts at once. */
 int decisions_report(const struct world *w, const struct wire_resource resources[2], struct tx_error *e)
 {
-    static uint64_t number;
+    static uint64_t sent;
+    const uint64_t number = ++sent;
     struct wire_message m = {
         .type = WIRE_PULL,
         .pull = {
-            .instance = 1, .number = ++number, .name = "decisions", .n_resources = 2, .resources = resources}};
+            .instance = 1, .number = number, .name = "decisions", .n_resources = 2, .resources = resources}};
     char identity[WORLD_PATH_SIZE];
     const struct settings settings = {.identity = world_identity(w, "agent", identity)};
     const struct wire_message *reply;
