@@ -8,9 +8,9 @@
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/lookups.h"
 #include "coordinator/leader/flights/moments.h"
-#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/sessions.h"
+#include "coordinator/leader/shares/shares.h"
 #include "libtx/shared/databases/pg_backend.h"
 #include "libtx/shared/log/crash.h"
 

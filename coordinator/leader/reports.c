@@ -10,8 +10,8 @@
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/found.h"
-#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/shares/shares.h"
 
 static void take_vote(struct driver *d, const struct wire_report *r, enum commit_branch_state vote)
 {

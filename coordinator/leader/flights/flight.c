@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "coordinator/leader/agents/queues.h"
-#include "coordinator/leader/flights/shares.h"
+#include "coordinator/leader/shares/shares.h"
 
 static char *copy_text(const char *text)
 {

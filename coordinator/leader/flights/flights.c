@@ -12,9 +12,9 @@
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/moments.h"
 #include "coordinator/leader/flights/pauses.h"
-#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/naming/naming.h"
+#include "coordinator/leader/shares/shares.h"
 #include "coordinator/ledger/locks/lock_table.h"
 #include "libtx/shared/log/crash.h"
 

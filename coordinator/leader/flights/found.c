@@ -11,9 +11,9 @@
 #include "coordinator/leader/base/readers.h"
 #include "coordinator/leader/flights/flights.h"
 #include "coordinator/leader/flights/moments.h"
-#include "coordinator/leader/flights/shares.h"
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/naming/naming.h"
+#include "coordinator/leader/shares/shares.h"
 
 static struct found_key key_of(const struct txid *id, uint16_t branch, const char *resource)
 {

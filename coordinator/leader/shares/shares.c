@@ -1,5 +1,5 @@
 /* shares: see shares.h. */
-#include "coordinator/leader/flights/shares.h"
+#include "coordinator/leader/shares/shares.h"
 
 #include <stdio.h>
 #include <stdlib.h>
