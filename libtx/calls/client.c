@@ -1,5 +1,4 @@
 /* client: see client.h, and libtx.h for the public functions. */
-#define TX_INTERFACE 1 /* this file defines the symbols of all interfaces */
 #include "libtx/calls/client.h"
 
 #include <errno.h>
@@ -117,7 +116,9 @@ static int client_open(unsigned version, tx_client **out, const struct tx_client
     return TX_OK;
 }
 
-int tx_client_open(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
+TX_API __typeof__(tx_client_open) client_open_1 __asm__("tx_client_open");
+
+int client_open_1(tx_client **out, const struct tx_client_options *options, struct tx_error *error)
 {
     return client_open(1, out, options, error);
 }

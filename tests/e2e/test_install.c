@@ -122,7 +122,7 @@ static void test_uninstall(void **state)
 static void test_exported_symbols(void **state)
 {
     char *declared =
-        shell("sed -n 's/^TX_API [^(]*[ *]\\([a-z_]*\\)(.*/\\1/p' %s/usr/include/libtx*.h | sort -u", root);
+        shell("sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s/usr/include/libtx*.h | sort -u", root);
     char *shared = shell("nm -D --defined-only %s/usr/lib/libtx.so | awk '{print $NF}' | sort -u", root);
     char *archive = shell("nm -g --defined-only %s/usr/lib/libtx.a | awk 'NF == 3 {print $3}' | sort -u", root);
 

@@ -110,14 +110,15 @@ static _Noreturn void exec_command(const struct locked_run *r, pid_t parent)
     int cause;
 
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || getppid() != parent)
-        _exit(STATUS_NOT_EXECUTABLE);
+        _Exit(STATUS_NOT_EXECUTABLE);
     snprintf(token, sizeof token, "%" PRIu64, tx_lock_token(r->lock));
     pthread_sigmask(SIG_SETMASK, &r->inherited, NULL);
     if (setenv("ASSENT_LOCK_TOKEN", token, 1) == 0)
         execvp(r->a->command[0], r->a->command);
     cause = errno;
     complain("cannot run %s: %s", r->a->command[0], strerror(cause));
-    _exit(cause == ENOENT ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE);
+    /* With _exit(), ThreadSanitizer would report the parent's threads as leaked. */
+    _Exit(cause == ENOENT ? STATUS_NOT_FOUND : STATUS_NOT_EXECUTABLE);
 }
 
 /* The command gets a process group of its own, except on a terminal: there that would cut it off from the
@@ -229,7 +230,7 @@ static int await_lock(struct locked_run *r)
         ;
     if (number != SIGRTMIN) {
         session_abandon(&r->client->session);
-        _exit(STATUS_SIGNAL + number);
+        _Exit(STATUS_SIGNAL + number);
     }
     pthread_join(r->thread, NULL);
     return r->error.code;
