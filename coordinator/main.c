@@ -1,8 +1,8 @@
 /* txcoordd: the coordinator daemon. This file shows the order in which its parts start (node_start()) and stop
  * (on_signal(), node_close()).
  *
- * It owns the event loop and connects the parts: the driver proposes entries to the replicated log, the log
- * calls the driver with committed entries, and the server passes requests to the driver and to admin.
+ * It owns the event loop and connects the parts: the leader proposes entries to the replicated log, the log
+ * calls the leader with committed entries, and the server passes requests to the leader and to admin.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -18,7 +18,7 @@
 #include "coordinator/group/gate.h"
 #include "coordinator/group/group.h"
 #include "coordinator/group/restore.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "coordinator/leader/deadlocks/victims.h"
 #include "coordinator/metrics/node_metrics.h"
 #include "coordinator/page/page.h"
@@ -56,9 +56,9 @@ static struct this_node {
     struct group *group;
     struct restore *restore; /* NULL: this start restores no backup */
     struct replog *replog;
-    struct driver *driver;
+    struct leader *leader;
     struct admin *admin;
-    struct buf snapshot; /* replog_open() delivers it before the driver exists; driver_open() restores it */
+    struct buf snapshot; /* replog_open() delivers it before the leader exists; leader_open() restores it */
     bool has_snapshot;
 } node;
 
@@ -70,8 +70,8 @@ static void learn_group(void)
 {
     uint64_t group = replog_group(node.replog);
 
-    if (group != 0 && ledger_group(driver_ledger(node.driver)) == 0)
-        driver_name(node.driver, group);
+    if (group != 0 && ledger_group(leader_ledger(node.leader)) == 0)
+        leader_set_group(node.leader, group);
 }
 
 static void drop_key(const uint8_t key[KEY_SIZE])
@@ -93,17 +93,17 @@ static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, str
 {
     (void)ctx;
     learn_group();
-    return driver_apply(node.driver, uv_now(&node.loop), index, data, len, e);
+    return leader_apply(node.leader, uv_now(&node.loop), index, data, len, e);
 }
 
-/* replog_open() calls this for the first time, when the driver does not exist yet: the driver needs the group's
- * number, which is known only after replog_open(). So that snapshot is kept until driver_open(). */
+/* replog_open() calls this for the first time, when the leader does not exist yet: the leader needs the group's
+ * number, which is known only after replog_open(). So that snapshot is kept until leader_open(). */
 static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *e)
 {
     (void)ctx;
-    if (node.driver != NULL) {
+    if (node.leader != NULL) {
         learn_group();
-        return driver_restore(node.driver, data, len, e);
+        return leader_restore(node.leader, data, len, e);
     }
     buf_reset(&node.snapshot);
     buf_put_bytes(&node.snapshot, data, len);
@@ -116,7 +116,7 @@ static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *
 static void on_snapshot(void *ctx, struct buf *out)
 {
     (void)ctx;
-    driver_snapshot(node.driver, out);
+    leader_snapshot(node.leader, out);
 }
 
 static void log_ready(uint64_t leader_id)
@@ -144,8 +144,8 @@ static void tell_status(bool leading, uint64_t leader_id)
 
 static void node_serve(void)
 {
-    group_start(node.group, node.replog, node.driver);
-    server_start(node.server, node.driver, node.admin);
+    group_start(node.group, node.replog, node.leader);
+    server_start(node.server, node.leader, node.admin);
 }
 
 /* The node serves requests only after the whole backup is applied. */
@@ -171,7 +171,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     gate_settle(&node.gate, leading, leader_id != 0);
     if (!leading && leader_id == 0)
         gate_look_ahead(&node.gate, node.replog);
-    driver_role(node.driver, uv_now(&node.loop), server_wall_ms(), leading, leader_id);
+    leader_set_role(node.leader, uv_now(&node.loop), server_wall_ms(), leading, leader_id);
     tell_status(leading, leader_id);
     if (node.restore != NULL && leading)
         restore_run(node.restore, node.replog, server_wall_ms(), on_restored, NULL);
@@ -188,14 +188,14 @@ static void on_fatal(void *ctx, const struct tx_error *e)
     _exit(EXIT_FAILURE);
 }
 
-/* What the driver calls */
+/* What the leader calls */
 
 static void on_proposed(void *arg, enum replog_result result, uint64_t index)
 {
     (void)index;
     if (result == REPLOG_COMMITTED)
         node_metrics_note_commit(&node.metrics, (uintptr_t)arg);
-    driver_proposed(node.driver, uv_now(&node.loop), (uintptr_t)arg, result == REPLOG_COMMITTED);
+    leader_proposed(node.leader, uv_now(&node.loop), (uintptr_t)arg, result == REPLOG_COMMITTED);
 }
 
 static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
@@ -272,7 +272,7 @@ static void on_signal(uv_signal_t *handle, int number)
     node.stopping = true;
     notify("STOPPING=1");
     log_line(LOG_INFO, "stopping", "signal=%s", number == SIGTERM ? "SIGTERM" : "SIGINT");
-    if (!driver_leading(node.driver) || group_voters(node.group) < 2) {
+    if (!leader_is_active(node.leader) || group_voters(node.group) < 2) {
         node_close();
         return;
     }
@@ -289,7 +289,7 @@ static void on_hangup(uv_signal_t *handle, int number)
 
 static void node_release(void)
 {
-    driver_free(node.driver);
+    leader_free(node.leader);
     admin_free(node.admin);
     page_free(node.page);
     audit_close(node.audit);
@@ -361,9 +361,9 @@ static void on_deadlock(void *ctx, const struct deadlock *k)
                  w->query);
 }
 
-static int driver_open(struct tx_error *e)
+static int leader_open(struct tx_error *e)
 {
-    struct driver_options options = {
+    struct leader_options options = {
         .vote_timeout_ms = settings->vote_timeout_ms,
         .deadlock_timeout_ms = settings->deadlock_timeout_ms,
         .retention_ms = settings->retention_ms,
@@ -376,13 +376,13 @@ static int driver_open(struct tx_error *e)
         .node_id = settings->node_id,
         .address = settings->client_address,
     };
-    struct driver_ops ops = {.reply = on_reply, .propose = on_propose, .deadlock = on_deadlock};
-    int rc = driver_new(&node.driver, replog_group(node.replog), &options, &ops, e);
+    struct leader_ops ops = {.reply = on_reply, .propose = on_propose, .deadlock = on_deadlock};
+    int rc = leader_new(&node.leader, replog_group(node.replog), &options, &ops, e);
 
     if (rc == TX_OK && node.has_snapshot)
-        rc = driver_restore(node.driver, node.snapshot.data, node.snapshot.len, e);
+        rc = leader_restore(node.leader, node.snapshot.data, node.snapshot.len, e);
     buf_release(&node.snapshot);
-    node.gate.driver = node.driver;
+    node.gate.leader = node.leader;
     gate_look_ahead(&node.gate, node.replog);
     if (replog_group(node.replog) != 0)
         gate_settle(&node.gate, false, false);
@@ -413,7 +413,7 @@ static int page_start(const struct admin_options *admin, struct tx_error *e)
 static int admin_open(struct tx_error *e)
 {
     struct admin_options options = {
-        .driver = node.driver,
+        .leader = node.leader,
         .replog = node.replog,
         .group = node.group,
         .listen = settings->listen,
@@ -502,7 +502,7 @@ static int server_open(struct tx_error *e)
 static void monitor_start(void)
 {
     const struct node_metrics_options metrics = {.loop = &node.loop,
-                                                 .driver = node.driver,
+                                                 .leader = node.leader,
                                                  .replog = node.replog,
                                                  .group = node.group,
                                                  .data_dir = settings->data_dir,
@@ -544,7 +544,7 @@ static int node_start(struct tx_error *e)
         rc = log_open(e);
     if (rc != TX_OK)
         goto no_log;
-    rc = driver_open(e);
+    rc = leader_open(e);
     if (rc == TX_OK)
         rc = admin_open(e);
     if (rc != TX_OK) {

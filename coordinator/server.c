@@ -12,7 +12,7 @@
 enum {
     SERVER_BATCH = 512,  /* messages read in one loop turn, counting each part of a combined message; the loop
                             then wakes at once for the rest */
-    SERVER_TICK_MS = 50, /* between two calls of driver_tick() */
+    SERVER_TICK_MS = 50, /* between two calls of leader_tick() */
     SERVER_REPORT_MS = 1000, /* between two log lines about malformed messages */
 };
 
@@ -20,7 +20,7 @@ struct server {
     struct server_options options;
     uv_loop_t *loop;
     struct channel channel;
-    struct driver *driver;
+    struct leader *leader;
     struct admin *admin;
     uv_poll_t poll;
     uv_timer_t timer;
@@ -148,7 +148,7 @@ static void server_dispatch(struct server *s, const struct caller *caller, const
     case WIRE_LOCK:
     case WIRE_RESOLVED:
     case WIRE_PULL:
-        driver_request(s->driver, uv_now(s->loop), server_wall_ms(), caller, from, m);
+        leader_request(s->leader, uv_now(s->loop), server_wall_ms(), caller, from, m);
         return;
     case WIRE_ADMIN:
         admin_request(s->admin, uv_now(s->loop), server_wall_ms(), caller, from, &m->admin);
@@ -180,7 +180,7 @@ static void server_deny(struct server *s, const struct caller *caller, const str
 static void server_request(struct server *s, const struct channel_message *in, const struct reply_to *from,
                            const struct wire_message *m)
 {
-    const struct ledger *l = driver_ledger(s->driver);
+    const struct ledger *l = leader_ledger(s->leader);
     struct caller caller = {.key = in->key};
     struct tx_error e;
 
@@ -245,13 +245,13 @@ static void on_readable(uv_poll_t *poll, int status, int events)
 
 /* Timers and the end of a loop turn */
 
-/* An agent that offers a resource which its key may not serve repeats the offer all the time. The driver
+/* An agent that offers a resource which its key may not serve repeats the offer all the time. The leader
  * reports each such denial once. */
 static void server_audit_denials(struct server *s)
 {
-    struct driver_denial n;
+    struct leader_denial n;
 
-    while (driver_take_denial(s->driver, &n)) {
+    while (leader_take_denial(s->leader, &n)) {
         const struct audit_entry entry = {.name = n.key_name,
                                           .key = n.key,
                                           .act = wire_type_name(WIRE_PULL),
@@ -267,7 +267,7 @@ static void on_tick(uv_timer_t *timer)
 {
     struct server *s = timer->data;
 
-    driver_tick(s->driver, uv_now(s->loop), server_wall_ms());
+    leader_tick(s->leader, uv_now(s->loop), server_wall_ms());
     server_audit_denials(s);
     audit_tick(s->options.audit, uv_now(s->loop));
 }
@@ -279,7 +279,7 @@ static void on_prepare(uv_prepare_t *prepare)
 {
     struct server *s = prepare->data;
 
-    driver_flush(s->driver, uv_now(s->loop));
+    leader_flush(s->leader, uv_now(s->loop));
     server_send_many(s);
 }
 
@@ -287,7 +287,7 @@ static void on_check(uv_check_t *check)
 {
     struct server *s = check->data;
 
-    driver_flush(s->driver, uv_now(s->loop));
+    leader_flush(s->leader, uv_now(s->loop));
     server_send_many(s);
 }
 
@@ -326,9 +326,9 @@ fail:
     return rc;
 }
 
-void server_start(struct server *s, struct driver *driver, struct admin *admin)
+void server_start(struct server *s, struct leader *leader, struct admin *admin)
 {
-    s->driver = driver;
+    s->leader = leader;
     s->admin = admin;
     uv_poll_start(&s->poll, UV_READABLE, on_readable);
     uv_timer_start(&s->timer, on_tick, SERVER_TICK_MS, SERVER_TICK_MS);

@@ -2,8 +2,8 @@
  * it.
  *
  * It reads requests in batches, determines whose key each came with and whether that key may send it
- * (access.h), and passes it on: WIRE_ADMIN to admin, everything else to driver. It sends their answers. It
- * calls driver_tick() at regular intervals, and driver_flush() in each loop turn, so that everything that
+ * (access.h), and passes it on: WIRE_ADMIN to admin, everything else to leader. It sends their answers. It
+ * calls leader_tick() at regular intervals, and leader_flush() in each loop turn, so that everything that
  * gathered in the turn becomes one log entry.
  */
 #ifndef ASSENT_SERVER_H
@@ -13,7 +13,7 @@
 
 #include "coordinator/access/audit.h"
 #include "coordinator/admin/admin.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/wire/wire.h"
@@ -32,17 +32,17 @@ struct server_options {
  * TX_EINVAL (not an address), TX_EIO (the address is in use, or not of this machine), TX_ENOMEM. */
 int server_new(struct server **out, uv_loop_t *loop, const struct server_options *options, struct tx_error *e);
 
-/* Starts to serve. Borrows `driver` and `admin` until server_stop(). */
-void server_start(struct server *s, struct driver *driver, struct admin *admin);
+/* Starts to serve. Borrows `leader` and `admin` until server_stop(). */
+void server_start(struct server *s, struct leader *leader, struct admin *admin);
 
 /* Sends an answer without waiting; drops it if there is no room. `server` is a struct server, so that this fits
- * the `reply` callbacks of struct driver_ops and struct admin_options. */
+ * the `reply` callbacks of struct leader_ops and struct admin_options. */
 void server_reply(void *server, const struct reply_to *to, const struct wire_message *m);
 
 /* The wall clock, in milliseconds since 1970. */
 uint64_t server_wall_ms(void);
 
-/* Stops reading requests and calling the driver. Answers can still be sent. */
+/* Stops reading requests and calling the leader. Answers can still be sent. */
 void server_stop(struct server *s);
 
 /* Stops the server if it runs, closes the socket, and frees `s` in a later turn of the loop. Send nothing after

@@ -145,7 +145,7 @@ run-lint:
 
 # What valgrind thinks of the programs that read bytes from outside and keep them, and of both daemons and their clients
 # at work: it knows of memory that was never written, which the sanitizers do not.
-MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,secure wire record ledger commit driver)
+MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,secure wire record ledger commit leader)
 VALGRIND := valgrind -q --error-exitcode=9 --leak-check=full --show-leak-kinds=definite --errors-for-leak-kinds=definite \
             --child-silent-after-fork=yes
 memcheck:

@@ -96,7 +96,7 @@ static const struct admin_verb *verb_find(const cJSON *question)
 /* Names the leader, or explains why there is none. */
 static void reply_not_leader(struct admin *a, const struct reply_to *to)
 {
-    const char *leader = driver_leader(a->with.driver);
+    const char *leader = leader_address(a->with.leader);
     const char *remedy, *outside = admin_outside(a->with.replog, &remedy);
     struct replog_status log;
     char why[TEXT_LIMIT + 1], text[sizeof why + 64];
@@ -139,7 +139,7 @@ static void task_begin(struct admin_task *t, const struct caller *caller)
         admin_act_audit(t, AUDIT_DENIED);
         admin_reply_error(a, &t->from, rc, t->error.msg, NULL);
         admin_task_free(t);
-    } else if (t->verb->by_leader && !driver_leading(a->with.driver)) {
+    } else if (t->verb->by_leader && !leader_is_active(a->with.leader)) {
         reply_not_leader(a, &t->from);
         admin_task_free(t);
     } else {

@@ -5,7 +5,7 @@
  * code is an enum tx_err. The table in admin.c lists the verbs; a comment at each verb's function says what it
  * takes and returns.
  *
- * admin reads the state of driver, ledger and replog, and has driver carry out what the operator decides. Some
+ * admin reads the state of leader, ledger and replog, and has leader carry out what the operator decides. Some
  * verbs (show, doctor) also ask agents, so their answers come later.
  *
  * Each verb needs a role: an observer may only read, an operator may also change things. A caller without the
@@ -23,7 +23,7 @@
 #include "coordinator/access/access.h"
 #include "coordinator/access/audit.h"
 #include "coordinator/group/group.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/wire/wire.h"
@@ -32,7 +32,7 @@ struct admin;
 
 /* All pointers are borrowed until admin_free(). */
 struct admin_options {
-    struct driver *driver;
+    struct leader *leader;
     struct replog *replog;
     struct group *group;
     const char *listen, *data_dir; /* shown by the verb status */
@@ -48,7 +48,7 @@ struct admin_options {
 
 /* TX_ENOMEM. */
 int admin_new(struct admin **out, const struct admin_options *options, struct tx_error *e);
-/* Drops the answers that are not sent yet. Free the driver first, since it may call admin until then. */
+/* Drops the answers that are not sent yet. Free the leader first, since it may call admin until then. */
 void admin_free(struct admin *a);
 
 /* Answers one question, now or later. `caller` is borrowed only for this call. */

@@ -7,7 +7,7 @@
 #include "coordinator/access/advice.h"
 #include "coordinator/admin/admin_task.h"
 
-enum { WITNESS_LIMIT = 200 /* resources asked; leaves room for other inquiries below driver's limit */ };
+enum { WITNESS_LIMIT = 200 /* resources asked; leaves room for other inquiries below leader's limit */ };
 
 static const cJSON *member(const cJSON *o, const char *name)
 {
@@ -111,7 +111,7 @@ static void conclude(struct admin_task *t)
 
 /* Skips a resource that is not in the registry and whose only agent may not serve it: it can't have any
  * branches. */
-static bool add_witness(void *arg, const struct driver_resource *r)
+static bool add_witness(void *arg, const struct leader_resource *r)
 {
     cJSON *witnesses = arg, *item;
 
@@ -130,7 +130,7 @@ static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *que
     cJSON *witness;
     int rc = TX_OK;
 
-    driver_each_resource(t->with->driver, t->now, add_witness, witnesses);
+    leader_each_resource(t->with->leader, t->now, add_witness, witnesses);
     cJSON_ArrayForEach(witness, witnesses)
     {
         const char *resource = text_of(witness, "resource");

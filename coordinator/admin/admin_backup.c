@@ -33,7 +33,7 @@ static int begin(struct admin_task *t, struct admin_backup *b, struct tx_error *
         number >>
         12; /* fits exactly into a JSON number (a double); random, so that no other node's backup has it */
     b->index = log.applied_index;
-    backup_make(driver_ledger(t->with->driver), b->index, &b->file);
+    backup_make(leader_ledger(t->with->leader), b->index, &b->file);
     return b->file.failed ? err_set(e, TX_ENOMEM, "no memory for a backup") : TX_OK;
 }
 
@@ -59,7 +59,7 @@ static int add_piece(cJSON *to, const struct admin_backup *b, size_t at, size_t 
 
 static void warn_of_lag(struct admin_task *t)
 {
-    const struct group_node *leader = group_find(t->with->group, driver_leader_id(t->with->driver));
+    const struct group_node *leader = group_find(t->with->group, leader_node_id(t->with->leader));
     uint64_t index = admin_task_backup(t)->index;
     char text[TEXT_LIMIT + 1];
 
@@ -79,7 +79,7 @@ static void add_warning(struct admin_task *t)
     struct replog_status log;
     char text[TEXT_LIMIT + 1];
 
-    if (*driver_leader(t->with->driver) != '\0') {
+    if (*leader_address(t->with->leader) != '\0') {
         warn_of_lag(t);
         return;
     }
@@ -172,7 +172,7 @@ static int run_point(struct admin_task *t, enum point_step step, struct tx_error
         admin_act_tell(t, "target", target);
     }
     admin_task_hold(t);
-    point_begin(&t->admin->points, t->with->driver, t->now,
+    point_begin(&t->admin->points, t->with->leader, t->now,
                 &(struct point_request){.step = step,
                                         .target = is_new ? target : name,
                                         .question = t->question,

@@ -64,12 +64,12 @@ static cJSON *add_subject(cJSON *subjects, const char *name, cJSON **subject)
 
 static void check_leader(struct admin_task *t, cJSON *findings)
 {
-    const char *leader = driver_leader(t->with->driver);
+    const char *leader = leader_address(t->with->leader);
     const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
 
     if (outside != NULL)
         add_finding(findings, (struct finding){"error", "leader", remedy}, "%s", outside);
-    else if (driver_leading(t->with->driver))
+    else if (leader_is_active(t->with->leader))
         add_finding(findings, (struct finding){"ok", "leader", NULL}, "this node leads its group");
     else if (*leader != '\0')
         add_finding(findings, (struct finding){"ok", "leader", "ask the leader for its findings on resources"},
@@ -108,9 +108,9 @@ static void check_group(struct admin_task *t, cJSON *findings)
 
 static void check_strangers(struct admin_task *t, cJSON *findings)
 {
-    struct driver_counters n;
+    struct leader_counters n;
 
-    driver_count(t->with->driver, &n);
+    leader_count(t->with->leader, &n);
     if (n.strangers > 0)
         add_finding(findings,
                     (struct finding){"error", "other group",
@@ -126,7 +126,7 @@ static void check_ledger(struct admin_task *t, cJSON *findings)
 {
     struct ledger_counts n;
 
-    ledger_count(driver_ledger(t->with->driver), &n);
+    ledger_count(leader_ledger(t->with->leader), &n);
     if (n.resources == 0)
         add_finding(findings,
                     (struct finding){"warning", "resources",
@@ -155,7 +155,7 @@ struct stale {
     uint64_t left; /* only an operator can decide them; counted at any age */
 };
 
-static bool count_stale(void *arg, const struct driver_transaction *t)
+static bool count_stale(void *arg, const struct leader_transaction *t)
 {
     struct stale *s = arg;
 
@@ -179,7 +179,7 @@ static void check_transactions(struct admin_task *t, cJSON *findings)
                                     "waits for"};
     struct stale s = {0};
 
-    driver_each_transaction(t->with->driver, t->now, t->wall, NULL, count_stale, &s);
+    leader_each_transaction(t->with->leader, t->now, t->wall, NULL, count_stale, &s);
     if (s.left > 0)
         add_finding(
             findings,
@@ -234,7 +234,7 @@ static bool count_silent(void *arg, const struct session *s)
 
     if (s->state != SESSION_OPEN)
         return true;
-    silence = driver_session_silence(silent->task->with->driver, silent->task->now, s->id);
+    silence = leader_session_silence(silent->task->with->leader, silent->task->now, s->id);
     silent->n += silence > s->session_timeout_ms * 3ULL / 4;
     return true;
 }
@@ -243,8 +243,8 @@ static void check_sessions(struct admin_task *t, cJSON *findings)
 {
     struct silent s = {.task = t};
 
-    if (driver_leading(t->with->driver))
-        ledger_each_session(driver_ledger(t->with->driver), count_silent, &s);
+    if (leader_is_active(t->with->leader))
+        ledger_each_session(leader_ledger(t->with->leader), count_silent, &s);
     if (s.n > 0)
         add_finding(findings,
                     (struct finding){"warning", "sessions",
@@ -256,7 +256,7 @@ static void check_sessions(struct admin_task *t, cJSON *findings)
 
 static void check_limits(struct admin_task *t, cJSON *findings)
 {
-    const char *limit = driver_limit_reached(t->with->driver, t->now, LIMIT_RECENT_MS);
+    const char *limit = leader_limit_reached(t->with->leader, t->now, LIMIT_RECENT_MS);
     uint64_t refused_ms = t->with->refused_ms != NULL ? t->with->refused_ms() : 0;
 
     if (refused_ms != 0 && t->now < refused_ms + LIMIT_RECENT_MS)
@@ -321,7 +321,7 @@ static void check_keys(struct admin_task *t, cJSON *findings)
         return;
     }
     check_keys_file(t->with->keys, findings);
-    ledger_each_key(driver_ledger(t->with->driver), count_key, &n);
+    ledger_each_key(leader_ledger(t->with->leader), count_key, &n);
     if (n.operators < 2)
         add_finding(
             findings,
@@ -367,12 +367,12 @@ struct doctor_walk {
     uint64_t n;
 };
 
-static void check_agent(const struct driver_resource *r, cJSON *findings)
+static void check_agent(const struct leader_resource *r, cJSON *findings)
 {
     char start[192];
 
     snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource remove NAME",
-             driver_server_of(r->kind));
+             leader_server_of(r->kind));
     if (r->denied != NULL)
         add_finding(findings,
                     (struct finding){
@@ -405,7 +405,7 @@ static void check_agent(const struct driver_resource *r, cJSON *findings)
 }
 
 /* Reports the progress of a recovery after an outage. */
-static void check_recovery(const struct driver_resource *r, cJSON *findings)
+static void check_recovery(const struct leader_resource *r, cJSON *findings)
 {
     const struct finding ok = {"ok", "recovery", NULL};
     struct admin_recovery v = {0};
@@ -427,7 +427,7 @@ static void check_recovery(const struct driver_resource *r, cJSON *findings)
 }
 
 /* If several agents serve the resource, only one of them is asked. */
-static bool check_resource(void *arg, const struct driver_resource *r)
+static bool check_resource(void *arg, const struct leader_resource *r)
 {
     struct doctor_walk *w = arg;
     struct admin_inquiry q = {.resource = r->name, .name = "answer"};
@@ -448,7 +448,7 @@ static bool check_resource(void *arg, const struct driver_resource *r)
 
 static void check_names(struct admin_task *t, cJSON *findings)
 {
-    const char *name = driver_namesake(t->with->driver, t->now);
+    const char *name = leader_namesake(t->with->leader, t->now);
 
     if (name != NULL)
         add_finding(findings,
@@ -523,11 +523,11 @@ int admin_doctor(struct admin_task *t, struct tx_error *e)
     check_keys(t, findings);
     check_lockouts(t, findings);
     /* Agents report only to the leader. */
-    if (driver_leading(t->with->driver)) {
+    if (leader_is_active(t->with->leader)) {
         check_names(t, findings);
-        driver_each_resource(t->with->driver, t->now, check_resource, &walk);
-    } else if (*driver_leader(t->with->driver) != '\0') {
-        cJSON_AddStringToObject(t->answer, "follows", driver_leader(t->with->driver));
+        leader_each_resource(t->with->leader, t->now, check_resource, &walk);
+    } else if (*leader_address(t->with->leader) != '\0') {
+        cJSON_AddStringToObject(t->answer, "follows", leader_address(t->with->leader));
     }
     return walk.rc;
 }

@@ -70,8 +70,8 @@ int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx
         cJSON_free(text);
         return err_set(e, TX_ENOMEM, "no memory for an inquiry");
     }
-    rc = driver_inquire(t->with->driver, t->now,
-                        &(struct driver_inquiry){q->resource, text, q->agent, q->timeout_ms}, on_answer, w,
+    rc = leader_inquire(t->with->leader, t->now,
+                        &(struct leader_inquiry){q->resource, text, q->agent, q->timeout_ms}, on_answer, w,
                         &why);
     cJSON_free(text);
     if (rc == TX_OK)

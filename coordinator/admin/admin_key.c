@@ -60,7 +60,7 @@ int admin_keys(struct admin_task *t, struct tx_error *e)
                          .wall = t->wall};
 
     admin_list_init(&w.list, t);
-    ledger_each_key(driver_ledger(t->with->driver), add_key, &w);
+    ledger_each_key(leader_ledger(t->with->leader), add_key, &w);
     return admin_list_end(&w.list, t->answer, "keys", e);
 }
 
@@ -102,7 +102,7 @@ static void tell_added(struct admin_task *t, const struct ledger_key *k)
 {
     cJSON_ReplaceItemInObjectCaseSensitive(t->answer, "resources", cJSON_CreateString(k->grant));
     if ((k->roles & ROLE_COORDINATOR) != 0)
-        json_add_number(t->answer, "keys_version", ledger_keys_version(driver_ledger(t->with->driver)));
+        json_add_number(t->answer, "keys_version", ledger_keys_version(leader_ledger(t->with->leader)));
 }
 
 /* Checks in the ledger whether this operator's change took effect, or somebody else was faster. */
@@ -116,7 +116,7 @@ static void on_added(void *arg, int rc, enum verdict stands)
 
     (void)stands;
     if (key_parse(text, key))
-        k = ledger_key(driver_ledger(t->with->driver), key);
+        k = ledger_key(leader_ledger(t->with->leader), key);
     if (rc == TX_OK && (k == NULL || k->revoked || strcmp(k->name, name) != 0))
         err_set(&t->error, TX_EREFUSED, "somebody else changed the keys meanwhile; see txadmin key list");
     else if (rc == TX_OK)
@@ -146,7 +146,7 @@ int admin_key_add(struct admin_task *t, struct tx_error *e)
     if (rc == TX_OK)
         rc = note(t, "resources", entry.grant, e);
     if (rc == TX_OK)
-        rc = driver_add_key(t->with->driver, t->now, t->wall, &entry, on_added, t, e);
+        rc = leader_add_key(t->with->leader, t->now, t->wall, &entry, on_added, t, e);
     return admin_act_begin(t, rc);
 }
 
@@ -160,7 +160,7 @@ struct untold {
     uint64_t n;
 };
 
-static void add_untold(void *arg, const struct driver_untold *u)
+static void add_untold(void *arg, const struct leader_stale_peer *u)
 {
     struct untold *untold = arg;
     cJSON *o;
@@ -180,7 +180,7 @@ int admin_key_untold(struct admin_task *t, struct tx_error *e)
 
     if (untold.some == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
-    driver_each_untold(t->with->driver, t->now, admin_task_number(t, "version", 0), add_untold, &untold);
+    leader_each_stale_peer(t->with->leader, t->now, admin_task_number(t, "version", 0), add_untold, &untold);
     json_add_number(t->answer, "untold", untold.n);
     return TX_OK;
 }
@@ -194,7 +194,7 @@ static void on_revoked(void *arg, int rc, enum verdict stands)
 }
 
 static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
-                           struct driver_revocation *revocation, struct tx_error *e)
+                           struct leader_revocation *revocation, struct tx_error *e)
 {
     const struct ledger_key *known;
     const char *text;
@@ -204,7 +204,7 @@ static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
         return rc;
     if (!key_parse(text, key))
         return err_set(e, TX_EINVAL, "«%.80s» is no public key", text);
-    known = ledger_key(driver_ledger(t->with->driver), key);
+    known = ledger_key(leader_ledger(t->with->leader), key);
     revocation->key = key;
     revocation->name = known != NULL
                            ? known->name
@@ -218,8 +218,8 @@ static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
 
 int admin_key_revoke(struct admin_task *t, struct tx_error *e)
 {
-    struct driver_speaker speakers[PEER_NODES];
-    struct driver_revocation revocation = {.asker = t->asker.known ? t->asker.key : NULL,
+    struct leader_speaker speakers[PEER_NODES];
+    struct leader_revocation revocation = {.asker = t->asker.known ? t->asker.key : NULL,
                                            .speakers = speakers,
                                            .n_speakers = group_speakers(t->with->group, speakers)};
     uint8_t key[KEY_SIZE];
@@ -237,6 +237,6 @@ int admin_key_revoke(struct admin_task *t, struct tx_error *e)
     if (rc == TX_OK)
         rc = note(t, "name", revocation.name != NULL ? revocation.name : "", e);
     if (rc == TX_OK)
-        rc = driver_revoke_key(t->with->driver, t->now, t->wall, &revocation, on_revoked, t, e);
+        rc = leader_revoke_key(t->with->leader, t->now, t->wall, &revocation, on_revoked, t, e);
     return admin_act_begin(t, rc);
 }

@@ -13,7 +13,7 @@ enum { NODE_ID_LIMIT = 65535 };
 
 static const char *role_of(const struct admin_task *t, const struct group_node *n)
 {
-    if (n->id == driver_leader_id(t->with->driver))
+    if (n->id == leader_node_id(t->with->leader))
         return "leader";
     return n->voter ? "follower" : "catching up";
 }
@@ -21,7 +21,7 @@ static const char *role_of(const struct admin_task *t, const struct group_node *
 static cJSON *node_object(const struct admin_task *t, const struct group_node *n,
                           const struct replog_status *log)
 {
-    const struct ledger_node *known = ledger_node(driver_ledger(t->with->driver), n->id);
+    const struct ledger_node *known = ledger_node(leader_ledger(t->with->leader), n->id);
     cJSON *o = cJSON_CreateObject();
 
     json_add_number(o, "node", n->id);
@@ -124,7 +124,7 @@ static int may_remove(const struct admin_task *t, uint64_t id, struct tx_error *
         return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is no member of this group", id);
     if (n->voter && voters == 1)
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " is the group's last", id);
-    if (id == driver_leader_id(t->with->driver))
+    if (id == leader_node_id(t->with->leader))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " leads the group; first: txadmin node transfer", id);
     for (size_t i = 0; i < count; i++)
         alive += nodes[i].voter && nodes[i].id != id && group_alive(g, &nodes[i]);
@@ -265,7 +265,7 @@ static int may_transfer(const struct admin_task *t, uint64_t id, struct tx_error
         return TX_OK;
     if (n == NULL)
         return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is no member of this group", id);
-    if (id == driver_leader_id(t->with->driver))
+    if (id == leader_node_id(t->with->leader))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " leads the group already", id);
     if (!n->voter || !group_alive(g, n))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " is %s", id, n->voter ? "down" : "still catching up");

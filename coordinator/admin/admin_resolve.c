@@ -13,7 +13,7 @@ static const char *asked_string(const struct admin_task *t, const char *name)
     return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, name));
 }
 
-static void audit_label(void *arg, const struct driver_transaction *transaction)
+static void audit_label(void *arg, const struct leader_transaction *transaction)
 {
     if (transaction->label != NULL)
         admin_act_tell(arg, "transaction_name", transaction->label);
@@ -64,8 +64,8 @@ int admin_resolve(struct admin_task *t, struct tx_error *e)
     rc = admin_act_note(t, "resolve", "id", id_text, e);
     if (rc != TX_OK || cJSON_AddStringToObject(t->answer, "asked", text) == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
-    (void)driver_show(t->with->driver, t->now, t->wall, &id, audit_label, t);
-    rc = driver_resolve(t->with->driver, t->now, t->wall, &id, verdict, on_resolved, t, e);
+    (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
+    rc = leader_resolve(t->with->leader, t->now, t->wall, &id, verdict, on_resolved, t, e);
     return admin_act_begin(t, rc);
 }
 
@@ -89,8 +89,8 @@ int admin_forget(struct admin_task *t, struct tx_error *e)
     rc = admin_act_note(t, "forget", "id", id_text, e);
     if (rc != TX_OK)
         return rc;
-    (void)driver_show(t->with->driver, t->now, t->wall, &id, audit_label, t);
-    return admin_act_begin(t, driver_forget(t->with->driver, t->now, t->wall, &id, on_done, t, e));
+    (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
+    return admin_act_begin(t, leader_forget(t->with->leader, t->now, t->wall, &id, on_done, t, e));
 }
 
 /* locks: {name, limit, after} -> locks: owners and waiters, by lock. A row's key is its position. */
@@ -108,7 +108,7 @@ static void add_locker(cJSON *o, const struct ledger *l, const struct locker *k)
 
 static cJSON *claim_json(const struct admin_task *t, const struct lock_claim *c)
 {
-    const struct ledger *l = driver_ledger(t->with->driver);
+    const struct ledger *l = leader_ledger(t->with->leader);
     bool is_decided = ledger_decision(l, c->locker->session, c->locker->sequence) != NULL;
     cJSON *o = cJSON_CreateObject();
 
@@ -142,7 +142,7 @@ int admin_locks(struct admin_task *t, struct tx_error *e)
 {
     const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "name"));
     const char *after = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"));
-    const struct lock_table *table = ledger_locks(driver_ledger(t->with->driver));
+    const struct lock_table *table = ledger_locks(leader_ledger(t->with->leader));
     const struct named_lock *lock = name != NULL ? lock_table_find(table, name) : table->locks;
     struct claim_rows rows = {.after = after != NULL ? strtoull(after, NULL, 10) : 0};
 
@@ -169,5 +169,5 @@ int admin_unlock(struct admin_task *t, struct tx_error *e)
         return rc;
     snprintf(text, sizeof text, "%" PRIu64, token);
     admin_act_tell(t, "token", text);
-    return admin_act_begin(t, driver_break_lock(t->with->driver, t->now, t->wall, name, token, on_done, t, e));
+    return admin_act_begin(t, leader_break_lock(t->with->leader, t->now, t->wall, name, token, on_done, t, e));
 }

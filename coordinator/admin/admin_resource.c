@@ -19,7 +19,7 @@ struct resource_items {
     bool failed;
 };
 
-static void add_definition(cJSON *o, const struct driver_resource *r, uint64_t wall)
+static void add_definition(cJSON *o, const struct leader_resource *r, uint64_t wall)
 {
     cJSON_AddBoolToObject(o, "listed", r->listed);
     cJSON_AddBoolToObject(o, "declared", r->declared);
@@ -31,7 +31,7 @@ static void add_definition(cJSON *o, const struct driver_resource *r, uint64_t w
         json_add_number(o, "altered_ms", wall > r->altered_ms ? wall - r->altered_ms : 0);
 }
 
-static cJSON *resource_json(const struct driver_resource *r, uint64_t wall)
+static cJSON *resource_json(const struct leader_resource *r, uint64_t wall)
 {
     cJSON *o = cJSON_CreateObject();
     struct admin_recovery recovery = {0};
@@ -54,7 +54,7 @@ static cJSON *resource_json(const struct driver_resource *r, uint64_t wall)
     return o;
 }
 
-static bool add_resource(void *arg, const struct driver_resource *r)
+static bool add_resource(void *arg, const struct leader_resource *r)
 {
     struct resource_items *all = arg;
     cJSON **more;
@@ -92,7 +92,7 @@ int admin_resources(struct admin_task *t, struct tx_error *e)
     struct admin_list list;
     char key[NAME_LIMIT + 1];
 
-    driver_each_resource(t->with->driver, t->now, add_resource, &all);
+    leader_each_resource(t->with->leader, t->now, add_resource, &all);
     if (all.n > 0)
         qsort(all.items, all.n, sizeof *all.items, compare_resources);
     admin_list_init(&list, t);
@@ -140,7 +140,7 @@ static void on_declared(void *arg, int rc, enum verdict stands)
     const char *settings = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "settings"));
     const char *kind =
         cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "kind")); /* to add only */
-    const struct ledger_resource *r = ledger_resource(driver_ledger(t->with->driver), name);
+    const struct ledger_resource *r = ledger_resource(leader_ledger(t->with->leader), name);
 
     (void)stands;
     if (rc == TX_OK &&
@@ -155,7 +155,7 @@ static void on_declared(void *arg, int rc, enum verdict stands)
  * has no effect yet. */
 static void warn_local(struct admin_task *t, const char *name)
 {
-    const char *agent = driver_local_agent(t->with->driver, t->now, name);
+    const char *agent = leader_local_agent(t->with->leader, t->now, name);
     char text[TEXT_LIMIT + 1];
 
     if (agent == NULL)
@@ -168,7 +168,7 @@ static void warn_local(struct admin_task *t, const char *name)
     cJSON_AddStringToObject(t->answer, "note", text);
 }
 
-static int declare(struct admin_task *t, const char *verb, struct driver_declaration *d, struct tx_error *e)
+static int declare(struct admin_task *t, const char *verb, struct leader_declaration *d, struct tx_error *e)
 {
     const cJSON *settings = cJSON_GetObjectItemCaseSensitive(t->question, "settings");
     int rc = admin_task_string(t, "name", &d->name, e);
@@ -203,7 +203,7 @@ struct kind_list {
     char text[TEXT_LIMIT / 2];
 };
 
-static bool add_kind(void *arg, const struct driver_resource *r)
+static bool add_kind(void *arg, const struct leader_resource *r)
 {
     struct kind_list *l = arg;
     size_t n = strlen(l->text);
@@ -223,7 +223,7 @@ static void warn_kind(struct admin_task *t, const char *kind)
     struct kind_list l = {.wanted = kind};
     char text[TEXT_LIMIT + 1];
 
-    driver_each_resource(t->with->driver, t->now, add_kind, &l);
+    leader_each_resource(t->with->leader, t->now, add_kind, &l);
     if (l.known || is_service(kind))
         return;
     snprintf(text, sizeof text,
@@ -237,7 +237,7 @@ static void warn_kind(struct admin_task *t, const char *kind)
 
 int admin_add_resource(struct admin_task *t, struct tx_error *e)
 {
-    struct driver_declaration d = {0};
+    struct leader_declaration d = {0};
     int rc = admin_task_string(t, "kind", &d.kind, e);
 
     if (rc == TX_OK)
@@ -247,7 +247,7 @@ int admin_add_resource(struct admin_task *t, struct tx_error *e)
     if (rc == TX_OK && is_service(d.kind) && *d.settings != '\0')
         rc = err_set(e, TX_EINVAL, "a service serves itself, and has no settings");
     if (rc == TX_OK)
-        rc = driver_add_resource(t->with->driver, t->now, t->wall, &d, on_declared, t, e);
+        rc = leader_add_resource(t->with->leader, t->now, t->wall, &d, on_declared, t, e);
     if (rc == TX_OK) {
         admin_add_text(t->answer, "kind", d.kind);
         warn_kind(t, d.kind);
@@ -259,15 +259,15 @@ int admin_add_resource(struct admin_task *t, struct tx_error *e)
 
 int admin_alter_resource(struct admin_task *t, struct tx_error *e)
 {
-    struct driver_declaration d = {0};
+    struct leader_declaration d = {0};
     int rc = declare(t, "alter_resource", &d, e);
     const struct ledger_resource *r =
-        rc == TX_OK ? ledger_resource(driver_ledger(t->with->driver), d.name) : NULL;
+        rc == TX_OK ? ledger_resource(leader_ledger(t->with->leader), d.name) : NULL;
 
     if (r != NULL && is_service(r->kind))
         rc = err_set(e, TX_EREFUSED, "%s is a service: it serves itself, and has no settings", d.name);
     if (rc == TX_OK)
-        rc = driver_alter_resource(t->with->driver, t->now, t->wall, &d, on_declared, t, e);
+        rc = leader_alter_resource(t->with->leader, t->now, t->wall, &d, on_declared, t, e);
     if (rc == TX_OK)
         warn_local(t, d.name);
     return admin_act_begin(t, rc);
@@ -292,7 +292,7 @@ int admin_remove_resource(struct admin_task *t, struct tx_error *e)
         rc = admin_act_note(t, "remove_resource", "resource", name, e);
     if (rc != TX_OK)
         return rc;
-    return admin_act_begin(t, driver_remove_resource(t->with->driver, t->now, t->wall, name, on_removed, t, e));
+    return admin_act_begin(t, leader_remove_resource(t->with->leader, t->now, t->wall, name, on_removed, t, e));
 }
 
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |
@@ -344,7 +344,7 @@ static void test_finish(struct admin_task *t)
 
 static int test_nobody(const struct admin_task *t, const char *name, struct tx_error *e)
 {
-    const struct ledger_resource *r = ledger_resource(driver_ledger(t->with->driver), name);
+    const struct ledger_resource *r = ledger_resource(leader_ledger(t->with->leader), name);
 
     if (r == NULL)
         return err_set(e, TX_ENOTFOUND,
@@ -352,7 +352,7 @@ static int test_nobody(const struct admin_task *t, const char *name, struct tx_e
                        "--serve %s",
                        name, name);
     return err_set(e, TX_ENOTFOUND, "no living agent serves resource %s: start %s", name,
-                   driver_server_of(r->kind));
+                   leader_server_of(r->kind));
 }
 
 int admin_test_resource(struct admin_task *t, struct tx_error *e)
@@ -366,7 +366,7 @@ int admin_test_resource(struct admin_task *t, struct tx_error *e)
         return rc;
     cJSON_AddStringToObject(t->answer, "resource", w.name);
     w.agents = cJSON_AddArrayToObject(t->answer, "agents");
-    driver_each_agent(t->with->driver, t->now, w.name, test_agent, &w);
+    leader_each_agent(t->with->leader, t->now, w.name, test_agent, &w);
     if (w.rc == TX_OK && cJSON_GetArraySize(w.agents) == 0)
         return test_nobody(t, w.name, e);
     t->finish = test_finish;

@@ -17,8 +17,8 @@ static void add_node(struct admin_task *t, const struct replog_status *log)
     cJSON_AddStringToObject(t->answer, "version", TX_VERSION);
     cJSON_AddStringToObject(t->answer, "group", group);
     json_add_number(t->answer, "node", log->node_id);
-    cJSON_AddStringToObject(t->answer, "role", driver_leading(with->driver) ? "leader" : "follower");
-    cJSON_AddStringToObject(t->answer, "leader", driver_leader(with->driver));
+    cJSON_AddStringToObject(t->answer, "role", leader_is_active(with->leader) ? "leader" : "follower");
+    cJSON_AddStringToObject(t->answer, "leader", leader_address(with->leader));
     cJSON_AddStringToObject(t->answer, "listen", with->listen);
     cJSON_AddStringToObject(t->answer, "data_dir", with->data_dir);
     json_add_number(t->answer, "uptime_ms", t->now - with->started);
@@ -57,7 +57,7 @@ static void add_ledger(struct admin_task *t)
     cJSON *o = cJSON_AddObjectToObject(t->answer, "ledger");
     struct ledger_counts n;
 
-    ledger_count(driver_ledger(t->with->driver), &n);
+    ledger_count(leader_ledger(t->with->leader), &n);
     json_add_number(o, "sessions", n.sessions);
     json_add_number(o, "open_sessions", n.open_sessions);
     json_add_number(o, "decisions", n.decisions);
@@ -68,9 +68,9 @@ static void add_ledger(struct admin_task *t)
 static void add_counters(struct admin_task *t)
 {
     cJSON *o = cJSON_AddObjectToObject(t->answer, "counters");
-    struct driver_counters n;
+    struct leader_counters n;
 
-    driver_count(t->with->driver, &n);
+    leader_count(t->with->leader, &n);
     json_add_number(o, "requests", n.requests);
     json_add_number(o, "agent_requests", n.agent_requests);
     json_add_number(o, "answers", n.answers);
@@ -95,7 +95,7 @@ struct resource_sum {
     struct admin_recovery recovery;
 };
 
-static bool sum_resource(void *arg, const struct driver_resource *r)
+static bool sum_resource(void *arg, const struct leader_resource *r)
 {
     struct resource_sum *sum = arg;
 
@@ -108,7 +108,7 @@ static bool sum_resource(void *arg, const struct driver_resource *r)
     return true;
 }
 
-void admin_sum_recovery(struct admin_recovery *sum, const struct driver_resource *r)
+void admin_sum_recovery(struct admin_recovery *sum, const struct leader_resource *r)
 {
     uint64_t remaining = r->found > r->resolved ? r->found - r->resolved : 0;
     uint64_t left_ms = remaining == 0 ? 0 : r->rate == 0 ? NO_END : remaining * 1000 / r->rate;
@@ -142,7 +142,7 @@ static void add_resources(struct admin_task *t)
     cJSON *o = cJSON_AddObjectToObject(t->answer, "resources");
     struct resource_sum sum = {0};
 
-    driver_each_resource(t->with->driver, t->now, sum_resource, &sum);
+    leader_each_resource(t->with->leader, t->now, sum_resource, &sum);
     json_add_number(o, "total", sum.total);
     json_add_number(o, "up", sum.up);
     json_add_number(o, "in_doubt", sum.in_doubt);
@@ -197,7 +197,7 @@ static bool add_session(void *arg, const struct session *s)
     admin_add_text(o, "application", s->name);
     json_add_number(o, "age_ms", t->wall > s->opened_ms ? t->wall - s->opened_ms : 0);
     if (s->state == SESSION_OPEN)
-        json_add_number(o, "silence_ms", driver_session_silence(t->with->driver, t->now, s->id));
+        json_add_number(o, "silence_ms", leader_session_silence(t->with->leader, t->now, s->id));
     else
         json_add_number(o, "ended_ms", t->wall > s->ended_ms ? t->wall - s->ended_ms : 0);
     json_add_number(o, "session_timeout_ms", s->session_timeout_ms);
@@ -213,6 +213,6 @@ int admin_sessions(struct admin_task *t, struct tx_error *e)
 
     walk.after = after == NULL ? 0 : strtoull(after, NULL, 10);
     admin_list_init(&walk.list, t);
-    ledger_each_session(driver_ledger(t->with->driver), add_session, &walk);
+    ledger_each_session(leader_ledger(t->with->leader), add_session, &walk);
     return admin_list_end(&walk.list, t->answer, "sessions", e);
 }

@@ -160,7 +160,7 @@ struct admin_recovery {
 };
 #define NO_END UINT64_MAX
 /* Adds the figures of one resource to `sum`, which starts zeroed. */
-void admin_sum_recovery(struct admin_recovery *sum, const struct driver_resource *r);
+void admin_sum_recovery(struct admin_recovery *sum, const struct leader_resource *r);
 /* Adds "recovery"; null if no recovery is running. */
 void admin_add_recovery(cJSON *to, const struct admin_recovery *r);
 
@@ -179,7 +179,7 @@ int admin_unlock(struct admin_task *t, struct tx_error *e);
 /* Begins the answer to a change: its verb, and what it acts on. TX_ENOMEM. */
 int admin_act_note(struct admin_task *t, const char *verb, const char *name, const char *value,
                    struct tx_error *e);
-/* Holds the task if `rc` says that driver has accepted the change. Returns `rc`. */
+/* Holds the task if `rc` says that leader has accepted the change. Returns `rc`. */
 int admin_act_begin(struct admin_task *t, int rc);
 /* Records how the change ended, and releases the task. */
 void admin_act_end(struct admin_task *t, int rc);

@@ -7,7 +7,7 @@
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/leader/deadlocks/victims.h"
 
-static cJSON *branch_json(const struct driver_branch *b)
+static cJSON *branch_json(const struct leader_branch *b)
 {
     cJSON *o = cJSON_CreateObject();
 
@@ -21,7 +21,7 @@ static cJSON *branch_json(const struct driver_branch *b)
     return o;
 }
 
-static cJSON *transaction_json(const struct driver_transaction *t)
+static cJSON *transaction_json(const struct leader_transaction *t)
 {
     cJSON *o = cJSON_CreateObject(), *branches;
     char id[TXID_TEXT_SIZE];
@@ -60,12 +60,12 @@ struct walk {
 
 /* In X/Open's terms a branch is in doubt from its prepare until it is finished. If its agent or resource is
  * down, nobody can see whether it is prepared; then every unfinished branch counts. */
-static bool is_in_doubt(const struct driver_transaction *t)
+static bool is_in_doubt(const struct leader_transaction *t)
 {
     if (strcmp(t->state, "in doubt") == 0 || strcmp(t->state, "inspecting") == 0)
         return true;
     for (size_t i = 0; i < t->n_branches; i++) {
-        const struct driver_branch *b = &t->branches[i];
+        const struct leader_branch *b = &t->branches[i];
 
         if (b->prepared_ms > 0 || strcmp(b->state, "prepared") == 0 || strcmp(b->state, "voted yes") == 0 ||
             strcmp(b->state, "committing") == 0 || strcmp(b->state, "rolling back") == 0)
@@ -74,7 +74,7 @@ static bool is_in_doubt(const struct driver_transaction *t)
     return false;
 }
 
-static bool has_resource(const struct driver_transaction *t, const char *resource)
+static bool has_resource(const struct leader_transaction *t, const char *resource)
 {
     for (size_t i = 0; i < t->n_branches; i++) {
         if (strcmp(t->branches[i].resource, resource) == 0)
@@ -83,7 +83,7 @@ static bool has_resource(const struct driver_transaction *t, const char *resourc
     return false;
 }
 
-static bool add_transaction(void *arg, const struct driver_transaction *t)
+static bool add_transaction(void *arg, const struct leader_transaction *t)
 {
     struct walk *w = arg;
     char id[TXID_TEXT_SIZE];
@@ -112,7 +112,7 @@ int admin_transactions(struct admin_task *t, struct tx_error *e)
     if (text != NULL && !txid_parse(text, &after))
         return err_set(e, TX_EINVAL, "«%s» is not a transaction's id", text);
     admin_list_init(&w.list, t);
-    driver_each_transaction(t->with->driver, t->now, t->wall, text == NULL ? NULL : &after, add_transaction,
+    leader_each_transaction(t->with->leader, t->now, t->wall, text == NULL ? NULL : &after, add_transaction,
                             &w);
     return admin_list_end(&w.list, t->answer, "transactions", e);
 }
@@ -160,7 +160,7 @@ int admin_deadlocks(struct admin_task *t, struct tx_error *e)
     char key[24];
 
     admin_list_init(&list, t);
-    for (const struct deadlock *k = victims_history(t->with->driver); k != NULL; k = k->next) {
+    for (const struct deadlock *k = victims_history(t->with->leader); k != NULL; k = k->next) {
         snprintf(key, sizeof key, "%" PRIu64, k->number);
         if (k->number < after && !admin_list_add(&list, deadlock_json(t, k), key))
             break;
@@ -171,14 +171,14 @@ int admin_deadlocks(struct admin_task *t, struct tx_error *e)
 /* show: {id, brief} -> transaction, with advice (admin_advise.c). Unless `brief` is true, each branch also has
  * "inspection" (its agent's answer) or "unanswered". */
 
-static void take_transaction(void *arg, const struct driver_transaction *t)
+static void take_transaction(void *arg, const struct leader_transaction *t)
 {
     cJSON **out = arg;
 
     *out = transaction_json(t);
 }
 
-/* Explains what the ledger knows about a transaction that the driver does not have. */
+/* Explains what the ledger knows about a transaction that the leader does not have. */
 static int nothing_known(enum standing standing, struct tx_error *e)
 {
     switch (standing) {
@@ -221,15 +221,15 @@ static int inspect(struct admin_task *t, const struct txid *id, cJSON *branch, s
 
 int admin_show(struct admin_task *t, struct tx_error *e)
 {
-    struct driver *driver = t->with->driver;
+    struct leader *leader = t->with->leader;
     cJSON *transaction = NULL, *branch;
     struct txid id;
     int rc = admin_task_id(t, &id, e);
 
     if (rc != TX_OK)
         return rc;
-    if (!driver_show(driver, t->now, t->wall, &id, take_transaction, &transaction))
-        return nothing_known(ledger_outcome(driver_ledger(driver), &id), e);
+    if (!leader_show(leader, t->now, t->wall, &id, take_transaction, &transaction))
+        return nothing_known(ledger_outcome(leader_ledger(leader), &id), e);
     cJSON_AddItemToObject(t->answer, "transaction", transaction);
     rc = admin_advise(t, transaction, e);
     if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "brief")))

@@ -18,8 +18,8 @@ static bool find(const struct gate *g, const uint8_t key[KEY_SIZE], struct calle
 {
     const struct key_entry *entry;
 
-    if (g->driver != NULL)
-        return access_caller(driver_ledger(g->driver), &g->security.ring, key, out);
+    if (g->leader != NULL)
+        return access_caller(leader_ledger(g->leader), &g->security.ring, key, out);
     entry = keyring_find(&g->security.ring, key);
     if (entry != NULL)
         *out = (struct caller){entry->key, entry->name, entry->roles, entry->grant};
@@ -37,7 +37,7 @@ static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
  * contained before it. */
 static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t key[KEY_SIZE])
 {
-    const struct ledger *applied = driver_ledger(g->driver);
+    const struct ledger *applied = leader_ledger(g->leader);
     const struct ledger_key *k = ledger_key(applied, key);
 
     return g->ahead == NULL || (k != NULL && k->revoked) ? applied : g->ahead;
@@ -45,7 +45,7 @@ static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t ke
 
 static bool find_node(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
 {
-    if (g->driver == NULL)
+    if (g->leader == NULL)
         return find(g, key, out);
     return access_caller(keys_of_nodes(g, key), &g->security.ring, key, out);
 }
@@ -61,7 +61,7 @@ bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE])
  * without any list. */
 static const char *told_name(const struct gate *g, const uint8_t key[KEY_SIZE])
 {
-    if (g->driver == NULL || ledger_key(keys_of_nodes(g, key), key) != NULL ||
+    if (g->leader == NULL || ledger_key(keys_of_nodes(g, key), key) != NULL ||
         !gate_is_coordinator(g, g->told.by))
         return NULL;
     return told_keys_name(&g->told, key);
@@ -101,8 +101,8 @@ static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
 
     if (!found && uv_now(g->loop) < g->settled_ms)
         return false;
-    if (!found && g->driver != NULL)
-        caller.name = access_name(driver_ledger(g->driver), key);
+    if (!found && g->leader != NULL)
+        caller.name = access_name(leader_ledger(g->leader), key);
     entry.error = found ? "only a coordinator's key is taken here" : "this key is not known, or was revoked";
     entry.name = caller.name;
     audit_write(g->audit, uv_now(g->loop), &entry);
@@ -126,10 +126,10 @@ static struct secure_group on_group(void *ctx)
     const struct gate *g = ctx;
     uint64_t oldest = UINT64_MAX;
 
-    if (g->driver == NULL)
+    if (g->leader == NULL)
         return (struct secure_group){0};
-    ledger_each_key(driver_ledger(g->driver), find_oldest, &oldest);
-    return (struct secure_group){ledger_group(driver_ledger(g->driver)),
+    ledger_each_key(leader_ledger(g->leader), find_oldest, &oldest);
+    return (struct secure_group){ledger_group(leader_ledger(g->leader)),
                                  oldest / 1000 + YOUNG_S > (uint64_t)time(NULL) && oldest != UINT64_MAX};
 }
 
@@ -188,11 +188,11 @@ void gate_look_ahead(struct gate *g, const struct replog *log)
 {
     struct replog_status status;
 
-    if (g->security.insecure || g->driver == NULL)
+    if (g->security.insecure || g->leader == NULL)
         return;
     replog_status(log, &status);
     ledger_free(g->ahead);
-    g->ahead = keys_ahead(driver_ledger(g->driver), log);
+    g->ahead = keys_ahead(leader_ledger(g->leader), log);
     g->ahead_last = status.last_index;
 }
 
@@ -222,7 +222,7 @@ static bool drop_revoked(void *arg, const struct ledger_key *k)
 
 void gate_look(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]))
 {
-    const struct ledger *l = driver_ledger(g->driver);
+    const struct ledger *l = leader_ledger(g->leader);
 
     if (g->security.insecure || ledger_keys_version(l) == g->version)
         return;

@@ -13,7 +13,7 @@
 
 #include "coordinator/access/audit.h"
 #include "coordinator/group/told_keys.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/secure/security.h"
@@ -22,11 +22,11 @@ struct gate {
     struct security security;
     struct channel_security everybody; /* for the clients' socket: accepts every known key */
     struct channel_security nodes;     /* for the nodes' socket: accepts only coordinators */
-    const struct driver *driver;       /* NULL: not opened yet, so only the keys file counts */
+    const struct leader *leader;       /* NULL: not opened yet, so only the keys file counts */
     struct audit *audit;
     uv_loop_t *loop;
     struct told_keys told; /* the newest list of coordinators' keys that another node has sent */
-    struct ledger *ahead;  /* decides about nodes' keys instead of the driver's ledger; NULL: not in use */
+    struct ledger *ahead;  /* decides about nodes' keys instead of the leader's ledger; NULL: not in use */
     uint64_t ahead_last;   /* last log entry that `ahead` contains */
     uint64_t version;      /* version of the ledger's keys when gate_look() last checked them */
     uint64_t settled_ms; /* uv_now() from which on an unknown key is refused with a reason; before that it gets
@@ -72,7 +72,7 @@ bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_
  * that are not applied yet, so that a leader can be elected. */
 void gate_look_ahead(struct gate *g, const struct replog *log);
 /* Call this after log entries were applied. Once all entries that gate_look_ahead() has read are applied, the
- * driver's ledger alone decides again. */
+ * leader's ledger alone decides again. */
 void gate_caught_up(struct gate *g, const struct replog *log);
 
 /* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */

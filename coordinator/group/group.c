@@ -31,7 +31,7 @@ struct group {
     uv_timer_t timer;
     struct peers *peers;
     struct replog *replog; /* NULL: not started, or stopped */
-    struct driver *driver;
+    struct leader *leader;
     struct group_node nodes[PEER_NODES];
     size_t n;
     unsigned greetings;                /* sent since the keys were last sent */
@@ -76,9 +76,9 @@ static bool on_greeted(void *ctx, const struct peer_greeting *p)
     n->greeted = true;
     n->last_index = p->last_index;
     snprintf(n->address, sizeof n->address, "%s", p->address);
-    driver_node_told(g->driver, n->heard_ms, p->id, p->clients);
+    leader_set_node_address(g->leader, n->heard_ms, p->id, p->clients);
     if (p->reads != 0)
-        driver_node_reads(g->driver, p->id, p->reads);
+        leader_set_node_version(g->leader, p->id, p->reads);
     return true;
 }
 
@@ -92,7 +92,7 @@ static void add_operator(void *arg, const struct key_entry *entry)
     const struct operators *o = arg;
     char text[KEY_TEXT_SIZE];
 
-    if (!driver_add_operator(o->group->driver, uv_now(o->group->loop), entry))
+    if (!leader_add_operator(o->group->leader, uv_now(o->group->loop), entry))
         return;
     key_format(entry->key, text);
     log_line(LOG_WARN, "operator_added", "name=%s key=%s node=%" PRIu64 " text=\"from that node's keys file\"",
@@ -145,9 +145,9 @@ static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
  * to the old group may be the only sign of it. */
 static void complain_of_strangers(struct group *g)
 {
-    struct driver_counters n;
+    struct leader_counters n;
 
-    driver_count(g->driver, &n);
+    leader_count(g->leader, &n);
     if (n.strangers == g->strangers ||
         (g->complained_ms != 0 && uv_now(g->loop) - g->complained_ms < GROUP_COMPLAIN_MS))
         return;
@@ -163,9 +163,9 @@ static void complain_of_strangers(struct group *g)
 
 static void complain_of_namesakes(struct group *g)
 {
-    struct driver_namesake n;
+    struct leader_namesake n;
 
-    while (driver_take_namesake(g->driver, &n))
+    while (leader_take_namesake(g->leader, &n))
         log_line(LOG_WARN, "agent_refused",
                  "agent=%s address=%s error=\"another agent uses this name, too; give each a name of its own\"",
                  n.name, n.address);
@@ -190,13 +190,13 @@ static void note_end(struct group *g, struct buf *out)
 
 static void tell_keys(struct group *g)
 {
-    const struct ledger *l = driver_ledger(g->driver);
+    const struct ledger *l = leader_ledger(g->leader);
     struct buf out;
 
     if (g->options.security == NULL)
         return;
     note_begin(g, &out, NOTE_FILE);
-    if (!driver_leading(g->driver) && file_operators_write(gate_file(g->options.gate), l, &out) > 0)
+    if (!leader_is_active(g->leader) && file_operators_write(gate_file(g->options.gate), l, &out) > 0)
         note_end(g, &out);
     else
         buf_release(&out);
@@ -292,8 +292,8 @@ static void tell_members(struct group *g)
     for (size_t i = 0; i < g->n; i++)
         ids[i] = g->nodes[i].id;
     peers_keep(g->peers, ids, g->n);
-    if (g->driver != NULL)
-        driver_members(g->driver, uv_now(g->loop), ids, g->n);
+    if (g->leader != NULL)
+        leader_set_members(g->leader, uv_now(g->loop), ids, g->n);
 }
 
 void group_members(void *group, const struct replog_member *members, size_t n)
@@ -357,7 +357,7 @@ bool group_alive(const struct group *g, const struct group_node *n)
            (n->heard_ms != 0 && uv_now(g->loop) - n->heard_ms <= GROUP_SILENCE_MS);
 }
 
-size_t group_speakers(const struct group *g, struct driver_speaker out[PEER_NODES])
+size_t group_speakers(const struct group *g, struct leader_speaker out[PEER_NODES])
 {
     size_t n = 0;
 
@@ -441,10 +441,10 @@ int group_open(struct group **out, uv_loop_t *loop, const struct group_options *
     return TX_OK;
 }
 
-void group_start(struct group *g, struct replog *replog, struct driver *driver)
+void group_start(struct group *g, struct replog *replog, struct leader *leader)
 {
     g->replog = replog;
-    g->driver = driver;
+    g->leader = leader;
     if (g->n > 0)
         tell_members(g); /* a restore begins the group before this node starts to serve it */
     uv_timer_start(&g->timer, on_timer, GROUP_GREET_MS, GROUP_GREET_MS);
@@ -453,7 +453,7 @@ void group_start(struct group *g, struct replog *replog, struct driver *driver)
 void group_stop(struct group *g)
 {
     g->replog = NULL;
-    g->driver = NULL;
+    g->leader = NULL;
     uv_timer_stop(&g->timer);
     peers_stop(g->peers);
 }

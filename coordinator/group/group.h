@@ -1,14 +1,14 @@
 /* group: the other nodes of this node's group, and the connections to them.
  *
  * It carries replog's messages (group_send()) and learns from replog who is a member (group_members()). It
- * greets every member several times a second. Greetings tell driver where each node listens for clients, and
+ * greets every member several times a second. Greetings tell leader where each node listens for clients, and
  * admin which nodes are up and how far behind they are.
  */
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
 #include "coordinator/group/gate.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "coordinator/raft/line/peer.h"
 #include "coordinator/raft/replog.h"
 
@@ -35,8 +35,8 @@ struct group_node {
 
 /* Opens the socket for other nodes. TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
 int group_open(struct group **out, uv_loop_t *loop, const struct group_options *options, struct tx_error *e);
-/* Starts to send and receive. Borrows `replog` and `driver` until group_stop(). */
-void group_start(struct group *g, struct replog *replog, struct driver *driver);
+/* Starts to send and receive. Borrows `replog` and `leader` until group_stop(). */
+void group_start(struct group *g, struct replog *replog, struct leader *leader);
 void group_stop(struct group *g);
 /* Ignores everything that arrives under this key from now on. */
 void group_drop(struct group *g, const uint8_t key[KEY_SIZE]);
@@ -59,7 +59,7 @@ const struct group_node *group_find(const struct group *g, uint64_t id);
 size_t group_voters(const struct group *g);
 /* Writes the members that are up, including this node, with their keys, and returns their number. In clear text
  * it returns 0. */
-size_t group_speakers(const struct group *g, struct driver_speaker out[PEER_NODES]);
+size_t group_speakers(const struct group *g, struct leader_speaker out[PEER_NODES]);
 /* Whether the node is this one, or has sent something within the last 2 seconds. */
 bool group_alive(const struct group *g, const struct group_node *n);
 /* "up", "silent" (it has missed some greetings and is probably down), or "down" (group_alive() is false). */

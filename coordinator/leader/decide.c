@@ -17,18 +17,18 @@
 /* ◆ If the session is from before a restore, this group has not accepted the request. The lost group may have
  * accepted it, and only the client knows whether it had sent it there. So the client is told that its session
  * is over, and not an outcome. */
-static void no_longer_known(struct driver *d, const struct reply_to *to, const struct txid *id)
+static void no_longer_known(struct leader *d, const struct reply_to *to, const struct txid *id)
 {
     if (ledger_session_lost(d->ledger, id->session))
         sessions_not_open(d, to, id->session);
     else
-        driver_reply_error(
+        leader_reply_error(
             d, to, TX_ENOTFOUND,
             "the outcome is no longer known: finished and acknowledged, or past the retention time");
 }
 
 /* Returns true if the ledger had the answer and it was sent. */
-static bool answer_from_ledger(struct driver *d, const struct reply_to *from, const struct txid *id)
+static bool answer_from_ledger(struct leader *d, const struct reply_to *from, const struct txid *id)
 {
     switch (ledger_outcome(d->ledger, id)) {
     case STANDING_COMMIT:
@@ -40,7 +40,7 @@ static bool answer_from_ledger(struct driver *d, const struct reply_to *from, co
         no_longer_known(d, from, id);
         return true;
     case STANDING_FOREIGN:
-        driver_reply_error(d, from, TX_ESESSION, "session %llu is not known to this group",
+        leader_reply_error(d, from, TX_ESESSION, "session %llu is not known to this group",
                            (unsigned long long)id->session);
         return true;
     case STANDING_OPEN:
@@ -64,7 +64,7 @@ static uint8_t wait_of(const struct wire_decide *m)
 }
 
 /* Handles a repeated or a further request for a transaction that is staged or being staged. */
-static void join_staged(struct driver *d, struct flight *f, const struct reply_to *from,
+static void join_staged(struct leader *d, struct flight *f, const struct reply_to *from,
                         const struct wire_decide *m)
 {
     struct tx_error e;
@@ -78,12 +78,12 @@ static void join_staged(struct driver *d, struct flight *f, const struct reply_t
     } else if (staged_decide(d, f, m, &e) == TX_OK) {
         flight_wait(f, from, wait_of(m));
     } else {
-        driver_reply_error(d, from, e.code, "%s", e.msg);
+        leader_reply_error(d, from, e.code, "%s", e.msg);
     }
 }
 
 /* Handles a repeated or a further request for a transaction that is being decided or finished. */
-static void join(struct driver *d, struct flight *f, const struct reply_to *from, const struct wire_decide *m)
+static void join(struct leader *d, struct flight *f, const struct reply_to *from, const struct wire_decide *m)
 {
     bool decided = f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING;
 
@@ -139,7 +139,7 @@ static const char *why_malformed(const struct wire_decide *m)
 
 /* Right after a change of leaders, living agents may not have found the new one yet. They get as long as an
  * agent may be silent. */
-static bool agents_known(const struct driver *d)
+static bool agents_known(const struct leader *d)
 {
     return d->now - d->leading_since >= d->options.agent_timeout_ms;
 }
@@ -151,7 +151,7 @@ static bool never_settles(const char *kind)
 }
 
 /* Sets a reason if the commit cannot be granted. */
-static void check(struct driver *d, struct flight *f, const struct wire_decide *m)
+static void check(struct leader *d, struct flight *f, const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches && f->reason == NULL; i++) {
         const char *resource = m->branches[i].resource;
@@ -180,7 +180,7 @@ static void refuse(struct flight *f)
     f->origin = ORIGIN_COORDINATOR;
 }
 
-static void start(struct driver *d, const struct reply_to *from, const struct wire_decide *m)
+static void start(struct leader *d, const struct reply_to *from, const struct wire_decide *m)
 {
     const struct flight_start with = {.id = m->id,
                                       .verdict = (enum verdict)m->verdict,
@@ -201,15 +201,15 @@ static void start(struct driver *d, const struct reply_to *from, const struct wi
     flights_do(d, f, commit_step(&f->commit, f->reason == NULL ? event_of(m) : COMMIT_CHOSEN));
 }
 
-void decide_request(struct driver *d, const struct reply_to *from, const struct wire_decide *m)
+void decide_request(struct leader *d, const struct reply_to *from, const struct wire_decide *m)
 {
     struct lease *lease = sessions_touch(d, m->id.session, m->id.nonce);
     struct flight *f;
     struct tx_error e;
 
     crash_point(CRASH_COORD_COMMIT_RECEIVED);
-    if (!driver_ours(d, &m->id)) {
-        driver_reply_error(d, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+    if (!leader_ours(d, &m->id)) {
+        leader_reply_error(d, from, TX_ENOTLEADER, "this coordinator belongs to another group");
         return;
     }
     if (lease != NULL)
@@ -220,18 +220,18 @@ void decide_request(struct driver *d, const struct reply_to *from, const struct 
     else if (answer_from_ledger(d, from, &m->id))
         return;
     else if (why_malformed(m) != NULL)
-        driver_reply_error(d, from, TX_EINVAL, "%s", why_malformed(m));
+        leader_reply_error(d, from, TX_EINVAL, "%s", why_malformed(m));
     else if (flights_full(d))
-        driver_reply_error(d, from, TX_EBUSY,
+        leader_reply_error(d, from, TX_EBUSY,
                            "%zu transactions are under way, and that is the limit (max_transactions)",
                            d->options.max_transactions);
     else if (shares_check(d, lease != NULL ? lease->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
-        driver_reply_error(d, from, e.code, "%s", e.msg);
+        leader_reply_error(d, from, e.code, "%s", e.msg);
     else
         start(d, from, m);
 }
 
-void decide_answer_outcome(struct driver *d, const struct reply_to *to, const struct txid *id)
+void decide_answer_outcome(struct leader *d, const struct reply_to *to, const struct txid *id)
 {
     static const enum tx_outcome outcomes[] = {
         [STANDING_COMMIT] = TX_OUTCOME_COMMITTED,    [STANDING_ABORT] = TX_OUTCOME_ABORTED,
@@ -243,16 +243,16 @@ void decide_answer_outcome(struct driver *d, const struct reply_to *to, const st
 
     if (standing == STANDING_FORGOTTEN && moments_knows(d, id))
         standing = STANDING_ABORT;
-    if (!driver_ours(d, id) || standing == STANDING_FOREIGN) {
-        driver_reply_error(d, to, TX_ENOTFOUND, "no such transaction was ever begun in this group");
+    if (!leader_ours(d, id) || standing == STANDING_FOREIGN) {
+        leader_reply_error(d, to, TX_ENOTFOUND, "no such transaction was ever begun in this group");
         return;
     }
     answer.outcome_is.outcome = (uint8_t)outcomes[standing];
     d->counters.lookups++;
-    driver_reply(d, to, &answer);
+    leader_reply(d, to, &answer);
 }
 
-bool decide_outcome_for_ever(struct driver *d, const struct reply_to *from, const struct wire_outcome *m)
+bool decide_outcome_for_ever(struct leader *d, const struct reply_to *from, const struct wire_outcome *m)
 {
     enum standing standing = ledger_outcome(d->ledger, &m->id);
 
@@ -262,7 +262,7 @@ bool decide_outcome_for_ever(struct driver *d, const struct reply_to *from, cons
     return true;
 }
 
-void decide_outcome(struct driver *d, const struct reply_to *from, const struct wire_outcome *m)
+void decide_outcome(struct leader *d, const struct reply_to *from, const struct wire_outcome *m)
 {
     if (d->n_members < 2)
         decide_answer_outcome(d, from, &m->id); /* there is no other node that could have decided */

@@ -17,7 +17,7 @@ enum {
 
 /* What is known about one resource. */
 struct served_identity {
-    struct driver *driver;
+    struct leader *leader;
     const struct served_resource *served;
     unsigned changes;              /* served->changes when the agent answered */
     char text[IDENTITY_LIMIT + 1]; /* "": unknown */
@@ -27,11 +27,11 @@ struct served_identity {
     struct reply_to waiters[IDENTITY_WAITERS_LIMIT];
 };
 
-static void identity_reply(struct driver *d, const struct reply_to *to, const char *text)
+static void identity_reply(struct leader *d, const struct reply_to *to, const char *text)
 {
     const struct wire_message m = {.type = WIRE_IDENTITY, .identity = {*text != '\0' ? text : NULL}};
 
-    driver_reply(d, to, &m);
+    leader_reply(d, to, &m);
 }
 
 /* An older agent does not know this question, and its answer has no identity. */
@@ -43,28 +43,28 @@ static void identity_answered(void *arg, const char *json)
 
     snprintf(i->text, sizeof i->text, "%s", text != NULL && strlen(text) <= IDENTITY_LIMIT ? text : "");
     cJSON_Delete(answer);
-    i->known_ms = i->text[0] != '\0' ? i->driver->now : 0;
+    i->known_ms = i->text[0] != '\0' ? i->leader->now : 0;
     i->changes = i->served->changes;
     i->asking = false;
     for (size_t w = 0; w < i->n_waiters; w++)
-        identity_reply(i->driver, &i->waiters[w], i->text);
+        identity_reply(i->leader, &i->waiters[w], i->text);
     i->n_waiters = 0;
 }
 
-static struct served_identity *identity_of(struct driver *d, struct served_resource *s)
+static struct served_identity *identity_of(struct leader *d, struct served_resource *s)
 {
     if (s->identity == NULL) {
-        s->identity = driver_alloc(1, sizeof *s->identity);
-        s->identity->driver = d;
+        s->identity = leader_alloc(1, sizeof *s->identity);
+        s->identity->leader = d;
         s->identity->served = s;
     }
     return s->identity;
 }
 
-static void identity_ask_agent(struct driver *d, struct served_identity *i, const char *resource)
+static void identity_ask_agent(struct leader *d, struct served_identity *i, const char *resource)
 {
     char question[NAME_LIMIT + 32];
-    const struct driver_inquiry q = {
+    const struct leader_inquiry q = {
         .resource = resource, .question = question, .timeout_ms = IDENTITY_WAIT_MS};
 
     i->asking = true;
@@ -72,7 +72,7 @@ static void identity_ask_agent(struct driver *d, struct served_identity *i, cons
     asks_inquire(d, &q, identity_answered, i);
 }
 
-void identities_ask(struct driver *d, const struct reply_to *from, const char *resource)
+void identities_ask(struct leader *d, const struct reply_to *from, const char *resource)
 {
     const struct seat *seat = seats_first(d, resource);
     struct served_identity *i = seat != NULL ? identity_of(d, seat->served) : NULL;

@@ -7,10 +7,10 @@
 #ifndef ASSENT_IDENTITIES_H
 #define ASSENT_IDENTITIES_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Answers with WIRE_IDENTITY, at once or after the agent's answer. The identity is missing if nobody can name
  * it now. */
-void identities_ask(struct driver *d, const struct reply_to *from, const char *resource);
+void identities_ask(struct leader *d, const struct reply_to *from, const char *resource);
 
 #endif

@@ -13,7 +13,7 @@
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/shares/shares.h"
 
-static void take_vote(struct driver *d, const struct wire_report *r, enum commit_branch_state vote)
+static void take_vote(struct leader *d, const struct wire_report *r, enum commit_branch_state vote)
 {
     struct flight *f = flights_find(d, r->id.session, r->id.sequence);
     struct commit_branch *b = f == NULL ? NULL : commit_find(&f->commit, r->branch, r->resource);
@@ -39,7 +39,7 @@ static void take_vote(struct driver *d, const struct wire_report *r, enum commit
 /* Returns whether the leader asked for a rollback only because the ledger had forgotten the transaction. That
  * happens if a scan saw the branch prepared, and the transaction was then committed, acknowledged and dropped
  * before the agent was asked. */
-static bool was_forgotten(const struct driver *d, const struct wire_report *r, enum heuristic kind)
+static bool was_forgotten(const struct leader *d, const struct wire_report *r, enum heuristic kind)
 {
     return kind == HEURISTIC_COMMIT && ledger_outcome(d->ledger, &r->id) == STANDING_FORGOTTEN;
 }
@@ -47,7 +47,7 @@ static bool was_forgotten(const struct driver *d, const struct wire_report *r, e
 /* Logs the heuristic outcome of a branch that no flight handles. A transaction without a decision has no
  * heuristic outcome yet. The number of these records is limited, because an agent could name transactions of
  * ended sessions without end. */
-static void log_heuristic(struct driver *d, const struct wire_report *r, enum heuristic kind)
+static void log_heuristic(struct leader *d, const struct wire_report *r, enum heuristic kind)
 {
     enum standing standing = ledger_branch_standing(d->ledger, &r->id);
     struct record record = {.type = RECORD_HEURISTIC, .session = r->id.session, .sequence = r->id.sequence};
@@ -59,11 +59,11 @@ static void log_heuristic(struct driver *d, const struct wire_report *r, enum he
     record.heuristic.kind = (uint8_t)kind;
     record.heuristic.resource = r->resource;
     record.heuristic.text = r->text;
-    (void)driver_log(d, &record);
+    (void)leader_log(d, &record);
 }
 
 /* Finds the flight and the branch that the report is about; NULL if either is in another state. */
-static struct flight *flight_in(const struct driver *d, const struct wire_report *r, enum commit_state state,
+static struct flight *flight_in(const struct leader *d, const struct wire_report *r, enum commit_state state,
                                 enum commit_branch_state branch, struct commit_branch **b)
 {
     struct flight *f = flights_find(d, r->id.session, r->id.sequence);
@@ -74,12 +74,12 @@ static struct flight *flight_in(const struct driver *d, const struct wire_report
     return *b != NULL && (*b)->state == branch ? f : NULL;
 }
 
-static struct flight *finishing(const struct driver *d, const struct wire_report *r, struct commit_branch **b)
+static struct flight *finishing(const struct leader *d, const struct wire_report *r, struct commit_branch **b)
 {
     return flight_in(d, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
 }
 
-static void take_heuristic(struct driver *d, const struct wire_report *r, enum heuristic kind)
+static void take_heuristic(struct leader *d, const struct wire_report *r, enum heuristic kind)
 {
     struct commit_branch *b;
     struct flight *f = finishing(d, r, &b);
@@ -91,7 +91,7 @@ static void take_heuristic(struct driver *d, const struct wire_report *r, enum h
     (void)found_done(d, &r->id, r->branch, r->resource);
 }
 
-static bool is_hazard(const struct driver *d, const struct wire_report *r)
+static bool is_hazard(const struct leader *d, const struct wire_report *r)
 {
     const struct decision *decision = ledger_decision(d->ledger, r->id.session, r->id.sequence);
 
@@ -107,7 +107,7 @@ static bool is_hazard(const struct driver *d, const struct wire_report *r)
 /* Handles the end of a hazard. Another server had answered in place of the branch's own, so the branch was
  * reported as a hazard. Now the right server is back and has finished it. The operator still gets a record,
  * because the application was told of a hazard. */
-static void end_hazard(struct driver *d, const struct wire_report *r, enum heuristic kind)
+static void end_hazard(struct leader *d, const struct wire_report *r, enum heuristic kind)
 {
     struct wire_report end = *r;
 
@@ -118,7 +118,7 @@ static void end_hazard(struct driver *d, const struct wire_report *r, enum heuri
 
 /* Handles a finished branch. If it ended against the decision, the outcome is heuristic. If an operator made
  * the decision, the outcome always counts as heuristic and stays visible (docs/architecture.md, "Recovery"). */
-static void take_finished(struct driver *d, const struct wire_report *r, enum verdict as)
+static void take_finished(struct leader *d, const struct wire_report *r, enum verdict as)
 {
     enum heuristic kind = as == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
     struct commit_branch *b;
@@ -138,7 +138,7 @@ static void take_finished(struct driver *d, const struct wire_report *r, enum ve
     }
 }
 
-static void take_stuck(struct driver *d, const struct wire_report *r)
+static void take_stuck(struct leader *d, const struct wire_report *r)
 {
     struct commit_branch *b;
     struct flight *f = finishing(d, r, &b);
@@ -156,14 +156,14 @@ static void take_stuck(struct driver *d, const struct wire_report *r)
     free(seen->problem);
     seen->problem = NULL;
     if (r->text != NULL) {
-        seen->problem = driver_alloc(1, strlen(r->text) + 1);
+        seen->problem = leader_alloc(1, strlen(r->text) + 1);
         strcpy(seen->problem, r->text);
     }
 }
 
-static void take(struct driver *d, const struct known_agent *a, const struct wire_report *r)
+static void take(struct leader *d, const struct known_agent *a, const struct wire_report *r)
 {
-    if (r->kind != REPORT_ANSWER && !driver_ours(d, &r->id))
+    if (r->kind != REPORT_ANSWER && !leader_ours(d, &r->id))
         return;
     switch ((enum report_kind)r->kind) {
     case REPORT_PREPARED:
@@ -202,7 +202,7 @@ static void take(struct driver *d, const struct known_agent *a, const struct wir
     }
 }
 
-void reports_take(struct driver *d, const struct known_agent *a, const struct caller *caller,
+void reports_take(struct leader *d, const struct known_agent *a, const struct caller *caller,
                   const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_reports; i++) {

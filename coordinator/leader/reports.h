@@ -3,10 +3,10 @@
 #ifndef ASSENT_REPORTS_H
 #define ASSENT_REPORTS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Skips reports on resources that the caller may not serve. */
-void reports_take(struct driver *d, const struct known_agent *a, const struct caller *caller,
+void reports_take(struct leader *d, const struct known_agent *a, const struct caller *caller,
                   const struct wire_pull *m);
 
 #endif

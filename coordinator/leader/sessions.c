@@ -12,7 +12,7 @@
 #include "coordinator/leader/naming/naming.h"
 #include "libtx/shared/log/crash.h"
 
-static struct lease *lease_find(const struct driver *d, uint64_t session)
+static struct lease *lease_find(const struct leader *d, uint64_t session)
 {
     struct lease *lease;
 
@@ -21,7 +21,7 @@ static struct lease *lease_find(const struct driver *d, uint64_t session)
 }
 
 /* `o` may be NULL. */
-static void owner_leave(struct driver *d, struct owner *o)
+static void owner_leave(struct leader *d, struct owner *o)
 {
     if (o == NULL)
         return;
@@ -29,9 +29,9 @@ static void owner_leave(struct driver *d, struct owner *o)
     owners_tidy(d, o);
 }
 
-static void lease_add(struct driver *d, const struct session *s)
+static void lease_add(struct leader *d, const struct session *s)
 {
-    struct lease *lease = driver_alloc(1, sizeof *lease);
+    struct lease *lease = leader_alloc(1, sizeof *lease);
 
     lease->id = s->id;
     lease->nonce = s->nonce;
@@ -55,21 +55,21 @@ static bool covered(const struct ranges *set, const struct range *r)
     return false;
 }
 
-static void stop_news(struct driver *d, struct lease *lease)
+static void stop_news(struct leader *d, struct lease *lease)
 {
     if (lease->in_news)
         DL_DELETE2(d->news, lease, news_prev, news_next);
     lease->in_news = false;
 }
 
-static void log_news(struct driver *d, struct lease *lease)
+static void log_news(struct leader *d, struct lease *lease)
 {
     struct record r = {.type = RECORD_ACKNOWLEDGE, .session = lease->id};
     uint64_t ticket;
 
     r.acknowledge.n_ranges = lease->news.n;
     r.acknowledge.ranges = lease->news.items;
-    ticket = driver_log(d, &r);
+    ticket = leader_log(d, &r);
     if (lease->heartbeat_waits && !lease->heartbeat_sent) {
         lease->heartbeat_sent = true;
         lease->heartbeat_ticket = ticket;
@@ -78,7 +78,7 @@ static void log_news(struct driver *d, struct lease *lease)
     stop_news(d, lease);
 }
 
-bool sessions_news(struct driver *d, struct lease *lease, const struct wire_news *news)
+bool sessions_news(struct leader *d, struct lease *lease, const struct wire_news *news)
 {
     const struct session *s = ledger_session(d->ledger, lease->id);
 
@@ -94,13 +94,13 @@ bool sessions_news(struct driver *d, struct lease *lease, const struct wire_news
         if (ranges_add(&lease->news, r->from, r->to) && !lease->in_news) {
             lease->in_news = true;
             DL_APPEND2(d->news, lease, news_prev, news_next);
-            driver_lazily(d);
+            leader_lazily(d);
         }
     }
     return lease->in_news;
 }
 
-void sessions_flush(struct driver *d)
+void sessions_flush(struct leader *d)
 {
     while (d->news != NULL)
         log_news(d, d->news);
@@ -108,7 +108,7 @@ void sessions_flush(struct driver *d)
 
 /* Requests */
 
-struct lease *sessions_touch(struct driver *d, uint64_t session, uint64_t nonce)
+struct lease *sessions_touch(struct leader *d, uint64_t session, uint64_t nonce)
 {
     struct lease *lease = lease_find(d, session);
 
@@ -118,48 +118,48 @@ struct lease *sessions_touch(struct driver *d, uint64_t session, uint64_t nonce)
     return lease;
 }
 
-static struct wire_message opened_message(struct driver *d, uint64_t session)
+static struct wire_message opened_message(struct leader *d, uint64_t session)
 {
     return (struct wire_message){.type = WIRE_SESSION,
                                  .session = {d->group, session, nodes_list(d), open_txns_answer(d, NULL)}};
 }
 
-static struct wire_message alive_message(struct driver *d, const struct lease *lease)
+static struct wire_message alive_message(struct leader *d, const struct lease *lease)
 {
     return (struct wire_message){.type = WIRE_HEARTBEAT_OK,
                                  .heartbeat_ok = {nodes_list(d), open_txns_answer(d, lease)}};
 }
 
 /* Notes that this answer brings the client the list of coordinators. */
-static void note_listed(const struct driver *d, struct lease *lease, const struct reply_to *to, bool opening)
+static void note_listed(const struct leader *d, struct lease *lease, const struct reply_to *to, bool opening)
 {
     lease->nodes_told = d->node_keys_version;
     lease->listed = *to;
     lease->listed_at_opening = opening;
 }
 
-static void reply_session(struct driver *d, const struct reply_to *to, uint64_t session)
+static void reply_session(struct leader *d, const struct reply_to *to, uint64_t session)
 {
     struct wire_message m = opened_message(d, session);
     struct lease *lease = lease_find(d, session);
 
     if (lease != NULL)
         note_listed(d, lease, to, true);
-    driver_reply(d, to, &m);
+    leader_reply(d, to, &m);
 }
 
-static void reply_heartbeat(struct driver *d, const struct reply_to *to, struct lease *lease)
+static void reply_heartbeat(struct leader *d, const struct reply_to *to, struct lease *lease)
 {
     struct wire_message ok = alive_message(d, lease);
 
     note_listed(d, lease, to, false);
-    driver_reply(d, to, &ok);
+    leader_reply(d, to, &ok);
 }
 
 /* Answers the last request of each client once more. A client that does not expect this takes it for a
  * duplicate. Nobody knows whether the answer arrives, so the client counts as informed only after its next
  * request. */
-void sessions_list_nodes(struct driver *d)
+void sessions_list_nodes(struct leader *d)
 {
     struct lease *lease, *next;
 
@@ -170,11 +170,11 @@ void sessions_list_nodes(struct driver *d)
             lease->listed_at_opening ? opened_message(d, lease->id) : alive_message(d, lease);
 
         if (lease->listed.len > 0)
-            driver_reply(d, &lease->listed, &m);
+            leader_reply(d, &lease->listed, &m);
     }
 }
 
-static struct lease *lease_of_nonce(struct driver *d, uint64_t nonce)
+static struct lease *lease_of_nonce(struct leader *d, uint64_t nonce)
 {
     struct lease *lease, *next;
 
@@ -186,10 +186,10 @@ static struct lease *lease_of_nonce(struct driver *d, uint64_t nonce)
     return NULL;
 }
 
-static void propose_open(struct driver *d, const struct caller *caller, const struct reply_to *from,
+static void propose_open(struct leader *d, const struct caller *caller, const struct reply_to *from,
                          const struct wire_open_session *m)
 {
-    struct opening *o = driver_alloc(1, sizeof *o);
+    struct opening *o = leader_alloc(1, sizeof *o);
     struct record r = {.type = RECORD_OPEN_SESSION};
 
     r.open_session.nonce = m->nonce;
@@ -204,11 +204,11 @@ static void propose_open(struct driver *d, const struct caller *caller, const st
     }
     o->nonce = m->nonce;
     o->to = *from;
-    o->ticket = driver_log(d, &r);
+    o->ticket = leader_log(d, &r);
     HASH_ADD(hh, d->openings, nonce, sizeof o->nonce, o);
 }
 
-static void opening_free(struct driver *d, struct opening *o)
+static void opening_free(struct leader *d, struct opening *o)
 {
     owner_leave(d, o->owner);
     HASH_DEL(d->openings, o);
@@ -216,18 +216,18 @@ static void opening_free(struct driver *d, struct opening *o)
 }
 
 /* Returns whether a limit forbids another session, and then answers so. */
-static bool no_room(struct driver *d, const struct caller *caller, const struct reply_to *from)
+static bool no_room(struct leader *d, const struct caller *caller, const struct reply_to *from)
 {
     const struct owner *o = caller->key != NULL ? owners_find(d, caller->key) : NULL;
 
     if (HASH_COUNT(d->leases) + HASH_COUNT(d->openings) >= d->options.max_sessions) {
-        driver_reply_error(d, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
+        leader_reply_error(d, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
                            d->options.max_sessions);
         return true;
     }
     if (o == NULL || o->n < d->options.max_sessions_per_key)
         return false;
-    driver_reply_error(
+    leader_reply_error(
         d, from, TX_EBUSY,
         "%zu sessions of client %s are open, and that is the limit for one (max_sessions_per_key)",
         d->options.max_sessions_per_key, o->name);
@@ -235,7 +235,7 @@ static bool no_room(struct driver *d, const struct caller *caller, const struct 
 }
 
 /* Returns whether the nonce belongs to another client's session, or to one that is being opened. */
-static bool is_anothers(const struct driver *d, const struct caller *caller, const struct lease *lease,
+static bool is_anothers(const struct leader *d, const struct caller *caller, const struct lease *lease,
                         const struct opening *o)
 {
     const struct session *s = lease == NULL ? NULL : ledger_session(d->ledger, lease->id);
@@ -245,13 +245,13 @@ static bool is_anothers(const struct driver *d, const struct caller *caller, con
     return s != NULL ? !access_owns(d->ledger, caller, s) : o != NULL && !key_equal(o->key, caller->key);
 }
 
-static void reply_anothers(struct driver *d, const struct reply_to *to)
+static void reply_anothers(struct leader *d, const struct reply_to *to)
 {
-    driver_reply_error(d, to, TX_EDENIED,
+    leader_reply_error(d, to, TX_EDENIED,
                        "cannot open a session: its nonce belongs to another client, or the key is revoked");
 }
 
-void sessions_open(struct driver *d, const struct caller *caller, const struct reply_to *from,
+void sessions_open(struct leader *d, const struct caller *caller, const struct reply_to *from,
                    const struct wire_open_session *m)
 {
     struct lease *lease = lease_of_nonce(d, m->nonce);
@@ -266,22 +266,22 @@ void sessions_open(struct driver *d, const struct caller *caller, const struct r
     } else if (o != NULL) {
         o->to = *from; /* the answer to the first request goes to this one */
     } else if (m->session_timeout_ms == 0 || m->transaction_timeout_ms == 0) {
-        driver_reply_error(d, from, TX_EINVAL, "a session's timeouts must not be 0");
+        leader_reply_error(d, from, TX_EINVAL, "a session's timeouts must not be 0");
     } else if (!no_room(d, caller, from)) {
         propose_open(d, caller, from, m);
     }
 }
 
-void sessions_not_open(struct driver *d, const struct reply_to *to, uint64_t session)
+void sessions_not_open(struct leader *d, const struct reply_to *to, uint64_t session)
 {
-    driver_reply_error(d, to, TX_ESESSION,
+    leader_reply_error(d, to, TX_ESESSION,
                        ledger_session_lost(d->ledger, session)
                            ? "session %llu is over: it is from before the group was restored from a backup"
                            : "session %llu has expired or is not known",
                        (unsigned long long)session);
 }
 
-static void stop_heartbeat(struct driver *d, struct lease *lease)
+static void stop_heartbeat(struct leader *d, struct lease *lease)
 {
     if (lease->heartbeat_waits)
         DL_DELETE2(d->heartbeats, lease, beat_prev, beat_next);
@@ -290,7 +290,7 @@ static void stop_heartbeat(struct driver *d, struct lease *lease)
 
 /* The answer waits until the acknowledgements are in the log, because the client forgets them when it gets
  * the answer. */
-void sessions_heartbeat(struct driver *d, const struct reply_to *from, const struct wire_heartbeat *m)
+void sessions_heartbeat(struct leader *d, const struct reply_to *from, const struct wire_heartbeat *m)
 {
     struct lease *lease = sessions_touch(d, m->session, m->nonce);
 
@@ -311,7 +311,7 @@ void sessions_heartbeat(struct driver *d, const struct reply_to *from, const str
     lease->heartbeat = *from;
 }
 
-void sessions_close(struct driver *d, const struct reply_to *from, const struct wire_heartbeat *m)
+void sessions_close(struct leader *d, const struct reply_to *from, const struct wire_heartbeat *m)
 {
     const struct session *s = ledger_session(d->ledger, m->session);
     struct lease *lease = sessions_touch(d, m->session, m->nonce);
@@ -322,7 +322,7 @@ void sessions_close(struct driver *d, const struct reply_to *from, const struct 
         if (s != NULL && s->state == SESSION_OPEN)
             sessions_not_open(d, from, m->session); /* the session belongs to somebody else */
         else
-            driver_reply(d, from, &closed);
+            leader_reply(d, from, &closed);
         return;
     }
     if (sessions_news(d, lease, &m->news))
@@ -331,7 +331,7 @@ void sessions_close(struct driver *d, const struct reply_to *from, const struct 
     if (lease->closing)
         return;
     lease->closing = true;
-    lease->ticket = driver_log(d, &r);
+    lease->ticket = leader_log(d, &r);
 }
 
 /* Applied records, and proposals that ended */
@@ -343,12 +343,12 @@ static bool begin_one(void *arg, const struct session *s)
     return true;
 }
 
-void sessions_begin(struct driver *d)
+void sessions_begin(struct leader *d)
 {
     ledger_each_session(d->ledger, begin_one, d);
 }
 
-void sessions_opened(struct driver *d, const struct record *r, uint64_t session)
+void sessions_opened(struct leader *d, const struct record *r, uint64_t session)
 {
     const struct session *s = ledger_session(d->ledger, session);
     struct opening *o;
@@ -366,7 +366,7 @@ void sessions_opened(struct driver *d, const struct record *r, uint64_t session)
     opening_free(d, o);
 }
 
-static void lease_free(struct driver *d, struct lease *lease)
+static void lease_free(struct leader *d, struct lease *lease)
 {
     stop_news(d, lease);
     stop_heartbeat(d, lease);
@@ -378,14 +378,14 @@ static void lease_free(struct driver *d, struct lease *lease)
     free(lease);
 }
 
-bool sessions_ending(const struct driver *d, uint64_t session)
+bool sessions_ending(const struct leader *d, uint64_t session)
 {
     const struct lease *lease = lease_find(d, session);
 
     return lease != NULL && (lease->expiring || lease->closing);
 }
 
-void sessions_ended(struct driver *d, uint64_t session)
+void sessions_ended(struct leader *d, uint64_t session)
 {
     struct lease *lease = lease_find(d, session);
     struct wire_message closed = {.type = WIRE_CLOSED};
@@ -394,13 +394,13 @@ void sessions_ended(struct driver *d, uint64_t session)
         return;
     flights_session_over(d, lease);
     if (lease->closing)
-        driver_reply(d, &lease->closer, &closed);
+        leader_reply(d, &lease->closer, &closed);
     if (lease->heartbeat_waits)
         sessions_not_open(d, &lease->heartbeat, session);
     lease_free(d, lease);
 }
 
-void sessions_revoked(struct driver *d)
+void sessions_revoked(struct leader *d)
 {
     struct lease *lease, *next;
 
@@ -413,7 +413,7 @@ void sessions_revoked(struct driver *d)
     }
 }
 
-void sessions_proposed(struct driver *d, uint64_t ticket)
+void sessions_proposed(struct leader *d, uint64_t ticket)
 {
     struct lease *lease, *next;
 
@@ -427,7 +427,7 @@ void sessions_proposed(struct driver *d, uint64_t ticket)
 }
 
 /* The callers ask again, and send their acknowledgements with that again. */
-void sessions_lost(struct driver *d, uint64_t ticket)
+void sessions_lost(struct leader *d, uint64_t ticket)
 {
     struct lease *lease, *next;
     struct opening *o, *next_opening;
@@ -435,11 +435,11 @@ void sessions_lost(struct driver *d, uint64_t ticket)
     HASH_ITER(hh, d->leases, lease, next)
     {
         if (lease->closing && lease->ticket == ticket)
-            driver_reply_unknown(d, &lease->closer);
+            leader_reply_unknown(d, &lease->closer);
         if ((lease->closing || lease->expiring) && lease->ticket == ticket)
             lease->closing = lease->expiring = false;
         if (lease->heartbeat_sent && lease->heartbeat_ticket == ticket) {
-            driver_reply_unknown(d, &lease->heartbeat);
+            leader_reply_unknown(d, &lease->heartbeat);
             stop_heartbeat(d, lease);
         }
     }
@@ -447,7 +447,7 @@ void sessions_lost(struct driver *d, uint64_t ticket)
     {
         if (o->ticket != ticket)
             continue;
-        driver_reply_unknown(d, &o->to);
+        leader_reply_unknown(d, &o->to);
         opening_free(d, o);
     }
 }
@@ -459,9 +459,9 @@ void sessions_lost(struct driver *d, uint64_t ticket)
  * ledger. */
 static bool drop_one(void *arg, const struct session *s)
 {
-    struct driver *d = arg;
+    struct leader *d = arg;
     struct record r = {.type = RECORD_DROP_SESSION, .session = s->id};
-    uint64_t wall = driver_wall(d);
+    uint64_t wall = leader_wall(d);
 
     bool old = wall > s->ended_ms && wall - s->ended_ms > d->options.retention_ms;
     bool spare = d->ended_too_many > 0 && s->n_decisions == 0;
@@ -470,11 +470,11 @@ static bool drop_one(void *arg, const struct session *s)
         return true;
     if (d->ended_too_many > 0)
         d->ended_too_many--;
-    (void)driver_log(d, &r);
+    (void)leader_log(d, &r);
     return true;
 }
 
-static void look_at_ended(struct driver *d)
+static void look_at_ended(struct leader *d)
 {
     struct ledger_counts c;
 
@@ -487,7 +487,7 @@ static void look_at_ended(struct driver *d)
 
 /* This process was stopped for a while. So it has heard from no client, which does not mean that they are
  * gone. */
-void sessions_refresh(struct driver *d)
+void sessions_refresh(struct leader *d)
 {
     struct lease *lease, *next;
 
@@ -497,7 +497,7 @@ void sessions_refresh(struct driver *d)
     }
 }
 
-void sessions_tick(struct driver *d)
+void sessions_tick(struct leader *d)
 {
     struct lease *lease, *next;
 
@@ -509,7 +509,7 @@ void sessions_tick(struct driver *d)
             continue;
         crash_point(CRASH_COORD_BEFORE_EXPIRE);
         lease->expiring = true;
-        lease->ticket = driver_log(d, &r);
+        lease->ticket = leader_log(d, &r);
     }
     if (d->now - d->retention_looked >= RETENTION_LOOK_MS) {
         d->retention_looked = d->now;
@@ -517,7 +517,7 @@ void sessions_tick(struct driver *d)
     }
 }
 
-void sessions_clear(struct driver *d, bool tell)
+void sessions_clear(struct leader *d, bool tell)
 {
     static const char *const why = "this coordinator has lost the lead";
     struct lease *lease, *next;
@@ -526,15 +526,15 @@ void sessions_clear(struct driver *d, bool tell)
     HASH_ITER(hh, d->leases, lease, next)
     {
         if (tell && lease->closing)
-            driver_reply_error(d, &lease->closer, TX_ENOTLEADER, "%s", why);
+            leader_reply_error(d, &lease->closer, TX_ENOTLEADER, "%s", why);
         if (tell && lease->heartbeat_waits)
-            driver_reply_error(d, &lease->heartbeat, TX_ENOTLEADER, "%s", why);
+            leader_reply_error(d, &lease->heartbeat, TX_ENOTLEADER, "%s", why);
         lease_free(d, lease);
     }
     HASH_ITER(hh, d->openings, o, next_opening)
     {
         if (tell)
-            driver_reply_error(d, &o->to, TX_ENOTLEADER, "%s", why);
+            leader_reply_error(d, &o->to, TX_ENOTLEADER, "%s", why);
         opening_free(d, o);
     }
 }

@@ -7,39 +7,39 @@
 #ifndef ASSENT_SESSIONS_H
 #define ASSENT_SESSIONS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
-void sessions_open(struct driver *d, const struct caller *caller, const struct reply_to *from,
+void sessions_open(struct leader *d, const struct caller *caller, const struct reply_to *from,
                    const struct wire_open_session *m);
-void sessions_heartbeat(struct driver *d, const struct reply_to *from, const struct wire_heartbeat *m);
-void sessions_close(struct driver *d, const struct reply_to *from, const struct wire_heartbeat *m);
+void sessions_heartbeat(struct leader *d, const struct reply_to *from, const struct wire_heartbeat *m);
+void sessions_close(struct leader *d, const struct reply_to *from, const struct wire_heartbeat *m);
 /* Answers that the session is over, and why. The client then opens another one. */
-void sessions_not_open(struct driver *d, const struct reply_to *to, uint64_t session);
+void sessions_not_open(struct leader *d, const struct reply_to *to, uint64_t session);
 
 /* Returns the session's lease and restarts its timeout. Returns NULL if the session is not open or the nonce
  * is wrong. */
-struct lease *sessions_touch(struct driver *d, uint64_t session, uint64_t nonce);
+struct lease *sessions_touch(struct leader *d, uint64_t session, uint64_t nonce);
 /* Handles the client's news. Returns true if acknowledgements of this session wait for the log. */
-bool sessions_news(struct driver *d, struct lease *lease, const struct wire_news *news);
+bool sessions_news(struct leader *d, struct lease *lease, const struct wire_news *news);
 
 /* Gives every open session of the ledger a lease. */
-void sessions_begin(struct driver *d);
+void sessions_begin(struct leader *d);
 /* session is 0 if it was not opened (struct ledger_result). */
-void sessions_opened(struct driver *d, const struct record *r, uint64_t session);
-void sessions_ended(struct driver *d, uint64_t session);
+void sessions_opened(struct leader *d, const struct record *r, uint64_t session);
+void sessions_ended(struct leader *d, uint64_t session);
 /* A key was revoked, and the ledger has expired its sessions. This ends their leases. */
-void sessions_revoked(struct driver *d);
+void sessions_revoked(struct leader *d);
 /* Returns whether the session's end is proposed. Whatever is proposed from now on comes after it in the log. */
-bool sessions_ending(const struct driver *d, uint64_t session);
+bool sessions_ending(const struct leader *d, uint64_t session);
 /* Sends every client the list of the group's coordinators, because these or their keys have changed. */
-void sessions_list_nodes(struct driver *d);
+void sessions_list_nodes(struct leader *d);
 /* Restarts the timeout of every lease. */
-void sessions_refresh(struct driver *d);
-void sessions_tick(struct driver *d);
+void sessions_refresh(struct leader *d);
+void sessions_tick(struct leader *d);
 /* Adds the waiting acknowledgements to the log entry. */
-void sessions_flush(struct driver *d);
-void sessions_proposed(struct driver *d, uint64_t ticket);
-void sessions_lost(struct driver *d, uint64_t ticket);
-void sessions_clear(struct driver *d, bool tell);
+void sessions_flush(struct leader *d);
+void sessions_proposed(struct leader *d, uint64_t ticket);
+void sessions_lost(struct leader *d, uint64_t ticket);
+void sessions_clear(struct leader *d, bool tell);
 
 #endif

@@ -42,14 +42,14 @@ static void next_vote(struct view *v)
     }
 }
 
-static const char *kind_of(const struct driver *d, const char *resource)
+static const char *kind_of(const struct leader *d, const char *resource)
 {
     const struct ledger_resource *r = ledger_resource(d->ledger, resource);
 
     return r == NULL ? NULL : r->kind;
 }
 
-static void next_in_branch(struct view *v, const struct driver_branch *b)
+static void next_in_branch(struct view *v, const struct leader_branch *b)
 {
     bool commit = v->t.verdict == VERDICT_COMMIT;
     const struct seat *seat = seats_first(v->d, b->resource);
@@ -63,7 +63,7 @@ static void next_in_branch(struct view *v, const struct driver_branch *b)
             (unsigned long long)seconds_left(grace, v->now - v->flight->since_ms));
     else if (seat == NULL)
         say(v, "waits for an agent of %s to %s its branch: start %s", b->resource,
-            commit ? "commit" : "roll back", driver_server_of(kind_of(v->d, b->resource)));
+            commit ? "commit" : "roll back", leader_server_of(kind_of(v->d, b->resource)));
     else if (b->problem != NULL)
         say(v, "%s tries again to %s %s's branch: %s", seat->agent->name, commit ? "commit" : "roll back",
             b->resource, b->problem);
@@ -89,7 +89,7 @@ static void next_in_doubt(struct view *v)
 {
     uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;
     uint64_t left = seconds_left(timeout, v->t.age_ms);
-    uint64_t silence = driver_session_silence(v->d, v->now, v->t.id.session);
+    uint64_t silence = leader_session_silence(v->d, v->now, v->t.id.session);
     char id[TXID_TEXT_SIZE];
 
     if (v->standing == STANDING_LOST) {
@@ -120,7 +120,7 @@ static void next_staged(struct view *v)
         "waits for the client (session %llu, silent for %llu s) to say that every branch is prepared, which "
         "commits it; in %llu s, or at the session's end, agents find out",
         (unsigned long long)v->t.id.session,
-        (unsigned long long)(driver_session_silence(v->d, v->now, v->t.id.session) / 1000),
+        (unsigned long long)(leader_session_silence(v->d, v->now, v->t.id.session) / 1000),
         (unsigned long long)seconds_left(timeout, v->now - v->flight->since_ms));
 }
 
@@ -128,7 +128,7 @@ static void next_staged(struct view *v)
 static void next_inspected(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
-        const struct driver_branch *b = &v->branches[i];
+        const struct leader_branch *b = &v->branches[i];
         const struct seat *seat = seats_first(v->d, b->resource);
 
         if (strcmp(b->state, "preparing") != 0)
@@ -138,7 +138,7 @@ static void next_inspected(struct view *v)
                 "waits for an agent of %s to find out whether its branch is prepared, and commits it if all "
                 "are: "
                 "start %s",
-                b->resource, driver_server_of(kind_of(v->d, b->resource)));
+                b->resource, leader_server_of(kind_of(v->d, b->resource)));
         else if (b->problem != NULL)
             say(v, "%s tries again to find out whether %s's branch is prepared: %s", seat->agent->name,
                 b->resource, b->problem);

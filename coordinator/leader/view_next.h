@@ -2,18 +2,18 @@
 #ifndef ASSENT_VIEW_NEXT_H
 #define ASSENT_VIEW_NEXT_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
-/* One transaction, as driver_view puts it together for an operator. */
+/* One transaction, as leader_view puts it together for an operator. */
 struct view {
-    struct driver *d;
+    struct leader *d;
     uint64_t now, wall;
     const struct flight *flight;
     const struct decision *decision;
     const struct session *session;
     enum standing standing;
-    struct driver_transaction t;
-    struct driver_branch branches[BRANCH_LIMIT];
+    struct leader_transaction t;
+    struct leader_branch branches[BRANCH_LIMIT];
     char next[512];
     char label[NAME_LIMIT + 1];
 };

@@ -11,7 +11,7 @@
  * it, and no heuristic outcome waits for an operator. So the ledger's size depends on what is in flight, not
  * on history (docs/architecture.md, "A decision is a write-once register in the log").
  *
- * Only `driver` changes the ledger; everybody else reads it.
+ * Only `leader` changes the ledger; everybody else reads it.
  */
 #ifndef ASSENT_LEDGER_H
 #define ASSENT_LEDGER_H

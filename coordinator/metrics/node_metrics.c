@@ -54,7 +54,7 @@ static const char *node_why_unready(const struct node_metrics_options *with)
         return "This node is not a member of a group. See txadmin help node.\n";
     if (!hears_majority(with->group))
         return "This node does not hear a majority of its group. Run txadmin doctor.\n";
-    return driver_leader_id(with->driver) == 0 ? "This node knows no leader. Run txadmin doctor.\n" : NULL;
+    return leader_node_id(with->leader) == 0 ? "This node knows no leader. Run txadmin doctor.\n" : NULL;
 }
 
 static void node_serve_readiness(void *arg, const struct http_request *request)
@@ -74,8 +74,8 @@ static void scrape_role(struct scrape *s, const struct node_metrics *m, const st
                   replog_group(m->with.replog));
     scrape_number(s, "assent_ready", node_why_unready(&m->with) == NULL,
                   "1 if this node knows a leader and hears a majority.");
-    scrape_number(s, "assent_is_leader", driver_leading(m->with.driver), "1 if this node leads.");
-    scrape_number(s, "assent_leader_node", driver_leader_id(m->with.driver),
+    scrape_number(s, "assent_is_leader", leader_is_active(m->with.leader), "1 if this node leads.");
+    scrape_number(s, "assent_leader_node", leader_node_id(m->with.leader),
                   "The leader's number; 0 if unknown.");
     scrape_number(s, "assent_term", log->term, "The Raft term.");
     scrape_number(s, "assent_elections_total", m->elections, "Elections whose winner this node has seen.");
@@ -137,11 +137,11 @@ static void scrape_causes(struct scrape *s, const uint64_t *counts, int n)
         scrape_sample(s, (double)counts[i], "cause=\"%s\"", names[i]);
 }
 
-static void scrape_decisions(struct scrape *s, const struct driver *d)
+static void scrape_decisions(struct scrape *s, const struct leader *d)
 {
-    struct driver_counters n;
+    struct leader_counters n;
 
-    driver_count(d, &n);
+    leader_count(d, &n);
     scrape_family(s, "assent_commits_total", "COMMIT decisions that this node has logged as leader.");
     scrape_causes(s, n.led.commits, CAUSE_REFUSED);
     scrape_family(s, "assent_aborts_total", "ABORT decisions that this node has logged as leader.");
@@ -175,12 +175,12 @@ struct resource_column {
 };
 
 /* The last scan of a resource that is down says nothing about the present. */
-static double if_up(const struct driver_resource *r, double value)
+static double if_up(const struct leader_resource *r, double value)
 {
     return r->up ? value : NAN;
 }
 
-static bool scrape_listed_resource(void *arg, const struct driver_resource *r)
+static bool scrape_listed_resource(void *arg, const struct leader_resource *r)
 {
     struct resource_column *c = arg;
     const struct scrape_cell row[] = {
@@ -205,7 +205,7 @@ static void scrape_listed_resources(struct scrape *s, const struct node_metrics_
     struct resource_column column = {.scrape = s};
 
     do {
-        driver_each_listed_resource(with->driver, uv_now(with->loop), scrape_listed_resource, &column);
+        leader_each_listed_resource(with->leader, uv_now(with->loop), scrape_listed_resource, &column);
         column.index++;
     } while (column.has_more);
 }
@@ -222,9 +222,9 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     scrape_peers(&s, group_traffic(m->with.group));
     scrape_log(&s, &log, &m->disk.usage);
     scrape_step(&s, "log_append", &m->log_append);
-    scrape_decisions(&s, m->with.driver);
-    scrape_ledger(&s, driver_ledger(m->with.driver));
-    if (driver_leading(m->with.driver)) {
+    scrape_decisions(&s, m->with.leader);
+    scrape_ledger(&s, leader_ledger(m->with.leader));
+    if (leader_is_active(m->with.leader)) {
         scrape_members(&s, m, &log);
         scrape_listed_resources(&s, &m->with);
     }

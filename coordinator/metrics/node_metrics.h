@@ -13,7 +13,7 @@ enum { METRICS_PROPOSAL_LIMIT = 4096 /* log entries that are timed at once */ };
 /* Borrowed as long as the endpoint is open. */
 struct node_metrics_options {
     uv_loop_t *loop;
-    struct driver *driver;
+    struct leader *leader;
     const struct replog *replog;
     const struct group *group;
     const char *data_dir;
@@ -34,7 +34,7 @@ struct node_metrics {
 void node_metrics_start(struct node_metrics *m, struct http *http, const struct node_metrics_options *options);
 void node_metrics_stop(struct node_metrics *m);
 
-/* Events of the log. They need no node_metrics_start(). Tickets are the driver's, which rise by one. */
+/* Events of the log. They need no node_metrics_start(). Tickets are the leader's, which rise by one. */
 void node_metrics_note_proposal(struct node_metrics *m, uint64_t ticket);
 void node_metrics_note_commit(struct node_metrics *m, uint64_t ticket);
 void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id);

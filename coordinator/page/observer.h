@@ -38,7 +38,7 @@ struct observer {
 /* Ignores the options' `reply` and `ctx`. TX_ENOMEM. */
 int observer_open(struct observer *o, uv_loop_t *loop, struct http *http, const struct admin_options *options,
                   struct tx_error *e);
-/* Free the driver first, as for admin_free(). */
+/* Free the leader first, as for admin_free(). */
 void observer_release(struct observer *o);
 /* Answers the request, now or later, with admin's JSON; a refusal has "ok": false. asks_agents: the question
  * counts against OBSERVER_INQUIRY_LIMIT, and gets status 429 beyond that. */

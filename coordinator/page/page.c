@@ -74,22 +74,23 @@ static void page_take_reading(uv_timer_t *timer)
     struct page *p = timer->data;
     const struct admin_options *node = &p->with.admin;
     const struct group_node *leader;
-    struct driver_counters counters;
+    struct leader_counters counters;
     struct replog_status log;
     bool keeps_up;
 
     if (p->with.hindrance() != NULL)
         return;
-    driver_count(node->driver, &counters);
+    leader_count(node->leader, &counters);
     replog_status(node->replog, &log);
-    leader = group_find(node->group, driver_leader_id(node->driver));
+    leader = group_find(node->group, leader_node_id(node->leader));
     keeps_up = leader != NULL && p->leader_index != 0 && log.applied_index >= p->leader_index;
     p->leader_index = leader != NULL ? leader->last_index : 0;
-    history_add(&p->history, &(struct history_reading){.at_ms = uv_now(timer->loop),
-                                                       .commits = counters.committed,
-                                                       .aborts = counters.aborted,
-                                                       .appends = *p->with.appends,
-                                                       .is_current = keeps_up || driver_leading(node->driver)});
+    history_add(&p->history,
+                &(struct history_reading){.at_ms = uv_now(timer->loop),
+                                          .commits = counters.committed,
+                                          .aborts = counters.aborted,
+                                          .appends = *p->with.appends,
+                                          .is_current = keeps_up || leader_is_active(node->leader)});
 }
 
 static void page_serve_history(const struct page *p, const struct http_request *request)

@@ -24,7 +24,7 @@ struct page_options {
 int page_open(struct page **out, const struct page_options *options, struct tx_error *e);
 /* Call it together with http_close(). Accepts NULL. */
 void page_stop(struct page *p);
-/* Call it after the loop has ended and the driver is freed. Accepts NULL. */
+/* Call it after the loop has ended and the leader is freed. Accepts NULL. */
 void page_free(struct page *p);
 
 #endif

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <utlist.h>
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 #include "coordinator/leader/holds/hold.h"
 #include "coordinator/ledger/backup.h"
 #include "libtx/shared/util/json.h"
@@ -29,7 +29,7 @@ struct point_member {
 
 struct point {
     struct point *prev, *next, **list;
-    struct driver *driver;
+    struct leader *leader;
     struct point_request request;
     char target[NAME_LIMIT + 1];
     enum point_step step;
@@ -60,7 +60,7 @@ static void point_fail(struct point *p, int code, const char *why)
     if (p->error.code == TX_OK)
         err_set(&p->error, code, "%s", why);
     if (p->hold != 0)
-        hold_cancel(p->driver, p->hold);
+        hold_cancel(p->leader, p->hold);
     p->hold = 0;
 }
 
@@ -84,7 +84,7 @@ static void member_late(struct point_member *m)
 {
     enum point_step step = m->point->step;
 
-    if (!driver_leading(m->point->driver))
+    if (!leader_is_active(m->point->leader))
         point_fail(m->point, TX_ENOTLEADER, "the leader has changed, and nothing is held; try again");
     else if (step == POINT_MARK || step == POINT_EXPORT)
         member_fail(m, TX_ETIMEOUT, "the database or its agent did not answer within --max-pause");
@@ -116,18 +116,18 @@ static void member_answered(void *arg, const char *json)
     point_advance(m->point);
 }
 
-static int member_ask(struct point_member *m, driver_answer_cb answered, struct tx_error *e)
+static int member_ask(struct point_member *m, leader_answer_cb answered, struct tx_error *e)
 {
     const struct point *p = m->point;
     char question[4 * NAME_LIMIT];
-    const struct driver_inquiry q = {.resource = m->resource,
+    const struct leader_inquiry q = {.resource = m->resource,
                                      .question = question,
                                      .agent = m->agent,
                                      .timeout_ms = p->hold != 0 ? p->limit_ms : POINT_STEP_MS};
 
     snprintf(question, sizeof question, "{\"point\":\"%s\",\"resource\":\"%s\",\"target\":\"%s\"}",
              point_step_name(p->step), m->resource, p->target);
-    return driver_inquire(p->driver, p->driver->now, &q, answered, m, e);
+    return leader_inquire(p->leader, p->leader->now, &q, answered, m, e);
 }
 
 static void point_ask_all(struct point *p, enum point_step step)
@@ -219,7 +219,7 @@ static void point_give_up(struct point *p)
  * before them. */
 static void point_make_backup(struct point *p, struct buf *file)
 {
-    const struct ledger *l = driver_ledger(p->driver);
+    const struct ledger *l = leader_ledger(p->leader);
     struct ledger_counts counts;
 
     ledger_count(l, &counts);
@@ -256,8 +256,8 @@ static void point_end(struct point *p)
 static void point_held(struct point *p)
 {
     if (p->step == POINT_CHECK) {
-        p->index = p->driver->holds.applied_index;
-        ledger_snapshot(driver_ledger(p->driver), &p->ledger);
+        p->index = p->leader->holds.applied_index;
+        ledger_snapshot(leader_ledger(p->leader), &p->ledger);
     }
     point_ask_all(p, p->step == POINT_CHECK ? POINT_MARK : POINT_EXPORT);
 }
@@ -292,8 +292,8 @@ static void point_hold(struct point *p)
 
     for (size_t i = 0; i < p->n; i++)
         resources[i] = p->members[i].resource;
-    p->begun_ms = p->driver->now;
-    if (hold_begin(p->driver, p->begun_ms, &request, &p->hold, &p->error) != TX_OK)
+    p->begun_ms = p->leader->now;
+    if (hold_begin(p->leader, p->begun_ms, &request, &p->hold, &p->error) != TX_OK)
         point_end(p);
 }
 
@@ -305,8 +305,8 @@ static void point_advance(struct point *p)
             return;
     }
     if (p->hold != 0) {
-        p->pause_ms = p->driver->now - p->begun_ms;
-        hold_release(p->driver, p->hold);
+        p->pause_ms = p->leader->now - p->begun_ms;
+        hold_release(p->leader, p->hold);
     } else if (p->error.code == TX_OK && (p->step == POINT_CHECK || p->step == POINT_RESERVE)) {
         point_hold(p);
     } else {
@@ -332,7 +332,7 @@ static struct point_member *member_add(struct point *p, const char *resource, co
     return m;
 }
 
-static bool point_consider(void *arg, const struct driver_resource *r)
+static bool point_consider(void *arg, const struct leader_resource *r)
 {
     struct point *p = arg;
     struct point_member *m;
@@ -355,9 +355,9 @@ static void point_gather(struct point *p, uint64_t now)
 {
     const cJSON *r;
 
-    p->driver->now = now;
+    p->leader->now = now;
     if (p->step == POINT_CHECK || p->step == POINT_RESERVE) {
-        driver_each_resource(p->driver, now, point_consider, p);
+        leader_each_resource(p->leader, now, point_consider, p);
     } else {
         cJSON_ArrayForEach(r, cJSON_GetObjectItem(p->request.question, "resources"))
         {
@@ -368,13 +368,13 @@ static void point_gather(struct point *p, uint64_t now)
         point_fail(p, TX_EREFUSED, "no resource takes part; see txadmin resources");
 }
 
-void point_begin(struct point **list, struct driver *d, uint64_t now, const struct point_request *request)
+void point_begin(struct point **list, struct leader *d, uint64_t now, const struct point_request *request)
 {
     uint64_t limit_ms = json_number(cJSON_GetObjectItem(request->question, "max_pause_ms"), 0);
-    struct point *p = driver_alloc(1, sizeof *p);
+    struct point *p = leader_alloc(1, sizeof *p);
 
     p->list = list;
-    p->driver = d;
+    p->leader = d;
     p->request = *request;
     p->step = request->step;
     p->limit_ms = limit_ms == 0 ? HOLD_DEFAULT_MS : limit_ms < HOLD_MOST_MS ? (unsigned)limit_ms : HOLD_MOST_MS;

@@ -9,7 +9,7 @@
 
 #include <cjson/cJSON.h>
 
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "libtx/shared/databases/point_step.h"
 
 struct point;
@@ -30,8 +30,8 @@ struct point_request {
 };
 
 /* Adds an attempt to `list` until it is done. */
-void point_begin(struct point **list, struct driver *d, uint64_t now, const struct point_request *request);
-/* Frees all attempts without calling them back. The driver must be gone. */
+void point_begin(struct point **list, struct leader *d, uint64_t now, const struct point_request *request);
+/* Frees all attempts without calling them back. The leader must be gone. */
 void point_free_all(struct point **list);
 
 #endif

@@ -1,7 +1,7 @@
 /* replog: the replicated log, a Raft group of one, three or five nodes. Only the files of this
  * folder use libraft.
  *
- * driver proposes entries; wal writes them to disk; libraft's raft_step() decides what is committed. A group of
+ * leader proposes entries; wal writes them to disk; libraft's raft_step() decides what is committed. A group of
  * one node takes the same path as a group of five: every entry is proposed, written, committed and applied.
  *
  * Events come from the program (replog.c), from other nodes (replog_receive.c) and from the disk

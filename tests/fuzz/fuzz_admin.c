@@ -1,5 +1,5 @@
 /* fuzz_admin: operators' questions, as the server hands them to admin (admin.h): JSON by operators, observers,
- * others, and by nobody who was asked; with a driver that leads or does not, agents that answer what they are
+ * others, and by nobody who was asked; with a leader that leads or does not, agents that answer what they are
  * asked, changes of the group that end one way or another, and a log that loses entries.
  *
  * Input: how it stands, and steps: questions, agents' answers, time, entries, changes. Checked: every question
@@ -27,7 +27,7 @@ struct question {
 };
 
 static struct {
-    struct driver *d;
+    struct leader *d;
     struct admin *admin;
     struct audit *audit;
     uint64_t now, index, pulled;
@@ -116,24 +116,24 @@ static void end_entry(bool committed)
 
     memmove(&world.entries[0], &world.entries[1], --world.n_entries * sizeof world.entries[0]);
     if (committed)
-        fuzz_check(driver_apply(world.d, world.now, ++world.index, data, len, NULL) == 0);
-    driver_proposed(world.d, world.now, ticket, committed);
+        fuzz_check(leader_apply(world.d, world.now, ++world.index, data, len, NULL) == 0);
+    leader_proposed(world.d, world.now, ticket, committed);
     free(data);
 }
 
 static void turn(void)
 {
-    driver_flush(world.d, world.now);
+    leader_flush(world.d, world.now);
     while (world.n_entries > 0)
         end_entry(true);
-    driver_flush(world.d, world.now);
+    leader_flush(world.d, world.now);
 }
 
 static void pass(uint64_t ms, uint64_t tick_ms)
 {
     for (uint64_t end = world.now + ms; world.now < end;) {
         world.now += tick_ms;
-        driver_tick(world.d, world.now, WALL + world.now);
+        leader_tick(world.d, world.now, WALL + world.now);
         turn();
     }
 }
@@ -145,7 +145,7 @@ static void request(uint32_t number, const struct caller *caller, const struct w
     struct reply_to from = {.len = sizeof number};
 
     memcpy(from.header, &number, sizeof number);
-    driver_request(world.d, world.now, WALL + world.now, caller, &from, m);
+    leader_request(world.d, world.now, WALL + world.now, caller, &from, m);
 }
 
 static void pull(size_t n_reports, const struct wire_report *reports)
@@ -202,7 +202,7 @@ static void step_question(struct cur *c)
     m.json = json;
     memcpy(from.header, &number, sizeof number);
     world.questions[number] = (struct question){.who = who, .reads = is_reading(json)};
-    if (who != NOBODY && !access_caller(driver_ledger(world.d), &no_file, key[who], &caller))
+    if (who != NOBODY && !access_caller(leader_ledger(world.d), &no_file, key[who], &caller))
         world.questions[number].answers = 1; /* its key was revoked, and the server does not hear it */
     else
         admin_request(world.admin, world.now, WALL + world.now, &caller, &from, &m);
@@ -236,7 +236,7 @@ static void step(struct cur *c)
         pass(TICK_MS * (uint64_t)cur_u8(c), TICK_MS);
         break;
     case 4:
-        driver_flush(world.d, world.now);
+        leader_flush(world.d, world.now);
         if (world.n_entries > 0)
             end_entry(cur_u8(c) % 2 == 0);
         break;
@@ -264,27 +264,27 @@ static void apply_first(void)
         record_append(&entry, &records[i]);
     fuzz_ledger_entry(&entry);
     fuzz_check(!entry.failed);
-    fuzz_check(driver_apply(world.d, world.now, ++world.index, entry.data, entry.len, NULL) == 0);
+    fuzz_check(leader_apply(world.d, world.now, ++world.index, entry.data, entry.len, NULL) == 0);
     buf_release(&entry);
 }
 
 static void begin(uint8_t how)
 {
-    static const struct driver_options options = {.node_id = NODE, .address = "tcp://h:1"};
+    static const struct leader_options options = {.node_id = NODE, .address = "tcp://h:1"};
     static const uint64_t members[] = {NODE, 2, 3};
-    const struct driver_ops ops = {.reply = on_reply, .propose = on_propose};
+    const struct leader_ops ops = {.reply = on_reply, .propose = on_propose};
     struct admin_options with = {.listen = "tcp://h:1", .data_dir = "/var/lib/assent", .reply = on_reply};
 
     memset(&world, 0, sizeof world);
     world.now = 1000;
     fuzz_group_begin(how % 8 == 7);
-    fuzz_check(driver_new(&world.d, FUZZ_GROUP, &options, &ops, NULL) == TX_OK);
+    fuzz_check(leader_new(&world.d, FUZZ_GROUP, &options, &ops, NULL) == TX_OK);
     apply_first();
-    driver_role(world.d, world.now, WALL + world.now, how % 8 != 6, how % 8 != 6 ? NODE : 2);
-    driver_members(world.d, world.now, members, 3);
+    leader_set_role(world.d, world.now, WALL + world.now, how % 8 != 6, how % 8 != 6 ? NODE : 2);
+    leader_set_members(world.d, world.now, members, 3);
     fuzz_check(audit_open(&world.audit, NULL, NULL) == TX_OK);
     with.audit = world.audit;
-    with.driver = world.d;
+    with.leader = world.d;
     fuzz_check(admin_new(&world.admin, &with, NULL) == TX_OK);
     turn();
     pull(0, NULL);
@@ -305,7 +305,7 @@ void fuzz_admin_run(const uint8_t *data, size_t len)
     pass(LAST_MS, LAST_MS / 60);
     for (uint32_t i = 0; i < world.asked; i++)
         fuzz_check(world.questions[i].answers == 1);
-    driver_free(world.d);
+    leader_free(world.d);
     admin_free(world.admin);
     audit_close(world.audit);
     fuzz_group_end();

@@ -141,11 +141,11 @@ WRAP(size_t, group_voters, const struct group *g)
     return !at.begun ? __real_group_voters(g) : at.outside ? 0 : 2;
 }
 
-WRAP(size_t, group_speakers, const struct group *g, struct driver_speaker out[PEER_NODES])
+WRAP(size_t, group_speakers, const struct group *g, struct leader_speaker out[PEER_NODES])
 {
     if (!at.begun)
         return __real_group_speakers(g, out);
-    out[0] = (struct driver_speaker){.node = 1, .key = {1}};
+    out[0] = (struct leader_speaker){.node = 1, .key = {1}};
     return at.outside ? 0 : 1;
 }
 

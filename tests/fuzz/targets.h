@@ -7,7 +7,7 @@
 /* X(name, mutations that `make test` tries) */
 #define FUZZ_TARGET_LIST(X) \
     X(wire, 20000)          \
-    X(driver, 5000)         \
+    X(leader, 5000)         \
     X(agent, 3000)          \
     X(client, 5000)         \
     X(admin, 1500)          \

@@ -157,7 +157,7 @@ static void restore_and_check(struct sim_cut *c, const struct ledger *now)
 
 static void mark_next_server(void *arg)
 {
-    struct driver *d = node_driver(sim_self());
+    struct leader *d = node_leader(sim_self());
     struct sim_cut *c = arg;
 
     mark_server(c, (unsigned)((c->begun + c->n_marks++) % SIM_SERVERS));
@@ -166,7 +166,7 @@ static void mark_next_server(void *arg)
         return;
     }
     if (sim_options.sabotage == SABOTAGE_LATE_BACKUP)
-        driver_snapshot(d, &c->backup);
+        leader_snapshot(d, &c->backup);
     hold_release(d, c->hold);
 }
 
@@ -176,7 +176,7 @@ static void on_point_event(void *arg, enum hold_event event, const struct tx_err
 
     sim_tell(sim_self()->name, "restore point: %s", e != NULL ? e->msg : event == HOLD_READY ? "held" : "made");
     if (event == HOLD_READY && sim_options.sabotage != SABOTAGE_LATE_BACKUP)
-        driver_snapshot(node_driver(sim_self()), &c->backup);
+        leader_snapshot(node_leader(sim_self()), &c->backup);
     if (event == HOLD_READY)
         loop_post(sim_self(), sim_random(1000), mark_next_server, c);
     if (event == HOLD_CONFIRMED)
@@ -191,7 +191,7 @@ static void begin_point(void *arg)
     assert(c != NULL);
     c->begun = sim_tally->steps;
     buf_init(&c->backup);
-    if (hold_begin(node_driver(arg), node_now_ms(arg), &request, &c->hold, NULL) != TX_OK)
+    if (hold_begin(node_leader(arg), node_now_ms(arg), &request, &c->hold, NULL) != TX_OK)
         free(c);
 }
 

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "coordinator/ledger/ledger_table.h"
 #include "libtx/branch/txn.h"
 #include "libtx/libtx_lock.h"
@@ -85,7 +85,7 @@ static void on_lock_broken(void *arg, int rc, enum verdict stands)
 
 static void run_break(void *leader)
 {
-    (void)driver_break_lock(node_driver(leader), node_now_ms(leader), sim_now_us / 1000,
+    (void)leader_break_lock(node_leader(leader), node_now_ms(leader), sim_now_us / 1000,
                             lock_names[sim_random(2)], ledger_locks(node_ledger(leader))->next_token - 1,
                             on_lock_broken, NULL, NULL);
 }

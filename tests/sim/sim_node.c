@@ -1,4 +1,4 @@
-/* sim_node: a coordinator: what main.c does, for many of them in one process: log, driver, server and the line
+/* sim_node: a coordinator: what main.c does, for many of them in one process: log, leader, server and the line
  * to the others are the daemon's own. */
 #include <assert.h>
 #include <inttypes.h>
@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "coordinator/group/group.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "coordinator/raft/replog.h"
 #include "coordinator/server.h"
 #include "tests/sim/sim_check.h"
@@ -21,7 +21,7 @@ struct node {
     struct server *server;
     struct group *group;
     struct replog *replog;
-    struct driver *driver;
+    struct leader *leader;
     struct buf snapshot;
     bool has_snapshot, leading;
     uint64_t applied, restores;
@@ -42,8 +42,8 @@ static void learn_group(struct node *n)
 {
     uint64_t group = replog_group(n->replog);
 
-    if (group != 0 && ledger_group(driver_ledger(n->driver)) == 0)
-        driver_name(n->driver, group);
+    if (group != 0 && ledger_group(leader_ledger(n->leader)) == 0)
+        leader_set_group(n->leader, group);
 }
 
 static void check_state(struct node *n)
@@ -52,7 +52,7 @@ static void check_state(struct node *n)
     uint64_t digest = 0xcbf29ce484222325ULL;
 
     buf_init(&state);
-    driver_snapshot(n->driver, &state);
+    leader_snapshot(n->leader, &state);
     for (size_t i = 0; i < state.len; i++)
         digest = (digest ^ state.data[i]) * 0x100000001b3ULL;
     check_applied(n->applied, digest);
@@ -67,11 +67,11 @@ static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, str
     (void)ctx;
     learn_group(n);
     if (sim_options.sabotage != SABOTAGE_UNORDERED || n->proc->number != 1 || index % 50 != 49)
-        rc = driver_apply(n->driver, uv_now(&n->loop), index, data, len, e);
+        rc = leader_apply(n->leader, uv_now(&n->loop), index, data, len, e);
     n->applied = index;
     if (index % 4 == 0)
         check_state(n);
-    check_bounds(driver_ledger(n->driver));
+    check_bounds(leader_ledger(n->leader));
     return rc;
 }
 
@@ -81,12 +81,12 @@ static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *
     struct replog_status status;
 
     (void)ctx;
-    if (n->driver != NULL) {
+    if (n->leader != NULL) {
         learn_group(n);
         replog_status(n->replog, &status);
         sim_tell(n->proc->name, "is given a snapshot of %zu bytes", len);
         sim_count(FAULT_install);
-        return driver_restore(n->driver, data, len, e);
+        return leader_restore(n->leader, data, len, e);
     }
     buf_reset(&n->snapshot);
     buf_put_bytes(&n->snapshot, data, len);
@@ -98,7 +98,7 @@ static void on_snapshot(void *ctx, struct buf *out)
 {
     (void)ctx;
     sim_count(FAULT_snapshot);
-    driver_snapshot(self()->driver, out);
+    leader_snapshot(self()->leader, out);
 }
 
 static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t leader_id)
@@ -112,7 +112,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
              term, leader_id);
     if (n->leading)
         check_leader(term, places[n->proc->number].id);
-    driver_role(n->driver, uv_now(&n->loop), server_wall_ms(), n->leading, leader_id);
+    leader_set_role(n->leader, uv_now(&n->loop), server_wall_ms(), n->leading, leader_id);
 }
 
 /* It may stop for its disk, and for nothing else. */
@@ -132,14 +132,14 @@ static void on_fatal(void *ctx, const struct tx_error *e)
     stop("has lost its log", e);
 }
 
-/* what the driver calls */
+/* what the leader calls */
 
 static void on_proposed(void *arg, enum replog_result result, uint64_t index)
 {
     struct node *n = self();
 
     (void)index;
-    driver_proposed(n->driver, uv_now(&n->loop), (uintptr_t)arg, result == REPLOG_COMMITTED);
+    leader_proposed(n->leader, uv_now(&n->loop), (uintptr_t)arg, result == REPLOG_COMMITTED);
 }
 
 static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
@@ -186,20 +186,20 @@ static void open_log(struct node *n)
         stop("does not start", &e);
 }
 
-static void open_driver(struct node *n)
+static void open_leader(struct node *n)
 {
-    const struct driver_options options = {.vote_timeout_ms = 1500,
+    const struct leader_options options = {.vote_timeout_ms = 1500,
                                            .grace_ms = 500,
                                            .agent_timeout_ms = 2000,
                                            .retention_ms = 4000,
                                            .node_id = places[n->proc->number].id,
                                            .address = n->listen};
-    const struct driver_ops ops = {.ctx = n, .reply = on_reply, .propose = on_propose};
+    const struct leader_ops ops = {.ctx = n, .reply = on_reply, .propose = on_propose};
     struct tx_error e;
-    int rc = driver_new(&n->driver, replog_group(n->replog), &options, &ops, &e);
+    int rc = leader_new(&n->leader, replog_group(n->replog), &options, &ops, &e);
 
     if (rc == TX_OK && n->has_snapshot)
-        rc = driver_restore(n->driver, n->snapshot.data, n->snapshot.len, &e);
+        rc = leader_restore(n->leader, n->snapshot.data, n->snapshot.len, &e);
     if (rc != TX_OK)
         sim_fail("%s: %s", n->proc->name, e.msg);
 }
@@ -239,9 +239,9 @@ void node_main(void *arg)
     snprintf(n->dir, sizeof n->dir, "/sim/%u", p->number);
     open_lines(n);
     open_log(n);
-    open_driver(n);
-    group_start(n->group, n->replog, n->driver);
-    server_start(n->server, n->driver, NULL);
+    open_leader(n);
+    group_start(n->group, n->replog, n->leader);
+    server_start(n->server, n->leader, NULL);
     uv_run(&n->loop, UV_RUN_DEFAULT);
 }
 
@@ -263,12 +263,12 @@ const struct ledger *node_ledger(const struct proc *p)
 {
     const struct node *n = node_of(p);
 
-    return n == NULL || n->driver == NULL ? NULL : driver_ledger(n->driver);
+    return n == NULL || n->leader == NULL ? NULL : leader_ledger(n->leader);
 }
 
-struct driver *node_driver(const struct proc *p)
+struct leader *node_leader(const struct proc *p)
 {
-    return ((struct node *)p->data)->driver;
+    return ((struct node *)p->data)->leader;
 }
 
 uint64_t node_now_ms(const struct proc *p)
@@ -358,7 +358,7 @@ void node_transfer(struct proc *leader)
 }
 
 /* An operator decides what is in doubt. */
-static bool pick_doubt(void *arg, const struct driver_transaction *t)
+static bool pick_doubt(void *arg, const struct leader_transaction *t)
 {
     struct txid *id = arg;
 
@@ -379,12 +379,12 @@ static void run_resolve(void *arg)
     struct txid id = {0};
     struct tx_error e;
 
-    driver_each_transaction(n->driver, uv_now(&n->loop), sim_now_us / 1000, NULL, pick_doubt, &id);
+    leader_each_transaction(n->leader, uv_now(&n->loop), sim_now_us / 1000, NULL, pick_doubt, &id);
     if (id.session == 0)
         return;
     check_meddled(&id);
     sim_count(FAULT_resolve);
-    (void)driver_resolve(n->driver, uv_now(&n->loop), sim_now_us / 1000, &id,
+    (void)leader_resolve(n->leader, uv_now(&n->loop), sim_now_us / 1000, &id,
                          sim_chance(5000) ? VERDICT_COMMIT : VERDICT_ABORT, on_resolved, arg, &e);
 }
 

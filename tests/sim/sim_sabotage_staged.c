@@ -9,12 +9,12 @@ enum standing __real_ledger_branch_standing(const struct ledger *l, const struct
 enum standing __wrap_ledger_branch_standing(const struct ledger *l, const struct txid *id);
 enum standing __real_ledger_outcome(const struct ledger *l, const struct txid *id);
 enum standing __wrap_ledger_outcome(const struct ledger *l, const struct txid *id);
-void __real_staged_vote(struct driver *d, struct flight *f, struct commit_branch *b,
+void __real_staged_vote(struct leader *d, struct flight *f, struct commit_branch *b,
                         const struct wire_report *r);
-void __wrap_staged_vote(struct driver *d, struct flight *f, struct commit_branch *b,
+void __wrap_staged_vote(struct leader *d, struct flight *f, struct commit_branch *b,
                         const struct wire_report *r);
-void __real_staged_settle(struct driver *d, struct flight *f);
-void __wrap_staged_settle(struct driver *d, struct flight *f);
+void __real_staged_settle(struct leader *d, struct flight *f);
+void __wrap_staged_settle(struct leader *d, struct flight *f);
 
 /* As if there were no record. */
 static enum standing presume(const struct ledger *l, const struct txid *id, enum standing standing)
@@ -36,7 +36,7 @@ enum standing __wrap_ledger_outcome(const struct ledger *l, const struct txid *i
     return presume(l, id, __real_ledger_outcome(l, id));
 }
 
-void __wrap_staged_vote(struct driver *d, struct flight *f, struct commit_branch *b,
+void __wrap_staged_vote(struct leader *d, struct flight *f, struct commit_branch *b,
                         const struct wire_report *r)
 {
     struct wire_report other = *r;
@@ -48,7 +48,7 @@ void __wrap_staged_vote(struct driver *d, struct flight *f, struct commit_branch
     __real_staged_vote(d, f, b, &other);
 }
 
-void __wrap_staged_settle(struct driver *d, struct flight *f)
+void __wrap_staged_settle(struct leader *d, struct flight *f)
 {
     if (sim_options.sabotage != SABOTAGE_NO_RECOVERY)
         __real_staged_settle(d, f);

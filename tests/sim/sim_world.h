@@ -29,7 +29,7 @@ extern struct place places[SIM_NODES];
 bool node_leads(const struct proc *p);
 const struct ledger *node_ledger(const struct proc *p);
 /* Only in the node's own loop. */
-struct driver *node_driver(const struct proc *p);
+struct leader *node_leader(const struct proc *p);
 uint64_t node_now_ms(const struct proc *p);
 /* 0 if it is not up. */
 uint64_t node_applied(const struct proc *p);

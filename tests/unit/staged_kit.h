@@ -2,7 +2,7 @@
 #ifndef ASSENT_STAGED_KIT_H
 #define ASSENT_STAGED_KIT_H
 
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 /* As they are staged, and as the client knows them once they are prepared. */
 static const struct branch_ref working[] = {
@@ -37,7 +37,7 @@ static inline uint32_t commit(struct kit *k)
 
 static inline const struct decision *record_of(const struct kit *k)
 {
-    return ledger_decision(driver_ledger(k->d), k->session, 1);
+    return ledger_decision(leader_ledger(k->d), k->session, 1);
 }
 
 static inline void expect_record(const struct kit *k, enum verdict verdict, enum origin origin)
@@ -79,7 +79,7 @@ static inline uint32_t doubted(struct kit *k)
 
     (void)kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL);
     kit_turn(k);
-    assert_int_equal(ledger_session(driver_ledger(k->d), k->session)->state, SESSION_CLOSED);
+    assert_int_equal(ledger_session(leader_ledger(k->d), k->session)->state, SESSION_CLOSED);
     return pull;
 }
 

@@ -1,13 +1,13 @@
 /* test_counting: the causes of decisions, and the buckets of a histogram. */
 #include "libtx/shared/log/histogram.h"
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 static void test_each_abort_has_its_cause(void **state)
 {
     static const struct branch_ref unknown[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a"},
                                                 {.number = 2, .kind = BRANCH_DIRECT, .resource = "nowhere"}};
-    struct kit *k = kit_new(&(struct driver_options){.vote_timeout_ms = 200});
-    struct driver_counters n;
+    struct kit *k = kit_new(&(struct leader_options){.vote_timeout_ms = 200});
+    struct leader_counters n;
 
     (void)state;
     kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
@@ -17,7 +17,7 @@ static void test_each_abort_has_its_cause(void **state)
     kit_report(k, 4, 1, REPORT_REFUSED);
     kit_found(k, 5, 1, 100000);
     kit_pass(k, 500);
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     for (int cause = 0; cause < DECISION_CAUSES; cause++) {
         assert_int_equal(n.led.aborts[cause], cause != CAUSE_OPERATOR);
         assert_int_equal(n.led.commits[cause], 0);
@@ -28,7 +28,7 @@ static void test_each_abort_has_its_cause(void **state)
 static void test_a_heuristic_outcome_counts_once(void **state)
 {
     struct kit *k = kit_new(NULL);
-    struct driver_counters n;
+    struct leader_counters n;
 
     (void)state;
     for (int i = 0; i < 2; i++) {
@@ -37,7 +37,7 @@ static void test_a_heuristic_outcome_counts_once(void **state)
         kit_report(k, 1, 1, REPORT_HEURISTIC_ROLLBACK);
         kit_turn(k);
     }
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.led.commits[CAUSE_APPLICATION], 1);
     assert_int_equal(n.led.heuristic, 1);
     kit_free(k);

@@ -1,6 +1,6 @@
 /* test_denials: an agent whose key names one of its two resources serves that one, and nothing of the other
  * counts. */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 static struct kit *k;
 
@@ -49,7 +49,7 @@ struct seen {
     bool listed, up, denied;
 };
 
-static bool look(void *arg, const struct driver_resource *r)
+static bool look(void *arg, const struct leader_resource *r)
 {
     struct seen *seen = arg;
 
@@ -62,7 +62,7 @@ static struct seen see(void)
 {
     struct seen seen = {0};
 
-    driver_each_resource(k->d, k->now, look, &seen);
+    leader_each_resource(k->d, k->now, look, &seen);
     return seen;
 }
 
@@ -80,13 +80,13 @@ static void test_the_other_resource_is_served(void **state)
     assert_located("bank_a");
     e = kit_expect_error(k, locate("bank_b"), TX_ENOTFOUND);
     assert_non_null(strstr(e.text, "its key \"office\" does not name this resource"));
-    assert_non_null(ledger_resource(driver_ledger(k->d), "bank_a"));
-    assert_null(ledger_resource(driver_ledger(k->d), "bank_b"));
+    assert_non_null(ledger_resource(leader_ledger(k->d), "bank_a"));
+    assert_null(ledger_resource(leader_ledger(k->d), "bank_b"));
 }
 
 static void test_operators_see_it(void **state)
 {
-    struct driver_denial n;
+    struct leader_denial n;
     struct seen seen;
 
     (void)state;
@@ -94,10 +94,10 @@ static void test_operators_see_it(void **state)
     (void)offer("agent-a");
     seen = see();
     assert_true(seen.times == 1 && !seen.listed && !seen.up && seen.denied);
-    assert_true(driver_take_denial(k->d, &n));
+    assert_true(leader_take_denial(k->d, &n));
     assert_string_equal(n.resource, "bank_b");
     assert_string_equal(n.key_name, "office");
-    assert_false(driver_take_denial(k->d, &n));
+    assert_false(leader_take_denial(k->d, &n));
     kit_pass(k, 10050); /* it has gone, or has the resource no more */
     assert_int_equal(see().times, 0);
 }
@@ -131,7 +131,7 @@ static void test_who_may_is_not_disturbed(void **state)
     assert_true(seen.times == 1 && seen.up && seen.denied);
 }
 
-static bool count(void *arg, const struct driver_transaction *t)
+static bool count(void *arg, const struct leader_transaction *t)
 {
     (void)t;
     ++*(unsigned *)arg;
@@ -142,7 +142,7 @@ static unsigned transactions(void)
 {
     unsigned n = 0;
 
-    driver_each_transaction(k->d, k->now, KIT_WALL + k->now, NULL, count, &n);
+    leader_each_transaction(k->d, k->now, KIT_WALL + k->now, NULL, count, &n);
     return n;
 }
 

@@ -3,7 +3,7 @@
 #include <unistd.h>
 
 #include "libtx/calls/open/roster.h"
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 enum { TXNS = 3, STEP_MS = 50, LONG_MS = 4000 };
 
@@ -116,7 +116,7 @@ static int set_up(void **state)
     (void)state;
     memset(&s, 0, sizeof s);
     roster_init(&s.roster);
-    s.k = kit_new(&(struct driver_options){.deadlock_timeout_ms = 1000});
+    s.k = kit_new(&(struct leader_options){.deadlock_timeout_ms = 1000});
     s.waits[0] = WAIT(2, "1");
     s.waits[1] = WAIT(1, "2");
     send_list((struct wire_list){NULL, 0});
@@ -198,13 +198,13 @@ static void a_committing_transaction_is_spared(void **state)
 
 static void a_commit_that_overtakes_the_choice_wins(void **state)
 {
-    struct driver_counters n = {0};
+    struct leader_counters n = {0};
 
     (void)state;
     pass(1150);
     s.is_silent = true;
     pass(500);
-    driver_count(s.k->d, &n);
+    leader_count(s.k->d, &n);
     assert_int_equal(n.deadlocks, 1);
     roster_begin_end(&s.txn[1]);
     report();

@@ -17,8 +17,8 @@ enum { GROUP = 7, LAST = 9, FIRST = 1, SECOND, ADDED, CLIENT, STRANGER, RENEWED 
 static struct ledger *ledger; /* what is applied */
 static struct buf entry;      /* the only one that is not */
 
-/* In place of the driver's and the log's. */
-const struct ledger *driver_ledger(const struct driver *d)
+/* In place of the leader's and the log's. */
+const struct ledger *leader_ledger(const struct leader *d)
 {
     (void)d;
     return ledger;
@@ -56,7 +56,7 @@ static void apply(struct ledger *l, struct record r)
 static int open_gate(void **state)
 {
     static struct gate gate;
-    static int driver; /* any address: driver_ledger() is this test's */
+    static int leader; /* any address: leader_ledger() is this test's */
     const struct gate_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
 
     ledger = ledger_new(GROUP);
@@ -67,7 +67,7 @@ static int open_gate(void **state)
     record_begin(&entry);
     assert_int_equal(gate_open(&gate, &options, NULL), TX_OK);
     gate.security.insecure = false;
-    gate.driver = (const struct driver *)&driver;
+    gate.leader = (const struct leader *)&leader;
     gate_settle(&gate, false, false);
     *state = &gate;
     return 0;

@@ -1,7 +1,7 @@
 /* test_identities: which database a resource is: its agent is asked once for all clients that want to know, and
  * again when that may have changed.
  */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 #include "libtx/shared/databases/identity.h"
 

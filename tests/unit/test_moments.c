@@ -1,7 +1,7 @@
 /* test_moments: a group was restored from a backup, and an agent reports branches of a session from before
  * that. The leader rolls back what began after the restore, and leaves the rest to an operator.
  */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 enum { AGENTS_MS = 10000 /* within this time agents have reported a transaction's branches */ };
 
@@ -44,7 +44,7 @@ static void answer_moment(struct kit *k, uint32_t pull, const char *bank, const 
     fail_msg("nobody has asked the agent of %s", bank);
 }
 
-static struct kit *restored_with(const struct driver_options *options, const char *json)
+static struct kit *restored_with(const struct leader_options *options, const char *json)
 {
     struct kit *k = kit_new(options);
     uint32_t pull;
@@ -112,7 +112,7 @@ static void test_another_branch_turns_up(void **state)
     kit_expect_work(k, find(k, first, AGENTS_MS), WORK_ROLLBACK, 1);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     kit_pass(k, 500);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_expect_work(k, find(k, second, 0), WORK_ROLLBACK, 2);
     kit_free(k);
 }
@@ -121,7 +121,7 @@ static void test_another_branch_turns_up(void **state)
 static void test_no_room(void **state)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
-    const struct driver_options options = {.max_transactions = 1};
+    const struct leader_options options = {.max_transactions = 1};
     struct kit *k = restored_with(&options, "{\"moment\":\"xid=1000 sys=7 tli=1\"}");
     uint64_t lost = k->session;
 

@@ -1,5 +1,5 @@
 /* test_nodes: where the coordinators of a group listen, in the ledger, and what the leader does about it. */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 enum { MEMBERS = 3 };
 
@@ -7,14 +7,14 @@ static const uint64_t members[MEMBERS] = {KIT_NODE, 2, 3};
 
 static const char *address_of(struct kit *k, uint64_t id)
 {
-    const struct ledger_node *n = ledger_node(driver_ledger(k->d), id);
+    const struct ledger_node *n = ledger_node(leader_ledger(k->d), id);
 
     return n != NULL ? n->address : NULL;
 }
 
 static void tell(struct kit *k, uint64_t id, const char *address)
 {
-    driver_node_told(k->d, k->now, id, address);
+    leader_set_node_address(k->d, k->now, id, address);
     kit_flush(k);
     kit_apply(k);
 }
@@ -33,13 +33,13 @@ static size_t told_nodes(struct kit *k, uint64_t nonce, struct wire_message *m)
 
 static void test_nodes_are_told(void **state)
 {
-    const struct driver_options options = {.node_id = KIT_NODE, .address = "tcp://one:7401"};
+    const struct leader_options options = {.node_id = KIT_NODE, .address = "tcp://one:7401"};
     struct kit *k = kit_bare(&options);
     struct wire_message m;
 
     (void)state;
     assert_int_equal(told_nodes(k, 71, &m), 0);
-    driver_members(k->d, k->now, members, MEMBERS);
+    leader_set_members(k->d, k->now, members, MEMBERS);
     tell(k, 2, "tcp://two:7401");
     assert_string_equal(address_of(k, KIT_NODE), "tcp://one:7401");
     assert_int_equal(told_nodes(k, 72, &m), 2);
@@ -53,11 +53,11 @@ static void test_a_node_moves(void **state)
     struct kit *k = kit_bare(NULL);
 
     (void)state;
-    driver_members(k->d, k->now, members, MEMBERS);
+    leader_set_members(k->d, k->now, members, MEMBERS);
     tell(k, 2, "tcp://two:7401");
     tell(k, 2, "tcp://two:7777");
     assert_string_equal(address_of(k, 2), "tcp://two:7777");
-    driver_node_told(k->d, k->now, 2, "tcp://two:7777");
+    leader_set_node_address(k->d, k->now, 2, "tcp://two:7777");
     kit_flush(k);
     assert_int_equal(k->n_entries, 0);
     kit_free(k);
@@ -70,7 +70,7 @@ static void test_strangers_are_not_listed(void **state)
     (void)state;
     tell(k, 2, "tcp://two:7401");
     assert_null(address_of(k, 2));
-    driver_members(k->d, k->now, members, MEMBERS);
+    leader_set_members(k->d, k->now, members, MEMBERS);
     tell(k, 4, "tcp://four:7401");
     assert_null(address_of(k, 4));
     kit_free(k);
@@ -81,10 +81,10 @@ static void test_removed_nodes_go(void **state)
     struct kit *k = kit_bare(NULL);
 
     (void)state;
-    driver_members(k->d, k->now, members, MEMBERS);
+    leader_set_members(k->d, k->now, members, MEMBERS);
     tell(k, 2, "tcp://two:7401");
     tell(k, 3, "tcp://three:7401");
-    driver_members(k->d, k->now, members, 2);
+    leader_set_members(k->d, k->now, members, 2);
     kit_flush(k);
     kit_apply(k);
     assert_non_null(address_of(k, 2));
@@ -98,13 +98,13 @@ static void test_the_next_leader_corrects_the_list(void **state)
     struct kit *k = kit_bare(NULL);
 
     (void)state;
-    driver_members(k->d, k->now, members, MEMBERS);
+    leader_set_members(k->d, k->now, members, MEMBERS);
     tell(k, 3, "tcp://three:7401");
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
-    driver_members(k->d, k->now, members, 2);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
+    leader_set_members(k->d, k->now, members, 2);
     kit_flush(k);
     assert_int_equal(k->n_entries, 0);
-    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     kit_flush(k);
     kit_apply(k);
     assert_null(address_of(k, 3));
@@ -121,7 +121,7 @@ static void test_lookups_at_a_follower(void **state)
     kit_flush(k);
     kit_apply(k);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     kit_expect_outcome(k, 1, TX_OUTCOME_COMMITTED);
     kit_expect_error(k, kit_outcome(k, 2), TX_ENOTLEADER);
     kit_free(k);
@@ -135,7 +135,7 @@ static void test_lookups_wait_for_the_log(void **state)
     uint32_t ask;
 
     (void)state;
-    driver_members(k->d, k->now, members, MEMBERS);
+    leader_set_members(k->d, k->now, members, MEMBERS);
     kit_flush(k);
     kit_apply(k);
     ask = kit_outcome(k, 1);
@@ -146,7 +146,7 @@ static void test_lookups_wait_for_the_log(void **state)
     assert_int_equal(m.outcome_is.outcome, TX_OUTCOME_PENDING);
     ask = kit_outcome(k, 1);
     kit_flush(k);
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     kit_expect_error(k, ask, TX_ENOTLEADER);
     kit_free(k);
 }

@@ -1,5 +1,5 @@
 /* Unit tests of coordinator/queues: how much work agents are given, and in which order. */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 #include "libtx/shared/util/words.h"
 

@@ -1,9 +1,9 @@
 /* Unit tests of coordinator/shares: a resource whose branches nobody finishes leaves room for the others. */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 enum { LIMIT = 256, SHOP = 1, WEB = 2, THIRD = 3, OLD_MS = 3600000 };
 
-static const struct driver_options options = {.max_transactions = LIMIT};
+static const struct leader_options options = {.max_transactions = LIMIT};
 
 /* Two agents: each says nothing of what it is given, unless a test does. */
 static struct kit *shares_kit(void)
@@ -165,16 +165,16 @@ static void test_recovery_goes_on_in_other_resources(void **state)
     (void)state;
     speak_for(k, 0, NULL);
     do {
-        ledger_count(driver_ledger(k->d), &before);
+        ledger_count(leader_ledger(k->d), &before);
         (void)kit_found(k, before.decisions + 1, 1, OLD_MS);
         kit_turn(k);
-        ledger_count(driver_ledger(k->d), &after);
+        ledger_count(leader_ledger(k->d), &after);
         kit_forget_replies(k);
     } while (after.decisions > before.decisions);
     assert_int_equal(after.decisions, LIMIT / 2);
     (void)kit_found(k, LIMIT, 2, OLD_MS);
     kit_turn(k);
-    assert_non_null(ledger_decision(driver_ledger(k->d), k->session, LIMIT));
+    assert_non_null(ledger_decision(leader_ledger(k->d), k->session, LIMIT));
     kit_free(k);
 }
 
@@ -182,7 +182,7 @@ static size_t kept(const struct kit *k)
 {
     struct ledger_counts c;
 
-    ledger_count(driver_ledger(k->d), &c);
+    ledger_count(leader_ledger(k->d), &c);
     return c.heuristic;
 }
 

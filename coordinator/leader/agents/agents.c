@@ -17,7 +17,7 @@
 
 enum { WORK_MESSAGES = 16 /* to one agent, in one turn of the event loop */ };
 
-void agents_locate(struct driver *d, const struct reply_to *from, const struct wire_locate *m)
+void agents_locate(struct leader *d, const struct reply_to *from, const struct wire_locate *m)
 {
     const struct seat *seat = seats_first(d, m->resource);
     const char *denied = denials_why(d, m->resource);
@@ -25,35 +25,35 @@ void agents_locate(struct driver *d, const struct reply_to *from, const struct w
 
     if (seat == NULL && d->now - d->leading_since < APPEAR_MS &&
         ledger_resource(d->ledger, m->resource) != NULL) {
-        driver_reply_error(d, from, TX_EUNREACHABLE, "no agent of resource %s has found this new leader yet",
+        leader_reply_error(d, from, TX_EUNREACHABLE, "no agent of resource %s has found this new leader yet",
                            m->resource);
     } else if (seat == NULL && denied != NULL) {
-        driver_reply_error(d, from, TX_ENOTFOUND, "no agent serves resource %s: %s", m->resource, denied);
+        leader_reply_error(d, from, TX_ENOTFOUND, "no agent serves resource %s: %s", m->resource, denied);
     } else if (seat == NULL) {
-        driver_reply_error(
+        leader_reply_error(
             d, from, TX_ENOTFOUND,
             "no living agent serves resource %s; start txagentd for it (a service serves itself), "
             "or correct the name",
             m->resource);
     } else if (seat->agent->address[0] == '\0') {
-        driver_reply_error(d, from, TX_ENOTFOUND,
+        leader_reply_error(d, from, TX_ENOTFOUND,
                            "agent %s of resource %s takes no statements; start it with an address to listen at",
                            seat->agent->name, m->resource);
     } else {
         answer.located.address = seat->agent->address;
         answer.located.key = seat->agent->keyed ? seat->agent->key : NULL;
-        driver_reply(d, from, &answer);
+        leader_reply(d, from, &answer);
     }
 }
 
-static void agent_free(struct driver *d, struct known_agent *a)
+static void agent_free(struct leader *d, struct known_agent *a)
 {
     seats_leave(a);
     HASH_DEL(d->agents, a);
     free(a);
 }
 
-const char *agents_proof(const struct driver *d, const struct txid *id, uint16_t branch, const char *resource)
+const char *agents_proof(const struct leader *d, const struct txid *id, uint16_t branch, const char *resource)
 {
     const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
 
@@ -65,7 +65,7 @@ const char *agents_proof(const struct driver *d, const struct txid *id, uint16_t
 
 /* Anybody who knows a transaction's id can send an agent statements under it. So the work names the
  * transaction's client, and the agent prepares only what that client has sent. */
-static void add_owners(const struct driver *d, struct wire_work_item *items, size_t n)
+static void add_owners(const struct leader *d, struct wire_work_item *items, size_t n)
 {
     struct caller owner;
 
@@ -91,14 +91,14 @@ static void pass_crash_points(const struct wire_work_item *items, size_t n)
 
 /* Returns whether the agent lacks the clients' newest keys and has not been sent them. If it was sent them
  * and still reports an older version, it gets them again with its next answer. */
-static bool keys_due(const struct driver *d, const struct known_agent *a)
+static bool keys_due(const struct leader *d, const struct known_agent *a)
 {
     uint64_t version = ledger_keys_version(d->ledger);
 
     return a->keys_version != version && a->keys_told != version;
 }
 
-static void add_clients(struct driver *d, struct known_agent *a, struct wire_work *work)
+static void add_clients(struct leader *d, struct known_agent *a, struct wire_work *work)
 {
     uint64_t version = ledger_keys_version(d->ledger);
 
@@ -110,7 +110,7 @@ static void add_clients(struct driver *d, struct known_agent *a, struct wire_wor
     work->clients = d->clients;
 }
 
-static void answer_pull(struct driver *d, struct known_agent *a, size_t n)
+static void answer_pull(struct leader *d, struct known_agent *a, size_t n)
 {
     struct wire_message m = {.type = WIRE_WORK};
 
@@ -127,12 +127,12 @@ static void answer_pull(struct driver *d, struct known_agent *a, size_t n)
     add_clients(d, a, &m.work);
     a->parked = d->now - a->heard_ms < PULL_OPEN_MS;
     a->due_ms = d->now + KEEPALIVE_MS;
-    driver_reply(d, &a->to, &m);
+    leader_reply(d, &a->to, &m);
     pass_crash_points(d->items, n);
 }
 
 /* Sends as many messages as the agent's work fills, up to a limit. The rest waits for the next turn. */
-static void send_work(struct driver *d, struct known_agent *a)
+static void send_work(struct leader *d, struct known_agent *a)
 {
     size_t n = REPORT_LIMIT;
 
@@ -144,7 +144,7 @@ static void send_work(struct driver *d, struct known_agent *a)
     d->work_dirty = d->work_dirty || n == REPORT_LIMIT;
 }
 
-void agents_flush(struct driver *d)
+void agents_flush(struct leader *d)
 {
     struct known_agent *a, *next;
 
@@ -158,14 +158,14 @@ void agents_flush(struct driver *d)
     }
 }
 
-void agents_keys_changed(struct driver *d)
+void agents_keys_changed(struct leader *d)
 {
     d->work_dirty = true;
 }
 
 /* The leader has ignored resources that these agents were not permitted to serve, so it asks for all of them
  * again. */
-void agents_granted(struct driver *d, const char *key_name)
+void agents_granted(struct leader *d, const char *key_name)
 {
     struct known_agent *a, *next;
 
@@ -177,7 +177,7 @@ void agents_granted(struct driver *d, const char *key_name)
     }
 }
 
-void agents_revoked(struct driver *d, const uint8_t key[KEY_SIZE])
+void agents_revoked(struct leader *d, const uint8_t key[KEY_SIZE])
 {
     struct known_agent *a, *next;
 
@@ -187,12 +187,12 @@ void agents_revoked(struct driver *d, const uint8_t key[KEY_SIZE])
         if (!a->keyed || !key_equal(a->key, key))
             continue;
         if (a->parked)
-            driver_reply_error(d, &a->to, TX_EDENIED, "the key of agent %s is revoked", a->name);
+            leader_reply_error(d, &a->to, TX_EDENIED, "the key of agent %s is revoked", a->name);
         agent_free(d, a);
     }
 }
 
-void agents_refresh(struct driver *d)
+void agents_refresh(struct leader *d)
 {
     struct known_agent *a, *next;
 
@@ -202,7 +202,7 @@ void agents_refresh(struct driver *d)
     }
 }
 
-void agents_tick(struct driver *d)
+void agents_tick(struct leader *d)
 {
     struct known_agent *a, *next;
 
@@ -217,7 +217,7 @@ void agents_tick(struct driver *d)
 /* PULL */
 
 /* Returns whether there is room for another agent. If necessary, drops one that is gone. */
-static bool make_room(struct driver *d)
+static bool make_room(struct leader *d)
 {
     struct known_agent *a, *next;
 
@@ -225,7 +225,7 @@ static bool make_room(struct driver *d)
         return true;
     HASH_ITER(hh, d->agents, a, next)
     {
-        if (!driver_hears(d, a)) {
+        if (!leader_hears(d, a)) {
             agent_free(d, a);
             return true;
         }
@@ -234,13 +234,13 @@ static bool make_room(struct driver *d)
 }
 
 /* Returns NULL if there is no room. */
-static struct known_agent *agent_new(struct driver *d, const struct wire_pull *m)
+static struct known_agent *agent_new(struct leader *d, const struct wire_pull *m)
 {
     struct known_agent *a;
 
     if (!make_room(d))
         return NULL;
-    a = driver_alloc(1, sizeof *a);
+    a = leader_alloc(1, sizeof *a);
     snprintf(a->name, sizeof a->name, "%s", m->name);
     a->instance = m->instance;
     HASH_ADD_STR(d->agents, name, a);
@@ -250,13 +250,13 @@ static struct known_agent *agent_new(struct driver *d, const struct wire_pull *m
 /* Returns false if a living agent with a key of another name uses this name. If that agent is gone, the name
  * is free. Its seats are not, because they were granted to its key, so the agent is removed. Sets *a to the
  * agent that continues under this name, or to NULL. */
-static bool name_is_free(struct driver *d, const struct caller *caller, const char *name,
+static bool name_is_free(struct leader *d, const struct caller *caller, const char *name,
                          struct known_agent **a)
 {
     HASH_FIND_STR(d->agents, name, *a);
     if (*a == NULL || strcmp((*a)->key_name, caller->key != NULL ? caller->name : "") == 0)
         return true;
-    if (driver_hears(d, *a))
+    if (leader_hears(d, *a))
         return false;
     agent_free(d, *a);
     *a = NULL;
@@ -275,13 +275,13 @@ static void take_key(struct known_agent *a, const struct caller *caller)
 /* Returns the agent that sent the PULL. Returns NULL if there is no room, if another agent uses the name, or
  * if a newer PULL came before. An agent that was restarted keeps its seats, and so its place among the agents
  * of a resource, until it sends its resources. */
-static struct known_agent *agent_get(struct driver *d, const struct caller *caller, const struct reply_to *from,
+static struct known_agent *agent_get(struct leader *d, const struct caller *caller, const struct reply_to *from,
                                      const struct wire_pull *m)
 {
     struct known_agent *a;
 
     if (!name_is_free(d, caller, m->name, &a)) {
-        driver_reply_error(d, from, TX_EREFUSED,
+        leader_reply_error(d, from, TX_EREFUSED,
                            "the name %s is in use by a living agent with another key; give this one another "
                            "name",
                            m->name);
@@ -290,13 +290,13 @@ static struct known_agent *agent_get(struct driver *d, const struct caller *call
     if (a == NULL) {
         a = agent_new(d, m);
         if (a == NULL) {
-            driver_reply_error(d, from, TX_EBUSY, "%zu agents are known, and that is the limit (max_agents)",
+            leader_reply_error(d, from, TX_EBUSY, "%zu agents are known, and that is the limit (max_agents)",
                                d->options.max_agents);
             return NULL;
         }
     } else if (a->instance != m->instance) {
         if (!namesakes_take_over(d, a, m->instance)) {
-            driver_reply_error(
+            leader_reply_error(
                 d, from, TX_EREFUSED,
                 "the name %s is used by two agents, and the other one was started later; give each a "
                 "name of its own (--name)",
@@ -307,13 +307,13 @@ static struct known_agent *agent_get(struct driver *d, const struct caller *call
     } else if (m->number < a->number) {
         return NULL;
     }
-    if (!driver_hears(d, a))
+    if (!leader_hears(d, a))
         seats_step_back(a);
     take_key(a, caller);
     return a;
 }
 
-struct known_agent *agents_heard(struct driver *d, const struct caller *caller, const struct reply_to *from,
+struct known_agent *agents_heard(struct leader *d, const struct caller *caller, const struct reply_to *from,
                                  const struct wire_pull *m)
 {
     struct known_agent *a;
@@ -332,7 +332,7 @@ struct known_agent *agents_heard(struct driver *d, const struct caller *caller, 
     return a;
 }
 
-void agents_wait(struct driver *d, struct known_agent *a, const struct reply_to *from,
+void agents_wait(struct leader *d, struct known_agent *a, const struct reply_to *from,
                  const struct wire_pull *m)
 {
     a->parked = true;
@@ -347,14 +347,14 @@ void agents_wait(struct driver *d, struct known_agent *a, const struct reply_to 
 
 /* The end */
 
-void agents_clear(struct driver *d, bool tell)
+void agents_clear(struct leader *d, bool tell)
 {
     struct known_agent *a, *next;
 
     HASH_ITER(hh, d->agents, a, next)
     {
         if (tell && a->parked)
-            driver_reply_error(d, &a->to, TX_ENOTLEADER, "this coordinator has lost the lead");
+            leader_reply_error(d, &a->to, TX_ENOTLEADER, "this coordinator has lost the lead");
         agent_free(d, a);
     }
     seats_clear(d);

@@ -7,7 +7,7 @@
 
 #include "coordinator/leader/agents/queues.h"
 
-bool asks_full(const struct driver *d)
+bool asks_full(const struct leader *d)
 {
     const struct ask *a;
     const struct open_inquiry *i;
@@ -20,9 +20,9 @@ bool asks_full(const struct driver *d)
 
 /* Proposals */
 
-struct ask *asks_add(struct driver *d, uint64_t ticket, driver_done_cb done, void *arg)
+struct ask *asks_add(struct leader *d, uint64_t ticket, leader_done_cb done, void *arg)
 {
-    struct ask *a = driver_alloc(1, sizeof *a);
+    struct ask *a = leader_alloc(1, sizeof *a);
 
     a->ticket = ticket;
     a->done = done;
@@ -32,7 +32,7 @@ struct ask *asks_add(struct driver *d, uint64_t ticket, driver_done_cb done, voi
 }
 
 /* If a proposed decision left no record, the session was over by then. That means abort. */
-static enum verdict what_stands(const struct driver *d, const struct ask *a)
+static enum verdict what_stands(const struct leader *d, const struct ask *a)
 {
     const struct decision *decision = ledger_decision(d->ledger, a->key.session, a->key.sequence);
 
@@ -41,7 +41,7 @@ static enum verdict what_stands(const struct driver *d, const struct ask *a)
     return decision != NULL ? decision->verdict : VERDICT_ABORT;
 }
 
-void asks_proposed(struct driver *d, uint64_t ticket, bool committed)
+void asks_proposed(struct leader *d, uint64_t ticket, bool committed)
 {
     struct ask *a, *next, *ended = NULL;
 
@@ -61,7 +61,7 @@ void asks_proposed(struct driver *d, uint64_t ticket, bool committed)
 
 /* Questions to agents */
 
-static struct wire_work_item inquiry_item(const struct driver *d, const struct work *w)
+static struct wire_work_item inquiry_item(const struct leader *d, const struct work *w)
 {
     const struct open_inquiry *i =
         (const struct open_inquiry *)((const char *)w - offsetof(struct open_inquiry, work));
@@ -72,7 +72,7 @@ static struct wire_work_item inquiry_item(const struct driver *d, const struct w
                                    .text = i->question};
 }
 
-static void queue_inquiry(struct driver *d, struct open_inquiry *i)
+static void queue_inquiry(struct leader *d, struct open_inquiry *i)
 {
     i->work.for_whom = i->agent[0] != '\0' ? FOR_NAMED : FOR_FIRST;
     i->work.who = i->agent;
@@ -81,16 +81,16 @@ static void queue_inquiry(struct driver *d, struct open_inquiry *i)
     queues_add(d, &i->work);
 }
 
-void asks_inquire(struct driver *d, const struct driver_inquiry *q, driver_answer_cb answer, void *arg)
+void asks_inquire(struct leader *d, const struct leader_inquiry *q, leader_answer_cb answer, void *arg)
 {
-    struct open_inquiry *i = driver_alloc(1, sizeof *i);
+    struct open_inquiry *i = leader_alloc(1, sizeof *i);
 
     i->number = ++d->inquiry_number;
     i->since_ms = d->now;
     i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INQUIRY_MS;
     snprintf(i->resource, sizeof i->resource, "%s", q->resource);
     snprintf(i->agent, sizeof i->agent, "%s", q->agent != NULL ? q->agent : "");
-    i->question = driver_alloc(1, strlen(q->question) + 1);
+    i->question = leader_alloc(1, strlen(q->question) + 1);
     strcpy(i->question, q->question);
     i->answer = answer;
     i->arg = arg;
@@ -98,7 +98,7 @@ void asks_inquire(struct driver *d, const struct driver_inquiry *q, driver_answe
     queue_inquiry(d, i);
 }
 
-static void inquiry_end(struct driver *d, struct open_inquiry *i, bool tell, const char *json)
+static void inquiry_end(struct leader *d, struct open_inquiry *i, bool tell, const char *json)
 {
     queues_cancel(&i->work);
     DL_DELETE(d->inquiries, i);
@@ -122,7 +122,7 @@ static bool was_asked(const struct open_inquiry *i, const struct known_agent *a,
     return false;
 }
 
-void asks_answered(struct driver *d, const struct known_agent *a, const struct wire_report *r)
+void asks_answered(struct leader *d, const struct known_agent *a, const struct wire_report *r)
 {
     struct open_inquiry *i, *next;
 
@@ -135,7 +135,7 @@ void asks_answered(struct driver *d, const struct known_agent *a, const struct w
     }
 }
 
-void asks_tick(struct driver *d)
+void asks_tick(struct leader *d)
 {
     struct open_inquiry *i, *next;
 
@@ -148,7 +148,7 @@ void asks_tick(struct driver *d)
     }
 }
 
-void asks_clear(struct driver *d, bool tell)
+void asks_clear(struct leader *d, bool tell)
 {
     struct ask *asks = d->asks, *a, *next;
 

@@ -23,7 +23,7 @@ static uint64_t mark_of(const struct ledger_resource *r)
 
 /* Returns the definition that the agent in this seat must have. An agent's own settings take precedence,
  * unless it opened the resource as another kind than the registry's. */
-static struct wire_definition definition_for(const struct driver *d, const struct seat *seat)
+static struct wire_definition definition_for(const struct leader *d, const struct seat *seat)
 {
     const struct ledger_resource *r = ledger_resource(d->ledger, seat->served->name);
     const struct wire_definition none = {.name = seat->served->name, .mark = DEFINITION_NONE};
@@ -34,7 +34,7 @@ static struct wire_definition definition_for(const struct driver *d, const struc
         .name = r->name, .mark = mark_of(r), .kind = r->kind, .settings = r->settings};
 }
 
-void definitions_judge(struct driver *d, struct seat *seat)
+void definitions_judge(struct leader *d, struct seat *seat)
 {
     const struct ledger_resource *r = ledger_resource(d->ledger, seat->served->name);
     uint64_t told = seat->definition == 0 && !seat->by_registry ? DEFINITION_NONE : seat->definition;
@@ -56,7 +56,7 @@ bool definitions_due(const struct known_agent *a)
     return false;
 }
 
-size_t definitions_take(struct driver *d, struct known_agent *a)
+size_t definitions_take(struct leader *d, struct known_agent *a)
 {
     struct seat *seat;
     size_t n = 0;

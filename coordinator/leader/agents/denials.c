@@ -12,13 +12,13 @@ enum {
     DENIAL_LIST = 120,  /* bytes for resources' names in a message */
 };
 
-static void denial_free(struct driver *d, struct denied_resource *n)
+static void denial_free(struct leader *d, struct denied_resource *n)
 {
     HASH_DEL(d->denials, n);
     free(n);
 }
 
-void denials_clear(struct driver *d)
+void denials_clear(struct leader *d)
 {
     struct denied_resource *n, *next;
 
@@ -29,12 +29,12 @@ void denials_clear(struct driver *d)
 }
 
 /* Returns whether the agent still offers the resource: agents send their resources every few seconds. */
-static bool is_current(const struct driver *d, const struct denied_resource *n)
+static bool is_current(const struct leader *d, const struct denied_resource *n)
 {
     return d->now - n->heard_ms <= d->options.agent_timeout_ms;
 }
 
-static struct denied_resource *denials_find(const struct driver *d, const char *resource)
+static struct denied_resource *denials_find(const struct leader *d, const char *resource)
 {
     struct denied_resource *n;
 
@@ -42,14 +42,14 @@ static struct denied_resource *denials_find(const struct driver *d, const char *
     return n;
 }
 
-const char *denials_why(const struct driver *d, const char *resource)
+const char *denials_why(const struct leader *d, const char *resource)
 {
     const struct denied_resource *n = denials_find(d, resource);
 
     return n != NULL && is_current(d, n) ? n->text : NULL;
 }
 
-static bool has_room(struct driver *d)
+static bool has_room(struct leader *d)
 {
     struct denied_resource *n, *next;
 
@@ -63,13 +63,13 @@ static bool has_room(struct driver *d)
     return HASH_COUNT(d->denials) < DENIAL_LIMIT;
 }
 
-static void denial_new(struct driver *d, const struct caller *caller, const char *agent, const char *resource)
+static void denial_new(struct leader *d, const struct caller *caller, const char *agent, const char *resource)
 {
     struct denied_resource *n;
 
     if (!has_room(d))
         return;
-    n = driver_alloc(1, sizeof *n);
+    n = leader_alloc(1, sizeof *n);
     n->heard_ms = d->now;
     n->untold = d->denials_untold = true;
     memcpy(n->key, caller->key, KEY_SIZE);
@@ -82,7 +82,7 @@ static void denial_new(struct driver *d, const struct caller *caller, const char
 }
 
 /* If several agents offer the resource, the first one is noted until it falls silent. */
-static void denials_note(struct driver *d, const struct caller *caller, const char *agent, const char *resource)
+static void denials_note(struct leader *d, const struct caller *caller, const char *agent, const char *resource)
 {
     struct denied_resource *n = denials_find(d, resource);
 
@@ -98,7 +98,7 @@ static void denials_note(struct driver *d, const struct caller *caller, const ch
 }
 
 /* Removes the denial, because the agent may serve the resource by now. */
-static void denials_lift(struct driver *d, const char *agent, const char *resource)
+static void denials_lift(struct leader *d, const char *agent, const char *resource)
 {
     struct denied_resource *n = denials_find(d, resource);
 
@@ -107,7 +107,7 @@ static void denials_lift(struct driver *d, const char *agent, const char *resour
 }
 
 /* Returns whether the agent may not serve the resource, and notes that. */
-static bool denials_judge(struct driver *d, const struct caller *caller, const char *agent,
+static bool denials_judge(struct leader *d, const struct caller *caller, const char *agent,
                           const char *resource)
 {
     if (access_serves(caller, resource)) {
@@ -120,7 +120,7 @@ static bool denials_judge(struct driver *d, const struct caller *caller, const c
 
 /* Names every resource that the agent may not serve, not only the one that it has just offered, because the
  * agent logs each different text once. */
-static void denials_tell(struct driver *d, const struct caller *caller, const struct reply_to *from,
+static void denials_tell(struct leader *d, const struct caller *caller, const struct reply_to *from,
                          const char *agent, const char *resource)
 {
     struct denied_resource *n, *next;
@@ -132,13 +132,13 @@ static void denials_tell(struct driver *d, const struct caller *caller, const st
         if (strcmp(n->agent, agent) == 0 && is_current(d, n) && at < sizeof list)
             at += (size_t)snprintf(list + at, sizeof list - at, "%s%s", at > 0 ? ", " : "", n->resource);
     }
-    driver_reply_error(d, from, TX_EDENIED,
+    leader_reply_error(d, from, TX_EDENIED,
                        "agent \"%s\" may not serve resource %s; an operator grants it: "
                        "txadmin key add %s agent KEY RESOURCE",
                        caller->name, at > 0 ? list : resource, caller->name);
 }
 
-void denials_take(struct driver *d, const struct caller *caller, const struct reply_to *from,
+void denials_take(struct leader *d, const struct caller *caller, const struct reply_to *from,
                   const struct wire_pull *m)
 {
     const char *denied = NULL;
@@ -156,7 +156,7 @@ void denials_take(struct driver *d, const struct caller *caller, const struct re
         denials_tell(d, caller, from, m->name, denied);
 }
 
-bool driver_take_denial(struct driver *d, struct driver_denial *out)
+bool leader_take_denial(struct leader *d, struct leader_denial *out)
 {
     struct denied_resource *n, *next;
 
@@ -166,7 +166,7 @@ bool driver_take_denial(struct driver *d, struct driver_denial *out)
     {
         if (n->untold) {
             n->untold = false;
-            *out = (struct driver_denial){n->resource, n->key_name, n->text, n->key};
+            *out = (struct leader_denial){n->resource, n->key_name, n->text, n->key};
             return true;
         }
     }

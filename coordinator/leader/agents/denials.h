@@ -1,16 +1,16 @@
 /* denials: resources that agents offer although their keys do not permit it. Such an agent still serves its
  * other resources. Operators are shown the refused ones, and the audit gets them through
- * driver_take_denial(). */
+ * leader_take_denial(). */
 #ifndef ASSENT_LEADER_DENIALS_H
 #define ASSENT_LEADER_DENIALS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Notes which of its resources the agent may not serve, and answers that. */
-void denials_take(struct driver *d, const struct caller *caller, const struct reply_to *from,
+void denials_take(struct leader *d, const struct caller *caller, const struct reply_to *from,
                   const struct wire_pull *m);
 /* Returns why an agent that offers the resource may not serve it; NULL if there is no such agent. */
-const char *denials_why(const struct driver *d, const char *resource);
-void denials_clear(struct driver *d);
+const char *denials_why(const struct leader *d, const char *resource);
+void denials_clear(struct leader *d);
 
 #endif

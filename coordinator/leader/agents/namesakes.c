@@ -25,7 +25,7 @@ static bool namesakes_had_it(const struct namesakes *n, uint64_t instance)
     return false;
 }
 
-static void namesakes_heard(struct driver *d, struct known_agent *a)
+static void namesakes_heard(struct leader *d, struct known_agent *a)
 {
     struct namesakes *n = &a->namesakes;
 
@@ -38,11 +38,11 @@ static void namesakes_heard(struct driver *d, struct known_agent *a)
     n->heard_ms = d->now;
 }
 
-bool namesakes_take_over(struct driver *d, struct known_agent *a, uint64_t instance)
+bool namesakes_take_over(struct leader *d, struct known_agent *a, uint64_t instance)
 {
     struct namesakes *n = &a->namesakes;
 
-    if (!driver_hears(d, a)) {
+    if (!leader_hears(d, a)) {
         memset(n, 0, sizeof *n);
     } else if (namesakes_had_it(n, instance)) {
         namesakes_heard(d, a);
@@ -57,12 +57,12 @@ bool namesakes_take_over(struct driver *d, struct known_agent *a, uint64_t insta
     return true;
 }
 
-bool namesakes_are(const struct driver *d, const struct known_agent *a)
+bool namesakes_are(const struct leader *d, const struct known_agent *a)
 {
     return a->namesakes.heard_ms != 0 && d->now - a->namesakes.heard_ms < NAMESAKE_HEARD_MS;
 }
 
-bool driver_take_namesake(struct driver *d, struct driver_namesake *out)
+bool leader_take_namesake(struct leader *d, struct leader_namesake *out)
 {
     struct known_agent *a, *next;
 
@@ -72,7 +72,7 @@ bool driver_take_namesake(struct driver *d, struct driver_namesake *out)
     {
         if (a->namesakes.untold) {
             a->namesakes.untold = false;
-            *out = (struct driver_namesake){a->name, a->address};
+            *out = (struct leader_namesake){a->name, a->address};
             return true;
         }
     }

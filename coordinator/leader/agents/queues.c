@@ -52,14 +52,14 @@ static bool is_queued(const struct work *w)
 }
 
 /* Returns whether the work is stuck, and the agent that keeps trying it is the one that would get it again. */
-static bool is_retried(const struct driver *d, const struct work *w)
+static bool is_retried(const struct leader *d, const struct work *w)
 {
     const struct seat *seat = w->stuck ? seats_first(d, w->resource) : NULL;
 
     return seat != NULL && seat->agent->instance == w->sent_to;
 }
 
-bool queues_due(const struct driver *d, const struct work *w)
+bool queues_due(const struct leader *d, const struct work *w)
 {
     uint64_t silence = d->now - w->sent_ms;
 
@@ -68,7 +68,7 @@ bool queues_due(const struct driver *d, const struct work *w)
     return w->tries == 0 || (silence >= RESEND_MS && (silence >= STUCK_MS || !is_retried(d, w)));
 }
 
-void queues_add(struct driver *d, struct work *w)
+void queues_add(struct leader *d, struct work *w)
 {
     if (is_queued(w))
         return;
@@ -84,13 +84,13 @@ void queues_stuck(struct work *w)
         queues_cancel(w);
 }
 
-static bool holder_lives(const struct driver *d, const struct served_resource *s, const char *address)
+static bool holder_lives(const struct leader *d, const struct served_resource *s, const char *address)
 {
     const struct seat *seat;
 
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        if (driver_hears(d, seat->agent) && strcmp(seat->agent->address, address) == 0)
+        if (leader_hears(d, seat->agent) && strcmp(seat->agent->address, address) == 0)
             return true;
     }
     return false;
@@ -99,7 +99,7 @@ static bool holder_lives(const struct driver *d, const struct served_resource *s
 /* Returns whether this agent is the right one for the work. The agent whose connection has a branch prepares
  * it. If that agent is gone for good, the first agent is asked, because it can still find out whether the
  * branch was prepared. A new leader first gives the agent time to appear. */
-static bool is_for(const struct driver *d, const struct work *w, const struct seat *seat)
+static bool is_for(const struct leader *d, const struct work *w, const struct seat *seat)
 {
     if (w->for_whom == FOR_NAMED)
         return strcmp(w->who, seat->agent->name) == 0;
@@ -117,7 +117,7 @@ static bool is_doubtful(const struct work *w, const struct known_agent *a)
     return w->sent_to == a->instance && w->sent_for == (uint32_t)a->number;
 }
 
-static bool may_take(const struct driver *d, const struct work *w, const struct seat *seat)
+static bool may_take(const struct leader *d, const struct work *w, const struct seat *seat)
 {
     switch (w->place) {
     case WORK_URGENT:
@@ -130,7 +130,7 @@ static bool may_take(const struct driver *d, const struct work *w, const struct 
     }
 }
 
-static size_t take(struct driver *d, const struct seat *seat, enum work_place place,
+static size_t take(struct leader *d, const struct seat *seat, enum work_place place,
                    struct wire_work_item *items, size_t room)
 {
     struct work *w, *next;
@@ -160,7 +160,7 @@ static size_t take(struct driver *d, const struct seat *seat, enum work_place pl
  * RESEND_MS. But the agent may also be slow, and must not get more and more. That is why the work keeps its
  * place until UNWANTED_MS.
  */
-static void forget_unwanted(const struct driver *d, struct served_resource *s)
+static void forget_unwanted(const struct leader *d, struct served_resource *s)
 {
     struct work *oldest;
 
@@ -173,7 +173,7 @@ static size_t places_left(size_t taken, size_t limit)
     return taken < limit ? limit - taken : 0;
 }
 
-static size_t take_recovery(struct driver *d, const struct seat *seat, struct wire_work_item *items,
+static size_t take_recovery(struct leader *d, const struct seat *seat, struct wire_work_item *items,
                             size_t room)
 {
     struct served_resource *s = seat->served;
@@ -189,7 +189,7 @@ static size_t take_recovery(struct driver *d, const struct seat *seat, struct wi
     return n;
 }
 
-size_t queues_take(struct driver *d, const struct known_agent *a, struct wire_work_item items[REPORT_LIMIT])
+size_t queues_take(struct leader *d, const struct known_agent *a, struct wire_work_item items[REPORT_LIMIT])
 {
     struct seat *seat;
     size_t n = 0;

@@ -8,7 +8,7 @@
 #include "coordinator/access/access.h"
 #include "coordinator/leader/agents/definitions.h"
 
-static struct served_resource *seats_find(const struct driver *d, const char *name)
+static struct served_resource *seats_find(const struct leader *d, const char *name)
 {
     struct served_resource *s;
 
@@ -16,25 +16,25 @@ static struct served_resource *seats_find(const struct driver *d, const char *na
     return s;
 }
 
-struct served_resource *seats_of(struct driver *d, const char *name)
+struct served_resource *seats_of(struct leader *d, const char *name)
 {
     struct served_resource *s = seats_find(d, name);
 
     if (s != NULL)
         return s;
-    s = driver_alloc(1, sizeof *s);
+    s = leader_alloc(1, sizeof *s);
     snprintf(s->name, sizeof s->name, "%s", name);
     HASH_ADD_STR(d->served, name, s);
     return s;
 }
 
-struct seat *seats_first_of(const struct driver *d, const struct served_resource *s)
+struct seat *seats_first_of(const struct leader *d, const struct served_resource *s)
 {
     struct seat *seat, *silent = NULL;
 
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        if (!driver_hears(d, seat->agent) || !seat->fit)
+        if (!leader_hears(d, seat->agent) || !seat->fit)
             continue;
         if (seat->agent->address[0] != '\0')
             return seat;
@@ -44,7 +44,7 @@ struct seat *seats_first_of(const struct driver *d, const struct served_resource
     return silent;
 }
 
-const struct seat *seats_first(const struct driver *d, const char *resource)
+const struct seat *seats_first(const struct leader *d, const char *resource)
 {
     const struct served_resource *s = seats_find(d, resource);
 
@@ -59,7 +59,7 @@ static void seat_free(struct seat *seat)
     free(seat);
 }
 
-static struct seat *seat_get(struct driver *d, struct known_agent *a, const char *resource)
+static struct seat *seat_get(struct leader *d, struct known_agent *a, const char *resource)
 {
     struct seat *seat;
 
@@ -68,7 +68,7 @@ static struct seat *seat_get(struct driver *d, struct known_agent *a, const char
         if (strcmp(seat->served->name, resource) == 0)
             return seat;
     }
-    seat = driver_alloc(1, sizeof *seat);
+    seat = leader_alloc(1, sizeof *seat);
     seat->agent = a;
     seat->served = seats_of(d, resource);
     DL_APPEND(a->seats, seat);
@@ -95,7 +95,7 @@ void seats_step_back(struct known_agent *a)
 
 /* What agents report */
 
-bool seats_agree(struct driver *d, const struct caller *caller, const struct reply_to *from,
+bool seats_agree(struct leader *d, const struct caller *caller, const struct reply_to *from,
                  const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_resources; i++) {
@@ -105,7 +105,7 @@ bool seats_agree(struct driver *d, const struct caller *caller, const struct rep
             !access_serves(caller, known->name))
             continue;
         if (strcmp(known->kind, m->resources[i].kind) != 0) {
-            driver_reply_error(d, from, TX_EREFUSED,
+            leader_reply_error(d, from, TX_EREFUSED,
                                "resource %s is registered as %s and agent %s calls it %s; give it another name "
                                "or remove the old one (txadmin)",
                                known->name, known->kind, m->name, m->resources[i].kind);
@@ -115,7 +115,7 @@ bool seats_agree(struct driver *d, const struct caller *caller, const struct rep
     return true;
 }
 
-static void add_resource(struct driver *d, const struct wire_resource *r)
+static void add_resource(struct leader *d, const struct wire_resource *r)
 {
     struct served_resource *s = seats_of(d, r->name);
     struct record record = {.type = RECORD_ADD_RESOURCE};
@@ -125,10 +125,10 @@ static void add_resource(struct driver *d, const struct wire_resource *r)
     record.resource.name = r->name;
     record.resource.kind = r->kind;
     s->adding = true;
-    s->ticket = driver_log(d, &record);
+    s->ticket = leader_log(d, &record);
 }
 
-static void seat_take(struct driver *d, struct seat *seat, const struct wire_resource *r)
+static void seat_take(struct leader *d, struct seat *seat, const struct wire_resource *r)
 {
     if (!seat->up || r->definition != seat->definition)
         seat->served->changes++;
@@ -146,7 +146,7 @@ static void seat_take(struct driver *d, struct seat *seat, const struct wire_res
     definitions_judge(d, seat);
 }
 
-void seats_take(struct driver *d, struct known_agent *a, const struct caller *caller, const struct wire_pull *m)
+void seats_take(struct leader *d, struct known_agent *a, const struct caller *caller, const struct wire_pull *m)
 {
     struct seat *seat, *next;
 
@@ -175,7 +175,7 @@ void seats_take(struct driver *d, struct known_agent *a, const struct caller *ca
 
 /* What the log says */
 
-void seats_resource_added(struct driver *d, const char *name)
+void seats_resource_added(struct leader *d, const char *name)
 {
     struct served_resource *s = seats_find(d, name);
 
@@ -184,7 +184,7 @@ void seats_resource_added(struct driver *d, const char *name)
     seats_resource_changed(d, name);
 }
 
-void seats_resource_removed(struct driver *d, const char *name)
+void seats_resource_removed(struct leader *d, const char *name)
 {
     struct served_resource *s = seats_find(d, name);
     struct seat *seat;
@@ -199,7 +199,7 @@ void seats_resource_removed(struct driver *d, const char *name)
     d->work_dirty = true;
 }
 
-void seats_resource_changed(struct driver *d, const char *name)
+void seats_resource_changed(struct leader *d, const char *name)
 {
     struct served_resource *s = seats_find(d, name);
     struct seat *seat;
@@ -212,7 +212,7 @@ void seats_resource_changed(struct driver *d, const char *name)
     }
 }
 
-void seats_lost(struct driver *d, uint64_t ticket)
+void seats_lost(struct leader *d, uint64_t ticket)
 {
     struct served_resource *s, *next;
 
@@ -223,7 +223,7 @@ void seats_lost(struct driver *d, uint64_t ticket)
     }
 }
 
-void seats_clear(struct driver *d)
+void seats_clear(struct leader *d)
 {
     struct served_resource *s, *next;
 

@@ -15,7 +15,7 @@ static bool count_key(void *arg, const struct ledger_key *k)
     return true;
 }
 
-size_t key_guard_count(const struct driver *d, unsigned role, const uint8_t *but)
+size_t key_guard_count(const struct leader *d, unsigned role, const uint8_t *but)
 {
     struct key_count c = {.role = role, .but = but};
 
@@ -25,7 +25,7 @@ size_t key_guard_count(const struct driver *d, unsigned role, const uint8_t *but
 
 /* An operator who asks with another key certainly has that one. Nobody knows whether the remaining operators'
  * keys are still in anybody's hands. */
-static int leaves_operators(const struct driver *d, const struct driver_revocation *r, const char *name,
+static int leaves_operators(const struct leader *d, const struct leader_revocation *r, const char *name,
                             struct tx_error *e)
 {
     if (r->force || (r->asker != NULL && !key_equal(r->asker, r->key)))
@@ -52,14 +52,14 @@ struct nodes_left {
     size_t able;
 };
 
-static bool is_active(const struct driver *d, const uint8_t *key)
+static bool is_active(const struct leader *d, const uint8_t *key)
 {
     const struct ledger_key *k = ledger_key(d->ledger, key);
 
     return k != NULL && !k->revoked;
 }
 
-static struct nodes_left count_nodes(const struct driver *d, const struct driver_revocation *r)
+static struct nodes_left count_nodes(const struct leader *d, const struct leader_revocation *r)
 {
     size_t spare = key_guard_count(d, ROLE_COORDINATOR, r->key), down;
     struct nodes_left left = {0};
@@ -80,7 +80,7 @@ static struct nodes_left count_nodes(const struct driver *d, const struct driver
 
 /* If no majority of the nodes can speak to each other, nothing can be committed any more, not even a new
  * key. */
-static int leaves_coordinators(const struct driver *d, const struct driver_revocation *r, const char *name,
+static int leaves_coordinators(const struct leader *d, const struct leader_revocation *r, const char *name,
                                struct tx_error *e)
 {
     struct nodes_left left = count_nodes(d, r);
@@ -107,7 +107,7 @@ static int leaves_coordinators(const struct driver *d, const struct driver_revoc
         name, d->n_members, left.able);
 }
 
-int key_guard(const struct driver *d, const struct ledger_key *key, const struct driver_revocation *revocation,
+int key_guard(const struct leader *d, const struct ledger_key *key, const struct leader_revocation *revocation,
               struct tx_error *e)
 {
     int rc = TX_OK;

@@ -4,13 +4,13 @@
 #ifndef ASSENT_KEY_GUARD_H
 #define ASSENT_KEY_GUARD_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Counts the active keys with this role, except `but` (NULL: all count). */
-size_t key_guard_count(const struct driver *d, unsigned role, const uint8_t *but);
+size_t key_guard_count(const struct leader *d, unsigned role, const uint8_t *but);
 /* TX_EREFUSED: without this key no majority of the nodes could speak to each other; `force` does not help
  * then. Without `force` also: one node could not speak to the others, or perhaps no operator would be left. */
-int key_guard(const struct driver *d, const struct ledger_key *key, const struct driver_revocation *revocation,
+int key_guard(const struct leader *d, const struct ledger_key *key, const struct leader_revocation *revocation,
               struct tx_error *e);
 
 #endif

@@ -5,7 +5,7 @@
 
 #include "coordinator/leader/base/trust.h"
 
-static bool is_member(const struct driver *d, uint64_t id)
+static bool is_member(const struct leader *d, uint64_t id)
 {
     for (size_t i = 0; i < d->n_members; i++) {
         if (d->members[i].id == id)
@@ -16,24 +16,24 @@ static bool is_member(const struct driver *d, uint64_t id)
 
 static bool remove_stranger(void *arg, const struct ledger_node *n)
 {
-    struct driver *d = arg;
+    struct leader *d = arg;
     struct record r = {.type = RECORD_REMOVE_NODE, .node = {.id = n->id}};
 
     if (!is_member(d, n->id))
-        (void)driver_log(d, &r);
+        (void)leader_log(d, &r);
     return true;
 }
 
-void nodes_begin(struct driver *d)
+void nodes_begin(struct leader *d)
 {
     if (d->n_members > 0)
         ledger_each_node(d->ledger, remove_stranger, d);
     if (d->options.address != NULL)
-        driver_node_told(d, d->now, d->options.node_id, d->options.address);
+        leader_set_node_address(d, d->now, d->options.node_id, d->options.address);
 }
 
 /* Keeps what the node has reported, if it was a member before. */
-static struct member member_make(const struct driver *d, uint64_t id)
+static struct member member_make(const struct leader *d, uint64_t id)
 {
     for (size_t i = 0; i < d->n_members; i++) {
         if (d->members[i].id == id)
@@ -42,7 +42,7 @@ static struct member member_make(const struct driver *d, uint64_t id)
     return (struct member){.id = id};
 }
 
-void driver_members(struct driver *d, uint64_t now, const uint64_t *ids, size_t n)
+void leader_set_members(struct leader *d, uint64_t now, const uint64_t *ids, size_t n)
 {
     struct member members[NODE_LIMIT];
 
@@ -59,7 +59,7 @@ void driver_members(struct driver *d, uint64_t now, const uint64_t *ids, size_t 
 
 /* If a node reports its address again while the record is on its way to the log, the log gets it twice. That
  * changes nothing. */
-void driver_node_told(struct driver *d, uint64_t now, uint64_t id, const char *address)
+void leader_set_node_address(struct leader *d, uint64_t now, uint64_t id, const char *address)
 {
     const struct ledger_node *n = ledger_node(d->ledger, id);
     struct record r = {.type = RECORD_ADD_NODE, .node = {.id = id, .address = address}};
@@ -67,11 +67,11 @@ void driver_node_told(struct driver *d, uint64_t now, uint64_t id, const char *a
     d->now = now;
     if (!d->leading || !is_member(d, id) || (n != NULL && strcmp(n->address, address) == 0))
         return;
-    (void)driver_log(d, &r);
+    (void)leader_log(d, &r);
 }
 
 struct node_listing {
-    struct driver *d;
+    struct leader *d;
     size_t n;
 };
 
@@ -83,7 +83,7 @@ static bool list_node(void *arg, const struct ledger_node *n)
     return l->n < NODE_LIMIT;
 }
 
-struct wire_nodes nodes_list(struct driver *d)
+struct wire_nodes nodes_list(struct leader *d)
 {
     struct node_listing l = {.d = d};
     struct wire_nodes nodes;

@@ -7,11 +7,11 @@
 #ifndef ASSENT_NODES_H
 #define ASSENT_NODES_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Call it when this node becomes the leader. */
-void nodes_begin(struct driver *d);
+void nodes_begin(struct leader *d);
 /* The list for a message; valid until the next call. */
-struct wire_nodes nodes_list(struct driver *d);
+struct wire_nodes nodes_list(struct leader *d);
 
 #endif

@@ -6,7 +6,7 @@
 #include <string.h>
 
 /* Gives the key's name, or the key itself as text if this node does not know it. */
-static void name_key(const struct driver *d, const uint8_t key[KEY_SIZE], char name[NAME_LIMIT + 1])
+static void name_key(const struct leader *d, const uint8_t key[KEY_SIZE], char name[NAME_LIMIT + 1])
 {
     const struct ledger_key *known = ledger_key(d->ledger, key);
     const struct keyring *file = d->options.bootstrap;
@@ -17,7 +17,7 @@ static void name_key(const struct driver *d, const uint8_t key[KEY_SIZE], char n
     snprintf(name, NAME_LIMIT + 1, "%s", known != NULL ? known->name : entry != NULL ? entry->name : text);
 }
 
-static struct owner *find(const struct driver *d, const char *name)
+static struct owner *find(const struct leader *d, const char *name)
 {
     struct owner *o;
 
@@ -25,7 +25,7 @@ static struct owner *find(const struct driver *d, const char *name)
     return o;
 }
 
-struct owner *owners_find(const struct driver *d, const uint8_t key[KEY_SIZE])
+struct owner *owners_find(const struct leader *d, const uint8_t key[KEY_SIZE])
 {
     char name[NAME_LIMIT + 1];
 
@@ -33,7 +33,7 @@ struct owner *owners_find(const struct driver *d, const uint8_t key[KEY_SIZE])
     return find(d, name);
 }
 
-struct owner *owners_get(struct driver *d, const uint8_t key[KEY_SIZE])
+struct owner *owners_get(struct leader *d, const uint8_t key[KEY_SIZE])
 {
     char name[NAME_LIMIT + 1];
     struct owner *o;
@@ -42,13 +42,13 @@ struct owner *owners_get(struct driver *d, const uint8_t key[KEY_SIZE])
     o = find(d, name);
     if (o != NULL)
         return o;
-    o = driver_alloc(1, sizeof *o);
+    o = leader_alloc(1, sizeof *o);
     strcpy(o->name, name);
     HASH_ADD_STR(d->owners, name, o);
     return o;
 }
 
-void owners_tidy(struct driver *d, struct owner *o)
+void owners_tidy(struct leader *d, struct owner *o)
 {
     if (o->n > 0 || o->flights > 0 || o == &d->recovery || o == &d->nobody)
         return;

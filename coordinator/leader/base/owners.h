@@ -2,13 +2,13 @@
 #ifndef ASSENT_OWNERS_H
 #define ASSENT_OWNERS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Returns the client that this key belongs to; NULL if it uses nothing. */
-struct owner *owners_find(const struct driver *d, const uint8_t key[KEY_SIZE]);
+struct owner *owners_find(const struct leader *d, const uint8_t key[KEY_SIZE]);
 /* Likewise, but creates the client if it is new. */
-struct owner *owners_get(struct driver *d, const uint8_t key[KEY_SIZE]);
+struct owner *owners_get(struct leader *d, const uint8_t key[KEY_SIZE]);
 /* Frees the client if it uses nothing any more. Call it after taking something away from it. */
-void owners_tidy(struct driver *d, struct owner *o);
+void owners_tidy(struct leader *d, struct owner *o);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-void driver_node_reads(struct driver *d, uint64_t id, unsigned version)
+void leader_set_node_version(struct leader *d, uint64_t id, unsigned version)
 {
     for (size_t i = 0; i < d->n_members; i++) {
         if (d->members[i].id == id)
@@ -11,7 +11,7 @@ void driver_node_reads(struct driver *d, uint64_t id, unsigned version)
     }
 }
 
-int readers_check(const struct driver *d, unsigned version, struct tx_error *e)
+int readers_check(const struct leader *d, unsigned version, struct tx_error *e)
 {
     if (version <= RECORD_LOCKS && ledger_uses_locks(d->ledger))
         return TX_OK; /* the log has such records already, so a node that is down must not stop locks */

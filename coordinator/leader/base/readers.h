@@ -9,11 +9,11 @@
 #ifndef ASSENT_READERS_H
 #define ASSENT_READERS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Checks whether every member can read records of this version. Call it before proposing a record that is
  * newer than RECORD_COMMON: readers_check(d, record_version(&r), e). TX_EREFUSED: the message names the node
  * that must be upgraded or started. */
-int readers_check(const struct driver *d, unsigned version, struct tx_error *e);
+int readers_check(const struct leader *d, unsigned version, struct tx_error *e);
 
 #endif

@@ -6,7 +6,7 @@
 /* Keys from this node's file */
 
 /* Returns false if the ledger has the key, or if its name belongs to a key with other rights. */
-static bool propose(struct driver *d, const struct key_entry *entry)
+static bool propose(struct leader *d, const struct key_entry *entry)
 {
     struct record r = {.type = RECORD_ADD_KEY,
                        .key = {.name = entry->name, .roles = (uint8_t)entry->roles, .grant = entry->grant}};
@@ -15,7 +15,7 @@ static bool propose(struct driver *d, const struct key_entry *entry)
         !ledger_key_fits(d->ledger, entry->name, entry->roles, entry->grant))
         return false;
     memcpy(r.key.key, entry->key, KEY_SIZE);
-    d->trust_last = driver_log(d, &r);
+    d->trust_last = leader_log(d, &r);
     if (d->trust_first == 0)
         d->trust_first = d->trust_last;
     return true;
@@ -23,7 +23,7 @@ static bool propose(struct driver *d, const struct key_entry *entry)
 
 /* The coordinators' keys go first, so that they are in one log entry: whoever has been sent some of the
  * coordinators' keys trusts no other coordinator. */
-void trust_begin(struct driver *d)
+void trust_begin(struct leader *d)
 {
     const struct keyring *file = d->options.bootstrap;
 
@@ -36,19 +36,19 @@ void trust_begin(struct driver *d)
             (void)propose(d, &file->entries[i]);
 }
 
-bool driver_add_operator(struct driver *d, uint64_t now, const struct key_entry *entry)
+bool leader_add_operator(struct leader *d, uint64_t now, const struct key_entry *entry)
 {
     d->now = now;
     return d->leading && !trust_busy(d) && propose(d, entry);
 }
 
-void trust_tick(struct driver *d)
+void trust_tick(struct leader *d)
 {
     if (d->trust_due && d->trust_last == 0)
         trust_begin(d);
 }
 
-void trust_proposed(struct driver *d, uint64_t ticket, bool committed)
+void trust_proposed(struct leader *d, uint64_t ticket, bool committed)
 {
     if (d->trust_last == 0 || ticket < d->trust_first || ticket > d->trust_last)
         return;
@@ -58,19 +58,19 @@ void trust_proposed(struct driver *d, uint64_t ticket, bool committed)
         d->trust_first = d->trust_last = 0;
 }
 
-void trust_clear(struct driver *d)
+void trust_clear(struct leader *d)
 {
     d->trust_due = false;
     d->trust_first = d->trust_last = 0;
 }
 
-void trust_restored(struct driver *d)
+void trust_restored(struct leader *d)
 {
     d->trust_due = true;
     d->work_dirty = true;
 }
 
-static bool operator_changes_them(const struct driver *d)
+static bool operator_changes_them(const struct leader *d)
 {
     const struct ask *a;
 
@@ -82,7 +82,7 @@ static bool operator_changes_them(const struct driver *d)
     return false;
 }
 
-bool trust_busy(const struct driver *d)
+bool trust_busy(const struct leader *d)
 {
     return d->trust_last != 0 || operator_changes_them(d);
 }
@@ -91,7 +91,7 @@ bool trust_busy(const struct driver *d)
 
 static bool take_node(void *arg, const struct ledger_key *k)
 {
-    struct driver *d = arg;
+    struct leader *d = arg;
 
     if (k->revoked || (k->roles & ROLE_COORDINATOR) == 0)
         return true;
@@ -99,7 +99,7 @@ static bool take_node(void *arg, const struct ledger_key *k)
     return d->n_node_keys < NODE_KEY_LIMIT;
 }
 
-void trust_nodes(struct driver *d, struct wire_nodes *nodes)
+void trust_nodes(struct leader *d, struct wire_nodes *nodes)
 {
     if (d->node_keys_version != ledger_keys_version(d->ledger)) {
         d->n_node_keys = 0;
@@ -110,8 +110,8 @@ void trust_nodes(struct driver *d, struct wire_nodes *nodes)
     nodes->keys = d->node_keys;
 }
 
-void driver_each_untold(struct driver *d, uint64_t now, uint64_t version,
-                        void (*f)(void *arg, const struct driver_untold *u), void *arg)
+void leader_each_stale_peer(struct leader *d, uint64_t now, uint64_t version,
+                            void (*f)(void *arg, const struct leader_stale_peer *u), void *arg)
 {
     struct lease *lease, *next;
     struct known_agent *a, *next_agent;
@@ -122,17 +122,17 @@ void driver_each_untold(struct driver *d, uint64_t now, uint64_t version,
         const struct session *s = ledger_session(d->ledger, lease->id);
 
         if (lease->nodes_told < version && s != NULL)
-            f(arg, &(struct driver_untold){lease->id, s->name});
+            f(arg, &(struct leader_stale_peer){lease->id, s->name});
     }
     HASH_ITER(hh, d->agents, a, next_agent)
     {
-        if (a->nodes_told < version && driver_hears(d, a))
-            f(arg, &(struct driver_untold){0, a->name});
+        if (a->nodes_told < version && leader_hears(d, a))
+            f(arg, &(struct leader_stale_peer){0, a->name});
     }
 }
 
 struct client_list {
-    struct driver *d;
+    struct leader *d;
     size_t n;
 };
 
@@ -145,7 +145,7 @@ static bool take_client(void *arg, const struct ledger_key *k)
     return c->n < KEY_LIMIT;
 }
 
-size_t trust_clients(struct driver *d)
+size_t trust_clients(struct leader *d)
 {
     struct client_list c = {.d = d};
 

@@ -3,23 +3,23 @@
 #ifndef ASSENT_TRUST_H
 #define ASSENT_TRUST_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Call it when this node becomes the leader. */
-void trust_begin(struct driver *d);
-void trust_tick(struct driver *d);
-void trust_proposed(struct driver *d, uint64_t ticket, bool committed);
-void trust_clear(struct driver *d);
+void trust_begin(struct leader *d);
+void trust_tick(struct leader *d);
+void trust_proposed(struct leader *d, uint64_t ticket, bool committed);
+void trust_clear(struct leader *d);
 /* A backup has replaced all keys at once (RECORD_RESTORE). */
-void trust_restored(struct driver *d);
+void trust_restored(struct leader *d);
 /* Returns whether a change of the keys is under way, by an operator or by this node. Another change must
  * wait: each of the two could revoke an operator's key because the other one is still there. */
-bool trust_busy(const struct driver *d);
+bool trust_busy(const struct leader *d);
 
 /* Adds the coordinators' keys to the message. They are borrowed until the ledger's keys change. */
-void trust_nodes(struct driver *d, struct wire_nodes *nodes);
+void trust_nodes(struct leader *d, struct wire_nodes *nodes);
 /* Puts all clients' keys into d->clients and returns how many there are. They are borrowed until the next
  * record is applied. */
-size_t trust_clients(struct driver *d);
+size_t trust_clients(struct leader *d);
 
 #endif

@@ -10,7 +10,7 @@
 
 enum { LOOK_ANSWER_MS = 5000 /* then the look goes on without this agent */ };
 
-static void detector_evaluate(struct driver *d)
+static void detector_evaluate(struct leader *d)
 {
     lock_look_join(d, d->look, d->last_look);
     victims_choose(d, d->look);
@@ -22,7 +22,7 @@ static void detector_evaluate(struct driver *d)
 static void detector_answered(void *arg, const char *json)
 {
     struct lock_question *q = arg;
-    struct driver *d = q->driver;
+    struct leader *d = q->leader;
 
     q->answer = json != NULL ? json_parse(json) : NULL;
     if (json != NULL)
@@ -31,14 +31,14 @@ static void detector_answered(void *arg, const char *json)
         detector_evaluate(d);
 }
 
-static void detector_ask_agent(struct driver *d, const struct seat *seat)
+static void detector_ask_agent(struct leader *d, const struct seat *seat)
 {
     struct lock_question *q = &d->look->questions[d->look->n_questions++];
     char text[NAME_LIMIT + 32];
-    const struct driver_inquiry inquiry = {
+    const struct leader_inquiry inquiry = {
         .resource = q->resource, .question = text, .agent = seat->agent->name, .timeout_ms = LOOK_ANSWER_MS};
 
-    q->driver = d;
+    q->leader = d;
     memcpy(q->resource, seat->served->name, sizeof q->resource);
     snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
     d->look->n_unanswered++;
@@ -46,7 +46,7 @@ static void detector_ask_agent(struct driver *d, const struct seat *seat)
 }
 
 /* Asks every agent of the resource, because each knows only its own remote branches. */
-static void detector_ask_resource(struct driver *d, const char *resource)
+static void detector_ask_resource(struct leader *d, const char *resource)
 {
     struct served_resource *s;
 
@@ -63,9 +63,9 @@ static void detector_ask_resource(struct driver *d, const char *resource)
     }
 }
 
-static void detector_look(struct driver *d)
+static void detector_look(struct leader *d)
 {
-    d->look = driver_alloc(1, sizeof *d->look);
+    d->look = leader_alloc(1, sizeof *d->look);
     d->look->begun_ms = d->now;
     for (const struct open_txn *t = d->open; t != NULL; t = t->hh.next) {
         for (size_t i = 0; t->n_branches > 1 && i < t->n_branches; i++)
@@ -76,14 +76,14 @@ static void detector_look(struct driver *d)
 }
 
 /* A database with long queues is slow to list them. It spends at most a third of its time on that. */
-static bool detector_pauses(const struct driver *d, const struct lock_look *last)
+static bool detector_pauses(const struct leader *d, const struct lock_look *last)
 {
     uint64_t paused_ms = d->now - last->ended_ms;
 
     return paused_ms < open_txns_pace_ms(d) || paused_ms < 2 * last->slowest_ms;
 }
 
-void detector_tick(struct driver *d)
+void detector_tick(struct leader *d)
 {
     if (d->look != NULL || (d->last_look != NULL && detector_pauses(d, d->last_look)))
         return;
@@ -95,7 +95,7 @@ void detector_tick(struct driver *d)
     }
 }
 
-void detector_clear(struct driver *d)
+void detector_clear(struct leader *d)
 {
     lock_look_free(d->look);
     lock_look_free(d->last_look);

@@ -4,10 +4,10 @@
 #ifndef ASSENT_DETECTOR_H
 #define ASSENT_DETECTOR_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
-void detector_tick(struct driver *d);
+void detector_tick(struct leader *d);
 /* The questions to agents must have ended before. */
-void detector_clear(struct driver *d);
+void detector_clear(struct leader *d);
 
 #endif

@@ -50,7 +50,7 @@ static void backend_owner_add(struct lock_look *look, const struct backend_owner
     struct backend_owner *o = backend_owner_find(look, &claim->key);
 
     if (o == NULL) {
-        o = driver_alloc(1, sizeof *o);
+        o = leader_alloc(1, sizeof *o);
         *o = *claim;
         HASH_ADD(hh, look->owners, key, sizeof o->key, o);
     } else if (!o->is_proved && o->txn != claim->txn) {
@@ -58,7 +58,7 @@ static void backend_owner_add(struct lock_look *look, const struct backend_owner
     }
 }
 
-static void claim_remote(const struct driver *d, struct lock_look *look, const struct lock_question *q,
+static void claim_remote(const struct leader *d, struct lock_look *look, const struct lock_question *q,
                          const cJSON *branch)
 {
     struct backend_owner claim = {.key = backend_of(q, branch), .is_proved = true};
@@ -124,7 +124,7 @@ static void lock_wait_add(struct lock_look *look, const struct lock_question *q,
 
     if (look->graph.n_nodes == LOOK_WAITS || key.backend == 0 || lock_wait_find(look, &key) != NULL)
         return;
-    w = driver_alloc(1, sizeof *w);
+    w = leader_alloc(1, sizeof *w);
     w->key = key;
     w->node = look->graph.n_nodes++;
     w->statement = json_number(cJSON_GetObjectItem(o, "statement"), 0);
@@ -164,7 +164,7 @@ static void lock_wait_assign(struct lock_wait *w, const struct backend_owner *o)
     }
 }
 
-static void read_waits_answer(const struct driver *d, struct lock_look *look, struct lock_question *q)
+static void read_waits_answer(const struct leader *d, struct lock_look *look, struct lock_question *q)
 {
     const char *server = member_text(q->answer, "server");
     const cJSON *branches = cJSON_GetObjectItem(q->answer, "branches");
@@ -188,7 +188,7 @@ static void read_waits_answer(const struct driver *d, struct lock_look *look, st
 /* Edges */
 
 /* A transaction that is a victim already comes first, then the youngest. The id breaks ties. */
-static uint64_t victim_rank(const struct driver *d, const struct open_txn *t)
+static uint64_t victim_rank(const struct leader *d, const struct open_txn *t)
 {
     uint64_t age_ms = t->age_ms + (d->now - t->heard_ms);
     uint64_t youth = age_ms < UINT32_MAX ? UINT32_MAX - age_ms : 1;
@@ -205,11 +205,11 @@ static void edge_add(struct cycle_graph *g, const struct lock_wait *from, const 
     if (to == NULL || g->n_edges == LOOK_EDGES)
         return;
     if (g->edges == NULL)
-        g->edges = driver_alloc(LOOK_EDGES, sizeof *g->edges);
+        g->edges = leader_alloc(LOOK_EDGES, sizeof *g->edges);
     g->edges[g->n_edges++] = (struct cycle_edge){from->node, to->node, rank};
 }
 
-static void edges_to_holder(const struct driver *d, struct lock_look *look, const struct lock_wait *w,
+static void edges_to_holder(const struct leader *d, struct lock_look *look, const struct lock_wait *w,
                             const struct lock_holder *h)
 {
     const struct backend_key key = {w->key.server, h->backend};
@@ -225,7 +225,7 @@ static void edges_to_holder(const struct driver *d, struct lock_look *look, cons
     }
 }
 
-static void edges_from(const struct driver *d, struct lock_look *look, const struct lock_wait *w)
+static void edges_from(const struct leader *d, struct lock_look *look, const struct lock_wait *w)
 {
     if (w->txn != NULL && w->txn->choices > 0 &&
         d->now - w->txn->chosen_ms < VICTIM_GRACE_MS + open_txns_pace_ms(d))
@@ -236,7 +236,7 @@ static void edges_from(const struct driver *d, struct lock_look *look, const str
     }
 }
 
-void lock_look_join(struct driver *d, struct lock_look *look, const struct lock_look *before)
+void lock_look_join(struct leader *d, struct lock_look *look, const struct lock_look *before)
 {
     look->ended_ms = d->now;
     for (size_t i = 0; i < look->n_questions; i++)

@@ -49,7 +49,7 @@ struct lock_wait {
 };
 
 struct lock_question {
-    struct driver *driver;
+    struct leader *leader;
     char resource[NAME_LIMIT + 1];
     cJSON *answer;   /* owned; NULL: none */
     uint64_t server; /* see struct backend_key; 0: unknown */
@@ -66,7 +66,7 @@ struct lock_look {
 };
 
 /* Builds the graph, when all questions have ended. `before` is the previous look, or NULL. */
-void lock_look_join(struct driver *d, struct lock_look *look, const struct lock_look *before);
+void lock_look_join(struct leader *d, struct lock_look *look, const struct lock_look *before);
 /* `look` may be NULL. */
 void lock_look_free(struct lock_look *look);
 

@@ -15,7 +15,7 @@ enum {
     BRANCHES_PER_MS = 4,
 };
 
-struct open_txn *open_txns_find(const struct driver *d, const struct txid *id)
+struct open_txn *open_txns_find(const struct leader *d, const struct txid *id)
 {
     struct open_txn *t;
 
@@ -23,9 +23,9 @@ struct open_txn *open_txns_find(const struct driver *d, const struct txid *id)
     return t;
 }
 
-static struct open_txn *open_txn_add(struct driver *d, struct lease *lease, const struct txid *id)
+static struct open_txn *open_txn_add(struct leader *d, struct lease *lease, const struct txid *id)
 {
-    struct open_txn *t = driver_alloc(1, sizeof *t);
+    struct open_txn *t = leader_alloc(1, sizeof *t);
 
     t->id = *id;
     t->heard_ms = d->now;
@@ -34,7 +34,7 @@ static struct open_txn *open_txn_add(struct driver *d, struct lease *lease, cons
     return t;
 }
 
-static void open_txn_free(struct driver *d, struct lease *lease, struct open_txn *t)
+static void open_txn_free(struct leader *d, struct lease *lease, struct open_txn *t)
 {
     d->n_open_branches -= t->n_branches;
     DL_DELETE(lease->open, t);
@@ -43,10 +43,10 @@ static void open_txn_free(struct driver *d, struct lease *lease, struct open_txn
     free(t);
 }
 
-static void open_txn_set_branches(struct driver *d, struct open_txn *t, const struct wire_open *o)
+static void open_txn_set_branches(struct leader *d, struct open_txn *t, const struct wire_open *o)
 {
     free(t->branches);
-    t->branches = driver_alloc(o->n_branches, sizeof *t->branches);
+    t->branches = leader_alloc(o->n_branches, sizeof *t->branches);
     d->n_open_branches = d->n_open_branches - t->n_branches + o->n_branches;
     t->n_branches = o->n_branches;
     for (size_t i = 0; i < o->n_branches; i++) {
@@ -57,7 +57,7 @@ static void open_txn_set_branches(struct driver *d, struct open_txn *t, const st
 }
 
 /* A delayed report makes a transaction look younger, so the highest age counts. */
-static void open_txn_take(struct driver *d, struct lease *lease, const struct wire_open *o)
+static void open_txn_take(struct leader *d, struct lease *lease, const struct wire_open *o)
 {
     const struct txid id = {d->group, lease->id, o->sequence, lease->nonce};
     struct open_txn *t = open_txns_find(d, &id);
@@ -77,7 +77,7 @@ static void open_txn_take(struct driver *d, struct lease *lease, const struct wi
     open_txn_set_branches(d, t, o);
 }
 
-void open_txns_report(struct driver *d, struct lease *lease, const struct wire_list *list)
+void open_txns_report(struct leader *d, struct lease *lease, const struct wire_list *list)
 {
     struct open_txn *t, *next;
     struct wire_open o;
@@ -95,7 +95,7 @@ void open_txns_report(struct driver *d, struct lease *lease, const struct wire_l
     }
 }
 
-uint32_t open_txns_pace_ms(const struct driver *d)
+uint32_t open_txns_pace_ms(const struct leader *d)
 {
     size_t ms = d->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;
 
@@ -104,7 +104,7 @@ uint32_t open_txns_pace_ms(const struct driver *d)
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
-struct wire_detection open_txns_answer(struct driver *d, const struct lease *lease)
+struct wire_detection open_txns_answer(struct leader *d, const struct lease *lease)
 {
     struct buf *list = &d->victims;
 

@@ -9,12 +9,12 @@
 
 enum { LOOK_VICTIMS = 64 /* further cycles wait for the next look */ };
 
-const struct deadlock *victims_history(const struct driver *d)
+const struct deadlock *victims_history(const struct leader *d)
 {
     return d->deadlocks;
 }
 
-void victims_keep(struct driver *d, size_t n)
+void victims_keep(struct leader *d, size_t n)
 {
     while (d->deadlocks != NULL && d->counters.deadlocks - d->deadlocks->prev->number >= n) {
         struct deadlock *oldest = d->deadlocks->prev;
@@ -24,7 +24,7 @@ void victims_keep(struct driver *d, size_t n)
     }
 }
 
-static void deadlock_add_wait(const struct driver *d, struct deadlock *k, const struct lock_wait *w)
+static void deadlock_add_wait(const struct leader *d, struct deadlock *k, const struct lock_wait *w)
 {
     struct deadlock_wait *to = &k->waits[k->n_waits++];
     const struct session *s;
@@ -75,12 +75,12 @@ static void deadlock_explain(const struct deadlock *k, char reason[TEXT_LIMIT + 
                       : ": it waits for another branch of its own; change this data through one resource");
 }
 
-static void deadlock_note(struct driver *d, const struct lock_look *look, const size_t *path, size_t length)
+static void deadlock_note(struct leader *d, const struct lock_look *look, const size_t *path, size_t length)
 {
-    struct deadlock *k = driver_alloc(1, sizeof *k);
+    struct deadlock *k = leader_alloc(1, sizeof *k);
 
     k->number = ++d->counters.deadlocks;
-    k->at_ms = driver_wall(d);
+    k->at_ms = leader_wall(d);
     k->length = length;
     for (size_t i = 0; i < length && i < DEADLOCK_WAITS_KEPT; i++)
         deadlock_add_wait(d, k, look->nodes[path[i]]);
@@ -91,7 +91,7 @@ static void deadlock_note(struct driver *d, const struct lock_look *look, const 
     victims_keep(d, DEADLOCKS_KEPT);
 }
 
-static void victim_choose(struct driver *d, struct lock_look *look, const size_t *path, size_t length)
+static void victim_choose(struct leader *d, struct lock_look *look, const size_t *path, size_t length)
 {
     const struct lock_wait *w = look->nodes[path[0]];
     struct open_txn *t = w->txn;
@@ -99,14 +99,14 @@ static void victim_choose(struct driver *d, struct lock_look *look, const size_t
     if (t->choices++ == 0)
         deadlock_note(d, look, path, length);
     t->chosen_ms = d->now;
-    t->victim = (struct wire_victim){t->id.sequence, driver_wall(d), w->statement, w->branch, t->reason};
+    t->victim = (struct wire_victim){t->id.sequence, leader_wall(d), w->statement, w->branch, t->reason};
     for (w = t->waits; w != NULL; w = w->sibling)
         cycles_remove(&look->graph, w->node);
 }
 
-void victims_choose(struct driver *d, struct lock_look *look)
+void victims_choose(struct leader *d, struct lock_look *look)
 {
-    size_t *path = driver_alloc(look->graph.n_nodes + 1, sizeof *path), length;
+    size_t *path = leader_alloc(look->graph.n_nodes + 1, sizeof *path), length;
 
     for (int i = 0; i < LOOK_VICTIMS && (length = cycles_find(&look->graph, path)) > 0; i++)
         victim_choose(d, look, path, length);

@@ -9,7 +9,7 @@
 
 static char *copy_text(const char *text)
 {
-    char *copy = driver_alloc(1, strlen(text) + 1);
+    char *copy = leader_alloc(1, strlen(text) + 1);
 
     return strcpy(copy, text);
 }
@@ -61,7 +61,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
         size += text_size(branches[i].resource) + text_size(branches[i].proof);
     if (size == 0)
         return NULL;
-    copies = driver_alloc(1, size);
+    copies = leader_alloc(1, size);
     at = (char *)(copies + n);
     for (size_t i = 0; i < n; i++) {
         struct branch_ref ref = branches[i];
@@ -90,7 +90,7 @@ void flight_set_branches(struct flight *f, const struct branch_ref *branches, si
 struct errand *flight_errand(struct flight *f, const struct commit_branch *b)
 {
     if (f->errands == NULL) {
-        f->errands = driver_alloc(f->commit.n, sizeof *f->errands);
+        f->errands = leader_alloc(f->commit.n, sizeof *f->errands);
         for (size_t i = 0; i < f->commit.n; i++)
             f->errands[i].flight = f;
     }
@@ -130,7 +130,7 @@ void flight_wait(struct flight *f, const struct reply_to *to, uint8_t wait)
         memmove(&f->waiters[0], &f->waiters[1], (WAITER_LIMIT - 1) * sizeof f->waiters[0]);
         f->n_waiters--;
     } else {
-        grown = driver_alloc(f->n_waiters + 1, sizeof *grown);
+        grown = leader_alloc(f->n_waiters + 1, sizeof *grown);
         if (f->n_waiters > 0)
             memcpy(grown, f->waiters, f->n_waiters * sizeof *grown);
         free(f->waiters);

@@ -4,7 +4,7 @@
 #ifndef ASSENT_FLIGHT_H
 #define ASSENT_FLIGHT_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Replaces the flight's branches by copies of these. Direct branches start as PREPARED, remote ones as
  * PREPARING. */

@@ -20,7 +20,7 @@
 
 /* The table */
 
-struct flight *flights_find(const struct driver *d, uint64_t session, uint64_t sequence)
+struct flight *flights_find(const struct leader *d, uint64_t session, uint64_t sequence)
 {
     struct flight_key key = {.session = session, .sequence = sequence};
     struct flight *f;
@@ -29,13 +29,13 @@ struct flight *flights_find(const struct driver *d, uint64_t session, uint64_t s
     return f;
 }
 
-bool flights_full(const struct driver *d)
+bool flights_full(const struct leader *d)
 {
     return HASH_COUNT(d->flights) >= d->options.max_transactions;
 }
 
 /* Returns the shortest time after which anything can be due. */
-static uint64_t shortest(const struct driver *d)
+static uint64_t shortest(const struct leader *d)
 {
     uint64_t ms = RESEND_MS;
 
@@ -49,28 +49,28 @@ static uint64_t shortest(const struct driver *d)
 /* Returns whether agents have all branches, and nobody waits for the transaction. Then only one thing can
  * become due: handing out the work again. After a long outage nearly all flights are in this state, and there
  * may be a hundred thousand, so they are looked at less often. */
-static bool is_left_to_agents(const struct driver *d, const struct flight *f)
+static bool is_left_to_agents(const struct leader *d, const struct flight *f)
 {
     return f->commit.state == COMMIT_RESOLVING && f->n_waiters == 0 &&
            d->now - f->since_ms >= d->options.grace_ms;
 }
 
-static struct flight **schedule_of(struct driver *d, const struct flight *f)
+static struct flight **schedule_of(struct leader *d, const struct flight *f)
 {
     return f->seldom ? &d->due_seldom : &d->due;
 }
 
 /* All flights in a list are due after the same time, so appending keeps the list sorted. */
-static void schedule(struct driver *d, struct flight *f)
+static void schedule(struct leader *d, struct flight *f)
 {
     f->seldom = is_left_to_agents(d, f);
     f->due_ms = d->now + (f->seldom ? RESEND_MS : shortest(d) / 4);
     DL_APPEND(*schedule_of(d, f), f);
 }
 
-struct flight *flights_add(struct driver *d, const struct flight_start *start)
+struct flight *flights_add(struct leader *d, const struct flight_start *start)
 {
-    struct flight *f = driver_alloc(1, sizeof *f);
+    struct flight *f = leader_alloc(1, sizeof *f);
     struct lease *lease;
 
     f->id = start->id;
@@ -97,7 +97,7 @@ static void leave_lease(struct flight *f)
     f->lease = NULL;
 }
 
-static void drop(struct driver *d, struct flight *f)
+static void drop(struct leader *d, struct flight *f)
 {
     leave_lease(f);
     shares_leave(d, f);
@@ -125,14 +125,14 @@ void flights_reason(struct flight *f, const char *format, ...)
 
 /* Answers */
 
-void flights_ask_again(struct driver *d, struct flight *f)
+void flights_ask_again(struct leader *d, struct flight *f)
 {
     for (size_t i = 0; i < f->n_waiters; i++)
-        driver_reply_unknown(d, &f->waiters[i].to);
+        leader_reply_unknown(d, &f->waiters[i].to);
     flight_keep_waiters(f, 0);
 }
 
-static const char *over_reason(const struct driver *d, uint64_t session)
+static const char *over_reason(const struct leader *d, uint64_t session)
 {
     const struct session *s = ledger_session(d->ledger, session);
 
@@ -150,7 +150,7 @@ static enum verdict what_stands(const struct decision *decision, const struct fl
     return VERDICT_ABORT;
 }
 
-void flights_answer(struct driver *d, const struct txid *id, const struct flight *f, const struct reply_to *to)
+void flights_answer(struct leader *d, const struct txid *id, const struct flight *f, const struct reply_to *to)
 {
     const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
     struct wire_message m = {.type = WIRE_DECIDED};
@@ -164,12 +164,12 @@ void flights_answer(struct driver *d, const struct txid *id, const struct flight
     } else if (m.decided.verdict == VERDICT_ABORT) {
         m.decided.reason = over_reason(d, id->session);
     }
-    driver_reply(d, to, &m);
+    leader_reply(d, to, &m);
     crash_point(CRASH_COORD_ANSWERED);
 }
 
 /* Answers callers that wait for the decision. If the transaction is completed, answers all others, too. */
-static void answer_waiters(struct driver *d, struct flight *f)
+static void answer_waiters(struct leader *d, struct flight *f)
 {
     bool completed = commit_completed(&f->commit);
     size_t left = 0;
@@ -188,7 +188,7 @@ static void answer_waiters(struct driver *d, struct flight *f)
 /* A remote branch is prepared with the proof that its client sent. All other work gets the proof from the
  * transaction's record. That record stays until every branch is finished. An operator's FORGET can end it
  * earlier only if all branches are heuristic, and flights_heuristic() has finished those. */
-static struct wire_work_item errand_item(const struct driver *d, const struct work *w)
+static struct wire_work_item errand_item(const struct leader *d, const struct work *w)
 {
     const struct errand *errand = (const struct errand *)((const char *)w - offsetof(struct errand, work));
     const struct flight *f = errand->flight;
@@ -204,7 +204,7 @@ static struct wire_work_item errand_item(const struct driver *d, const struct wo
         .proof = errand->kind == WORK_PREPARE ? b->proof : agents_proof(d, &f->id, b->number, b->resource)};
 }
 
-void flights_queue(struct driver *d, struct flight *f, struct commit_branch *b, enum work_kind kind)
+void flights_queue(struct leader *d, struct flight *f, struct commit_branch *b, enum work_kind kind)
 {
     struct errand *errand = flight_errand(f, b);
     struct work *w = &errand->work;
@@ -226,13 +226,13 @@ void flights_queue(struct driver *d, struct flight *f, struct commit_branch *b, 
 
 /* Returns whether agents may finish the branch. A direct branch is left to its client for a while, which is
  * faster because it has the connection. */
-static bool for_agents(const struct driver *d, const struct flight *f, const struct commit_branch *b)
+static bool for_agents(const struct leader *d, const struct flight *f, const struct commit_branch *b)
 {
     return b->kind == BRANCH_REMOTE || f->commit.agents_finish || f->lease == NULL ||
            d->now - f->since_ms >= d->options.grace_ms;
 }
 
-static void hand_out(struct driver *d, struct flight *f)
+static void hand_out(struct leader *d, struct flight *f)
 {
     enum work_kind kind = f->commit.verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK;
 
@@ -244,21 +244,21 @@ static void hand_out(struct driver *d, struct flight *f)
     }
 }
 
-static void ask_votes(struct driver *d, struct flight *f)
+static void ask_votes(struct leader *d, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++)
         if (f->commit.branches[i].state == BRANCH_VOTING)
             flights_queue(d, f, &f->commit.branches[i], WORK_PREPARE);
 }
 
-void flights_agents_finish(struct driver *d, struct flight *f)
+void flights_agents_finish(struct leader *d, struct flight *f)
 {
     f->commit.agents_finish = true;
     if (f->commit.state == COMMIT_RESOLVING)
         hand_out(d, f);
 }
 
-void flights_seen(struct driver *d, struct flight *f, struct commit_branch *b)
+void flights_seen(struct leader *d, struct flight *f, struct commit_branch *b)
 {
     if (f->commit.state == COMMIT_RESOLVING && b->state == BRANCH_FINISHING && for_agents(d, f, b))
         flights_queue(d, f, b, f->commit.verdict == VERDICT_COMMIT ? WORK_COMMIT : WORK_ROLLBACK);
@@ -268,7 +268,7 @@ void flights_seen(struct driver *d, struct flight *f, struct commit_branch *b)
 
 /* Removes branches in resources that are not registered. Nobody would ever report on them, so the record
  * could not go. If such a resource gets an agent later, that agent's scan asks what to do. */
-static size_t leave_unknown_out(struct driver *d, size_t n)
+static size_t leave_unknown_out(struct leader *d, size_t n)
 {
     size_t left = 0;
 
@@ -278,7 +278,7 @@ static size_t leave_unknown_out(struct driver *d, size_t n)
     return left;
 }
 
-static void propose(struct driver *d, struct flight *f)
+static void propose(struct leader *d, struct flight *f)
 {
     char text[TEXT_LIMIT + 1];
     size_t n = commit_decided_branches(&f->commit, d->branches);
@@ -294,21 +294,21 @@ static void propose(struct driver *d, struct flight *f)
     r.decide.reason = naming_join(f->label, f->commit.verdict == VERDICT_ABORT ? f->reason : NULL, text);
     r.decide.n_branches = n;
     r.decide.branches = d->branches;
-    f->ticket = driver_log(d, &r);
+    f->ticket = leader_log(d, &r);
 }
 
-static void queue_end(struct driver *d, struct flight *f)
+static void queue_end(struct leader *d, struct flight *f)
 {
     if (f->ending_queued)
         return;
     f->ending_queued = true;
     DL_APPEND2(d->ends, f, end_prev, end_next);
-    driver_lazily(d);
+    leader_lazily(d);
     if (locker_find(ledger_locks(d->ledger), f->id.session, f->id.sequence) != NULL)
-        (void)driver_barrier(d); /* the end releases locks, so it must not wait */
+        (void)leader_barrier(d); /* the end releases locks, so it must not wait */
 }
 
-void flights_flush(struct driver *d)
+void flights_flush(struct leader *d)
 {
     struct flight *f, *next;
 
@@ -317,7 +317,7 @@ void flights_flush(struct driver *d)
         struct record r = {.type = RECORD_END, .session = f->id.session, .sequence = f->id.sequence};
 
         crash_point(CRASH_COORD_BEFORE_END);
-        f->ticket = driver_log(d, &r);
+        f->ticket = leader_log(d, &r);
         f->ending_queued = false;
         DL_DELETE2(d->ends, f, end_prev, end_next);
     }
@@ -326,7 +326,7 @@ void flights_flush(struct driver *d)
 /* If too many heuristic outcomes are kept already, the transaction stays unfinished and counts in its
  * client's share until an operator has deleted some. Otherwise a client could fill the ledger by having
  * branches committed that it never prepared: each of them leaves a heuristic outcome. */
-void flights_note_heuristic(struct driver *d, struct flight *f, struct commit_branch *b, enum heuristic kind,
+void flights_note_heuristic(struct leader *d, struct flight *f, struct commit_branch *b, enum heuristic kind,
                             const char *text)
 {
     struct errand *errand = flight_errand(f, b);
@@ -344,7 +344,7 @@ void flights_note_heuristic(struct driver *d, struct flight *f, struct commit_br
     r.heuristic.kind = (uint8_t)kind;
     r.heuristic.resource = b->resource;
     r.heuristic.text = text;
-    (void)driver_log(d, &r);
+    (void)leader_log(d, &r);
 }
 
 void flights_problem(struct flight *f, const struct commit_branch *b, const char *text)
@@ -354,7 +354,7 @@ void flights_problem(struct flight *f, const struct commit_branch *b, const char
 
 /* Steps */
 
-void flights_do(struct driver *d, struct flight *f, unsigned actions)
+void flights_do(struct leader *d, struct flight *f, unsigned actions)
 {
     shares_update(d, f);
     if (actions & COMMIT_DO_PREPARE)
@@ -375,14 +375,14 @@ void flights_do(struct driver *d, struct flight *f, unsigned actions)
         drop(d, f);
 }
 
-static void step(struct driver *d, struct flight *f, enum commit_event event)
+static void step(struct leader *d, struct flight *f, enum commit_event event)
 {
     flights_do(d, f, commit_step(&f->commit, event));
 }
 
 /* Replaces what was requested by the decision that stands. Even the branches may be those of another
  * proposal. Proofs stay in the record. */
-static void take_over(struct driver *d, struct flight *f, const struct decision *decision)
+static void take_over(struct leader *d, struct flight *f, const struct decision *decision)
 {
     for (size_t i = 0; i < decision->n_branches; i++) {
         const struct decision_branch *from = &decision->branches[i];
@@ -401,7 +401,7 @@ static void take_over(struct driver *d, struct flight *f, const struct decision 
 }
 
 /* A transaction that was staged before the group was restored from a backup is left to an operator. */
-void flights_adopt(struct driver *d, const struct decision *decision)
+void flights_adopt(struct leader *d, const struct decision *decision)
 {
     struct flight_start start = {
         .id = decision->id, .origin = decision->origin, .agents_finish = decision->agents_finish};
@@ -419,7 +419,7 @@ void flights_adopt(struct driver *d, const struct decision *decision)
     step(d, f, COMMIT_STANDS);
 }
 
-void flights_decided(struct driver *d, const struct record *r, const struct ledger_result *result)
+void flights_decided(struct leader *d, const struct record *r, const struct ledger_result *result)
 {
     const struct decision *decision = ledger_decision(d->ledger, r->session, r->sequence);
     struct flight *f = flights_find(d, r->session, r->sequence);
@@ -447,14 +447,14 @@ void flights_decided(struct driver *d, const struct record *r, const struct ledg
     step(d, f, COMMIT_STANDS);
 }
 
-struct flight *flights_ending(const struct driver *d, const struct record *r)
+struct flight *flights_ending(const struct leader *d, const struct record *r)
 {
     struct flight *f = flights_find(d, r->session, r->sequence);
 
     return f != NULL && (f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING) ? f : NULL;
 }
 
-void flights_ended(struct driver *d, const struct record *r)
+void flights_ended(struct leader *d, const struct record *r)
 {
     struct flight *f = flights_ending(d, r);
 
@@ -464,7 +464,7 @@ void flights_ended(struct driver *d, const struct record *r)
 
 /* The branch is finished once its heuristic outcome is in the log. This is also true for the next leader, and
  * if the entry came so late that the work was handed out again. */
-void flights_heuristic(struct driver *d, const struct record *r)
+void flights_heuristic(struct leader *d, const struct record *r)
 {
     const struct decision *decision = ledger_decision(d->ledger, r->session, r->sequence);
     struct flight *f = flights_find(d, r->session, r->sequence);
@@ -487,7 +487,7 @@ void flights_heuristic(struct driver *d, const struct record *r)
 /* The client is gone, so agents must finish its branches. A transaction without a decision will never be
  * committed: the end of the session is in the log (the fence). A staged transaction is not affected by that.
  * Its client will not say any more whether the branches are prepared, so agents must find out. */
-void flights_session_over(struct driver *d, struct lease *lease)
+void flights_session_over(struct leader *d, struct lease *lease)
 {
     struct flight *f, *next;
 
@@ -503,7 +503,7 @@ void flights_session_over(struct driver *d, struct lease *lease)
     }
 }
 
-static void resolved(struct driver *d, struct flight *f)
+static void resolved(struct leader *d, struct flight *f)
 {
     if (f->commit.state != COMMIT_RESOLVING || f->origin == ORIGIN_OPERATOR)
         return;
@@ -514,7 +514,7 @@ static void resolved(struct driver *d, struct flight *f)
 }
 
 /* Walks through the range or through the session's flights, whichever is shorter. */
-void flights_resolved(struct driver *d, struct lease *lease, const struct range *range)
+void flights_resolved(struct leader *d, struct lease *lease, const struct range *range)
 {
     struct flight *f, *next;
 
@@ -543,7 +543,7 @@ static const char *voteless(const struct flight *f)
     return "";
 }
 
-static void look(struct driver *d, struct flight *f)
+static void look(struct leader *d, struct flight *f)
 {
     if (f->commit.state == COMMIT_RESOLVING) {
         hand_out(d, f);
@@ -561,7 +561,7 @@ static void look(struct driver *d, struct flight *f)
     }
 }
 
-static void look_at_due(struct driver *d, struct flight **list)
+static void look_at_due(struct leader *d, struct flight **list)
 {
     while (*list != NULL && (*list)->due_ms <= d->now) {
         struct flight *f = *list;
@@ -572,14 +572,14 @@ static void look_at_due(struct driver *d, struct flight **list)
     }
 }
 
-void flights_tick(struct driver *d)
+void flights_tick(struct leader *d)
 {
     look_at_due(d, &d->due);
     look_at_due(d, &d->due_seldom);
 }
 
 /* The callers must ask again. But a staged transaction goes on without them. */
-static void lost(struct driver *d, struct flight *f)
+static void lost(struct leader *d, struct flight *f)
 {
     flights_ask_again(d, f);
     if (ledger_branch_standing(d->ledger, &f->id) == STANDING_STAGED)
@@ -588,7 +588,7 @@ static void lost(struct driver *d, struct flight *f)
         step(d, f, COMMIT_LOST);
 }
 
-void flights_lost(struct driver *d, uint64_t ticket)
+void flights_lost(struct leader *d, uint64_t ticket)
 {
     struct flight *f, *next;
 
@@ -603,14 +603,14 @@ void flights_lost(struct driver *d, uint64_t ticket)
     }
 }
 
-void flights_clear(struct driver *d, bool tell)
+void flights_clear(struct leader *d, bool tell)
 {
     struct flight *f, *next;
 
     HASH_ITER(hh, d->flights, f, next)
     {
         for (size_t i = 0; tell && i < f->n_waiters; i++)
-            driver_reply_error(d, &f->waiters[i].to, TX_ENOTLEADER, "this coordinator has lost the lead");
+            leader_reply_error(d, &f->waiters[i].to, TX_ENOTLEADER, "this coordinator has lost the lead");
         drop(d, f);
     }
 }

@@ -23,7 +23,7 @@ static struct found_key key_of(const struct txid *id, uint16_t branch, const cha
     return key;
 }
 
-struct found *found_get(const struct driver *d, const struct txid *id, uint16_t branch, const char *resource)
+struct found *found_get(const struct leader *d, const struct txid *id, uint16_t branch, const char *resource)
 {
     struct found_key key = key_of(id, branch, resource);
     struct found *f;
@@ -32,7 +32,7 @@ struct found *found_get(const struct driver *d, const struct txid *id, uint16_t 
     return f;
 }
 
-static struct doubt *doubt_find(const struct driver *d, const struct txid *id)
+static struct doubt *doubt_find(const struct leader *d, const struct txid *id)
 {
     struct doubt *doubt;
 
@@ -40,19 +40,19 @@ static struct doubt *doubt_find(const struct driver *d, const struct txid *id)
     return doubt;
 }
 
-struct found *found_of(const struct driver *d, const struct txid *id)
+struct found *found_of(const struct leader *d, const struct txid *id)
 {
     const struct doubt *doubt = doubt_find(d, id);
 
     return doubt == NULL ? NULL : doubt->branches;
 }
 
-static void join_doubt(struct driver *d, struct found *f)
+static void join_doubt(struct leader *d, struct found *f)
 {
     struct doubt *doubt = doubt_find(d, &f->key.id);
 
     if (doubt == NULL) {
-        doubt = driver_alloc(1, sizeof *doubt);
+        doubt = leader_alloc(1, sizeof *doubt);
         doubt->id = f->key.id;
         doubt->since_ms = d->now;
         HASH_ADD(hh, d->doubts, id, sizeof doubt->id, doubt);
@@ -61,7 +61,7 @@ static void join_doubt(struct driver *d, struct found *f)
     DL_APPEND(doubt->branches, f);
 }
 
-static void leave_doubt(struct driver *d, struct found *f)
+static void leave_doubt(struct leader *d, struct found *f)
 {
     DL_DELETE(f->doubt->branches, f);
     if (f->doubt->branches != NULL)
@@ -75,14 +75,14 @@ static void leave_doubt(struct driver *d, struct found *f)
  * be flights. One resource may use as many of them as it leaves free for the others. So an agent that reports
  * branches without end cannot keep those of other agents from being finished. The next scan reports again
  * what found no room. */
-static bool has_room(struct driver *d, const char *resource)
+static bool has_room(struct leader *d, const char *resource)
 {
     size_t n = HASH_COUNT(d->found);
 
     return n < d->options.max_transactions && seats_of(d, resource)->found < d->options.max_transactions - n;
 }
 
-static struct found *note(struct driver *d, const struct wire_report *r)
+static struct found *note(struct leader *d, const struct wire_report *r)
 {
     struct found *f = found_get(d, &r->id, r->branch, r->resource);
 
@@ -90,7 +90,7 @@ static struct found *note(struct driver *d, const struct wire_report *r)
         if (!has_room(d, r->resource))
             return NULL;
         seats_of(d, r->resource)->found++;
-        f = driver_alloc(1, sizeof *f);
+        f = leader_alloc(1, sizeof *f);
         f->key = key_of(&r->id, r->branch, r->resource);
         HASH_ADD(hh, d->found, key, sizeof f->key, f);
         join_doubt(d, f);
@@ -104,7 +104,7 @@ static struct found *note(struct driver *d, const struct wire_report *r)
     return f;
 }
 
-static void found_free(struct driver *d, struct found *f)
+static void found_free(struct leader *d, struct found *f)
 {
     queues_cancel(&f->work);
     seats_of(d, f->key.resource)->found--;
@@ -115,7 +115,7 @@ static void found_free(struct driver *d, struct found *f)
     free(f);
 }
 
-bool found_done(struct driver *d, const struct txid *id, uint16_t branch, const char *resource)
+bool found_done(struct leader *d, const struct txid *id, uint16_t branch, const char *resource)
 {
     struct found *f = found_get(d, id, branch, resource);
 
@@ -124,7 +124,7 @@ bool found_done(struct driver *d, const struct txid *id, uint16_t branch, const 
     return f != NULL;
 }
 
-void found_ended(struct driver *d, const struct record *r)
+void found_ended(struct leader *d, const struct record *r)
 {
     const struct flight *f = flights_ending(d, r);
 
@@ -132,7 +132,7 @@ void found_ended(struct driver *d, const struct record *r)
         (void)found_done(d, &f->id, f->commit.branches[i].number, f->commit.branches[i].resource);
 }
 
-size_t found_collect(const struct driver *d, const struct txid *id, struct branch_ref *out)
+size_t found_collect(const struct leader *d, const struct txid *id, struct branch_ref *out)
 {
     size_t n = 0;
 
@@ -142,7 +142,7 @@ size_t found_collect(const struct driver *d, const struct txid *id, struct branc
     return n;
 }
 
-static struct wire_work_item found_item(const struct driver *d, const struct work *w)
+static struct wire_work_item found_item(const struct leader *d, const struct work *w)
 {
     const struct found *f = (const struct found *)((const char *)w - offsetof(struct found, work));
 
@@ -158,7 +158,7 @@ static struct wire_work_item found_item(const struct driver *d, const struct wor
 
 /* Copies the proof, because somebody else may finish the branch, and the record may be gone when the work is
  * sent. From the proof the agent can then tell that the branch was finished. */
-static void hand_out(struct driver *d, struct found *f, enum work_kind kind)
+static void hand_out(struct leader *d, struct found *f, enum work_kind kind)
 {
     const char *proof = agents_proof(d, &f->key.id, (uint16_t)f->key.branch, f->key.resource);
 
@@ -171,7 +171,7 @@ static void hand_out(struct driver *d, struct found *f, enum work_kind kind)
     queues_add(d, &f->work);
 }
 
-static void propose_abort(struct driver *d, const struct txid *id, enum origin origin, const char *reason)
+static void propose_abort(struct leader *d, const struct txid *id, enum origin origin, const char *reason)
 {
     struct branch_ref branches[BRANCH_LIMIT];
     const struct flight_start start = {.id = *id,
@@ -191,7 +191,7 @@ static void propose_abort(struct driver *d, const struct txid *id, enum origin o
 
 /* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
  * still does so later, it gets the decision that stands. */
-static void abort_old(struct driver *d, const struct found *f)
+static void abort_old(struct leader *d, const struct found *f)
 {
     const struct session *s = ledger_session(d->ledger, f->key.id.session);
     char reason[TEXT_LIMIT + 1];
@@ -210,7 +210,7 @@ static void abort_old(struct driver *d, const struct found *f)
  * and a branch that wrote nothing to its own server's tables gets its transaction number only then. So no
  * branch may have begun earlier, and agents get time to report all of them.
  */
-static bool began_later(const struct driver *d, const struct found *f)
+static bool began_later(const struct leader *d, const struct found *f)
 {
     bool later = false;
 
@@ -228,7 +228,7 @@ static bool began_later(const struct driver *d, const struct found *f)
  * so right now. But if the transaction began after the restore, nobody can have decided it, and its client is
  * refused, so the leader aborts it. Nodes of an older version would not take this decision from the log, so
  * all nodes must be new enough. */
-static void abort_later(struct driver *d, struct found *f, const struct wire_report *r)
+static void abort_later(struct leader *d, struct found *f, const struct wire_report *r)
 {
     f->began = (uint8_t)moments_compare(d, r);
     if (flights_find(d, r->id.session, r->id.sequence) != NULL || !began_later(d, f) ||
@@ -238,7 +238,7 @@ static void abort_later(struct driver *d, struct found *f, const struct wire_rep
                   "its session is from before the restore, and it began after that");
 }
 
-void found_report(struct driver *d, const struct wire_report *r)
+void found_report(struct leader *d, const struct wire_report *r)
 {
     enum standing standing = ledger_branch_standing(d->ledger, &r->id);
     struct flight *flight = flights_find(d, r->id.session, r->id.sequence);
@@ -263,13 +263,13 @@ void found_report(struct driver *d, const struct wire_report *r)
     }
 }
 
-void found_tick(struct driver *d)
+void found_tick(struct leader *d)
 {
     while (d->heard != NULL && d->now - d->heard->heard_ms > FOUND_MS)
         found_free(d, d->heard);
 }
 
-void found_clear(struct driver *d)
+void found_clear(struct leader *d)
 {
     struct found *f, *next;
 

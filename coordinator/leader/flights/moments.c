@@ -37,25 +37,25 @@ static void moment_answered(void *arg, const char *json)
     cJSON_Delete(answer);
 }
 
-static void moment_ask(struct driver *d, struct served_resource *s)
+static void moment_ask(struct leader *d, struct served_resource *s)
 {
     char question[NAME_LIMIT + 32];
-    const struct driver_inquiry q = {
+    const struct leader_inquiry q = {
         .resource = s->name, .question = question, .timeout_ms = MOMENT_AGAIN_MS / 2};
 
     if (s->moment == NULL)
-        s->moment = driver_alloc(1, sizeof *s->moment);
+        s->moment = leader_alloc(1, sizeof *s->moment);
     s->moment->asked_ms = d->now;
     snprintf(question, sizeof question, "{\"moment\":\"%s\"}", s->name);
     asks_inquire(d, &q, moment_answered, s->moment);
 }
 
-static bool moment_due(const struct driver *d, const struct served_resource *s)
+static bool moment_due(const struct leader *d, const struct served_resource *s)
 {
     return s->moment == NULL || (!s->moment->known && d->now - s->moment->asked_ms >= MOMENT_AGAIN_MS);
 }
 
-void moments_tick(struct driver *d)
+void moments_tick(struct leader *d)
 {
     struct served_resource *s, *next;
 
@@ -70,18 +70,18 @@ void moments_tick(struct driver *d)
 
 /* ◆ This must not happen when the decision is only proposed. Until it is in the log, an operator may still
  * decide otherwise at another leader. */
-void moments_decided(struct driver *d, const struct txid *id, const struct decision *decision)
+void moments_decided(struct leader *d, const struct txid *id, const struct decision *decision)
 {
     if (decision->verdict != VERDICT_ABORT || decision->origin != ORIGIN_INSPECTION ||
         !ledger_session_lost(d->ledger, id->session))
         return;
     if (d->later == NULL)
-        d->later = driver_alloc(1, sizeof *d->later);
+        d->later = leader_alloc(1, sizeof *d->later);
     if (!moments_knows(d, id))
         d->later->ids[d->later->n++ % LATER_LIMIT] = *id;
 }
 
-bool moments_knows(const struct driver *d, const struct txid *id)
+bool moments_knows(const struct leader *d, const struct txid *id)
 {
     for (size_t i = 0; d->later != NULL && i < d->later->n && i < LATER_LIMIT; i++) {
         if (txid_equal(&d->later->ids[i], id))
@@ -92,7 +92,7 @@ bool moments_knows(const struct driver *d, const struct txid *id)
 
 /* After a failover of the database its numbers continue on another timeline, so the leader asks for the
  * moment again. */
-enum began moments_compare(struct driver *d, const struct wire_report *r)
+enum began moments_compare(struct leader *d, const struct wire_report *r)
 {
     struct served_moment *m = seats_of(d, r->resource)->moment;
     struct pg_proof branch;
@@ -105,7 +105,7 @@ enum began moments_compare(struct driver *d, const struct wire_report *r)
     return pg_proof_is_later(&branch, &m->proof) ? BEGAN_LATER : BEGAN_EARLIER;
 }
 
-void moments_clear(struct driver *d)
+void moments_clear(struct leader *d)
 {
     free(d->later);
     d->later = NULL;

@@ -13,7 +13,7 @@
 #ifndef ASSENT_MOMENTS_H
 #define ASSENT_MOMENTS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 enum began {
     BEGAN_UNKNOWN, /* this kind of resource does not number its transactions */
@@ -21,14 +21,14 @@ enum began {
     BEGAN_LATER,
 };
 
-void moments_tick(struct driver *d);
+void moments_tick(struct leader *d);
 /* Returns when the branch of this report began to write. */
-enum began moments_compare(struct driver *d, const struct wire_report *r);
+enum began moments_compare(struct leader *d, const struct wire_report *r);
 /* The log has this decision of the transaction. If it was aborted because it began later, this remembers it:
  * another branch that cannot prove that may be found at any time. */
-void moments_decided(struct driver *d, const struct txid *id, const struct decision *decision);
+void moments_decided(struct leader *d, const struct txid *id, const struct decision *decision);
 /* Returns whether the transaction was aborted lately because it began later. */
-bool moments_knows(const struct driver *d, const struct txid *id);
-void moments_clear(struct driver *d);
+bool moments_knows(const struct leader *d, const struct txid *id);
+void moments_clear(struct leader *d);
 
 #endif

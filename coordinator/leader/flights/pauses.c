@@ -13,17 +13,17 @@ bool pauses_covers(const struct commit_pause *p, const char *resource)
     return p->n_resources == 0;
 }
 
-void pauses_begin(struct driver *d, struct commit_pause *p)
+void pauses_begin(struct leader *d, struct commit_pause *p)
 {
     DL_APPEND(d->holds.pauses, p);
 }
 
-void pauses_end(struct driver *d, struct commit_pause *p)
+void pauses_end(struct leader *d, struct commit_pause *p)
 {
     DL_DELETE(d->holds.pauses, p);
 }
 
-static bool pause_stops(const struct driver *d, const struct commit_pause *p, const struct flight *f)
+static bool pause_stops(const struct leader *d, const struct commit_pause *p, const struct flight *f)
 {
     if (p->staged_may_commit && ledger_branch_standing(d->ledger, &f->id) == STANDING_STAGED)
         return false;
@@ -33,7 +33,7 @@ static bool pause_stops(const struct driver *d, const struct commit_pause *p, co
     return false;
 }
 
-static bool is_stopped(const struct driver *d, const struct flight *f)
+static bool is_stopped(const struct leader *d, const struct flight *f)
 {
     for (const struct commit_pause *p = d->holds.pauses; p != NULL; p = p->next)
         if (pause_stops(d, p, f))
@@ -41,7 +41,7 @@ static bool is_stopped(const struct driver *d, const struct flight *f)
     return false;
 }
 
-void pauses_forget(struct driver *d, struct flight *f)
+void pauses_forget(struct leader *d, struct flight *f)
 {
     if (f->kept_prev != NULL)
         DL_DELETE2(d->holds.kept, f, kept_prev, kept_next);
@@ -49,13 +49,13 @@ void pauses_forget(struct driver *d, struct flight *f)
 }
 
 /* ◆ An operator's COMMIT names only the branches that scans have seen, so it may concern any pause. */
-static void overrule_all(struct driver *d)
+static void overrule_all(struct leader *d)
 {
     for (struct commit_pause *p = d->holds.pauses; p != NULL; p = p->next)
         p->overruled = true;
 }
 
-bool pauses_keep(struct driver *d, struct flight *f)
+bool pauses_keep(struct leader *d, struct flight *f)
 {
     pauses_forget(d, f);
     if (f->commit.verdict == VERDICT_ABORT)
@@ -70,7 +70,7 @@ bool pauses_keep(struct driver *d, struct flight *f)
     return true;
 }
 
-void pauses_review(struct driver *d)
+void pauses_review(struct leader *d)
 {
     struct flight *f, *next;
 

@@ -5,7 +5,7 @@
 #include "coordinator/leader/flights/flights.h"
 #include "libtx/shared/log/crash.h"
 
-static void step(struct driver *d, struct flight *f, enum commit_event event)
+static void step(struct leader *d, struct flight *f, enum commit_event event)
 {
     flights_do(d, f, commit_step(&f->commit, event));
 }
@@ -14,7 +14,7 @@ static void step(struct driver *d, struct flight *f, enum commit_event event)
 
 /* The copies have no proofs. What a staged record has in that place only serves staged_settle(), and proves
  * no outcome. */
-static void take_over(struct driver *d, struct flight *f, const struct decision *decision)
+static void take_over(struct leader *d, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
 
@@ -31,7 +31,7 @@ static void take_over(struct driver *d, struct flight *f, const struct decision 
     f->since_ms = d->now;
 }
 
-void staged_hold(struct driver *d, struct flight *f)
+void staged_hold(struct leader *d, struct flight *f)
 {
     take_over(d, f, ledger_decision(d->ledger, f->id.session, f->id.sequence));
     flight_set_text(&f->reason, NULL); /* the reason for an abort that did not happen */
@@ -42,7 +42,7 @@ void staged_hold(struct driver *d, struct flight *f)
 
 /* If a verdict is proposed, the flight waits for that one. But an abort may have been refused, because it was
  * proposed before this leader knew of the stage. Then the transaction is staged again. */
-void staged_applied(struct driver *d, struct flight *f, const struct record *r)
+void staged_applied(struct leader *d, struct flight *f, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && f->commit.verdict == VERDICT_ABORT;
 
@@ -73,7 +73,7 @@ static bool were_staged(const struct flight *f, const struct wire_decide *m)
     return true;
 }
 
-int staged_decide(struct driver *d, struct flight *f, const struct wire_decide *m, struct tx_error *e)
+int staged_decide(struct leader *d, struct flight *f, const struct wire_decide *m, struct tx_error *e)
 {
     if (!were_staged(f, m))
         return err_set(e, TX_EINVAL, "a branch was not staged, or is named twice");
@@ -86,7 +86,7 @@ int staged_decide(struct driver *d, struct flight *f, const struct wire_decide *
     return TX_OK;
 }
 
-void staged_resolve(struct driver *d, struct flight *f, enum verdict verdict)
+void staged_resolve(struct leader *d, struct flight *f, enum verdict verdict)
 {
     f->origin = ORIGIN_OPERATOR;
     f->commit.agents_finish = true;
@@ -95,7 +95,7 @@ void staged_resolve(struct driver *d, struct flight *f, enum verdict verdict)
 }
 
 /* Agents finish all branches from now on: the client is gone, or will get its answer with the decision. */
-void staged_vote(struct driver *d, struct flight *f, struct commit_branch *b, const struct wire_report *r)
+void staged_vote(struct leader *d, struct flight *f, struct commit_branch *b, const struct wire_report *r)
 {
     bool refused = r->kind == REPORT_REFUSED;
 
@@ -114,7 +114,7 @@ void staged_vote(struct driver *d, struct flight *f, struct commit_branch *b, co
 /* Inspection */
 
 /* If an agent does not answer, that is no vote. It is asked again until it does. */
-void staged_settle(struct driver *d, struct flight *f)
+void staged_settle(struct leader *d, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++) {
         struct commit_branch *b = &f->commit.branches[i];
@@ -125,7 +125,7 @@ void staged_settle(struct driver *d, struct flight *f)
     crash_point(CRASH_COORD_INSPECTING);
 }
 
-void staged_look(struct driver *d, struct flight *f)
+void staged_look(struct leader *d, struct flight *f)
 {
     const struct session *s = ledger_session(d->ledger, f->id.session);
 

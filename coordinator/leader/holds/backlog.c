@@ -5,7 +5,7 @@
 
 #include "coordinator/leader/flights/flights.h"
 
-static const char *awaited_resource(const struct driver *d, const struct commit_pause *p,
+static const char *awaited_resource(const struct leader *d, const struct commit_pause *p,
                                     const struct flight *f)
 {
     bool committed = f->commit.state == COMMIT_RESOLVING && f->commit.verdict == VERDICT_COMMIT;
@@ -21,7 +21,7 @@ static const char *awaited_resource(const struct driver *d, const struct commit_
     return NULL;
 }
 
-static bool note_awaited(const struct driver *d, const struct commit_pause *p, const struct flight *f,
+static bool note_awaited(const struct leader *d, const struct commit_pause *p, const struct flight *f,
                          uint64_t until_ms, struct backlog *last)
 {
     const char *resource = f->since_ms <= until_ms ? awaited_resource(d, p, f) : NULL;
@@ -34,7 +34,7 @@ static bool note_awaited(const struct driver *d, const struct commit_pause *p, c
 }
 
 /* Recent flights come first: an outage of another resource may have left very many old ones. */
-struct flight *backlog_find(const struct driver *d, const struct commit_pause *p, uint64_t until_ms,
+struct flight *backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,
                             struct backlog *last)
 {
     struct flight *const lists[] = {d->due, d->due_seldom};

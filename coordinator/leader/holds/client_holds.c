@@ -13,7 +13,7 @@ enum {
 
 struct client_hold {
     uint64_t token;
-    struct driver *driver;
+    struct leader *leader;
     uint64_t id; /* from hold_begin(); 0: it has ended with `result` */
     /* ◆ The last log index when it became ready; 0: not yet. A duplicate request can begin a second hold under
      * the same token at another leader. That one has another index, so it cannot confirm the first. */
@@ -24,16 +24,16 @@ struct client_hold {
     UT_hash_handle hh;
 };
 
-static void reply_held(struct driver *d, const struct reply_to *to, int code, const char *text, uint64_t index)
+static void reply_held(struct leader *d, const struct reply_to *to, int code, const char *text, uint64_t index)
 {
     const struct wire_message m = {.type = WIRE_HELD, .held = {code, code != TX_OK ? text : NULL, index}};
 
-    driver_reply(d, to, &m);
+    leader_reply(d, to, &m);
 }
 
 static void reply_state(const struct client_hold *c, const struct reply_to *to)
 {
-    reply_held(c->driver, to, c->result.code, c->result.msg, c->index);
+    reply_held(c->leader, to, c->result.code, c->result.msg, c->index);
 }
 
 static void on_hold_event(void *arg, enum hold_event event, const struct tx_error *e)
@@ -42,10 +42,10 @@ static void on_hold_event(void *arg, enum hold_event event, const struct tx_erro
     bool is_awaited = c->index == 0 || c->is_released;
 
     if (event == HOLD_READY) {
-        c->index = c->driver->holds.applied_index;
+        c->index = c->leader->holds.applied_index;
     } else {
         c->id = 0;
-        c->driver->holds.n_of_clients--;
+        c->leader->holds.n_of_clients--;
     }
     if (e != NULL)
         c->result = *e;
@@ -53,13 +53,13 @@ static void on_hold_event(void *arg, enum hold_event event, const struct tx_erro
         reply_state(c, &c->to);
 }
 
-static void client_hold_free(struct driver *d, struct client_hold *c)
+static void client_hold_free(struct leader *d, struct client_hold *c)
 {
     HASH_DEL(d->holds.of_clients, c);
     free(c);
 }
 
-static void forget_oldest_ended(struct driver *d)
+static void forget_oldest_ended(struct leader *d)
 {
     struct client_hold *c = d->holds.of_clients;
 
@@ -70,7 +70,7 @@ static void forget_oldest_ended(struct driver *d)
 }
 
 /* A misspelled name must fail: the hold would not cover that database. */
-static int check_hold(const struct driver *d, const struct wire_hold *m, struct tx_error *e)
+static int check_hold(const struct leader *d, const struct wire_hold *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_resources; i++)
         if (ledger_resource(d->ledger, m->resources[i]) == NULL)
@@ -82,9 +82,9 @@ static int check_hold(const struct driver *d, const struct wire_hold *m, struct 
     return TX_OK;
 }
 
-static void client_hold_begin(struct driver *d, const struct reply_to *from, const struct wire_hold *m)
+static void client_hold_begin(struct leader *d, const struct reply_to *from, const struct wire_hold *m)
 {
-    struct client_hold *c = driver_alloc(1, sizeof *c);
+    struct client_hold *c = leader_alloc(1, sizeof *c);
     const struct hold_request request = {.strength = HOLD_FINISHED,
                                          .n_resources = m->n_resources,
                                          .resources = m->resources,
@@ -92,9 +92,9 @@ static void client_hold_begin(struct driver *d, const struct reply_to *from, con
                                          .arg = c};
     struct tx_error e;
 
-    *c = (struct client_hold){.token = m->token, .driver = d, .to = *from};
+    *c = (struct client_hold){.token = m->token, .leader = d, .to = *from};
     if (check_hold(d, m, &e) != TX_OK || hold_begin(d, d->now, &request, &c->id, &e) != TX_OK) {
-        driver_reply_error(d, from, e.code, "%s", e.msg);
+        leader_reply_error(d, from, e.code, "%s", e.msg);
         free(c);
         return;
     }
@@ -105,7 +105,7 @@ static void client_hold_begin(struct driver *d, const struct reply_to *from, con
 }
 
 /* The client has given up, or has used another leader's hold. c may be NULL. */
-static void client_hold_cancel(struct driver *d, struct client_hold *c, const struct reply_to *from)
+static void client_hold_cancel(struct leader *d, struct client_hold *c, const struct reply_to *from)
 {
     struct tx_error e;
 
@@ -117,7 +117,7 @@ static void client_hold_cancel(struct driver *d, struct client_hold *c, const st
     reply_held(d, from, e.code, e.msg, 0);
 }
 
-static void client_hold_release(struct driver *d, struct client_hold *c, const struct reply_to *from,
+static void client_hold_release(struct leader *d, struct client_hold *c, const struct reply_to *from,
                                 uint64_t index)
 {
     if (c == NULL || index == 0 || index != c->index) {
@@ -131,14 +131,14 @@ static void client_hold_release(struct driver *d, struct client_hold *c, const s
     }
 }
 
-void client_holds_request(struct driver *d, const struct caller *caller, const struct reply_to *from,
+void client_holds_request(struct leader *d, const struct caller *caller, const struct reply_to *from,
                           const struct wire_hold *m)
 {
     struct client_hold *c;
 
     HASH_FIND(hh, d->holds.of_clients, &m->token, sizeof m->token, c);
     if (caller->key != NULL && !grant_has(d->options.snapshot_clients, caller->name))
-        driver_reply_error(d, from, TX_EDENIED,
+        leader_reply_error(d, from, TX_EDENIED,
                            "client \"%s\" may not open snapshots, which pause commits; add its name to "
                            "snapshot_clients on every coordinator",
                            caller->name);
@@ -152,7 +152,7 @@ void client_holds_request(struct driver *d, const struct caller *caller, const s
         reply_state(c, from);
 }
 
-void client_holds_clear(struct driver *d)
+void client_holds_clear(struct leader *d)
 {
     struct client_hold *c, *next;
 

@@ -2,11 +2,11 @@
 #ifndef ASSENT_CLIENT_HOLDS_H
 #define ASSENT_CLIENT_HOLDS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
-void client_holds_request(struct driver *d, const struct caller *caller, const struct reply_to *from,
+void client_holds_request(struct leader *d, const struct caller *caller, const struct reply_to *from,
                           const struct wire_hold *m);
 /* Must follow holds_clear(). */
-void client_holds_clear(struct driver *d);
+void client_holds_clear(struct leader *d);
 
 #endif

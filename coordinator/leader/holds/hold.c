@@ -56,7 +56,7 @@ static bool is_pausing(const struct holder *h)
     return h->state >= HOLDER_APPLYING && h->state <= HOLDER_MARKING;
 }
 
-static void end_pause(struct driver *d, struct holder *h)
+static void end_pause(struct leader *d, struct holder *h)
 {
     pauses_end(d, &h->pause);
     pauses_review(d);
@@ -64,7 +64,7 @@ static void end_pause(struct driver *d, struct holder *h)
         d->holds.rest_until_ms = d->now + (d->now - d->holds.paused_ms);
 }
 
-static void holder_enter(struct driver *d, struct holder *h, enum holder_state state)
+static void holder_enter(struct leader *d, struct holder *h, enum holder_state state)
 {
     bool was_pausing = is_pausing(h);
 
@@ -79,18 +79,18 @@ static void holder_enter(struct driver *d, struct holder *h, enum holder_state s
     if (h->pause.staged_may_commit)
         pauses_review(d);
     if (state == HOLDER_APPLYING || state == HOLDER_CONFIRMING) {
-        h->ticket = driver_barrier(d);
+        h->ticket = leader_barrier(d);
         h->entry = HOLDER_ENTRY_OPEN;
     }
 }
 
-static void holder_notify(struct driver *d, struct holder *h, enum hold_event event, const struct tx_error *e)
+static void holder_notify(struct leader *d, struct holder *h, enum hold_event event, const struct tx_error *e)
 {
     holder_enter(d, h, event == HOLD_READY ? HOLDER_MARKING : HOLDER_GONE);
     h->request.on_event(h->request.arg, event, e);
 }
 
-static void holder_free(struct driver *d, struct holder *h)
+static void holder_free(struct leader *d, struct holder *h)
 {
     DL_DELETE(d->holds.holders, h);
     d->holds.n_holders--;
@@ -100,9 +100,9 @@ static void holder_free(struct driver *d, struct holder *h)
 
 /* Holders' calls */
 
-static struct holder *holder_new(struct driver *d, const struct hold_request *request)
+static struct holder *holder_new(struct leader *d, const struct hold_request *request)
 {
-    struct holder *h = driver_alloc(1, sizeof *h);
+    struct holder *h = leader_alloc(1, sizeof *h);
 
     h->id = ++d->holds.last_id;
     h->asked_ms = d->now;
@@ -113,13 +113,13 @@ static struct holder *holder_new(struct driver *d, const struct hold_request *re
     DL_APPEND(d->holds.holders, h);
     d->holds.n_holders++;
     h->pause.n_resources = request->n_resources;
-    h->pause.resources = driver_alloc(request->n_resources + 1, sizeof *h->pause.resources);
+    h->pause.resources = leader_alloc(request->n_resources + 1, sizeof *h->pause.resources);
     for (size_t i = 0; i < request->n_resources; i++)
         snprintf(h->pause.resources[i], sizeof *h->pause.resources, "%s", request->resources[i]);
     return h;
 }
 
-int hold_begin(struct driver *d, uint64_t now, const struct hold_request *request, uint64_t *id,
+int hold_begin(struct leader *d, uint64_t now, const struct hold_request *request, uint64_t *id,
                struct tx_error *e)
 {
     d->now = now;
@@ -135,7 +135,7 @@ int hold_begin(struct driver *d, uint64_t now, const struct hold_request *reques
     return TX_OK;
 }
 
-static struct holder *holder_find(const struct driver *d, uint64_t id)
+static struct holder *holder_find(const struct leader *d, uint64_t id)
 {
     struct holder *h = d->holds.holders;
 
@@ -146,7 +146,7 @@ static struct holder *holder_find(const struct driver *d, uint64_t id)
 
 /* ◆ This node may have been deposed without knowing it. If an entry that it proposes now is committed while it
  * still leads, no other leader has committed anything before. */
-void hold_release(struct driver *d, uint64_t id)
+void hold_release(struct leader *d, uint64_t id)
 {
     struct holder *h = holder_find(d, id);
 
@@ -154,7 +154,7 @@ void hold_release(struct driver *d, uint64_t id)
         holder_enter(d, h, HOLDER_CONFIRMING);
 }
 
-void hold_cancel(struct driver *d, uint64_t id)
+void hold_cancel(struct leader *d, uint64_t id)
 {
     struct holder *h = holder_find(d, id);
 
@@ -178,7 +178,7 @@ static int explain_timeout(const struct holder *h, unsigned ms, struct tx_error 
                    h->backlog.resource, ms, id);
 }
 
-static int holder_check(const struct driver *d, const struct holder *h, struct tx_error *e)
+static int holder_check(const struct leader *d, const struct holder *h, struct tx_error *e)
 {
     if (h->entry == HOLDER_ENTRY_LOST)
         return err_set(e, TX_ENOTLEADER, "this coordinator may have lost the lead while it held commits");
@@ -192,7 +192,7 @@ static int holder_check(const struct driver *d, const struct holder *h, struct t
     return TX_OK;
 }
 
-static bool has_backlog(struct driver *d, struct holder *h, uint64_t until_ms)
+static bool has_backlog(struct leader *d, struct holder *h, uint64_t until_ms)
 {
     struct flight *f;
 
@@ -204,7 +204,7 @@ static bool has_backlog(struct driver *d, struct holder *h, uint64_t until_ms)
     return f != NULL;
 }
 
-static void holder_step(struct driver *d, struct holder *h)
+static void holder_step(struct leader *d, struct holder *h)
 {
     struct tx_error e;
 
@@ -223,7 +223,7 @@ static void holder_step(struct driver *d, struct holder *h)
 }
 
 /* Nobody joins a pause that has begun. Otherwise overlapping holds could keep commits waiting forever. */
-static void begin_pause(struct driver *d)
+static void begin_pause(struct leader *d)
 {
     d->holds.paused_ms = d->now;
     d->holds.has_delayed = false;
@@ -232,7 +232,7 @@ static void begin_pause(struct driver *d)
             holder_enter(d, h, HOLDER_APPLYING);
 }
 
-void holds_flush(struct driver *d)
+void holds_flush(struct leader *d)
 {
     struct holder *h, *next;
 
@@ -246,14 +246,14 @@ void holds_flush(struct driver *d)
         begin_pause(d);
 }
 
-void holds_proposed(struct driver *d, uint64_t ticket, bool committed)
+void holds_proposed(struct leader *d, uint64_t ticket, bool committed)
 {
     for (struct holder *h = d->holds.holders; h != NULL; h = h->next)
         if (h->ticket == ticket)
             h->entry = committed ? HOLDER_ENTRY_COMMITTED : HOLDER_ENTRY_LOST;
 }
 
-void holds_clear(struct driver *d, bool tell)
+void holds_clear(struct leader *d, bool tell)
 {
     struct holder *h, *next;
     struct tx_error e;

@@ -13,7 +13,7 @@
 #ifndef ASSENT_HOLD_H
 #define ASSENT_HOLD_H
 
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 
 enum {
     HOLD_LIMIT = 256, /* holds at a time, including those that wait */
@@ -46,24 +46,24 @@ struct hold_request {
     size_t n_resources;
     const char *const *resources;
     /* Never called from inside the functions below, and may call them. After HOLD_CONFIRMED or HOLD_FAILED the
-     * hold is gone. `e` is NULL except for HOLD_FAILED. driver_free() does not call it. */
+     * hold is gone. `e` is NULL except for HOLD_FAILED. leader_free() does not call it. */
     void (*on_event)(void *arg, enum hold_event event, const struct tx_error *e);
     void *arg;
 };
 
 /* Sets *id, which is never 0. TX_ENOTLEADER; TX_EBUSY: HOLD_LIMIT; TX_EINVAL: more than HOLD_MOST_MS. */
-int hold_begin(struct driver *d, uint64_t now, const struct hold_request *request, uint64_t *id,
+int hold_begin(struct leader *d, uint64_t now, const struct hold_request *request, uint64_t *id,
                struct tx_error *e);
 /* Lets commits go on at once, and begins the confirmation. Does nothing unless the hold is ready. */
-void hold_release(struct driver *d, uint64_t id);
+void hold_release(struct leader *d, uint64_t id);
 /* Ends the hold in any state, without a further event. Does nothing if it is gone. */
-void hold_cancel(struct driver *d, uint64_t id);
+void hold_cancel(struct leader *d, uint64_t id);
 
-/* For driver.c */
+/* For leader.c */
 
 /* Advances all holds, and calls their holders. Must run before the gathered entry is proposed. */
-void holds_flush(struct driver *d);
-void holds_proposed(struct driver *d, uint64_t ticket, bool committed);
-void holds_clear(struct driver *d, bool tell);
+void holds_flush(struct leader *d);
+void holds_proposed(struct leader *d, uint64_t ticket, bool committed);
+void holds_clear(struct leader *d, bool tell);
 
 #endif

@@ -23,7 +23,7 @@ struct lock_call {
 
 /* Answers */
 
-static struct wire_locked state_of_call(const struct driver *d, const struct lock_call *c)
+static struct wire_locked state_of_call(const struct leader *d, const struct lock_call *c)
 {
     const struct locker *k = locker_find(ledger_locks(d->ledger), c->session, c->sequence);
 
@@ -36,37 +36,37 @@ static struct wire_locked state_of_call(const struct driver *d, const struct loc
 
 /* A client takes an answer as proof that its request has renewed the session. So it gets none while the
  * session's expiry is on its way into the log. */
-static void answer_lock_call(struct driver *d, const struct lock_call *c)
+static void answer_lock_call(struct leader *d, const struct lock_call *c)
 {
     const struct wire_message m = {.type = WIRE_LOCKED, .locked = state_of_call(d, c)};
     const struct lease *lease;
 
     HASH_FIND(hh, d->leases, &c->session, sizeof c->session, lease);
     if (lease == NULL)
-        driver_reply_error(d, &c->to, TX_ESESSION, "session %" PRIu64 " has ended", c->session);
+        leader_reply_error(d, &c->to, TX_ESESSION, "session %" PRIu64 " has ended", c->session);
     else if (lease->expiring)
-        driver_reply_unknown(d, &c->to);
+        leader_reply_unknown(d, &c->to);
     else
-        driver_reply(d, &c->to, &m);
+        leader_reply(d, &c->to, &m);
 }
 
-static void keep_lock_call(struct driver *d, struct lock_call **list, const struct lock_call *from)
+static void keep_lock_call(struct leader *d, struct lock_call **list, const struct lock_call *from)
 {
-    struct lock_call *c = driver_alloc(1, sizeof *c);
+    struct lock_call *c = leader_alloc(1, sizeof *c);
 
     *c = *from;
     DL_APPEND(*list, c);
     d->locks.n_calls++;
 }
 
-static void drop_lock_call(struct driver *d, struct lock_call **list, struct lock_call *c)
+static void drop_lock_call(struct leader *d, struct lock_call **list, struct lock_call *c)
 {
     DL_DELETE(*list, c);
     d->locks.n_calls--;
     free(c);
 }
 
-void lock_calls_proposed(struct driver *d, uint64_t ticket, bool committed)
+void lock_calls_proposed(struct leader *d, uint64_t ticket, bool committed)
 {
     struct lock_call *c, *next;
 
@@ -78,18 +78,18 @@ void lock_calls_proposed(struct driver *d, uint64_t ticket, bool committed)
         if (committed)
             answer_lock_call(d, c);
         else
-            driver_reply_unknown(d, &c->to);
+            leader_reply_unknown(d, &c->to);
         drop_lock_call(d, &d->locks.logged, c);
     }
 }
 
-static bool keeps_watching(const struct driver *d, const struct lock_call *c)
+static bool keeps_watching(const struct leader *d, const struct lock_call *c)
 {
     return c->op != LOCK_CHECK && d->now < c->due_ms &&
            state_of_call(d, c).state == (c->op == LOCK_AWAIT_GRANT ? LOCK_QUEUED : LOCK_GRANTED);
 }
 
-void lock_calls_flush(struct driver *d)
+void lock_calls_flush(struct leader *d)
 {
     uint64_t wakeups = ledger_locks(d->ledger)->wakeups;
     struct lock_call *c, *next;
@@ -106,19 +106,19 @@ void lock_calls_flush(struct driver *d)
     d->locks.wakeups = wakeups;
 }
 
-static void drop_lock_calls(struct driver *d, struct lock_call **list, bool tell)
+static void drop_lock_calls(struct leader *d, struct lock_call **list, bool tell)
 {
     struct lock_call *c, *next;
 
     DL_FOREACH_SAFE(*list, c, next)
     {
         if (tell)
-            driver_reply_error(d, &c->to, TX_ENOTLEADER, "this coordinator has lost the lead");
+            leader_reply_error(d, &c->to, TX_ENOTLEADER, "this coordinator has lost the lead");
         drop_lock_call(d, list, c);
     }
 }
 
-void lock_calls_clear(struct driver *d, bool tell)
+void lock_calls_clear(struct leader *d, bool tell)
 {
     drop_lock_calls(d, &d->locks.logged, tell);
     drop_lock_calls(d, &d->locks.watches, tell);
@@ -131,7 +131,7 @@ struct lock_usage {
 };
 
 /* Counts what is in the ledger, and what is on its way there. */
-static struct lock_usage count_lock_usage(const struct driver *d, uint64_t session, const char *name)
+static struct lock_usage count_lock_usage(const struct leader *d, uint64_t session, const char *name)
 {
     const struct lock_table *t = ledger_locks(d->ledger);
     const struct lock_session *s = lock_table_session(t, session);
@@ -151,7 +151,7 @@ static struct lock_usage count_lock_usage(const struct driver *d, uint64_t sessi
 }
 
 /* A duplicate, a late request and a known locker's withdrawal add nothing to the ledger. */
-static bool adds_nothing(const struct driver *d, const struct lock_call *c)
+static bool adds_nothing(const struct leader *d, const struct lock_call *c)
 {
     const struct locker *k = locker_find(ledger_locks(d->ledger), c->session, c->sequence);
 
@@ -162,7 +162,7 @@ static bool adds_nothing(const struct driver *d, const struct lock_call *c)
 }
 
 /* A full queue does not stop the transactions of the handle that owns the lock. */
-static int admit_lock_call(const struct driver *d, struct lock_call *c, const char *name, struct tx_error *e)
+static int admit_lock_call(const struct leader *d, struct lock_call *c, const char *name, struct tx_error *e)
 {
     const struct lock_usage used = count_lock_usage(d, c->session, name);
 
@@ -180,7 +180,7 @@ static int admit_lock_call(const struct driver *d, struct lock_call *c, const ch
 }
 
 /* Right after a start, the other nodes may not have reported their versions yet. The client then asks again. */
-static int check_lock_readers(const struct driver *d, struct tx_error *e)
+static int check_lock_readers(const struct leader *d, struct tx_error *e)
 {
     int rc = readers_check(d, RECORD_LOCKS, e);
 
@@ -189,34 +189,34 @@ static int check_lock_readers(const struct driver *d, struct tx_error *e)
     return rc;
 }
 
-static void log_lock_request(struct driver *d, struct lock_call *c, const struct wire_lock *m)
+static void log_lock_request(struct leader *d, struct lock_call *c, const struct wire_lock *m)
 {
     struct record r = {.type = RECORD_LOCK, .session = c->session, .sequence = c->sequence, .lock = m->request};
     struct tx_error e;
 
     if (lock_name_check(r.lock.name, &e) != TX_OK || check_lock_readers(d, &e) != TX_OK) {
-        driver_reply_error(d, &c->to, e.code, "%s", e.msg);
+        leader_reply_error(d, &c->to, e.code, "%s", e.msg);
     } else if (admit_lock_call(d, c, r.lock.name, &e) != TX_OK) {
-        driver_reply(d, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
+        leader_reply(d, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
     } else {
         flights_flush(d); /* finished transactions release their locks first */
-        c->ticket = driver_log(d, &r);
+        c->ticket = leader_log(d, &r);
         keep_lock_call(d, &d->locks.logged, c);
     }
 }
 
-static void log_lock_release(struct driver *d, struct lease *lease, struct lock_call *c)
+static void log_lock_release(struct leader *d, struct lease *lease, struct lock_call *c)
 {
     const struct range number = {c->sequence, c->sequence};
     struct record r = {.type = RECORD_ACKNOWLEDGE, .session = c->session, .acknowledge = {1, &number}};
 
     if (c->op == LOCK_FINISHED)
         flights_resolved(d, lease, &number);
-    c->ticket = driver_log(d, &r);
+    c->ticket = leader_log(d, &r);
     keep_lock_call(d, &d->locks.logged, c);
 }
 
-int lock_calls_may_break(const struct driver *d, const char *name, uint64_t token, struct tx_error *e)
+int lock_calls_may_break(const struct leader *d, const char *name, uint64_t token, struct tx_error *e)
 {
     const struct lock_table *t = ledger_locks(d->ledger);
     const struct named_lock *lock = token < t->next_token ? lock_table_find(t, name) : NULL;
@@ -236,7 +236,7 @@ int lock_calls_may_break(const struct driver *d, const char *name, uint64_t toke
                    id);
 }
 
-void lock_calls_request(struct driver *d, struct lease *lease, const struct reply_to *from,
+void lock_calls_request(struct leader *d, struct lease *lease, const struct reply_to *from,
                         const struct wire_lock *m)
 {
     struct lock_call c = {.to = *from,
@@ -247,7 +247,7 @@ void lock_calls_request(struct driver *d, struct lease *lease, const struct repl
                           .due_ms = d->now + LOCK_WATCH_MS};
 
     if (d->locks.n_calls >= 2 * LOCK_GROUP_LIMIT)
-        driver_reply_error(d, from, TX_EBUSY, "too many requests for locks are under way");
+        leader_reply_error(d, from, TX_EBUSY, "too many requests for locks are under way");
     else if (c.op <= LOCK_WITHDRAW)
         log_lock_request(d, &c, m);
     else if (c.op >= LOCK_RELEASE)

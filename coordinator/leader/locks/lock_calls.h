@@ -3,16 +3,16 @@
 #ifndef ASSENT_LOCK_CALLS_H
 #define ASSENT_LOCK_CALLS_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* `lease` belongs to the request's session. */
-void lock_calls_request(struct driver *d, struct lease *lease, const struct reply_to *from,
+void lock_calls_request(struct leader *d, struct lease *lease, const struct reply_to *from,
                         const struct wire_lock *m);
-void lock_calls_proposed(struct driver *d, uint64_t ticket, bool committed);
+void lock_calls_proposed(struct leader *d, uint64_t ticket, bool committed);
 /* Answers the watches whose lock has changed or whose time is over. */
-void lock_calls_flush(struct driver *d);
-void lock_calls_clear(struct driver *d, bool tell);
-/* Checks whether an operator can break the lock; see driver_break_lock(). */
-int lock_calls_may_break(const struct driver *d, const char *name, uint64_t token, struct tx_error *e);
+void lock_calls_flush(struct leader *d);
+void lock_calls_clear(struct leader *d, bool tell);
+/* Checks whether an operator can break the lock; see leader_break_lock(). */
+int lock_calls_may_break(const struct leader *d, const char *name, uint64_t token, struct tx_error *e);
 
 #endif

@@ -41,11 +41,11 @@ void naming_heard(struct lease *lease, const struct wire_heartbeat *m)
     lease->n_labels = m->n_labels;
     if (m->n_labels == 0)
         return;
-    lease->labels = driver_alloc(m->n_labels, sizeof *m->labels);
+    lease->labels = leader_alloc(m->n_labels, sizeof *m->labels);
     memcpy(lease->labels, m->labels, m->n_labels * sizeof *m->labels);
 }
 
-static const char *label_in_lease(const struct driver *d, const struct txid *id)
+static const char *label_in_lease(const struct leader *d, const struct txid *id)
 {
     const struct lease *lease;
 
@@ -56,7 +56,7 @@ static const char *label_in_lease(const struct driver *d, const struct txid *id)
     return NULL;
 }
 
-static const char *label_in_memory(const struct driver *d, const struct txid *id)
+static const char *label_in_memory(const struct leader *d, const struct txid *id)
 {
     const struct flight_key key = {id->session, id->sequence};
     const struct flight *f;
@@ -71,7 +71,7 @@ static const char *label_in_memory(const struct driver *d, const struct txid *id
     return label == NULL && doubt != NULL ? doubt->label : label;
 }
 
-const char *naming_find(const struct driver *d, const struct txid *id, char room[NAME_LIMIT + 1])
+const char *naming_find(const struct leader *d, const struct txid *id, char room[NAME_LIMIT + 1])
 {
     const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
     const char *label;
@@ -84,11 +84,11 @@ const char *naming_find(const struct driver *d, const struct txid *id, char room
     return room;
 }
 
-void naming_keep(const struct driver *d, const struct txid *id, char **label)
+void naming_keep(const struct leader *d, const struct txid *id, char **label)
 {
     char room[NAME_LIMIT + 1];
     const char *text = *label == NULL ? naming_find(d, id, room) : NULL;
 
     if (text != NULL)
-        *label = strcpy(driver_alloc(1, strlen(text) + 1), text);
+        *label = strcpy(leader_alloc(1, strlen(text) + 1), text);
 }

@@ -9,7 +9,7 @@
 #ifndef ASSENT_NAMING_H
 #define ASSENT_NAMING_H
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 
 /* Returns the text for a decision's record: `reason` itself if there is no label, otherwise `out`, which may
  * cut the reason short. Label and reason may be NULL. */
@@ -19,10 +19,10 @@ const char *naming_reason(const struct decision *decision);
 
 /* Replaces the session's labels by those of its newest heartbeat. */
 void naming_heard(struct lease *lease, const struct wire_heartbeat *m);
-/* Returns the transaction's label, valid until the driver or `room` changes; NULL: it has none, or the leader
+/* Returns the transaction's label, valid until the leader or `room` changes; NULL: it has none, or the leader
  * does not know it. */
-const char *naming_find(const struct driver *d, const struct txid *id, char room[NAME_LIMIT + 1]);
+const char *naming_find(const struct leader *d, const struct txid *id, char room[NAME_LIMIT + 1]);
 /* If *label is NULL and the label is known, stores a copy there, which the caller frees. */
-void naming_keep(const struct driver *d, const struct txid *id, char **label);
+void naming_keep(const struct leader *d, const struct txid *id, char **label);
 
 #endif

@@ -27,13 +27,13 @@ static struct share *find(const struct owner *o, const char *resource)
 }
 
 /* Returns NULL if the group does not know the resource. Then there is nothing to finish there. */
-static struct share *get(struct driver *d, struct owner *o, const char *resource)
+static struct share *get(struct leader *d, struct owner *o, const char *resource)
 {
     struct share *s = find(o, resource);
 
     if (s != NULL || ledger_resource(d->ledger, resource) == NULL)
         return s;
-    s = driver_alloc(1, sizeof *s);
+    s = leader_alloc(1, sizeof *s);
     s->served = seats_of(d, resource);
     s->name = s->served->name;
     HASH_ADD_STR(o->shares, name, s);
@@ -66,7 +66,7 @@ static bool is_counted(const struct flight *f, const char *resource)
     return false;
 }
 
-static void count(struct driver *d, struct flight *f, size_t i)
+static void count(struct leader *d, struct flight *f, size_t i)
 {
     const struct commit_branch *b = &f->commit.branches[i];
     struct share *s = is_unfinished(b) && !is_counted(f, b->resource) ? get(d, f->owner, b->resource) : NULL;
@@ -92,14 +92,14 @@ void shares_forget(struct flight *f)
 }
 
 /* One branch in the resource is finished; if another one is not, it counts instead. */
-static void count_another(struct driver *d, struct flight *f, const char *resource)
+static void count_another(struct leader *d, struct flight *f, const char *resource)
 {
     for (size_t i = 0; i < f->commit.n; i++)
         if (strcmp(f->commit.branches[i].resource, resource) == 0)
             count(d, f, i);
 }
 
-void shares_update(struct driver *d, struct flight *f)
+void shares_update(struct leader *d, struct flight *f)
 {
     bool begins = f->counted == 0;
 
@@ -113,7 +113,7 @@ void shares_update(struct driver *d, struct flight *f)
     }
 }
 
-void shares_join(struct driver *d, struct flight *f)
+void shares_join(struct leader *d, struct flight *f)
 {
     const struct session *s = ledger_session(d->ledger, f->id.session);
 
@@ -126,7 +126,7 @@ void shares_join(struct driver *d, struct flight *f)
     f->owner->flights++;
 }
 
-void shares_leave(struct driver *d, struct flight *f)
+void shares_leave(struct leader *d, struct flight *f)
 {
     shares_forget(f);
     f->owner->flights--;
@@ -136,7 +136,7 @@ void shares_leave(struct driver *d, struct flight *f)
 /* Admission */
 
 /* Returns how many places are free. */
-static size_t places(const struct driver *d)
+static size_t places(const struct leader *d)
 {
     size_t all = HASH_COUNT(d->flights);
 
@@ -145,7 +145,7 @@ static size_t places(const struct driver *d)
 
 /* Returns how many flights the client has in the resource. Clients without a key have no shares of their
  * own. */
-static size_t own(const struct driver *d, const struct owner *o, const char *resource)
+static size_t own(const struct leader *d, const struct owner *o, const char *resource)
 {
     const struct share *s = o != &d->nobody ? find(o, resource) : NULL;
 
@@ -154,7 +154,7 @@ static size_t own(const struct driver *d, const struct owner *o, const char *res
 
 /* The client's own flights count several times here. So another client always finds room, even if all
  * together have used up the resource's part. A client that is alone may have half of all places. */
-static int check_resource(struct driver *d, const struct owner *o, const char *resource, struct tx_error *e)
+static int check_resource(struct leader *d, const struct owner *o, const char *resource, struct tx_error *e)
 {
     size_t all = seats_of(d, resource)->flights;
 
@@ -166,7 +166,7 @@ static int check_resource(struct driver *d, const struct owner *o, const char *r
                    all, resource);
 }
 
-static bool is_small(const struct driver *d, const struct owner *o, const struct branch_ref *branches, size_t n)
+static bool is_small(const struct leader *d, const struct owner *o, const struct branch_ref *branches, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         if (ledger_resource(d->ledger, branches[i].resource) == NULL ||
@@ -175,7 +175,7 @@ static bool is_small(const struct driver *d, const struct owner *o, const struct
     return n > 0;
 }
 
-int shares_check(struct driver *d, const struct owner *o, const struct branch_ref *branches, size_t n,
+int shares_check(struct leader *d, const struct owner *o, const struct branch_ref *branches, size_t n,
                  struct tx_error *e)
 {
     int rc = TX_OK;
@@ -193,7 +193,7 @@ int shares_check(struct driver *d, const struct owner *o, const struct branch_re
     return rc;
 }
 
-bool shares_keep_heuristic(const struct driver *d, const char *resource)
+bool shares_keep_heuristic(const struct leader *d, const char *resource)
 {
     struct ledger_counts c;
 

@@ -1,4 +1,4 @@
-/* test_driver_settle: what is staged comes to its verdict without its client: by what agents see, with the next
+/* test_leader_settle: what is staged comes to its verdict without its client: by what agents see, with the next
  * leader, by an operator.
  */
 #include "tests/unit/staged_kit.h"
@@ -9,7 +9,7 @@
 static void test_all_are_found(void **state)
 {
     struct kit *k = staged();
-    struct driver_counters n;
+    struct leader_counters n;
     uint32_t pull;
 
     (void)state;
@@ -25,7 +25,7 @@ static void test_all_are_found(void **state)
     kit_expect_work(k, pull, WORK_COMMIT, 1);
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     finish(k, REPORT_COMMITTED);
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.recovered, 1);
     kit_free(k);
 }
@@ -252,7 +252,7 @@ static int resolve(struct kit *k, enum verdict verdict, struct outcome *o)
 {
     struct txid id = kit_id(k, 1);
 
-    return driver_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, o, NULL);
+    return leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, o, NULL);
 }
 
 static void test_resolve(void **state)
@@ -315,7 +315,7 @@ struct seen {
     enum verdict verdict;
 };
 
-static void on_transaction(void *arg, const struct driver_transaction *t)
+static void on_transaction(void *arg, const struct leader_transaction *t)
 {
     struct seen *s = arg;
 
@@ -332,7 +332,7 @@ static void expect_view(struct kit *k, const char *state, const char *branch, co
     struct txid id = kit_id(k, 1);
     struct seen s;
 
-    assert_true(driver_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
+    assert_true(leader_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
     assert_string_equal(s.state, state);
     assert_string_equal(s.branches[0], branch);
     assert_string_equal(s.branches[1], "preparing");
@@ -363,7 +363,7 @@ static void test_views(void **state)
         k, "inspecting", "prepared",
         "waits for an agent of bank_b to find out whether its branch is prepared, and commits it if all "
         "are: start txagentd for it");
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     expect_view(k, "staged", "preparing", "its client or agents decide it; ask the group's leader for more");
     kit_free(k);
 }
@@ -376,7 +376,7 @@ static void test_view_of_staging(void **state)
 
     (void)state;
     (void)stage(k);
-    assert_true(driver_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
+    assert_true(leader_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
     assert_string_equal(s.state, "staging");
     assert_string_equal(s.next, "a majority of the coordinators logs that it is staged");
     kit_free(k);

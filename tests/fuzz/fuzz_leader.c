@@ -1,5 +1,5 @@
-/* fuzz_driver: requests to a coordinator that leads, as the server takes them: understood, permitted, and
- * served (wire.h, access.h, driver.h); by clients and agents who may say anything, in any order.
+/* fuzz_leader: requests to a coordinator that leads, as the server takes them: understood, permitted, and
+ * served (wire.h, access.h, leader.h); by clients and agents who may say anything, in any order.
  *
  * Input: steps: messages (fuzz_wire.h's form), time, entries that are committed or lost, failovers. Checked:
  * every answer can be encoded and is understood; every entry can be applied; and a client that is told COMMIT
@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "coordinator/access/access.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "tests/fuzz/fuzz_ledger.h"
 #include "tests/fuzz/fuzz_wire.h"
 #include "tests/fuzz/targets.h"
@@ -24,7 +24,7 @@ struct entry {
 };
 
 struct world {
-    struct driver *d;
+    struct leader *d;
     uint64_t now, index;
     uint64_t held_index; /* from the last WIRE_HELD */
     size_t n_entries;
@@ -45,7 +45,7 @@ static uint64_t wall(const struct world *w)
 
 static void note_verdict(struct world *w, const struct txid *id, enum verdict verdict)
 {
-    const struct session *s = ledger_session(driver_ledger(w->d), id->session);
+    const struct session *s = ledger_session(leader_ledger(w->d), id->session);
     enum verdict *told;
 
     if (s == NULL || s->nonce != id->nonce || id->group != FUZZ_GROUP || id->session > SESSIONS ||
@@ -99,29 +99,29 @@ static void end_entry(struct world *w, bool committed)
 
     memmove(&w->entries[0], &w->entries[1], --w->n_entries * sizeof e);
     if (committed)
-        fuzz_check(driver_apply(w->d, w->now, ++w->index, e.data, e.len, NULL) == 0);
-    driver_proposed(w->d, w->now, e.ticket, committed);
+        fuzz_check(leader_apply(w->d, w->now, ++w->index, e.data, e.len, NULL) == 0);
+    leader_proposed(w->d, w->now, e.ticket, committed);
     free(e.data);
 }
 
 static void turn(struct world *w)
 {
-    driver_flush(w->d, w->now);
+    leader_flush(w->d, w->now);
     while (w->n_entries > 0)
         end_entry(w, true);
-    driver_flush(w->d, w->now);
+    leader_flush(w->d, w->now);
 }
 
 static void lead(struct world *w)
 {
-    static const struct driver_options options = {
+    static const struct leader_options options = {
         .deadlock_timeout_ms = 1000, .snapshot_clients = "shop", .node_id = NODE, .address = "tcp://h:1"};
     static const uint64_t members[] = {NODE};
-    const struct driver_ops ops = {.ctx = w, .reply = on_reply, .propose = on_propose};
+    const struct leader_ops ops = {.ctx = w, .reply = on_reply, .propose = on_propose};
 
-    fuzz_check(driver_new(&w->d, FUZZ_GROUP, &options, &ops, NULL) == TX_OK);
-    driver_role(w->d, w->now, wall(w), true, NODE);
-    driver_members(w->d, w->now, members, 1);
+    fuzz_check(leader_new(&w->d, FUZZ_GROUP, &options, &ops, NULL) == TX_OK);
+    leader_set_role(w->d, w->now, wall(w), true, NODE);
+    leader_set_members(w->d, w->now, members, 1);
 }
 
 static void forget_entries(struct world *w)
@@ -136,12 +136,12 @@ static void fail_over(struct world *w)
     struct buf state;
 
     buf_init(&state);
-    driver_snapshot(w->d, &state);
-    driver_free(w->d);
+    leader_snapshot(w->d, &state);
+    leader_free(w->d);
     forget_entries(w);
     lead(w);
-    fuzz_check(driver_restore(w->d, state.data, state.len, NULL) == 0);
-    driver_role(w->d, w->now, wall(w), true, NODE);
+    fuzz_check(leader_restore(w->d, state.data, state.len, NULL) == 0);
+    leader_set_role(w->d, w->now, wall(w), true, NODE);
     buf_release(&state);
 }
 
@@ -155,7 +155,7 @@ static struct txid near_id(const struct world *w, struct txid id)
     id.group = FUZZ_GROUP;
     id.session = 1 + (id.session + SESSIONS - 1) % SESSIONS;
     id.sequence = 1 + (id.sequence + SEQUENCES - 1) % SEQUENCES;
-    s = ledger_session(driver_ledger(w->d), id.session);
+    s = ledger_session(leader_ledger(w->d), id.session);
     if (s != NULL)
         id.nonce = s->nonce;
     return id;
@@ -226,7 +226,7 @@ static bool is_request(const struct wire_message *m)
 /* Who is permitted to speak for a session has opened it, or has another key of the same name. */
 static void check_permitted(const struct world *w, const struct caller *caller, uint64_t session)
 {
-    const struct ledger *l = driver_ledger(w->d);
+    const struct ledger *l = leader_ledger(w->d);
     const struct session *s = ledger_session(l, session);
     const struct ledger_key *owner = s == NULL ? NULL : ledger_key(l, s->owner);
 
@@ -244,12 +244,12 @@ static void serve(struct world *w, uint8_t who, const struct wire_message *m)
 
     w->about[number] = about(m);
     memcpy(from.header, &number, sizeof number);
-    if (who % CALLERS != 0 && !access_caller(driver_ledger(w->d), &no_file, key, &caller))
+    if (who % CALLERS != 0 && !access_caller(leader_ledger(w->d), &no_file, key, &caller))
         return;
-    if (access_check(driver_ledger(w->d), &caller, m, NULL) != TX_OK)
+    if (access_check(leader_ledger(w->d), &caller, m, NULL) != TX_OK)
         return;
     check_permitted(w, &caller, session_of(m));
-    driver_request(w->d, w->now, wall(w), &caller, &from, m);
+    leader_request(w->d, w->now, wall(w), &caller, &from, m);
 }
 
 /* By whom, whether near, and whether the turn ends; length, type and body. */
@@ -284,11 +284,11 @@ static void step(struct world *w, struct cur *c)
         break;
     case 3:
         w->now += 100 * (uint64_t)cur_u8(c);
-        driver_tick(w->d, w->now, wall(w));
+        leader_tick(w->d, w->now, wall(w));
         turn(w);
         break;
     case 4:
-        driver_flush(w->d, w->now);
+        leader_flush(w->d, w->now);
         if (w->n_entries > 0)
             end_entry(w, cur_u8(c) % 2 == 0);
         break;
@@ -296,9 +296,9 @@ static void step(struct world *w, struct cur *c)
         fail_over(w);
         break;
     case 6:
-        driver_role(w->d, w->now, wall(w), false, 0);
+        leader_set_role(w->d, w->now, wall(w), false, 0);
         forget_entries(w);
-        driver_role(w->d, w->now, wall(w), true, NODE);
+        leader_set_role(w->d, w->now, wall(w), true, NODE);
         break;
     default:
         turn(w);
@@ -327,11 +327,11 @@ static void begin(struct world *w)
         record_append(&entry, &keys[i]);
     fuzz_check(!entry.failed);
     turn(w);
-    fuzz_check(driver_apply(w->d, w->now, ++w->index, entry.data, entry.len, NULL) == 0);
+    fuzz_check(leader_apply(w->d, w->now, ++w->index, entry.data, entry.len, NULL) == 0);
     buf_release(&entry);
 }
 
-void fuzz_driver_run(const uint8_t *data, size_t len)
+void fuzz_leader_run(const uint8_t *data, size_t len)
 {
     struct world *w = calloc(1, sizeof *w);
     struct cur c;
@@ -342,8 +342,8 @@ void fuzz_driver_run(const uint8_t *data, size_t len)
     for (unsigned i = 0; i < STEPS && c.p < c.end; i++)
         step(w, &c);
     turn(w);
-    fuzz_ledger_check(driver_ledger(w->d));
-    driver_free(w->d);
+    fuzz_ledger_check(leader_ledger(w->d));
+    leader_free(w->d);
     free(w);
 }
 
@@ -520,7 +520,7 @@ static void seed_stranger(struct buf *b)
     put_request(b, OTHER, &locate);
 }
 
-void fuzz_driver_seed(struct fuzz_sink *to)
+void fuzz_leader_seed(struct fuzz_sink *to)
 {
     static void (*const seeds[])(struct buf *) = {seed_direct, seed_remote, seed_staged,
                                                   seed_locks,  seed_holds,  seed_stranger};

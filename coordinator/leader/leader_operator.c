@@ -1,5 +1,5 @@
-/* driver_operator: what operators ask of the leader: resolve and forget transactions; add, alter and remove
- * resources; add and revoke keys; put a question to an agent. driver.h describes the functions. */
+/* leader_operator: what operators ask of the leader: resolve and forget transactions; add, alter and remove
+ * resources; add and revoke keys; put a question to an agent. leader.h describes the functions. */
 #include <string.h>
 
 #include "coordinator/leader/agents/agents.h"
@@ -14,9 +14,9 @@
 #include "coordinator/leader/locks/lock_calls.h"
 #include "coordinator/leader/sessions.h"
 
-static int not_leader(const struct driver *d, struct tx_error *e)
+static int not_leader(const struct leader *d, struct tx_error *e)
 {
-    const char *leader = driver_leader(d);
+    const char *leader = leader_address(d);
 
     return err_set(e, TX_ENOTLEADER, "this coordinator does not lead its group%s%s",
                    *leader != '\0' ? "; the leader is " : "", leader);
@@ -28,7 +28,7 @@ static int too_many(struct tx_error *e)
 }
 
 /* Returns 0 if an operator may start another request now. */
-static int admit(struct driver *d, uint64_t now, uint64_t wall, struct tx_error *e)
+static int admit(struct leader *d, uint64_t now, uint64_t wall, struct tx_error *e)
 {
     d->now = d->wall_seen = now;
     d->wall = wall;
@@ -41,7 +41,7 @@ static int admit(struct driver *d, uint64_t now, uint64_t wall, struct tx_error 
 
 /* The client may already have told the application that the transaction is committed. If the client is gone,
  * agents find out what it would have said. An operator may decide only while they have not managed that. */
-static int may_resolve_staged(const struct driver *d, const struct txid *id, struct tx_error *e)
+static int may_resolve_staged(const struct leader *d, const struct txid *id, struct tx_error *e)
 {
     const struct flight *f = flights_find(d, id->session, id->sequence);
 
@@ -56,7 +56,7 @@ static int may_resolve_staged(const struct driver *d, const struct txid *id, str
 
 /* An operator may decide a transaction that is in doubt: it is prepared somewhere, has no decision, and
  * nobody is working on it. */
-static int may_resolve(const struct driver *d, const struct txid *id, size_t n_found, struct tx_error *e)
+static int may_resolve(const struct leader *d, const struct txid *id, size_t n_found, struct tx_error *e)
 {
     const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
     enum standing standing = ledger_branch_standing(d->ledger, id);
@@ -81,8 +81,8 @@ static int may_resolve(const struct driver *d, const struct txid *id, size_t n_f
     return flights_full(d) ? err_set(e, TX_EBUSY, "too many transactions are under way") : 0;
 }
 
-int driver_resolve(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
-                   driver_done_cb done, void *arg, struct tx_error *e)
+int leader_resolve(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
+                   leader_done_cb done, void *arg, struct tx_error *e)
 {
     struct branch_ref branches[BRANCH_LIMIT];
     struct flight_start start = {
@@ -115,7 +115,7 @@ int driver_resolve(struct driver *d, uint64_t now, uint64_t wall, const struct t
 
 /* Returns whether the transaction was staged in the backup and has no prepared branch any more. Then it was
  * finished in the part of the log that is lost. */
-static bool is_leftover(const struct driver *d, const struct txid *id, const struct decision *decision)
+static bool is_leftover(const struct leader *d, const struct txid *id, const struct decision *decision)
 {
     return decision->verdict == VERDICT_STAGED && ledger_branch_standing(d->ledger, id) == STANDING_LOST &&
            flights_find(d, id->session, id->sequence) == NULL && found_of(d, id) == NULL;
@@ -124,19 +124,19 @@ static bool is_leftover(const struct driver *d, const struct txid *id, const str
 /* Removes the record by logging an abort and its end: in an ended session, the record of an abort goes as
  * soon as it has ended. Both records must be in one log entry, so that nobody can be told that the
  * transaction was aborted. */
-static uint64_t drop_leftover(struct driver *d, const struct txid *id)
+static uint64_t drop_leftover(struct leader *d, const struct txid *id)
 {
     struct record decide = {.type = RECORD_DECIDE, .session = id->session, .sequence = id->sequence};
     struct record end = {.type = RECORD_END, .session = id->session, .sequence = id->sequence};
 
     decide.decide.verdict = VERDICT_ABORT;
     decide.decide.origin = ORIGIN_OPERATOR;
-    driver_keep_together(d);
-    (void)driver_log(d, &decide);
-    return driver_log(d, &end);
+    leader_keep_together(d);
+    (void)leader_log(d, &decide);
+    return leader_log(d, &end);
 }
 
-int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, driver_done_cb done,
+int leader_forget(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
                   void *arg, struct tx_error *e)
 {
     const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
@@ -153,14 +153,14 @@ int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct tx
     }
     if (decision->heuristic == HEURISTIC_NONE)
         return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
-    asks_add(d, driver_log(d, &r), done, arg)->stands = decision->verdict;
+    asks_add(d, leader_log(d, &r), done, arg)->stands = decision->verdict;
     return 0;
 }
 
 /* Locks */
 
-int driver_break_lock(struct driver *d, uint64_t now, uint64_t wall, const char *name, uint64_t token,
-                      driver_done_cb done, void *arg, struct tx_error *e)
+int leader_break_lock(struct leader *d, uint64_t now, uint64_t wall, const char *name, uint64_t token,
+                      leader_done_cb done, void *arg, struct tx_error *e)
 {
     struct record r = {.type = RECORD_BREAK_LOCK, .break_lock = {name, token}};
     int rc = admit(d, now, wall, e);
@@ -168,7 +168,7 @@ int driver_break_lock(struct driver *d, uint64_t now, uint64_t wall, const char 
     if (rc == TX_OK)
         rc = lock_calls_may_break(d, name, token, e);
     if (rc == TX_OK)
-        (void)asks_add(d, driver_log(d, &r), done, arg);
+        (void)asks_add(d, leader_log(d, &r), done, arg);
     return rc;
 }
 
@@ -200,7 +200,7 @@ static bool search_unfinished(void *arg, const struct decision *decision)
     return s->seen == NULL;
 }
 
-static const struct flight *flight_in(const struct driver *d, const char *resource)
+static const struct flight *flight_in(const struct leader *d, const char *resource)
 {
     for (const struct flight *f = d->flights; f != NULL; f = f->hh.next)
         for (size_t i = 0; i < f->commit.n; i++)
@@ -211,7 +211,7 @@ static const struct flight *flight_in(const struct driver *d, const char *resour
 
 /* Finds a living agent that speaks against removing the resource: it serves it by its own configuration or,
  * if `prepared`, has seen prepared branches in it. */
-static const struct seat *seat_in_way(const struct driver *d, const char *resource, bool prepared)
+static const struct seat *seat_in_way(const struct leader *d, const char *resource, bool prepared)
 {
     const struct served_resource *s;
     const struct seat *seat;
@@ -221,7 +221,7 @@ static const struct seat *seat_in_way(const struct driver *d, const char *resour
         return NULL;
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        if (driver_hears(d, seat->agent) && (prepared ? seat->in_doubt > 0 : !seat->by_registry))
+        if (leader_hears(d, seat->agent) && (prepared ? seat->in_doubt > 0 : !seat->by_registry))
             return seat;
     }
     return NULL;
@@ -229,7 +229,7 @@ static const struct seat *seat_in_way(const struct driver *d, const char *resour
 
 /* Returns the branch that a scan has seen last, because finished branches are forgotten only after a while.
  * If an agent serves the resource and sees no prepared branches, there are none. */
-static const struct found *found_in(const struct driver *d, const char *resource)
+static const struct found *found_in(const struct leader *d, const char *resource)
 {
     const struct found *last = NULL;
 
@@ -244,7 +244,7 @@ static const struct found *found_in(const struct driver *d, const char *resource
 
 /* Returns a transaction with an unfinished branch in the resource: one that is decided, being decided, or
  * only seen prepared. NULL if there is none. */
-static const struct txid *unfinished_in(const struct driver *d, const char *resource)
+static const struct txid *unfinished_in(const struct leader *d, const char *resource)
 {
     struct unfinished_search search = {.ledger = d->ledger, .resource = resource};
     const struct flight *flight = flight_in(d, resource);
@@ -266,8 +266,8 @@ static int not_registered(const char *name, struct tx_error *e)
                    name);
 }
 
-int driver_add_resource(struct driver *d, uint64_t now, uint64_t wall,
-                        const struct driver_declaration *declaration, driver_done_cb done, void *arg,
+int leader_add_resource(struct leader *d, uint64_t now, uint64_t wall,
+                        const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                         struct tx_error *e)
 {
     const struct ledger_resource *known = ledger_resource(d->ledger, declaration->name);
@@ -284,12 +284,12 @@ int driver_add_resource(struct driver *d, uint64_t now, uint64_t wall,
     r.resource.name = declaration->name;
     r.resource.kind = declaration->kind;
     r.resource.settings = declaration->settings;
-    (void)asks_add(d, driver_log(d, &r), done, arg);
+    (void)asks_add(d, leader_log(d, &r), done, arg);
     return 0;
 }
 
-int driver_alter_resource(struct driver *d, uint64_t now, uint64_t wall,
-                          const struct driver_declaration *declaration, driver_done_cb done, void *arg,
+int leader_alter_resource(struct leader *d, uint64_t now, uint64_t wall,
+                          const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                           struct tx_error *e)
 {
     struct record r = {.type = RECORD_ALTER_RESOURCE};
@@ -301,12 +301,12 @@ int driver_alter_resource(struct driver *d, uint64_t now, uint64_t wall,
         return not_registered(declaration->name, e);
     r.resource.name = declaration->name;
     r.resource.settings = declaration->settings;
-    (void)asks_add(d, driver_log(d, &r), done, arg);
+    (void)asks_add(d, leader_log(d, &r), done, arg);
     return 0;
 }
 
 /* Returns 0 if the resource can be removed. */
-static int may_remove(const struct driver *d, const char *name, struct tx_error *e)
+static int may_remove(const struct leader *d, const char *name, struct tx_error *e)
 {
     const struct seat *seat = seat_in_way(d, name, false);
     const struct txid *id = unfinished_in(d, name);
@@ -338,7 +338,7 @@ static int may_remove(const struct driver *d, const char *name, struct tx_error 
         seat->agent->name, (unsigned)seat->in_doubt, name, name);
 }
 
-int driver_remove_resource(struct driver *d, uint64_t now, uint64_t wall, const char *name, driver_done_cb done,
+int leader_remove_resource(struct leader *d, uint64_t now, uint64_t wall, const char *name, leader_done_cb done,
                            void *arg, struct tx_error *e)
 {
     struct record r = {.type = RECORD_REMOVE_RESOURCE};
@@ -349,13 +349,13 @@ int driver_remove_resource(struct driver *d, uint64_t now, uint64_t wall, const 
     if (rc != 0)
         return rc;
     r.resource.name = name;
-    (void)asks_add(d, driver_log(d, &r), done, arg);
+    (void)asks_add(d, leader_log(d, &r), done, arg);
     return 0;
 }
 
 /* Keys */
 
-static int admit_key_change(struct driver *d, uint64_t now, uint64_t wall, struct tx_error *e)
+static int admit_key_change(struct leader *d, uint64_t now, uint64_t wall, struct tx_error *e)
 {
     int rc = admit(d, now, wall, e);
 
@@ -365,7 +365,7 @@ static int admit_key_change(struct driver *d, uint64_t now, uint64_t wall, struc
 }
 
 /* The ledger holds a limited number of keys, and revoked ones stay in it. */
-static int room_for_key(const struct driver *d, struct tx_error *e)
+static int room_for_key(const struct leader *d, struct tx_error *e)
 {
     struct ledger_counts c;
 
@@ -378,7 +378,7 @@ static int room_for_key(const struct driver *d, struct tx_error *e)
                    KEY_LIMIT);
 }
 
-static int may_add_key(const struct driver *d, const struct key_entry *entry, struct tx_error *e)
+static int may_add_key(const struct leader *d, const struct key_entry *entry, struct tx_error *e)
 {
     const struct ledger_key *known = ledger_key(d->ledger, entry->key);
 
@@ -402,7 +402,7 @@ static int may_add_key(const struct driver *d, const struct key_entry *entry, st
 }
 
 /* Returns whether the agent's key exists and may not serve all of these resources yet. */
-static bool lacks_resources(const struct driver *d, const struct key_entry *entry)
+static bool lacks_resources(const struct leader *d, const struct key_entry *entry)
 {
     const struct ledger_key *known = ledger_key(d->ledger, entry->key);
     char grant[KEY_GRANT_LIMIT + 1];
@@ -412,7 +412,7 @@ static bool lacks_resources(const struct driver *d, const struct key_entry *entr
            (grant_join(known->grant, entry->grant, grant, NULL) != TX_OK || strcmp(known->grant, grant) != 0);
 }
 
-static int may_grant_key(const struct driver *d, const struct record *r, const struct key_entry *entry,
+static int may_grant_key(const struct leader *d, const struct record *r, const struct key_entry *entry,
                          struct tx_error *e)
 {
     char grant[KEY_GRANT_LIMIT + 1];
@@ -421,15 +421,15 @@ static int may_grant_key(const struct driver *d, const struct record *r, const s
     return rc == TX_OK ? readers_check(d, record_version(r), e) : rc;
 }
 
-static void log_key_change(struct driver *d, struct record *r, const uint8_t key[KEY_SIZE], driver_done_cb done,
+static void log_key_change(struct leader *d, struct record *r, const uint8_t key[KEY_SIZE], leader_done_cb done,
                            void *arg)
 {
     memcpy(r->key.key, key, KEY_SIZE);
-    asks_add(d, driver_log(d, r), done, arg)->changes_keys = true;
+    asks_add(d, leader_log(d, r), done, arg)->changes_keys = true;
 }
 
-int driver_add_key(struct driver *d, uint64_t now, uint64_t wall, const struct key_entry *entry,
-                   driver_done_cb done, void *arg, struct tx_error *e)
+int leader_add_key(struct leader *d, uint64_t now, uint64_t wall, const struct key_entry *entry,
+                   leader_done_cb done, void *arg, struct tx_error *e)
 {
     struct record r = {.type = RECORD_ADD_KEY,
                        .key = {.name = entry->name, .roles = (uint8_t)entry->roles, .grant = entry->grant}};
@@ -446,7 +446,7 @@ int driver_add_key(struct driver *d, uint64_t now, uint64_t wall, const struct k
     return rc;
 }
 
-static int may_revoke_key(const struct driver *d, const struct driver_revocation *revocation,
+static int may_revoke_key(const struct leader *d, const struct leader_revocation *revocation,
                           struct tx_error *e)
 {
     const struct ledger_key *known = ledger_key(d->ledger, revocation->key);
@@ -458,8 +458,8 @@ static int may_revoke_key(const struct driver *d, const struct driver_revocation
     return key_guard(d, known, revocation, e);
 }
 
-int driver_revoke_key(struct driver *d, uint64_t now, uint64_t wall, const struct driver_revocation *revocation,
-                      driver_done_cb done, void *arg, struct tx_error *e)
+int leader_revoke_key(struct leader *d, uint64_t now, uint64_t wall, const struct leader_revocation *revocation,
+                      leader_done_cb done, void *arg, struct tx_error *e)
 {
     struct record r = {.type = RECORD_REVOKE_KEY, .key = {.name = revocation->name}};
     char text[KEY_TEXT_SIZE];
@@ -478,17 +478,17 @@ int driver_revoke_key(struct driver *d, uint64_t now, uint64_t wall, const struc
 
 /* Questions to agents */
 
-static bool can_answer(const struct driver *d, const struct driver_inquiry *q)
+static bool can_answer(const struct leader *d, const struct leader_inquiry *q)
 {
     const struct known_agent *a;
 
     if (q->agent == NULL)
         return seats_first(d, q->resource) != NULL;
     HASH_FIND_STR(d->agents, q->agent, a);
-    return a != NULL && driver_hears(d, a);
+    return a != NULL && leader_hears(d, a);
 }
 
-int driver_inquire(struct driver *d, uint64_t now, const struct driver_inquiry *q, driver_answer_cb answer,
+int leader_inquire(struct leader *d, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e)
 {
     d->now = now;
@@ -502,12 +502,12 @@ int driver_inquire(struct driver *d, uint64_t now, const struct driver_inquiry *
     return 0;
 }
 
-const char *driver_server_of(const char *kind)
+const char *leader_server_of(const char *kind)
 {
     return kind != NULL && strcmp(kind, KIND_SERVICE) == 0 ? "the service itself" : "txagentd for it";
 }
 
-const char *driver_local_agent(struct driver *d, uint64_t now, const char *resource)
+const char *leader_local_agent(struct leader *d, uint64_t now, const char *resource)
 {
     const struct seat *seat;
 
@@ -516,7 +516,7 @@ const char *driver_local_agent(struct driver *d, uint64_t now, const char *resou
     return seat == NULL ? NULL : seat->agent->name;
 }
 
-void driver_each_agent(struct driver *d, uint64_t now, const char *resource,
+void leader_each_agent(struct leader *d, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg)
 {
     const struct served_resource *s;
@@ -528,7 +528,7 @@ void driver_each_agent(struct driver *d, uint64_t now, const char *resource,
         return;
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        if (driver_hears(d, seat->agent))
+        if (leader_hears(d, seat->agent))
             f(arg, seat->agent->name);
     }
 }

@@ -1,12 +1,12 @@
-/* driver: see driver.h; driver_internal.h lists its parts. */
-#include "coordinator/leader/base/driver.h"
+/* leader: see leader.h; leader_internal.h lists its parts. */
+#include "coordinator/leader/base/leader.h"
 
 #include <stdlib.h>
 
 #include "coordinator/leader/agents/agents.h"
 #include "coordinator/leader/agents/asks.h"
 #include "coordinator/leader/agents/seats.h"
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 #include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/trust.h"
 #include "coordinator/leader/deadlocks/detector.h"
@@ -24,7 +24,7 @@
 
 /* Creation and end */
 
-static void set_defaults(struct driver_options *o)
+static void set_defaults(struct leader_options *o)
 {
     if (o->vote_timeout_ms == 0)
         o->vote_timeout_ms = 10000;
@@ -44,10 +44,10 @@ static void set_defaults(struct driver_options *o)
         o->max_agents = 1000;
 }
 
-int driver_new(struct driver **out, uint64_t group, const struct driver_options *options,
-               const struct driver_ops *ops, struct tx_error *e)
+int leader_new(struct leader **out, uint64_t group, const struct leader_options *options,
+               const struct leader_ops *ops, struct tx_error *e)
 {
-    struct driver *d = calloc(1, sizeof *d);
+    struct leader *d = calloc(1, sizeof *d);
     struct ledger *ledger = ledger_new(group);
 
     if (d == NULL || ledger == NULL) {
@@ -67,7 +67,7 @@ int driver_new(struct driver **out, uint64_t group, const struct driver_options 
 }
 
 /* Clears everything but the ledger. */
-static void clear(struct driver *d, bool tell)
+static void clear(struct leader *d, bool tell)
 {
     flights_clear(d, tell);
     holds_clear(d, tell);
@@ -86,13 +86,13 @@ static void clear(struct driver *d, bool tell)
     d->lazy_since = 0;
 }
 
-void driver_name(struct driver *d, uint64_t group)
+void leader_set_group(struct leader *d, uint64_t group)
 {
     d->group = group;
     ledger_name(d->ledger, group);
 }
 
-void driver_free(struct driver *d)
+void leader_free(struct leader *d)
 {
     if (d == NULL)
         return;
@@ -104,23 +104,23 @@ void driver_free(struct driver *d)
 
 /* Requests and time */
 
-static void set_time(struct driver *d, uint64_t now, uint64_t wall)
+static void set_time(struct leader *d, uint64_t now, uint64_t wall)
 {
     d->now = d->wall_seen = now;
     d->wall = wall;
 }
 
-static void not_leading(struct driver *d, const struct reply_to *from)
+static void not_leading(struct leader *d, const struct reply_to *from)
 {
     if (d->leader_id != 0)
-        driver_reply_error(d, from, TX_ENOTLEADER, "node %llu does not lead its group",
+        leader_reply_error(d, from, TX_ENOTLEADER, "node %llu does not lead its group",
                            (unsigned long long)d->options.node_id);
     else
-        driver_reply_error(d, from, TX_ENOTLEADER, "node %llu knows of no leader: its group lacks a majority",
+        leader_reply_error(d, from, TX_ENOTLEADER, "node %llu knows of no leader: its group lacks a majority",
                            (unsigned long long)d->options.node_id);
 }
 
-static void take_pull(struct driver *d, const struct caller *caller, const struct reply_to *from,
+static void take_pull(struct leader *d, const struct caller *caller, const struct reply_to *from,
                       const struct wire_pull *m)
 {
     struct known_agent *a = agents_heard(d, caller, from, m);
@@ -131,7 +131,7 @@ static void take_pull(struct driver *d, const struct caller *caller, const struc
     agents_wait(d, a, from, m);
 }
 
-static void take_resolved(struct driver *d, const struct txid *id)
+static void take_resolved(struct leader *d, const struct txid *id)
 {
     struct lease *lease = sessions_touch(d, id->session, id->nonce);
 
@@ -139,19 +139,19 @@ static void take_resolved(struct driver *d, const struct txid *id)
         flights_resolved(d, lease, &(struct range){id->sequence, id->sequence});
 }
 
-static void take_lock(struct driver *d, const struct reply_to *from, const struct wire_lock *m)
+static void take_lock(struct leader *d, const struct reply_to *from, const struct wire_lock *m)
 {
     struct lease *lease = sessions_touch(d, m->id.session, m->id.nonce);
 
-    if (!driver_ours(d, &m->id))
-        driver_reply_error(d, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+    if (!leader_ours(d, &m->id))
+        leader_reply_error(d, from, TX_ENOTLEADER, "this coordinator belongs to another group");
     else if (lease == NULL)
         sessions_not_open(d, from, m->id.session);
     else
         lock_calls_request(d, lease, from, m);
 }
 
-void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct caller *caller,
+void leader_request(struct leader *d, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m)
 {
     set_time(d, now, wall);
@@ -197,12 +197,12 @@ void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct 
         take_pull(d, caller, from, &m->pull);
         break;
     default:
-        driver_reply_error(d, from, TX_EPROTO, "a coordinator takes no %s", wire_type_name(m->type));
+        leader_reply_error(d, from, TX_EPROTO, "a coordinator takes no %s", wire_type_name(m->type));
         break;
     }
 }
 
-void driver_tick(struct driver *d, uint64_t now, uint64_t wall)
+void leader_tick(struct leader *d, uint64_t now, uint64_t wall)
 {
     set_time(d, now, wall);
     if (!d->leading)
@@ -222,7 +222,7 @@ void driver_tick(struct driver *d, uint64_t now, uint64_t wall)
     trust_tick(d);
 }
 
-void driver_flush(struct driver *d, uint64_t now)
+void leader_flush(struct leader *d, uint64_t now)
 {
     d->now = now;
     if (!d->leading)
@@ -235,7 +235,7 @@ void driver_flush(struct driver *d, uint64_t now)
         flights_flush(d);
     }
     if (d->n_records > 0)
-        driver_propose(d);
+        leader_propose(d);
     if (d->nodes_changed)
         sessions_list_nodes(d);
     agents_flush(d);
@@ -243,9 +243,9 @@ void driver_flush(struct driver *d, uint64_t now)
 
 /* The log */
 
-static void count(struct driver *d, const struct record *r, const struct ledger_result *result)
+static void count(struct leader *d, const struct record *r, const struct ledger_result *result)
 {
-    struct driver_counters *c = &d->counters;
+    struct leader_counters *c = &d->counters;
 
     c->records++;
     switch (r->type) {
@@ -274,7 +274,7 @@ static void count(struct driver *d, const struct record *r, const struct ledger_
     }
 }
 
-static enum decision_cause cause_of_decision(const struct driver *d, const struct record *r)
+static enum decision_cause cause_of_decision(const struct leader *d, const struct record *r)
 {
     const struct flight *f;
 
@@ -291,7 +291,7 @@ static enum decision_cause cause_of_decision(const struct driver *d, const struc
     }
 }
 
-static void count_as_leader(struct driver *d, const struct record *r, const struct ledger_result *result)
+static void count_as_leader(struct leader *d, const struct record *r, const struct ledger_result *result)
 {
     d->counters.led.heuristic += r->type == RECORD_HEURISTIC;
     d->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
@@ -307,7 +307,7 @@ static void count_as_leader(struct driver *d, const struct record *r, const stru
 
 static bool adopt_one(void *arg, const struct decision *decision)
 {
-    struct driver *d = arg;
+    struct leader *d = arg;
 
     if (!decision->ended)
         flights_adopt(d, decision);
@@ -315,7 +315,7 @@ static bool adopt_one(void *arg, const struct decision *decision)
 }
 
 /* Does what the leader must do about a record that was just applied. */
-static void follow_up(struct driver *d, const struct record *r, const struct ledger_result *result)
+static void follow_up(struct leader *d, const struct record *r, const struct ledger_result *result)
 {
     switch (r->type) {
     case RECORD_OPEN_SESSION:
@@ -376,7 +376,7 @@ static void follow_up(struct driver *d, const struct record *r, const struct led
     }
 }
 
-int driver_apply(struct driver *d, uint64_t now, uint64_t index, const void *data, size_t len,
+int leader_apply(struct leader *d, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e)
 {
     struct ledger_result result;
@@ -401,7 +401,7 @@ int driver_apply(struct driver *d, uint64_t now, uint64_t index, const void *dat
     return rc;
 }
 
-void driver_proposed(struct driver *d, uint64_t now, uint64_t ticket, bool committed)
+void leader_proposed(struct leader *d, uint64_t now, uint64_t ticket, bool committed)
 {
     d->now = now;
     if (!d->leading)
@@ -420,17 +420,17 @@ void driver_proposed(struct driver *d, uint64_t now, uint64_t ticket, bool commi
     lookups_proposed(d, ticket, committed, decide_answer_outcome);
 }
 
-void driver_snapshot(const struct driver *d, struct buf *out)
+void leader_snapshot(const struct leader *d, struct buf *out)
 {
     ledger_snapshot(d->ledger, out);
 }
 
-int driver_restore(struct driver *d, const void *data, size_t len, struct tx_error *e)
+int leader_restore(struct leader *d, const void *data, size_t len, struct tx_error *e)
 {
     return ledger_restore(d->ledger, data, len, e);
 }
 
-void driver_role(struct driver *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id)
+void leader_set_role(struct leader *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id)
 {
     set_time(d, now, wall);
     d->leader_id = leader_id;
@@ -450,22 +450,22 @@ void driver_role(struct driver *d, uint64_t now, uint64_t wall, bool leading, ui
 
 /* For operators */
 
-const struct ledger *driver_ledger(const struct driver *d)
+const struct ledger *leader_ledger(const struct leader *d)
 {
     return d->ledger;
 }
 
-bool driver_leading(const struct driver *d)
+bool leader_is_active(const struct leader *d)
 {
     return d->leading;
 }
 
-uint64_t driver_leader_id(const struct driver *d)
+uint64_t leader_node_id(const struct leader *d)
 {
     return d->leader_id;
 }
 
-void driver_count(const struct driver *d, struct driver_counters *out)
+void leader_count(const struct leader *d, struct leader_counters *out)
 {
     *out = d->counters;
     out->in_flight = HASH_COUNT(d->flights);

@@ -1,6 +1,6 @@
-/* test_driver_base: what all parts of the leader use. */
-#include "coordinator/leader/base/driver_internal.h"
-#include "tests/unit/driver_kit.h"
+/* test_leader_base: what all parts of the leader use. */
+#include "coordinator/leader/base/leader_internal.h"
+#include "tests/unit/leader_kit.h"
 
 /* Some records must be applied at once, wherever the gathered entry reaches its size. */
 static void test_records_that_are_kept_together(void **state)
@@ -12,10 +12,10 @@ static void test_records_that_are_kept_together(void **state)
     for (size_t bytes = 0; bytes < 4 * ENTRY_LIMIT; bytes += 3 * 16) {
         uint64_t first;
 
-        (void)driver_log(k->d, &r);
-        driver_keep_together(k->d);
-        first = driver_log(k->d, &r);
-        assert_int_equal(driver_log(k->d, &r), first);
+        (void)leader_log(k->d, &r);
+        leader_keep_together(k->d);
+        first = leader_log(k->d, &r);
+        assert_int_equal(leader_log(k->d, &r), first);
     }
     kit_free(k);
 }

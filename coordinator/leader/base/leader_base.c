@@ -1,15 +1,15 @@
-/* driver_base: what all parts of the leader use: the log entry that is being gathered, answers, and memory.
- * See driver_internal.h. */
+/* leader_base: what all parts of the leader use: the log entry that is being gathered, answers, and memory.
+ * See leader_internal.h. */
 #include <assert.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/base/driver_internal.h"
+#include "coordinator/leader/base/leader_internal.h"
 #include "coordinator/leader/base/readers.h"
 
-bool driver_ours(struct driver *d, const struct txid *id)
+bool leader_ours(struct leader *d, const struct txid *id)
 {
     if (id->group == d->group)
         return true;
@@ -18,12 +18,12 @@ bool driver_ours(struct driver *d, const struct txid *id)
     return false;
 }
 
-bool driver_hears(const struct driver *d, const struct known_agent *a)
+bool leader_hears(const struct leader *d, const struct known_agent *a)
 {
     return d->now - a->heard_ms <= d->options.agent_timeout_ms;
 }
 
-void *driver_alloc(size_t n, size_t size)
+void *leader_alloc(size_t n, size_t size)
 {
     void *p = calloc(n, size);
 
@@ -32,12 +32,12 @@ void *driver_alloc(size_t n, size_t size)
     return p;
 }
 
-uint64_t driver_wall(const struct driver *d)
+uint64_t leader_wall(const struct leader *d)
 {
     return d->wall + (d->now - d->wall_seen);
 }
 
-void driver_propose(struct driver *d)
+void leader_propose(struct leader *d)
 {
     size_t len;
     uint8_t *data;
@@ -49,38 +49,38 @@ void driver_propose(struct driver *d)
     d->ops.propose(d->ops.ctx, data, len, d->ticket++);
 }
 
-uint64_t driver_log(struct driver *d, struct record *r)
+uint64_t leader_log(struct leader *d, struct record *r)
 {
     assert(record_version(r) <= RECORD_COMMON || readers_check(d, record_version(r), NULL) == TX_OK);
-    r->at_ms = driver_wall(d);
+    r->at_ms = leader_wall(d);
     if (d->n_records > 0 && d->entry.len > ENTRY_LIMIT)
-        driver_propose(d);
+        leader_propose(d);
     if (d->n_records++ == 0)
         record_begin(&d->entry);
     record_append(&d->entry, r);
     return d->ticket;
 }
 
-void driver_keep_together(struct driver *d)
+void leader_keep_together(struct leader *d)
 {
     if (d->entry.len > ENTRY_LIMIT / 2)
-        driver_propose(d);
+        leader_propose(d);
 }
 
-uint64_t driver_barrier(struct driver *d)
+uint64_t leader_barrier(struct leader *d)
 {
     if (d->n_records++ == 0)
         record_begin(&d->entry);
     return d->ticket;
 }
 
-void driver_lazily(struct driver *d)
+void leader_lazily(struct leader *d)
 {
     if (d->lazy_since == 0)
         d->lazy_since = d->now + 1; /* because 0 means that nothing waits */
 }
 
-const char *driver_leader(const struct driver *d)
+const char *leader_address(const struct leader *d)
 {
     const struct ledger_node *n = ledger_node(d->ledger, d->leader_id);
 
@@ -89,14 +89,14 @@ const char *driver_leader(const struct driver *d)
     return n != NULL ? n->address : "";
 }
 
-void driver_reply(struct driver *d, const struct reply_to *to, const struct wire_message *m)
+void leader_reply(struct leader *d, const struct reply_to *to, const struct wire_message *m)
 {
     d->counters.answers++;
     d->counters.agent_answers += m->type == WIRE_WORK || m->type == WIRE_LOCATED;
     d->ops.reply(d->ops.ctx, to, m);
 }
 
-void driver_reply_error(struct driver *d, const struct reply_to *to, int code, const char *format, ...)
+void leader_reply_error(struct leader *d, const struct reply_to *to, int code, const char *format, ...)
 {
     struct wire_message m = {.type = WIRE_ERROR};
     char text[TEXT_LIMIT + 1];
@@ -110,12 +110,12 @@ void driver_reply_error(struct driver *d, const struct reply_to *to, int code, c
         d->limit_ms = d->now;
     }
     m.error = (struct wire_error){.code = code, .text = text};
-    if (code == TX_ENOTLEADER && !d->leading && *driver_leader(d) != '\0')
-        m.error.leader = driver_leader(d);
-    driver_reply(d, to, &m);
+    if (code == TX_ENOTLEADER && !d->leading && *leader_address(d) != '\0')
+        m.error.leader = leader_address(d);
+    leader_reply(d, to, &m);
 }
 
-void driver_reply_unknown(struct driver *d, const struct reply_to *to)
+void leader_reply_unknown(struct leader *d, const struct reply_to *to)
 {
-    driver_reply_error(d, to, TX_EUNKNOWN, "it is not known whether the log has taken it; ask again");
+    leader_reply_error(d, to, TX_EUNKNOWN, "it is not known whether the log has taken it; ask again");
 }

@@ -1,7 +1,7 @@
-/* test_driver_keys: what operators change of the group's keys and what they are refused; a node's own keys
+/* test_leader_keys: what operators change of the group's keys and what they are refused; a node's own keys
  * file; whose session is whose, and what becomes of it when its key is revoked.
  */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 enum { SHOP = 1, WEB, OPS, OPS_TOO, AGENT, NODE };
 
@@ -41,7 +41,7 @@ static int add_agent(struct kit *k, const char *resources, const char *why)
     int rc;
 
     snprintf(entry.grant, sizeof entry.grant, "%s", resources);
-    rc = driver_add_key(k->d, k->now, KIT_WALL, &entry, kit_on_done, k, &e);
+    rc = leader_add_key(k->d, k->now, KIT_WALL, &entry, kit_on_done, k, &e);
     if (strstr(e.msg, why) == NULL)
         fail_msg("«%s» does not say «%s»", e.msg, why);
     kit_turn(k);
@@ -68,16 +68,16 @@ static void test_older_nodes(void **state)
     struct kit *k = kit_bare(NULL);
 
     (void)state;
-    driver_members(k->d, k->now, ids, 3);
+    leader_set_members(k->d, k->now, ids, 3);
     assert_int_equal(add_agent(k, "a", ""), TX_OK);
-    driver_node_reads(k->d, 1, RECORD_VERSION);
-    driver_node_reads(k->d, 2, RECORD_COMMON);
+    leader_set_node_version(k->d, 1, RECORD_VERSION);
+    leader_set_node_version(k->d, 2, RECORD_COMMON);
     assert_int_equal(add_agent(k, "b", "node 2 runs an older version: upgrade it first"), TX_EREFUSED);
-    driver_node_reads(k->d, 2, RECORD_VERSION);
+    leader_set_node_version(k->d, 2, RECORD_VERSION);
     assert_int_equal(add_agent(k, "b", "node 3 has not said yet"), TX_EREFUSED);
-    driver_members(k->d, k->now, ids, 2);
+    leader_set_members(k->d, k->now, ids, 2);
     assert_int_equal(add_agent(k, "b", ""), TX_OK);
-    driver_members(k->d, k->now, ids, 3);
+    leader_set_members(k->d, k->now, ids, 3);
     assert_int_equal(add_agent(k, "c", "node 3 has not said yet"), TX_EREFUSED);
     assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
     kit_free(k);
@@ -85,7 +85,7 @@ static void test_older_nodes(void **state)
 
 static void test_revoking(void **state)
 {
-    struct driver_revocation last = {.key = (const uint8_t[KEY_SIZE]){OPS_TOO}, .force = true};
+    struct leader_revocation last = {.key = (const uint8_t[KEY_SIZE]){OPS_TOO}, .force = true};
     struct kit *k = kit_bare(NULL);
     char text[KEY_TEXT_SIZE];
 
@@ -100,25 +100,25 @@ static void test_revoking(void **state)
     kit_set_key(k, WEB, NULL, 0);
     key_format(kit_known(k, WEB)->key, text);
     assert_string_equal(kit_known(k, WEB)->name, text);
-    assert_int_equal(driver_revoke_key(k->d, k->now, KIT_WALL, &last, kit_on_done, k, NULL), 0);
+    assert_int_equal(leader_revoke_key(k->d, k->now, KIT_WALL, &last, kit_on_done, k, NULL), 0);
     kit_turn(k);
     assert_true(kit_known(k, OPS_TOO)->revoked);
     kit_free(k);
 }
 
 /* Who asks, and which nodes are up, each with a key. */
-static const struct driver_revocation unknown, *circumstances = &unknown;
+static const struct leader_revocation unknown, *circumstances = &unknown;
 
 static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
 {
     const uint8_t key[KEY_SIZE] = {number};
-    struct driver_revocation revocation = *circumstances;
+    struct leader_revocation revocation = *circumstances;
     struct tx_error e = {0};
     int rc;
 
     revocation.key = key;
     revocation.force = force;
-    rc = driver_revoke_key(k->d, k->now, KIT_WALL, &revocation, kit_on_done, k, &e);
+    rc = leader_revoke_key(k->d, k->now, KIT_WALL, &revocation, kit_on_done, k, &e);
     if (strstr(e.msg, why) == NULL)
         fail_msg("«%s» does not say «%s»", e.msg, why);
     kit_turn(k);
@@ -132,7 +132,7 @@ static void test_revoking_coordinators(void **state)
     struct kit *k = kit_bare(NULL);
 
     (void)state;
-    driver_members(k->d, k->now, ids, 3);
+    leader_set_members(k->d, k->now, ids, 3);
     for (uint8_t i = 0; i < 4; i++)
         kit_set_key(k, (uint8_t)(NODE + i), "node", ROLE_COORDINATOR);
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
@@ -144,7 +144,7 @@ static void test_revoking_coordinators(void **state)
     assert_int_equal(revoke(k, NODE + 1, true, ""), TX_OK);
     assert_int_equal(revoke(k, NODE + 2, false, "no majority"), TX_EREFUSED);
     assert_int_equal(revoke(k, NODE + 2, true, "no majority"), TX_EREFUSED);
-    driver_members(k->d, k->now, ids, 1); /* the others are out of it */
+    leader_set_members(k->d, k->now, ids, 1); /* the others are out of it */
     assert_int_equal(revoke(k, NODE + 2, false, ""), TX_OK);
     assert_int_equal(revoke(k, NODE + 3, true, "no majority"), TX_EREFUSED);
     assert_false(kit_known(k, NODE + 3)->revoked);
@@ -155,14 +155,14 @@ static void test_revoking_coordinators(void **state)
 static void test_spare_keys_of_coordinators(void **state)
 {
     const uint64_t ids[] = {1, 2, 3};
-    const struct driver_speaker speakers[] = {{1, {NODE}}, {2, {NODE + 1}}, {3, {NODE + 2}}};
-    const struct driver_revocation all_are_up = {.speakers = speakers, .n_speakers = 3};
-    const struct driver_revocation two_are_up = {.speakers = speakers, .n_speakers = 2};
+    const struct leader_speaker speakers[] = {{1, {NODE}}, {2, {NODE + 1}}, {3, {NODE + 2}}};
+    const struct leader_revocation all_are_up = {.speakers = speakers, .n_speakers = 3};
+    const struct leader_revocation two_are_up = {.speakers = speakers, .n_speakers = 2};
     struct kit *k = kit_bare(NULL);
 
     (void)state;
     circumstances = &two_are_up;
-    driver_members(k->d, k->now, ids, 3);
+    leader_set_members(k->d, k->now, ids, 3);
     for (uint8_t i = 0; i < 6; i++)
         kit_set_key(k, (uint8_t)(NODE + i), "node", ROLE_COORDINATOR);
     assert_int_equal(revoke(k, NODE + 5, false, ""), TX_OK); /* node 3 may have another */
@@ -177,7 +177,7 @@ static void test_spare_keys_of_coordinators(void **state)
 
 static void test_spare_keys_of_operators(void **state)
 {
-    const struct driver_revocation by_ops = {.asker = (const uint8_t[KEY_SIZE]){OPS}};
+    const struct leader_revocation by_ops = {.asker = (const uint8_t[KEY_SIZE]){OPS}};
     struct kit *k = kit_bare(NULL);
 
     (void)state;
@@ -198,7 +198,7 @@ static void test_revoking_one_of_both(void **state)
     struct kit *k = kit_bare(NULL);
 
     (void)state;
-    driver_members(k->d, k->now, ids, 1);
+    leader_set_members(k->d, k->now, ids, 1);
     kit_set_key(k, NODE, "all", ROLE_COORDINATOR | ROLE_OPERATOR);
     kit_set_key(k, NODE + 1, "node", ROLE_COORDINATOR);
     assert_int_equal(revoke(k, NODE, false, "last one of an operator"), TX_EREFUSED);
@@ -232,10 +232,10 @@ static void test_lost_and_not_leading(void **state)
     (void)state;
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), 0);
     kit_flush(k);
-    driver_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
     assert_int_equal(k->done_rc, TX_EUNKNOWN);
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), 0);
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 2);
     assert_int_equal(k->done_rc, TX_EUNKNOWN);
     assert_int_equal(kit_propose_key(k, SHOP, "shop", ROLE_CLIENT, &e), TX_ENOTLEADER);
     kit_free(k);
@@ -255,7 +255,7 @@ static void test_bounds(void **state)
         struct key_entry entry = {
             .key = {1, (uint8_t)i, (uint8_t)(i >> 8)}, .roles = ROLE_CLIENT, .name = "many"};
 
-        assert_int_equal(driver_add_key(k->d, k->now, KIT_WALL, &entry, kit_on_done, k, NULL), 0);
+        assert_int_equal(leader_add_key(k->d, k->now, KIT_WALL, &entry, kit_on_done, k, NULL), 0);
         kit_turn(k);
     }
     assert_int_equal(refused(k, SHOP, "shop", ROLE_CLIENT, "4096 keys"), TX_EBUSY);
@@ -271,7 +271,7 @@ static struct key_entry entries[] = {{.key = {SHOP}, .roles = ROLE_CLIENT, .name
                                      {.key = {WEB}, .roles = ROLE_AGENT, .name = "shop", .grant = "*"},
                                      {.key = {NODE}, .roles = ROLE_COORDINATOR, .name = "node"}};
 static const struct keyring ring = {4, entries};
-static const struct driver_options with_file = {.bootstrap = &ring};
+static const struct leader_options with_file = {.bootstrap = &ring};
 
 static void test_own_file(void **state)
 {
@@ -302,7 +302,7 @@ static void test_own_file_is_lost(void **state)
     (void)state;
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
-    driver_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
     kit_drop_entries(k);
     kit_flush(k);
     assert_int_equal(k->n_entries, 0); /* not at once */
@@ -322,14 +322,14 @@ static void test_own_file_after_restore(void **state)
     kit_set_key(k, SHOP, NULL, 0);
     buf_init(&snapshot);
     buf_init(&entry);
-    driver_snapshot(k->d, &snapshot);
+    leader_snapshot(k->d, &snapshot);
     kit_turn(other);
     assert_false(kit_known(other, SHOP)->revoked);
     r.restore.total = r.restore.len = (uint32_t)snapshot.len;
     r.restore.data = snapshot.data;
     record_begin(&entry);
     record_append(&entry, &r);
-    assert_int_equal(driver_apply(other->d, other->now, ++other->index, entry.data, entry.len, NULL), 0);
+    assert_int_equal(leader_apply(other->d, other->now, ++other->index, entry.data, entry.len, NULL), 0);
     assert_null(kit_known(other, OPS));
     kit_pass(other, 50);
     assert_non_null(kit_known(other, OPS));
@@ -349,15 +349,15 @@ static void test_operator_of_another_file(void **state)
 
     (void)state;
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
-    assert_true(driver_add_operator(k->d, k->now, &entries[1]));
-    assert_false(driver_add_operator(k->d, k->now, &entries[1]));
+    assert_true(leader_add_operator(k->d, k->now, &entries[1]));
+    assert_false(leader_add_operator(k->d, k->now, &entries[1]));
     kit_turn(k);
     assert_int_equal(kit_known(k, OPS)->roles, ROLE_OPERATOR);
     kit_set_key(k, OPS_TOO, "ops", ROLE_OPERATOR);
     kit_set_key(k, OPS, NULL, 0);
-    assert_false(driver_add_operator(k->d, k->now, &entries[1])); /* revoked for good */
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
-    assert_false(driver_add_operator(k->d, k->now, &(struct key_entry){{NODE}, ROLE_OPERATOR, "new", ""}));
+    assert_false(leader_add_operator(k->d, k->now, &entries[1])); /* revoked for good */
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 2);
+    assert_false(leader_add_operator(k->d, k->now, &(struct key_entry){{NODE}, ROLE_OPERATOR, "new", ""}));
     kit_free(k);
 }
 
@@ -369,10 +369,10 @@ static void test_owner(void **state)
     (void)state;
     kit_as(k, SHOP, "shop");
     session = kit_session(k, 71);
-    assert_int_equal(ledger_session(driver_ledger(k->d), session)->owner[0], SHOP);
+    assert_int_equal(ledger_session(leader_ledger(k->d), session)->owner[0], SHOP);
     kit_as(k, 0, NULL);
     session = kit_session(k, 72);
-    assert_false(ledger_session_owned(ledger_session(driver_ledger(k->d), session)));
+    assert_false(ledger_session_owned(ledger_session(leader_ledger(k->d), session)));
     kit_free(k);
 }
 
@@ -400,7 +400,7 @@ static void test_nonce_of_another(void **state)
 
 static void test_sessions_per_key(void **state)
 {
-    const struct driver_options options = {.max_sessions_per_key = 2};
+    const struct leader_options options = {.max_sessions_per_key = 2};
     struct kit *k = kit_bare(&options);
 
     (void)state;
@@ -432,7 +432,7 @@ static void test_sessions_per_key(void **state)
  * there is room for another one. */
 static void test_transactions_per_client(void **state)
 {
-    const struct driver_options options = {.max_transactions = 8};
+    const struct leader_options options = {.max_transactions = 8};
     struct kit *k = kit_bare(&options);
     uint32_t other;
 
@@ -464,14 +464,14 @@ static void test_transactions_per_client(void **state)
 /* One that is being opened and is lost counts no more. */
 static void test_lost_opening_is_not_counted(void **state)
 {
-    const struct driver_options options = {.max_sessions_per_key = 1};
+    const struct leader_options options = {.max_sessions_per_key = 1};
     struct kit *k = kit_bare(&options);
 
     (void)state;
     kit_as(k, SHOP, "shop");
     (void)kit_open(k, 71);
     kit_flush(k);
-    driver_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
     kit_drop_entries(k);
     (void)kit_session(k, 72);
     kit_free(k);
@@ -485,7 +485,7 @@ static void test_revoked_client(void **state)
     struct kit *k = kit_bare(NULL);
     const struct range one = {1, 1};
     uint32_t commit, beat, other;
-    struct driver_counters c;
+    struct leader_counters c;
 
     (void)state;
     kit_agent(k);
@@ -507,7 +507,7 @@ static void test_revoked_client(void **state)
     kit_expect_silence(k, other);
     kit_expect_error(k, kit_beat(k, WIRE_HEARTBEAT, NULL, NULL), TX_ESESSION);
     kit_expect_outcome(k, 2, TX_OUTCOME_ABORTED);
-    driver_count(k->d, &c);
+    leader_count(k->d, &c);
     assert_int_equal(c.sessions_expired, 1);
     assert_int_equal(c.in_flight, 1);
     k->session--;
@@ -552,10 +552,10 @@ static void test_follower_expires_too(void **state)
     session = kit_session(k, 71);
     assert_int_equal(kit_propose_key(k, SHOP, NULL, 0, NULL), 0);
     kit_flush(k);
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 2);
     kit_apply(k);
-    assert_int_equal(ledger_session(driver_ledger(k->d), session)->state, SESSION_EXPIRED);
-    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    assert_int_equal(ledger_session(leader_ledger(k->d), session)->state, SESSION_EXPIRED);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     k->session = session;
     k->nonce = 71;
     kit_expect_error(k, kit_beat(k, WIRE_HEARTBEAT, NULL, NULL), TX_ESESSION);
@@ -566,7 +566,7 @@ static void test_follower_expires_too(void **state)
 static void test_revoked_while_opening(void **state)
 {
     struct kit *k = kit_bare(NULL);
-    struct driver_counters c;
+    struct leader_counters c;
     uint32_t open;
 
     (void)state;
@@ -575,7 +575,7 @@ static void test_revoked_while_opening(void **state)
     open = kit_open(k, 71);
     kit_turn(k);
     kit_expect_error(k, open, TX_EDENIED);
-    driver_count(k->d, &c);
+    leader_count(k->d, &c);
     assert_int_equal(c.sessions_opened, 0);
     kit_free(k);
 }

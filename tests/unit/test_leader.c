@@ -1,5 +1,5 @@
-/* test_driver: the leader's work, request by request: sessions, decisions, votes, phase two, ends. */
-#include "tests/unit/driver_kit.h"
+/* test_leader: the leader's work, request by request: sessions, decisions, votes, phase two, ends. */
+#include "tests/unit/leader_kit.h"
 
 /* Direct branches */
 
@@ -18,7 +18,7 @@ static void test_direct_commit(void **state)
     kit_expect_silence(k, ask);
     kit_apply(k);
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 1);
-    decision = ledger_decision(driver_ledger(k->d), k->session, 1);
+    decision = ledger_decision(leader_ledger(k->d), k->session, 1);
     assert_non_null(decision);
     assert_int_equal(decision->n_branches, 2);
     assert_string_equal(decision->branches[0].proof, "pa");
@@ -26,7 +26,7 @@ static void test_direct_commit(void **state)
     kit_expect_silence(k, beat);
     kit_pass(k, 200);
     assert_int_equal(kit_answers(k, beat), 1);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_expect_outcome(k, 1, TX_OUTCOME_FORGOTTEN);
     kit_free(k);
 }
@@ -37,7 +37,7 @@ static void test_doubles(void **state)
     struct kit *k = kit_new(NULL);
     uint32_t a, b, c, late;
     const struct range one = {1, 1};
-    struct driver_counters n;
+    struct leader_counters n;
 
     (void)state;
     a = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -50,14 +50,14 @@ static void test_doubles(void **state)
     kit_expect_decided(k, c, VERDICT_COMMIT);
     late = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_direct);
     kit_expect_decided(k, late, VERDICT_COMMIT);
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.committed, 1);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, &one);
     kit_pass(k, 200);
     late = kit_decide(k, 1, VERDICT_COMMIT, WAIT_COMPLETED, kit_direct);
     kit_turn(k);
     kit_expect_error(k, late, TX_ENOTFOUND);
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.committed, 1);
     assert_int_equal(n.in_flight, 0);
     assert_int_equal(n.answers, n.requests);
@@ -69,7 +69,7 @@ static void test_doubles(void **state)
 static void test_direct_by_agent_after_grace(void **state)
 {
     struct kit *k = kit_new(NULL);
-    struct driver_counters n;
+    struct leader_counters n;
     uint32_t pull;
 
     (void)state;
@@ -78,7 +78,7 @@ static void test_direct_by_agent_after_grace(void **state)
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 950);
     kit_expect_silence(k, pull);
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.agent_requests, 2); /* and the kit's, */
     assert_int_equal(n.agent_answers, 1);  /* which was answered */
     assert_int_equal(n.answers, n.requests - 1);
@@ -90,7 +90,7 @@ static void test_direct_by_agent_after_grace(void **state)
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
     kit_pass(k, 200);
-    assert_true(ledger_decision(driver_ledger(k->d), k->session, 1)->ended);
+    assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     kit_free(k);
 }
 
@@ -154,7 +154,7 @@ static void test_remote_commit(void **state)
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
     assert_int_equal(kit_expect_decided(k, completed, VERDICT_COMMIT).completed, 1);
     kit_pass(k, 200);
-    assert_true(ledger_decision(driver_ledger(k->d), k->session, 1)->ended);
+    assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     kit_free(k);
 }
 
@@ -177,7 +177,7 @@ static void test_vote_no(void **state)
     (void)kit_report(k, 1, 1, REPORT_PREPARED); /* a late vote */
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     kit_pass(k, 200);
-    assert_true(ledger_decision(driver_ledger(k->d), k->session, 1)->ended);
+    assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     kit_free(k);
 }
 
@@ -209,7 +209,7 @@ static void test_read_only_votes(void **state)
     (void)kit_report(k, 1, 2, REPORT_READ_ONLY);
     kit_turn(k);
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 1);
-    assert_int_equal(ledger_decision(driver_ledger(k->d), k->session, 1)->n_branches, 0);
+    assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->n_branches, 0);
     kit_free(k);
 }
 
@@ -231,7 +231,7 @@ static void test_mixed_commit(void **state)
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 1); /* the rest is the client's */
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     kit_pass(k, 200);
-    assert_true(ledger_decision(driver_ledger(k->d), k->session, 1)->ended);
+    assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     kit_free(k);
 }
 
@@ -333,26 +333,26 @@ static void expect_taken(struct kit *k, uint32_t pull)
 static void test_two_agents_of_one_name(void **state)
 {
     struct kit *k = kit_new(NULL);
-    struct driver_namesake n;
+    struct leader_namesake n;
 
     (void)state;
     expect_taken(k, kit_pull_as(k, "agent-a", 2, true, NULL, 0));
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
-    assert_null(driver_namesake(k->d, k->now)); /* it may have been on the way */
-    assert_false(driver_take_namesake(k->d, &n));
+    assert_null(leader_namesake(k->d, k->now)); /* it may have been on the way */
+    assert_false(leader_take_namesake(k->d, &n));
     kit_pass(k, 2500);
     expect_taken(k, kit_pull_as(k, "agent-a", 2, false, NULL, 0));
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
-    assert_string_equal(driver_namesake(k->d, k->now), "agent-a");
-    assert_true(driver_take_namesake(k->d, &n));
+    assert_string_equal(leader_namesake(k->d, k->now), "agent-a");
+    assert_true(leader_take_namesake(k->d, &n));
     assert_string_equal(n.name, "agent-a");
-    assert_false(driver_take_namesake(k->d, &n));
+    assert_false(leader_take_namesake(k->d, &n));
     expect_taken(k, kit_pull_as(k, "agent-a", 3, true, NULL, 0)); /* the newer one is restarted */
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
     kit_pass(k, 10050); /* and ends for good */
     expect_taken(k, kit_pull_as(k, "agent-a", 1, true, NULL, 0));
     kit_pass(k, 61000);
-    assert_null(driver_namesake(k->d, k->now));
+    assert_null(leader_namesake(k->d, k->now));
     kit_free(k);
 }
 
@@ -370,7 +370,7 @@ static void test_unknown_resource(void **state)
     assert_string_equal(kit_expect_decided(k, ask, VERDICT_ABORT).reason,
                         "no resource bnak_b: txadmin resource add bnak_b KIND SETTINGS, or start its agent, or "
                         "correct the name");
-    decision = ledger_decision(driver_ledger(k->d), k->session, 1);
+    decision = ledger_decision(leader_ledger(k->d), k->session, 1);
     assert_int_equal(decision->n_branches, 1);
     assert_int_equal(decision->origin, ORIGIN_COORDINATOR);
     kit_free(k);
@@ -409,7 +409,7 @@ static void test_hazard(void **state)
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).heuristic, HEURISTIC_HAZARD);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 300);
-    assert_non_null(ledger_decision(driver_ledger(k->d), k->session, 1)); /* until an operator forgets it */
+    assert_non_null(ledger_decision(leader_ledger(k->d), k->session, 1)); /* until an operator forgets it */
     kit_free(k);
 }
 
@@ -442,7 +442,7 @@ static void test_heuristic_without_a_record(void **state)
     kit_pass(k, 31000);
     (void)kit_report(k, 2, 1, REPORT_HEURISTIC_COMMIT);
     kit_turn(k);
-    assert_int_equal(ledger_decision(driver_ledger(k->d), k->session, 2)->heuristic, HEURISTIC_COMMIT);
+    assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 2)->heuristic, HEURISTIC_COMMIT);
     kit_free(k);
 }
 
@@ -458,10 +458,10 @@ static void test_committed_and_forgotten(void **state)
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, &one);
     kit_pass(k, 300);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     (void)kit_report(k, 1, 1, REPORT_HEURISTIC_COMMIT);
     kit_turn(k);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_free(k);
 }
 
@@ -477,7 +477,7 @@ static void forget(struct kit *k, uint64_t sequence)
     struct tx_error e;
     int rc = 1;
 
-    assert_int_equal(driver_forget(k->d, k->now, KIT_WALL + k->now, &id, on_forgotten, &rc, &e), TX_OK);
+    assert_int_equal(leader_forget(k->d, k->now, KIT_WALL + k->now, &id, on_forgotten, &rc, &e), TX_OK);
     kit_turn(k);
     assert_int_equal(rc, TX_OK);
 }
@@ -497,16 +497,16 @@ static void test_a_heuristic_outcome_that_is_logged_slowly(void **state)
     pull = kit_report(k, 1, 2, REPORT_HEURISTIC_ROLLBACK);
     for (uint64_t end = k->now + 1500; k->now < end;) {
         k->now += 50;
-        driver_tick(k->d, k->now, KIT_WALL + k->now);
+        leader_tick(k->d, k->now, KIT_WALL + k->now);
         kit_flush(k);
     }
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 300);
-    assert_true(ledger_decision(driver_ledger(k->d), k->session, 1)->ended);
+    assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     forget(k, 1);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 3000);
     assert_null(kit_work(k, pull, WORK_COMMIT, 2));

@@ -1,19 +1,19 @@
-/* driver: the leader's work. It receives requests from applications and agents, appends records to the log,
+/* leader: the leader's work. It receives requests from applications and agents, appends records to the log,
  * and sends answers and work.
  *
- * The driver owns the ledger, and one struct commit for each transaction in flight, whose steps it turns into
+ * The leader owns the ledger, and one struct commit for each transaction in flight, whose steps it turns into
  * messages and log records. All records that it proposes in one turn of the event loop go into one log entry
- * (driver_flush()). The server passes it decoded requests and sends its answers; the replicated log calls it
+ * (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls it
  * with committed entries.
  *
  * Apart from the ledger, everything here is lost when this node stops leading. Clients and agents send it
  * again to the next leader.
  *
- * The driver does no I/O, reads no clock and writes no log lines, so the daemon and the simulator run the
+ * The leader does no I/O, reads no clock and writes no log lines, so the daemon and the simulator run the
  * same code. Time is an argument, in milliseconds: `now` is monotonic, `wall` counts since 1970.
  */
-#ifndef ASSENT_DRIVER_H
-#define ASSENT_DRIVER_H
+#ifndef ASSENT_LEADER_H
+#define ASSENT_LEADER_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -25,10 +25,10 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/wire/wire.h"
 
-struct driver;
+struct leader;
 struct deadlock;
 
-struct driver_options {
+struct leader_options {
     /* How long to wait for an agent's vote on a remote branch [10000]. */
     unsigned vote_timeout_ms;
     /* How long a client may take to finish its direct branches before agents get them [1000]. */
@@ -55,68 +55,68 @@ struct driver_options {
     const char *snapshot_clients;
 };
 
-struct driver_ops {
+struct leader_ops {
     void *ctx;
     /* Sends an answer, or drops it if that is not possible now: a caller that gets no answer repeats its
      * request. */
     void (*reply)(void *ctx, const struct reply_to *to, const struct wire_message *m);
     /* Proposes one log entry and takes ownership of it. The caller must report the end of the proposal with
-     * driver_proposed(ticket); if the entry was committed, only after driver_apply(). */
+     * leader_proposed(ticket); if the entry was committed, only after leader_apply(). */
     void (*propose)(void *ctx, uint8_t *entry, size_t len, uint64_t ticket);
     /* The leader has chosen the victim of a deadlock (victims.h). May be NULL. */
     void (*deadlock)(void *ctx, const struct deadlock *k);
 };
 
-/* Options that are 0 get their defaults. If the group is not known yet, pass 0 and call driver_name() before
- * anything is applied or restored. */
-int driver_new(struct driver **out, uint64_t group, const struct driver_options *options,
-               const struct driver_ops *ops, struct tx_error *e);
-void driver_free(struct driver *d);
-void driver_name(struct driver *d, uint64_t group);
+/* Options that are 0 get their defaults. If the group is not known yet, pass 0 and call leader_set_group()
+ * before anything is applied or restored. */
+int leader_new(struct leader **out, uint64_t group, const struct leader_options *options,
+               const struct leader_ops *ops, struct tx_error *e);
+void leader_free(struct leader *d);
+void leader_set_group(struct leader *d, uint64_t group);
 
 /* For the server and the replicated log */
 
 /* Handles any request except WIRE_ADMIN. The caller must have checked the permission (access_check()). A node
  * that does not lead answers WIRE_ERROR TX_ENOTLEADER with the leader's address; it answers WIRE_OUTCOME
  * itself if the log that it has applied contains the decision, because that never changes. */
-void driver_request(struct driver *d, uint64_t now, uint64_t wall, const struct caller *caller,
+void leader_request(struct leader *d, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m);
 /* Handles timeouts, resends and expiry. Call it about every 100 ms. */
-void driver_tick(struct driver *d, uint64_t now, uint64_t wall);
+void leader_tick(struct leader *d, uint64_t now, uint64_t wall);
 /* Ends a turn of the event loop: proposes the gathered records as one entry, and sends work to agents whose
  * PULL is waiting for it. */
-void driver_flush(struct driver *d, uint64_t now);
+void leader_flush(struct leader *d, uint64_t now);
 /* Applies a committed entry. Every node calls this. After TX_ECORRUPT, TX_EPROTO or TX_ENOMEM the node must
  * stop. */
-int driver_apply(struct driver *d, uint64_t now, uint64_t index, const void *data, size_t len,
+int leader_apply(struct leader *d, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e);
 /* The proposal `ticket` has ended. committed: its entry was applied just before. Otherwise it was refused, or
  * its outcome is unknown. */
-void driver_proposed(struct driver *d, uint64_t now, uint64_t ticket, bool committed);
-void driver_snapshot(const struct driver *d, struct buf *out);
-int driver_restore(struct driver *d, const void *data, size_t len, struct tx_error *e);
+void leader_proposed(struct leader *d, uint64_t now, uint64_t ticket, bool committed);
+void leader_snapshot(const struct leader *d, struct buf *out);
+int leader_restore(struct leader *d, const void *data, size_t len, struct tx_error *e);
 /* Says whether this node leads now. A new leader gives every session a fresh lease and continues every
  * unfinished decision. leader_id: 0 if unknown. */
-void driver_role(struct driver *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id);
+void leader_set_role(struct leader *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id);
 /* Sets the group's members. The leader removes the addresses of other nodes from the ledger. */
-void driver_members(struct driver *d, uint64_t now, const uint64_t *ids, size_t n);
+void leader_set_members(struct leader *d, uint64_t now, const uint64_t *ids, size_t n);
 /* Node `id` has reported where it listens for clients. If it is a member, the leader writes the address into
  * the ledger. */
-void driver_node_told(struct driver *d, uint64_t now, uint64_t id, const char *address);
+void leader_set_node_address(struct leader *d, uint64_t now, uint64_t id, const char *address);
 /* Node `id` has reported the newest version of log records that it can read (record.h). */
-void driver_node_reads(struct driver *d, uint64_t id, unsigned version);
+void leader_set_node_version(struct leader *d, uint64_t id, unsigned version);
 
 /* For operators */
 
-const struct ledger *driver_ledger(const struct driver *d);
-bool driver_leading(const struct driver *d);
+const struct ledger *leader_ledger(const struct leader *d);
+bool leader_is_active(const struct leader *d);
 /* The leader's address for clients; "" if unknown. */
-const char *driver_leader(const struct driver *d);
+const char *leader_address(const struct leader *d);
 /* 0 if unknown. */
-uint64_t driver_leader_id(const struct driver *d);
+uint64_t leader_node_id(const struct leader *d);
 
 /* A branch of a transaction, as far as the leader knows it. */
-struct driver_branch {
+struct leader_branch {
     uint16_t number;
     uint8_t kind;      /* enum branch_kind */
     uint8_t heuristic; /* enum heuristic */
@@ -132,7 +132,7 @@ struct driver_branch {
 
 /* A transaction. It is in flight, or has a record in the ledger, or agents have found it prepared without
  * either: then it is in doubt and waits for its client. Borrowed during the callback. */
-struct driver_transaction {
+struct leader_transaction {
     struct txid id;
     /* "open" (its client reports it as old), "preparing", "staging", "staged", "inspecting" (staged, and agents
      * are checking which branches are prepared), "deciding", "in doubt", "committing", "aborting", "finished",
@@ -150,7 +150,7 @@ struct driver_transaction {
     /* One sentence: what will happen next, and who does it. */
     const char *next;
     size_t n_branches;
-    const struct driver_branch *branches; /* sorted by number */
+    const struct leader_branch *branches; /* sorted by number */
     /* The group was restored from a backup, and the decision may have been in the part of the log that is
      * lost. */
     bool left_to_operator;
@@ -158,13 +158,13 @@ struct driver_transaction {
 
 /* Calls f for each transaction, ordered by session and sequence number, starting behind `after` (NULL: from
  * the first), until f returns false. */
-void driver_each_transaction(struct driver *d, uint64_t now, uint64_t wall, const struct txid *after,
-                             bool (*f)(void *arg, const struct driver_transaction *t), void *arg);
+void leader_each_transaction(struct leader *d, uint64_t now, uint64_t wall, const struct txid *after,
+                             bool (*f)(void *arg, const struct leader_transaction *t), void *arg);
 /* Calls f for this transaction only. Returns false if nothing is known of it. */
-bool driver_show(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id,
-                 void (*f)(void *arg, const struct driver_transaction *t), void *arg);
+bool leader_show(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id,
+                 void (*f)(void *arg, const struct leader_transaction *t), void *arg);
 
-struct driver_resource {
+struct leader_resource {
     /* `agent` is NULL if no agent has reported this resource to the present leader. */
     const char *name, *kind, *settings, *agent, *address, *error;
     /* listed: it is in the ledger. declared: an operator added or altered it. */
@@ -188,84 +188,84 @@ struct driver_resource {
 };
 /* What a user must start to serve a resource of this kind, to complete the message "start %s". kind: NULL if
  * unknown. */
-const char *driver_server_of(const char *kind);
+const char *leader_server_of(const char *kind);
 /* The name of an agent that two running agents use; NULL if there is none. */
-const char *driver_namesake(struct driver *d, uint64_t now);
-struct driver_namesake {
-    /* Those of the agent that started later. Valid until the next call of the driver. */
+const char *leader_namesake(struct leader *d, uint64_t now);
+struct leader_namesake {
+    /* Those of the agent that started later. Valid until the next call of the leader. */
     const char *name, *address;
 };
 /* Returns the next duplicate name to log, or false. Each name is returned once, and again only if a single
  * agent had used it for a while in between. */
-bool driver_take_namesake(struct driver *d, struct driver_namesake *out);
+bool leader_take_namesake(struct leader *d, struct leader_namesake *out);
 /* A resource that an agent offers although its key does not permit it. */
-struct driver_denial {
-    /* Valid until the next call of the driver. */
+struct leader_denial {
+    /* Valid until the next call of the leader. */
     const char *resource, *key_name, *text;
     const uint8_t *key;
 };
 /* Returns the next denial to write to the audit, or false. Each is returned once, and again only if its agent
  * had been silent for a while in between. */
-bool driver_take_denial(struct driver *d, struct driver_denial *out);
-void driver_each_resource(struct driver *d, uint64_t now, bool (*f)(void *arg, const struct driver_resource *r),
+bool leader_take_denial(struct leader *d, struct leader_denial *out);
+void leader_each_resource(struct leader *d, uint64_t now, bool (*f)(void *arg, const struct leader_resource *r),
                           void *arg);
 /* Only the resources in the ledger. It looks at no transaction, so `unfinished` is not valid. */
-void driver_each_listed_resource(struct driver *d, uint64_t now,
-                                 bool (*f)(void *arg, const struct driver_resource *r), void *arg);
+void leader_each_listed_resource(struct leader *d, uint64_t now,
+                                 bool (*f)(void *arg, const struct leader_resource *r), void *arg);
 
 /* Adds the key of an operator who is named in another node's keys file to the group's keys. Returns true if
  * it has proposed that. Returns false if the ledger already has the key, if the name belongs to a key with
  * other rights, if another change of the keys is under way, or if this node does not lead. */
-bool driver_add_operator(struct driver *d, uint64_t now, const struct key_entry *entry);
+bool leader_add_operator(struct leader *d, uint64_t now, const struct key_entry *entry);
 
 /* A living session or agent that has not been sent the coordinators' keys since the ledger's keys reached a
  * given version. It does not trust a node that uses a newer key. */
-struct driver_untold {
+struct leader_stale_peer {
     uint64_t session; /* 0 for an agent */
     const char *name; /* the application's or the agent's name */
 };
-void driver_each_untold(struct driver *d, uint64_t now, uint64_t version,
-                        void (*f)(void *arg, const struct driver_untold *u), void *arg);
+void leader_each_stale_peer(struct leader *d, uint64_t now, uint64_t version,
+                            void (*f)(void *arg, const struct leader_stale_peer *u), void *arg);
 
 /* Milliseconds since this leader last heard of the session. */
-uint64_t driver_session_silence(const struct driver *d, uint64_t now, uint64_t session);
+uint64_t leader_session_silence(const struct leader *d, uint64_t now, uint64_t session);
 /* The limit because of which this node refused a request within the last `within_ms`; NULL if it refused
- * none. Borrowed until the next call of the driver. */
-const char *driver_limit_reached(const struct driver *d, uint64_t now, uint64_t within_ms);
+ * none. Borrowed until the next call of the leader. */
+const char *leader_limit_reached(const struct leader *d, uint64_t now, uint64_t within_ms);
 
 /* Proposes an operator's decision. `done` is called once, later: with TX_OK and the verdict that stands,
  * which may differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is
  * not called. TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also
  * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
-typedef void (*driver_done_cb)(void *arg, int rc, enum verdict stands);
-int driver_resolve(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
-                   driver_done_cb done, void *arg, struct tx_error *e);
+typedef void (*leader_done_cb)(void *arg, int rc, enum verdict stands);
+int leader_resolve(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
+                   leader_done_cb done, void *arg, struct tx_error *e);
 /* Takes a lock from its owners up to this token. TX_ENOTFOUND: it has none. TX_EREFUSED: all of them are
  * decided transactions. Also TX_EBUSY, TX_ENOTLEADER. */
-int driver_break_lock(struct driver *d, uint64_t now, uint64_t wall, const char *name, uint64_t token,
-                      driver_done_cb done, void *arg, struct tx_error *e);
+int leader_break_lock(struct leader *d, uint64_t now, uint64_t wall, const char *name, uint64_t token,
+                      leader_done_cb done, void *arg, struct tx_error *e);
 /* Deletes the record of a heuristic outcome. TX_EREFUSED: the transaction has no heuristic outcome. Also
  * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
-int driver_forget(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id, driver_done_cb done,
+int leader_forget(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
                   void *arg, struct tx_error *e);
 
 /* The registry of resources. The declaration is borrowed for the call; the caller has checked its strings. */
-struct driver_declaration {
-    /* `kind` is only used by driver_add_resource(). */
+struct leader_declaration {
+    /* `kind` is only used by leader_add_resource(). */
     const char *name, *kind, *settings;
 };
 /* TX_EREFUSED: a resource of this name exists. */
-int driver_add_resource(struct driver *d, uint64_t now, uint64_t wall,
-                        const struct driver_declaration *declaration, driver_done_cb done, void *arg,
+int leader_add_resource(struct leader *d, uint64_t now, uint64_t wall,
+                        const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                         struct tx_error *e);
 /* Changes a resource's settings. A resource that was registered by an agent counts as declared from then on.
  * TX_ENOTFOUND. */
-int driver_alter_resource(struct driver *d, uint64_t now, uint64_t wall,
-                          const struct driver_declaration *declaration, driver_done_cb done, void *arg,
+int leader_alter_resource(struct leader *d, uint64_t now, uint64_t wall,
+                          const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                           struct tx_error *e);
 /* Removes a resource; agents that opened it with the registry's settings close it. TX_EREFUSED: an agent
  * serves it by its own configuration, or it has unfinished branches. TX_ENOTFOUND. */
-int driver_remove_resource(struct driver *d, uint64_t now, uint64_t wall, const char *name, driver_done_cb done,
+int leader_remove_resource(struct leader *d, uint64_t now, uint64_t wall, const char *name, leader_done_cb done,
                            void *arg, struct tx_error *e);
 
 /* Adds a key to the group's keys, one change at a time. The entry is borrowed for the call; the caller has
@@ -274,47 +274,47 @@ int driver_remove_resource(struct driver *d, uint64_t now, uint64_t wall, const 
  * TX_EREFUSED: the key exists and lacks nothing, or was revoked, or another key of this name has other roles
  * or resources, or a node is too old to read the record. TX_EBUSY: another change of the keys is under way,
  * or KEY_LIMIT is reached. */
-int driver_add_key(struct driver *d, uint64_t now, uint64_t wall, const struct key_entry *entry,
-                   driver_done_cb done, void *arg, struct tx_error *e);
+int leader_add_key(struct leader *d, uint64_t now, uint64_t wall, const struct key_entry *entry,
+                   leader_done_cb done, void *arg, struct tx_error *e);
 
 /* A node that is up, and the key that it uses towards other nodes. */
-struct driver_speaker {
+struct leader_speaker {
     uint64_t node;
     uint8_t key[KEY_SIZE];
 };
 
-struct driver_revocation {
+struct leader_revocation {
     const uint8_t *key; /* KEY_SIZE bytes */
     /* A name for a key that the ledger does not know; NULL or "": the key itself, as text. */
     const char *name;
     bool force;
     /* The key of the operator who requests this; NULL if unknown. */
     const uint8_t *asker;
-    const struct driver_speaker *speakers;
+    const struct leader_speaker *speakers;
     size_t n_speakers;
 };
 /* Revokes a key for good. Sessions that were opened with it expire, and its agents are disconnected.
  * TX_EREFUSED: the key is revoked already, or the group still needs it (key_guard.h). TX_EBUSY: another
  * change of the keys is under way, or KEY_LIMIT is reached. */
-int driver_revoke_key(struct driver *d, uint64_t now, uint64_t wall, const struct driver_revocation *revocation,
-                      driver_done_cb done, void *arg, struct tx_error *e);
+int leader_revoke_key(struct leader *d, uint64_t now, uint64_t wall, const struct leader_revocation *revocation,
+                      leader_done_cb done, void *arg, struct tx_error *e);
 
 /* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the
  * agent's JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not
  * called. TX_ENOTFOUND: no living agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
-typedef void (*driver_answer_cb)(void *arg, const char *json);
-struct driver_inquiry {
+typedef void (*leader_answer_cb)(void *arg, const char *json);
+struct leader_inquiry {
     const char *resource, *question;
     const char *agent;   /* its name; NULL: the resource's first agent */
     unsigned timeout_ms; /* 0: 3 s */
 };
-int driver_inquire(struct driver *d, uint64_t now, const struct driver_inquiry *q, driver_answer_cb answer,
+int leader_inquire(struct leader *d, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e);
 
 /* The name of a living agent that serves the resource by its own configuration; NULL if there is none. */
-const char *driver_local_agent(struct driver *d, uint64_t now, const char *resource);
+const char *leader_local_agent(struct leader *d, uint64_t now, const char *resource);
 /* Calls f with the name of each living agent that serves the resource or tries to. */
-void driver_each_agent(struct driver *d, uint64_t now, const char *resource,
+void leader_each_agent(struct leader *d, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg);
 
 /* Why a transaction was decided. From CAUSE_REFUSED on, these are the leader's own reasons to abort. */
@@ -328,7 +328,7 @@ enum decision_cause {
     DECISION_CAUSES
 };
 
-struct driver_counters {
+struct leader_counters {
     /* A transaction that was staged counts in `staged`, and again in `committed` or `aborted`. */
     uint64_t requests, lookups, staged, committed, aborted, entries, records, sessions_opened, sessions_expired,
         recovered, heuristic, deadlocks;
@@ -343,6 +343,6 @@ struct driver_counters {
         uint64_t commits[DECISION_CAUSES], aborts[DECISION_CAUSES], heuristic, sessions_expired;
     } led;
 };
-void driver_count(const struct driver *d, struct driver_counters *out);
+void leader_count(const struct leader *d, struct leader_counters *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* driver_view: lists for operators what the leader knows: transactions, resources, silent sessions. driver.h
+/* leader_view: lists for operators what the leader knows: transactions, resources, silent sessions. leader.h
  * describes the functions. */
 #include <stdio.h>
 #include <stdlib.h>
@@ -63,11 +63,11 @@ static const char *branch_state(const struct view *v, const struct commit_branch
     return finished_name(v->flight->commit.verdict, heuristic);
 }
 
-static struct driver_branch *branch_add(struct view *v, uint16_t number, uint8_t kind, const char *resource)
+static struct leader_branch *branch_add(struct view *v, uint16_t number, uint8_t kind, const char *resource)
 {
-    struct driver_branch *b = &v->branches[v->t.n_branches++];
+    struct leader_branch *b = &v->branches[v->t.n_branches++];
 
-    *b = (struct driver_branch){
+    *b = (struct leader_branch){
         .number = number, .kind = kind, .resource = resource, .heuristic = heuristic_of(v, number)};
     return b;
 }
@@ -78,7 +78,7 @@ static void add_flight_branches(struct view *v)
 
     for (size_t i = 0; i < c->n; i++) {
         const struct commit_branch *from = &c->branches[i];
-        struct driver_branch *b = branch_add(v, from->number, from->kind, from->resource);
+        struct leader_branch *b = branch_add(v, from->number, from->kind, from->resource);
 
         b->state = branch_state(v, from, b->heuristic);
         if (b->heuristic != HEURISTIC_NONE)
@@ -92,7 +92,7 @@ static void add_decision_branches(struct view *v)
 {
     for (size_t i = 0; i < v->decision->n_branches; i++) {
         const struct decision_branch *from = &v->decision->branches[i];
-        struct driver_branch *b = branch_add(v, from->number, from->kind, from->resource);
+        struct leader_branch *b = branch_add(v, from->number, from->kind, from->resource);
 
         b->state = v->decision->verdict == VERDICT_STAGED
                        ? "preparing"
@@ -101,7 +101,7 @@ static void add_decision_branches(struct view *v)
     }
 }
 
-static struct driver_branch *branch_find(struct view *v, uint64_t number, const char *resource)
+static struct leader_branch *branch_find(struct view *v, uint64_t number, const char *resource)
 {
     for (size_t i = 0; i < v->t.n_branches; i++)
         if (v->branches[i].number == number && strcmp(v->branches[i].resource, resource) == 0)
@@ -130,7 +130,7 @@ static void add_found_branches(struct view *v)
 {
     for (const struct found *f = found_of(v->d, &v->t.id); f != NULL; f = f->next) {
         uint16_t number = (uint16_t)f->key.branch;
-        struct driver_branch *b = branch_find(v, number, f->key.resource);
+        struct leader_branch *b = branch_find(v, number, f->key.resource);
 
         if (is_finished(v, number, f->key.resource))
             continue;
@@ -150,7 +150,7 @@ static void add_found_branches(struct view *v)
 
 static int compare_branch(const void *pa, const void *pb)
 {
-    const struct driver_branch *a = pa, *b = pb;
+    const struct leader_branch *a = pa, *b = pb;
 
     return a->number < b->number ? -1 : a->number > b->number;
 }
@@ -222,7 +222,7 @@ static void set_open(struct view *v, const struct open_txn *t)
 /* Returns false if nothing is known of the transaction. */
 static bool view_make(struct view *v, const struct txid *id)
 {
-    v->t = (struct driver_transaction){.id = *id, .branches = v->branches};
+    v->t = (struct leader_transaction){.id = *id, .branches = v->branches};
     v->flight = flights_find(v->d, id->session, id->sequence);
     v->decision = ledger_decision(v->d->ledger, id->session, id->sequence);
     v->session = ledger_session(v->d->ledger, id->session);
@@ -256,8 +256,8 @@ static bool view_make(struct view *v, const struct txid *id)
     return v->flight != NULL || v->decision != NULL || v->t.n_branches > 0;
 }
 
-bool driver_show(struct driver *d, uint64_t now, uint64_t wall, const struct txid *id,
-                 void (*f)(void *arg, const struct driver_transaction *t), void *arg)
+bool leader_show(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id,
+                 void (*f)(void *arg, const struct leader_transaction *t), void *arg)
 {
     struct view v = {.d = d, .now = now, .wall = wall};
 
@@ -275,7 +275,7 @@ struct txid_list {
 static void list_add(struct txid_list *l, const struct txid *id)
 {
     if (l->n == l->cap) {
-        struct txid *more = driver_alloc(l->cap * 2 + 64, sizeof *more);
+        struct txid *more = leader_alloc(l->cap * 2 + 64, sizeof *more);
 
         if (l->n > 0)
             memcpy(more, l->items, l->n * sizeof *more);
@@ -301,7 +301,7 @@ static int compare_txid(const void *pa, const void *pb)
     return a->sequence < b->sequence ? -1 : a->sequence > b->sequence;
 }
 
-static void list_all(struct driver *d, struct txid_list *l)
+static void list_all(struct leader *d, struct txid_list *l)
 {
     struct flight *f, *next;
     struct doubt *doubt, *next_doubt;
@@ -324,8 +324,8 @@ static void list_all(struct driver *d, struct txid_list *l)
         qsort(l->items, l->n, sizeof *l->items, compare_txid);
 }
 
-void driver_each_transaction(struct driver *d, uint64_t now, uint64_t wall, const struct txid *after,
-                             bool (*f)(void *arg, const struct driver_transaction *t), void *arg)
+void leader_each_transaction(struct leader *d, uint64_t now, uint64_t wall, const struct txid *after,
+                             bool (*f)(void *arg, const struct leader_transaction *t), void *arg)
 {
     struct view v = {.d = d, .now = now, .wall = wall};
     struct txid_list list = {0};
@@ -343,7 +343,7 @@ void driver_each_transaction(struct driver *d, uint64_t now, uint64_t wall, cons
 
 /* Resources and sessions */
 
-static void count_unfinished(struct driver *d)
+static void count_unfinished(struct leader *d)
 {
     struct served_resource *s, *next;
     struct flight *f, *next_flight;
@@ -367,16 +367,16 @@ static void count_unfinished(struct driver *d)
 }
 
 struct resource_walk {
-    struct driver *d;
+    struct leader *d;
     uint64_t now;
-    bool (*f)(void *arg, const struct driver_resource *r);
+    bool (*f)(void *arg, const struct leader_resource *r);
     void *arg;
 };
 
 /* Sets the error that this agent reports. If it reports none, takes the error of another agent that could not
  * open the resource. */
-static void tell_error(const struct driver *d, const struct served_resource *s, const struct seat *seat,
-                       struct driver_resource *r)
+static void tell_error(const struct leader *d, const struct served_resource *s, const struct seat *seat,
+                       struct leader_resource *r)
 {
     const struct seat *other;
 
@@ -384,24 +384,24 @@ static void tell_error(const struct driver *d, const struct served_resource *s, 
         r->error = seat->error;
     DL_FOREACH2(s->seats, other, mate_next)
     {
-        if (r->error == NULL && !other->fit && driver_hears(d, other->agent) && other->error[0] != '\0')
+        if (r->error == NULL && !other->fit && leader_hears(d, other->agent) && other->error[0] != '\0')
             r->error = other->error;
     }
 }
 
-static uint32_t count_agents(const struct driver *d, const struct served_resource *s)
+static uint32_t count_agents(const struct leader *d, const struct served_resource *s)
 {
     const struct seat *seat;
     uint32_t n = 0;
 
     DL_FOREACH2(s->seats, seat, mate_next)
     {
-        n += driver_hears(d, seat->agent) && seat->fit;
+        n += leader_hears(d, seat->agent) && seat->fit;
     }
     return n;
 }
 
-static bool tell_resource(const struct resource_walk *w, struct driver_resource *r)
+static bool tell_resource(const struct resource_walk *w, struct leader_resource *r)
 {
     const struct seat *seat;
     const struct served_resource *s;
@@ -434,7 +434,7 @@ static bool tell_resource(const struct resource_walk *w, struct driver_resource 
 
 static bool walk_resource(void *arg, const struct ledger_resource *resource)
 {
-    struct driver_resource r = {.name = resource->name,
+    struct leader_resource r = {.name = resource->name,
                                 .kind = resource->kind,
                                 .settings = resource->settings,
                                 .listed = true,
@@ -452,7 +452,7 @@ static void walk_undeclared(struct resource_walk *w)
 
     HASH_ITER(hh, w->d->served, s, next)
     {
-        struct driver_resource r = {.name = s->name};
+        struct leader_resource r = {.name = s->name};
 
         if (s->seats == NULL || !s->seats->by_registry || ledger_resource(w->d->ledger, s->name) != NULL)
             continue;
@@ -469,7 +469,7 @@ static void walk_denied(struct resource_walk *w)
 
     HASH_ITER(hh, w->d->denials, n, next)
     {
-        struct driver_resource r = {.name = n->resource};
+        struct leader_resource r = {.name = n->resource};
 
         HASH_FIND_STR(w->d->served, n->resource, s);
         if ((s != NULL && s->seats != NULL) || ledger_resource(w->d->ledger, n->resource) != NULL ||
@@ -480,7 +480,7 @@ static void walk_denied(struct resource_walk *w)
     }
 }
 
-void driver_each_resource(struct driver *d, uint64_t now, bool (*f)(void *arg, const struct driver_resource *r),
+void leader_each_resource(struct leader *d, uint64_t now, bool (*f)(void *arg, const struct leader_resource *r),
                           void *arg)
 {
     struct resource_walk w = {.d = d, .now = now, .f = f, .arg = arg};
@@ -494,15 +494,15 @@ void driver_each_resource(struct driver *d, uint64_t now, bool (*f)(void *arg, c
     }
 }
 
-void driver_each_listed_resource(struct driver *d, uint64_t now,
-                                 bool (*f)(void *arg, const struct driver_resource *r), void *arg)
+void leader_each_listed_resource(struct leader *d, uint64_t now,
+                                 bool (*f)(void *arg, const struct leader_resource *r), void *arg)
 {
     d->now = now;
     ledger_each_resource(d->ledger, walk_resource,
                          &(struct resource_walk){.d = d, .now = now, .f = f, .arg = arg});
 }
 
-const char *driver_namesake(struct driver *d, uint64_t now)
+const char *leader_namesake(struct leader *d, uint64_t now)
 {
     struct known_agent *a, *next;
 
@@ -515,7 +515,7 @@ const char *driver_namesake(struct driver *d, uint64_t now)
     return NULL;
 }
 
-uint64_t driver_session_silence(const struct driver *d, uint64_t now, uint64_t session)
+uint64_t leader_session_silence(const struct leader *d, uint64_t now, uint64_t session)
 {
     struct lease *lease;
 
@@ -523,7 +523,7 @@ uint64_t driver_session_silence(const struct driver *d, uint64_t now, uint64_t s
     return lease == NULL ? 0 : now - lease->heard_ms;
 }
 
-const char *driver_limit_reached(const struct driver *d, uint64_t now, uint64_t within_ms)
+const char *leader_limit_reached(const struct leader *d, uint64_t now, uint64_t within_ms)
 {
     return *d->limit != '\0' && now - d->limit_ms < within_ms ? d->limit : NULL;
 }

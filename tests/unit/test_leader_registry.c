@@ -1,7 +1,7 @@
-/* test_driver_registry: resources that operators declare: what agents are told of them, when, and what is
+/* test_leader_registry: resources that operators declare: what agents are told of them, when, and what is
  * refused.
  */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 /* What agent-r tells: bank_r, served as the registry defines it, as far as it has opened it. */
 static uint32_t pull_registry(struct kit *k, const struct wire_resource *r)
@@ -38,10 +38,10 @@ static void on_ignored(void *arg, int rc, enum verdict stands)
 
 static int declare(struct kit *k, const char *name, const char *kind, const char *settings)
 {
-    const struct driver_declaration d = {name, kind, settings};
+    const struct leader_declaration d = {name, kind, settings};
     struct tx_error e;
-    int rc = kind != NULL ? driver_add_resource(k->d, k->now, KIT_WALL + k->now, &d, on_ignored, NULL, &e)
-                          : driver_alter_resource(k->d, k->now, KIT_WALL + k->now, &d, on_ignored, NULL, &e);
+    int rc = kind != NULL ? leader_add_resource(k->d, k->now, KIT_WALL + k->now, &d, on_ignored, NULL, &e)
+                          : leader_alter_resource(k->d, k->now, KIT_WALL + k->now, &d, on_ignored, NULL, &e);
 
     kit_turn(k);
     return rc;
@@ -58,7 +58,7 @@ static void test_definitions(void **state)
     assert_non_null(d); /* there is none, and the agent is told so */
     assert_string_equal(d->name, "bank_r");
     assert_null(d->kind);
-    assert_null(ledger_resource(driver_ledger(k->d), "bank_r"));
+    assert_null(ledger_resource(leader_ledger(k->d), "bank_r"));
     r.definition = d->mark;
     pull = pull_registry(k, &r);
     kit_turn(k);
@@ -81,7 +81,7 @@ static void test_definitions(void **state)
     kit_free(k);
 }
 
-static bool on_wrong_kind(void *arg, const struct driver_resource *r)
+static bool on_wrong_kind(void *arg, const struct leader_resource *r)
 {
     if (strcmp(r->name, "bank_r") != 0)
         return true;
@@ -105,7 +105,7 @@ static void test_agent_of_another_kind(void **state)
     assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
     d = definition_in(k, pull_registry(k, &r));
     assert_string_equal(d->kind, "postgresql");
-    driver_each_resource(k->d, k->now, on_wrong_kind, &seen);
+    leader_each_resource(k->d, k->now, on_wrong_kind, &seen);
     assert_true(seen);
     kit_pass(k, 4000);
     (void)pull_registry(k, &r);
@@ -113,7 +113,7 @@ static void test_agent_of_another_kind(void **state)
     kit_free(k);
 }
 
-static bool on_undeclared(void *arg, const struct driver_resource *r)
+static bool on_undeclared(void *arg, const struct leader_resource *r)
 {
     size_t *n = arg;
 
@@ -129,7 +129,7 @@ static void test_view_of_undeclared(void **state)
 
     (void)state;
     (void)pull_registry(k, &r);
-    driver_each_resource(k->d, k->now, on_undeclared, &n);
+    leader_each_resource(k->d, k->now, on_undeclared, &n);
     assert_int_equal(n, 1);
     kit_free(k);
 }
@@ -155,11 +155,11 @@ static void test_remove_served_resource(void **state)
     d = definition_in(k, pull_registry(k, &r));
     r.definition = d->mark;
     (void)pull_registry(k, &r);
-    assert_int_equal(driver_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
+    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
                      TX_EREFUSED); /* prepared */
     r.in_doubt = 0;
     (void)pull_registry(k, &r);
-    assert_int_equal(driver_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
+    assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
                      0);
     kit_turn(k);
     assert_int_equal(calls, 1);

@@ -1,4 +1,4 @@
-/* test_driver_staged: parallel commit at the leader: the client stages and decides, and the leader's own doubts
+/* test_leader_staged: parallel commit at the leader: the client stages and decides, and the leader's own doubts
  * change nothing.
  */
 #include "tests/unit/staged_kit.h"
@@ -9,7 +9,7 @@ static void test_the_way_of_one(void **state)
 {
     struct kit *k = staged();
     const struct range one = {1, 1};
-    struct driver_counters n;
+    struct leader_counters n;
     uint32_t pull, asked;
 
     (void)state;
@@ -28,7 +28,7 @@ static void test_the_way_of_one(void **state)
     assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->proof, "xid=6");
     finish(k, REPORT_COMMITTED);
     assert_null(record_of(k));
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.staged, 1);
     assert_int_equal(n.committed, 1);
     assert_int_equal(n.aborted, 0);
@@ -167,7 +167,7 @@ static void test_fenced(void **state)
     (void)state;
     for (int i = 0; i < 620; i++) {
         k->now += 50;
-        driver_tick(k->d, k->now, KIT_WALL + k->now);
+        leader_tick(k->d, k->now, KIT_WALL + k->now);
     }
     asked = stage(k);
     kit_turn(k);
@@ -191,17 +191,17 @@ static void test_its_own_abort_comes_too_late(void **state)
     kit_flush(k);
     stage_entry = k->entries[0];
     k->n_entries = 0;
-    driver_proposed(k->d, k->now, stage_entry.ticket, false);
+    leader_proposed(k->d, k->now, stage_entry.ticket, false);
     (void)kit_found(k, 1, 1, 90000);
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
     abort_entry = k->entries[0];
     k->n_entries = 0;
     asked = commit(k);
-    assert_int_equal(driver_apply(k->d, k->now, ++k->index, stage_entry.data, stage_entry.len, NULL), 0);
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, stage_entry.data, stage_entry.len, NULL), 0);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
-    assert_int_equal(driver_apply(k->d, k->now, ++k->index, abort_entry.data, abort_entry.len, NULL), 0);
-    driver_proposed(k->d, k->now, abort_entry.ticket, true);
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, abort_entry.data, abort_entry.len, NULL), 0);
+    leader_proposed(k->d, k->now, abort_entry.ticket, true);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
     kit_expect_error(k, asked, TX_EUNKNOWN); /* it is to ask again */
     free(stage_entry.data);
@@ -236,10 +236,10 @@ static void test_a_lost_decision(void **state)
         kit_flush(k);
         e = k->entries[0];
         k->n_entries = 0;
-        driver_proposed(k->d, k->now, e.ticket, false);
+        leader_proposed(k->d, k->now, e.ticket, false);
         kit_expect_error(k, asked, TX_EUNKNOWN);
         if (late) { /* it was in the log */
-            assert_int_equal(driver_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0);
+            assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0);
             expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
         } else {
             (void)kit_found(k, 1, 1, 10);
@@ -261,7 +261,7 @@ static void test_a_lost_stage(void **state)
 
     (void)state;
     kit_flush(k);
-    driver_proposed(k->d, k->now, k->entries[0].ticket, false);
+    leader_proposed(k->d, k->now, k->entries[0].ticket, false);
     kit_expect_error(k, asked, TX_EUNKNOWN);
     kit_drop_entries(k);
     asked = stage(k);

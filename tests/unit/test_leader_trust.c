@@ -1,7 +1,7 @@
-/* test_driver_trust: an agent and its key: what it is told of clients' and coordinators' keys, whose name and
+/* test_leader_trust: an agent and its key: what it is told of clients' and coordinators' keys, whose name and
  * work it may take, and that nothing it says reaches beyond its own resources.
  */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 enum { SHOP = 1, WEB, AGENT, AGENT_TOO, NODE, NODE_TOO };
 
@@ -22,7 +22,7 @@ static uint32_t pull_with(struct kit *k, uint64_t instance, uint64_t keys_versio
 
 static uint64_t version(const struct kit *k)
 {
-    return ledger_keys_version(driver_ledger(k->d));
+    return ledger_keys_version(leader_ledger(k->d));
 }
 
 static struct wire_work work_in(struct kit *k, uint32_t pull)
@@ -125,7 +125,7 @@ static void test_nodes_keys(void **state)
     kit_free(k);
 }
 
-static void count_untold(void *arg, const struct driver_untold *u)
+static void count_untold(void *arg, const struct leader_stale_peer *u)
 {
     assert_string_equal(u->name, u->session != 0 ? "app" : "agent-a");
     ++*(size_t *)arg;
@@ -136,7 +136,7 @@ static size_t untold(struct kit *k)
 {
     size_t n = 0;
 
-    driver_each_untold(k->d, k->now, version(k), count_untold, &n);
+    leader_each_stale_peer(k->d, k->now, version(k), count_untold, &n);
     return n;
 }
 
@@ -282,7 +282,7 @@ static void answer_as(struct kit *k, const char *agent, uint64_t instance, uint6
 }
 
 /* agent-a serves both banks, agent-c bank_c. */
-static struct kit *two_agents(const struct driver_options *options)
+static struct kit *two_agents(const struct leader_options *options)
 {
     const struct wire_resource c = {.name = "bank_c", .kind = "postgresql", .up = 1};
     struct wire_message m = {.type = WIRE_PULL};
@@ -302,14 +302,14 @@ static struct kit *two_agents(const struct driver_options *options)
 
 static void test_answers_of_others(void **state)
 {
-    const struct driver_inquiry q = {.resource = "bank_c", .question = "{}"};
-    const struct driver_inquiry named = {.resource = "bank_a", .question = "{}", .agent = "agent-a"};
+    const struct leader_inquiry q = {.resource = "bank_c", .question = "{}"};
+    const struct leader_inquiry named = {.resource = "bank_a", .question = "{}", .agent = "agent-a"};
     struct kit *k = two_agents(NULL);
     uint32_t pull = kit_pull_as(k, "agent-c", 7, false, NULL, 0);
     uint64_t number;
 
     (void)state;
-    assert_int_equal(driver_inquire(k->d, k->now, &q, on_answer, NULL, NULL), 0);
+    assert_int_equal(leader_inquire(k->d, k->now, &q, on_answer, NULL, NULL), 0);
     number = inquiry_in(k, pull)->id.sequence;
     answer_as(k, "agent-a", 1, number, "bank_c", "\"I am another\"");
     answer_as(k, "agent-a", 1, number, "bank_a", "\"about another\"");
@@ -321,7 +321,7 @@ static void test_answers_of_others(void **state)
     *answered = '\0';
     (void)kit_pull_as(k, "agent-b", 8, true, NULL, 0);
     pull = kit_pull(k, NULL, 0);
-    assert_int_equal(driver_inquire(k->d, k->now, &named, on_answer, NULL, NULL), 0);
+    assert_int_equal(leader_inquire(k->d, k->now, &named, on_answer, NULL, NULL), 0);
     number = inquiry_in(k, pull)->id.sequence;
     answer_as(k, "agent-b", 8, number, "bank_a", "\"I am another\"");
     assert_string_equal(answered, "");
@@ -350,7 +350,7 @@ struct seen {
     char state[16], problem[32];
 };
 
-static void on_shown(void *arg, const struct driver_transaction *t)
+static void on_shown(void *arg, const struct leader_transaction *t)
 {
     struct seen *s = arg;
 
@@ -370,7 +370,7 @@ static struct seen show(struct kit *k, uint64_t sequence)
     const struct txid id = kit_id(k, sequence);
     struct seen s = {0};
 
-    (void)driver_show(k->d, k->now, KIT_WALL + k->now, &id, on_shown, &s);
+    (void)leader_show(k->d, k->now, KIT_WALL + k->now, &id, on_shown, &s);
     return s;
 }
 
@@ -396,7 +396,7 @@ static void test_found_of_others(void **state)
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 2000);
     kit_expect_work(k, pull, WORK_ROLLBACK, 1);
-    assert_int_equal(ledger_decision(driver_ledger(k->d), k->session, 1)->heuristic, HEURISTIC_NONE);
+    assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->heuristic, HEURISTIC_NONE);
     kit_free(k);
 }
 
@@ -420,7 +420,7 @@ static void test_votes_of_others(void **state)
 /* An agent can name what it likes of sessions that are gone; the ledger does not grow for it without end. */
 static void test_heuristic_outcomes_have_a_bound(void **state)
 {
-    const struct driver_options options = {.max_transactions = 3};
+    const struct leader_options options = {.max_transactions = 3};
     struct kit *k = kit_new(&options);
     struct ledger_counts c;
 
@@ -431,7 +431,7 @@ static void test_heuristic_outcomes_have_a_bound(void **state)
         (void)kit_report(k, sequence, 1, REPORT_HAZARD);
         kit_turn(k);
     }
-    ledger_count(driver_ledger(k->d), &c);
+    ledger_count(leader_ledger(k->d), &c);
     assert_int_equal(c.heuristic, 3);
     kit_free(k);
 }
@@ -440,7 +440,7 @@ static void test_heuristic_outcomes_have_a_bound(void **state)
  * is room. */
 static void test_hazards_of_a_client_have_a_bound(void **state)
 {
-    const struct driver_options options = {.max_transactions = 3};
+    const struct leader_options options = {.max_transactions = 3};
     struct kit *k = kit_new(&options);
     struct ledger_counts c;
 
@@ -454,7 +454,7 @@ static void test_hazards_of_a_client_have_a_bound(void **state)
         kit_turn(k);
         kit_pass(k, 200);
     }
-    ledger_count(driver_ledger(k->d), &c);
+    ledger_count(leader_ledger(k->d), &c);
     assert_int_equal(c.heuristic, 3);
     assert_int_equal(c.decisions, 6);
     assert_non_null(strstr(show(k, 4).problem, "too many heuristic"));
@@ -464,7 +464,7 @@ static void test_hazards_of_a_client_have_a_bound(void **state)
 /* An agent can name branches without end as prepared; another one's are finished all the same. */
 static void test_found_branches_have_a_bound(void **state)
 {
-    const struct driver_options options = {.max_transactions = 8};
+    const struct leader_options options = {.max_transactions = 8};
     struct kit *k = two_agents(&options);
     uint32_t pull;
 
@@ -483,7 +483,7 @@ static void test_found_branches_have_a_bound(void **state)
  * reports as finished; clients have room for theirs all the same. */
 static void test_what_recovery_aborts_has_a_bound(void **state)
 {
-    const struct driver_options options = {.max_transactions = 8};
+    const struct leader_options options = {.max_transactions = 8};
     struct kit *k = two_agents(&options);
     uint32_t commit;
 

@@ -1,6 +1,6 @@
-/* test_driver_admin: branches that scans find, agents as the leader sees them, the operator's verbs and views.
+/* test_leader_admin: branches that scans find, agents as the leader sees them, the operator's verbs and views.
  */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 /* Found branches */
 
@@ -16,7 +16,7 @@ static void test_found_pending_then_old(void **state)
     (void)kit_found(k, 1, 2, 1000);
     pull = kit_found(k, 1, 1, 60001);
     kit_turn(k);
-    assert_int_equal(ledger_decision(driver_ledger(k->d), k->session, 1)->origin, ORIGIN_RECOVERY);
+    assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->origin, ORIGIN_RECOVERY);
     kit_expect_work(k, pull, WORK_ROLLBACK, 1);
     kit_expect_work(k, pull, WORK_ROLLBACK, 2); /* seen, too, so it is in the record */
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -24,7 +24,7 @@ static void test_found_pending_then_old(void **state)
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
     (void)kit_report(k, 1, 2, REPORT_ROLLED_BACK);
     kit_pass(k, 200);
-    assert_true(ledger_decision(driver_ledger(k->d), k->session, 1)->ended);
+    assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     kit_free(k);
 }
 
@@ -47,7 +47,7 @@ static void test_found_while_deciding(void **state)
 static void test_found_of_expired_session(void **state)
 {
     struct kit *k = kit_new(NULL);
-    struct driver_counters n;
+    struct leader_counters n;
     uint32_t pull;
 
     (void)state;
@@ -55,9 +55,9 @@ static void test_found_of_expired_session(void **state)
     pull = kit_found(k, 7, 1, 10);
     kit_turn(k);
     kit_expect_work(k, pull, WORK_ROLLBACK, 1);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 7)); /* presumed, with no record */
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 7)); /* presumed, with no record */
     (void)kit_report(k, 7, 1, REPORT_ROLLED_BACK);
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.recovered, 1);
     kit_free(k);
 }
@@ -74,7 +74,7 @@ static void test_found_after_the_end(void **state)
     kit_turn(k);
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     kit_pass(k, 200);
-    assert_true(ledger_decision(driver_ledger(k->d), k->session, 1)->ended);
+    assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     pull = kit_found(k, 1, 1, 10);
     kit_turn(k);
     assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "pa");
@@ -159,7 +159,7 @@ static void test_locate(void **state)
 
 static void test_agents_refused(void **state)
 {
-    const struct driver_options options = {.max_agents = 1};
+    const struct leader_options options = {.max_agents = 1};
     struct kit *k = kit_new(&options);
     const struct wire_resource wrong = {.name = "bank_a", .kind = "mariadb", .up = 1};
     struct wire_message m = {.type = WIRE_PULL};
@@ -197,7 +197,7 @@ static int resolve(struct kit *k, uint64_t sequence, enum verdict verdict, struc
     struct txid id = kit_id(k, sequence);
     struct tx_error e;
 
-    return driver_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, o, &e);
+    return leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, o, &e);
 }
 
 static int forget(struct kit *k, uint64_t sequence, struct outcome *o)
@@ -205,7 +205,7 @@ static int forget(struct kit *k, uint64_t sequence, struct outcome *o)
     struct txid id = kit_id(k, sequence);
     struct tx_error e;
 
-    return driver_forget(k->d, k->now, KIT_WALL + k->now, &id, on_done, o, &e);
+    return leader_forget(k->d, k->now, KIT_WALL + k->now, &id, on_done, o, &e);
 }
 
 static void test_resolve_and_forget(void **state)
@@ -232,11 +232,11 @@ static void test_resolve_and_forget(void **state)
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 300);
-    assert_int_equal(ledger_decision(driver_ledger(k->d), k->session, 1)->heuristic, HEURISTIC_COMMIT);
+    assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->heuristic, HEURISTIC_COMMIT);
     assert_int_equal(forget(k, 1, &o), 0);
     kit_turn(k);
     assert_int_equal(o.calls, 2);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     assert_int_equal(forget(k, 1, &o), TX_ENOTFOUND);
     kit_free(k);
 }
@@ -253,7 +253,7 @@ static void test_resolve_refused(void **state)
     kit_pass(k, 45000);
     (void)kit_found(k, 2, 1, 100);
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_EREFUSED); /* its session is over: aborted */
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_ENOTLEADER);
     assert_int_equal(o.calls, 0);
     kit_free(k);
@@ -268,13 +268,13 @@ static void test_resolve_too_late(void **state)
     (void)state;
     for (int i = 0; i < 900; i++) {
         k->now += 50;
-        driver_tick(k->d, k->now, KIT_WALL + k->now);
+        leader_tick(k->d, k->now, KIT_WALL + k->now);
     }
     (void)kit_found(k, 1, 1, 100);
-    assert_int_equal(ledger_session(driver_ledger(k->d), k->session)->state, SESSION_OPEN);
+    assert_int_equal(ledger_session(leader_ledger(k->d), k->session)->state, SESSION_OPEN);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), TX_EREFUSED);
     kit_turn(k);
-    assert_int_equal(ledger_session(driver_ledger(k->d), k->session)->state, SESSION_EXPIRED);
+    assert_int_equal(ledger_session(leader_ledger(k->d), k->session)->state, SESSION_EXPIRED);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), TX_EREFUSED);
     assert_int_equal(o.calls, 0);
     kit_free(k);
@@ -290,7 +290,7 @@ static void test_resolve_unknown(void **state)
     (void)kit_found(k, 1, 1, 100);
     assert_int_equal(resolve(k, 1, VERDICT_COMMIT, &o), 0);
     kit_flush(k);
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 0);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     assert_int_equal(o.calls, 1);
     assert_int_equal(o.rc, TX_EUNKNOWN);
     kit_free(k);
@@ -300,7 +300,7 @@ static int remove_resource(struct kit *k, const char *name, struct outcome *o)
 {
     struct tx_error e;
 
-    return driver_remove_resource(k->d, k->now, KIT_WALL + k->now, name, on_done, o, &e);
+    return leader_remove_resource(k->d, k->now, KIT_WALL + k->now, name, on_done, o, &e);
 }
 
 static void test_remove_resource(void **state)
@@ -321,12 +321,12 @@ static void test_remove_resource(void **state)
     assert_int_equal(remove_resource(k, "bank_a", &o), 0);
     kit_turn(k);
     assert_int_equal(o.calls, 1);
-    assert_null(ledger_resource(driver_ledger(k->d), "bank_a"));
+    assert_null(ledger_resource(leader_ledger(k->d), "bank_a"));
     pull = kit_pull(k, NULL, 0); /* it was only asleep: it is asked to tell its resources again */
     kit_turn(k);
     assert_false(is_introduced(k, pull));
     kit_agent(k);
-    assert_non_null(ledger_resource(driver_ledger(k->d), "bank_a"));
+    assert_non_null(ledger_resource(leader_ledger(k->d), "bank_a"));
     kit_free(k);
 }
 
@@ -340,9 +340,9 @@ static void on_answer(void *arg, const char *json)
 
 static int inquire(struct kit *k, const char *agent, const char *question, struct outcome *o)
 {
-    const struct driver_inquiry q = {.resource = "bank_a", .question = question, .agent = agent};
+    const struct leader_inquiry q = {.resource = "bank_a", .question = question, .agent = agent};
 
-    return driver_inquire(k->d, k->now, &q, on_answer, o, NULL);
+    return leader_inquire(k->d, k->now, &q, on_answer, o, NULL);
 }
 
 static void test_inquire(void **state)
@@ -380,7 +380,7 @@ struct seen {
     uint64_t prepared_ms;
 };
 
-static void on_transaction(void *arg, const struct driver_transaction *t)
+static void on_transaction(void *arg, const struct leader_transaction *t)
 {
     struct seen *s = arg;
 
@@ -392,7 +392,7 @@ static void on_transaction(void *arg, const struct driver_transaction *t)
     assert_string_equal(t->application, "app");
 }
 
-static bool count_one(void *arg, const struct driver_transaction *t)
+static bool count_one(void *arg, const struct leader_transaction *t)
 {
     (void)t;
     ++*(size_t *)arg;
@@ -406,11 +406,11 @@ static void expect_view(struct kit *k, uint64_t sequence, const char *view_state
     struct seen s = {0};
     size_t n = 0;
 
-    assert_true(driver_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
+    assert_true(leader_show(k->d, k->now, KIT_WALL + k->now, &id, on_transaction, &s));
     assert_string_equal(s.state, view_state);
     assert_string_equal(s.branch, branch);
     assert_string_equal(s.next, next);
-    driver_each_transaction(k->d, k->now, KIT_WALL + k->now, NULL, count_one, &n);
+    leader_each_transaction(k->d, k->now, KIT_WALL + k->now, NULL, count_one, &n);
     assert_int_equal(n, 1);
 }
 
@@ -450,7 +450,7 @@ static void test_view_in_doubt(void **state)
     struct seen s = {0};
 
     (void)state;
-    assert_false(driver_show(k->d, k->now, KIT_WALL, &id, on_transaction, &s));
+    assert_false(leader_show(k->d, k->now, KIT_WALL, &id, on_transaction, &s));
     kit_pass(k, 3000);
     (void)kit_found(k, 9, 1, 3000);
     expect_view(k, 9, "in doubt", "prepared",
@@ -460,7 +460,7 @@ static void test_view_in_doubt(void **state)
     expect_view(k, 9, "aborting", "rolling back",
                 "waits for an agent of bank_a to roll back its branch: start txagentd for it");
     kit_pass(k, 5000); /* no scan sees it any more */
-    assert_false(driver_show(k->d, k->now, KIT_WALL, &id, on_transaction, &s));
+    assert_false(leader_show(k->d, k->now, KIT_WALL, &id, on_transaction, &s));
     kit_free(k);
 }
 
@@ -469,7 +469,7 @@ struct walked {
     size_t n;
 };
 
-static bool on_walk(void *arg, const struct driver_transaction *t)
+static bool on_walk(void *arg, const struct leader_transaction *t)
 {
     struct walked *w = arg;
 
@@ -493,16 +493,16 @@ static void test_views_are_sorted(void **state)
     (void)kit_found(k, 3, 7, 3000);
     (void)kit_found(k, 3, 5, 3000);
     (void)kit_found(k, 5, 1, 3000);
-    driver_each_transaction(k->d, k->now, KIT_WALL + k->now, NULL, on_walk, &all);
+    leader_each_transaction(k->d, k->now, KIT_WALL + k->now, NULL, on_walk, &all);
     assert_int_equal(all.n, 3);
     assert_true(all.sequences[0] == 3 && all.sequences[1] == 5 && all.sequences[2] == 9);
-    driver_each_transaction(k->d, k->now, KIT_WALL + k->now, &after, on_walk, &rest);
+    leader_each_transaction(k->d, k->now, KIT_WALL + k->now, &after, on_walk, &rest);
     assert_int_equal(rest.n, 2);
     assert_true(rest.sequences[0] == 5 && rest.sequences[1] == 9);
     kit_free(k);
 }
 
-static bool on_resource(void *arg, const struct driver_resource *r)
+static bool on_resource(void *arg, const struct leader_resource *r)
 {
     size_t *n = arg;
 
@@ -520,9 +520,9 @@ static void test_view_of_resources(void **state)
 
     (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_mixed);
-    driver_each_resource(k->d, k->now, on_resource, &n);
+    leader_each_resource(k->d, k->now, on_resource, &n);
     assert_int_equal(n, 2);
-    driver_each_resource(k->d, k->now + 10001, on_resource, &n);
+    leader_each_resource(k->d, k->now + 10001, on_resource, &n);
     assert_int_equal(n, 4);
     kit_free(k);
 }

@@ -1,7 +1,7 @@
-/* test_driver_failover: a client, an agent and a leader that is replaced between any two steps, by one that has
+/* test_leader_failover: a client, an agent and a leader that is replaced between any two steps, by one that has
  * only the ledger; what was proposed and not applied is lost, or committed after all. Whatever happens, both
  * branches end alike, and as the client was told. */
-#include "tests/unit/driver_kit.h"
+#include "tests/unit/leader_kit.h"
 
 enum branch { WORKING, PREPARED, COMMITTED, ROLLED_BACK };
 
@@ -48,16 +48,16 @@ static void replace_leader(struct play *p)
     }
     kit_drop_entries(k);
     buf_init(&state);
-    driver_snapshot(k->d, &state);
-    driver_free(k->d);
-    kit_new_driver(k);
-    assert_int_equal(driver_restore(k->d, state.data, state.len, NULL), 0);
+    leader_snapshot(k->d, &state);
+    leader_free(k->d);
+    kit_new_leader(k);
+    assert_int_equal(leader_restore(k->d, state.data, state.len, NULL), 0);
     buf_release(&state);
     for (size_t i = 0; i < n; i++) {
-        assert_int_equal(driver_apply(k->d, k->now, ++k->index, entries[i].data, entries[i].len, NULL), 0);
+        assert_int_equal(leader_apply(k->d, k->now, ++k->index, entries[i].data, entries[i].len, NULL), 0);
         free(entries[i].data);
     }
-    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
 }
 
 static void next_step(struct play *p)
@@ -240,7 +240,7 @@ static void round_of(struct play *p)
     agent_hears(p);
     next_step(p);
     p->k->now += 500;
-    driver_tick(p->k->d, p->k->now, KIT_WALL + p->k->now);
+    leader_tick(p->k->d, p->k->now, KIT_WALL + p->k->now);
 }
 
 static bool settled(const struct play *p)
@@ -269,7 +269,7 @@ static void check(const struct play *p)
         assert_int_equal(p->branches[0], ROLLED_BACK);
     if (p->scenario == STAGED || p->scenario == STAGED_CLIENT_DIES)
         assert_int_equal(p->told, VERDICT_COMMIT);
-    ledger_each_decision(driver_ledger(p->k->d), count_unended, &unended);
+    ledger_each_decision(leader_ledger(p->k->d), count_unended, &unended);
     assert_int_equal(unended, 0);
 }
 
@@ -408,23 +408,23 @@ static void test_deposed(void **state)
     uint32_t ask, pull;
 
     (void)state;
-    driver_members(k->d, k->now, members, 2);
-    driver_node_told(k->d, k->now, 2, "tcp://other:7401");
+    leader_set_members(k->d, k->now, members, 2);
+    leader_set_node_address(k->d, k->now, 2, "tcp://other:7401");
     kit_flush(k);
     kit_apply(k);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     pull = kit_pull(k, NULL, 0);
     kit_flush(k);
-    driver_role(k->d, k->now, KIT_WALL + k->now, false, 2);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 2);
     assert_string_equal(kit_expect_error(k, ask, TX_ENOTLEADER).leader, "tcp://other:7401");
     kit_expect_error(k, pull, TX_ENOTLEADER);
     kit_apply(k); /* committed all the same, by the new leader */
-    assert_non_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_non_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_pass(k, 60000);
-    assert_int_equal(ledger_session(driver_ledger(k->d), k->session)->state, SESSION_OPEN);
+    assert_int_equal(ledger_session(leader_ledger(k->d), k->session)->state, SESSION_OPEN);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_expect_error(k, ask, TX_ENOTLEADER);
-    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
     kit_free(k);
@@ -441,12 +441,12 @@ static void test_lost_proposal(void **state)
     kit_flush(k);
     e = k->entries[0];
     k->n_entries = 0;
-    driver_proposed(k->d, k->now, e.ticket, false);
+    leader_proposed(k->d, k->now, e.ticket, false);
     kit_expect_error(k, ask, TX_EUNKNOWN);
     kit_expect_error(k, open, TX_EUNKNOWN);
     ask = kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
     kit_flush(k);
-    assert_int_equal(driver_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0); /* it was in the log */
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0); /* it was in the log */
     free(e.data);
     kit_apply(k);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
@@ -467,7 +467,7 @@ static void test_refused_proposal(void **state)
         if (i > 0)
             break;
         kit_expect_silence(k, ask);
-        driver_proposed(k->d, k->now, k->entries[0].ticket, false);
+        leader_proposed(k->d, k->now, k->entries[0].ticket, false);
         kit_expect_error(k, ask, TX_EUNKNOWN);
         kit_drop_entries(k);
     }
@@ -476,12 +476,12 @@ static void test_refused_proposal(void **state)
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     k->now += 150;
     kit_flush(k);
-    driver_proposed(k->d, k->now, k->entries[0].ticket, false); /* its end, too, is proposed again */
+    leader_proposed(k->d, k->now, k->entries[0].ticket, false); /* its end, too, is proposed again */
     kit_drop_entries(k);
     beat = kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 200);
     assert_int_equal(kit_answers(k, beat), 1);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_free(k);
 }
 
@@ -503,17 +503,17 @@ static void test_refused_for_a_while(void **state)
         if (i % TURNS == 0)
             k->now++;
         if (i % (50 * TURNS) == 0)
-            driver_tick(k->d, k->now, KIT_WALL + k->now);
+            leader_tick(k->d, k->now, KIT_WALL + k->now);
         kit_flush(k);
         proposed += k->n_entries;
         for (size_t n = 0; n < k->n_entries; n++)
-            driver_proposed(k->d, k->now, k->entries[n].ticket, false);
+            leader_proposed(k->d, k->now, k->entries[n].ticket, false);
         kit_drop_entries(k);
     }
     assert_in_range(proposed, 2, MS / 50);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL); /* the client says it again */
     kit_pass(k, 200);
-    assert_null(ledger_decision(driver_ledger(k->d), k->session, 1));
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_free(k);
 }
 

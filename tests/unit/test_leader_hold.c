@@ -1,4 +1,4 @@
-/* test_driver_hold: the leader holds back commits for restore points and snapshots. */
+/* test_leader_hold: the leader holds back commits for restore points and snapshots. */
 #include "coordinator/leader/holds/hold.h"
 #include "tests/unit/staged_kit.h"
 
@@ -116,9 +116,9 @@ static void test_a_deposed_leader_confirms_nothing(void **state)
         kit_flush(k);
         assert_int_equal(w.event, HOLD_READY);
         if (knows)
-            driver_role(k->d, k->now, KIT_WALL, false, 2);
+            leader_set_role(k->d, k->now, KIT_WALL, false, 2);
         else
-            driver_proposed(k->d, k->now, k->entries[0].ticket, false);
+            leader_proposed(k->d, k->now, k->entries[0].ticket, false);
         kit_drop_entries(k);
         expect_event(k, &w, HOLD_FAILED);
         assert_int_equal(w.error.code, TX_ENOTLEADER);
@@ -157,7 +157,7 @@ static void test_an_operators_commit_ends_the_hold(void **state)
 
     (void)state;
     (void)kit_found(k, 1, 1, 10);
-    assert_int_equal(driver_resolve(k->d, k->now, KIT_WALL, &id, VERDICT_COMMIT, kit_on_done, k, NULL), TX_OK);
+    assert_int_equal(leader_resolve(k->d, k->now, KIT_WALL, &id, VERDICT_COMMIT, kit_on_done, k, NULL), TX_OK);
     hold_release(k->d, w.id);
     kit_flush(k);
     assert_int_equal(w.error.code, TX_EREFUSED);
@@ -305,7 +305,7 @@ static void test_a_broken_hold_is_not_confirmed(void **state)
 
 static void test_refusals(void **state)
 {
-    struct kit *k = kit_new(&(struct driver_options){.snapshot_clients = "audit,reports"});
+    struct kit *k = kit_new(&(struct leader_options){.snapshot_clients = "audit,reports"});
     struct watched_hold w;
 
     (void)state;

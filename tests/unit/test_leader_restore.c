@@ -1,4 +1,4 @@
-/* test_driver_restore: the leader of a group that was restored from a backup, and what is left to its operator.
+/* test_leader_restore: the leader of a group that was restored from a backup, and what is left to its operator.
  */
 #include "coordinator/ledger/record.h"
 #include "tests/unit/staged_kit.h"
@@ -11,12 +11,12 @@ static void restore(struct kit *k)
 
     buf_init(&snapshot);
     buf_init(&entry);
-    driver_snapshot(k->d, &snapshot);
+    leader_snapshot(k->d, &snapshot);
     r.restore.total = r.restore.len = (uint32_t)snapshot.len;
     r.restore.data = snapshot.data;
     record_begin(&entry);
     record_append(&entry, &r);
-    assert_int_equal(driver_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
     buf_release(&snapshot);
     buf_release(&entry);
     kit_fail_over(k);
@@ -33,17 +33,17 @@ static int resolve(struct kit *k, enum verdict verdict, enum verdict *stands)
 {
     struct txid id = kit_id(k, 1);
 
-    return driver_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, stands, NULL);
+    return leader_resolve(k->d, k->now, KIT_WALL + k->now, &id, verdict, on_done, stands, NULL);
 }
 
 static int forget(struct kit *k, enum verdict *stands)
 {
     struct txid id = kit_id(k, 1);
 
-    return driver_forget(k->d, k->now, KIT_WALL + k->now, &id, on_done, stands, NULL);
+    return leader_forget(k->d, k->now, KIT_WALL + k->now, &id, on_done, stands, NULL);
 }
 
-static void keep_left(void *arg, const struct driver_transaction *t)
+static void keep_left(void *arg, const struct leader_transaction *t)
 {
     *(bool *)arg = t->left_to_operator;
 }
@@ -53,7 +53,7 @@ static bool is_left(struct kit *k)
     struct txid id = kit_id(k, 1);
     bool left = false;
 
-    (void)driver_show(k->d, k->now, KIT_WALL + k->now, &id, keep_left, &left);
+    (void)leader_show(k->d, k->now, KIT_WALL + k->now, &id, keep_left, &left);
     return left;
 }
 

@@ -1,7 +1,7 @@
-/* driver_kit: a world of one node around a driver, for its tests: it keeps the answers, applies what is
- * proposed (at once, later, or never), and lets the lead pass to a new driver that has only the ledger. */
-#ifndef ASSENT_DRIVER_KIT_H
-#define ASSENT_DRIVER_KIT_H
+/* leader_kit: a world of one node around a leader, for its tests: it keeps the answers, applies what is
+ * proposed (at once, later, or never), and lets the lead pass to a new leader that has only the ledger. */
+#ifndef ASSENT_LEADER_KIT_H
+#define ASSENT_LEADER_KIT_H
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,7 +11,7 @@
 
 #include <cmocka.h>
 
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 
 enum { KIT_REPLIES = 4096, KIT_ENTRIES = 256 };
 #define KIT_GROUP 0xabcdULL
@@ -31,8 +31,8 @@ struct kit_entry {
 };
 
 struct kit {
-    struct driver *d;
-    struct driver_options options;
+    struct leader *d;
+    struct leader_options options;
     struct caller caller;  /* of the requests; zeroed: insecure */
     uint8_t key[KEY_SIZE]; /* the caller's */
     int done_rc;           /* of the last change of keys that ended; 1: none has */
@@ -66,18 +66,18 @@ static inline void kit_on_propose(void *ctx, uint8_t *entry, size_t len, uint64_
     k->entries[k->n_entries++] = (struct kit_entry){.data = entry, .len = len, .ticket = ticket};
 }
 
-static inline void kit_new_driver(struct kit *k)
+static inline void kit_new_leader(struct kit *k)
 {
-    const struct driver_ops ops = {.ctx = k, .reply = kit_on_reply, .propose = kit_on_propose};
+    const struct leader_ops ops = {.ctx = k, .reply = kit_on_reply, .propose = kit_on_propose};
 
-    assert_int_equal(driver_new(&k->d, KIT_GROUP, &k->options, &ops, NULL), 0);
+    assert_int_equal(leader_new(&k->d, KIT_GROUP, &k->options, &ops, NULL), 0);
 }
 
 /* Time and the log */
 
 static inline void kit_flush(struct kit *k)
 {
-    driver_flush(k->d, k->now);
+    leader_flush(k->d, k->now);
 }
 
 static inline void kit_drop_entries(struct kit *k)
@@ -95,8 +95,8 @@ static inline void kit_apply(struct kit *k)
         struct tx_error error;
 
         memmove(&k->entries[0], &k->entries[1], --k->n_entries * sizeof e);
-        assert_int_equal(driver_apply(k->d, k->now, ++k->index, e.data, e.len, &error), 0);
-        driver_proposed(k->d, k->now, e.ticket, true);
+        assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, &error), 0);
+        leader_proposed(k->d, k->now, e.ticket, true);
         free(e.data);
     }
 }
@@ -113,7 +113,7 @@ static inline void kit_pass(struct kit *k, uint64_t ms)
 {
     for (uint64_t end = k->now + ms; k->now < end;) {
         k->now += 50;
-        driver_tick(k->d, k->now, KIT_WALL + k->now);
+        leader_tick(k->d, k->now, KIT_WALL + k->now);
         kit_turn(k);
     }
 }
@@ -126,7 +126,7 @@ static inline uint32_t kit_ask(struct kit *k, const struct wire_message *m)
     uint32_t number = ++k->asked;
 
     memcpy(from.header, &number, sizeof number);
-    driver_request(k->d, k->now, KIT_WALL + k->now, &k->caller, &from, m);
+    leader_request(k->d, k->now, KIT_WALL + k->now, &k->caller, &from, m);
     return number;
 }
 
@@ -151,13 +151,13 @@ static inline int kit_propose_key(struct kit *k, uint8_t number, const char *nam
                                   struct tx_error *e)
 {
     struct key_entry entry = {.key = {number}, .roles = roles, .grant = ""};
-    const struct driver_revocation revocation = {.key = entry.key, .name = name};
+    const struct leader_revocation revocation = {.key = entry.key, .name = name};
 
     k->done_rc = 1;
     snprintf(entry.name, sizeof entry.name, "%s", name != NULL ? name : "");
     if (roles == 0)
-        return driver_revoke_key(k->d, k->now, KIT_WALL + k->now, &revocation, kit_on_done, k, e);
-    return driver_add_key(k->d, k->now, KIT_WALL + k->now, &entry, kit_on_done, k, e);
+        return leader_revoke_key(k->d, k->now, KIT_WALL + k->now, &revocation, kit_on_done, k, e);
+    return leader_add_key(k->d, k->now, KIT_WALL + k->now, &entry, kit_on_done, k, e);
 }
 
 static inline void kit_set_key(struct kit *k, uint8_t number, const char *name, unsigned roles)
@@ -174,7 +174,7 @@ static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t nu
 {
     const uint8_t key[KEY_SIZE] = {number};
 
-    return ledger_key(driver_ledger(k->d), key);
+    return ledger_key(leader_ledger(k->d), key);
 }
 
 /* The newest answer to request `number`; false where there is none. */
@@ -396,13 +396,13 @@ static inline void kit_fail_over(struct kit *k)
     struct buf state;
 
     buf_init(&state);
-    driver_snapshot(k->d, &state);
-    driver_free(k->d);
+    leader_snapshot(k->d, &state);
+    leader_free(k->d);
     kit_drop_entries(k);
-    kit_new_driver(k);
-    assert_int_equal(driver_restore(k->d, state.data, state.len, NULL), 0);
+    kit_new_leader(k);
+    assert_int_equal(leader_restore(k->d, state.data, state.len, NULL), 0);
     buf_release(&state);
-    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
 }
 
 /* A new group that begins with the ledger as its backup. */
@@ -412,20 +412,20 @@ static inline void kit_begin_anew(struct kit *k)
     struct buf state, entry;
 
     buf_init(&state);
-    driver_snapshot(k->d, &state);
-    driver_free(k->d);
+    leader_snapshot(k->d, &state);
+    leader_free(k->d);
     kit_drop_entries(k);
-    kit_new_driver(k);
+    kit_new_leader(k);
     r.restore.total = state.len;
     r.restore.len = (uint32_t)state.len;
     r.restore.data = state.data;
     buf_init(&entry);
     record_begin(&entry);
     record_append(&entry, &r);
-    assert_int_equal(driver_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, entry.data, entry.len, NULL), 0);
     buf_release(&entry);
     buf_release(&state);
-    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
 }
 
 static inline void kit_forget_replies(struct kit *k)
@@ -435,7 +435,7 @@ static inline void kit_forget_replies(struct kit *k)
     k->n_replies = 0;
 }
 
-static inline struct kit *kit_bare(const struct driver_options *options)
+static inline struct kit *kit_bare(const struct leader_options *options)
 {
     struct kit *k = calloc(1, sizeof *k);
 
@@ -443,13 +443,13 @@ static inline struct kit *kit_bare(const struct driver_options *options)
     k->now = 1000;
     if (options != NULL)
         k->options = *options;
-    kit_new_driver(k);
-    driver_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
+    kit_new_leader(k);
+    leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
     return k;
 }
 
 /* A leader with one agent of bank_a and bank_b, and one session. */
-static inline struct kit *kit_new(const struct driver_options *options)
+static inline struct kit *kit_new(const struct leader_options *options)
 {
     struct kit *k = kit_bare(options);
 
@@ -461,7 +461,7 @@ static inline struct kit *kit_new(const struct driver_options *options)
 
 static inline void kit_free(struct kit *k)
 {
-    driver_free(k->d);
+    leader_free(k->d);
     kit_drop_entries(k);
     kit_forget_replies(k);
     free(k);

@@ -1,4 +1,4 @@
-/* driver_internal: what the leader keeps in memory beside the ledger. It is shared by driver.c and these
+/* leader_internal: what the leader keeps in memory beside the ledger. It is shared by leader.c and these
  * files:
  *
  *   flights     transactions that are being decided or finished; `flight` has the memory of one
@@ -25,15 +25,15 @@
  *   trust       the group's keys, and who is sent them
  *   readers     which log records every node can read
  *
- * driver_operator and driver_view implement what driver.h offers to operators.
+ * leader_operator and leader_view implement what leader.h offers to operators.
  *
- * All of this is lost when the node stops leading (driver_role()). The next leader gets it from clients and
+ * All of this is lost when the node stops leading (leader_set_role()). The next leader gets it from clients and
  * agents again, or rebuilds it from the ledger. Tables are walked in the order in which their items were
  * added, so the same input always gives the same output. When memory runs out the program ends: another node
  * then leads, and loses nothing by that.
  */
-#ifndef ASSENT_DRIVER_INTERNAL_H
-#define ASSENT_DRIVER_INTERNAL_H
+#ifndef ASSENT_LEADER_INTERNAL_H
+#define ASSENT_LEADER_INTERNAL_H
 
 /* Without this, uthash would call exit() and log nothing. */
 #define uthash_fatal(message) memory_exhausted("what the leader keeps")
@@ -41,7 +41,7 @@
 #include <utlist.h>
 
 #include "coordinator/leader/base/commit.h"
-#include "coordinator/leader/base/driver.h"
+#include "coordinator/leader/base/leader.h"
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/util/memory.h"
 
@@ -89,7 +89,7 @@ struct work {
     const char *who; /* an agent's address or name, depending on `for_whom`; may be NULL */
     /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
      * ledger. */
-    struct wire_work_item (*item)(const struct driver *d, const struct work *w);
+    struct wire_work_item (*item)(const struct leader *d, const struct work *w);
     uint64_t sent_ms, sent_to; /* when it was last sent, and to which agent's instance */
     uint32_t sent_for;         /* the number of the PULL that it was sent in answer to (the low bits) */
     unsigned tries;            /* how often it was sent */
@@ -142,14 +142,14 @@ struct flight {
     struct owner *owner; /* the client whose share it counts in */
     /* One bit for each branch that counts in its resource's share, see shares.h. */
     uint64_t counted;
-    bool ending_queued; /* it is in driver.ends */
-    bool seldom;        /* it is in driver.due_seldom instead of driver.due */
+    bool ending_queued; /* it is in leader.ends */
+    bool seldom;        /* it is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
     struct flight_waiter *waiters;        /* at most WAITER_LIMIT */
-    struct flight *prev, *next;           /* in driver.due or driver.due_seldom */
-    struct flight *end_prev, *end_next;   /* in driver.ends */
+    struct flight *prev, *next;           /* in leader.due or leader.due_seldom */
+    struct flight *end_prev, *end_next;   /* in leader.ends */
     struct flight *mate_prev, *mate_next; /* in lease.flights */
-    struct flight *kept_prev, *kept_next; /* in driver.holds.kept; kept_prev is NULL otherwise */
+    struct flight *kept_prev, *kept_next; /* in leader.holds.kept; kept_prev is NULL otherwise */
     UT_hash_handle hh;
 };
 
@@ -167,7 +167,7 @@ struct lease {
     struct open_txn *open; /* belongs to open_txns.c */
     /* Numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges news;
-    bool in_news; /* it is in driver.news */
+    bool in_news; /* it is in leader.news */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
     uint64_t ticket; /* of the proposed EXPIRE or CLOSE */
     /* If heartbeat_sent: the entry with the acknowledgements that came with the heartbeat. */
@@ -177,7 +177,7 @@ struct lease {
     struct reply_to listed;
     bool listed_at_opening; /* that request opened the session */
     struct lease *news_prev, *news_next;
-    struct lease *beat_prev, *beat_next; /* in driver.heartbeats */
+    struct lease *beat_prev, *beat_next; /* in leader.heartbeats */
     UT_hash_handle hh;
 };
 
@@ -233,7 +233,7 @@ struct namesakes {
     uint64_t earlier[NAMESAKE_LIMIT];
     uint64_t since_ms; /* when the present instance took the name */
     uint64_t heard_ms; /* when an earlier one was last heard; 0: never */
-    /* An earlier one was heard, and driver_take_namesake() has not returned that yet. */
+    /* An earlier one was heard, and leader_take_namesake() has not returned that yet. */
     bool untold;
 };
 
@@ -261,7 +261,7 @@ struct denied_resource {
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
     uint8_t key[KEY_SIZE];
     uint64_t heard_ms;
-    bool untold; /* driver_take_denial() has not returned it yet */
+    bool untold; /* leader_take_denial() has not returned it yet */
     UT_hash_handle hh;
 };
 
@@ -274,7 +274,7 @@ struct served_resource {
     struct work *work[WORK_PLACES];
     size_t n_under_way, n_silent;
     size_t unfinished;                /* unfinished branches; counted anew for each view */
-    size_t found;                     /* its entries in driver.found */
+    size_t found;                     /* its entries in leader.found */
     size_t flights;                   /* with an unfinished branch in it */
     unsigned changes;                 /* counts changes of its agents and of what they serve */
     uint64_t waits_asked_ms;          /* belongs to detector.c */
@@ -305,7 +305,7 @@ struct found {
     struct found_key key;
     struct doubt *doubt;
     struct found *prev, *next;             /* in doubt.branches */
-    struct found *heard_prev, *heard_next; /* in driver.heard */
+    struct found *heard_prev, *heard_next; /* in leader.heard */
     uint64_t age_ms, heard_ms;             /* age_ms: as it was at heard_ms */
     char *problem;
     uint8_t began; /* enum began; only for a session from before a restore */
@@ -323,7 +323,7 @@ struct ask {
     bool resolve; /* the verdict is looked up when the entry is applied */
     struct flight_key key;
     enum verdict stands;
-    driver_done_cb done;
+    leader_done_cb done;
     void *arg;
     struct ask *prev, *next;
 };
@@ -341,7 +341,7 @@ struct open_inquiry {
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1]; /* agent "": the resource's first one */
     unsigned timeout_ms;
     char *question;
-    driver_answer_cb answer;
+    leader_answer_cb answer;
     void *arg;
     struct work work;
     struct open_inquiry *prev, *next;
@@ -355,7 +355,7 @@ struct member {
 };
 
 /* See hold.h, pauses.h and client_holds.h. */
-struct driver_holds {
+struct leader_holds {
     struct holder *holders;
     struct client_hold *of_clients;
     size_t n_holders, n_of_clients; /* n_of_clients: without those that have ended */
@@ -369,18 +369,18 @@ struct driver_holds {
 };
 
 /* See lock_calls.h. */
-struct driver_locks {
+struct leader_locks {
     struct lock_call *logged, *watches; /* both in the order of their arrival */
     size_t n_calls;
     uint64_t wakeups; /* of the ledger's locks, when the watches were last checked */
 };
 
-struct driver {
+struct leader {
     uint64_t group;
-    struct driver_options options;
-    struct driver_ops ops;
+    struct leader_options options;
+    struct leader_ops ops;
     struct ledger *ledger;
-    struct driver_counters counters;
+    struct leader_counters counters;
     char limit[TEXT_LIMIT + 1]; /* the last limit that a request has reached; "": none */
     uint64_t limit_ms;
 
@@ -435,8 +435,8 @@ struct driver {
     struct lock_look *look, *last_look; /* `look` waits for answers; both may be NULL */
     struct deadlock *deadlocks;
     struct buf victims; /* for the message that is being made */
-    struct driver_holds holds;
-    struct driver_locks locks;
+    struct leader_holds holds;
+    struct leader_locks locks;
 
     struct record_reader reader;
     struct branch_ref branches[BRANCH_LIMIT];
@@ -445,33 +445,33 @@ struct driver {
     struct wire_client_key clients[KEY_LIMIT];
 };
 
-/* driver_base.c: for all parts of the leader */
+/* leader_base.c: for all parts of the leader */
 
 /* Returns whether the transaction belongs to this group. If not, counts the mistake for the operator. */
-bool driver_ours(struct driver *d, const struct txid *id);
+bool leader_ours(struct leader *d, const struct txid *id);
 
 /* Returns whether the agent was heard from lately, and so counts as alive. */
-bool driver_hears(const struct driver *d, const struct known_agent *a);
+bool leader_hears(const struct leader *d, const struct known_agent *a);
 /* Returns zeroed memory, never NULL. */
-void *driver_alloc(size_t n, size_t size);
+void *leader_alloc(size_t n, size_t size);
 /* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */
-uint64_t driver_log(struct driver *d, struct record *r);
+uint64_t leader_log(struct leader *d, struct record *r);
 /* The records that are logged next, of together at most ENTRY_LIMIT / 2 bytes, come into one entry: nobody sees
  * the first of them applied without the others. */
-void driver_keep_together(struct driver *d);
+void leader_keep_together(struct leader *d);
 /* Has the gathered entry proposed at the end of this turn even if it has no records. Returns its ticket. */
-uint64_t driver_barrier(struct driver *d);
+uint64_t leader_barrier(struct leader *d);
 /* Proposes the gathered entry now. */
-void driver_propose(struct driver *d);
+void leader_propose(struct leader *d);
 /* Notes that a record waits which may take up to LAZY_MS. */
-void driver_lazily(struct driver *d);
+void leader_lazily(struct leader *d);
 /* The wall clock at d->now. */
-uint64_t driver_wall(const struct driver *d);
-void driver_reply(struct driver *d, const struct reply_to *to, const struct wire_message *m);
-void driver_reply_error(struct driver *d, const struct reply_to *to, int code, const char *format, ...)
+uint64_t leader_wall(const struct leader *d);
+void leader_reply(struct leader *d, const struct reply_to *to, const struct wire_message *m);
+void leader_reply_error(struct leader *d, const struct reply_to *to, int code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* Answers that the request was proposed, and that nobody knows whether it is in the log. The caller must ask
  * again. */
-void driver_reply_unknown(struct driver *d, const struct reply_to *to);
+void leader_reply_unknown(struct leader *d, const struct reply_to *to);
 
 #endif

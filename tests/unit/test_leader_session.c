@@ -1,9 +1,9 @@
-/* test_driver_session: opening, heartbeats, expiry and its fence, closing, retention; and the bounds. */
-#include "tests/unit/driver_kit.h"
+/* test_leader_session: opening, heartbeats, expiry and its fence, closing, retention; and the bounds. */
+#include "tests/unit/leader_kit.h"
 
 static const struct session *session_of(const struct kit *k, uint64_t id)
 {
-    return ledger_session(driver_ledger(k->d), id);
+    return ledger_session(leader_ledger(k->d), id);
 }
 
 /* Opening and closing */
@@ -31,7 +31,7 @@ static void test_open_doubles(void **state)
 
 static void test_open_refused(void **state)
 {
-    const struct driver_options options = {.max_sessions = 2};
+    const struct leader_options options = {.max_sessions = 2};
     struct kit *k = kit_new(&options);
     struct wire_message m = {.type = WIRE_OPEN_SESSION, .open_session = {.nonce = 9, .name = "app"}};
     uint32_t full;
@@ -96,7 +96,7 @@ static void test_heartbeats(void **state)
         assert_int_equal(m.type, WIRE_HEARTBEAT_OK);
     }
     kit_pass(k, 29000);
-    assert_int_equal(driver_session_silence(k->d, k->now, k->session), 29000);
+    assert_int_equal(leader_session_silence(k->d, k->now, k->session), 29000);
     assert_int_equal(session_of(k, k->session)->state, SESSION_OPEN);
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct); /* is life, too */
     kit_pass(k, 29000);
@@ -113,7 +113,7 @@ static void test_news(void **state)
     struct kit *k = kit_new(NULL);
     const struct range first = {1, 10}, second = {5, 12};
     uint32_t a = kit_beat(k, WIRE_HEARTBEAT, &first, NULL), b;
-    struct driver_counters before, after;
+    struct leader_counters before, after;
 
     (void)state;
     kit_flush(k);
@@ -121,11 +121,11 @@ static void test_news(void **state)
     kit_pass(k, 150);
     assert_int_equal(kit_answers(k, a), 1);
     assert_true(ranges_contains(session_of(k, k->session)->acknowledged, 10));
-    driver_count(k->d, &before);
+    leader_count(k->d, &before);
     b = kit_beat(k, WIRE_HEARTBEAT, &first, NULL);
     assert_int_equal(kit_answers(k, b), 1);
     kit_pass(k, 150);
-    driver_count(k->d, &after);
+    leader_count(k->d, &after);
     assert_int_equal(before.records, after.records);
     b = kit_beat(k, WIRE_HEARTBEAT, &second, NULL);
     (void)kit_decide(k, 13, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -144,7 +144,7 @@ static void test_expiry_fence(void **state)
     kit_turn(k);
     kit_pass(k, 29900);
     k->now += 150;
-    driver_tick(k->d, k->now, KIT_WALL + k->now);                      /* proposes to expire it */
+    leader_tick(k->d, k->now, KIT_WALL + k->now);                      /* proposes to expire it */
     late = kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct); /* behind it in the log */
     kit_turn(k);
     assert_int_equal(session_of(k, k->session)->state, SESSION_EXPIRED);
@@ -161,7 +161,7 @@ static void test_expiry_fence(void **state)
 /* Its direct branches go to agents at once. */
 static void test_expiry_hands_over(void **state)
 {
-    const struct driver_options options = {.grace_ms = 3600000};
+    const struct leader_options options = {.grace_ms = 3600000};
     struct kit *k = kit_new(&options);
     uint32_t pull = 0;
 
@@ -184,7 +184,7 @@ static void test_expiry_hands_over(void **state)
 /* What nobody acknowledged stays for a while, and is then «no longer known». */
 static void test_retention(void **state)
 {
-    const struct driver_options options = {.retention_ms = 60000};
+    const struct leader_options options = {.retention_ms = 60000};
     struct kit *k = kit_new(&options);
     uint32_t ask;
 
@@ -206,7 +206,7 @@ static void test_retention(void **state)
 /* Clients that die all day long: their sessions do not pile up. */
 static void test_ended_sessions_are_bounded(void **state)
 {
-    const struct driver_options options = {.max_sessions = 4};
+    const struct leader_options options = {.max_sessions = 4};
     struct kit *k = kit_new(&options);
     struct ledger_counts c;
 
@@ -216,7 +216,7 @@ static void test_ended_sessions_are_bounded(void **state)
             (void)kit_session(k, 100 * round + 100 + i);
         kit_pass(k, 100000);
     }
-    ledger_count(driver_ledger(k->d), &c);
+    ledger_count(leader_ledger(k->d), &c);
     assert_int_equal(c.open_sessions, 0);
     assert_int_equal(c.sessions, 4);
     kit_free(k);
@@ -229,7 +229,7 @@ static void test_standstill(void **state)
 
     (void)state;
     k->now += 300000;
-    driver_tick(k->d, k->now, KIT_WALL + k->now);
+    leader_tick(k->d, k->now, KIT_WALL + k->now);
     kit_turn(k);
     assert_int_equal(session_of(k, k->session)->state, SESSION_OPEN);
     kit_free(k);
@@ -258,7 +258,7 @@ static void test_bad_requests(void **state)
 
 static void test_too_many_transactions(void **state)
 {
-    const struct driver_options options = {.max_transactions = 2};
+    const struct leader_options options = {.max_transactions = 2};
     struct kit *k = kit_new(&options);
     uint32_t a = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), b;
     const struct range one = {1, 1};
@@ -297,16 +297,16 @@ static void test_waiters_are_bounded(void **state)
 static void test_one_entry_a_turn(void **state)
 {
     struct kit *k = kit_new(NULL);
-    struct driver_counters before, after;
+    struct leader_counters before, after;
 
     (void)state;
-    driver_count(k->d, &before);
+    leader_count(k->d, &before);
     for (uint64_t i = 1; i <= 100; i++)
         (void)kit_decide(k, i, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
     kit_apply(k);
-    driver_count(k->d, &after);
+    leader_count(k->d, &after);
     assert_int_equal(after.entries - before.entries, 1);
     assert_int_equal(after.committed, 100);
     assert_int_equal(after.in_flight, 100);
@@ -317,7 +317,7 @@ static void test_one_entry_a_turn(void **state)
 static void test_large_entries(void **state)
 {
     struct kit *k = kit_new(NULL);
-    struct driver_counters n;
+    struct leader_counters n;
 
     (void)state;
     for (uint64_t i = 1; i <= 3500; i++)
@@ -325,7 +325,7 @@ static void test_large_entries(void **state)
     kit_flush(k);
     assert_true(k->n_entries > 1);
     kit_apply(k);
-    driver_count(k->d, &n);
+    leader_count(k->d, &n);
     assert_int_equal(n.committed, 3500);
     kit_expect_decided(k, k->asked, VERDICT_COMMIT);
     kit_free(k);
