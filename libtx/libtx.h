@@ -5,7 +5,7 @@
  * it commits: all branches commit, or none does.
  *
  * The terms are those of X/Open (X/Open CAE Specification C504, "The TX Specification"; C193, "The XA
- * Specification"). The function names are not: a program may use the TX interface itself (tx_open, tx_begin,
+ * Specification"). The function names differ, so a program may use the TX interface itself (tx_open, tx_begin,
  * tx_commit, …) next to this library.
  *
  * Threads: any number of threads may share a tx_client. A txn and the connections enlisted in it belong to one
@@ -27,6 +27,7 @@
 extern "C" {
 #endif
 
+/* The version of the interface that the program is written for; see tx_client_open_2(). */
 #ifndef TX_INTERFACE
 #define TX_INTERFACE 2
 #endif
@@ -99,7 +100,7 @@ struct tx_client_options {
         *coordinators; /* "tcp://host:port[,…]" [environment ASSENT_COORDINATORS, else tcp://127.0.0.1:7401] */
     const char *application_name;    /* txadmin shows it; at most 63 bytes [the program's name] */
     unsigned connect_timeout_ms;     /* time limit for opening a session [5000] */
-    unsigned session_timeout_ms;     /* the group declares this client dead after so long a silence [30000] */
+    unsigned session_timeout_ms;     /* the session expires if the client is silent this long [30000] */
     unsigned transaction_timeout_ms; /* an undecided transaction is rolled back at this age [60000] */
     unsigned commit_timeout_ms;      /* a commit returns TX_EINDOUBT if it has no outcome by then [30000] */
     const char *identity; /* file with this program's own key (txadmin keygen); required unless `insecure`
@@ -119,7 +120,7 @@ struct tx_client_options {
      *   Without these rights the branches stay prepared and hold their locks.
      * - For a moment after the commit, tx_client_outcome() may report the transaction as not decided yet.
      * - If somebody rolls back a branch by hand in that moment, or its database loses it, the other branches
-     *   are rolled back too, although txn_commit() had reported that all are committed. Nobody reports this as
+     *   are rolled back too, although txn_commit() had reported that all are committed. This is not reported as
      * a heuristic outcome. */
     int parallel_commit;
 };
@@ -132,20 +133,20 @@ struct tx_client_options {
 TX_API TX_MUST_USE int tx_client_open(tx_client **out, const struct tx_client_options *options,
                                       struct tx_error *error) TX_LINK_AS("tx_client_open_2");
 
-/* A newer library must return no code that a program does not know. So the symbol tx_client_open, which
- * programs of the first release use, opens a client that has TX_EROLLBACK in place of TX_EDEADLOCK. This header
- * links tx_client_open() to the symbol below, unless TX_INTERFACE is 1. Bindings for other languages call it by
- * name. */
+/* The symbol behind tx_client_open(), unless TX_INTERFACE is 1. Bindings for other languages call it by name.
+ *
+ * Programs built for the first release do not know TX_EDEADLOCK. They link to the symbol tx_client_open, whose
+ * clients return TX_EROLLBACK instead. */
 TX_API TX_MUST_USE int tx_client_open_2(tx_client **out, const struct tx_client_options *options,
                                         struct tx_error *error);
 
-/* Ends the session and frees the client. The caller must have freed all its transactions before. Waits up to
+/* Ends the session and frees the client. The caller must free all its transactions first. Waits up to
  * two seconds if coordinators do not answer. `client` may be NULL. */
 TX_API void tx_client_close(tx_client *client);
 
 #define TX_BUCKETS 18
 
-/* One bucket of a cumulative histogram, as in Prometheus: so many commits took at most so long. */
+/* One bucket of a cumulative histogram, as in Prometheus: the commits that took at most `up_to_us`. */
 struct tx_bucket {
     uint64_t up_to_us, commits;
 };
@@ -161,8 +162,8 @@ struct tx_stats {
     uint64_t in_doubt;                    /* TX_EINDOUBT */
     uint64_t heuristic;                   /* TX_EHEURISTIC */
     uint64_t hazard;                      /* TX_EHAZARD */
-    uint64_t commit_us;                   /* the time that all these calls took together */
-    struct tx_bucket latency[TX_BUCKETS]; /* ascending; the last bound is UINT64_MAX, so it counts all */
+    uint64_t commit_us;                   /* total duration of these calls */
+    struct tx_bucket latency[TX_BUCKETS]; /* sorted by bound; the last bound is UINT64_MAX */
 };
 
 /* Copies the client's counters, all as of the same moment. Sends no message. Pass sizeof *stats as `size`: then
@@ -174,7 +175,7 @@ TX_API int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t siz
 
 typedef struct txn txn;
 
-/* Says when txn_commit() returns (X/Open TX, commit_return characteristic). */
+/* Selects when txn_commit() returns (X/Open TX, commit_return characteristic). */
 enum txn_return {
     TXN_COMPLETED,       /* after every branch has committed: the caller can read its own writes */
     TXN_DECISION_LOGGED, /* as soon as the outcome is certain; agents commit the branches afterwards. See also
@@ -197,26 +198,26 @@ TX_API const char *txn_id(txn *t);
  * it, so it must contain no secret. Sends no message; call it right after txn_begin(). The library copies the
  * text, and replaces control characters and bytes that are not UTF-8. NULL or "" removes the name.
  *
- * No result affects the transaction. TX_ETOOBIG: the name is set, but cut to at most 63 bytes. TX_EINVAL: the
- * transaction is over. */
+ * An error does not affect the transaction. TX_ETOOBIG: the name is set, but cut to at most 63 bytes.
+ * TX_EINVAL: the transaction is over. */
 TX_API int txn_set_name(txn *t, const char *name);
 
 /* Returns TX_EDEADLOCK if the transaction is the victim of a deadlock across databases, and otherwise 0. Sends
  * no message. Call it when a statement on an enlisted connection has failed: the library cancels a victim's
- * statement, and the server reports only that (SQLSTATE 57014; in MariaDB error 1317). Then roll back at once,
- * because the others wait for this transaction's locks. */
+ * statement, and the server reports only the cancellation (SQLSTATE 57014; in MariaDB error 1317). Then roll
+ * back at once, because the others wait for this transaction's locks. */
 TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
 
 /* Commits all branches or none. Returns:
- * 0              committed, as far as `when` says
+ * 0              committed; with TXN_DECISION_LOGGED, branches may still be finishing
  * TX_EROLLBACK   rolled back everywhere; msg says why
  * TX_EDEADLOCK   rolled back everywhere, to end a deadlock across databases; run it again
  * TX_EINDOUBT    no answer within commit_timeout_ms: the transaction has committed or rolled back, or will
  *                do so. The library keeps asking while the client is open, and tx_client_outcome() returns
  *                the outcome. If txn_id() returns "", the transaction wrote to one resource only: ask that
  *                one, as msg says
- * TX_ETIMEOUT    committed for certain, but not every branch within commit_timeout_ms: agents finish the
- *                rest
+ * TX_ETIMEOUT    committed for certain, but some branches did not finish within commit_timeout_ms; agents
+ *                finish them
  * TX_EHEURISTIC  a branch was finished against the decision
  * TX_EHAZARD     a branch may have been finished against the decision
  * TX_EINVAL      the transaction was already over
@@ -224,7 +225,7 @@ TX_API TX_MUST_USE int txn_check(const txn *t, struct tx_error *error);
  * After every result but TX_ENOMEM the caller may use the enlisted connections for other work. */
 TX_API TX_MUST_USE int txn_commit(txn *t, enum txn_return when, struct tx_error *error);
 
-/* Rolls back all branches. An unreachable branch is no error: its server or its agent rolls it back.
+/* Rolls back all branches. An unreachable branch is not an error: its server or its agent rolls it back.
  * TX_EHEURISTIC, TX_EHAZARD: somebody else has committed a branch, or may have. TX_EINVAL: the transaction was
  * already over. TX_ENOMEM: nothing was done. */
 TX_API int txn_rollback(txn *t, struct tx_error *error);
@@ -273,8 +274,8 @@ struct txn_statement {
  * its branch together with the statement if it can, which saves the commit a round trip to each resource. Set
  * it to 0 if more statements may follow.
  *
- * Returns the first error in the order of `statements`, with the same meaning as in txn_exec(), and then no
- * rows at all. TX_EINVAL: a resource is named twice, or has already had its last statement; nothing was done.
+ * Returns the first error in the order of `statements`; see txn_exec(). After an error no statement returns
+ * rows. TX_EINVAL: a resource is named twice, or has already had its last statement; nothing was done.
  */
 TX_API TX_MUST_USE int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int last,
                                     struct tx_error *error);
@@ -307,28 +308,29 @@ TX_API void txn_rows_free(txn_rows *rows);
  * Get a new context for every request, and send one request after the other. Every request must reach the
  * service: if one is lost, the service does not vote yes, and the transaction is rolled back. The coordinator
  * always logs the outcome of a transaction with such a branch. TX_EINVAL: the transaction is over, `resource`
- * is no valid name, or a connection is enlisted under it. If the transaction can only be rolled back, returns
- * the error that caused this. */
+ * is not a valid name, or a connection is enlisted under it. If the transaction can only be rolled back,
+ * returns the error that caused this. */
 TX_API TX_MUST_USE int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE],
                                   struct tx_error *error);
 
 /* Snapshots: reads of several databases as of one moment. libtx_snapshot(3) lists the errors. */
 
-/* It belongs to one thread at a time. */
+/* A snapshot and its connections belong to one thread at a time. */
 typedef struct tx_snapshot tx_snapshot;
 
-/* Makes a closed snapshot. Add connections with tx_snapshot_add_pg() and tx_snapshot_add_mariadb(). */
+/* Creates a snapshot that is not open yet. Add connections with tx_snapshot_add_pg() and
+ * tx_snapshot_add_mariadb(). */
 TX_API TX_MUST_USE int tx_snapshot_new(tx_client *client, tx_snapshot **out, struct tx_error *error);
 
-/* Begins a read-only REPEATABLE READ transaction on each connection. They see every transaction in all their
- * databases or in none, and they see all whose txn_commit() has returned 0 before. The caller must not end
- * these transactions itself. After an error none of them is open.
+/* Begins a read-only REPEATABLE READ transaction on each connection. Together they see each of Assent's
+ * transactions in all its databases or in none. They see every transaction whose txn_commit() returned 0 before
+ * this call. The caller must not end the read-only transactions itself. After an error none of them is open.
  *
  * Commits in these resources pause during the call. So the coordinators' setting snapshot_clients must name the
  * client's key; otherwise this returns TX_EDENIED. */
 TX_API TX_MUST_USE int tx_snapshot_open(tx_snapshot *s, struct tx_error *error);
 
-/* Ends the transactions. The snapshot is closed even after an error, and can be opened again. */
+/* Ends the read-only transactions. The snapshot is closed even after an error, and can be opened again. */
 TX_API int tx_snapshot_close(tx_snapshot *s, struct tx_error *error);
 
 /* Closes and frees the snapshot. Call it before closing its connections or its client. `s` may be NULL. */
@@ -339,13 +341,13 @@ TX_API void tx_snapshot_free(tx_snapshot *s);
 enum tx_outcome {
     TX_OUTCOME_COMMITTED,
     TX_OUTCOME_ABORTED,
-    TX_OUTCOME_PENDING,   /* not decided yet; the transaction can still commit or roll back */
-    TX_OUTCOME_FORGOTTEN, /* no record: the transaction is finished and acknowledged, or older than the
-                             retention time. Transactions that never had a record are also reported so: those
-                             that their own client rolled back, and read-only ones */
+    TX_OUTCOME_PENDING, /* not decided yet; the transaction can still commit or roll back */
+    /* The group has no record. The transaction is finished and acknowledged, or older than the retention time.
+     * Or it never had a record, because it was read-only or its own client rolled it back. */
+    TX_OUTCOME_FORGOTTEN,
 };
 
-/* Looks up the outcome of a transaction by its id, also one that another process began. TX_EDENIED: it was
+/* Looks up the outcome of a transaction by its id, even if another process began it. TX_EDENIED: it was
  * begun with a key of another name. TX_EINVAL: not an id. TX_ENOTFOUND: the id belongs to another group, or was
  * never issued. TX_EUNREACHABLE, TX_ETIMEOUT. */
 TX_API TX_MUST_USE int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcome,

@@ -1,5 +1,5 @@
-/* libtx_lock: named locks. They stand in the same log as the decisions, so a transaction that has lost its lock
- * cannot commit. See libtx_lock(3).
+/* libtx_lock: named locks. They are kept in the same log as the decisions, so a transaction that has lost its
+ * lock cannot commit. See libtx_lock(3).
  *
  * A name has 1 to 127 bytes of UTF-8 without control characters. All clients of a group share the names.
  * Waiters are served in the order of their arrival. A lock is lost if the client's session expires, or if an
@@ -24,11 +24,11 @@ extern "C" {
 
 enum tx_lock_mode { TX_LOCK_EXCLUSIVE, TX_LOCK_SHARED };
 
-/* For wait_ms, like any negative number: no limit. 0 does not wait for other owners. */
+/* A negative wait_ms waits without a limit. With 0, the call fails if another owner holds the lock. */
 #define TX_WAIT_FOREVER (-1)
 
-/* Takes a lock until the transaction has its outcome and all its branches are finished. Call it before the
- * transaction reads anything. If the lock is lost, txn_commit() returns TX_EROLLBACK.
+/* Takes a lock and holds it until the transaction has its outcome and all its branches are finished. Call it
+ * before the transaction reads anything. If the lock is lost, txn_commit() returns TX_EROLLBACK.
  *
  * A transaction may take a lock again, and may upgrade it from shared to exclusive. The wait also ends at
  * transaction_timeout_ms. TX_ELOCKLOST: the session has expired, or an earlier lock was broken. After any error
@@ -41,7 +41,7 @@ typedef struct tx_lock tx_lock;
 
 /* Takes a lock. The caller must release *out before it closes the client.
  *
- * Each call makes an owner of its own. For deadlock detection that owner counts for the calling thread, so a
+ * Each call creates a separate owner. Deadlock detection attributes that owner to the calling thread, so a
  * thread that would wait for its own lock gets TX_EDEADLOCK. */
 TX_API TX_MUST_USE int tx_lock_acquire(tx_client *client, const char *name, enum tx_lock_mode mode, int wait_ms,
                                        tx_lock **out, struct tx_error *error);
@@ -51,12 +51,12 @@ TX_API uint64_t tx_lock_token(const tx_lock *lock);
 
 /* Waits up to wait_ms for the loss of the lock; 0 only checks. Returns 0 if it is still held, and TX_ELOCKLOST
  * as soon as it is lost. Any other error means that the lock is unconfirmed, and that the caller should stop
- * its work. TX_ETIMEOUT or TX_EUNREACHABLE comes when no leader has answered for half of session_timeout_ms. */
+ * its work. TX_ETIMEOUT, TX_EUNREACHABLE: no leader has answered for half of session_timeout_ms. */
 TX_API TX_MUST_USE int tx_lock_watch(const tx_lock *lock, int wait_ms, struct tx_error *error);
 
-/* Lets the transaction commit only under this lock, which must belong to the same client. The transaction keeps
- * the lock until it is finished, even after tx_lock_release(). TX_ELOCKLOST: it is lost already. After any
- * error the transaction can only be rolled back. */
+/* Lets the transaction commit only if this lock has not been lost. The lock must belong to the same client. The
+ * transaction keeps the lock until it is finished, even after tx_lock_release(). TX_ELOCKLOST: it is lost
+ * already. After any error the transaction can only be rolled back. */
 TX_API TX_MUST_USE int txn_require_lock(txn *t, const tx_lock *lock, struct tx_error *error);
 
 /* Releases the lock, lost or not, and always frees the handle. `lock` may be NULL. After TX_ETIMEOUT or

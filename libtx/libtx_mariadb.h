@@ -16,14 +16,14 @@ extern "C" {
 /* Makes `conn` the transaction's branch on `resource`. An agent must serve a resource of this name, for
  * recovery. The connection must be idle and outside of a transaction; the library sends XA START.
  *
- * The caller keeps the connection and works on it as always, with two exceptions: it leaves XA, COMMIT and
+ * The caller keeps the connection and uses it as usual, with two exceptions: it leaves XA, COMMIT and
  * ROLLBACK to txn_commit() and txn_rollback(), and does not close the connection before one of them has
  * returned. A transaction can enlist a connection only once, and a resource only once.
  *
  * Check what your statements return. If the storage engine had to undo a statement (duplicate key, lock wait,
  * deadlock, …), the branch votes no, even where MariaDB itself would continue. But if the server refused a
- * statement before it began (syntax error, missing table, missing right), the branch can still commit. Writes
- * to a table without transactions (MyISAM, Aria) stay, whatever the outcome.
+ * statement before it began (syntax error, missing table, missing privilege), the branch can still commit.
+ * Writes to a table without transactions (MyISAM, Aria) stay, whatever the outcome.
  *
  * Inside the branch, the server refuses COMMIT, ROLLBACK, BEGIN and every statement that commits implicitly,
  * and the branch continues. SAVEPOINT and ROLLBACK TO are allowed. mysql_reset_connection(),
@@ -36,10 +36,10 @@ extern "C" {
  * it, because such a server could otherwise lose the branch in a crash. That costs two more forced writes. It
  * is not needed if innodb_flush_log_at_trx_commit is 3.
  *
- * The session that prepared a branch must finish it, or end. So txn_commit() waits for that even with
- * TXN_DECISION_LOGGED. If the session cannot finish the branch (TX_EINDOUBT, an error at the end, results that
- * the application had not read), the library ends the connection: the next call on it fails, and the
- * application must open a new one.
+ * No other session can finish a branch while the session that prepared it is connected. So txn_commit()
+ * finishes the branch itself, even with TXN_DECISION_LOGGED. If the session cannot finish the branch
+ * (TX_EINDOUBT, an error at the end, results that the application had not read), the library ends the
+ * connection: the next call on it fails, and the application must open a new one.
  *
  * The user needs INSERT and SELECT on assent.receipt (sql/setup-mariadb.sql).
  *

@@ -8,6 +8,7 @@
  * callbacks:
  *
  *      join ──▶ work ──▶ prepare ──▶ commit          rollback may come instead of prepare, or after it
+ * A branch is "active" from its first join until it is prepared or rolled back.
  *
  * What must be durable when (X/Open CAE Specification C193, chapter 2; Gray & Reuter, "Transaction Processing",
  * chapter 10; more in docs/participant.md):
@@ -57,16 +58,16 @@ struct tx_participant_callbacks {
      *                           From now on only commit or rollback may end it, whatever happens to this
      *                           process
      * TX_PARTICIPANT_READ_ONLY  the branch has changed nothing
-     * TX_EROLLBACK              no, and so is every other value: the service has undone the branch */
+     * TX_EROLLBACK              no: the service has undone the branch. Any other value also means no */
     int (*prepare)(void *arg, const char *branch);
     /* Commits a prepared branch.
      * TX_OK          the branch is committed, by this call or an earlier one
-     * TX_ENOTFOUND   the service does not know the branch as prepared or as committed; a branch at work is
+     * TX_ENOTFOUND   the service does not know the branch as prepared or as committed; an active branch is
      *                not prepared. libtx reports a hazard to the operator, and never takes this for success
      * TX_EHEURISTIC  somebody has rolled the branch back by hand; libtx reports it
      * other values   not possible now; libtx calls again */
     int (*commit)(void *arg, const char *branch);
-    /* Rolls a branch back. It may be prepared, still at work (its application has gone), or unknown to the
+    /* Rolls a branch back. It may be prepared, still active (its application has gone), or unknown to the
      * service. The first call comes when the application rolls back, or is silent for its
      * transaction_timeout_ms.
      * TX_OK          nothing of the branch is left
@@ -76,17 +77,17 @@ struct tx_participant_callbacks {
      * other values   not possible now; libtx calls again */
     int (*rollback)(void *arg, const char *branch);
     /* Calls found(list, branch, age_ms) for every prepared branch that is neither committed nor rolled back,
-     * before it returns. Returns TX_OK, or an error. libtx calls this first of all, then every few seconds, and
-     * before it rolls back a branch at work.
+     * before it returns. Returns TX_OK, or an error. libtx calls this before any other callback, then every few
+     * seconds, and before it rolls back an active branch.
      *
      * `age_ms` says how long ago the branch was prepared. libtx asks the coordinator about branches older than
      * a second, and operators see the age. If the service does not know it, it may pass 0; libtx then counts
      * from the moment it first heard of the branch. */
     int (*list_in_doubt)(void *arg, void (*found)(void *list, const char *branch, uint64_t age_ms), void *list);
-    /* Executes one statement of txn_exec(), for a branch at work; the branch joined with this statement. NULL:
-     * this service takes no statements. `result` is a buffer of `size` bytes for a text that the application
-     * reads as one row with one column; "" means no row. TX_OK; TX_ESTATEMENT: refused, with the reason in
-     * `result`, and the transaction can only be rolled back. */
+    /* Executes one statement of txn_exec(), in an active branch. libtx has already joined the transaction.
+     * NULL: this service takes no statements. `result` is a buffer of `size` bytes for a text that the
+     * application reads as one row with one column; "" means no row. TX_OK; TX_ESTATEMENT: refused, with the
+     * reason in `result`, and the transaction can only be rolled back. */
     int (*exec)(void *arg, const char *branch, const char *statement, int n_values, const char *const *values,
                 char *result, size_t size);
 };
@@ -120,12 +121,13 @@ TX_API TX_MUST_USE int tx_participant_open(tx_participant **out, const struct tx
                                            struct tx_error *error);
 
 /* Ends libtx's thread. After this no callback comes and no join succeeds. tx_participant_answer() still works,
- * so the program can wait for its own threads that owe an answer. Do not call it from a callback. */
+ * so the program can wait for its own threads that still have to answer a callback. Do not call it from a
+ * callback. */
 TX_API void tx_participant_stop(tx_participant *p);
 
 /* Stops the participant, if tx_participant_stop() has not done so, and frees it.
  *
- * It calls rollback once for each branch at work and ignores the answer. It does not do so if list_in_doubt
+ * It calls rollback once for each active branch and ignores the answer. It does not do so if list_in_doubt
  * fails or names the branch. Prepared branches stay, as do those whose prepare, commit or rollback has no
  * answer yet: list_in_doubt must report them when the program opens the next participant.
  *
@@ -133,27 +135,28 @@ TX_API void tx_participant_stop(tx_participant *p);
  * then waits for them. `p` may be NULL. */
 TX_API void tx_participant_close(tx_participant *p);
 
-/* Either: starts a thread that makes the callbacks, until tx_participant_close(). TX_ENOMEM. */
+/* Starts a thread that makes the callbacks, until tx_participant_close(). A service with its own event loop can
+ * use tx_participant_dispatch() instead. TX_ENOMEM. */
 TX_API TX_MUST_USE int tx_participant_start(tx_participant *p, struct tx_error *error);
 
-/* Or: the service's own event loop makes the callbacks. It polls the descriptor of tx_participant_fd() for
- * reading; the descriptor never changes. It waits at most tx_participant_timeout_ms(), a timeout for poll().
- * Then, or earlier, it calls tx_participant_dispatch(), which makes the callbacks. Called from a callback, or
- * while another thread is in one, tx_participant_dispatch() does nothing. */
+/* These functions let the service's own event loop make the callbacks. The loop polls the descriptor of
+ * tx_participant_fd() for reading; the descriptor never changes. It waits at most tx_participant_timeout_ms(),
+ * a timeout for poll(). Then, or earlier, it calls tx_participant_dispatch(), which makes the callbacks. Called
+ * from a callback, or while another thread is in one, tx_participant_dispatch() does nothing. */
 TX_API int tx_participant_fd(const tx_participant *p);
 TX_API int tx_participant_timeout_ms(tx_participant *p);
 TX_API void tx_participant_dispatch(tx_participant *p);
 
-/* Takes the context that arrived with an application's request. Call it before you do the request's work. It
- * writes the branch's name to `branch`; all requests of one transaction get the same name.
+/* Joins the transaction whose context arrived with an application's request. Call it before you do the
+ * request's work. It writes the branch's name to `branch`; all requests of one transaction get the same name.
  *
  * libtx refuses a duplicate request while this participant is open (until ten minutes after the branch's end),
  * and after a restart while the branch is prepared. But only the service knows whether a branch is committed.
- * So do the work only if the service does not know the branch, or has it at work. If it has prepared or
+ * So do the work only if the service does not know the branch, or knows it as active. If it has prepared or
  * committed the branch, the request is a duplicate, and the service must refuse it. For this it must remember
  * committed branches for a day (as long as the coordinators' --retention); docs/participant.md explains why.
  *
- * Errors: TX_EINVAL: not a context, or one for another resource. TX_EREFUSED: this context was taken before.
+ * Errors: TX_EINVAL: not a context, or one for another resource. TX_EREFUSED: this context was used before.
  * TX_EROLLBACK: the branch is over, or the service has lost an earlier request of it in a restart; do not do
  * the work. TX_EUNREACHABLE: not ready yet, because libtx has not reached a coordinator, or list_in_doubt has
  * not succeeded. */

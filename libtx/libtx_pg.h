@@ -19,7 +19,7 @@ extern "C" {
  * block stays in it, so the application can begin several at the same time, or with its own options. This costs
  * a round trip if the connection has used savepoints.
  *
- * The caller keeps the connection and works on it as always, with two exceptions: it leaves COMMIT and ROLLBACK
+ * The caller keeps the connection and uses it as usual, with two exceptions: it leaves COMMIT and ROLLBACK
  * to txn_commit() and txn_rollback(), and does not close the connection before one of them has returned.
  * ROLLBACK TO a savepoint is allowed.
  *
