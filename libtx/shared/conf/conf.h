@@ -14,18 +14,20 @@ enum conf_type {
     CONF_DURATION, /* unsigned, milliseconds; written as 250ms, 30s, 5min, 24h, 2d */
     CONF_SIZE,     /* size_t, bytes; written as 64k, 16M, 1G */
     CONF_BOOL,     /* bool: true, false, on, off, yes, no */
-    CONF_EACH, /* the key ends with ".", as in --resource.bank_a=…; calls `each` with the rest of the key and
-                  the value */
+    /* A family of keys such as resource.bank_a. `name` ends with the dot, and `each` gets the rest of the
+     * key. */
+    CONF_EACH,
 };
 
 struct conf_key {
     const char *name;
     enum conf_type type;
     void *target;
-    const char *initial;    /* default, written as in a file; NULL: none */
-    const char *argument;   /* name of the value in --help: DIR, URL, N … */
-    const char *help;       /* one line; may end with " [default]", in words, if `initial` is NULL */
-    unsigned long min, max; /* CONF_UINT, CONF_DURATION (ms), CONF_SIZE; 0 0: no limits */
+    const char *initial;  /* default, written as in a file; NULL: none */
+    const char *argument; /* name of the value in --help: DIR, URL, N … */
+    /* One line. If `initial` is NULL, it may end with a description of the default in [brackets]. */
+    const char *help;
+    unsigned long min, max; /* allowed range of a number, duration (ms) or size; both 0: unlimited */
     int (*each)(void *target, const char *rest, const char *value, struct tx_error *e);
 };
 
@@ -33,7 +35,7 @@ struct conf_key {
  * exists (NULL: none). --help, --sample-config and --version print to standard output and exit. `keys` ends
  * with a NULL name.
  *
- * Returns 0, or TX_EINVAL with a message that names the file and line, or the flag, and says what is right. A
+ * Returns 0, or TX_EINVAL with a message that names the file and line, or the flag, and says how to fix it. A
  * value that contains a password is refused as a flag, and in a file that other users may read (secret.h). */
 int conf_load(const struct conf_key *keys, const char *program, const char *summary, const char *default_file,
               int argc, char **argv, struct tx_error *e);

@@ -12,9 +12,8 @@
  * scheme://user:…@host. */
 bool secret_within(const char *settings);
 
-/* Checks an open file. TX_EREFUSED: other users may read it; the message says what is right. If root owns the
- * file, a group may read it. libpq has the same rule for keys (PostgreSQL manual, 34.19 "SSL Support"). TX_EIO.
- */
+/* Checks that an open file is private. As in libpq, the group may read it if root owns it (PostgreSQL manual,
+ * 34.19 "SSL Support"). Returns TX_EREFUSED if other users have access, or TX_EIO. */
 int secret_check_file(int fd, struct tx_error *e);
 
 #endif

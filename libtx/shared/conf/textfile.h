@@ -1,5 +1,4 @@
-/* textfile: reads files that people write, line by line, as any editor may have saved them.
- */
+/* textfile: reads hand-written files line by line, whichever editor saved them. */
 #ifndef ASSENT_TEXTFILE_H
 #define ASSENT_TEXTFILE_H
 
@@ -7,10 +6,9 @@
 
 #include "libtx/shared/util/err.h"
 
-enum { TEXTFILE_LIMIT = 16 << 20 /* bytes of a file */ };
+enum { TEXTFILE_LIMIT = 16 << 20 /* maximum file size in bytes */ };
 
-/* Called for each line. `line` has no line end, and may be changed. Returns 0 to continue; any other value ends
- * the reading. */
+/* Called for each line, without its line ending. It may modify `line`. Any result but 0 stops the reading. */
 typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct tx_error *e);
 
 /* Calls `take` for each line. Accepts the line ends of Unix and Windows, and skips a byte-order mark at the
@@ -18,7 +16,7 @@ typedef int (*textfile_line_cb)(void *arg, char *line, unsigned number, struct t
  * text, or larger than TEXTFILE_LIMIT; TX_EIO: cannot be read; TX_ENOMEM. */
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e);
 
-/* Checks a file that another library reads and would misread. TX_EINVAL: it is in UTF-16 or begins with a
+/* Checks the encoding of a file before another library reads it. TX_EINVAL: it is in UTF-16 or begins with a
  * byte-order mark. Returns TX_OK if it cannot open the file, because that library reports this itself. */
 int textfile_check_plain(const char *path, struct tx_error *e);
 

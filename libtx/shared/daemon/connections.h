@@ -20,9 +20,9 @@ void connections_exempt(int listener);
 
 /* Logs refused connections, at most once a second. It does not keep the loop running. */
 void connections_watch(uv_loop_t *loop);
-/* The loop's time when the watch last saw a refused connection; 0: never. */
+/* Returns the loop time at which a refused connection was last logged, or 0 if none was. */
 uint64_t connections_refused_ms(void);
-/* May be called without connections_watch(). */
+/* Stops logging refused connections. It is safe to call even if connections_watch() was not. */
 void connections_unwatch(void);
 
 #endif

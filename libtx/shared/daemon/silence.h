@@ -8,7 +8,7 @@
 #include <stdint.h>
 
 struct silence {
-    uint32_t ms;    /* since something was last received, or since the connection began */
+    uint32_t ms;    /* time since the last received data, or since the connection began */
     uint64_t bytes; /* received in total */
 };
 

@@ -5,15 +5,15 @@
 
 #include "libtx/shared/util/err.h"
 
-/* The two settings, with their names for messages. */
+/* A listen setting and its advertise setting. The keys are their names, for error messages. */
 struct address {
-    const char *listen_key, *listen;       /* listen NULL: does not listen */
+    const char *listen_key, *listen;       /* `listen` is NULL if the process does not listen */
     const char *advertise_key, *advertise; /* NULL: the same as `listen` */
 };
 
 /* Returns the address that others must use; NULL: none. */
 const char *address_told(const struct address *a);
-/* TX_EINVAL: others cannot connect to this address, for example *:7401. */
+/* Returns TX_EINVAL if others could not connect to the advertised address, as with *:7401. */
 int address_check(const struct address *a, struct tx_error *e);
 
 #endif

@@ -18,16 +18,16 @@ struct believed {
     const struct security *security; /* borrowed; NULL: no encryption */
     struct channel_security channel;
     uint64_t group; /* the group that this program works with; 0: not known yet */
-    size_t n;       /* number of keys that a coordinator has sent; 0: none yet, so the file counts */
+    size_t n;       /* number of `keys`; while it is 0, the keys file applies */
     uint8_t keys[NODE_KEY_LIMIT * KEY_SIZE];
 };
 
-/* `security` NULL or insecure: no encryption, and every coordinator is trusted. */
+/* If `security` is NULL or insecure, nothing is encrypted and every coordinator is trusted. */
 void believed_init(struct believed *b, const struct security *security);
-/* Returns the security with which to connect to coordinators. */
+/* Returns the `security` argument for channel_dial() to a coordinator. */
 const struct channel_security *believed_channel(const struct believed *b);
-/* Takes the list that a trusted coordinator has sent. Returns true if a key is no longer trusted: then the
- * caller must connect anew to the other coordinators. */
+/* Adopts the list of keys that a trusted coordinator has sent. Returns true if a key is no longer trusted; the
+ * caller must then reconnect to the other coordinators. */
 bool believed_learn(struct believed *b, const struct wire_nodes *nodes);
 
 #endif

@@ -26,15 +26,15 @@
 /* The program's own identity, and whom it trusts. Must exist until its channels are closed. */
 struct channel_security {
     const struct identity *self;
-    /* Returns whether to trust a peer that has proved to own this key. */
+    /* Returns whether to trust a peer that has proved that it owns this key. */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     /* Server: called for each key that was not accepted; may be NULL. Returns false if the key may still become
      * known; then the caller gets no refusal, and tries again. */
     bool (*refused)(void *ctx, const uint8_t key[KEY_SIZE]);
     void *ctx;
-    struct secure_limits limits;             /* server */
+    struct secure_limits limits;             /* used only by a server */
     struct secure_group (*group)(void *ctx); /* server: the group to report to refused callers; may be NULL */
-    const uint64_t *own_group;               /* caller: see struct secure_caller */
+    const uint64_t *own_group;               /* caller: points to the id of this program's group; may be NULL */
 };
 
 struct channel {
@@ -51,7 +51,7 @@ struct channel {
  */
 struct reply_to {
     uint64_t session; /* 0: no encryption */
-    uint32_t part;    /* of a message with several parts (wire_many.h); 0: the whole message */
+    uint32_t part;    /* the request's number in a batch (wire_many.h); 0: it came alone */
     uint8_t version;  /* protocol version of the answer (wire_version.h); 0: the newest */
     uint8_t len;
     uint8_t header[63];
@@ -63,15 +63,15 @@ struct channel_message {
     size_t len;
     uint32_t id;            /* caller: number of the request that this answers */
     struct reply_to origin; /* server */
-    const uint8_t *key;     /* server: the caller's; NULL: no encryption. Valid until the next message */
+    const uint8_t *key;     /* server: the caller's key, valid until the next message; NULL: insecure */
     void *chunk;            /* the memory that contains `data` */
     bool listened;          /* `chunk` belongs to nanomsg */
 };
 
-/* Opens the caller's end. The functions below make the connection, and make it again whenever it breaks. So
- * while the caller waits for anything, it must poll the descriptor and receive when it is readable. max_bytes
- * limits the size of a received message. `security` NULL: no encryption. TX_EINVAL: not an address
- * ("tcp://host:port", "ipc:///path"); TX_ENOMEM. */
+/* Opens the caller's end. The functions below connect, and reconnect whenever the connection breaks. So while
+ * the caller waits for anything, it must poll the descriptor and receive when it is readable. max_bytes limits
+ * the size of a received message. `security` NULL: no encryption. TX_EINVAL: not an address ("tcp://host:port",
+ * "ipc:///path"); TX_ENOMEM. */
 int channel_dial(struct channel *c, const char *address, size_t max_bytes,
                  const struct channel_security *security, struct tx_error *e);
 
@@ -87,7 +87,7 @@ void channel_close(struct channel *c);
  * connection has something to do. Never read from it. */
 int channel_fd(const struct channel *c);
 
-/* Caller's end: returns whether there is a connection, with any peer. */
+/* Caller's end: returns whether the socket is connected, even if the peer is not authenticated yet. */
 bool channel_connected(const struct channel *c);
 /* Caller's end: returns whether it is connected and both ends trust each other. There may still be no room for
  * the next request, if a large one is being sent. */
@@ -104,22 +104,22 @@ struct channel_state {
     bool refused;    /* one end rejects the other, and no new handshake has begun; see channel_why() */
     unsigned lost;   /* number of sessions that the server has forgotten; requests sent in them get no answer */
     bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
-    bool moving;     /* a part of a message was just sent or received; a new channel would begin it again */
+    bool moving;     /* a message is partly transferred and making progress; a new channel would restart it */
 };
 struct channel_state channel_state(const struct channel *c);
 /* Server's end: ends all sessions of this key. */
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
 
-/* Sends one request. Returns 0, which does not mean that it arrives. TX_EBUSY: not connected yet, or the peer's
- * buffers are full. TX_EIO: also in a child of the process that opened the channel: two different messages with
- * the same number would reveal their content. */
+/* Sends one request. Success does not mean that it arrives. Returns TX_EBUSY if the channel is not connected
+ * yet or its buffers are full. Returns TX_EIO if it is closed, and in a forked child, which would reuse the
+ * parent's nonces and so break the encryption. */
 int channel_send(struct channel *c, uint32_t id, const void *data, size_t len);
 
 /* Answers one request. Returns 0 even if the peer is gone. TX_EBUSY: buffers are full, so the answer is
  * dropped, and the caller will repeat its request. */
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len);
 
-/* Takes one message. Returns 1, 0 (there is none), or TX_EIO. */
+/* Receives one message. Returns 1, 0 if none is waiting, or TX_EIO. */
 int channel_receive(struct channel *c, struct channel_message *m);
 void channel_release(struct channel_message *m);
 /* Copies a part of a message into a message of its own, which the caller releases separately. Returns false if

@@ -1,8 +1,7 @@
-/* endpoint: the peer of a connection: an address as in the settings, and the socket addresses behind it.
+/* endpoint: parses an address from the settings and resolves it to socket addresses.
  *
  * A separate thread looks up a name. Nobody ever waits for this thread; an answer that comes too late is
- * dropped.
- */
+ * dropped. */
 #ifndef ASSENT_ENDPOINT_H
 #define ASSENT_ENDPOINT_H
 
@@ -13,7 +12,7 @@
 #include <sys/socket.h>
 #include <sys/un.h>
 
-enum { ENDPOINT_LIMIT = 8 /* socket addresses of one name */ };
+enum { ENDPOINT_LIMIT = 8 /* maximum number of socket addresses per host name */ };
 
 union socket_address {
     struct sockaddr any;
@@ -25,7 +24,7 @@ union socket_address {
 socklen_t socket_address_size(const union socket_address *a);
 
 struct endpoint {
-    char host[256];     /* a name to look up; "": `found` is complete */
+    char host[256];     /* the host name to resolve; "" if parsing has already filled in `found` */
     char interface[64]; /* name or address of the local interface to connect from; "": any */
     uint16_t port;
     size_t n;
@@ -38,8 +37,8 @@ bool endpoint_parse(struct endpoint *out, const char *address);
 /* Begins to look up the name. Returns a descriptor that becomes readable when this is done; -1: out of memory
  * or descriptors. The caller may close it at any time. */
 int endpoint_look_up(const struct endpoint *p);
-/* Takes the result from that descriptor into `found`, IPv4 addresses first. Returns false if it is not there
- * yet. */
+/* Reads the result of endpoint_look_up() from `fd` into `found`, IPv4 addresses first. Returns false if the
+ * lookup is still running. */
 bool endpoint_take(struct endpoint *p, int fd);
 
 /* Binds the socket to the endpoint's interface, if it has one. Returns false if there is no such interface. */

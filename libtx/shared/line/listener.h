@@ -27,8 +27,8 @@ void listener_free(void *message);
 /* Sends an answer with the header of its request. Always takes over the message's memory. Returns TX_OK even if
  * the caller is gone; TX_EBUSY: buffers are full, so the answer is dropped; TX_EIO. */
 int listener_send(int listener, const uint8_t *header, size_t header_len, void *message);
-/* Takes one message. Returns 1, 0 (there is none), or TX_EIO. *header_len is the size of `header`, and then the
- * length of the received header; 0: the message has none that is valid. */
+/* Receives one message. Returns 1, 0 if none is waiting, or TX_EIO. On entry *header_len is the size of
+ * `header`. On return it is the length of the received header, or 0 if that is missing or invalid. */
 int listener_receive(int listener, uint8_t *header, size_t *header_len, void **message, size_t *len);
 
 #endif

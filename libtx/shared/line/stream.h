@@ -2,12 +2,11 @@
  * (RFC sp-tcp-mapping-01, sp-ipc-mapping-01).
  *
  * nanomsg's own sockets need threads and global state that a forked child lacks, so a client could not open
- * them there. A stream has no thread. The functions below make the connection, and make it again whenever it
+ * them there. A stream has no thread. The functions below connect, and reconnect whenever the connection
  * breaks. Nothing blocks. The descriptor is readable whenever one of these functions has something to do. So to
  * keep the connection alive, poll the descriptor and call stream_receive() when it is readable.
  *
- * Only one thread may use a stream at a time, but other threads may poll stream_fd() meanwhile.
- */
+ * Only one thread may use a stream at a time, but other threads may poll stream_fd() meanwhile. */
 #ifndef ASSENT_STREAM_H
 #define ASSENT_STREAM_H
 
@@ -17,7 +16,7 @@
 
 #include "libtx/shared/util/err.h"
 
-enum { STREAM_HEADER = 4 /* bytes of a request's header, which its answer returns */ };
+enum { STREAM_HEADER = 4 /* size of a request's header, which the reply repeats */ };
 
 struct stream;
 
@@ -38,9 +37,9 @@ void stream_keep(struct stream *s);
 bool stream_connected(const struct stream *s);
 /* Returns how many connections the stream has had, including this one. */
 unsigned stream_connections(const struct stream *s);
-/* Returns true while it waits for the addresses of a name. Closing the stream now would start this again. */
+/* Returns true while the host name is being resolved. Reopening the stream would restart the lookup. */
 bool stream_is_looking_up(const struct stream *s);
-/* Returns true if a part of a message was just sent or received, and the rest is still missing. */
+/* Returns true if a message is partly sent or received, and has made progress recently. */
 bool stream_is_moving(struct stream *s);
 /* Returns true if the stream is connected and the other end has not closed the connection. */
 bool stream_is_up(struct stream *s);
@@ -49,7 +48,7 @@ bool stream_has_room(struct stream *s);
 
 /* Sends one message. TX_OK does not mean that it arrives. TX_EBUSY: not connected, or no room. */
 int stream_send(struct stream *s, const uint8_t header[STREAM_HEADER], const void *data, size_t len);
-/* Takes one message, if there is one. The caller must free() *data. */
+/* Receives one message, if there is one. The caller must free() *data. */
 bool stream_receive(struct stream *s, uint8_t header[STREAM_HEADER], void **data, size_t *len);
 
 #endif

@@ -7,17 +7,17 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/words.h"
 
-enum { LOCK_WATCH_MS = 1000 /* the leader answers a watch after this time even if nothing has changed */ };
+enum { LOCK_WATCH_MS = 1000 /* the leader answers LOCK_AWAIT_* after this time at the latest */ };
 
 enum lock_op {
     LOCK_ACQUIRE = 1,
     LOCK_TRY,      /* like ACQUIRE, but never joins the queue */
     LOCK_REQUIRE,  /* a transaction shares the lock of a handle */
     LOCK_WITHDRAW, /* undoes the request with the same number, even if it was granted */
-    /* Only in messages: */
+    /* The following operations appear only in messages, never in the log. */
     LOCK_CHECK,       /* asks for the state */
-    LOCK_AWAIT_GRANT, /* a watch: the answer waits while the state is QUEUED */
-    LOCK_AWAIT_LOSS,  /* a watch: the answer waits while the state is GRANTED */
+    LOCK_AWAIT_GRANT, /* the leader delays its answer while the state is QUEUED */
+    LOCK_AWAIT_LOSS,  /* the leader delays its answer while the state is GRANTED */
     LOCK_RELEASE,     /* acknowledges the locker's sequence number; needs no other field */
     LOCK_FINISHED,    /* like RELEASE, and the client has finished the direct branches */
 };
@@ -35,7 +35,7 @@ enum lock_state {
 struct lock_request {
     uint8_t op; /* enum lock_op */
     uint8_t is_shared;
-    uint64_t number; /* rises within a locker, from 1 */
+    uint64_t number; /* counts the requests of one transaction or handle, from 1 */
     uint64_t thread; /* identifies the calling thread within the session; not 0 */
     uint64_t handle; /* sequence number of the tx_lock that asks, or that REQUIRE refers to; otherwise 0 */
     const char *name;
@@ -43,7 +43,7 @@ struct lock_request {
 
 bool lock_request_valid(const struct lock_request *r);
 void lock_request_put(struct buf *b, const struct lock_request *r);
-/* The name is borrowed from the input. The caller must check the result. */
+/* Decodes a request, which borrows its name from the input. Check it with lock_request_valid(). */
 void lock_request_get(struct cur *c, struct lock_request *r);
 
 /* Accepts 1 to LOCK_NAME_LIMIT bytes of UTF-8 without control characters. `name` may be NULL. TX_EINVAL. */

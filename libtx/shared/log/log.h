@@ -7,7 +7,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* LOG_AUDIT is not a degree of detail: audit lines are written at every level. */
+/* LOG_AUDIT is not a verbosity level: audit lines are always written. */
 enum log_level { LOG_ERROR, LOG_WARN, LOG_INFO, LOG_DEBUG, LOG_AUDIT };
 
 /* Sets the program's name, which begins each line and must stay valid, and the most detailed level to write. */
@@ -19,16 +19,16 @@ void log_divert(void (*sink)(void *arg, const char *line), void *arg);
  * switched off. */
 int log_level_parse(const char *name);
 /* Writes a line with time, level and event, and then the pairs, as in log_line(LOG_INFO, "role", "state=leader
- * term=%llu", term). A text among the arguments cannot forge a pair or a line; log_format.h explains this, and
- * lists the valid conversions. */
+ * term=%llu", term). A string argument cannot forge a pair or a line; log_format.h explains this, and lists the
+ * valid conversions. */
 void log_line(enum log_level level, const char *event, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* Limits the rate of log lines that other programs can cause, so that nobody can fill a disk with them. All
- * zero is a new one. */
+/* Limits the rate of log lines that other programs can cause, so that nobody can fill a disk with them.
+ * Initialize it with zeros. */
 struct log_share {
-    uint64_t second_ms;         /* start of the present second */
-    unsigned written, left_out; /* written: in this second; left_out: since the last line */
+    uint64_t second_ms;         /* start of the current one-second window */
+    unsigned written, left_out; /* lines written in this window; lines dropped since the last written one */
 };
 /* Returns whether another line may be written in this second. If not, counts it in left_out. The caller logs
  * that number and resets it. */

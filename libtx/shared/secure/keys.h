@@ -1,14 +1,13 @@
 /* keys: a program's own key pair, and the public keys of others with their names and roles.
  *
  * A key pair is Ed25519 (RFC 8032). A public key is written as 43 characters of URL-safe base64. The key pair
- * is in a file that only its owner may read. A keys file lists whom a program trusts, one a line:
+ * is in a file that only its owner may read. A keys file lists whom a program trusts, one key per line:
  *
  *     # name    roles        key                                           resources
  *     node1     coordinator  pJ0vXX…
  *     bank_a    agent        9gk2Qm…                                       bank_a,bank_b
  *
- * Every program reads its files when it starts (security.h). The group's own list of keys is in the ledger.
- */
+ * Every program reads its files when it starts (security.h). The group's own list of keys is in the ledger. */
 #ifndef ASSENT_KEYS_H
 #define ASSENT_KEYS_H
 
@@ -21,13 +20,13 @@
 
 enum {
     KEY_SIZE = 32,         /* bytes of a public key */
-    KEY_TEXT_SIZE = 44,    /* size of its text, including the terminating NUL */
+    KEY_TEXT_SIZE = 44,    /* size of a key in base64, including the NUL */
     KEY_LIMIT = 4096,      /* keys of a group, including revoked ones */
     KEY_GRANT_LIMIT = 511, /* bytes of an agent's list of resources */
     ROLES_TEXT_SIZE = 64,
 };
 
-/* What the owner of a key may act as; combined with |. docs/security.md lists what each role may do. */
+/* The roles of a key, as a bit mask. docs/security.md lists what each role may do. */
 enum role {
     ROLE_CLIENT = 1,
     ROLE_AGENT = 2,
@@ -55,15 +54,16 @@ void key_format(const uint8_t key[KEY_SIZE], char out[KEY_TEXT_SIZE]);
 bool key_parse(const char *text, uint8_t key[KEY_SIZE]);
 bool key_equal(const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
 
-/* "client,agent" */
+/* Writes the roles separated by commas, as in "client,agent". */
 void roles_format(unsigned roles, char out[ROLES_TEXT_SIZE]);
-/* Returns 0 if a word is not a role, or if there is none. */
+/* Parses roles separated by commas. Returns 0 if the text is empty or contains an unknown role. */
 unsigned roles_parse(const char *text);
 /* Returns whether `grant` contains `name`. `grant` is "*" (all), or names separated by commas; NULL: none. */
 bool grant_has(const char *grant, const char *name);
-/* Writes all of `a`, and then the names that only `b` has. TX_EINVAL: longer than KEY_GRANT_LIMIT. */
+/* Writes the union of two grants, with the names of `a` first. Returns TX_EINVAL if it exceeds
+ * KEY_GRANT_LIMIT. */
 int grant_join(const char *a, const char *b, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e);
-/* TX_EINVAL: neither "*" nor names separated by commas, or too long. */
+/* Returns TX_EINVAL if the grant is too long, or is neither "*" nor names separated by commas. */
 int grant_check(const char *grant, struct tx_error *e);
 
 struct key_entry {
@@ -73,22 +73,22 @@ struct key_entry {
     char grant[KEY_GRANT_LIMIT + 1]; /* an agent's resources, in the format of grant_has(); "": none */
 };
 
-/* All zero means empty. */
+/* A list of trusted keys. A zeroed struct is an empty list. */
 struct keyring {
     size_t n;
     struct key_entry *entries; /* owned */
 };
 
 /* Reads a keys file. TX_EIO; TX_EREFUSED: other users may write the file; TX_EINVAL: the message names file and
- * line and says what is right; TX_EBUSY: more than KEY_LIMIT keys; TX_ENOMEM. */
+ * line and says how to fix it; TX_EBUSY: more than KEY_LIMIT keys; TX_ENOMEM. */
 int keyring_load(struct keyring *r, const char *path, struct tx_error *e);
-/* TX_EBUSY, TX_ENOMEM. */
+/* Appends a copy of the entry. Returns TX_EBUSY if the list has KEY_LIMIT keys already, or TX_ENOMEM. */
 int keyring_add(struct keyring *r, const struct key_entry *entry, struct tx_error *e);
 const struct key_entry *keyring_find(const struct keyring *r, const uint8_t key[KEY_SIZE]);
 void keyring_release(struct keyring *r);
 /* Writes the entry as a line of a keys file, without the newline. */
 void key_entry_format(const struct key_entry *entry, char *out, size_t size);
-/* TX_EINVAL. */
+/* Parses one line of a keys file. Returns TX_EINVAL if it is malformed. */
 int key_entry_parse(const char *line, struct key_entry *out, struct tx_error *e);
 
 #endif

@@ -22,13 +22,12 @@
  *
  * DATA messages are numbered in each direction. A window of SECURE_WINDOW numbers (like RFC 6479) accepts each
  * number once, and nothing older. A message is authenticated together with its header and the number of its
- * request. So nobody can attach an answer to another question.
+ * request. So nobody can attach an answer to another request.
  *
  * RESET and HELLO are not encrypted. Somebody who can drop messages can also forge these, which costs the two
  * ends one more handshake.
  *
- * The first bytes of a message are 'S', version, kind, 0.
- */
+ * The first bytes of a message are 'S', version, kind, 0. */
 #ifndef ASSENT_SECURE_H
 #define ASSENT_SECURE_H
 
@@ -40,8 +39,8 @@
 #include "libtx/shared/util/err.h"
 
 enum {
-    SECURE_OVERHEAD = 36,       /* bytes of a DATA message besides its content */
-    SECURE_HANDSHAKE_MAX = 512, /* bytes of any other message */
+    SECURE_OVERHEAD = 36,       /* bytes that encryption adds to a DATA message */
+    SECURE_HANDSHAKE_MAX = 512, /* maximum size of all messages except DATA */
     SECURE_WINDOW = 1024,
 };
 
@@ -55,7 +54,7 @@ enum secure_event {
     SECURE_REFUSED, /* caller: the other end is not trusted, or refuses; `why` says more */
 };
 
-/* The numbers already received. All zero means empty. */
+/* The message numbers received so far, to detect replays. A zeroed struct is an empty window. */
 struct secure_window {
     uint64_t top, bits[SECURE_WINDOW / 64 + 1];
 };
@@ -73,15 +72,15 @@ struct secure_caller {
     const struct identity *self; /* borrowed */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     void *ctx;
-    bool greeting, authenticating; /* HELLO was sent; then AUTH was sent */
+    bool greeting, authenticating; /* waiting for WELCOME; waiting for READY */
     bool open;
     bool has_old; /* `old` is valid: it decrypts answers to requests of the previous session */
     struct secure_link link, old;
-    uint8_t public_key[32], secret_key[32]; /* of the handshake under way */
+    uint8_t public_key[32], secret_key[32]; /* the ephemeral key pair of the current handshake */
     uint8_t rx[32], tx[32];
     uint8_t peer[KEY_SIZE]; /* the key of the server that answered */
-    char why[192];          /* why the last handshake failed; "": it did not */
-    const uint64_t *group;  /* this program's group, 0: not known yet; NULL: it never has one */
+    char why[192];          /* why the last handshake failed; "" if it succeeded */
+    const uint64_t *group;  /* points to the id of this program's group, which is 0 until known; may be NULL */
 };
 
 /* accept() returns whether to trust the key at the other end. */
@@ -101,7 +100,7 @@ size_t secure_caller_seal(struct secure_caller *c, uint32_t request, const void 
 struct secure_result {
     uint8_t *data; /* SECURE_DATA: the content; it points into the message, which is decrypted in place */
     size_t len;
-    uint8_t out[SECURE_HANDSHAKE_MAX]; /* SECURE_ANSWER */
+    uint8_t out[SECURE_HANDSHAKE_MAX]; /* SECURE_ANSWER: the message to send back */
     size_t out_len;
     uint64_t session;   /* server, SECURE_DATA: the session */
     const uint8_t *key; /* server, SECURE_DATA: the caller's key; valid until the next call */
@@ -118,7 +117,7 @@ struct secure_limits {
     unsigned handshakes; /* handshakes begun per second, in total [1000] */
     unsigned of_one;     /* handshakes begun per second on one connection [20] */
     unsigned sessions;   /* open sessions; beyond that, the one that was silent longest is closed [20000] */
-    unsigned per_key;    /* open sessions with one key, likewise [1000] */
+    unsigned per_key;    /* the same limit for the sessions of one key [1000] */
 };
 
 struct secure_counts {
@@ -126,7 +125,7 @@ struct secure_counts {
     size_t sessions;
 };
 
-/* `refused` is called for each key that was proved but is not accepted; may be NULL. Returns NULL if memory
+/* `refused`, which may be NULL, is called when `accept` rejects an authenticated key. Returns NULL if memory
  * runs out. */
 struct secure_server *secure_server_new(const struct identity *self, const struct secure_limits *limits,
                                         bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]),
@@ -135,12 +134,12 @@ void secure_server_free(struct secure_server *s);
 
 /* What a server reports to a caller that it refuses. */
 struct secure_group {
-    uint64_t number; /* 0: it reports no group */
+    uint64_t number; /* the group's id; 0: not reported */
     bool young;      /* the group is so new that somebody may have created it by mistake */
 };
 /* `group` is called at each refusal, with the server's ctx. */
 void secure_server_set_group(struct secure_server *s, struct secure_group (*group)(void *ctx));
-/* Takes a message that came on `connection`. now_ms is a monotonic clock. */
+/* Processes a message that arrived on `connection`. now_ms comes from a monotonic clock. */
 enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, uint32_t connection,
                                      uint32_t request, uint8_t *message, size_t len, struct secure_result *r);
 /* Like secure_caller_seal(). Returns 0 if the session no longer exists. */

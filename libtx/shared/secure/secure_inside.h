@@ -51,13 +51,13 @@ _Static_assert((int)EPHEMERAL == (int)KEY_SIZE && crypto_sign_PUBLICKEYBYTES == 
 struct secure_parties {
     const uint8_t *caller_ephemeral, *server_ephemeral;
     const uint8_t *server_key;
-    const uint8_t *caller_key; /* NULL: not known yet, when the server signs */
+    const uint8_t *caller_key; /* NULL in the server's signature, because the server does not know it yet */
 };
 void secure_sign(uint8_t out[SIGNATURE], const struct secure_parties *p, const struct identity *self);
 bool secure_verify(const uint8_t signature[SIGNATURE], const struct secure_parties *p);
 
 void secure_head(uint8_t *out, enum secure_kind kind);
-/* Returns the kind of a message of this version; 0: it is none. */
+/* Returns the message's enum secure_kind, or 0 if its header is invalid or of another version. */
 unsigned secure_kind_of(const uint8_t *message, size_t len);
 void secure_put_u64(uint8_t *out, uint64_t v);
 uint64_t secure_get_u64(const uint8_t *in);
@@ -65,7 +65,7 @@ uint64_t secure_get_u64(const uint8_t *in);
 /* Completes a message of the handshake. The caller has written its first `clear` bytes; this appends `secret`,
  * encrypted. */
 void secure_wrap(uint8_t *message, size_t clear, const uint8_t *secret, size_t len, const uint8_t key[32]);
-/* Decrypts into `secret`. Returns false if the sender does not have the key. */
+/* Decrypts into `secret`. Returns false if the message fails authentication. */
 bool secure_unwrap(const uint8_t *message, size_t clear, uint8_t *secret, size_t len, const uint8_t key[32]);
 
 /* Begins a session with the keys from the handshake. */

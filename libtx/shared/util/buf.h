@@ -45,9 +45,9 @@ void buf_put_bytes(struct buf *b, const void *p, size_t n);
 /* Writes the length (u32, including the terminating NUL), the bytes and a NUL. NULL is written as length 0 and
  * read back as NULL. */
 void buf_put_str(struct buf *b, const char *s);
-/* Writes a value of `n` bytes in the same format. It may contain zero bytes, and may be NULL. */
+/* Like buf_put_str(), for a value of `n` bytes that may contain zero bytes. */
 void buf_put_value(struct buf *b, const char *value, size_t n);
-/* Overwrites four bytes that were written before, for lengths that are known late. */
+/* Overwrites four bytes at offset `at`, to fill in a length that was not known earlier. */
 void buf_patch_u32(struct buf *b, size_t at, uint32_t v);
 
 struct cur {

@@ -9,7 +9,7 @@
 /* Sets code and message, and returns the code, for `return err_set(…)`. `e` may be NULL. */
 int err_set(struct tx_error *e, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
-/* Puts the formatted text and ": " in front of the present message, and sets and returns `code`. */
+/* Puts the formatted text and ": " in front of the existing message, and sets and returns `code`. */
 int err_wrap(struct tx_error *e, int code, const char *format, ...) __attribute__((format(printf, 3, 4)));
 
 #endif

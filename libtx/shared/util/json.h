@@ -1,8 +1,6 @@
-/* json: whole numbers of 64 bits in JSON. cJSON stores a number as a double, which is exact only up to 2^53,
- * and prints numbers from 10^15 on as 7.36e+15. So these functions store a longer number as raw text, which
- * other programs read as a normal number. Use them to add and read numbers, instead of cJSON_IsNumber() and
- * valuedouble.
- */
+/* json: 64-bit integers in JSON. cJSON stores a number as a double, which is exact only up to 2^53, and prints
+ * numbers from 10^15 on as 7.36e+15. So these functions store a longer number as raw text, which other programs
+ * read as a normal number. Use them to add and read numbers, instead of cJSON_IsNumber() and valuedouble. */
 #ifndef ASSENT_JSON_H
 #define ASSENT_JSON_H
 
@@ -10,15 +8,15 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Like cJSON_Parse(), but whole numbers keep all their digits. */
+/* Like cJSON_Parse(), but integers keep all their digits. */
 cJSON *json_parse(const char *text);
 
-/* `object` may be NULL; then this does nothing. */
+/* Adds an integer member. Does nothing if `object` is NULL. */
 void json_add_number(cJSON *object, const char *name, uint64_t v);
 
 bool json_is_number(const cJSON *item);
-/* Returns the number without its fraction; UINT64_MAX if it is larger; `missing` if it is negative, or if
- * `item` is NULL or no number. */
+/* Returns the integer part of a number, capped at UINT64_MAX. Returns `missing` if `item` is NULL, negative or
+ * not a number. */
 uint64_t json_number(const cJSON *item, uint64_t missing);
 
 #endif

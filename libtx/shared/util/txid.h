@@ -11,25 +11,25 @@
 #include <stdint.h>
 
 struct txid {
-    uint64_t group;    /* the coordinator group's; random, never 0 */
-    uint64_t session;  /* the ledger's number for it, from 1 */
-    uint64_t sequence; /* within the session, from 1 */
-    uint64_t nonce;    /* the session's; random */
+    uint64_t group;    /* random id of the coordinator group; never 0 */
+    uint64_t session;  /* assigned by the ledger, from 1 */
+    uint64_t sequence; /* counts the session's transactions, from 1 */
+    uint64_t nonce;    /* random, chosen once per session */
 };
 
 enum { TXID_TEXT_SIZE = 80, GID_SIZE = 100 };
 #define GID_PREFIX "assent-"
 
-/* A number that no transaction has. The agent uses it to test whether its resource can prepare. Whoever finds
- * such a branch prepared rolls it back, whatever its session. */
+/* A reserved sequence number, with which an agent tests whether its resource can prepare. A prepared branch
+ * with this number is always rolled back, regardless of its session. */
 #define TXID_TRIAL UINT64_MAX
 
-/* Both write a terminating NUL. */
+/* Both format functions write a NUL-terminated string. */
 void txid_format(const struct txid *id, char out[TXID_TEXT_SIZE]);
 void gid_format(const struct txid *id, unsigned branch, char out[GID_SIZE]);
 
-/* Return false if the text is not exactly what the functions above write. Branch numbers begin with 1. Every
- * user who may prepare can choose a gid, so a number that no message allows must be rejected here. */
+/* The parsers accept only the exact output of the format functions. Any database user who may prepare can
+ * choose a gid, so they also reject numbers that are invalid in a message, such as branch 0. */
 bool txid_parse(const char *text, struct txid *id);
 bool gid_parse(const char *gid, struct txid *id, unsigned *branch);
 

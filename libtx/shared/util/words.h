@@ -23,14 +23,13 @@ enum {
     LOCK_NAME_LIMIT = 127,     /* bytes of a lock's name */
     LOCK_QUEUE_LIMIT = 1024,   /* owners and waiters of a lock */
     LOCK_SESSION_LIMIT = 1024, /* locks that a session holds or waits for */
-    LOCK_GROUP_LIMIT = 100000, /* the same for all sessions together */
+    LOCK_GROUP_LIMIT = 100000, /* locks that all sessions together hold or wait for */
     VALUE_LIMIT = 65535,       /* parameters of a statement */
     MESSAGE_LIMIT = 1 << 20,   /* bytes of a message to or from a coordinator */
     ROWS_LIMIT = 16 << 20,     /* bytes of a message between application and agent */
 };
 
-/* The kind of a resource that serves itself: a program that embeds libtx's participant. txagentd opens all
- * other kinds. */
+/* The resource kind of a program that embeds libtx's participant. txagentd serves all other kinds. */
 #define KIND_SERVICE "service"
 
 /* VERDICT_STAGED is not a decision yet. It is used in parallel commit, where a transaction is committed as soon
@@ -39,11 +38,11 @@ enum verdict { VERDICT_NONE, VERDICT_COMMIT, VERDICT_ABORT, VERDICT_STAGED };
 
 /* Who proposed the decision in the log. */
 enum origin {
-    ORIGIN_CLIENT,      /* the application, by a commit or a hand-over */
+    ORIGIN_CLIENT,      /* the application asked to commit, or to roll back branches that it cannot reach */
     ORIGIN_COORDINATOR, /* a branch voted no or did not answer in time, or the request cannot be served */
     ORIGIN_RECOVERY,    /* a branch in doubt is older than the transaction's timeout, or its session is over */
     ORIGIN_OPERATOR,    /* txadmin resolve; a heuristic decision */
-    ORIGIN_INSPECTION,  /* the branches of a staged transaction were checked: all prepared, or not */
+    ORIGIN_INSPECTION,  /* the leader checked whether all branches of a staged transaction are prepared */
 };
 
 /* The owner of the connection that works in a branch: the application (direct) or the agent (remote). */
@@ -58,9 +57,11 @@ struct branch_ref {
     uint16_t number; /* within the transaction, from 1 */
     uint8_t kind;    /* enum branch_kind */
     const char *resource;
-    const char *proof; /* from this the resource manager can find the outcome after "not found"; for STAGED, the
-                          session that works in the branch. Opaque elsewhere; may be NULL */
-    const char *agent; /* remote, in a request: address of the agent that has the connection, or NULL */
+    /* Lets the resource manager establish the outcome of a missing branch. For STAGED it names the branch's
+     * database session. It is opaque to all other code, and may be NULL. */
+    const char *proof;
+    /* In a request about a remote branch, the address of the agent that holds its connection. May be NULL. */
+    const char *agent;
 };
 
 /* The sequence numbers from..to, including both. */

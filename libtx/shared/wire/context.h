@@ -15,7 +15,7 @@
 struct context {
     struct txid id;
     uint16_t branch;
-    uint32_t number; /* of the request within its branch, from 1 */
+    uint32_t number; /* counts the requests of the branch, from 1 */
     uint32_t timeout_ms;
     char resource[NAME_LIMIT + 1];
 };

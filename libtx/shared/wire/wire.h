@@ -50,8 +50,7 @@ enum wire_type {
     WIRE_FINISHED,
     /* the answer to any request that the receiver cannot serve */
     WIRE_ERROR,
-    /* application -> coordinator, and the answer. A coordinator that does not know these types answers with an
-     * error. */
+    /* application -> coordinator, and the answer. Older coordinators answer with an error. */
     WIRE_IDENTIFY,
     WIRE_IDENTITY,
     /* application -> agent: like WIRE_EXEC, from a program that accepts values with zero bytes, and a reply in
@@ -62,7 +61,7 @@ enum wire_type {
     WIRE_HOLD,
     WIRE_HELD,
     /* application -> coordinator: it has finished the transaction's direct branches. The leader does not
-     * answer, because the next acknowledgements say the same. */
+     * answer, because the client's next acknowledgements repeat this. */
     WIRE_RESOLVED,
     /* application -> coordinator, and the answer; since version 8 */
     WIRE_LOCK,
@@ -70,8 +69,9 @@ enum wire_type {
     WIRE_LAST = WIRE_LOCKED,
 };
 
-/* Acknowledgements that a session adds to its requests: numbers that it will never ask about again, and numbers
- * whose direct branches it has finished. It repeats them until a request that carried them is answered. */
+/* Acknowledgements that a client attaches to its requests. `acknowledged` lists the transactions that it will
+ * never ask about again, and `resolved` those whose direct branches it has finished. The client repeats them
+ * until a request that carried them is answered. */
 struct wire_news {
     size_t n_acknowledged, n_resolved; /* at most RANGE_LIMIT each */
     const struct range *acknowledged, *resolved;
@@ -87,10 +87,10 @@ struct wire_label {
 enum { LABEL_LIMIT = 32 /* labels in a heartbeat */ };
 
 struct wire_open_session {
-    uint64_t nonce; /* random; if a request is repeated with the same nonce, it gets the same session while that
-                       is open */
+    /* Random. A duplicate request with the same nonce gets the same session, as long as that is open. */
+    uint64_t nonce;
     uint32_t session_timeout_ms, transaction_timeout_ms;
-    const char *name; /* the application's */
+    const char *name; /* the application's name */
 };
 
 /* The addresses where the group's coordinators listen for clients, so that a client that knows one learns all
@@ -110,7 +110,7 @@ struct wire_list {
 
 /* What the leader asks of a client to detect deadlocks. All zero before version 8. */
 struct wire_detection {
-    uint32_t timeout_ms; /* report transactions from this age on; 0: none */
+    uint32_t timeout_ms; /* the client reports transactions older than this; 0: detection is off */
     uint32_t pace_ms;    /* time between two reports */
     struct wire_list victims;
 };
@@ -134,13 +134,15 @@ enum wire_wait {
 
 struct wire_decide {
     struct txid id;
-    uint8_t verdict; /* COMMIT; or ABORT, to hand over prepared branches that the client could not reach; or
-                        STAGED: all branches are direct and are being prepared now */
-    uint8_t wait;    /* enum wire_wait */
+    /* COMMIT, ABORT or STAGED. ABORT hands over prepared branches that the client could not reach. STAGED means
+     * that all branches are direct and are being prepared now. */
+    uint8_t verdict;
+    uint8_t wait;          /* enum wire_wait */
     uint8_t agents_finish; /* 1: agents also finish the direct branches, at once (DECISION_LOGGED, hand-over) */
     size_t n_branches;
-    const struct branch_ref *branches; /* direct ones are prepared; remote ones must still be prepared, with a
-                                          proof as for FINISH_PROOF */
+    /* Direct branches are prepared already. Remote ones are not, and their `proof` has the format of a
+     * FINISH_PROOF request. */
+    const struct branch_ref *branches;
     struct wire_news news;
     const char *label; /* see struct wire_label */
 };
@@ -149,8 +151,8 @@ struct wire_decided {
     uint8_t verdict;    /* the decision in the log; never NONE. STAGED only if the request was STAGED */
     uint8_t completed;  /* 1: every remote branch is finished */
     uint8_t heuristic;  /* enum heuristic: the worst of all branches so far */
-    const char *reason; /* of an ABORT; may be NULL */
-    /* 1: send WIRE_RESOLVED, because a snapshot may wait for it. Since version 8. */
+    const char *reason; /* why the verdict is ABORT; may be NULL */
+    /* 1 asks the client to send WIRE_RESOLVED, because a snapshot may be waiting for it. Since version 8. */
     uint8_t report_at_once;
 };
 
@@ -159,9 +161,10 @@ struct wire_decided {
 struct wire_heartbeat {
     uint64_t session, nonce;
     struct wire_news news;
-    size_t n_labels; /* of open transactions; at most LABEL_LIMIT */
+    size_t n_labels; /* number of labels of open transactions; at most LABEL_LIMIT */
     const struct wire_label *labels;
-    struct wire_list open; /* its old transactions; replaces the last list. Empty before version 8 */
+    /* The client's long-running transactions. It replaces the previous list, and is empty before version 8. */
+    struct wire_list open;
 };
 
 struct wire_outcome {
@@ -172,49 +175,49 @@ struct wire_outcome_is {
     uint8_t outcome; /* enum tx_outcome */
 };
 
-/* Asks where the agent of a resource listens for statements. Also used for WIRE_IDENTIFY: which database does
- * it serve? */
+/* Asks where the agent of a resource listens for statements. As WIRE_IDENTIFY, asks which database the agent
+ * serves. */
 struct wire_locate {
     const char *resource;
 };
 
 struct wire_located {
-    const char *address; /* of an agent that is alive */
-    const uint8_t *key;  /* the agent's, KEY_SIZE bytes; trust no other key there; NULL: insecure */
+    const char *address; /* where a live agent of the resource listens */
+    const uint8_t *key;  /* the only key to trust at that address, KEY_SIZE bytes; NULL: insecure */
 };
 
 struct wire_identity {
-    const char *identity; /* from rm_ops.identify(); NULL: nobody can answer at the moment */
+    const char *identity; /* from rm_ops.identify(); NULL if no agent can answer now */
 };
 
-/* With resources: asks the leader to hold back commits in them. Without: ends the hold. */
+/* Asks the leader to hold back commits in the listed resources. A request without resources ends the hold. */
 struct wire_hold {
-    uint64_t token;     /* random; the same in both requests */
-    uint64_t index;     /* at the end: from the first answer; 0: the client has given up */
+    uint64_t token;     /* random; the same when the hold begins and when it ends */
+    uint64_t index;     /* when ending a hold: the index from the first answer, or 0 to abandon it */
     size_t n_resources; /* at most BRANCH_LIMIT */
     const char *const *resources;
 };
 
 struct wire_held {
-    /* TX_OK: commits are held; at the end: they were held throughout. Otherwise this hold has failed for good,
-     * and text says why. */
+    /* TX_OK means that commits are held or, when the hold ends, that they were held throughout. Any other code
+     * means that this hold has failed for good, and `text` says why. */
     int32_t code;
     const char *text;
     uint64_t index;
 };
 
 struct wire_lock {
-    struct txid id; /* of the transaction or the tx_lock handle */
+    struct txid id; /* identifies the transaction or the tx_lock handle */
     struct lock_request request;
 };
 
 struct wire_locked {
     uint8_t state;    /* enum lock_state */
-    uint64_t token;   /* of the first lock that `id` holds; 0: none */
+    uint64_t token;   /* the fencing token of the requester's first lock; 0: it holds none */
     const char *text; /* BROKEN: the lock's name; FULL: the limit; otherwise NULL */
 };
 
-/* agents */
+/* Messages between agent and coordinator */
 
 enum report_kind {
     REPORT_PREPARED = 1, /* vote yes; with the proof */
@@ -222,11 +225,10 @@ enum report_kind {
     REPORT_REFUSED,      /* vote no: rolled back; text says why */
     REPORT_COMMITTED,    /* after a request to commit: it is certainly committed */
     REPORT_ROLLED_BACK,  /* after a request to roll back: it is rolled back, or was never prepared */
-    REPORT_FOUND,        /* a scan has found it prepared for age_ms, and the agent asks what to do */
+    REPORT_FOUND,        /* a scan discovered the branch, prepared age_ms ago; the agent asks what to do */
     REPORT_HEURISTIC_COMMIT,
     REPORT_HEURISTIC_ROLLBACK,
-    REPORT_HAZARD, /* after a request to commit: the branch is missing, and there is no proof of what became of
-                      it */
+    REPORT_HAZARD, /* the branch to commit is missing, and its outcome cannot be established */
     REPORT_STUCK,  /* the agent cannot finish it and keeps trying; text says why */
     REPORT_ANSWER, /* answers WORK_INQUIRE: its number in id.sequence, JSON in text (up to MESSAGE_LIMIT / 2) */
 };
@@ -245,16 +247,16 @@ struct wire_report {
  * and whenever one changes. */
 struct wire_resource {
     const char *name;
-    const char *kind;    /* the kind that is open now, as in rm_find(); NULL: by_registry, and it is not open */
+    const char *kind;    /* the kind in use, as in rm_find(); NULL if a registry resource is not open */
     uint8_t by_registry; /* 1: the registry defines it; 0: the agent's own configuration does */
     uint64_t definition; /* mark of the last definition that the agent has received; 0: none yet */
     uint8_t up;
     uint32_t in_doubt;  /* prepared branches of this group at the last scan */
-    uint64_t oldest_ms; /* age of the oldest one */
-    /* About a recovery that is under way; 0: there is none. */
-    uint32_t found;    /* branches found since it began that should have been finished by then */
+    uint64_t oldest_ms; /* age of the oldest branch in doubt */
+    /* The progress of the current recovery. All three are 0 if none is running. */
+    uint32_t found;    /* overdue branches discovered since the recovery began */
     uint32_t resolved; /* how many of them are finished */
-    uint32_t rate;     /* finished per second recently */
+    uint32_t rate;     /* recent rate, in branches finished per second */
     const char *error; /* why it is down, or what is wrong with its definition; may be NULL */
 };
 
@@ -262,22 +264,23 @@ struct wire_resource {
  * answer. */
 struct wire_pull {
     uint64_t instance;   /* random, new for each start of the agent */
-    uint64_t number;     /* number of this PULL; it rises, and an older one is ignored */
-    const char *name;    /* the agent's */
-    const char *address; /* where it listens for statements; may be NULL: nowhere */
+    uint64_t number;     /* increases with each PULL, so that the leader can ignore late ones */
+    const char *name;    /* the agent's name */
+    const char *address; /* where the agent listens for statements; NULL if it does not */
     size_t n_resources;
-    const struct wire_resource *resources; /* none: unchanged */
+    const struct wire_resource *resources; /* empty if no resource has changed */
     size_t n_reports;
-    const struct wire_report *reports; /* repeated until a WORK has `received` >= this number */
-    uint64_t keys_version;             /* of the clients' keys that the agent has; 0: none */
+    const struct wire_report *reports; /* resent until wire_work.received acknowledges them */
+    uint64_t keys_version;             /* version of the agent's list of client keys; 0: it has none */
 };
 
 enum work_kind {
     WORK_PREPARE = 1,
     WORK_COMMIT,
     WORK_ROLLBACK,
-    WORK_SETTLE, /* of a staged transaction. If the branch is prepared, vote PREPARED. Otherwise end the session
-                    that works in it (proof), check again, and vote PREPARED or REFUSED */
+    /* Settles a branch of a staged transaction. If it is prepared, the agent votes PREPARED. Otherwise it ends
+     * the database session named in `proof`, checks again, and votes PREPARED or REFUSED. */
+    WORK_SETTLE,
     WORK_INQUIRE,
 };
 
@@ -299,7 +302,7 @@ struct wire_definition {
     const char *name;
     uint64_t mark;    /* differs for each definition; never 0 */
     const char *kind; /* NULL: the registry has no such resource, or an agent's own configuration defines it */
-    const char *settings; /* NULL if `kind` is */
+    const char *settings; /* NULL if and only if `kind` is NULL */
 };
 
 /* A client that may execute statements at an agent. */
@@ -317,30 +320,30 @@ struct wire_work {
     size_t n_definitions;               /* at most RESOURCE_LIMIT */
     const struct wire_definition *definitions;
     struct wire_nodes nodes;
-    uint64_t keys_version; /* of the clients' keys that follow, which are complete; 0: unchanged */
+    uint64_t keys_version; /* version of `clients`, which is the complete list; 0: unchanged */
     size_t n_clients;      /* at most KEY_LIMIT; 0 without keys_version */
     const struct wire_client_key *clients;
 };
 
-/* operator */
+/* Messages between txadmin and coordinator */
 
 struct wire_admin {
     const char *json; /* {"verb": "…", …} */
 };
 
-/* application to agent */
+/* Messages between application and agent */
 
 struct wire_exec {
     struct txid id;
     uint16_t branch;
-    uint32_t number;     /* of the statement within its branch, from 1 (1 begins the branch); a duplicate is not
-                            executed again */
-    uint32_t timeout_ms; /* the transaction's timeout: after so long without a request, the agent rolls the
-                            branch back */
-    /* Not 0: this is the branch's last statement, and the agent prepares the branch together with it, unless
-     * the statement may be a late duplicate. For number 1 this is the agent's newest mark (struct wire_rows).
-     * The agent checks that it has forgotten no branch since it gave out this mark, and refuses the mark of an
-     * earlier process. For other numbers it is the mark that came with the branch's first answer. */
+    /* Counts the branch's statements. Number 1 begins the branch. The agent does not execute a duplicate. */
+    uint32_t number;
+    /* The transaction's timeout. The agent rolls the branch back if it gets no request for this long. */
+    uint32_t timeout_ms;
+    /* If `mark` is not 0, this is the branch's last statement, and the agent prepares the branch together with
+     * it, unless the statement may be a late duplicate. For number 1 this is the agent's newest mark (struct
+     * wire_rows). The agent checks that it has forgotten no branch since it gave out this mark, and refuses the
+     * mark of an earlier process. For other numbers it is the mark that came with the branch's first answer. */
     uint64_t mark;
     const char *resource, *statement;
     uint16_t n_values;
@@ -357,7 +360,8 @@ struct wire_rows {
     uint16_t n_columns;
     const uint8_t *cells; /* n_columns names, then n_rows * n_columns values, as buf_put_value() writes them */
     size_t cells_len;
-    uint64_t mark; /* the agent's newest one */
+    /* The agent's current mark: it counts the branches that the agent has begun, from a random start. */
+    uint64_t mark;
 };
 
 enum wire_finish_op {
@@ -386,8 +390,9 @@ struct wire_finish {
 };
 
 struct wire_finished {
-    /* TX_OK: done. TX_EROLLBACK: rolled back, or (FINISH_PROOF) can only be rolled back. TX_EINDOUBT: unknown;
-     * a later FINISH_STATUS may find out, but not if this answer has no proof. */
+    /* TX_OK means done. TX_EROLLBACK means that the branch is rolled back or, for FINISH_PROOF, can only be
+     * rolled back. TX_EINDOUBT means that the outcome is unknown; if this answer has a proof, a later
+     * FINISH_STATUS may establish it. */
     int32_t code;
     const char *text, *proof;
 };
@@ -405,16 +410,16 @@ struct wire_message {
         struct wire_session session;
         struct wire_decide decide;
         struct wire_decided decided;
-        struct wire_heartbeat heartbeat; /* and close_session */
+        struct wire_heartbeat heartbeat; /* also for WIRE_CLOSE_SESSION */
         struct wire_heartbeat_ok heartbeat_ok;
-        struct wire_outcome outcome; /* and resolved */
+        struct wire_outcome outcome; /* also for WIRE_RESOLVED */
         struct wire_outcome_is outcome_is;
-        struct wire_locate locate; /* and identify */
+        struct wire_locate locate; /* also for WIRE_IDENTIFY */
         struct wire_located located;
         struct wire_pull pull;
         struct wire_work work;
-        struct wire_admin admin; /* and admin_reply */
-        struct wire_exec exec;   /* and exec_binary */
+        struct wire_admin admin; /* also for WIRE_ADMIN_REPLY */
+        struct wire_exec exec;   /* also for WIRE_EXEC_BINARY */
         struct wire_rows rows;
         struct wire_finish finish;
         struct wire_finished finished;
@@ -441,10 +446,10 @@ struct wire_scratch {
     struct wire_label labels[LABEL_LIMIT];
 };
 
-/* Appends the message to `out`, in the newest version. TX_ENOMEM; TX_ETOOBIG: a limit of words.h is exceeded.
- */
+/* Appends the message to `out`, in the newest version. Returns TX_ENOMEM, or TX_ETOOBIG if it exceeds a limit
+ * of words.h. */
 int wire_encode(const struct wire_message *m, struct buf *out);
-/* Does the same in another version that this program speaks (wire_version.h); 0: the newest. */
+/* Like wire_encode(), in any version that this program supports (wire_version.h). 0 means the newest. */
 int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out);
 
 /* Decodes one whole message. TX_EPROTO: malformed; the error's text names the field. It never reads outside of

@@ -1,8 +1,7 @@
-/* wire_field: the fields of which messages consist.
+/* wire_field: encodes and decodes the individual fields of messages.
  *
  * A writer and a reader remember the first error. So a message's functions need no checks, and wire.c checks
- * once at the end. A reader's functions take the field's name for the error text.
- */
+ * once at the end. A reader's functions take the field's name for the error text. */
 #ifndef ASSENT_WIRE_FIELD_H
 #define ASSENT_WIRE_FIELD_H
 
@@ -12,29 +11,28 @@ enum { JSON_LIMIT = MESSAGE_LIMIT / 2 /* bytes of an operator's question or answ
 
 struct wire_writer {
     struct buf *to;
-    uint8_t version; /* of the message */
+    uint8_t version; /* protocol version of the message */
     bool too_big;    /* a limit of words.h is exceeded */
 };
 
 struct wire_reader {
     struct cur from;
-    uint8_t version;   /* of the message */
+    uint8_t version;   /* protocol version of the message */
     const char *field; /* the first malformed field, or NULL */
     struct wire_scratch *scratch;
 };
 
-/* writing: an argument must not be NULL unless its comment allows that; this is asserted */
+/* Writing. An argument must not be NULL unless its comment allows that. */
 
 void wire_put_str(struct wire_writer *w, const char *s, size_t limit);
 /* Like wire_put_str(), but `s` may be NULL. */
 void wire_put_optional(struct wire_writer *w, const char *s, size_t limit);
-/* Writes a reason or an error for people. The result is always valid UTF-8 (utf8.h). If it is longer than
+/* Writes a human-readable reason or error. The result is always valid UTF-8 (utf8.h). If it is longer than
  * TEXT_LIMIT, it is cut between two characters. `s` may be NULL. */
 void wire_put_text(struct wire_writer *w, const char *s);
 /* Writes JSON of up to JSON_LIMIT bytes, also as valid UTF-8. `s` may be NULL. */
 void wire_put_json(struct wire_writer *w, const char *s);
-/* Writes and returns the number of elements that follow: n. If n exceeds the limit, writes 0 and sets too_big.
- */
+/* Writes the element count `n`, and returns it. If it exceeds the limit, uses 0 and sets too_big. */
 size_t wire_put_count(struct wire_writer *w, size_t n, size_t limit);
 void wire_put_txid(struct wire_writer *w, const struct txid *id);
 void wire_put_news(struct wire_writer *w, const struct wire_news *news);
@@ -46,7 +44,7 @@ void wire_put_clients(struct wire_writer *w, const struct wire_client_key *clien
 /* Writes strings that are already encoded. */
 void wire_put_block(struct wire_writer *w, const uint8_t *p, size_t n);
 
-/* reading: every function returns 0 or NULL after an error */
+/* Reading. After an error, every function returns 0 or NULL. */
 
 void wire_spoil(struct wire_reader *r, const char *field);
 /* Reads a number from min to max. */
@@ -73,11 +71,11 @@ const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n)
  * may be NULL. */
 const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t required, uint64_t optional,
                               size_t *len);
-/* Does the same for a statement's rows: names, then values that may contain zero bytes. */
+/* Like wire_get_block(), for result rows: column names, then values that may contain zero bytes. */
 const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,
                               size_t *len);
 
-/* labels: before version 8 these functions write and read nothing */
+/* Labels. Before version 8 these functions write and read nothing. */
 
 /* `label` may be NULL. */
 void wire_put_label(struct wire_writer *w, const char *label);
@@ -85,7 +83,7 @@ const char *wire_get_label(struct wire_reader *r);
 void wire_put_labels(struct wire_writer *w, const struct wire_label *labels, size_t n);
 const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n);
 
-/* deadlock detection: these functions do nothing before version 8. */
+/* Deadlock detection. Before version 8 these functions do nothing. */
 
 void wire_put_list(struct wire_writer *w, const struct wire_list *list);
 void wire_get_list(struct wire_reader *r, const char *field, struct wire_list *list);

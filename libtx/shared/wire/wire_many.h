@@ -1,11 +1,10 @@
-/* wire_many: several messages in one. So threads and processes that send many requests or answers at the same
- * time wake each other only once.
+/* wire_many: a batch of messages in one envelope, so that simultaneous requests or answers wake their receiver
+ * only once.
  *
- * Such a message has the same first four bytes as others (wire.h), with its own type. Then come its parts, each
- * with a number (u32), a length (u32) and a whole message. An answer has the number of the part that it
- * answers. The answers to the parts of one message may arrive in several messages, in any order. A caller
- * numbers its parts like its messages, from 1.
- */
+ * A batch has the usual four-byte header (wire.h), with its own type. Each part follows as a number (u32), a
+ * length (u32) and a whole message. An answer carries the number of the part that it answers. The answers to
+ * one batch may arrive in several messages, in any order. A caller numbers parts like single requests, from
+ * 1. */
 #ifndef ASSENT_WIRE_MANY_H
 #define ASSENT_WIRE_MANY_H
 
@@ -16,15 +15,15 @@
 #include "libtx/shared/util/buf.h"
 
 enum {
-    MANY_LIMIT = 64,            /* parts of a message */
-    MANY_BYTES_LIMIT = 1 << 17, /* after so many bytes no part is added; a large message is sent alone */
+    MANY_LIMIT = 64,            /* maximum number of parts in a batch */
+    MANY_BYTES_LIMIT = 1 << 17, /* a batch of this size is full; a large message is sent alone */
 };
 
-/* many_begin() starts such a message in an empty buffer; many_add() appends a part. */
+/* many_begin() starts a batch in an empty buffer; many_add() appends a part. */
 void many_begin(struct buf *out);
 void many_add(struct buf *out, uint32_t number, const void *message, size_t len);
 
-/* Returns whether this is such a message. It may still be malformed. */
+/* Returns whether the message has the header of a batch. It may still be malformed. */
 bool many_is(const void *data, size_t len);
 
 struct many {
@@ -32,15 +31,15 @@ struct many {
     size_t n; /* parts read so far */
 };
 
-/* A part. It points into the message. */
+/* One part of a batch. `data` points into the batch. */
 struct many_part {
     uint32_t number; /* never 0 */
     const void *data;
     size_t len;
 };
 
-/* Read a message for which many_is() is true: call many_open() once, then many_next() until it returns 0 (end).
- * It returns 1 for each part, or TX_EPROTO. */
+/* To read a batch, call many_open() once and then many_next() in a loop. many_next() returns 1 for each part, 0
+ * at the end, or TX_EPROTO. */
 void many_open(struct many *m, const void *data, size_t len);
 int many_next(struct many *m, struct many_part *out);
 

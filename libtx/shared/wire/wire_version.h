@@ -29,9 +29,9 @@ struct wire_versions {
 };
 
 /* Returns the versions that this program speaks. In a build with crash points, ASSENT_WIRE=8-9 makes it claim
- * others; their messages are the same. */
+ * other versions without changing the messages. */
 struct wire_versions wire_versions(void);
-/* TX_EPROTO: the message says which side must be upgraded. */
+/* Returns TX_EPROTO if this program does not support the version. The error says which side to upgrade. */
 int wire_check_version(uint8_t version, struct tx_error *e);
 
 /* Server's end: returns the version in which to answer the request. */
@@ -43,10 +43,10 @@ bool wire_is_newer(const void *request, size_t len);
 /* Caller's end: `asked` is the version of the request (0: the newest). If the answer says that the request was
  * too new, returns the version that the server wants; otherwise 0. */
 uint8_t wire_wants_older(uint8_t asked, const void *answer, size_t len);
-/* Returns the version in which a message is written; 0: it is no message. */
+/* Returns the protocol version of a message, or 0 if it has no valid header. */
 uint8_t wire_version_of(const void *message, size_t len);
-/* Rewrites the request in this version (0: any) if it is newer. TX_EPROTO: the program at `address` is too old
- * for this one; TX_ENOMEM. After an error the request is unchanged. */
+/* Re-encodes a newer request in `version`. Does nothing if `version` is 0. TX_EPROTO: the program at `address`
+ * is too old for this one; TX_ENOMEM. After an error the request is unchanged. */
 int wire_rewrite(struct buf *request, uint8_t version, const char *address, struct wire_scratch *scratch,
                  struct tx_error *e);
 

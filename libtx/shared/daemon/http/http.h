@@ -20,7 +20,7 @@ enum {
     HTTP_REQUEST_LIMIT = 16 << 10, /* bytes of a request with its headers */
     HTTP_PATH_LIMIT = 255,
     HTTP_ROUTE_LIMIT = 16,
-    HTTP_TIMEOUT_MS = 10000, /* to send a request, for its route to answer, and to read the answer: each */
+    HTTP_TIMEOUT_MS = 10000, /* applies separately to receiving, handling and answering a request */
 };
 
 struct http;
@@ -30,7 +30,7 @@ struct http_settings {
     char *listen, *token_file, *hosts;
 };
 
-/* Their rows in a daemon's table of struct conf_key. */
+/* The rows for the HTTP settings in a daemon's table of struct conf_key. */
 /* clang-format off */
 #define HTTP_CONF_KEYS(settings) \
     {"http_listen", CONF_STRING, &(settings).listen, NULL, "IP:PORT", \
@@ -43,8 +43,10 @@ struct http_settings {
 
 struct http_request {
     struct http *http;
-    uint64_t ticket;  /* for http_answer(); never 0 */
-    const char *rest; /* the decoded path after the route's: any bytes. Valid until the route returns. */
+    uint64_t ticket; /* for http_answer(); never 0 */
+    /* The decoded rest of the path after the route's prefix. It may contain any bytes, and is valid until the
+     * route returns. */
+    const char *rest;
 };
 
 struct http_answer {
@@ -55,19 +57,19 @@ struct http_answer {
     size_t len;
 };
 
-/* Calls http_answer(), at once or in a later turn of the loop. */
+/* Handles a request. It must call http_answer(), at once or in a later turn of the loop. */
 typedef void (*http_route_cb)(void *arg, const struct http_request *request);
 
 /* Listens and serves /healthz. Without `listen` it succeeds with *out NULL. Borrows the settings. TX_EINVAL: a
  * setting is wrong, the message names it; TX_EREFUSED: the token is missing or not private; TX_EIO; TX_ENOMEM.
  */
 int http_open(struct http **out, uv_loop_t *loop, const struct http_settings *settings, struct tx_error *e);
-/* Serves GET and HEAD for `path`, which is borrowed. A final '*' matches any rest. */
+/* Serves GET and HEAD for `path`, which is borrowed. A final '*' matches any suffix. */
 void http_route(struct http *h, const char *path, http_route_cb serve, void *arg);
 /* Copies the answer and sends it. Does nothing if the request has been answered or has timed out. */
 void http_answer(struct http *h, uint64_t ticket, const struct http_answer *answer);
 void http_answer_text(const struct http_request *request, unsigned status, const char *text);
-/* The listening socket; -1 for NULL. */
+/* Returns the listening socket, or -1 if `h` is NULL. */
 int http_socket(const struct http *h);
 /* Ends all connections, and frees `h` in a later turn of the loop. Accepts NULL. */
 void http_close(struct http *h);

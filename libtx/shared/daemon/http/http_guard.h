@@ -1,4 +1,4 @@
-/* http_guard: where the HTTP endpoint listens, and who may ask it. A guard never changes after it is loaded, so
+/* http_guard: where the HTTP endpoint listens, and who may use it. A guard never changes after it is loaded, so
  * any thread may read it. */
 #ifndef ASSENT_HTTP_GUARD_H
 #define ASSENT_HTTP_GUARD_H
@@ -19,11 +19,11 @@ struct http_guard {
 
 /* Checks the settings and reads the token. Borrows `hosts`. Errors as for http_open(). */
 int http_guard_load(struct http_guard *g, const struct http_settings *settings, struct tx_error *e);
-/* Whether a Host header names this endpoint. A web site can point its own name at our address (DNS rebinding),
- * but it cannot make a browser send an IP address or `localhost` for that name. The port is ignored, because
- * tunnels change it. */
+/* Returns whether a Host header names this endpoint. A web site can point its own name at our address (DNS
+ * rebinding), but it cannot make a browser send an IP address or `localhost` for that name. The port is
+ * ignored, because tunnels change it. */
 bool http_guard_knows_host(const struct http_guard *g, const char *header);
-/* `token` is NULL if the request has none. Takes the same time however much of it is right. */
+/* Checks a request's token in constant time. `token` is NULL if the request has none. */
 bool http_guard_admits(const struct http_guard *g, const char *token);
 
 #endif

@@ -19,7 +19,8 @@ struct scrape_cell {
     const char *help;
 };
 
-/* Begins with the metrics that both daemons have. `started_s` is the wall clock at the daemon's start. */
+/* Begins an answer with the metrics that both daemons have. `started_s` is the wall clock at the daemon's
+ * start. */
 void scrape_begin(struct scrape *s, const char *program, int64_t started_s);
 /* Begins a metric. It is a counter if its name ends with _total, and otherwise a gauge. */
 void scrape_family(struct scrape *s, const char *name, const char *help);
@@ -33,7 +34,7 @@ void scrape_resource(struct scrape *s, const char *resource, const struct scrape
 /* Writes a whole metric without labels. */
 void scrape_number(struct scrape *s, const char *name, uint64_t value, const char *help);
 void scrape_seconds(struct scrape *s, const char *name, uint64_t value_us, const char *help);
-/* Adds one step of a commit to their common histogram. Write all steps in a row. */
+/* Writes the latency histogram of one commit step. All steps share a metric, so write them consecutively. */
 void scrape_step(struct scrape *s, const char *step, const struct histogram *h);
 /* Answers the request, and releases the text. */
 void scrape_send(struct scrape *s, const struct http_request *request);

@@ -34,14 +34,14 @@ struct wire_open {
 struct wire_victim {
     uint64_t sequence;
     uint64_t choice;    /* differs each time the leader chooses this transaction; the same in a duplicate */
-    uint64_t statement; /* the server's number for the statement that waits */
-    uint16_t branch;    /* in which it waits */
+    uint64_t statement; /* the server's id of the blocked statement */
+    uint16_t branch;    /* the branch that runs the blocked statement */
     const char *reason;
 };
 
 void wire_open_put(struct buf *list, const struct wire_open *o);
 void wire_victim_put(struct buf *list, const struct wire_victim *v);
-/* Read the next entry. False: the list is over, or the entry is malformed. */
+/* Both read the next entry. They return false at the end of the list, or if the entry is malformed. */
 bool wire_open_next(struct cur *list, struct wire_open *o);
 bool wire_victim_next(struct cur *list, struct wire_victim *v);
 
