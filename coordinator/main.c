@@ -86,7 +86,7 @@ static void on_look(uv_prepare_t *prepare)
 {
     (void)prepare;
     gate_caught_up(&node.gate, node.replog);
-    gate_look(&node.gate, drop_key);
+    gate_drop_revoked(&node.gate, drop_key);
 }
 
 static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, struct tx_error *e)
@@ -387,7 +387,7 @@ static int leader_open(struct tx_error *e)
     if (replog_group(node.replog) != 0)
         gate_settle(&node.gate, false, false);
     if (rc == TX_OK)
-        gate_look(&node.gate, drop_key);
+        gate_drop_revoked(&node.gate, drop_key);
     return rc;
 }
 

@@ -29,8 +29,8 @@ FUZZ_WRAP := channel_dial channel_listen channel_close channel_fd channel_connec
              channel_state channel_drop channel_send channel_reply channel_receive channel_release channel_part uv_now uv_timer_init \
              uv_timer_start uv_timer_stop uv_prepare_init uv_prepare_start uv_poll_init uv_poll_start uv_close \
              clock_gettime poll pthread_create pthread_join pthread_cond_wait pthread_cond_timedwait replog_status replog_group \
-             replog_found replog_add replog_remove replog_transfer group_has_line group_refusal group_traffic group_nodes group_find \
-             group_voters group_speakers group_alive group_state group_describe
+             replog_found replog_add replog_remove replog_transfer group_is_listening group_refusal group_traffic group_nodes group_find \
+             group_voters group_live_nodes group_alive group_state group_describe
 # Whole agents, clients and operators' questions are fuzzed without a network, a clock and a group: tests/fuzz/fuzz_net.h.
 $(B)/tests/unit/test_fuzz_corpus: ALL_LDFLAGS += $(FUZZ_WRAP:%=-Wl$(comma)--wrap=%)
 COUNTDOWN_WRAP := _cmocka_run_group_tests memory_exhausted abort
@@ -200,7 +200,7 @@ SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate 
             fdopendir readdir closedir poll eventfd clock_gettime getrandom pthread_create pthread_join pthread_cond_wait \
             pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_step commit_vote commit_report \
             commit_report_direct branch_on branch_next wal_set_vote call_result call_start wal_recover \
-            crash_point ledger_branch_standing ledger_outcome staged_vote staged_settle finish_enter finish_obey \
+            crash_point ledger_branch_status ledger_outcome staged_vote staged_settle finish_enter finish_obey \
             finish_step_confirm branches_knew pauses_keep backlog_find
 comma := ,
 $(B)/tests/sim/sim: $(call obj,$(wildcard tests/sim/*.c)) $(B)/tests/all.a

@@ -27,7 +27,7 @@ static const struct access_rule {
 bool access_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
                    struct caller *out)
 {
-    const struct ledger_key *known = ledger_key(l, key);
+    const struct ledger_key *known = ledger_get_key(l, key);
     const struct key_entry *entry = known == NULL && file != NULL ? keyring_find(file, key) : NULL;
 
     if (known != NULL && !known->revoked)
@@ -41,7 +41,7 @@ bool access_caller(const struct ledger *l, const struct keyring *file, const uin
 
 const char *access_name(const struct ledger *l, const uint8_t key[KEY_SIZE])
 {
-    const struct ledger_key *known = ledger_key(l, key);
+    const struct ledger_key *known = ledger_get_key(l, key);
 
     return known != NULL ? known->name : NULL;
 }
@@ -85,7 +85,7 @@ bool access_owns(const struct ledger *l, const struct caller *c, const struct se
 
     if (c->key == NULL || !ledger_session_owned(s) || key_equal(s->owner, c->key))
         return true;
-    owner = ledger_key(l, s->owner);
+    owner = ledger_get_key(l, s->owner);
     return owner != NULL && strcmp(owner->name, c->name) == 0;
 }
 

@@ -111,7 +111,7 @@ static void check_strangers(struct admin_task *t, cJSON *findings)
     struct leader_counters n;
 
     leader_count(t->with->leader, &n);
-    if (n.strangers > 0)
+    if (n.foreign_messages > 0)
         add_finding(findings,
                     (struct finding){"error", "other group",
                                      "was the data directory of this coordinator lost, or is its disk not "
@@ -119,7 +119,7 @@ static void check_strangers(struct admin_task *t, cJSON *findings)
                                      "the addresses of their own coordinators, and restart their agents"},
                     "agents or applications have named transactions of another group (%016" PRIx64 ") since "
                     "this node started: %" PRIu64 " times; this group decides none of them",
-                    n.stranger_group, n.strangers);
+                    n.foreign_group, n.foreign_messages);
 }
 
 static void check_ledger(struct admin_task *t, cJSON *findings)
@@ -448,7 +448,7 @@ static bool check_resource(void *arg, const struct leader_resource *r)
 
 static void check_names(struct admin_task *t, cJSON *findings)
 {
-    const char *name = leader_namesake(t->with->leader, t->now);
+    const char *name = leader_clashing_name(t->with->leader, t->now);
 
     if (name != NULL)
         add_finding(findings,

@@ -116,7 +116,7 @@ static void on_added(void *arg, int rc, enum verdict stands)
 
     (void)stands;
     if (key_parse(text, key))
-        k = ledger_key(leader_ledger(t->with->leader), key);
+        k = ledger_get_key(leader_ledger(t->with->leader), key);
     if (rc == TX_OK && (k == NULL || k->revoked || strcmp(k->name, name) != 0))
         err_set(&t->error, TX_EREFUSED, "somebody else changed the keys meanwhile; see txadmin key list");
     else if (rc == TX_OK)
@@ -204,7 +204,7 @@ static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
         return rc;
     if (!key_parse(text, key))
         return err_set(e, TX_EINVAL, "«%.80s» is no public key", text);
-    known = ledger_key(leader_ledger(t->with->leader), key);
+    known = ledger_get_key(leader_ledger(t->with->leader), key);
     revocation->key = key;
     revocation->name = known != NULL
                            ? known->name
@@ -218,10 +218,10 @@ static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
 
 int admin_key_revoke(struct admin_task *t, struct tx_error *e)
 {
-    struct leader_speaker speakers[PEER_NODES];
+    struct leader_live_node live_nodes[PEER_NODES];
     struct leader_revocation revocation = {.asker = t->asker.known ? t->asker.key : NULL,
-                                           .speakers = speakers,
-                                           .n_speakers = group_speakers(t->with->group, speakers)};
+                                           .live_nodes = live_nodes,
+                                           .n_live_nodes = group_live_nodes(t->with->group, live_nodes)};
     uint8_t key[KEY_SIZE];
     char text[KEY_TEXT_SIZE];
     int rc = read_revocation(t, key, &revocation, e);

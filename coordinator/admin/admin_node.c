@@ -21,7 +21,7 @@ static const char *role_of(const struct admin_task *t, const struct group_node *
 static cJSON *node_object(const struct admin_task *t, const struct group_node *n,
                           const struct replog_status *log)
 {
-    const struct ledger_node *known = ledger_node(leader_ledger(t->with->leader), n->id);
+    const struct ledger_node *known = ledger_get_node(leader_ledger(t->with->leader), n->id);
     cJSON *o = cJSON_CreateObject();
 
     json_add_number(o, "node", n->id);
@@ -197,7 +197,7 @@ static int may_add(const struct admin_task *t, const struct replog_newcomer *new
         return err_set(e, TX_EREFUSED,
                        "node %" PRIu64 " is a member already, at %s; if it has lost its data, remove it first",
                        new->id, n->address);
-    if (!group_has_line(g))
+    if (!group_is_listening(g))
         return err_set(e, TX_EREFUSED,
                        "this node has no peer_listen, so no other can reach it; set it, and restart txcoordd");
     if (new->replaces != 0)

@@ -140,7 +140,7 @@ static void on_declared(void *arg, int rc, enum verdict stands)
     const char *settings = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "settings"));
     const char *kind =
         cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "kind")); /* to add only */
-    const struct ledger_resource *r = ledger_resource(leader_ledger(t->with->leader), name);
+    const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), name);
 
     (void)stands;
     if (rc == TX_OK &&
@@ -262,7 +262,7 @@ int admin_alter_resource(struct admin_task *t, struct tx_error *e)
     struct leader_declaration d = {0};
     int rc = declare(t, "alter_resource", &d, e);
     const struct ledger_resource *r =
-        rc == TX_OK ? ledger_resource(leader_ledger(t->with->leader), d.name) : NULL;
+        rc == TX_OK ? ledger_get_resource(leader_ledger(t->with->leader), d.name) : NULL;
 
     if (r != NULL && is_service(r->kind))
         rc = err_set(e, TX_EREFUSED, "%s is a service: it serves itself, and has no settings", d.name);
@@ -344,7 +344,7 @@ static void test_finish(struct admin_task *t)
 
 static int test_nobody(const struct admin_task *t, const char *name, struct tx_error *e)
 {
-    const struct ledger_resource *r = ledger_resource(leader_ledger(t->with->leader), name);
+    const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), name);
 
     if (r == NULL)
         return err_set(e, TX_ENOTFOUND,

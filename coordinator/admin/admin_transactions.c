@@ -179,21 +179,21 @@ static void take_transaction(void *arg, const struct leader_transaction *t)
 }
 
 /* Explains what the ledger knows about a transaction that the leader does not have. */
-static int nothing_known(enum standing standing, struct tx_error *e)
+static int nothing_known(enum ledger_status status, struct tx_error *e)
 {
-    switch (standing) {
-    case STANDING_ABORT:
+    switch (status) {
+    case STATUS_ABORT:
         return err_set(e, TX_ENOTFOUND,
                        "it was not committed: no decision stands and its session is over, so any branch that "
                        "still turns up is rolled back");
-    case STANDING_OPEN:
+    case STATUS_OPEN:
         return err_set(e, TX_ENOTFOUND,
                        "nothing is known of it yet: its session is open, but it asked for no commit and no "
                        "agent has seen a branch of it prepared");
-    case STANDING_LOST:
+    case STATUS_LOST:
         return err_set(e, TX_ENOTFOUND,
                        "not in the backup that this group was restored from, and no agent sees a branch of it");
-    case STANDING_FOREIGN:
+    case STATUS_FOREIGN:
         return err_set(e, TX_ENOTFOUND, "not a transaction of this coordinator group");
     default:
         return err_set(e, TX_ENOTFOUND,

@@ -6,7 +6,7 @@ enum { LINE_LIMIT = 1023 /* in bytes */ };
 
 static bool is_new_operator(const struct ledger *l, const struct key_entry *entry)
 {
-    return (entry->roles & ROLE_OPERATOR) != 0 && ledger_key(l, entry->key) == NULL;
+    return (entry->roles & ROLE_OPERATOR) != 0 && ledger_get_key(l, entry->key) == NULL;
 }
 
 static size_t count_new(const struct keyring *file, const struct ledger *l)

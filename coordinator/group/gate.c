@@ -14,7 +14,7 @@ enum {
 };
 
 /* Looks up the key in the applied ledger, as server does for each request. */
-static bool find(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
+static bool gate_find_caller(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
 {
     const struct key_entry *entry;
 
@@ -30,7 +30,7 @@ static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct caller caller;
 
-    return find(ctx, key, &caller);
+    return gate_find_caller(ctx, key, &caller);
 }
 
 /* Returns the ledger that decides about a node's key. An applied revocation is final, whatever the log
@@ -38,7 +38,7 @@ static bool accept_everybody(void *ctx, const uint8_t key[KEY_SIZE])
 static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t key[KEY_SIZE])
 {
     const struct ledger *applied = leader_ledger(g->leader);
-    const struct ledger_key *k = ledger_key(applied, key);
+    const struct ledger_key *k = ledger_get_key(applied, key);
 
     return g->ahead == NULL || (k != NULL && k->revoked) ? applied : g->ahead;
 }
@@ -46,7 +46,7 @@ static const struct ledger *keys_of_nodes(const struct gate *g, const uint8_t ke
 static bool find_node(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
 {
     if (g->leader == NULL)
-        return find(g, key, out);
+        return gate_find_caller(g, key, out);
     return access_caller(keys_of_nodes(g, key), &g->security.ring, key, out);
 }
 
@@ -59,12 +59,12 @@ bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE])
 
 /* Returns the key's name from another node's list. The list counts only as long as this node trusts its sender
  * without any list. */
-static const char *told_name(const struct gate *g, const uint8_t key[KEY_SIZE])
+static const char *relayed_name(const struct gate *g, const uint8_t key[KEY_SIZE])
 {
-    if (g->leader == NULL || ledger_key(keys_of_nodes(g, key), key) != NULL ||
-        !gate_is_coordinator(g, g->told.by))
+    if (g->leader == NULL || ledger_get_key(keys_of_nodes(g, key), key) != NULL ||
+        !gate_is_coordinator(g, g->relayed.by))
         return NULL;
-    return told_keys_name(&g->told, key);
+    return relayed_keys_name(&g->relayed, key);
 }
 
 /* Returns the name of a trusted coordinator's key, NULL for any other key. */
@@ -74,7 +74,7 @@ static const char *node_name(const struct gate *g, const uint8_t key[KEY_SIZE])
 
     if (find_node(g, key, &caller))
         return (caller.roles & ROLE_COORDINATOR) != 0 ? caller.name : NULL;
-    return told_name(g, key);
+    return relayed_name(g, key);
 }
 
 static bool accept_nodes(void *ctx, const uint8_t key[KEY_SIZE])
@@ -97,13 +97,14 @@ static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
     struct gate *g = ctx;
     struct caller caller = {.name = NULL};
     struct audit_entry entry = {.key = key, .act = "handshake", .outcome = AUDIT_DENIED, .locked_out = true};
-    bool found = find(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) == 0;
+    bool has_other_role = gate_find_caller(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) == 0;
 
-    if (!found && uv_now(g->loop) < g->settled_ms)
+    if (!has_other_role && uv_now(g->loop) < g->settled_ms)
         return false;
-    if (!found && g->leader != NULL)
+    if (!has_other_role && g->leader != NULL)
         caller.name = access_name(leader_ledger(g->leader), key);
-    entry.error = found ? "only a coordinator's key is taken here" : "this key is not known, or was revoked";
+    entry.error =
+        has_other_role ? "only a coordinator's key is taken here" : "this key is not known, or was revoked";
     entry.name = caller.name;
     audit_write(g->audit, uv_now(g->loop), &entry);
     return true;
@@ -137,9 +138,9 @@ bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list
 {
     if (!gate_is_coordinator(g, by))
         return true;
-    if (!gate_is_coordinator(g, g->told.by))
-        g->told = (struct told_keys){.n = 0};
-    return told_keys_read(&g->told, by, list, len);
+    if (!gate_is_coordinator(g, g->relayed.by))
+        g->relayed = (struct relayed_keys){.n = 0};
+    return relayed_keys_read(&g->relayed, by, list, len);
 }
 
 void gate_settle(struct gate *g, bool leading, bool knows_leader)
@@ -220,7 +221,7 @@ static bool drop_revoked(void *arg, const struct ledger_key *k)
     return true;
 }
 
-void gate_look(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]))
+void gate_drop_revoked(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]))
 {
     const struct ledger *l = leader_ledger(g->leader);
 

@@ -12,7 +12,7 @@
 #include <uv.h>
 
 #include "coordinator/access/audit.h"
-#include "coordinator/group/told_keys.h"
+#include "coordinator/group/relayed_keys.h"
 #include "coordinator/leader/base/leader.h"
 #include "coordinator/raft/replog.h"
 #include "libtx/shared/line/channel.h"
@@ -25,12 +25,12 @@ struct gate {
     const struct leader *leader;       /* NULL: not opened yet, so only the keys file counts */
     struct audit *audit;
     uv_loop_t *loop;
-    struct told_keys told; /* the newest list of coordinators' keys that another node has sent */
-    struct ledger *ahead;  /* decides about nodes' keys instead of the leader's ledger; NULL: not in use */
-    uint64_t ahead_last;   /* last log entry that `ahead` contains */
-    uint64_t version;      /* version of the ledger's keys when gate_look() last checked them */
-    uint64_t settled_ms; /* uv_now() from which on an unknown key is refused with a reason; before that it gets
-                            no answer */
+    struct relayed_keys relayed; /* the newest list of coordinators' keys that another node has sent */
+    struct ledger *ahead; /* decides about nodes' keys instead of the leader's ledger; NULL: not in use */
+    uint64_t ahead_last;  /* last log entry that `ahead` contains */
+    uint64_t version;     /* version of the ledger's keys when gate_drop_revoked() last checked them */
+    uint64_t settled_ms;  /* uv_now() from which on an unknown key is refused with a reason; before that it gets
+                             no answer */
 };
 
 struct gate_options {
@@ -76,6 +76,6 @@ void gate_look_ahead(struct gate *g, const struct replog *log);
 void gate_caught_up(struct gate *g, const struct replog *log);
 
 /* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */
-void gate_look(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]));
+void gate_drop_revoked(struct gate *g, void (*drop)(const uint8_t key[KEY_SIZE]));
 
 #endif

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "coordinator/group/file_operators.h"
-#include "coordinator/group/told_keys.h"
+#include "coordinator/group/relayed_keys.h"
 #include "coordinator/ledger/record.h"
 #include "libtx/shared/log/log.h"
 
@@ -34,10 +34,10 @@ struct group {
     struct leader *leader;
     struct group_node nodes[PEER_NODES];
     size_t n;
-    unsigned greetings;                /* sent since the keys were last sent */
-    uint64_t impersonated_ms;          /* time of the last log line about an impersonated node */
-    uint64_t lost_ms;                  /* when to log that no other node is heard; 0: one is */
-    uint64_t strangers, complained_ms; /* requests of another group that are logged already, and when */
+    unsigned greetings;                       /* sent since the keys were last sent */
+    uint64_t impersonated_ms;                 /* time of the last log line about an impersonated node */
+    uint64_t lost_ms;                         /* when to log that no other node is heard; 0: one is */
+    uint64_t foreign_messages, complained_ms; /* requests of another group that are logged already, and when */
 };
 
 static struct group_node *node_of(struct group *g, uint64_t id)
@@ -143,12 +143,12 @@ static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
 
 /* A single coordinator that has lost its data directory begins a new group. That agents and clients still refer
  * to the old group may be the only sign of it. */
-static void complain_of_strangers(struct group *g)
+static void warn_of_other_group(struct group *g)
 {
     struct leader_counters n;
 
     leader_count(g->leader, &n);
-    if (n.strangers == g->strangers ||
+    if (n.foreign_messages == g->foreign_messages ||
         (g->complained_ms != 0 && uv_now(g->loop) - g->complained_ms < GROUP_COMPLAIN_MS))
         return;
     g->complained_ms = uv_now(g->loop);
@@ -157,15 +157,15 @@ static void complain_of_strangers(struct group *g)
              " text=\"agents or applications speak of transactions of another group: was the data directory of "
              "this coordinator lost, or is its disk not mounted? Then stop it and bring the data back; nothing "
              "of that group is decided here\"",
-             n.stranger_group, replog_group(g->replog), n.strangers - g->strangers);
-    g->strangers = n.strangers;
+             n.foreign_group, replog_group(g->replog), n.foreign_messages - g->foreign_messages);
+    g->foreign_messages = n.foreign_messages;
 }
 
-static void complain_of_namesakes(struct group *g)
+static void warn_of_name_clashes(struct group *g)
 {
-    struct leader_namesake n;
+    struct leader_name_clash n;
 
-    while (leader_take_namesake(g->leader, &n))
+    while (leader_take_name_clash(g->leader, &n))
         log_line(LOG_WARN, "agent_refused",
                  "agent=%s address=%s error=\"another agent uses this name, too; give each a name of its own\"",
                  n.name, n.address);
@@ -188,7 +188,7 @@ static void note_end(struct group *g, struct buf *out)
     buf_release(out);
 }
 
-static void tell_keys(struct group *g)
+static void group_send_keys(struct group *g)
 {
     const struct ledger *l = leader_ledger(g->leader);
     struct buf out;
@@ -204,7 +204,7 @@ static void tell_keys(struct group *g)
         return;
     g->greetings = 0;
     note_begin(g, &out, NOTE_LEDGER);
-    told_keys_write(l, &out);
+    relayed_keys_write(l, &out);
     note_end(g, &out);
 }
 
@@ -222,7 +222,7 @@ static bool is_lost(const struct group *g)
     return moved && g->n > 1;
 }
 
-static void complain_of_move(struct group *g)
+static void warn_of_move(struct group *g)
 {
     uint64_t now = uv_now(g->loop);
 
@@ -237,7 +237,7 @@ static void complain_of_move(struct group *g)
              group_remedy(g));
 }
 
-static void on_timer(uv_timer_t *timer)
+static void group_on_timer(uv_timer_t *timer)
 {
     struct group *g = timer->data;
     struct replog_status status;
@@ -254,10 +254,10 @@ static void on_timer(uv_timer_t *timer)
         else
             g->nodes[i].last_index = status.last_index;
     }
-    tell_keys(g);
-    complain_of_strangers(g);
-    complain_of_namesakes(g);
-    complain_of_move(g);
+    group_send_keys(g);
+    warn_of_other_group(g);
+    warn_of_name_clashes(g);
+    warn_of_move(g);
 }
 
 /* replog's callbacks */
@@ -285,7 +285,7 @@ static struct group_node node_make(struct group *g, const struct replog_member *
     return n;
 }
 
-static void tell_members(struct group *g)
+static void group_publish_members(struct group *g)
 {
     uint64_t ids[PEER_NODES];
 
@@ -307,12 +307,12 @@ void group_members(void *group, const struct replog_member *members, size_t n)
     if (n > 0)
         memcpy(g->nodes, nodes, n * sizeof *nodes);
     g->n = n;
-    tell_members(g);
+    group_publish_members(g);
 }
 
 /* For admin */
 
-bool group_has_line(const struct group *g)
+bool group_is_listening(const struct group *g)
 {
     return g->options.peer_listen != NULL;
 }
@@ -357,7 +357,7 @@ bool group_alive(const struct group *g, const struct group_node *n)
            (n->heard_ms != 0 && uv_now(g->loop) - n->heard_ms <= GROUP_SILENCE_MS);
 }
 
-size_t group_speakers(const struct group *g, struct leader_speaker out[PEER_NODES])
+size_t group_live_nodes(const struct group *g, struct leader_live_node out[PEER_NODES])
 {
     size_t n = 0;
 
@@ -446,8 +446,8 @@ void group_start(struct group *g, struct replog *replog, struct leader *leader)
     g->replog = replog;
     g->leader = leader;
     if (g->n > 0)
-        tell_members(g); /* a restore begins the group before this node starts to serve it */
-    uv_timer_start(&g->timer, on_timer, GROUP_GREET_MS, GROUP_GREET_MS);
+        group_publish_members(g); /* a restore begins the group before this node starts to serve it */
+    uv_timer_start(&g->timer, group_on_timer, GROUP_GREET_MS, GROUP_GREET_MS);
 }
 
 void group_stop(struct group *g)
@@ -463,7 +463,7 @@ void group_drop(struct group *g, const uint8_t key[KEY_SIZE])
     peers_drop(g->peers, key);
 }
 
-static void on_closed(uv_handle_t *handle)
+static void group_on_closed(uv_handle_t *handle)
 {
     free(handle->data);
 }
@@ -472,5 +472,5 @@ void group_close(struct group *g)
 {
     group_stop(g);
     peers_close(g->peers);
-    uv_close((uv_handle_t *)&g->timer, on_closed);
+    uv_close((uv_handle_t *)&g->timer, group_on_closed);
 }

@@ -48,7 +48,7 @@ void group_send(void *group, uint64_t to, const char *address, const void *data,
 void group_members(void *group, const struct replog_member *members, size_t n);
 
 /* Returns false if no peer_listen is set, so that no node can join. */
-bool group_has_line(const struct group *g);
+bool group_is_listening(const struct group *g);
 /* See peers_refusal(). */
 const char *group_refusal(const struct group *g, uint64_t id);
 struct peer_traffic group_traffic(const struct group *g);
@@ -59,7 +59,7 @@ const struct group_node *group_find(const struct group *g, uint64_t id);
 size_t group_voters(const struct group *g);
 /* Writes the members that are up, including this node, with their keys, and returns their number. In clear text
  * it returns 0. */
-size_t group_speakers(const struct group *g, struct leader_speaker out[PEER_NODES]);
+size_t group_live_nodes(const struct group *g, struct leader_live_node out[PEER_NODES]);
 /* Whether the node is this one, or has sent something within the last 2 seconds. */
 bool group_alive(const struct group *g, const struct group_node *n);
 /* "up", "silent" (it has missed some greetings and is probably down), or "down" (group_alive() is false). */

@@ -48,7 +48,7 @@ static bool is_in_new_file_system(const char *name)
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "lost+found") == 0;
 }
 
-static int assert_empty(const char *data_dir, struct tx_error *e)
+static int restore_check_empty(const char *data_dir, struct tx_error *e)
 {
     DIR *dir = opendir(data_dir);
     struct dirent *entry;
@@ -116,7 +116,7 @@ int restore_open(struct restore **out, const char *path, const char *point, bool
         return err_set(e, TX_ENOMEM, "out of memory");
     rc = mark_path(r->mark, sizeof r->mark, data_dir, e);
     if (rc == TX_OK)
-        rc = assert_empty(data_dir, e);
+        rc = restore_check_empty(data_dir, e);
     if (rc == TX_OK)
         rc = restore_load(&r->backup, path, point, allows_partial, e);
     if (rc == TX_OK)
@@ -133,13 +133,13 @@ uint64_t restore_group(const struct restore *r)
     return r->backup.group;
 }
 
-static void finish(struct restore *r, int rc, const struct tx_error *e)
+static void restore_finish(struct restore *r, int rc, const struct tx_error *e)
 {
     r->running = false;
     r->done(r->arg, rc, e);
 }
 
-static void on_proposed(void *arg, enum replog_result result, uint64_t index);
+static void restore_on_proposed(void *arg, enum replog_result result, uint64_t index);
 
 static void propose_next(struct restore *r)
 {
@@ -160,24 +160,24 @@ static void propose_next(struct restore *r)
         memory_exhausted("an entry of the log");
     r->at += record.restore.len;
     data = buf_detach(&entry, &len);
-    replog_propose(r->replog, data, len, on_proposed, r);
+    replog_propose(r->replog, data, len, restore_on_proposed, r);
 }
 
-static void on_proposed(void *arg, enum replog_result result, uint64_t index)
+static void restore_on_proposed(void *arg, enum replog_result result, uint64_t index)
 {
     struct restore *r = arg;
     struct tx_error e = {0};
 
     (void)index;
     if (result != REPLOG_COMMITTED)
-        finish(r, err_set(&e, TX_EIO, "restore: the log did not take it; empty data_dir, and restore again"),
-               &e);
+        restore_finish(
+            r, err_set(&e, TX_EIO, "restore: the log did not take it; empty data_dir, and restore again"), &e);
     else if (r->at < r->backup.len)
         propose_next(r);
     else if (unlink(r->mark) < 0)
-        finish(r, err_set(&e, TX_EIO, "%s: %s", r->mark, strerror(errno)), &e);
+        restore_finish(r, err_set(&e, TX_EIO, "%s: %s", r->mark, strerror(errno)), &e);
     else
-        finish(r, TX_OK, &e);
+        restore_finish(r, TX_OK, &e);
 }
 
 void restore_run(struct restore *r, struct replog *replog, uint64_t wall,

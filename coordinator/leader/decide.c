@@ -3,11 +3,11 @@
 
 #include <string.h>
 
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
+#include "coordinator/leader/flights/horizons.h"
 #include "coordinator/leader/flights/lookups.h"
-#include "coordinator/leader/flights/moments.h"
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/sessions.h"
 #include "coordinator/leader/shares/shares.h"
@@ -17,34 +17,34 @@
 /* ◆ If the session is from before a restore, this group has not accepted the request. The lost group may have
  * accepted it, and only the client knows whether it had sent it there. So the client is told that its session
  * is over, and not an outcome. */
-static void no_longer_known(struct leader *d, const struct reply_to *to, const struct txid *id)
+static void no_longer_known(struct leader *ld, const struct reply_to *to, const struct txid *id)
 {
-    if (ledger_session_lost(d->ledger, id->session))
-        sessions_not_open(d, to, id->session);
+    if (ledger_session_lost(ld->ledger, id->session))
+        sessions_not_open(ld, to, id->session);
     else
         leader_reply_error(
-            d, to, TX_ENOTFOUND,
+            ld, to, TX_ENOTFOUND,
             "the outcome is no longer known: finished and acknowledged, or past the retention time");
 }
 
 /* Returns true if the ledger had the answer and it was sent. */
-static bool answer_from_ledger(struct leader *d, const struct reply_to *from, const struct txid *id)
+static bool answer_from_ledger(struct leader *ld, const struct reply_to *from, const struct txid *id)
 {
-    switch (ledger_outcome(d->ledger, id)) {
-    case STANDING_COMMIT:
-    case STANDING_ABORT:
-        flights_answer(d, id, NULL, from);
+    switch (ledger_outcome(ld->ledger, id)) {
+    case STATUS_COMMIT:
+    case STATUS_ABORT:
+        flights_answer(ld, id, NULL, from);
         return true;
-    case STANDING_LOST:
-    case STANDING_FORGOTTEN:
-        no_longer_known(d, from, id);
+    case STATUS_LOST:
+    case STATUS_FORGOTTEN:
+        no_longer_known(ld, from, id);
         return true;
-    case STANDING_FOREIGN:
-        leader_reply_error(d, from, TX_ESESSION, "session %llu is not known to this group",
+    case STATUS_FOREIGN:
+        leader_reply_error(ld, from, TX_ESESSION, "session %llu is not known to this group",
                            (unsigned long long)id->session);
         return true;
-    case STANDING_OPEN:
-    case STANDING_STAGED:
+    case STATUS_OPEN:
+    case STATUS_STAGED:
         break;
     }
     return false;
@@ -64,42 +64,43 @@ static uint8_t wait_of(const struct wire_decide *m)
 }
 
 /* Handles a repeated or a further request for a transaction that is staged or being staged. */
-static void join_staged(struct leader *d, struct flight *f, const struct reply_to *from,
+static void join_staged(struct leader *ld, struct flight *f, const struct reply_to *from,
                         const struct wire_decide *m)
 {
     struct tx_error e;
 
     if (m->verdict == VERDICT_STAGED) {
         if (commit_staged(&f->commit))
-            flights_answer(d, &f->id, f, from);
+            flights_answer(ld, &f->id, f, from);
         else
             flight_wait(f, from, wait_of(m));
-        flights_do(d, f, commit_step(&f->commit, COMMIT_STAGE));
-    } else if (staged_decide(d, f, m, &e) == TX_OK) {
+        flights_do(ld, f, commit_step(&f->commit, COMMIT_STAGE));
+    } else if (staged_decide(ld, f, m, &e) == TX_OK) {
         flight_wait(f, from, wait_of(m));
     } else {
-        leader_reply_error(d, from, e.code, "%s", e.msg);
+        leader_reply_error(ld, from, e.code, "%s", e.msg);
     }
 }
 
 /* Handles a repeated or a further request for a transaction that is being decided or finished. */
-static void join(struct leader *d, struct flight *f, const struct reply_to *from, const struct wire_decide *m)
+static void decide_join(struct leader *ld, struct flight *f, const struct reply_to *from,
+                        const struct wire_decide *m)
 {
     bool decided = f->commit.state == COMMIT_RESOLVING || f->commit.state == COMMIT_ENDING;
 
     if (f->commit.state == COMMIT_STAGING || commit_staged(&f->commit)) {
-        join_staged(d, f, from, m);
+        join_staged(ld, f, from, m);
         return;
     }
     if (m->agents_finish && !f->commit.agents_finish)
-        flights_agents_finish(d, f);
+        flights_agents_finish(ld, f);
     if (decided && (wait_of(m) == WAIT_DECIDED || commit_completed(&f->commit)))
-        flights_answer(d, &f->id, f, from);
+        flights_answer(ld, &f->id, f, from);
     else
         flight_wait(f, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
         flights_reason(f, "rolled back by the application");
-    flights_do(d, f, commit_step(&f->commit, event_of(m)));
+    flights_do(ld, f, commit_step(&f->commit, event_of(m)));
 }
 
 /* Returns whether all branches can be staged. Remote ones cannot: their agents prepare them only when COMMIT
@@ -139,9 +140,9 @@ static const char *why_malformed(const struct wire_decide *m)
 
 /* Right after a change of leaders, living agents may not have found the new one yet. They get as long as an
  * agent may be silent. */
-static bool agents_known(const struct leader *d)
+static bool agents_known(const struct leader *ld)
 {
-    return d->now - d->leading_since >= d->options.agent_timeout_ms;
+    return ld->now - ld->leading_since >= ld->options.agent_timeout_ms;
 }
 
 /* Agents of these kinds never end an application's session, so they cannot settle a staged branch. */
@@ -151,18 +152,19 @@ static bool never_settles(const char *kind)
 }
 
 /* Sets a reason if the commit cannot be granted. */
-static void check(struct leader *d, struct flight *f, const struct wire_decide *m)
+static void decide_check_resources(struct leader *ld, struct flight *f, const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches && f->reason == NULL; i++) {
         const char *resource = m->branches[i].resource;
-        const struct ledger_resource *known = ledger_resource(d->ledger, resource);
+        const struct ledger_resource *known = ledger_get_resource(ld->ledger, resource);
 
         if (known == NULL)
             flights_reason(f,
                            "no resource %s: txadmin resource add %s KIND SETTINGS, or start its agent, or "
                            "correct the name",
                            resource, resource);
-        else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(d) && seats_first(d, resource) == NULL)
+        else if (m->branches[i].kind == BRANCH_REMOTE && agents_known(ld) &&
+                 bindings_first(ld, resource) == NULL)
             flights_reason(f, "no living agent serves resource %s", resource);
         else if (m->verdict == VERDICT_STAGED && never_settles(known->kind))
             flights_reason(f, "resource %s is of kind %s, and takes no part in parallel commit", resource,
@@ -172,7 +174,7 @@ static void check(struct leader *d, struct flight *f, const struct wire_decide *
 
 /* The proofs that come with a stage only name database sessions. They prove no outcome, so the record of the
  * abort must not have them. */
-static void refuse(struct flight *f)
+static void decide_refuse(struct flight *f)
 {
     for (size_t i = 0; f->commit.verdict == VERDICT_STAGED && i < f->commit.n; i++)
         f->commit.branches[i].proof = NULL;
@@ -180,7 +182,7 @@ static void refuse(struct flight *f)
     f->origin = ORIGIN_COORDINATOR;
 }
 
-static void start(struct leader *d, const struct reply_to *from, const struct wire_decide *m)
+static void decide_start(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
     const struct flight_start with = {.id = m->id,
                                       .verdict = (enum verdict)m->verdict,
@@ -188,84 +190,84 @@ static void start(struct leader *d, const struct reply_to *from, const struct wi
                                       .agents_finish = m->agents_finish != 0,
                                       .n = m->n_branches,
                                       .branches = m->branches};
-    struct flight *f = flights_add(d, &with);
+    struct flight *f = flights_add(ld, &with);
 
     flight_set_text(&f->label, m->label);
     flight_wait(f, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
         flights_reason(f, "rolled back by the application");
     else
-        check(d, f, m);
+        decide_check_resources(ld, f, m);
     if (m->verdict != VERDICT_ABORT && f->reason != NULL)
-        refuse(f);
-    flights_do(d, f, commit_step(&f->commit, f->reason == NULL ? event_of(m) : COMMIT_CHOSEN));
+        decide_refuse(f);
+    flights_do(ld, f, commit_step(&f->commit, f->reason == NULL ? event_of(m) : COMMIT_CHOSEN));
 }
 
-void decide_request(struct leader *d, const struct reply_to *from, const struct wire_decide *m)
+void decide_request(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)
 {
-    struct lease *lease = sessions_touch(d, m->id.session, m->id.nonce);
+    struct lease *lease = sessions_touch(ld, m->id.session, m->id.nonce);
     struct flight *f;
     struct tx_error e;
 
     crash_point(CRASH_COORD_COMMIT_RECEIVED);
-    if (!leader_ours(d, &m->id)) {
-        leader_reply_error(d, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+    if (!leader_check_group(ld, &m->id)) {
+        leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
         return;
     }
     if (lease != NULL)
-        (void)sessions_news(d, lease, &m->news);
-    f = flights_find(d, m->id.session, m->id.sequence);
+        (void)sessions_take_acks(ld, lease, &m->news);
+    f = flights_find(ld, m->id.session, m->id.sequence);
     if (f != NULL && txid_equal(&f->id, &m->id))
-        join(d, f, from, m);
-    else if (answer_from_ledger(d, from, &m->id))
+        decide_join(ld, f, from, m);
+    else if (answer_from_ledger(ld, from, &m->id))
         return;
     else if (why_malformed(m) != NULL)
-        leader_reply_error(d, from, TX_EINVAL, "%s", why_malformed(m));
-    else if (flights_full(d))
-        leader_reply_error(d, from, TX_EBUSY,
+        leader_reply_error(ld, from, TX_EINVAL, "%s", why_malformed(m));
+    else if (flights_full(ld))
+        leader_reply_error(ld, from, TX_EBUSY,
                            "%zu transactions are under way, and that is the limit (max_transactions)",
-                           d->options.max_transactions);
-    else if (shares_check(d, lease != NULL ? lease->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
-        leader_reply_error(d, from, e.code, "%s", e.msg);
+                           ld->options.max_transactions);
+    else if (shares_check(ld, lease != NULL ? lease->owner : NULL, m->branches, m->n_branches, &e) != TX_OK)
+        leader_reply_error(ld, from, e.code, "%s", e.msg);
     else
-        start(d, from, m);
+        decide_start(ld, from, m);
 }
 
-void decide_answer_outcome(struct leader *d, const struct reply_to *to, const struct txid *id)
+void decide_answer_outcome(struct leader *ld, const struct reply_to *to, const struct txid *id)
 {
     static const enum tx_outcome outcomes[] = {
-        [STANDING_COMMIT] = TX_OUTCOME_COMMITTED,    [STANDING_ABORT] = TX_OUTCOME_ABORTED,
-        [STANDING_OPEN] = TX_OUTCOME_PENDING,        [STANDING_LOST] = TX_OUTCOME_FORGOTTEN,
-        [STANDING_FORGOTTEN] = TX_OUTCOME_FORGOTTEN, [STANDING_STAGED] = TX_OUTCOME_PENDING,
+        [STATUS_COMMIT] = TX_OUTCOME_COMMITTED,    [STATUS_ABORT] = TX_OUTCOME_ABORTED,
+        [STATUS_OPEN] = TX_OUTCOME_PENDING,        [STATUS_LOST] = TX_OUTCOME_FORGOTTEN,
+        [STATUS_FORGOTTEN] = TX_OUTCOME_FORGOTTEN, [STATUS_STAGED] = TX_OUTCOME_PENDING,
     };
     struct wire_message answer = {.type = WIRE_OUTCOME_IS};
-    enum standing standing = ledger_outcome(d->ledger, id);
+    enum ledger_status status = ledger_outcome(ld->ledger, id);
 
-    if (standing == STANDING_FORGOTTEN && moments_knows(d, id))
-        standing = STANDING_ABORT;
-    if (!leader_ours(d, id) || standing == STANDING_FOREIGN) {
-        leader_reply_error(d, to, TX_ENOTFOUND, "no such transaction was ever begun in this group");
+    if (status == STATUS_FORGOTTEN && horizons_has_aborted(ld, id))
+        status = STATUS_ABORT;
+    if (!leader_check_group(ld, id) || status == STATUS_FOREIGN) {
+        leader_reply_error(ld, to, TX_ENOTFOUND, "no such transaction was ever begun in this group");
         return;
     }
-    answer.outcome_is.outcome = (uint8_t)outcomes[standing];
-    d->counters.lookups++;
-    leader_reply(d, to, &answer);
+    answer.outcome_is.outcome = (uint8_t)outcomes[status];
+    ld->counters.lookups++;
+    leader_reply(ld, to, &answer);
 }
 
-bool decide_outcome_for_ever(struct leader *d, const struct reply_to *from, const struct wire_outcome *m)
+bool decide_answer_if_final(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
 {
-    enum standing standing = ledger_outcome(d->ledger, &m->id);
+    enum ledger_status status = ledger_outcome(ld->ledger, &m->id);
 
-    if (standing != STANDING_COMMIT && standing != STANDING_ABORT)
+    if (status != STATUS_COMMIT && status != STATUS_ABORT)
         return false;
-    decide_answer_outcome(d, from, &m->id);
+    decide_answer_outcome(ld, from, &m->id);
     return true;
 }
 
-void decide_outcome(struct leader *d, const struct reply_to *from, const struct wire_outcome *m)
+void decide_outcome(struct leader *ld, const struct reply_to *from, const struct wire_outcome *m)
 {
-    if (d->n_members < 2)
-        decide_answer_outcome(d, from, &m->id); /* there is no other node that could have decided */
-    else if (!decide_outcome_for_ever(d, from, m))
-        lookups_add(d, from, &m->id);
+    if (ld->n_members < 2)
+        decide_answer_outcome(ld, from, &m->id); /* there is no other node that could have decided */
+    else if (!decide_answer_if_final(ld, from, m))
+        lookups_add(ld, from, &m->id);
 }

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/asks.h"
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/agents/bindings.h"
+#include "coordinator/leader/agents/pending.h"
 
 enum {
     IDENTITY_FRESH_MS = 10000,
@@ -27,11 +27,11 @@ struct served_identity {
     struct reply_to waiters[IDENTITY_WAITERS_LIMIT];
 };
 
-static void identity_reply(struct leader *d, const struct reply_to *to, const char *text)
+static void identity_reply(struct leader *ld, const struct reply_to *to, const char *text)
 {
     const struct wire_message m = {.type = WIRE_IDENTITY, .identity = {*text != '\0' ? text : NULL}};
 
-    leader_reply(d, to, &m);
+    leader_reply(ld, to, &m);
 }
 
 /* An older agent does not know this question, and its answer has no identity. */
@@ -51,17 +51,17 @@ static void identity_answered(void *arg, const char *json)
     i->n_waiters = 0;
 }
 
-static struct served_identity *identity_of(struct leader *d, struct served_resource *s)
+static struct served_identity *identity_of(struct leader *ld, struct served_resource *s)
 {
     if (s->identity == NULL) {
         s->identity = leader_alloc(1, sizeof *s->identity);
-        s->identity->leader = d;
+        s->identity->leader = ld;
         s->identity->served = s;
     }
     return s->identity;
 }
 
-static void identity_ask_agent(struct leader *d, struct served_identity *i, const char *resource)
+static void identity_ask_agent(struct leader *ld, struct served_identity *i, const char *resource)
 {
     char question[NAME_LIMIT + 32];
     const struct leader_inquiry q = {
@@ -69,21 +69,21 @@ static void identity_ask_agent(struct leader *d, struct served_identity *i, cons
 
     i->asking = true;
     snprintf(question, sizeof question, "{\"identify\":\"%s\"}", resource);
-    asks_inquire(d, &q, identity_answered, i);
+    pending_add_inquiry(ld, &q, identity_answered, i);
 }
 
-void identities_ask(struct leader *d, const struct reply_to *from, const char *resource)
+void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource)
 {
-    const struct seat *seat = seats_first(d, resource);
-    struct served_identity *i = seat != NULL ? identity_of(d, seat->served) : NULL;
+    const struct binding *binding = bindings_first(ld, resource);
+    struct served_identity *i = binding != NULL ? identity_of(ld, binding->served) : NULL;
     bool fresh = i != NULL && i->known_ms != 0 && i->changes == i->served->changes &&
-                 d->now - i->known_ms < IDENTITY_FRESH_MS;
+                 ld->now - i->known_ms < IDENTITY_FRESH_MS;
 
-    if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && asks_full(d))) {
-        identity_reply(d, from, fresh ? i->text : "");
+    if (fresh || i == NULL || i->n_waiters == IDENTITY_WAITERS_LIMIT || (!i->asking && pending_is_full(ld))) {
+        identity_reply(ld, from, fresh ? i->text : "");
         return;
     }
     i->waiters[i->n_waiters++] = *from;
     if (!i->asking)
-        identity_ask_agent(d, i, resource);
+        identity_ask_agent(ld, i, resource);
 }

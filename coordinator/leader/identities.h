@@ -11,6 +11,6 @@
 
 /* Answers with WIRE_IDENTITY, at once or after the agent's answer. The identity is missing if nobody can name
  * it now. */
-void identities_ask(struct leader *d, const struct reply_to *from, const char *resource);
+void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource);
 
 #endif

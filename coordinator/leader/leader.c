@@ -4,17 +4,17 @@
 #include <stdlib.h>
 
 #include "coordinator/leader/agents/agents.h"
-#include "coordinator/leader/agents/asks.h"
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/agents/bindings.h"
+#include "coordinator/leader/agents/pending.h"
 #include "coordinator/leader/base/leader_internal.h"
 #include "coordinator/leader/base/nodes.h"
 #include "coordinator/leader/base/trust.h"
 #include "coordinator/leader/deadlocks/detector.h"
 #include "coordinator/leader/decide.h"
 #include "coordinator/leader/flights/flights.h"
-#include "coordinator/leader/flights/found.h"
+#include "coordinator/leader/flights/horizons.h"
 #include "coordinator/leader/flights/lookups.h"
-#include "coordinator/leader/flights/moments.h"
+#include "coordinator/leader/flights/recovery.h"
 #include "coordinator/leader/holds/client_holds.h"
 #include "coordinator/leader/holds/hold.h"
 #include "coordinator/leader/identities.h"
@@ -47,205 +47,205 @@ static void set_defaults(struct leader_options *o)
 int leader_new(struct leader **out, uint64_t group, const struct leader_options *options,
                const struct leader_ops *ops, struct tx_error *e)
 {
-    struct leader *d = calloc(1, sizeof *d);
+    struct leader *ld = calloc(1, sizeof *ld);
     struct ledger *ledger = ledger_new(group);
 
-    if (d == NULL || ledger == NULL) {
-        free(d);
+    if (ld == NULL || ledger == NULL) {
+        free(ld);
         ledger_free(ledger);
         return err_set(e, TX_ENOMEM, "out of memory");
     }
-    d->group = group;
-    d->ledger = ledger;
-    d->options = *options;
-    set_defaults(&d->options);
-    d->ops = *ops;
-    d->ticket = 1;
-    buf_init(&d->entry);
-    *out = d;
+    ld->group = group;
+    ld->ledger = ledger;
+    ld->options = *options;
+    set_defaults(&ld->options);
+    ld->ops = *ops;
+    ld->ticket = 1;
+    buf_init(&ld->entry);
+    *out = ld;
     return 0;
 }
 
 /* Clears everything but the ledger. */
-static void clear(struct leader *d, bool tell)
+static void leader_clear(struct leader *ld, bool notify)
 {
-    flights_clear(d, tell);
-    holds_clear(d, tell);
-    client_holds_clear(d);
-    lock_calls_clear(d, tell);
-    sessions_clear(d, tell);
-    found_clear(d);
-    moments_clear(d);
-    asks_clear(d, tell);
-    detector_clear(d);
-    lookups_clear(d, tell);
-    agents_clear(d, tell);
-    trust_clear(d);
-    buf_reset(&d->entry);
-    d->n_records = 0;
-    d->lazy_since = 0;
+    flights_clear(ld, notify);
+    holds_clear(ld, notify);
+    client_holds_clear(ld);
+    lock_calls_clear(ld, notify);
+    sessions_clear(ld, notify);
+    recovery_clear(ld);
+    horizons_clear(ld);
+    pending_clear(ld, notify);
+    detector_clear(ld);
+    lookups_clear(ld, notify);
+    agents_clear(ld, notify);
+    trust_clear(ld);
+    buf_reset(&ld->entry);
+    ld->n_records = 0;
+    ld->lazy_since = 0;
 }
 
-void leader_set_group(struct leader *d, uint64_t group)
+void leader_set_group(struct leader *ld, uint64_t group)
 {
-    d->group = group;
-    ledger_name(d->ledger, group);
+    ld->group = group;
+    ledger_set_group(ld->ledger, group);
 }
 
-void leader_free(struct leader *d)
+void leader_free(struct leader *ld)
 {
-    if (d == NULL)
+    if (ld == NULL)
         return;
-    clear(d, false);
-    buf_release(&d->entry);
-    ledger_free(d->ledger);
-    free(d);
+    leader_clear(ld, false);
+    buf_release(&ld->entry);
+    ledger_free(ld->ledger);
+    free(ld);
 }
 
 /* Requests and time */
 
-static void set_time(struct leader *d, uint64_t now, uint64_t wall)
+static void set_time(struct leader *ld, uint64_t now, uint64_t wall)
 {
-    d->now = d->wall_seen = now;
-    d->wall = wall;
+    ld->now = ld->wall_seen = now;
+    ld->wall = wall;
 }
 
-static void not_leading(struct leader *d, const struct reply_to *from)
+static void not_leading(struct leader *ld, const struct reply_to *from)
 {
-    if (d->leader_id != 0)
-        leader_reply_error(d, from, TX_ENOTLEADER, "node %llu does not lead its group",
-                           (unsigned long long)d->options.node_id);
+    if (ld->leader_id != 0)
+        leader_reply_error(ld, from, TX_ENOTLEADER, "node %llu does not lead its group",
+                           (unsigned long long)ld->options.node_id);
     else
-        leader_reply_error(d, from, TX_ENOTLEADER, "node %llu knows of no leader: its group lacks a majority",
-                           (unsigned long long)d->options.node_id);
+        leader_reply_error(ld, from, TX_ENOTLEADER, "node %llu knows of no leader: its group lacks a majority",
+                           (unsigned long long)ld->options.node_id);
 }
 
-static void take_pull(struct leader *d, const struct caller *caller, const struct reply_to *from,
+static void take_pull(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                       const struct wire_pull *m)
 {
-    struct known_agent *a = agents_heard(d, caller, from, m);
+    struct known_agent *a = agents_heard(ld, caller, from, m);
 
     if (a == NULL)
         return;
-    reports_take(d, a, caller, m);
-    agents_wait(d, a, from, m);
+    reports_take(ld, a, caller, m);
+    agents_wait(ld, a, from, m);
 }
 
-static void take_resolved(struct leader *d, const struct txid *id)
+static void take_resolved(struct leader *ld, const struct txid *id)
 {
-    struct lease *lease = sessions_touch(d, id->session, id->nonce);
+    struct lease *lease = sessions_touch(ld, id->session, id->nonce);
 
     if (lease != NULL)
-        flights_resolved(d, lease, &(struct range){id->sequence, id->sequence});
+        flights_resolved(ld, lease, &(struct range){id->sequence, id->sequence});
 }
 
-static void take_lock(struct leader *d, const struct reply_to *from, const struct wire_lock *m)
+static void take_lock(struct leader *ld, const struct reply_to *from, const struct wire_lock *m)
 {
-    struct lease *lease = sessions_touch(d, m->id.session, m->id.nonce);
+    struct lease *lease = sessions_touch(ld, m->id.session, m->id.nonce);
 
-    if (!leader_ours(d, &m->id))
-        leader_reply_error(d, from, TX_ENOTLEADER, "this coordinator belongs to another group");
+    if (!leader_check_group(ld, &m->id))
+        leader_reply_error(ld, from, TX_ENOTLEADER, "this coordinator belongs to another group");
     else if (lease == NULL)
-        sessions_not_open(d, from, m->id.session);
+        sessions_not_open(ld, from, m->id.session);
     else
-        lock_calls_request(d, lease, from, m);
+        lock_calls_request(ld, lease, from, m);
 }
 
-void leader_request(struct leader *d, uint64_t now, uint64_t wall, const struct caller *caller,
+void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m)
 {
-    set_time(d, now, wall);
-    d->counters.requests++;
-    d->counters.agent_requests += m->type == WIRE_PULL || m->type == WIRE_LOCATE;
-    if (!d->leading) {
-        if (m->type != WIRE_OUTCOME || !decide_outcome_for_ever(d, from, &m->outcome))
-            not_leading(d, from);
+    set_time(ld, now, wall);
+    ld->counters.requests++;
+    ld->counters.agent_requests += m->type == WIRE_PULL || m->type == WIRE_LOCATE;
+    if (!ld->leading) {
+        if (m->type != WIRE_OUTCOME || !decide_answer_if_final(ld, from, &m->outcome))
+            not_leading(ld, from);
         return;
     }
     switch (m->type) {
     case WIRE_OPEN_SESSION:
-        sessions_open(d, caller, from, &m->open_session);
+        sessions_open(ld, caller, from, &m->open_session);
         break;
     case WIRE_DECIDE:
-        decide_request(d, from, &m->decide);
+        decide_request(ld, from, &m->decide);
         break;
     case WIRE_HEARTBEAT:
-        sessions_heartbeat(d, from, &m->heartbeat);
+        sessions_heartbeat(ld, from, &m->heartbeat);
         break;
     case WIRE_CLOSE_SESSION:
-        sessions_close(d, from, &m->heartbeat);
+        sessions_close(ld, from, &m->heartbeat);
         break;
     case WIRE_OUTCOME:
-        decide_outcome(d, from, &m->outcome);
+        decide_outcome(ld, from, &m->outcome);
         break;
     case WIRE_LOCATE:
-        agents_locate(d, from, &m->locate);
+        agents_locate(ld, from, &m->locate);
         break;
     case WIRE_IDENTIFY:
-        identities_ask(d, from, m->locate.resource);
+        identities_ask(ld, from, m->locate.resource);
         break;
     case WIRE_HOLD:
-        client_holds_request(d, caller, from, &m->hold);
+        client_holds_request(ld, caller, from, &m->hold);
         break;
     case WIRE_LOCK:
-        take_lock(d, from, &m->lock);
+        take_lock(ld, from, &m->lock);
         break;
     case WIRE_RESOLVED:
-        take_resolved(d, &m->outcome.id);
+        take_resolved(ld, &m->outcome.id);
         break;
     case WIRE_PULL:
-        take_pull(d, caller, from, &m->pull);
+        take_pull(ld, caller, from, &m->pull);
         break;
     default:
-        leader_reply_error(d, from, TX_EPROTO, "a coordinator takes no %s", wire_type_name(m->type));
+        leader_reply_error(ld, from, TX_EPROTO, "a coordinator takes no %s", wire_type_name(m->type));
         break;
     }
 }
 
-void leader_tick(struct leader *d, uint64_t now, uint64_t wall)
+void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
 {
-    set_time(d, now, wall);
-    if (!d->leading)
+    set_time(ld, now, wall);
+    if (!ld->leading)
         return;
-    if (now - d->ticked > STANDSTILL_MS) {
-        sessions_refresh(d);
-        agents_refresh(d);
+    if (now - ld->ticked > STANDSTILL_MS) {
+        sessions_refresh(ld);
+        agents_refresh(ld);
     }
-    d->ticked = now;
-    sessions_tick(d);
-    flights_tick(d);
-    found_tick(d);
-    moments_tick(d);
-    asks_tick(d);
-    detector_tick(d);
-    agents_tick(d);
-    trust_tick(d);
+    ld->ticked = now;
+    sessions_tick(ld);
+    flights_tick(ld);
+    recovery_tick(ld);
+    horizons_tick(ld);
+    pending_tick(ld);
+    detector_tick(ld);
+    agents_tick(ld);
+    trust_tick(ld);
 }
 
-void leader_flush(struct leader *d, uint64_t now)
+void leader_flush(struct leader *ld, uint64_t now)
 {
-    d->now = now;
-    if (!d->leading)
+    ld->now = now;
+    if (!ld->leading)
         return;
-    holds_flush(d);
-    lock_calls_flush(d);
-    if (d->lazy_since != 0 && (d->n_records > 0 || now + 1 - d->lazy_since >= LAZY_MS)) {
-        d->lazy_since = 0;
-        sessions_flush(d);
-        flights_flush(d);
+    holds_flush(ld);
+    lock_calls_flush(ld);
+    if (ld->lazy_since != 0 && (ld->n_records > 0 || now + 1 - ld->lazy_since >= LAZY_MS)) {
+        ld->lazy_since = 0;
+        sessions_flush(ld);
+        flights_flush(ld);
     }
-    if (d->n_records > 0)
-        leader_propose(d);
-    if (d->nodes_changed)
-        sessions_list_nodes(d);
-    agents_flush(d);
+    if (ld->n_records > 0)
+        leader_propose(ld);
+    if (ld->nodes_changed)
+        sessions_list_nodes(ld);
+    agents_flush(ld);
 }
 
 /* The log */
 
-static void count(struct leader *d, const struct record *r, const struct ledger_result *result)
+static void count_applied_record(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
-    struct leader_counters *c = &d->counters;
+    struct leader_counters *c = &ld->counters;
 
     c->records++;
     switch (r->type) {
@@ -274,7 +274,7 @@ static void count(struct leader *d, const struct record *r, const struct ledger_
     }
 }
 
-static enum decision_cause cause_of_decision(const struct leader *d, const struct record *r)
+static enum decision_cause cause_of_decision(const struct leader *ld, const struct record *r)
 {
     const struct flight *f;
 
@@ -284,66 +284,66 @@ static enum decision_cause cause_of_decision(const struct leader *d, const struc
     case ORIGIN_OPERATOR:
         return CAUSE_OPERATOR;
     case ORIGIN_COORDINATOR:
-        f = flights_find(d, r->session, r->sequence);
+        f = flights_find(ld, r->session, r->sequence);
         return f != NULL && f->cause > CAUSE_REFUSED ? f->cause : CAUSE_REFUSED;
     default:
         return CAUSE_RECOVERY;
     }
 }
 
-static void count_as_leader(struct leader *d, const struct record *r, const struct ledger_result *result)
+static void count_as_leader(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
-    d->counters.led.heuristic += r->type == RECORD_HEURISTIC;
-    d->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
+    ld->counters.led.heuristic += r->type == RECORD_HEURISTIC;
+    ld->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
     if (r->type != RECORD_DECIDE || !result->first)
         return;
     if (result->verdict != r->decide.verdict) /* it has lost a lock */
-        d->counters.led.aborts[CAUSE_REFUSED]++;
+        ld->counters.led.aborts[CAUSE_REFUSED]++;
     else if (result->verdict == VERDICT_COMMIT)
-        d->counters.led.commits[cause_of_decision(d, r)]++;
+        ld->counters.led.commits[cause_of_decision(ld, r)]++;
     else if (result->verdict == VERDICT_ABORT)
-        d->counters.led.aborts[cause_of_decision(d, r)]++;
+        ld->counters.led.aborts[cause_of_decision(ld, r)]++;
 }
 
 static bool adopt_one(void *arg, const struct decision *decision)
 {
-    struct leader *d = arg;
+    struct leader *ld = arg;
 
     if (!decision->ended)
-        flights_adopt(d, decision);
+        flights_adopt(ld, decision);
     return true;
 }
 
 /* Does what the leader must do about a record that was just applied. */
-static void follow_up(struct leader *d, const struct record *r, const struct ledger_result *result)
+static void follow_up(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
     switch (r->type) {
     case RECORD_OPEN_SESSION:
-        sessions_opened(d, r, result->session);
+        sessions_opened(ld, r, result->session);
         break;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:
-        sessions_ended(d, r->session);
+        sessions_ended(ld, r->session);
         break;
     case RECORD_DECIDE:
-        flights_decided(d, r, result);
+        flights_decided(ld, r, result);
         break;
     case RECORD_END:
-        found_ended(d, r);
-        flights_ended(d, r);
+        recovery_forget_ended(ld, r);
+        flights_ended(ld, r);
         break;
     case RECORD_HEURISTIC:
-        flights_heuristic(d, r);
+        flights_heuristic(ld, r);
         break;
     case RECORD_ADD_RESOURCE:
-        seats_resource_added(d, r->resource.name);
+        bindings_resource_added(ld, r->resource.name);
         break;
     case RECORD_DECLARE_RESOURCE:
     case RECORD_ALTER_RESOURCE:
-        seats_resource_changed(d, r->resource.name);
+        bindings_resource_changed(ld, r->resource.name);
         break;
     case RECORD_REMOVE_RESOURCE:
-        seats_resource_removed(d, r->resource.name);
+        bindings_resource_removed(ld, r->resource.name);
         break;
     case RECORD_DROP_SESSION:
     case RECORD_ACKNOWLEDGE:
@@ -353,121 +353,121 @@ static void follow_up(struct leader *d, const struct record *r, const struct led
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:
-        d->nodes_changed = true;
+        ld->nodes_changed = true;
         break;
     case RECORD_ADD_KEY:
-        d->nodes_changed = d->nodes_changed || (r->key.roles & ROLE_COORDINATOR) != 0;
-        agents_keys_changed(d);
+        ld->nodes_changed = ld->nodes_changed || (r->key.roles & ROLE_COORDINATOR) != 0;
+        agents_keys_changed(ld);
         break;
     case RECORD_GRANT_KEY:
-        agents_granted(d, r->key.name);
+        agents_granted(ld, r->key.name);
         break;
     case RECORD_REVOKE_KEY:
-        d->nodes_changed = true;
-        sessions_revoked(d);
-        agents_revoked(d, r->key.key);
+        ld->nodes_changed = true;
+        sessions_revoked(ld);
+        agents_revoked(ld, r->key.key);
         break;
     case RECORD_RESTORE:
-        trust_restored(d);
+        trust_restored(ld);
         /* This node took the lead with an empty ledger. */
-        if (r->restore.at + r->restore.len == r->restore.total && d->flights == NULL)
-            ledger_each_decision(d->ledger, adopt_one, d);
+        if (r->restore.at + r->restore.len == r->restore.total && ld->flights == NULL)
+            ledger_each_decision(ld->ledger, adopt_one, ld);
         break;
     }
 }
 
-int leader_apply(struct leader *d, uint64_t now, uint64_t index, const void *data, size_t len,
+int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e)
 {
     struct ledger_result result;
     struct record r;
     int rc;
 
-    d->now = now;
-    d->counters.entries++;
-    d->holds.applied_index = index;
-    rc = record_open(&d->reader, data, len, e);
+    ld->now = now;
+    ld->counters.entries++;
+    ld->holds.applied_index = index;
+    rc = record_open(&ld->reader, data, len, e);
     if (rc != 0)
         return rc;
-    while ((rc = record_next(&d->reader, &r, e)) > 0) {
-        if (ledger_apply(d->ledger, index, &r, &result) != 0)
+    while ((rc = record_next(&ld->reader, &r, e)) > 0) {
+        if (ledger_apply(ld->ledger, index, &r, &result) != 0)
             return err_set(e, TX_ENOMEM, "apply entry %llu: out of memory", (unsigned long long)index);
-        count(d, &r, &result);
-        if (d->leading) {
-            count_as_leader(d, &r, &result);
-            follow_up(d, &r, &result);
+        count_applied_record(ld, &r, &result);
+        if (ld->leading) {
+            count_as_leader(ld, &r, &result);
+            follow_up(ld, &r, &result);
         }
     }
     return rc;
 }
 
-void leader_proposed(struct leader *d, uint64_t now, uint64_t ticket, bool committed)
+void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool committed)
 {
-    d->now = now;
-    if (!d->leading)
+    ld->now = now;
+    if (!ld->leading)
         return;
     if (committed) {
-        sessions_proposed(d, ticket);
+        sessions_proposed(ld, ticket);
     } else {
-        flights_lost(d, ticket);
-        sessions_lost(d, ticket);
-        seats_lost(d, ticket);
+        flights_lost(ld, ticket);
+        sessions_lost(ld, ticket);
+        bindings_lost(ld, ticket);
     }
-    trust_proposed(d, ticket, committed);
-    holds_proposed(d, ticket, committed);
-    lock_calls_proposed(d, ticket, committed);
-    asks_proposed(d, ticket, committed);
-    lookups_proposed(d, ticket, committed, decide_answer_outcome);
+    trust_proposed(ld, ticket, committed);
+    holds_proposed(ld, ticket, committed);
+    lock_calls_proposed(ld, ticket, committed);
+    pending_proposed(ld, ticket, committed);
+    lookups_proposed(ld, ticket, committed, decide_answer_outcome);
 }
 
-void leader_snapshot(const struct leader *d, struct buf *out)
+void leader_snapshot(const struct leader *ld, struct buf *out)
 {
-    ledger_snapshot(d->ledger, out);
+    ledger_snapshot(ld->ledger, out);
 }
 
-int leader_restore(struct leader *d, const void *data, size_t len, struct tx_error *e)
+int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e)
 {
-    return ledger_restore(d->ledger, data, len, e);
+    return ledger_restore(ld->ledger, data, len, e);
 }
 
-void leader_set_role(struct leader *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id)
+void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id)
 {
-    set_time(d, now, wall);
-    d->leader_id = leader_id;
-    if (leading == d->leading)
+    set_time(ld, now, wall);
+    ld->leader_id = leader_id;
+    if (leading == ld->leading)
         return;
-    d->leading = leading;
+    ld->leading = leading;
     if (!leading) {
-        clear(d, true);
+        leader_clear(ld, true);
         return;
     }
-    d->leading_since = d->ticked = now;
-    sessions_begin(d);
-    ledger_each_decision(d->ledger, adopt_one, d);
-    nodes_begin(d);
-    trust_begin(d);
+    ld->leading_since = ld->ticked = now;
+    sessions_begin(ld);
+    ledger_each_decision(ld->ledger, adopt_one, ld);
+    nodes_begin(ld);
+    trust_begin(ld);
 }
 
 /* For operators */
 
-const struct ledger *leader_ledger(const struct leader *d)
+const struct ledger *leader_ledger(const struct leader *ld)
 {
-    return d->ledger;
+    return ld->ledger;
 }
 
-bool leader_is_active(const struct leader *d)
+bool leader_is_active(const struct leader *ld)
 {
-    return d->leading;
+    return ld->leading;
 }
 
-uint64_t leader_node_id(const struct leader *d)
+uint64_t leader_node_id(const struct leader *ld)
 {
-    return d->leader_id;
+    return ld->leader_id;
 }
 
-void leader_count(const struct leader *d, struct leader_counters *out)
+void leader_count(const struct leader *ld, struct leader_counters *out)
 {
-    *out = d->counters;
-    out->in_flight = HASH_COUNT(d->flights);
-    out->agents = HASH_COUNT(d->agents);
+    *out = ld->counters;
+    out->in_flight = HASH_COUNT(ld->flights);
+    out->agents = HASH_COUNT(ld->agents);
 }

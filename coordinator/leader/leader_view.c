@@ -5,20 +5,20 @@
 #include <string.h>
 
 #include "coordinator/leader/agents/agents.h"
+#include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/denials.h"
-#include "coordinator/leader/agents/namesakes.h"
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/agents/name_clash.h"
 #include "coordinator/leader/deadlocks/open_txns.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
-#include "coordinator/leader/flights/found.h"
+#include "coordinator/leader/flights/recovery.h"
 #include "coordinator/leader/naming/naming.h"
 #include "coordinator/leader/view_next.h"
 
 /* Branches */
 
 /* Returns the branch as it is in the ledger, or NULL. */
-static const struct decision_branch *recorded(const struct view *v, uint16_t number)
+static const struct decision_branch *recorded_branch(const struct view *v, uint16_t number)
 {
     for (size_t i = 0; v->decision != NULL && i < v->decision->n_branches; i++)
         if (v->decision->branches[i].number == number)
@@ -28,7 +28,7 @@ static const struct decision_branch *recorded(const struct view *v, uint16_t num
 
 static uint8_t heuristic_of(const struct view *v, uint16_t number)
 {
-    const struct decision_branch *b = recorded(v, number);
+    const struct decision_branch *b = recorded_branch(v, number);
 
     return b != NULL ? b->heuristic : HEURISTIC_NONE;
 }
@@ -40,7 +40,7 @@ static const char *finished_name(enum verdict verdict, uint8_t heuristic)
     return verdict == VERDICT_COMMIT ? "committed" : "rolled back";
 }
 
-static const char *branch_state(const struct view *v, const struct commit_branch *b, uint8_t heuristic)
+static const char *view_branch_state(const struct view *v, const struct commit_branch *b, uint8_t heuristic)
 {
     bool commit = v->flight->commit.verdict == VERDICT_COMMIT;
 
@@ -80,11 +80,11 @@ static void add_flight_branches(struct view *v)
         const struct commit_branch *from = &c->branches[i];
         struct leader_branch *b = branch_add(v, from->number, from->kind, from->resource);
 
-        b->state = branch_state(v, from, b->heuristic);
+        b->state = view_branch_state(v, from, b->heuristic);
         if (b->heuristic != HEURISTIC_NONE)
-            b->problem = recorded(v, from->number)->heuristic_text;
-        else if (flight_has_errand(v->flight, from) != NULL)
-            b->problem = flight_has_errand(v->flight, from)->problem;
+            b->problem = recorded_branch(v, from->number)->heuristic_text;
+        else if (flight_find_work(v->flight, from) != NULL)
+            b->problem = flight_find_work(v->flight, from)->problem;
     }
 }
 
@@ -117,18 +117,18 @@ static bool is_finished(const struct view *v, uint16_t number, const char *resou
     return b != NULL && b->state == BRANCH_DONE;
 }
 
-static const char *found_state(const struct view *v)
+static const char *discovered_state(const struct view *v)
 {
-    if (v->standing == STANDING_OPEN || v->standing == STANDING_STAGED || v->standing == STANDING_LOST)
+    if (v->status == STATUS_OPEN || v->status == STATUS_STAGED || v->status == STATUS_LOST)
         return "prepared";
-    return v->standing == STANDING_COMMIT ? "committing" : "rolling back";
+    return v->status == STATUS_COMMIT ? "committing" : "rolling back";
 }
 
 /* Adds what agents' scans saw: the age of a branch that is listed already, or a branch that is not. Skips
  * finished branches, because the scan saw them before they were finished. */
-static void add_found_branches(struct view *v)
+static void add_discovered_branches(struct view *v)
 {
-    for (const struct found *f = found_of(v->d, &v->t.id); f != NULL; f = f->next) {
+    for (const struct discovered_branch *f = recovery_branches_of(v->ld, &v->t.id); f != NULL; f = f->next) {
         uint16_t number = (uint16_t)f->key.branch;
         struct leader_branch *b = branch_find(v, number, f->key.resource);
 
@@ -138,11 +138,11 @@ static void add_found_branches(struct view *v)
             if (v->t.n_branches == BRANCH_LIMIT)
                 return;
             b = branch_add(v, number, BRANCH_DIRECT, f->key.resource);
-            b->state = found_state(v);
+            b->state = discovered_state(v);
         }
         b->prepared_ms = f->age_ms + (v->now - f->heard_ms);
-        if (v->standing == STANDING_LOST)
-            b->state = found_state(v);
+        if (v->status == STATUS_LOST)
+            b->state = discovered_state(v);
         if (b->problem == NULL)
             b->problem = f->problem;
     }
@@ -189,7 +189,7 @@ static void set_undecided(struct view *v)
         v->t.state = commit_state_name(v->flight->commit.state);
         v->t.age_ms = v->now - v->flight->started_ms;
         v->t.reason = v->flight->reason;
-    } else if (v->standing == STANDING_ABORT) {
+    } else if (v->status == STATUS_ABORT) {
         v->t.state = "aborting";
         v->t.verdict = VERDICT_ABORT;
         v->t.reason = "no decision was made before its session was over";
@@ -204,7 +204,7 @@ static void set_undecided(struct view *v)
 /* Shows a transaction that only its client has reported so far. */
 static void set_open(struct view *v, const struct open_txn *t)
 {
-    if (t == NULL || v->standing != STANDING_OPEN)
+    if (t == NULL || v->status != STATUS_OPEN)
         return;
     for (size_t i = 0; i < t->n_branches; i++) {
         const struct open_branch *b = &t->branches[i];
@@ -223,11 +223,11 @@ static void set_open(struct view *v, const struct open_txn *t)
 static bool view_make(struct view *v, const struct txid *id)
 {
     v->t = (struct leader_transaction){.id = *id, .branches = v->branches};
-    v->flight = flights_find(v->d, id->session, id->sequence);
-    v->decision = ledger_decision(v->d->ledger, id->session, id->sequence);
-    v->session = ledger_session(v->d->ledger, id->session);
-    v->standing = ledger_branch_standing(v->d->ledger, id);
-    if (v->standing == STANDING_FOREIGN)
+    v->flight = flights_find(v->ld, id->session, id->sequence);
+    v->decision = ledger_decision(v->ld->ledger, id->session, id->sequence);
+    v->session = ledger_session(v->ld->ledger, id->session);
+    v->status = ledger_branch_status(v->ld->ledger, id);
+    if (v->status == STATUS_FOREIGN)
         return false;
     if (v->session != NULL) {
         v->t.session_known = true;
@@ -239,7 +239,7 @@ static bool view_make(struct view *v, const struct txid *id)
     else if (v->decision != NULL)
         add_decision_branches(v);
     if (v->decision == NULL || !v->decision->ended)
-        add_found_branches(v);
+        add_discovered_branches(v);
     if (v->t.n_branches > 0)
         qsort(v->branches, v->t.n_branches, sizeof *v->branches, compare_branch);
     if (v->decision != NULL && v->decision->verdict == VERDICT_STAGED)
@@ -248,18 +248,18 @@ static bool view_make(struct view *v, const struct txid *id)
         set_decided(v);
     else
         set_undecided(v);
-    v->t.label = naming_find(v->d, id, v->label);
-    v->t.left_to_operator = v->standing == STANDING_LOST && v->flight == NULL;
+    v->t.label = naming_find(v->ld, id, v->label);
+    v->t.left_to_operator = v->status == STATUS_LOST && v->flight == NULL;
     view_next(v);
     if (v->flight == NULL && v->decision == NULL && v->t.n_branches == 0)
-        set_open(v, open_txns_find(v->d, id));
+        set_open(v, open_txns_find(v->ld, id));
     return v->flight != NULL || v->decision != NULL || v->t.n_branches > 0;
 }
 
-bool leader_show(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id,
+bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id,
                  void (*f)(void *arg, const struct leader_transaction *t), void *arg)
 {
-    struct view v = {.d = d, .now = now, .wall = wall};
+    struct view v = {.ld = ld, .now = now, .wall = wall};
 
     if (!view_make(&v, id))
         return false;
@@ -301,36 +301,36 @@ static int compare_txid(const void *pa, const void *pb)
     return a->sequence < b->sequence ? -1 : a->sequence > b->sequence;
 }
 
-static void list_all(struct leader *d, struct txid_list *l)
+static void list_all(struct leader *ld, struct txid_list *l)
 {
     struct flight *f, *next;
-    struct doubt *doubt, *next_doubt;
+    struct discovered_txn *discovered, *next_txn;
 
-    ledger_each_decision(d->ledger, list_decision, l);
-    HASH_ITER(hh, d->flights, f, next)
+    ledger_each_decision(ld->ledger, list_decision, l);
+    HASH_ITER(hh, ld->flights, f, next)
     {
-        if (ledger_decision(d->ledger, f->id.session, f->id.sequence) == NULL)
+        if (ledger_decision(ld->ledger, f->id.session, f->id.sequence) == NULL)
             list_add(l, &f->id);
     }
-    HASH_ITER(hh, d->doubts, doubt, next_doubt)
+    HASH_ITER(hh, ld->discovered_txns, discovered, next_txn)
     {
-        if (ledger_decision(d->ledger, doubt->id.session, doubt->id.sequence) == NULL &&
-            flights_find(d, doubt->id.session, doubt->id.sequence) == NULL)
-            list_add(l, &doubt->id);
+        if (ledger_decision(ld->ledger, discovered->id.session, discovered->id.sequence) == NULL &&
+            flights_find(ld, discovered->id.session, discovered->id.sequence) == NULL)
+            list_add(l, &discovered->id);
     }
-    for (const struct open_txn *t = d->open; t != NULL; t = t->hh.next)
+    for (const struct open_txn *t = ld->open; t != NULL; t = t->hh.next)
         list_add(l, &t->id);
     if (l->n > 0)
         qsort(l->items, l->n, sizeof *l->items, compare_txid);
 }
 
-void leader_each_transaction(struct leader *d, uint64_t now, uint64_t wall, const struct txid *after,
+void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *after,
                              bool (*f)(void *arg, const struct leader_transaction *t), void *arg)
 {
-    struct view v = {.d = d, .now = now, .wall = wall};
+    struct view v = {.ld = ld, .now = now, .wall = wall};
     struct txid_list list = {0};
 
-    list_all(d, &list);
+    list_all(ld, &list);
     for (size_t i = 0; i < list.n; i++) {
         if ((i > 0 && compare_txid(&list.items[i - 1], &list.items[i]) == 0) ||
             (after != NULL && compare_txid(&list.items[i], after) <= 0))
@@ -343,23 +343,23 @@ void leader_each_transaction(struct leader *d, uint64_t now, uint64_t wall, cons
 
 /* Resources and sessions */
 
-static void count_unfinished(struct leader *d)
+static void count_unfinished(struct leader *ld)
 {
     struct served_resource *s, *next;
     struct flight *f, *next_flight;
 
-    HASH_ITER(hh, d->served, s, next)
+    HASH_ITER(hh, ld->served, s, next)
     {
         s->unfinished = 0;
     }
-    HASH_ITER(hh, d->flights, f, next_flight)
+    HASH_ITER(hh, ld->flights, f, next_flight)
     {
         for (size_t i = 0; i < f->commit.n; i++) {
             const struct commit_branch *b = &f->commit.branches[i];
 
             if (b->state != BRANCH_VOTING && b->state != BRANCH_FINISHING)
                 continue;
-            HASH_FIND_STR(d->served, b->resource, s);
+            HASH_FIND_STR(ld->served, b->resource, s);
             if (s != NULL)
                 s->unfinished++;
         }
@@ -367,7 +367,7 @@ static void count_unfinished(struct leader *d)
 }
 
 struct resource_walk {
-    struct leader *d;
+    struct leader *ld;
     uint64_t now;
     bool (*f)(void *arg, const struct leader_resource *r);
     void *arg;
@@ -375,59 +375,60 @@ struct resource_walk {
 
 /* Sets the error that this agent reports. If it reports none, takes the error of another agent that could not
  * open the resource. */
-static void tell_error(const struct leader *d, const struct served_resource *s, const struct seat *seat,
-                       struct leader_resource *r)
+static void view_set_error(const struct leader *ld, const struct served_resource *s,
+                           const struct binding *binding, struct leader_resource *r)
 {
-    const struct seat *other;
+    const struct binding *other;
 
-    if (seat->error[0] != '\0')
-        r->error = seat->error;
-    DL_FOREACH2(s->seats, other, mate_next)
+    if (binding->error[0] != '\0')
+        r->error = binding->error;
+    DL_FOREACH2(s->bindings, other, sibling_next)
     {
-        if (r->error == NULL && !other->fit && leader_hears(d, other->agent) && other->error[0] != '\0')
+        if (r->error == NULL && !other->fit && leader_agent_is_alive(ld, other->agent) &&
+            other->error[0] != '\0')
             r->error = other->error;
     }
 }
 
-static uint32_t count_agents(const struct leader *d, const struct served_resource *s)
+static uint32_t count_agents(const struct leader *ld, const struct served_resource *s)
 {
-    const struct seat *seat;
+    const struct binding *binding;
     uint32_t n = 0;
 
-    DL_FOREACH2(s->seats, seat, mate_next)
+    DL_FOREACH2(s->bindings, binding, sibling_next)
     {
-        n += leader_hears(d, seat->agent) && seat->fit;
+        n += leader_agent_is_alive(ld, binding->agent) && binding->fit;
     }
     return n;
 }
 
-static bool tell_resource(const struct resource_walk *w, struct leader_resource *r)
+static bool view_emit_resource(const struct resource_walk *w, struct leader_resource *r)
 {
-    const struct seat *seat;
+    const struct binding *binding;
     const struct served_resource *s;
 
-    r->denied = r->error = denials_why(w->d, r->name);
-    HASH_FIND_STR(w->d->served, r->name, s);
+    r->denied = r->error = denials_why(w->ld, r->name);
+    HASH_FIND_STR(w->ld->served, r->name, s);
     if (s == NULL)
         return w->f(w->arg, r);
     r->unfinished = s->unfinished;
-    seat = seats_first_of(w->d, s);
-    if (seat == NULL)
-        seat = s->seats; /* no agent is alive and fit, so this shows the one that came first */
-    if (seat != NULL) {
-        r->agent = seat->agent->name;
-        r->address = seat->agent->address[0] != '\0' ? seat->agent->address : NULL;
-        r->agents = count_agents(w->d, s);
-        tell_error(w->d, s, seat, r);
-        r->by_registry = seat->by_registry;
-        r->heard_ms = w->now - seat->agent->heard_ms;
-        r->alive = r->heard_ms <= w->d->options.agent_timeout_ms;
-        r->up = r->alive && seat->up && seat->fit;
-        r->in_doubt = seat->in_doubt;
-        r->oldest_ms = seat->oldest_ms;
-        r->found = seat->found;
-        r->resolved = seat->resolved;
-        r->rate = seat->rate;
+    binding = bindings_first_of(w->ld, s);
+    if (binding == NULL)
+        binding = s->bindings; /* no agent is alive and fit, so this shows the one that came first */
+    if (binding != NULL) {
+        r->agent = binding->agent->name;
+        r->address = binding->agent->address[0] != '\0' ? binding->agent->address : NULL;
+        r->agents = count_agents(w->ld, s);
+        view_set_error(w->ld, s, binding, r);
+        r->by_registry = binding->by_registry;
+        r->heard_ms = w->now - binding->agent->heard_ms;
+        r->alive = r->heard_ms <= w->ld->options.agent_timeout_ms;
+        r->up = r->alive && binding->up && binding->fit;
+        r->in_doubt = binding->in_doubt;
+        r->oldest_ms = binding->oldest_ms;
+        r->found = binding->found;
+        r->resolved = binding->resolved;
+        r->rate = binding->rate;
     }
     return w->f(w->arg, r);
 }
@@ -442,7 +443,7 @@ static bool walk_resource(void *arg, const struct ledger_resource *resource)
                                 .added_ms = resource->added_ms,
                                 .altered_ms = resource->altered_ms};
 
-    return tell_resource(arg, &r);
+    return view_emit_resource(arg, &r);
 }
 
 /* Lists names that agents want to serve by the registry, and that nobody has declared. */
@@ -450,13 +451,14 @@ static void walk_undeclared(struct resource_walk *w)
 {
     const struct served_resource *s, *next;
 
-    HASH_ITER(hh, w->d->served, s, next)
+    HASH_ITER(hh, w->ld->served, s, next)
     {
         struct leader_resource r = {.name = s->name};
 
-        if (s->seats == NULL || !s->seats->by_registry || ledger_resource(w->d->ledger, s->name) != NULL)
+        if (s->bindings == NULL || !s->bindings->by_registry ||
+            ledger_get_resource(w->ld->ledger, s->name) != NULL)
             continue;
-        if (!tell_resource(w, &r))
+        if (!view_emit_resource(w, &r))
             return;
     }
 }
@@ -467,63 +469,63 @@ static void walk_denied(struct resource_walk *w)
     const struct denied_resource *n, *next;
     const struct served_resource *s;
 
-    HASH_ITER(hh, w->d->denials, n, next)
+    HASH_ITER(hh, w->ld->denials, n, next)
     {
         struct leader_resource r = {.name = n->resource};
 
-        HASH_FIND_STR(w->d->served, n->resource, s);
-        if ((s != NULL && s->seats != NULL) || ledger_resource(w->d->ledger, n->resource) != NULL ||
-            denials_why(w->d, n->resource) == NULL)
+        HASH_FIND_STR(w->ld->served, n->resource, s);
+        if ((s != NULL && s->bindings != NULL) || ledger_get_resource(w->ld->ledger, n->resource) != NULL ||
+            denials_why(w->ld, n->resource) == NULL)
             continue;
-        if (!tell_resource(w, &r))
+        if (!view_emit_resource(w, &r))
             return;
     }
 }
 
-void leader_each_resource(struct leader *d, uint64_t now, bool (*f)(void *arg, const struct leader_resource *r),
-                          void *arg)
+void leader_each_resource(struct leader *ld, uint64_t now,
+                          bool (*f)(void *arg, const struct leader_resource *r), void *arg)
 {
-    struct resource_walk w = {.d = d, .now = now, .f = f, .arg = arg};
+    struct resource_walk w = {.ld = ld, .now = now, .f = f, .arg = arg};
 
-    d->now = now;
-    count_unfinished(d);
-    ledger_each_resource(d->ledger, walk_resource, &w);
-    if (d->leading) {
+    ld->now = now;
+    count_unfinished(ld);
+    ledger_each_resource(ld->ledger, walk_resource, &w);
+    if (ld->leading) {
         walk_undeclared(&w);
         walk_denied(&w);
     }
 }
 
-void leader_each_listed_resource(struct leader *d, uint64_t now,
+void leader_each_listed_resource(struct leader *ld, uint64_t now,
                                  bool (*f)(void *arg, const struct leader_resource *r), void *arg)
 {
-    d->now = now;
-    ledger_each_resource(d->ledger, walk_resource,
-                         &(struct resource_walk){.d = d, .now = now, .f = f, .arg = arg});
+    ld->now = now;
+    ledger_each_resource(ld->ledger, walk_resource,
+                         &(struct resource_walk){.ld = ld, .now = now, .f = f, .arg = arg});
 }
 
-const char *leader_namesake(struct leader *d, uint64_t now)
+const char *leader_clashing_name(struct leader *ld, uint64_t now)
 {
     struct known_agent *a, *next;
 
-    d->now = now;
-    HASH_ITER(hh, d->agents, a, next)
+    ld->now = now;
+    HASH_ITER(hh, ld->agents, a, next)
     {
-        if (namesakes_are(d, a))
+        if (name_clash_exists(ld, a))
             return a->name;
     }
     return NULL;
 }
 
-uint64_t leader_session_silence(const struct leader *d, uint64_t now, uint64_t session)
+uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session)
 {
     struct lease *lease;
 
-    HASH_FIND(hh, d->leases, &session, sizeof session, lease);
+    HASH_FIND(hh, ld->leases, &session, sizeof session, lease);
     return lease == NULL ? 0 : now - lease->heard_ms;
 }
 
-const char *leader_limit_reached(const struct leader *d, uint64_t now, uint64_t within_ms)
+const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t within_ms)
 {
-    return *d->limit != '\0' && now - d->limit_ms < within_ms ? d->limit : NULL;
+    return *ld->limit != '\0' && now - ld->limit_ms < within_ms ? ld->limit : NULL;
 }

@@ -5,24 +5,24 @@
 #include <string.h>
 
 #include "coordinator/access/access.h"
-#include "coordinator/leader/agents/asks.h"
+#include "coordinator/leader/agents/pending.h"
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/flights.h"
-#include "coordinator/leader/flights/found.h"
+#include "coordinator/leader/flights/recovery.h"
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/leader/shares/shares.h"
 
-static void take_vote(struct leader *d, const struct wire_report *r, enum commit_branch_state vote)
+static void take_vote(struct leader *ld, const struct wire_report *r, enum commit_branch_state vote)
 {
-    struct flight *f = flights_find(d, r->id.session, r->id.sequence);
+    struct flight *f = flights_find(ld, r->id.session, r->id.sequence);
     struct commit_branch *b = f == NULL ? NULL : commit_find(&f->commit, r->branch, r->resource);
 
     if (b == NULL || !txid_equal(&f->id, &r->id))
         return;
     if (commit_staged(&f->commit)) {
         if (vote != BRANCH_VOTED_READ_ONLY)
-            staged_vote(d, f, b, r);
+            staged_vote(ld, f, b, r);
         return;
     }
     if (b->kind != BRANCH_REMOTE)
@@ -33,40 +33,40 @@ static void take_vote(struct leader *d, const struct wire_report *r, enum commit
         f->origin = ORIGIN_COORDINATOR;
         f->cause = CAUSE_VOTE_NO;
     }
-    flights_do(d, f, commit_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
+    flights_do(ld, f, commit_vote(&f->commit, b, vote, flight_keep_proof(f, b, r->proof)));
 }
 
 /* Returns whether the leader asked for a rollback only because the ledger had forgotten the transaction. That
  * happens if a scan saw the branch prepared, and the transaction was then committed, acknowledged and dropped
  * before the agent was asked. */
-static bool was_forgotten(const struct leader *d, const struct wire_report *r, enum heuristic kind)
+static bool was_forgotten(const struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
-    return kind == HEURISTIC_COMMIT && ledger_outcome(d->ledger, &r->id) == STANDING_FORGOTTEN;
+    return kind == HEURISTIC_COMMIT && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN;
 }
 
 /* Logs the heuristic outcome of a branch that no flight handles. A transaction without a decision has no
  * heuristic outcome yet. The number of these records is limited, because an agent could name transactions of
  * ended sessions without end. */
-static void log_heuristic(struct leader *d, const struct wire_report *r, enum heuristic kind)
+static void log_heuristic(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
-    enum standing standing = ledger_branch_standing(d->ledger, &r->id);
+    enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
     struct record record = {.type = RECORD_HEURISTIC, .session = r->id.session, .sequence = r->id.sequence};
 
-    if (!shares_keep_heuristic(d, r->resource) || standing == STANDING_FOREIGN || standing == STANDING_OPEN ||
-        standing == STANDING_LOST || was_forgotten(d, r, kind))
+    if (!shares_keep_heuristic(ld, r->resource) || status == STATUS_FOREIGN || status == STATUS_OPEN ||
+        status == STATUS_LOST || was_forgotten(ld, r, kind))
         return;
     record.heuristic.branch = r->branch;
     record.heuristic.kind = (uint8_t)kind;
     record.heuristic.resource = r->resource;
     record.heuristic.text = r->text;
-    (void)leader_log(d, &record);
+    (void)leader_log(ld, &record);
 }
 
 /* Finds the flight and the branch that the report is about; NULL if either is in another state. */
-static struct flight *flight_in(const struct leader *d, const struct wire_report *r, enum commit_state state,
+static struct flight *flight_in(const struct leader *ld, const struct wire_report *r, enum commit_state state,
                                 enum commit_branch_state branch, struct commit_branch **b)
 {
-    struct flight *f = flights_find(d, r->id.session, r->id.sequence);
+    struct flight *f = flights_find(ld, r->id.session, r->id.sequence);
 
     if (f == NULL || f->commit.state != state || !txid_equal(&f->id, &r->id))
         return NULL;
@@ -74,26 +74,27 @@ static struct flight *flight_in(const struct leader *d, const struct wire_report
     return *b != NULL && (*b)->state == branch ? f : NULL;
 }
 
-static struct flight *finishing(const struct leader *d, const struct wire_report *r, struct commit_branch **b)
+static struct flight *finishing_flight(const struct leader *ld, const struct wire_report *r,
+                                       struct commit_branch **b)
 {
-    return flight_in(d, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
+    return flight_in(ld, r, COMMIT_RESOLVING, BRANCH_FINISHING, b);
 }
 
-static void take_heuristic(struct leader *d, const struct wire_report *r, enum heuristic kind)
+static void take_heuristic(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
     struct commit_branch *b;
-    struct flight *f = finishing(d, r, &b);
+    struct flight *f = finishing_flight(ld, r, &b);
 
     if (f != NULL)
-        flights_note_heuristic(d, f, b, kind, r->text);
-    else if (flights_find(d, r->id.session, r->id.sequence) == NULL)
-        log_heuristic(d, r, kind);
-    (void)found_done(d, &r->id, r->branch, r->resource);
+        flights_note_heuristic(ld, f, b, kind, r->text);
+    else if (flights_find(ld, r->id.session, r->id.sequence) == NULL)
+        log_heuristic(ld, r, kind);
+    (void)recovery_forget_branch(ld, &r->id, r->branch, r->resource);
 }
 
-static bool is_hazard(const struct leader *d, const struct wire_report *r)
+static bool is_hazard(const struct leader *ld, const struct wire_report *r)
 {
-    const struct decision *decision = ledger_decision(d->ledger, r->id.session, r->id.sequence);
+    const struct decision *decision = ledger_decision(ld->ledger, r->id.session, r->id.sequence);
 
     for (size_t i = 0; decision != NULL && txid_equal(&decision->id, &r->id) && i < decision->n_branches; i++) {
         const struct decision_branch *b = &decision->branches[i];
@@ -107,47 +108,47 @@ static bool is_hazard(const struct leader *d, const struct wire_report *r)
 /* Handles the end of a hazard. Another server had answered in place of the branch's own, so the branch was
  * reported as a hazard. Now the right server is back and has finished it. The operator still gets a record,
  * because the application was told of a hazard. */
-static void end_hazard(struct leader *d, const struct wire_report *r, enum heuristic kind)
+static void end_hazard(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
     struct wire_report end = *r;
 
     end.text = kind == HEURISTIC_COMMIT ? "committed in the end" : "rolled back in the end";
-    if (is_hazard(d, r))
-        log_heuristic(d, &end, kind);
+    if (is_hazard(ld, r))
+        log_heuristic(ld, &end, kind);
 }
 
 /* Handles a finished branch. If it ended against the decision, the outcome is heuristic. If an operator made
  * the decision, the outcome always counts as heuristic and stays visible (docs/architecture.md, "Recovery"). */
-static void take_finished(struct leader *d, const struct wire_report *r, enum verdict as)
+static void take_finished(struct leader *ld, const struct wire_report *r, enum verdict as)
 {
     enum heuristic kind = as == VERDICT_COMMIT ? HEURISTIC_COMMIT : HEURISTIC_ROLLBACK;
     struct commit_branch *b;
-    struct flight *f = finishing(d, r, &b);
+    struct flight *f = finishing_flight(ld, r, &b);
 
-    if (found_done(d, &r->id, r->branch, r->resource) && f == NULL)
-        d->counters.recovered++;
+    if (recovery_forget_branch(ld, &r->id, r->branch, r->resource) && f == NULL)
+        ld->counters.recovered++;
     if (f == NULL)
-        end_hazard(d, r, kind);
+        end_hazard(ld, r, kind);
     else if (f->commit.verdict != as)
-        flights_note_heuristic(d, f, b, kind, "finished against the decision");
+        flights_note_heuristic(ld, f, b, kind, "finished against the decision");
     else if (f->origin == ORIGIN_OPERATOR)
-        flights_note_heuristic(d, f, b, kind, "decided by the operator");
+        flights_note_heuristic(ld, f, b, kind, "decided by the operator");
     else {
         flight_cancel(f, b);
-        flights_do(d, f, commit_report(&f->commit, b));
+        flights_do(ld, f, commit_report(&f->commit, b));
     }
 }
 
-static void take_stuck(struct leader *d, const struct wire_report *r)
+static void take_stuck(struct leader *ld, const struct wire_report *r)
 {
     struct commit_branch *b;
-    struct flight *f = finishing(d, r, &b);
-    struct found *seen = found_get(d, &r->id, r->branch, r->resource);
+    struct flight *f = finishing_flight(ld, r, &b);
+    struct discovered_branch *seen = recovery_find_branch(ld, &r->id, r->branch, r->resource);
 
     if (f != NULL)
-        queues_stuck(&flight_errand(f, b)->work);
+        queues_stuck(&flight_get_work(f, b)->work);
     else
-        f = flight_in(d, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
+        f = flight_in(ld, r, COMMIT_INSPECTING, BRANCH_VOTING, &b);
     if (f != NULL)
         flights_problem(f, b, r->text);
     if (seen == NULL)
@@ -161,52 +162,52 @@ static void take_stuck(struct leader *d, const struct wire_report *r)
     }
 }
 
-static void take(struct leader *d, const struct known_agent *a, const struct wire_report *r)
+static void reports_dispatch(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
 {
-    if (r->kind != REPORT_ANSWER && !leader_ours(d, &r->id))
+    if (r->kind != REPORT_ANSWER && !leader_check_group(ld, &r->id))
         return;
     switch ((enum report_kind)r->kind) {
     case REPORT_PREPARED:
-        take_vote(d, r, BRANCH_VOTED_YES);
+        take_vote(ld, r, BRANCH_VOTED_YES);
         break;
     case REPORT_READ_ONLY:
-        take_vote(d, r, BRANCH_VOTED_READ_ONLY);
+        take_vote(ld, r, BRANCH_VOTED_READ_ONLY);
         break;
     case REPORT_REFUSED:
-        take_vote(d, r, BRANCH_VOTED_NO);
+        take_vote(ld, r, BRANCH_VOTED_NO);
         break;
     case REPORT_COMMITTED:
-        take_finished(d, r, VERDICT_COMMIT);
+        take_finished(ld, r, VERDICT_COMMIT);
         break;
     case REPORT_ROLLED_BACK:
-        take_finished(d, r, VERDICT_ABORT);
+        take_finished(ld, r, VERDICT_ABORT);
         break;
     case REPORT_FOUND:
-        found_report(d, r);
+        recovery_take_report(ld, r);
         break;
     case REPORT_HEURISTIC_COMMIT:
-        take_heuristic(d, r, HEURISTIC_COMMIT);
+        take_heuristic(ld, r, HEURISTIC_COMMIT);
         break;
     case REPORT_HEURISTIC_ROLLBACK:
-        take_heuristic(d, r, HEURISTIC_ROLLBACK);
+        take_heuristic(ld, r, HEURISTIC_ROLLBACK);
         break;
     case REPORT_HAZARD:
-        take_heuristic(d, r, HEURISTIC_HAZARD);
+        take_heuristic(ld, r, HEURISTIC_HAZARD);
         break;
     case REPORT_STUCK:
-        take_stuck(d, r);
+        take_stuck(ld, r);
         break;
     case REPORT_ANSWER:
-        asks_answered(d, a, r);
+        pending_answered(ld, a, r);
         break;
     }
 }
 
-void reports_take(struct leader *d, const struct known_agent *a, const struct caller *caller,
+void reports_take(struct leader *ld, const struct known_agent *a, const struct caller *caller,
                   const struct wire_pull *m)
 {
     for (size_t i = 0; i < m->n_reports; i++) {
         if (access_serves(caller, m->reports[i].resource))
-            take(d, a, &m->reports[i]);
+            reports_dispatch(ld, a, &m->reports[i]);
     }
 }

@@ -9,37 +9,37 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-void sessions_open(struct leader *d, const struct caller *caller, const struct reply_to *from,
+void sessions_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                    const struct wire_open_session *m);
-void sessions_heartbeat(struct leader *d, const struct reply_to *from, const struct wire_heartbeat *m);
-void sessions_close(struct leader *d, const struct reply_to *from, const struct wire_heartbeat *m);
+void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m);
+void sessions_close(struct leader *ld, const struct reply_to *from, const struct wire_heartbeat *m);
 /* Answers that the session is over, and why. The client then opens another one. */
-void sessions_not_open(struct leader *d, const struct reply_to *to, uint64_t session);
+void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t session);
 
 /* Returns the session's lease and restarts its timeout. Returns NULL if the session is not open or the nonce
  * is wrong. */
-struct lease *sessions_touch(struct leader *d, uint64_t session, uint64_t nonce);
+struct lease *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce);
 /* Handles the client's news. Returns true if acknowledgements of this session wait for the log. */
-bool sessions_news(struct leader *d, struct lease *lease, const struct wire_news *news);
+bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_news *news);
 
 /* Gives every open session of the ledger a lease. */
-void sessions_begin(struct leader *d);
+void sessions_begin(struct leader *ld);
 /* session is 0 if it was not opened (struct ledger_result). */
-void sessions_opened(struct leader *d, const struct record *r, uint64_t session);
-void sessions_ended(struct leader *d, uint64_t session);
+void sessions_opened(struct leader *ld, const struct record *r, uint64_t session);
+void sessions_ended(struct leader *ld, uint64_t session);
 /* A key was revoked, and the ledger has expired its sessions. This ends their leases. */
-void sessions_revoked(struct leader *d);
+void sessions_revoked(struct leader *ld);
 /* Returns whether the session's end is proposed. Whatever is proposed from now on comes after it in the log. */
-bool sessions_ending(const struct leader *d, uint64_t session);
+bool sessions_ending(const struct leader *ld, uint64_t session);
 /* Sends every client the list of the group's coordinators, because these or their keys have changed. */
-void sessions_list_nodes(struct leader *d);
+void sessions_list_nodes(struct leader *ld);
 /* Restarts the timeout of every lease. */
-void sessions_refresh(struct leader *d);
-void sessions_tick(struct leader *d);
+void sessions_refresh(struct leader *ld);
+void sessions_tick(struct leader *ld);
 /* Adds the waiting acknowledgements to the log entry. */
-void sessions_flush(struct leader *d);
-void sessions_proposed(struct leader *d, uint64_t ticket);
-void sessions_lost(struct leader *d, uint64_t ticket);
-void sessions_clear(struct leader *d, bool tell);
+void sessions_flush(struct leader *ld);
+void sessions_proposed(struct leader *ld, uint64_t ticket);
+void sessions_lost(struct leader *ld, uint64_t ticket);
+void sessions_clear(struct leader *ld, bool notify);
 
 #endif

@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/agents/bindings.h"
 
 static void say(struct view *v, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void say(struct view *v, const char *format, ...)
@@ -24,27 +24,27 @@ static uint64_t seconds_left(uint64_t limit_ms, uint64_t gone_ms)
 
 static void next_vote(struct view *v)
 {
-    uint64_t left = seconds_left(v->d->options.vote_timeout_ms, v->now - v->flight->since_ms);
+    uint64_t left = seconds_left(v->ld->options.vote_timeout_ms, v->now - v->flight->since_ms);
 
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const char *resource = v->branches[i].resource;
-        const struct seat *seat = seats_first(v->d, resource);
+        const struct binding *binding = bindings_first(v->ld, resource);
 
         if (strcmp(v->branches[i].state, "preparing") != 0)
             continue;
-        if (seat == NULL)
+        if (binding == NULL)
             say(v, "waits for an agent of %s to vote; in %llu s it is rolled back", resource,
                 (unsigned long long)left);
         else
-            say(v, "%s votes on %s's branch; without a vote it is rolled back in %llu s", seat->agent->name,
+            say(v, "%s votes on %s's branch; without a vote it is rolled back in %llu s", binding->agent->name,
                 resource, (unsigned long long)left);
         return;
     }
 }
 
-static const char *kind_of(const struct leader *d, const char *resource)
+static const char *kind_of(const struct leader *ld, const char *resource)
 {
-    const struct ledger_resource *r = ledger_resource(d->ledger, resource);
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, resource);
 
     return r == NULL ? NULL : r->kind;
 }
@@ -52,8 +52,8 @@ static const char *kind_of(const struct leader *d, const char *resource)
 static void next_in_branch(struct view *v, const struct leader_branch *b)
 {
     bool commit = v->t.verdict == VERDICT_COMMIT;
-    const struct seat *seat = seats_first(v->d, b->resource);
-    uint64_t grace = v->d->options.grace_ms;
+    const struct binding *binding = bindings_first(v->ld, b->resource);
+    uint64_t grace = v->ld->options.grace_ms;
     bool with_client = v->flight != NULL && v->flight->lease != NULL && b->kind == BRANCH_DIRECT &&
                        !v->flight->commit.agents_finish && v->now - v->flight->since_ms < grace;
 
@@ -61,14 +61,14 @@ static void next_in_branch(struct view *v, const struct leader_branch *b)
         say(v, "the client (session %llu) %s %s's branch; in %llu s its agent takes over",
             (unsigned long long)v->t.id.session, commit ? "commits" : "rolls back", b->resource,
             (unsigned long long)seconds_left(grace, v->now - v->flight->since_ms));
-    else if (seat == NULL)
+    else if (binding == NULL)
         say(v, "waits for an agent of %s to %s its branch: start %s", b->resource,
-            commit ? "commit" : "roll back", leader_server_of(kind_of(v->d, b->resource)));
+            commit ? "commit" : "roll back", leader_server_of(kind_of(v->ld, b->resource)));
     else if (b->problem != NULL)
-        say(v, "%s tries again to %s %s's branch: %s", seat->agent->name, commit ? "commit" : "roll back",
+        say(v, "%s tries again to %s %s's branch: %s", binding->agent->name, commit ? "commit" : "roll back",
             b->resource, b->problem);
     else
-        say(v, "%s %s %s's branch", seat->agent->name, commit ? "commits" : "rolls back", b->resource);
+        say(v, "%s %s %s's branch", binding->agent->name, commit ? "commits" : "rolls back", b->resource);
 }
 
 /* Returns false if no branch is left to finish. */
@@ -89,10 +89,10 @@ static void next_in_doubt(struct view *v)
 {
     uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;
     uint64_t left = seconds_left(timeout, v->t.age_ms);
-    uint64_t silence = leader_session_silence(v->d, v->now, v->t.id.session);
+    uint64_t silence = leader_session_silence(v->ld, v->now, v->t.id.session);
     char id[TXID_TEXT_SIZE];
 
-    if (v->standing == STANDING_LOST) {
+    if (v->status == STATUS_LOST) {
         txid_format(&v->t.id, id);
         say(v,
             "waits for an operator: its decision, if there was one, is not in the backup; txadmin resolve %s "
@@ -120,7 +120,7 @@ static void next_staged(struct view *v)
         "waits for the client (session %llu, silent for %llu s) to say that every branch is prepared, which "
         "commits it; in %llu s, or at the session's end, agents find out",
         (unsigned long long)v->t.id.session,
-        (unsigned long long)(leader_session_silence(v->d, v->now, v->t.id.session) / 1000),
+        (unsigned long long)(leader_session_silence(v->ld, v->now, v->t.id.session) / 1000),
         (unsigned long long)seconds_left(timeout, v->now - v->flight->since_ms));
 }
 
@@ -129,24 +129,24 @@ static void next_inspected(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {
         const struct leader_branch *b = &v->branches[i];
-        const struct seat *seat = seats_first(v->d, b->resource);
+        const struct binding *binding = bindings_first(v->ld, b->resource);
 
         if (strcmp(b->state, "preparing") != 0)
             continue;
-        if (seat == NULL)
+        if (binding == NULL)
             say(v,
                 "waits for an agent of %s to find out whether its branch is prepared, and commits it if all "
                 "are: "
                 "start %s",
-                b->resource, leader_server_of(kind_of(v->d, b->resource)));
+                b->resource, leader_server_of(kind_of(v->ld, b->resource)));
         else if (b->problem != NULL)
-            say(v, "%s tries again to find out whether %s's branch is prepared: %s", seat->agent->name,
+            say(v, "%s tries again to find out whether %s's branch is prepared: %s", binding->agent->name,
                 b->resource, b->problem);
         else
             say(v,
                 "%s ends the session that still works in %s's branch and finds out whether it is "
                 "prepared; the transaction commits if all branches are",
-                seat->agent->name, b->resource);
+                binding->agent->name, b->resource);
         return;
     }
 }
@@ -185,9 +185,9 @@ void view_next(struct view *v)
         next_inspected(v);
     else if (state == COMMIT_DECIDING)
         say(v, "a majority of the coordinators logs the decision");
-    else if (v->standing == STANDING_STAGED)
+    else if (v->status == STATUS_STAGED)
         say(v, "its client or agents decide it; ask the group's leader for more");
-    else if (v->standing != STANDING_LOST && (v->decision != NULL || v->standing == STANDING_ABORT))
+    else if (v->status != STATUS_LOST && (v->decision != NULL || v->status == STATUS_ABORT))
         next_of_record(v);
     else
         next_in_doubt(v);

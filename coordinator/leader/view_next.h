@@ -6,12 +6,12 @@
 
 /* One transaction, as leader_view puts it together for an operator. */
 struct view {
-    struct leader *d;
+    struct leader *ld;
     uint64_t now, wall;
     const struct flight *flight;
     const struct decision *decision;
     const struct session *session;
-    enum standing standing;
+    enum ledger_status status;
     struct leader_transaction t;
     struct leader_branch branches[BRANCH_LIMIT];
     char next[512];

@@ -41,7 +41,7 @@ void backup_make(const struct ledger *l, uint64_t index, struct buf *out)
     buf_release(&snapshot);
 }
 
-static int read_all(struct buf *to, const char *path, struct tx_error *e)
+static int backup_read_file(struct buf *to, const char *path, struct tx_error *e)
 {
     FILE *f = fopen(path, "r");
     char block[65536];
@@ -108,7 +108,7 @@ int backup_load(struct backup *b, const char *path, struct tx_error *e)
 
     memset(b, 0, sizeof *b);
     buf_init(&b->file);
-    rc = read_all(&b->file, path, e);
+    rc = backup_read_file(&b->file, path, e);
     if (rc == TX_OK)
         rc = parse(b, path, e);
     return rc == TX_OK ? try_restore(b, path, e) : rc;

@@ -47,7 +47,7 @@ struct ledger *ledger_new(uint64_t group)
     return l;
 }
 
-void ledger_name(struct ledger *l, uint64_t group)
+void ledger_set_group(struct ledger *l, uint64_t group)
 {
     assert(l->group == 0);
     l->group = group;
@@ -89,7 +89,7 @@ static int apply_open_session(struct ledger *l, uint64_t index, const struct rec
                               struct ledger_result *result)
 {
     const struct session_entry *same = ledger_find_open(l, r->open_session.nonce);
-    const struct ledger_key *k = ledger_key(l, r->open_session.owner);
+    const struct ledger_key *k = ledger_get_key(l, r->open_session.owner);
     struct session s = {.id = l->next_session,
                         .nonce = r->open_session.nonce,
                         .state = SESSION_OPEN,
@@ -222,7 +222,7 @@ static struct decision_branch heuristic_branch(const struct record *r)
  * longer known, the record must not claim to know it. */
 static int heuristic_make(struct ledger *l, uint64_t index, const struct record *r)
 {
-    struct session_entry *s = ledger_session_home(l, r);
+    struct session_entry *s = ledger_get_session(l, r);
     struct decision_branch branch = heuristic_branch(r);
     struct decision d = {.id = {.sequence = r->sequence},
                          .verdict = VERDICT_ABORT,
@@ -334,7 +334,7 @@ static int put_resource(struct ledger *l, const struct ledger_resource *r)
 static int apply_add_resource(struct ledger *l, uint64_t index, const struct record *r,
                               struct ledger_result *result)
 {
-    const struct ledger_resource *known = ledger_resource(l, r->resource.name);
+    const struct ledger_resource *known = ledger_get_resource(l, r->resource.name);
     struct ledger_resource resource = {
         .name = r->resource.name, .kind = r->resource.kind, .settings = "", .added_ms = r->at_ms};
 
@@ -359,14 +359,14 @@ static int apply_declare_resource(struct ledger *l, uint64_t index, const struct
 
     (void)index;
     (void)result;
-    return ledger_resource(l, resource.name) != NULL ? 0 : put_resource(l, &resource);
+    return ledger_get_resource(l, resource.name) != NULL ? 0 : put_resource(l, &resource);
 }
 
 /* Does nothing if the resource does not exist. */
 static int apply_alter_resource(struct ledger *l, uint64_t index, const struct record *r,
                                 struct ledger_result *result)
 {
-    const struct ledger_resource *known = ledger_resource(l, r->resource.name);
+    const struct ledger_resource *known = ledger_get_resource(l, r->resource.name);
     struct ledger_resource resource;
 
     (void)index;

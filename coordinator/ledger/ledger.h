@@ -93,7 +93,7 @@ struct ledger_key {
 struct ledger *ledger_new(uint64_t group);
 void ledger_free(struct ledger *l);
 /* Sets the group of a ledger that was created with group 0 because the node did not know it yet. */
-void ledger_name(struct ledger *l, uint64_t group);
+void ledger_set_group(struct ledger *l, uint64_t group);
 
 /* What a record has done. */
 struct ledger_result {
@@ -115,28 +115,28 @@ struct ledger_result {
 int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 
 /* What the ledger knows of a transaction. If the id has a wrong nonce, the transaction is FOREIGN. */
-enum standing {
-    STANDING_COMMIT, /* the record says so */
+enum ledger_status {
+    STATUS_COMMIT, /* the record says so */
     /* The record says so. Or there is none, and the session is over or the number acknowledged: then abort is
      * presumed. */
-    STANDING_ABORT,
-    STANDING_OPEN, /* there is no record and the session is open, so it may still become either */
+    STATUS_ABORT,
+    STATUS_OPEN, /* there is no record and the session is open, so it may still become either */
     /* It may become either. Neither its age nor the end of its session aborts it. */
-    STANDING_STAGED,
+    STATUS_STAGED,
     /* Finished and acknowledged, or past the retention time. Only ledger_outcome() returns this. */
-    STANDING_FORGOTTEN,
+    STATUS_FORGOTTEN,
     /* Another group, a session that was never opened, or a wrong nonce. Its branches must not be touched. */
-    STANDING_FOREIGN,
+    STATUS_FOREIGN,
     /* It may have been decided after the backup from which this ledger was restored. An operator must decide,
-     * unless it is proved that the transaction began after the restore. Only ledger_branch_standing() returns
+     * unless it is proved that the transaction began after the restore. Only ledger_branch_status() returns
      * this. */
-    STANDING_LOST,
+    STATUS_LOST,
 };
 
 /* Returns what must happen to a branch that was found prepared (docs/architecture.md, "Recovery"). */
-enum standing ledger_branch_standing(const struct ledger *l, const struct txid *id);
+enum ledger_status ledger_branch_status(const struct ledger *l, const struct txid *id);
 /* Returns the outcome for somebody who asks. It never says "aborted" if the outcome is only no longer known. */
-enum standing ledger_outcome(const struct ledger *l, const struct txid *id);
+enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id);
 
 /* Returns whether this ledger was ever restored from a backup. */
 bool ledger_was_restored(const struct ledger *l);
@@ -150,10 +150,10 @@ uint64_t ledger_group(const struct ledger *l);
  * no name. */
 const struct session *ledger_session(const struct ledger *l, uint64_t id);
 const struct decision *ledger_decision(const struct ledger *l, uint64_t session, uint64_t sequence);
-const struct ledger_node *ledger_node(const struct ledger *l, uint64_t id);
-const struct ledger_resource *ledger_resource(const struct ledger *l, const char *name);
+const struct ledger_node *ledger_get_node(const struct ledger *l, uint64_t id);
+const struct ledger_resource *ledger_get_resource(const struct ledger *l, const char *name);
 /* NULL if the ledger does not know the key. */
-const struct ledger_key *ledger_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
+const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 /* Changes with every change of the keys, is the same on all nodes, and is never 0. */
 uint64_t ledger_keys_version(const struct ledger *l);
 /* Returns whether all active keys of this name have these roles and this grant. */

@@ -34,7 +34,7 @@ static struct decision decision_of(uint64_t index, const struct record *r,
 static int decision_make(struct ledger *l, uint64_t index, const struct record *r)
 {
     struct decision_branch branches[BRANCH_LIMIT];
-    struct session_entry *s = ledger_session_home(l, r);
+    struct session_entry *s = ledger_get_session(l, r);
     struct decision d = decision_of(index, r, branches);
 
     return s == NULL ? TX_ENOMEM : ledger_make_record(l, s, &d, false);

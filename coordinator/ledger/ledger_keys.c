@@ -115,7 +115,7 @@ int ledger_revoke_key(struct ledger *l, uint64_t index, const struct record *r)
 
 /* Questions */
 
-const struct ledger_key *ledger_key(const struct ledger *l, const uint8_t key[KEY_SIZE])
+const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE])
 {
     const struct known_key *e = ledger_find_key(l, key);
 

@@ -4,11 +4,11 @@
 
 #include "coordinator/ledger/ledger_table.h"
 
-static enum standing verdict_standing(enum verdict v)
+static enum ledger_status status_of_verdict(enum verdict v)
 {
     if (v == VERDICT_STAGED)
-        return STANDING_STAGED;
-    return v == VERDICT_COMMIT ? STANDING_COMMIT : STANDING_ABORT;
+        return STATUS_STAGED;
+    return v == VERDICT_COMMIT ? STATUS_COMMIT : STATUS_ABORT;
 }
 
 /* The nonce of a session that is gone is not known any more, so every nonce is accepted. */
@@ -20,36 +20,36 @@ static bool foreign(const struct ledger *l, const struct txid *id)
            (s != NULL && !s->gone && s->s.nonce != id->nonce);
 }
 
-enum standing ledger_branch_standing(const struct ledger *l, const struct txid *id)
+enum ledger_status ledger_branch_status(const struct ledger *l, const struct txid *id)
 {
     const struct session_entry *s = ledger_known_session(l, id->session);
     const struct decision_entry *e = ledger_find_decision(l, id->session, id->sequence);
 
     if (id->group == l->group && id->sequence == TXID_TRIAL)
-        return STANDING_ABORT;
+        return STATUS_ABORT;
     if (foreign(l, id))
-        return STANDING_FOREIGN;
+        return STATUS_FOREIGN;
     if (e != NULL)
-        return ledger_staged_lost(l, e) ? STANDING_LOST : verdict_standing(e->d.verdict);
+        return ledger_staged_lost(l, e) ? STATUS_LOST : status_of_verdict(e->d.verdict);
     if (ledger_is_lost(l, id->session, id->sequence))
-        return STANDING_LOST;
+        return STATUS_LOST;
     if (s == NULL || s->s.state != SESSION_OPEN || ranges_contains(&s->acknowledged, id->sequence))
-        return STANDING_ABORT;
-    return STANDING_OPEN;
+        return STATUS_ABORT;
+    return STATUS_OPEN;
 }
 
-enum standing ledger_outcome(const struct ledger *l, const struct txid *id)
+enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id)
 {
     const struct session_entry *s = ledger_known_session(l, id->session);
     const struct decision_entry *e = ledger_find_decision(l, id->session, id->sequence);
 
     if (foreign(l, id))
-        return STANDING_FOREIGN;
+        return STATUS_FOREIGN;
     if (e != NULL && !e->presumed)
-        return ledger_staged_lost(l, e) ? STANDING_FORGOTTEN : verdict_standing(e->d.verdict);
+        return ledger_staged_lost(l, e) ? STATUS_FORGOTTEN : status_of_verdict(e->d.verdict);
     if (s == NULL || ranges_contains(&s->acknowledged, id->sequence) || ledger_session_lost(l, id->session))
-        return STANDING_FORGOTTEN;
-    return s->s.state == SESSION_OPEN ? STANDING_OPEN : STANDING_ABORT;
+        return STATUS_FORGOTTEN;
+    return s->s.state == SESSION_OPEN ? STATUS_OPEN : STATUS_ABORT;
 }
 
 bool ledger_was_restored(const struct ledger *l)
@@ -81,14 +81,14 @@ const struct decision *ledger_decision(const struct ledger *l, uint64_t session,
     return e == NULL ? NULL : &e->d;
 }
 
-const struct ledger_resource *ledger_resource(const struct ledger *l, const char *name)
+const struct ledger_resource *ledger_get_resource(const struct ledger *l, const char *name)
 {
     const struct resource_entry *r = ledger_find_resource(l, name);
 
     return r == NULL ? NULL : &r->r;
 }
 
-const struct ledger_node *ledger_node(const struct ledger *l, uint64_t id)
+const struct ledger_node *ledger_get_node(const struct ledger *l, uint64_t id)
 {
     const struct node_entry *n = ledger_find_node(l, id);
 

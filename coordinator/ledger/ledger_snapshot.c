@@ -42,7 +42,7 @@ enum { LEDGER_SNAPSHOT_LOCKS = 7, SNAPSHOT_REWOUND_AT = 24 };
 
 /* Writing */
 
-static void put_ranges(struct buf *b, const struct ranges *r)
+static void put_range_set(struct buf *b, const struct ranges *r)
 {
     buf_put_u64(b, r->n);
     for (size_t i = 0; i < r->n; i++) {
@@ -64,7 +64,7 @@ static void put_session(struct buf *b, const struct session_entry *s)
     buf_put_u64(b, s->s.ended_ms);
     buf_put_str(b, s->s.name);
     buf_put_bytes(b, s->s.owner, KEY_SIZE);
-    put_ranges(b, &s->acknowledged);
+    put_range_set(b, &s->acknowledged);
 }
 
 static void put_branch(struct buf *b, const struct decision_branch *branch)
@@ -94,7 +94,7 @@ static void put_decision(struct buf *b, const struct decision_entry *e)
         put_branch(b, &e->d.branches[i]);
 }
 
-static void put_resource(struct buf *b, const struct resource_entry *r)
+static void put_resource_entry(struct buf *b, const struct resource_entry *r)
 {
     buf_put_str(b, r->r.name);
     buf_put_str(b, r->r.kind);
@@ -110,7 +110,7 @@ static void put_node(struct buf *b, const struct node_entry *n)
     buf_put_str(b, n->n.address);
 }
 
-static void put_key(struct buf *b, const struct known_key *e)
+static void put_known_key(struct buf *b, const struct known_key *e)
 {
     buf_put_bytes(b, e->k.key, KEY_SIZE);
     buf_put_str(b, e->k.name);
@@ -137,15 +137,15 @@ void ledger_snapshot(const struct ledger *l, struct buf *out)
         put_decision(out, e);
     buf_put_u64(out, HASH_CNT(hh, l->resources));
     for (const struct resource_entry *r = l->resources; r != NULL; r = r->hh.next)
-        put_resource(out, r);
+        put_resource_entry(out, r);
     buf_put_u64(out, HASH_CNT(hh, l->nodes));
     for (const struct node_entry *n = l->nodes; n != NULL; n = n->hh.next)
         put_node(out, n);
-    put_ranges(out, &l->lost);
+    put_range_set(out, &l->lost);
     buf_put_u64(out, l->keys_version);
     buf_put_u64(out, HASH_COUNT(l->keys));
     for (const struct known_key *e = l->keys; e != NULL; e = e->hh.next)
-        put_key(out, e);
+        put_known_key(out, e);
     if (ledger_uses_locks(l))
         lock_snapshot_put(&l->locks, out);
 }
@@ -162,7 +162,7 @@ static bool get_flag(struct cur *c)
 }
 
 /* The ranges must be sorted, with gaps between them. */
-static int get_ranges(struct ranges *r, struct cur *c)
+static int get_range_set(struct ranges *r, struct cur *c)
 {
     uint64_t n = cur_u64(c);
 
@@ -216,7 +216,7 @@ static int get_session(struct ledger *l, struct cur *c, uint32_t version)
     if (c->bad || !session_plausible(l, &s, gone))
         return TX_ECORRUPT;
     e = ledger_add_session(l, &s, gone);
-    return e == NULL ? TX_ENOMEM : get_ranges(&e->acknowledged, c);
+    return e == NULL ? TX_ENOMEM : get_range_set(&e->acknowledged, c);
 }
 
 static bool get_branch(struct cur *c, struct decision_branch *branch)
@@ -285,7 +285,7 @@ static int get_decision(struct ledger *l, struct cur *c, uint32_t version)
     return ledger_add_decision(l, s, &d, presumed) == NULL ? TX_ENOMEM : 0;
 }
 
-static int get_resource(struct ledger *l, struct cur *c, uint32_t version)
+static int get_resource_entry(struct ledger *l, struct cur *c, uint32_t version)
 {
     struct ledger_resource r = {.settings = ""};
 
@@ -322,7 +322,7 @@ static bool key_plausible(const struct ledger *l, const struct ledger_key *k)
            k->roles <= ROLES_ALL && (k->roles != 0 || k->revoked) && HASH_COUNT(l->keys) < KEY_LIMIT;
 }
 
-static int get_key(struct ledger *l, struct cur *c, uint32_t version)
+static int get_known_key(struct ledger *l, struct cur *c, uint32_t version)
 {
     struct ledger_key k = {0};
 
@@ -351,17 +351,17 @@ static int get_table(struct ledger *l, struct cur *c, uint32_t version,
     return rc;
 }
 
-static int get_keys(struct ledger *l, struct cur *c, uint32_t version)
+static int get_known_keys(struct ledger *l, struct cur *c, uint32_t version)
 {
     l->keys_version = cur_u64(c);
     if (l->keys_version == 0 || l->keys_version >= LEDGER_NUMBER_LIMIT)
         return TX_ECORRUPT;
-    return get_table(l, c, version, get_key);
+    return get_table(l, c, version, get_known_key);
 }
 
 static bool owner_revoked(const struct ledger *l, const struct session *s)
 {
-    const struct ledger_key *k = ledger_key(l, s->owner);
+    const struct ledger_key *k = ledger_get_key(l, s->owner);
 
     return k != NULL && k->revoked;
 }
@@ -393,13 +393,13 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
     if (rc == 0)
         rc = get_table(l, c, version, get_decision);
     if (rc == 0)
-        rc = get_table(l, c, version, get_resource);
+        rc = get_table(l, c, version, get_resource_entry);
     if (rc == 0)
         rc = get_table(l, c, version, get_node);
     if (rc == 0)
-        rc = get_ranges(&l->lost, c);
+        rc = get_range_set(&l->lost, c);
     if (rc == 0 && version >= 3)
-        rc = get_keys(l, c, version);
+        rc = get_known_keys(l, c, version);
     if (rc == 0 && version >= LEDGER_SNAPSHOT_LOCKS)
         rc = lock_snapshot_get(&l->locks, c);
     return rc == 0 && (!cur_done(c) || !settled(l)) ? TX_ECORRUPT : rc;
@@ -488,12 +488,12 @@ bool ledger_may_begin(const struct ledger *l)
  * numbers behind the fixed gap were used, too, and their log is lost as well. If the clock is off by
  * millennia, only the gap counts.
  */
-static uint64_t behind_restore(uint64_t next, uint64_t at_ms)
+static uint64_t first_after_restore(uint64_t next, uint64_t at_ms)
 {
-    uint64_t behind_gap = next + RESTORE_GAP, by_time = at_ms << RESTORE_PER_MS_BITS;
+    uint64_t after_gap = next + RESTORE_GAP, by_time = at_ms << RESTORE_PER_MS_BITS;
 
-    assert(behind_gap > next);
-    return at_ms < RESTORE_LIMIT >> RESTORE_PER_MS_BITS && by_time > behind_gap ? by_time : behind_gap;
+    assert(after_gap > next);
+    return at_ms < RESTORE_LIMIT >> RESTORE_PER_MS_BITS && by_time > after_gap ? by_time : after_gap;
 }
 
 static bool has_staged(const struct session_entry *s)
@@ -516,7 +516,7 @@ static bool has_staged(const struct session_entry *s)
  * gap stay lost: their branches can only be in a database that was not rewound. */
 static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
 {
-    uint64_t first = behind_restore(l->next_session, at_ms);
+    uint64_t first = first_after_restore(l->next_session, at_ms);
     struct session_entry *s, *next;
 
     HASH_ITER(hh, l->sessions, s, next)
@@ -532,10 +532,10 @@ static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
     if (!ranges_add(&l->lost, l->next_session, first - 1))
         return TX_ENOMEM;
     l->next_session = first;
-    l->keys_version = behind_restore(l->keys_version, at_ms);
+    l->keys_version = first_after_restore(l->keys_version, at_ms);
     l->locks.now_ms = at_ms;
     if (ledger_uses_locks(l))
-        l->locks.next_token = behind_restore(l->locks.next_token, at_ms);
+        l->locks.next_token = first_after_restore(l->locks.next_token, at_ms);
     return 0;
 }
 

@@ -48,7 +48,7 @@ struct session_entry *ledger_find_open(const struct ledger *l, uint64_t nonce)
     return s;
 }
 
-static struct session_entry *session_new(const struct session *s, bool gone)
+static struct session_entry *session_entry_new(const struct session *s, bool gone)
 {
     size_t name_size = strlen(s->name) + 1;
     struct session_entry *e = calloc(1, sizeof *e + name_size);
@@ -64,7 +64,7 @@ static struct session_entry *session_new(const struct session *s, bool gone)
     return e;
 }
 
-static void session_free(struct session_entry *s)
+static void session_entry_free(struct session_entry *s)
 {
     ranges_release(&s->acknowledged);
     free(s);
@@ -72,7 +72,7 @@ static void session_free(struct session_entry *s)
 
 struct session_entry *ledger_add_session(struct ledger *l, const struct session *s, bool gone)
 {
-    struct session_entry *e = session_new(s, gone);
+    struct session_entry *e = session_entry_new(s, gone);
 
     if (e == NULL)
         return NULL;
@@ -88,11 +88,11 @@ struct session_entry *ledger_add_session(struct ledger *l, const struct session 
     }
     return e;
 out:
-    session_free(e);
+    session_entry_free(e);
     return NULL;
 }
 
-struct session_entry *ledger_session_home(struct ledger *l, const struct record *r)
+struct session_entry *ledger_get_session(struct ledger *l, const struct record *r)
 {
     struct session_entry *s = ledger_find_session(l, r->session);
     const struct session gone = {.id = r->session,
@@ -120,7 +120,7 @@ void ledger_remove_session(struct ledger *l, struct session_entry *s)
     if (s->s.state == SESSION_OPEN)
         HASH_DELETE(hh_nonce, l->open_by_nonce, s);
     HASH_DELETE(hh, l->sessions, s);
-    session_free(s);
+    session_entry_free(s);
 }
 
 bool ledger_session_may_go(const struct session_entry *s)

@@ -86,7 +86,7 @@ struct session_entry *ledger_find_open(const struct ledger *l, uint64_t nonce);
 struct session_entry *ledger_add_session(struct ledger *l, const struct session *s, bool gone);
 /* Returns the entry of the record's session, or creates a placeholder if the session is gone. NULL: out of
  * memory. */
-struct session_entry *ledger_session_home(struct ledger *l, const struct record *r);
+struct session_entry *ledger_get_session(struct ledger *l, const struct record *r);
 /* Sets the state of an open session to closed or expired. */
 void ledger_end_session(struct ledger *l, struct session_entry *s, enum session_state state, uint64_t ended_ms);
 /* Removes the session and its records. */

@@ -159,7 +159,7 @@ static void put_acknowledge(struct buf *b, const struct record *r)
     }
 }
 
-static void put_key(struct buf *b, const struct record *r)
+static void record_put_key(struct buf *b, const struct record *r)
 {
     buf_put_bytes(b, r->key.key, KEY_SIZE);
     buf_put_str(b, r->key.name);
@@ -170,7 +170,7 @@ static void put_key(struct buf *b, const struct record *r)
     buf_put_str(b, r->key.grant);
 }
 
-static void put_body(struct buf *b, const struct record *r)
+static void record_put_body(struct buf *b, const struct record *r)
 {
     switch (r->type) {
     case RECORD_OPEN_SESSION:
@@ -230,7 +230,7 @@ static void put_body(struct buf *b, const struct record *r)
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
     case RECORD_GRANT_KEY:
-        put_key(b, r);
+        record_put_key(b, r);
         break;
     case RECORD_LOCK:
         lock_request_put(b, &r->lock);
@@ -281,7 +281,7 @@ void record_append(struct buf *entry, const struct record *r)
     buf_put_u64(entry, r->session);
     buf_put_u64(entry, r->sequence);
     buf_put_u64(entry, r->at_ms);
-    put_body(entry, r);
+    record_put_body(entry, r);
 }
 
 int record_open(struct record_reader *reader, const void *data, size_t len, struct tx_error *e)
@@ -299,7 +299,7 @@ int record_open(struct record_reader *reader, const void *data, size_t len, stru
     return 0;
 }
 
-static void get_key_bytes(struct cur *c, uint8_t key[KEY_SIZE])
+static void record_get_key_bytes(struct cur *c, uint8_t key[KEY_SIZE])
 {
     const uint8_t *bytes = cur_bytes(c, KEY_SIZE);
 
@@ -307,9 +307,9 @@ static void get_key_bytes(struct cur *c, uint8_t key[KEY_SIZE])
         memcpy(key, bytes, KEY_SIZE);
 }
 
-static void get_key(struct cur *c, struct record *r)
+static void record_get_key(struct cur *c, struct record *r)
 {
-    get_key_bytes(c, r->key.key);
+    record_get_key_bytes(c, r->key.key);
     r->key.name = cur_str_required(c, NAME_LIMIT);
     if (r->type == RECORD_REVOKE_KEY)
         return;
@@ -355,7 +355,7 @@ static void get_acknowledge(struct record_reader *reader, struct record *r)
     r->acknowledge.ranges = reader->ranges;
 }
 
-static void get_body(struct record_reader *reader, struct record *r)
+static void record_get_body(struct record_reader *reader, struct record *r)
 {
     struct cur *c = &reader->cur;
 
@@ -366,7 +366,7 @@ static void get_body(struct record_reader *reader, struct record *r)
         r->open_session.transaction_timeout_ms = cur_u32(c);
         r->open_session.name = cur_str_required(c, NAME_LIMIT);
         if (reader->version >= 3)
-            get_key_bytes(c, r->open_session.owner);
+            record_get_key_bytes(c, r->open_session.owner);
         break;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:
@@ -418,7 +418,7 @@ static void get_body(struct record_reader *reader, struct record *r)
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
     case RECORD_GRANT_KEY:
-        get_key(c, r);
+        record_get_key(c, r);
         break;
     case RECORD_LOCK:
         lock_request_get(c, &r->lock);
@@ -443,7 +443,7 @@ int record_next(struct record_reader *reader, struct record *r, struct tx_error 
     r->session = cur_u64(c);
     r->sequence = cur_u64(c);
     r->at_ms = cur_u64(c);
-    get_body(reader, r);
+    record_get_body(reader, r);
     if (c->bad || !valid(r)) {
         c->bad = true;
         return err_set(e, TX_ECORRUPT, "log entry: malformed record of type %u (%s)", type,

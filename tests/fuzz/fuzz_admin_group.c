@@ -106,9 +106,9 @@ WRAP(void, replog_transfer, struct replog *r, uint64_t id, replog_change_cb done
         __real_replog_transfer(r, id, done, arg);
 }
 
-WRAP(bool, group_has_line, const struct group *g)
+WRAP(bool, group_is_listening, const struct group *g)
 {
-    return at.begun || __real_group_has_line(g);
+    return at.begun || __real_group_is_listening(g);
 }
 
 WRAP(const char *, group_refusal, const struct group *g, uint64_t id)
@@ -141,11 +141,11 @@ WRAP(size_t, group_voters, const struct group *g)
     return !at.begun ? __real_group_voters(g) : at.outside ? 0 : 2;
 }
 
-WRAP(size_t, group_speakers, const struct group *g, struct leader_speaker out[PEER_NODES])
+WRAP(size_t, group_live_nodes, const struct group *g, struct leader_live_node out[PEER_NODES])
 {
     if (!at.begun)
-        return __real_group_speakers(g, out);
-    out[0] = (struct leader_speaker){.node = 1, .key = {1}};
+        return __real_group_live_nodes(g, out);
+    out[0] = (struct leader_live_node){.node = 1, .key = {1}};
     return at.outside ? 0 : 1;
 }
 

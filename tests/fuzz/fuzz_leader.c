@@ -228,7 +228,7 @@ static void check_permitted(const struct world *w, const struct caller *caller, 
 {
     const struct ledger *l = leader_ledger(w->d);
     const struct session *s = ledger_session(l, session);
-    const struct ledger_key *owner = s == NULL ? NULL : ledger_key(l, s->owner);
+    const struct ledger_key *owner = s == NULL ? NULL : ledger_get_key(l, s->owner);
 
     if (caller->key != NULL && owner != NULL)
         fuzz_check(strcmp(owner->name, caller->name) == 0);

@@ -20,8 +20,8 @@ static bool ask_decision(void *arg, const struct decision *d)
     fuzz_check(ledger_decision(l, d->id.session, d->id.sequence) == d);
     fuzz_check(d->id.group == ledger_group(l) && d->n_branches <= BRANCH_LIMIT);
     fuzz_check(ledger_session(l, d->id.session) != NULL);
-    fuzz_check(ledger_branch_standing(l, &d->id) <= STANDING_LOST);
-    fuzz_check(ledger_outcome(l, &d->id) <= STANDING_FOREIGN);
+    fuzz_check(ledger_branch_status(l, &d->id) <= STATUS_LOST);
+    fuzz_check(ledger_outcome(l, &d->id) <= STATUS_FOREIGN);
     return true;
 }
 

@@ -56,7 +56,7 @@ bool heuristic; /* of a branch; the record then waits for an operator */
 #ifdef RESTORED
 bool restored;
 bool asked_lost;  /* the client had asked the lost group: it may have decided */
-bool began_later; /* than the restore; the databases prove it (coordinator/leader/flights/moments.c) */
+bool began_later; /* than the restore; the databases prove it (coordinator/leader/flights/horizons.c) */
 #else
 #define restored false
 #endif
@@ -120,7 +120,7 @@ bool calm; /* no more crashes */
 
 #define DIRECT(i) ((i) < N - REMOTE)
 
-/* ledger_branch_standing(), ledger_outcome() */
+/* ledger_branch_status(), ledger_outcome() */
 #define presumed(l) (!l##_known || l##_session != OPEN || l##_acknowledged)
 #ifdef BREAK_STAGED_IS_PRESUMED
 #define stands(l) (l##_record == COMMIT || l##_record == ABORT)
@@ -129,7 +129,7 @@ bool calm; /* no more crashes */
 #define stands(l) (l##_record != NONE)
 #define STAGED_OUTCOME(l) OPEN
 #endif
-#define standing(l) (stands(l) -> l##_record : (restored -> FORGOTTEN : (presumed(l) -> ABORT : OPEN)))
+#define ledger_status(l) (stands(l) -> l##_record : (restored -> FORGOTTEN : (presumed(l) -> ABORT : OPEN)))
 
 #ifdef BREAK_FORGOTTEN_IS_ABORT
 #define NOT_KNOWN ABORT
@@ -356,13 +356,13 @@ active proctype Leader()
 end:
     do
     /* decide_request() */
-    :: d_step { ask_commit && flight == NONE && standing(log) == OPEN && REMOTE > 0 ->
+    :: d_step { ask_commit && flight == NONE && ledger_status(log) == OPEN && REMOTE > 0 ->
             flight = VOTES; asked_votes = true }
     :: d_step { MAY_COMMIT && ask_commit && flight == NONE &&
-                (standing(log) == OPEN && REMOTE == 0 || standing(log) == STAGED) ->
+                (ledger_status(log) == OPEN && REMOTE == 0 || ledger_status(log) == STAGED) ->
             flight = DECIDING; propose_commit = true }
     :: d_step { ask_abort && (flight == NONE || flight == VOTES) &&
-                (standing(log) == OPEN || standing(log) == STAGED) ->
+                (ledger_status(log) == OPEN || ledger_status(log) == STAGED) ->
             flight = DECIDING; propose_abort = true }
     /* commit_vote(), and COMMIT_OVERDUE: no vote in time counts as no. */
     :: d_step { MAY_COMMIT && flight == VOTES && ALL(VOTED_YES) -> flight = DECIDING; propose_commit = true }
@@ -371,13 +371,13 @@ end:
 #else
     :: d_step { flight == VOTES && (SOME(VOTED_NO) || !calm) -> flight = DECIDING; propose_abort = true }
 #endif
-    /* found.c, abort_old(): prepared for longer than the transaction's timeout. */
+    /* recovery.c, abort_old(): prepared for longer than the transaction's timeout. */
 #ifndef BREAK_NO_TIMEOUT
-    :: d_step { SOME(SEEN) && flight == NONE && standing(log) == OPEN ->
+    :: d_step { SOME(SEEN) && flight == NONE && ledger_status(log) == OPEN ->
             flight = DECIDING; BY_SCAN; propose_timeout = true }
 #endif
 #ifdef RESTORED
-    /* found.c, abort_later(): nobody can have asked the lost group to commit it. */
+    /* recovery.c, abort_later(): nobody can have asked the lost group to commit it. */
 #ifdef BREAK_LOST_IS_ABORTED
     :: d_step { restored && SOME(SEEN) && flight == NONE && log_record == NONE ->
 #else
@@ -395,22 +395,22 @@ end:
             propose_end = true }
 #ifdef PARALLEL
     /* decide.c, refuse(): it does not know a resource, or takes it so. */
-    :: d_step { !calm && tell_stage && flight == NONE && standing(log) == OPEN ->
+    :: d_step { !calm && tell_stage && flight == NONE && ledger_status(log) == OPEN ->
             flight = DECIDING; propose_timeout = true }
     /* staged.c. The client lives or not: the session is over, or the transaction's timeout, which may come at any time. */
 #ifndef BREAK_NO_RECOVERY
-    :: d_step { standing(log) == STAGED && !settling -> settling = true }
+    :: d_step { ledger_status(log) == STAGED && !settling -> settling = true }
 #ifdef BREAK_SOME_PREPARED
-    :: d_step { flight == NONE && standing(log) == STAGED && SOME(IS_THERE) ->
+    :: d_step { flight == NONE && ledger_status(log) == STAGED && SOME(IS_THERE) ->
 #else
-    :: d_step { MAY_COMMIT && flight == NONE && standing(log) == STAGED && ALL(IS_THERE) ->
+    :: d_step { MAY_COMMIT && flight == NONE && ledger_status(log) == STAGED && ALL(IS_THERE) ->
 #endif
             flight = DECIDING; propose_commit = true }
-    :: d_step { flight == NONE && standing(log) == STAGED && SOME(IS_NOT) ->
+    :: d_step { flight == NONE && ledger_status(log) == STAGED && SOME(IS_NOT) ->
             flight = DECIDING; propose_abort = true }
 #endif
 #ifdef BREAK_ABORT_UNSEEN
-    :: d_step { SOME(SEEN) && flight == NONE && standing(log) == STAGED -> flight = DECIDING; propose_abort = true }
+    :: d_step { SOME(SEEN) && flight == NONE && ledger_status(log) == STAGED -> flight = DECIDING; propose_abort = true }
 #endif
 #endif
     od
@@ -501,16 +501,16 @@ proctype Agent(byte i)
 end:
     do
     :: d_step { db[i] == PREPARED && !seen[i] && SCANS(i) -> seen[i] = true }
-    :: d_step { (seen[i] || flight == RESOLVING && !reported[i]) && standing(log) == COMMIT && !do_commit[i] ->
+    :: d_step { (seen[i] || flight == RESOLVING && !reported[i]) && ledger_status(log) == COMMIT && !do_commit[i] ->
             do_commit[i] = true }
-    :: d_step { (seen[i] || flight == RESOLVING && !reported[i]) && standing(log) == ABORT && !do_rollback[i] ->
+    :: d_step { (seen[i] || flight == RESOLVING && !reported[i]) && ledger_status(log) == ABORT && !do_rollback[i] ->
             do_rollback[i] = true }
 #ifdef BREAK_PRESUME_OPEN
     :: d_step { seen[i] && log_record == NONE && !do_rollback[i] -> do_rollback[i] = true }
 #endif
 #ifdef STALE
-    :: d_step { seen[i] && standing(stale) == COMMIT && !do_commit[i] -> do_commit[i] = true }
-    :: d_step { seen[i] && standing(stale) == ABORT && !do_rollback[i] -> do_rollback[i] = true }
+    :: d_step { seen[i] && ledger_status(stale) == COMMIT && !do_commit[i] -> do_commit[i] = true }
+    :: d_step { seen[i] && ledger_status(stale) == ABORT && !do_rollback[i] -> do_rollback[i] = true }
 #endif
     /* COMMIT PREPARED; not found: pg_xact_status() tells what became of it (rm_pg_finish.c). */
     :: d_step { do_commit[i] && db[i] == PREPARED -> commit_prepared(i); reported[i] = true; FORGET(i) }

@@ -48,7 +48,7 @@ void cover_commit(enum commit_state before, enum commit_event event, const struc
 {
     struct commit_row row;
 
-    for (size_t i = 0; commit_row(i, &row); i++) {
+    for (size_t i = 0; commit_get_row(i, &row); i++) {
         bool votes = (event == COMMIT_VOTED || event == COMMIT_REFUSED) && row.event == COMMIT_REPORTED;
 
         if (row.state == before && row.next == c->state && row.reason == c->why &&
@@ -91,7 +91,7 @@ unsigned cover_print(FILE *out, const struct tally *t, bool all)
     struct commit_row row;
     size_t n = 0;
 
-    for (; commit_row(n, &row); n++)
+    for (; commit_get_row(n, &row); n++)
         rows[n] = (struct cover_row){commit_state_name(row.state), event_names[row.event], row.reason,
                                      t->commit_rows[n] != 0};
     return cover_judge(out, &table, rows, n, all);

@@ -65,14 +65,14 @@ static void fail_cut(const struct sim_cut *c, const struct txid *id, const char 
 
 static bool recovery_commits(const struct sim_cut *c, const struct txid *id)
 {
-    enum standing standing = ledger_branch_standing(c->restored, id);
+    enum ledger_status status = ledger_branch_status(c->restored, id);
 
-    if (standing == STANDING_STAGED)
+    if (status == STATUS_STAGED)
         return count_branches(c, id, was_in_doubt) ==
                ledger_decision(c->restored, id->session, id->sequence)->n_branches;
-    if (standing != STANDING_COMMIT && standing != STANDING_ABORT)
+    if (status != STATUS_COMMIT && status != STATUS_ABORT)
         fail_cut(c, id, "leaves it to an operator");
-    return standing == STANDING_COMMIT;
+    return status == STATUS_COMMIT;
 }
 
 static bool is_included(const struct sim_cut *c, const struct work_item *w)

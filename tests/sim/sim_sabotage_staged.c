@@ -5,10 +5,10 @@
 #include "coordinator/ledger/ledger.h"
 #include "tests/sim/sim.h"
 
-enum standing __real_ledger_branch_standing(const struct ledger *l, const struct txid *id);
-enum standing __wrap_ledger_branch_standing(const struct ledger *l, const struct txid *id);
-enum standing __real_ledger_outcome(const struct ledger *l, const struct txid *id);
-enum standing __wrap_ledger_outcome(const struct ledger *l, const struct txid *id);
+enum ledger_status __real_ledger_branch_status(const struct ledger *l, const struct txid *id);
+enum ledger_status __wrap_ledger_branch_status(const struct ledger *l, const struct txid *id);
+enum ledger_status __real_ledger_outcome(const struct ledger *l, const struct txid *id);
+enum ledger_status __wrap_ledger_outcome(const struct ledger *l, const struct txid *id);
 void __real_staged_vote(struct leader *d, struct flight *f, struct commit_branch *b,
                         const struct wire_report *r);
 void __wrap_staged_vote(struct leader *d, struct flight *f, struct commit_branch *b,
@@ -17,21 +17,21 @@ void __real_staged_settle(struct leader *d, struct flight *f);
 void __wrap_staged_settle(struct leader *d, struct flight *f);
 
 /* As if there were no record. */
-static enum standing presume(const struct ledger *l, const struct txid *id, enum standing standing)
+static enum ledger_status presume(const struct ledger *l, const struct txid *id, enum ledger_status status)
 {
     const struct session *s = ledger_session(l, id->session);
 
-    if (standing != STANDING_STAGED || sim_options.sabotage != SABOTAGE_STAGED_IS_PRESUMED)
-        return standing;
-    return s != NULL && s->state == SESSION_OPEN ? STANDING_OPEN : STANDING_ABORT;
+    if (status != STATUS_STAGED || sim_options.sabotage != SABOTAGE_STAGED_IS_PRESUMED)
+        return status;
+    return s != NULL && s->state == SESSION_OPEN ? STATUS_OPEN : STATUS_ABORT;
 }
 
-enum standing __wrap_ledger_branch_standing(const struct ledger *l, const struct txid *id)
+enum ledger_status __wrap_ledger_branch_status(const struct ledger *l, const struct txid *id)
 {
-    return presume(l, id, __real_ledger_branch_standing(l, id));
+    return presume(l, id, __real_ledger_branch_status(l, id));
 }
 
-enum standing __wrap_ledger_outcome(const struct ledger *l, const struct txid *id)
+enum ledger_status __wrap_ledger_outcome(const struct ledger *l, const struct txid *id)
 {
     return presume(l, id, __real_ledger_outcome(l, id));
 }

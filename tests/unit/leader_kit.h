@@ -174,7 +174,7 @@ static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t nu
 {
     const uint8_t key[KEY_SIZE] = {number};
 
-    return ledger_key(leader_ledger(k->d), key);
+    return ledger_get_key(leader_ledger(k->d), key);
 }
 
 /* The newest answer to request `number`; false where there is none. */

@@ -77,7 +77,7 @@ static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t nu
 {
     const uint8_t key[KEY_SIZE] = {number};
 
-    return ledger_key(k->l, key);
+    return ledger_get_key(k->l, key);
 }
 
 /* CLOSE, EXPIRE, DROP: of a session; END, FORGET: of a transaction. */

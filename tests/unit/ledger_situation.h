@@ -106,7 +106,7 @@ static inline void describe(const struct kit *k, char out[32])
             record[n++] = heuristics[d->heuristic];
         record[n] = '\0';
     }
-    snprintf(out, 32, "%s:%s:%c%c", session, record, standings[ledger_branch_standing(k->l, &id)],
+    snprintf(out, 32, "%s:%s:%c%c", session, record, standings[ledger_branch_status(k->l, &id)],
              standings[ledger_outcome(k->l, &id)]);
 }
 

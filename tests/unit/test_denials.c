@@ -80,8 +80,8 @@ static void test_the_other_resource_is_served(void **state)
     assert_located("bank_a");
     e = kit_expect_error(k, locate("bank_b"), TX_ENOTFOUND);
     assert_non_null(strstr(e.text, "its key \"office\" does not name this resource"));
-    assert_non_null(ledger_resource(leader_ledger(k->d), "bank_a"));
-    assert_null(ledger_resource(leader_ledger(k->d), "bank_b"));
+    assert_non_null(ledger_get_resource(leader_ledger(k->d), "bank_a"));
+    assert_null(ledger_get_resource(leader_ledger(k->d), "bank_b"));
 }
 
 static void test_operators_see_it(void **state)

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "coordinator/group/keys_ahead.h"
-#include "coordinator/group/told_keys.h"
+#include "coordinator/group/relayed_keys.h"
 
 enum { GROUP = 7, LEFT = 1, STAYS, COMES, CLIENT };
 
@@ -50,7 +50,7 @@ static struct ledger *two_nodes(void)
 static bool trusted(const struct ledger *l, uint8_t number)
 {
     const uint8_t key[KEY_SIZE] = {number};
-    const struct ledger_key *k = ledger_key(l, key);
+    const struct ledger_key *k = ledger_get_key(l, key);
 
     return k != NULL && !k->revoked && (k->roles & ROLE_COORDINATOR) != 0;
 }
@@ -110,7 +110,7 @@ static void test_restored(void **state)
 
 static void test_told(void **state)
 {
-    static struct told_keys told;
+    static struct relayed_keys told;
     const uint8_t comes[KEY_SIZE] = {COMES}, left[KEY_SIZE] = {LEFT}, client[KEY_SIZE] = {CLIENT},
                   stays[KEY_SIZE] = {STAYS};
     struct ledger *l = two_nodes();
@@ -119,21 +119,21 @@ static void test_told(void **state)
     (void)state;
     buf_init(&old);
     buf_init(&new);
-    told_keys_write(l, &old);
+    relayed_keys_write(l, &old);
     apply(l, key_record(RECORD_ADD_KEY, COMES, ROLE_COORDINATOR));
     apply(l, key_record(RECORD_ADD_KEY, CLIENT, ROLE_CLIENT));
     apply(l, key_record(RECORD_REVOKE_KEY, LEFT, 0));
-    told_keys_write(l, &new);
-    assert_true(told_keys_read(&told, stays, old.data, old.len));
-    assert_string_equal(told_keys_name(&told, left), "left");
-    assert_null(told_keys_name(&told, comes));
-    assert_true(told_keys_read(&told, stays, new.data, new.len));
-    assert_true(told_keys_read(&told, stays, old.data, old.len)); /* late: changes nothing */
-    assert_null(told_keys_name(&told, left));
-    assert_string_equal(told_keys_name(&told, comes), "comes");
-    assert_null(told_keys_name(&told, client));
+    relayed_keys_write(l, &new);
+    assert_true(relayed_keys_read(&told, stays, old.data, old.len));
+    assert_string_equal(relayed_keys_name(&told, left), "left");
+    assert_null(relayed_keys_name(&told, comes));
+    assert_true(relayed_keys_read(&told, stays, new.data, new.len));
+    assert_true(relayed_keys_read(&told, stays, old.data, old.len)); /* late: changes nothing */
+    assert_null(relayed_keys_name(&told, left));
+    assert_string_equal(relayed_keys_name(&told, comes), "comes");
+    assert_null(relayed_keys_name(&told, client));
     for (size_t len = 0; len < new.len; len++)
-        assert_false(told_keys_read(&told, stays, new.data, len));
+        assert_false(relayed_keys_read(&told, stays, new.data, len));
     buf_release(&old);
     buf_release(&new);
     ledger_free(l);

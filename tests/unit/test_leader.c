@@ -333,26 +333,26 @@ static void expect_taken(struct kit *k, uint32_t pull)
 static void test_two_agents_of_one_name(void **state)
 {
     struct kit *k = kit_new(NULL);
-    struct leader_namesake n;
+    struct leader_name_clash n;
 
     (void)state;
     expect_taken(k, kit_pull_as(k, "agent-a", 2, true, NULL, 0));
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
-    assert_null(leader_namesake(k->d, k->now)); /* it may have been on the way */
-    assert_false(leader_take_namesake(k->d, &n));
+    assert_null(leader_clashing_name(k->d, k->now)); /* it may have been on the way */
+    assert_false(leader_take_name_clash(k->d, &n));
     kit_pass(k, 2500);
     expect_taken(k, kit_pull_as(k, "agent-a", 2, false, NULL, 0));
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
-    assert_string_equal(leader_namesake(k->d, k->now), "agent-a");
-    assert_true(leader_take_namesake(k->d, &n));
+    assert_string_equal(leader_clashing_name(k->d, k->now), "agent-a");
+    assert_true(leader_take_name_clash(k->d, &n));
     assert_string_equal(n.name, "agent-a");
-    assert_false(leader_take_namesake(k->d, &n));
+    assert_false(leader_take_name_clash(k->d, &n));
     expect_taken(k, kit_pull_as(k, "agent-a", 3, true, NULL, 0)); /* the newer one is restarted */
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
     kit_pass(k, 10050); /* and ends for good */
     expect_taken(k, kit_pull_as(k, "agent-a", 1, true, NULL, 0));
     kit_pass(k, 61000);
-    assert_null(leader_namesake(k->d, k->now));
+    assert_null(leader_clashing_name(k->d, k->now));
     kit_free(k);
 }
 

@@ -321,12 +321,12 @@ static void test_remove_resource(void **state)
     assert_int_equal(remove_resource(k, "bank_a", &o), 0);
     kit_turn(k);
     assert_int_equal(o.calls, 1);
-    assert_null(ledger_resource(leader_ledger(k->d), "bank_a"));
+    assert_null(ledger_get_resource(leader_ledger(k->d), "bank_a"));
     pull = kit_pull(k, NULL, 0); /* it was only asleep: it is asked to tell its resources again */
     kit_turn(k);
     assert_false(is_introduced(k, pull));
     kit_agent(k);
-    assert_non_null(ledger_resource(leader_ledger(k->d), "bank_a"));
+    assert_non_null(ledger_get_resource(leader_ledger(k->d), "bank_a"));
     kit_free(k);
 }
 

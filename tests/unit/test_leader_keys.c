@@ -155,9 +155,9 @@ static void test_revoking_coordinators(void **state)
 static void test_spare_keys_of_coordinators(void **state)
 {
     const uint64_t ids[] = {1, 2, 3};
-    const struct leader_speaker speakers[] = {{1, {NODE}}, {2, {NODE + 1}}, {3, {NODE + 2}}};
-    const struct leader_revocation all_are_up = {.speakers = speakers, .n_speakers = 3};
-    const struct leader_revocation two_are_up = {.speakers = speakers, .n_speakers = 2};
+    const struct leader_live_node live_nodes[] = {{1, {NODE}}, {2, {NODE + 1}}, {3, {NODE + 2}}};
+    const struct leader_revocation all_are_up = {.live_nodes = live_nodes, .n_live_nodes = 3};
+    const struct leader_revocation two_are_up = {.live_nodes = live_nodes, .n_live_nodes = 2};
     struct kit *k = kit_bare(NULL);
 
     (void)state;

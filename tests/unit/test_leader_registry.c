@@ -58,7 +58,7 @@ static void test_definitions(void **state)
     assert_non_null(d); /* there is none, and the agent is told so */
     assert_string_equal(d->name, "bank_r");
     assert_null(d->kind);
-    assert_null(ledger_resource(leader_ledger(k->d), "bank_r"));
+    assert_null(ledger_get_resource(leader_ledger(k->d), "bank_r"));
     r.definition = d->mark;
     pull = pull_registry(k, &r);
     kit_turn(k);

@@ -126,13 +126,13 @@ static void test_foreign(void **state)
 
     (void)state;
     situation(&k, "oC");
-    assert_int_equal(ledger_branch_standing(k.l, &right), STANDING_COMMIT);
-    assert_int_equal(ledger_branch_standing(k.l, &group), STANDING_FOREIGN);
-    assert_int_equal(ledger_branch_standing(k.l, &later), STANDING_FOREIGN);
-    assert_int_equal(ledger_branch_standing(k.l, &none), STANDING_FOREIGN);
-    assert_int_equal(ledger_branch_standing(k.l, &nonce), STANDING_FOREIGN);
-    assert_int_equal(ledger_outcome(k.l, &group), STANDING_FOREIGN);
-    assert_int_equal(ledger_outcome(k.l, &nonce), STANDING_FOREIGN);
+    assert_int_equal(ledger_branch_status(k.l, &right), STATUS_COMMIT);
+    assert_int_equal(ledger_branch_status(k.l, &group), STATUS_FOREIGN);
+    assert_int_equal(ledger_branch_status(k.l, &later), STATUS_FOREIGN);
+    assert_int_equal(ledger_branch_status(k.l, &none), STATUS_FOREIGN);
+    assert_int_equal(ledger_branch_status(k.l, &nonce), STATUS_FOREIGN);
+    assert_int_equal(ledger_outcome(k.l, &group), STATUS_FOREIGN);
+    assert_int_equal(ledger_outcome(k.l, &nonce), STATUS_FOREIGN);
     kit_release(&k);
 }
 
@@ -144,12 +144,12 @@ static void test_gone_session_takes_any_nonce(void **state)
 
     (void)state;
     situation(&k, "oxd");
-    assert_int_equal(ledger_branch_standing(k.l, &other), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
     event(&k, 'r');
-    assert_int_equal(ledger_branch_standing(k.l, &other), STANDING_ABORT);
-    assert_int_equal(ledger_outcome(k.l, &other), STANDING_FORGOTTEN);
+    assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
+    assert_int_equal(ledger_outcome(k.l, &other), STATUS_FORGOTTEN);
     kit_restore(&k);
-    assert_int_equal(ledger_branch_standing(k.l, &other), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
     assert_int_equal(ledger_decision(k.l, 1, 1)->id.nonce, 0);
     /* It fences like any session that is gone, and takes no acknowledgements. */
     kit_acknowledge(&k, 1, 2, 2);
@@ -192,7 +192,7 @@ static void test_drop_session(void **state)
     assert_null(ledger_decision(k.l, 1, 1));
     assert_non_null(ledger_decision(k.l, 1, 2));
     assert_int_equal(ledger_session(k.l, 1)->n_decisions, 1);
-    assert_int_equal(ledger_outcome(k.l, &dropped), STANDING_FORGOTTEN);
+    assert_int_equal(ledger_outcome(k.l, &dropped), STATUS_FORGOTTEN);
     /* It was COMMIT: a late double must not be told ABORT now. */
     kit_decide(&k, 1, 1, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
     assert_int_equal(k.result.verdict, VERDICT_NONE);
@@ -303,7 +303,7 @@ static void test_forget_keeps_what_others_need(void **state)
 
     (void)state;
     situation(&k, "oCrkf");
-    assert_int_equal(ledger_branch_standing(k.l, &id), STANDING_COMMIT);
+    assert_int_equal(ledger_branch_status(k.l, &id), STATUS_COMMIT);
     event(&k, 'e');
     assert_null(ledger_decision(k.l, 1, 1));
     kit_release(&k);
@@ -335,13 +335,13 @@ static void test_resources(void **state)
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_b", "postgresql");
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "mariadb");
     assert_int_equal(kit_counts(&k).resources, 2);
-    assert_string_equal(ledger_resource(k.l, "bank_a")->kind, "mariadb");
-    assert_int_equal(ledger_resource(k.l, "bank_a")->added_ms, 1001);
+    assert_string_equal(ledger_get_resource(k.l, "bank_a")->kind, "mariadb");
+    assert_int_equal(ledger_get_resource(k.l, "bank_a")->added_ms, 1001);
     kit_restore(&k);
-    assert_string_equal(ledger_resource(k.l, "bank_a")->kind, "mariadb");
+    assert_string_equal(ledger_get_resource(k.l, "bank_a")->kind, "mariadb");
     kit_resource(&k, RECORD_REMOVE_RESOURCE, "bank_a", NULL);
     kit_resource(&k, RECORD_REMOVE_RESOURCE, "bank_c", NULL);
-    assert_null(ledger_resource(k.l, "bank_a"));
+    assert_null(ledger_get_resource(k.l, "bank_a"));
     assert_int_equal(kit_counts(&k).resources, 1);
     kit_release(&k);
 }

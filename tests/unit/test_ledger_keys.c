@@ -116,9 +116,9 @@ static void test_revoking_is_a_fence(void **state)
     kit_decide(&k, 1, 2, VERDICT_COMMIT, ORIGIN_CLIENT, 1);
     assert_int_equal(k.result.verdict, VERDICT_ABORT);
     assert_true(k.result.fenced);
-    assert_int_equal(ledger_branch_standing(k.l, &id), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &id), STATUS_ABORT);
     id.sequence = 1;
-    assert_int_equal(ledger_branch_standing(k.l, &id), STANDING_COMMIT);
+    assert_int_equal(ledger_branch_status(k.l, &id), STATUS_COMMIT);
     kit_key(&k, 1, "shop", 0, NULL);
     assert_int_equal(k.result.n_expired, 0);
     kit_release(&k);
@@ -261,11 +261,11 @@ static void test_bound(void **state)
         r.key.key[1] = (uint8_t)(i >> 8);
         kit_apply(&k, r);
     }
-    assert_null(ledger_key(k.l, r.key.key));
+    assert_null(ledger_get_key(k.l, r.key.key));
     assert_int_equal(kit_counts(&k).keys, KEY_LIMIT);
     r.type = RECORD_REVOKE_KEY;
     kit_apply(&k, r); /* never heard of, and no room */
-    assert_null(ledger_key(k.l, r.key.key));
+    assert_null(ledger_get_key(k.l, r.key.key));
     kit_key(&k, 1, "shop", 0, NULL);
     assert_true(kit_known(&k, 1)->revoked);
     assert_int_equal(kit_counts(&k).keys, KEY_LIMIT);

@@ -192,8 +192,8 @@ static void assert_backup_survives(void (*before)(struct kit *k), size_t session
         countdown_set(0);
         assert_true(rc == 0 || rc == TX_ENOMEM);
         assert_int_equal(kit_counts(&k).sessions, rc == 0 ? sessions : 0);
-        assert_non_null(ledger_node(k.l, 2));
-        assert_int_equal(ledger_branch_standing(k.l, &later), rc == 0 ? STANDING_LOST : STANDING_FOREIGN);
+        assert_non_null(ledger_get_node(k.l, 2));
+        assert_int_equal(ledger_branch_status(k.l, &later), rc == 0 ? STATUS_LOST : STATUS_FOREIGN);
     }
     buf_release(&backup);
     kit_release(&k);

@@ -195,20 +195,20 @@ static void model_acknowledge(struct model_session *s, uint64_t from, uint64_t t
     }
 }
 
-static enum standing model_standing(const struct model *m, uint64_t session, uint64_t sequence, bool branch)
+static enum ledger_status model_status(const struct model *m, uint64_t session, uint64_t sequence, bool branch)
 {
     const struct model_session *s = &m->s[session];
     const struct model_transaction *t = &s->t[sequence];
 
     if (s->state == MODEL_NEVER)
-        return STANDING_FOREIGN;
+        return STATUS_FOREIGN;
     if (t->record && t->verdict == VERDICT_STAGED)
-        return STANDING_STAGED;
+        return STATUS_STAGED;
     if (t->record && (branch || !t->presumed))
-        return t->verdict == VERDICT_COMMIT ? STANDING_COMMIT : STANDING_ABORT;
+        return t->verdict == VERDICT_COMMIT ? STATUS_COMMIT : STATUS_ABORT;
     if (model_forgotten(s) || t->acknowledged)
-        return branch ? STANDING_ABORT : STANDING_FORGOTTEN;
-    return s->state == MODEL_OPEN ? STANDING_OPEN : STANDING_ABORT;
+        return branch ? STATUS_ABORT : STATUS_FORGOTTEN;
+    return s->state == MODEL_OPEN ? STATUS_OPEN : STATUS_ABORT;
 }
 
 /* A random record. */
@@ -315,8 +315,8 @@ static void compare_transaction(const struct model *m, const struct kit *k, uint
     const struct decision *d = ledger_decision(k->l, session, sequence);
     const struct txid id = {GROUP, session, sequence, m->s[session].nonce};
 
-    assert_int_equal(ledger_branch_standing(k->l, &id), model_standing(m, session, sequence, true));
-    assert_int_equal(ledger_outcome(k->l, &id), model_standing(m, session, sequence, false));
+    assert_int_equal(ledger_branch_status(k->l, &id), model_status(m, session, sequence, true));
+    assert_int_equal(ledger_outcome(k->l, &id), model_status(m, session, sequence, false));
     assert_int_equal(d != NULL, t->record);
     if (d == NULL)
         return;

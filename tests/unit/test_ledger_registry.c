@@ -4,7 +4,7 @@
 static void assert_resource(const struct kit *k, const char *kind, const char *settings, uint64_t added_ms,
                             uint64_t altered_ms)
 {
-    const struct ledger_resource *r = ledger_resource(k->l, "bank_a");
+    const struct ledger_resource *r = ledger_get_resource(k->l, "bank_a");
 
     assert_non_null(r);
     assert_string_equal(r->kind, kind);
@@ -20,7 +20,7 @@ static void test_declared_resources(void **state)
     (void)state;
     kit_init(&k);
     kit_declare(&k, "bank_a", NULL, "host=x"); /* not there */
-    assert_null(ledger_resource(k.l, "bank_a"));
+    assert_null(ledger_get_resource(k.l, "bank_a"));
     kit_declare(&k, "bank_a", "postgresql", "host=a");
     assert_resource(&k, "postgresql", "host=a", 1002, 0);
     kit_declare(&k, "bank_a", "mariadb", "host=b");           /* the first one stands, */
@@ -30,9 +30,9 @@ static void test_declared_resources(void **state)
     assert_resource(&k, "postgresql", "host=c", 1002, 1005);
     kit_restore(&k);
     assert_resource(&k, "postgresql", "host=c", 1002, 1005);
-    assert_true(ledger_resource(k.l, "bank_a")->declared);
+    assert_true(ledger_get_resource(k.l, "bank_a")->declared);
     kit_resource(&k, RECORD_REMOVE_RESOURCE, "bank_a", NULL);
-    assert_null(ledger_resource(k.l, "bank_a"));
+    assert_null(ledger_get_resource(k.l, "bank_a"));
     kit_release(&k);
 }
 
@@ -44,10 +44,10 @@ static void test_brought_resource_altered(void **state)
     (void)state;
     kit_init(&k);
     kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "postgresql");
-    assert_false(ledger_resource(k.l, "bank_a")->declared);
+    assert_false(ledger_get_resource(k.l, "bank_a")->declared);
     assert_resource(&k, "postgresql", "", 1001, 0);
     kit_declare(&k, "bank_a", NULL, "host=a");
-    assert_true(ledger_resource(k.l, "bank_a")->declared);
+    assert_true(ledger_get_resource(k.l, "bank_a")->declared);
     assert_resource(&k, "postgresql", "host=a", 1001, 1002);
     kit_release(&k);
 }
@@ -60,11 +60,11 @@ static void test_trial(void **state)
 
     (void)state;
     kit_init(&k);
-    assert_int_equal(ledger_branch_standing(k.l, &id), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &id), STATUS_ABORT);
     (void)kit_open(&k, 5);
-    assert_int_equal(ledger_branch_standing(k.l, &id), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &id), STATUS_ABORT);
     id.group++;
-    assert_int_equal(ledger_branch_standing(k.l, &id), STANDING_FOREIGN);
+    assert_int_equal(ledger_branch_status(k.l, &id), STATUS_FOREIGN);
     kit_release(&k);
 }
 

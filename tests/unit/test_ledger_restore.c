@@ -74,13 +74,13 @@ static void test_what_the_backup_knows_stands(void **state)
 
     (void)state;
     restore(&k);
-    assert_int_equal(ledger_branch_standing(k.l, &decided), STANDING_COMMIT);
-    assert_int_equal(ledger_outcome(k.l, &decided), STANDING_COMMIT);
-    assert_int_equal(ledger_branch_standing(k.l, &acknowledged), STANDING_ABORT);
-    assert_int_equal(ledger_branch_standing(k.l, &closed), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &decided), STATUS_COMMIT);
+    assert_int_equal(ledger_outcome(k.l, &decided), STATUS_COMMIT);
+    assert_int_equal(ledger_branch_status(k.l, &acknowledged), STATUS_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &closed), STATUS_ABORT);
     assert_int_equal(ledger_session(k.l, 1)->state, SESSION_EXPIRED);
-    assert_string_equal(ledger_node(k.l, 1)->address, "tcp://new:7401");
-    assert_null(ledger_node(k.l, 2));
+    assert_string_equal(ledger_get_node(k.l, 1)->address, "tcp://new:7401");
+    assert_null(ledger_get_node(k.l, 2));
     kit_release(&k);
 }
 
@@ -105,8 +105,8 @@ static void test_keys_go_along(void **state)
 
 static void assert_lost(struct kit *k, struct txid id)
 {
-    assert_int_equal(ledger_branch_standing(k->l, &id), STANDING_LOST);
-    assert_int_equal(ledger_outcome(k->l, &id), STANDING_FORGOTTEN);
+    assert_int_equal(ledger_branch_status(k->l, &id), STATUS_LOST);
+    assert_int_equal(ledger_outcome(k->l, &id), STATUS_FORGOTTEN);
 }
 
 /* Whoever has seen that it began after the restore may abort it. The first decision stands, as ever. */
@@ -119,7 +119,7 @@ static void test_what_began_later_is_aborted(void **state)
     restore(&k);
     kit_decide(&k, 3, 1, VERDICT_ABORT, ORIGIN_INSPECTION, 2);
     assert_true(k.result.first && k.result.verdict == VERDICT_ABORT);
-    assert_int_equal(ledger_branch_standing(k.l, &later), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &later), STATUS_ABORT);
     kit_decide(&k, 3, 1, VERDICT_COMMIT, ORIGIN_OPERATOR, 2);
     assert_int_equal(k.result.verdict, VERDICT_ABORT);
     kit_release(&k);
@@ -166,8 +166,8 @@ static void test_an_operator_decides_what_is_lost(void **state)
     assert_int_equal(k.result.verdict, VERDICT_ABORT);
     kit_decide(&k, 3, 1, VERDICT_COMMIT, ORIGIN_OPERATOR, 1);
     assert_int_equal(k.result.verdict, VERDICT_ABORT);
-    assert_int_equal(ledger_branch_standing(k.l, &early), STANDING_COMMIT);
-    assert_int_equal(ledger_branch_standing(k.l, &late), STANDING_ABORT);
+    assert_int_equal(ledger_branch_status(k.l, &early), STATUS_COMMIT);
+    assert_int_equal(ledger_branch_status(k.l, &late), STATUS_ABORT);
     kit_release(&k);
 }
 
@@ -204,7 +204,7 @@ static void test_what_was_staged_is_lost(void **state)
         assert_lost(&k, ids[i]);
         kit_decide(&k, ids[i].session, ids[i].sequence, VERDICT_COMMIT, ORIGIN_OPERATOR, 2);
         assert_int_equal(k.result.verdict, VERDICT_COMMIT);
-        assert_int_equal(ledger_branch_standing(k.l, &ids[i]), STANDING_COMMIT);
+        assert_int_equal(ledger_branch_status(k.l, &ids[i]), STATUS_COMMIT);
     }
     kit_release(&before);
     kit_release(&k);
@@ -245,7 +245,7 @@ static void test_new_sessions_are_far_off(void **state)
     kit_open(&k, 201);
     assert_true(k.result.session > 1ULL << 32);
     id = id_of(k.result.session, 1, 201);
-    assert_int_equal(ledger_branch_standing(k.l, &id), STANDING_OPEN);
+    assert_int_equal(ledger_branch_status(k.l, &id), STATUS_OPEN);
     kit_decide(&k, id.session, 1, VERDICT_COMMIT, ORIGIN_CLIENT, 1);
     assert_int_equal(k.result.verdict, VERDICT_COMMIT);
     kit_release(&k);
@@ -362,12 +362,12 @@ static void test_a_rewound_ledger_lacks_no_decision(void **state)
 {
     static const struct {
         struct txid id;
-        enum standing standing;
-    } cases[] = {{{GROUP, 1, 1, 101}, STANDING_COMMIT},
-                 {{GROUP, 1, 3, 101}, STANDING_STAGED},
-                 {{GROUP, 1, 4, 101}, STANDING_ABORT},
-                 {{GROUP, 3, 1, 103}, STANDING_ABORT},
-                 {{GROUP, 4, 1, 104}, STANDING_LOST}};
+        enum ledger_status status;
+    } cases[] = {{{GROUP, 1, 1, 101}, STATUS_COMMIT},
+                 {{GROUP, 1, 3, 101}, STATUS_STAGED},
+                 {{GROUP, 1, 4, 101}, STATUS_ABORT},
+                 {{GROUP, 3, 1, 103}, STATUS_ABORT},
+                 {{GROUP, 4, 1, 104}, STATUS_LOST}};
     struct kit k;
     struct buf b;
 
@@ -384,7 +384,7 @@ static void test_a_rewound_ledger_lacks_no_decision(void **state)
     kit_decide(&k, 1, 4, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
     kit_restore(&k);
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
-        assert_int_equal(ledger_branch_standing(k.l, &cases[i].id), cases[i].standing);
+        assert_int_equal(ledger_branch_status(k.l, &cases[i].id), cases[i].status);
     buf_release(&b);
     kit_release(&k);
 }

@@ -192,7 +192,7 @@ static int restore_with_another_node(size_t nodes, uint64_t id)
     buf_put_str(&b, "tcp://other");
     buf_put_bytes(&b, snapshot.data + at, snapshot.len - at);
     rc = ledger_restore(k.l, b.data, b.len, NULL);
-    assert_true(rc != 0 || ledger_node(k.l, id) != NULL);
+    assert_true(rc != 0 || ledger_get_node(k.l, id) != NULL);
     buf_release(&b);
     buf_release(&snapshot);
     kit_release(&k);

@@ -136,7 +136,7 @@ static void test_the_session_stays(void **state)
     (void)state;
     situation(&k, "oSckd");
     assert_int_equal(ledger_session(k.l, 1)->transaction_timeout_ms, 60000);
-    assert_int_equal(ledger_branch_standing(k.l, &other), STANDING_FOREIGN);
+    assert_int_equal(ledger_branch_status(k.l, &other), STATUS_FOREIGN);
     event(&k, 'I');
     event(&k, 'e');
     assert_null(ledger_session(k.l, 1));

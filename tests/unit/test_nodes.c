@@ -7,7 +7,7 @@ static const uint64_t members[MEMBERS] = {KIT_NODE, 2, 3};
 
 static const char *address_of(struct kit *k, uint64_t id)
 {
-    const struct ledger_node *n = ledger_node(leader_ledger(k->d), id);
+    const struct ledger_node *n = ledger_get_node(leader_ledger(k->d), id);
 
     return n != NULL ? n->address : NULL;
 }

@@ -12,28 +12,28 @@
 
 /* Notes who sent this PULL and which resources it serves. Returns NULL if the PULL is an old one, or if it
  * was refused; the refusal is sent. */
-struct known_agent *agents_heard(struct leader *d, const struct caller *caller, const struct reply_to *from,
+struct known_agent *agents_heard(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                                  const struct wire_pull *m);
 /* Keeps the PULL open for work. Call it after its reports were handled. */
-void agents_wait(struct leader *d, struct known_agent *a, const struct reply_to *from,
+void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to *from,
                  const struct wire_pull *m);
-void agents_locate(struct leader *d, const struct reply_to *from, const struct wire_locate *m);
+void agents_locate(struct leader *ld, const struct reply_to *from, const struct wire_locate *m);
 
 /* Returns the proof of this branch in the transaction's record, or NULL. */
-const char *agents_proof(const struct leader *d, const struct txid *id, uint16_t branch, const char *resource);
+const char *agents_proof(const struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
 
 /* The clients' keys have changed: sends them to the agents. */
-void agents_keys_changed(struct leader *d);
+void agents_keys_changed(struct leader *ld);
 /* Likewise. Agents with keys of this name may now serve more resources, and are asked for their list again. */
-void agents_granted(struct leader *d, const char *key_name);
+void agents_granted(struct leader *ld, const char *key_name);
 /* Removes the agent with this key; its work goes to the next agent. Also sends the changed keys to the
  * others. */
-void agents_revoked(struct leader *d, const uint8_t key[KEY_SIZE]);
+void agents_revoked(struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Counts every agent as heard from just now. */
-void agents_refresh(struct leader *d);
-void agents_tick(struct leader *d);
+void agents_refresh(struct leader *ld);
+void agents_tick(struct leader *ld);
 /* Answers the open PULLs of agents that have work. */
-void agents_flush(struct leader *d);
-void agents_clear(struct leader *d, bool tell);
+void agents_flush(struct leader *ld);
+void agents_clear(struct leader *ld, bool notify);
 
 #endif

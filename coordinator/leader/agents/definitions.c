@@ -21,52 +21,53 @@ static uint64_t mark_of(const struct ledger_resource *r)
     return h > DEFINITION_NONE ? h : h + 2;
 }
 
-/* Returns the definition that the agent in this seat must have. An agent's own settings take precedence,
+/* Returns the definition that the agent in this binding must have. An agent's own settings take precedence,
  * unless it opened the resource as another kind than the registry's. */
-static struct wire_definition definition_for(const struct leader *d, const struct seat *seat)
+static struct wire_definition definition_for(const struct leader *ld, const struct binding *binding)
 {
-    const struct ledger_resource *r = ledger_resource(d->ledger, seat->served->name);
-    const struct wire_definition none = {.name = seat->served->name, .mark = DEFINITION_NONE};
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
+    const struct wire_definition none = {.name = binding->served->name, .mark = DEFINITION_NONE};
 
-    if (r == NULL || !r->declared || (!seat->by_registry && strcmp(r->kind, seat->kind) == 0))
+    if (r == NULL || !r->declared || (!binding->by_registry && strcmp(r->kind, binding->kind) == 0))
         return none;
     return (struct wire_definition){
         .name = r->name, .mark = mark_of(r), .kind = r->kind, .settings = r->settings};
 }
 
-void definitions_judge(struct leader *d, struct seat *seat)
+void definitions_update(struct leader *ld, struct binding *binding)
 {
-    const struct ledger_resource *r = ledger_resource(d->ledger, seat->served->name);
-    uint64_t told = seat->definition == 0 && !seat->by_registry ? DEFINITION_NONE : seat->definition;
+    const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);
+    uint64_t current =
+        binding->definition == 0 && !binding->by_registry ? DEFINITION_NONE : binding->definition;
 
-    seat->fit = seat->kind[0] != '\0' && (r == NULL || strcmp(r->kind, seat->kind) == 0);
-    seat->define = told != definition_for(d, seat).mark;
-    d->work_dirty = d->work_dirty || seat->define;
+    binding->fit = binding->kind[0] != '\0' && (r == NULL || strcmp(r->kind, binding->kind) == 0);
+    binding->define = current != definition_for(ld, binding).mark;
+    ld->work_dirty = ld->work_dirty || binding->define;
 }
 
 bool definitions_due(const struct known_agent *a)
 {
-    const struct seat *seat;
+    const struct binding *binding;
 
-    DL_FOREACH(a->seats, seat)
+    DL_FOREACH(a->bindings, binding)
     {
-        if (seat->define)
+        if (binding->define)
             return true;
     }
     return false;
 }
 
-size_t definitions_take(struct leader *d, struct known_agent *a)
+size_t definitions_take(struct leader *ld, struct known_agent *a)
 {
-    struct seat *seat;
+    struct binding *binding;
     size_t n = 0;
 
-    DL_FOREACH(a->seats, seat)
+    DL_FOREACH(a->bindings, binding)
     {
-        if (!seat->define || n == RESOURCE_LIMIT)
+        if (!binding->define || n == RESOURCE_LIMIT)
             continue;
-        d->definitions[n++] = definition_for(d, seat);
-        seat->define = false;
+        ld->definitions[n++] = definition_for(ld, binding);
+        binding->define = false;
     }
     return n;
 }

@@ -5,12 +5,12 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Decides whether the agent in this seat may get work there, and whether it must be sent the definition. Call
- * it whenever the agent or the registry has changed. */
-void definitions_judge(struct leader *d, struct seat *seat);
+/* Decides whether the agent in this binding may get work there, and whether it must be sent the definition.
+ * Call it whenever the agent or the registry has changed. */
+void definitions_update(struct leader *ld, struct binding *binding);
 bool definitions_due(const struct known_agent *a);
-/* Puts the definitions that the agent must be sent into d->definitions, and returns how many there are. If
+/* Puts the definitions that the agent must be sent into ld->definitions, and returns how many there are. If
  * the message is lost, they are due again when the agent next sends its resources. */
-size_t definitions_take(struct leader *d, struct known_agent *a);
+size_t definitions_take(struct leader *ld, struct known_agent *a);
 
 #endif

@@ -12,164 +12,165 @@ enum {
     DENIAL_LIST = 120,  /* bytes for resources' names in a message */
 };
 
-static void denial_free(struct leader *d, struct denied_resource *n)
+static void denial_free(struct leader *ld, struct denied_resource *n)
 {
-    HASH_DEL(d->denials, n);
+    HASH_DEL(ld->denials, n);
     free(n);
 }
 
-void denials_clear(struct leader *d)
+void denials_clear(struct leader *ld)
 {
     struct denied_resource *n, *next;
 
-    HASH_ITER(hh, d->denials, n, next)
+    HASH_ITER(hh, ld->denials, n, next)
     {
-        denial_free(d, n);
+        denial_free(ld, n);
     }
 }
 
 /* Returns whether the agent still offers the resource: agents send their resources every few seconds. */
-static bool is_current(const struct leader *d, const struct denied_resource *n)
+static bool is_current(const struct leader *ld, const struct denied_resource *n)
 {
-    return d->now - n->heard_ms <= d->options.agent_timeout_ms;
+    return ld->now - n->heard_ms <= ld->options.agent_timeout_ms;
 }
 
-static struct denied_resource *denials_find(const struct leader *d, const char *resource)
+static struct denied_resource *denials_find(const struct leader *ld, const char *resource)
 {
     struct denied_resource *n;
 
-    HASH_FIND_STR(d->denials, resource, n);
+    HASH_FIND_STR(ld->denials, resource, n);
     return n;
 }
 
-const char *denials_why(const struct leader *d, const char *resource)
+const char *denials_why(const struct leader *ld, const char *resource)
 {
-    const struct denied_resource *n = denials_find(d, resource);
+    const struct denied_resource *n = denials_find(ld, resource);
 
-    return n != NULL && is_current(d, n) ? n->text : NULL;
+    return n != NULL && is_current(ld, n) ? n->text : NULL;
 }
 
-static bool has_room(struct leader *d)
+static bool denials_make_room(struct leader *ld)
 {
     struct denied_resource *n, *next;
 
-    if (HASH_COUNT(d->denials) < DENIAL_LIMIT)
+    if (HASH_COUNT(ld->denials) < DENIAL_LIMIT)
         return true;
-    HASH_ITER(hh, d->denials, n, next)
+    HASH_ITER(hh, ld->denials, n, next)
     {
-        if (!is_current(d, n))
-            denial_free(d, n);
+        if (!is_current(ld, n))
+            denial_free(ld, n);
     }
-    return HASH_COUNT(d->denials) < DENIAL_LIMIT;
+    return HASH_COUNT(ld->denials) < DENIAL_LIMIT;
 }
 
-static void denial_new(struct leader *d, const struct caller *caller, const char *agent, const char *resource)
+static void denial_new(struct leader *ld, const struct caller *caller, const char *agent, const char *resource)
 {
     struct denied_resource *n;
 
-    if (!has_room(d))
+    if (!denials_make_room(ld))
         return;
     n = leader_alloc(1, sizeof *n);
-    n->heard_ms = d->now;
-    n->untold = d->denials_untold = true;
+    n->heard_ms = ld->now;
+    n->is_unlogged = ld->has_unlogged_denial = true;
     memcpy(n->key, caller->key, KEY_SIZE);
     snprintf(n->resource, sizeof n->resource, "%s", resource);
     snprintf(n->agent, sizeof n->agent, "%s", agent);
     snprintf(n->key_name, sizeof n->key_name, "%s", caller->name);
     snprintf(n->text, sizeof n->text, "agent %s may not serve it: its key \"%s\" does not name this resource",
              agent, caller->name);
-    HASH_ADD_STR(d->denials, resource, n);
+    HASH_ADD_STR(ld->denials, resource, n);
 }
 
 /* If several agents offer the resource, the first one is noted until it falls silent. */
-static void denials_note(struct leader *d, const struct caller *caller, const char *agent, const char *resource)
+static void denials_note(struct leader *ld, const struct caller *caller, const char *agent,
+                         const char *resource)
 {
-    struct denied_resource *n = denials_find(d, resource);
+    struct denied_resource *n = denials_find(ld, resource);
 
-    if (n != NULL && is_current(d, n) && strcmp(n->agent, agent) != 0)
+    if (n != NULL && is_current(ld, n) && strcmp(n->agent, agent) != 0)
         return;
-    if (n != NULL && is_current(d, n) && key_equal(n->key, caller->key)) {
-        n->heard_ms = d->now;
+    if (n != NULL && is_current(ld, n) && key_equal(n->key, caller->key)) {
+        n->heard_ms = ld->now;
         return;
     }
     if (n != NULL)
-        denial_free(d, n);
-    denial_new(d, caller, agent, resource);
+        denial_free(ld, n);
+    denial_new(ld, caller, agent, resource);
 }
 
 /* Removes the denial, because the agent may serve the resource by now. */
-static void denials_lift(struct leader *d, const char *agent, const char *resource)
+static void denials_lift(struct leader *ld, const char *agent, const char *resource)
 {
-    struct denied_resource *n = denials_find(d, resource);
+    struct denied_resource *n = denials_find(ld, resource);
 
     if (n != NULL && strcmp(n->agent, agent) == 0)
-        denial_free(d, n);
+        denial_free(ld, n);
 }
 
 /* Returns whether the agent may not serve the resource, and notes that. */
-static bool denials_judge(struct leader *d, const struct caller *caller, const char *agent,
+static bool denials_check(struct leader *ld, const struct caller *caller, const char *agent,
                           const char *resource)
 {
     if (access_serves(caller, resource)) {
-        denials_lift(d, agent, resource);
+        denials_lift(ld, agent, resource);
         return false;
     }
-    denials_note(d, caller, agent, resource);
+    denials_note(ld, caller, agent, resource);
     return true;
 }
 
 /* Names every resource that the agent may not serve, not only the one that it has just offered, because the
  * agent logs each different text once. */
-static void denials_tell(struct leader *d, const struct caller *caller, const struct reply_to *from,
-                         const char *agent, const char *resource)
+static void denials_reply(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const char *agent, const char *resource)
 {
     struct denied_resource *n, *next;
     char list[DENIAL_LIST];
     size_t at = 0;
 
-    HASH_ITER(hh, d->denials, n, next)
+    HASH_ITER(hh, ld->denials, n, next)
     {
-        if (strcmp(n->agent, agent) == 0 && is_current(d, n) && at < sizeof list)
+        if (strcmp(n->agent, agent) == 0 && is_current(ld, n) && at < sizeof list)
             at += (size_t)snprintf(list + at, sizeof list - at, "%s%s", at > 0 ? ", " : "", n->resource);
     }
-    leader_reply_error(d, from, TX_EDENIED,
+    leader_reply_error(ld, from, TX_EDENIED,
                        "agent \"%s\" may not serve resource %s; an operator grants it: "
                        "txadmin key add %s agent KEY RESOURCE",
                        caller->name, at > 0 ? list : resource, caller->name);
 }
 
-void denials_take(struct leader *d, const struct caller *caller, const struct reply_to *from,
+void denials_take(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                   const struct wire_pull *m)
 {
     const char *denied = NULL;
 
     for (size_t i = 0; i < m->n_resources; i++) {
-        if (denials_judge(d, caller, m->name, m->resources[i].name))
+        if (denials_check(ld, caller, m->name, m->resources[i].name))
             denied = m->resources[i].name;
     }
     for (size_t i = 0; i < m->n_reports; i++) {
-        if (denials_judge(d, caller, m->name, m->reports[i].resource))
+        if (denials_check(ld, caller, m->name, m->reports[i].resource))
             denied = m->reports[i].resource;
     }
     /* This answer does not end the PULL: work for the agent's other resources follows in later answers. */
     if (denied != NULL)
-        denials_tell(d, caller, from, m->name, denied);
+        denials_reply(ld, caller, from, m->name, denied);
 }
 
-bool leader_take_denial(struct leader *d, struct leader_denial *out)
+bool leader_take_denial(struct leader *ld, struct leader_denial *out)
 {
     struct denied_resource *n, *next;
 
-    if (!d->denials_untold)
+    if (!ld->has_unlogged_denial)
         return false;
-    HASH_ITER(hh, d->denials, n, next)
+    HASH_ITER(hh, ld->denials, n, next)
     {
-        if (n->untold) {
-            n->untold = false;
+        if (n->is_unlogged) {
+            n->is_unlogged = false;
             *out = (struct leader_denial){n->resource, n->key_name, n->text, n->key};
             return true;
         }
     }
-    d->denials_untold = false;
+    ld->has_unlogged_denial = false;
     return false;
 }

@@ -7,10 +7,10 @@
 #include "coordinator/leader/base/leader_internal.h"
 
 /* Notes which of its resources the agent may not serve, and answers that. */
-void denials_take(struct leader *d, const struct caller *caller, const struct reply_to *from,
+void denials_take(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                   const struct wire_pull *m);
 /* Returns why an agent that offers the resource may not serve it; NULL if there is no such agent. */
-const char *denials_why(const struct leader *d, const char *resource);
-void denials_clear(struct leader *d);
+const char *denials_why(const struct leader *ld, const char *resource);
+void denials_clear(struct leader *ld);
 
 #endif

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/agents/bindings.h"
 
 enum {
     /* How much work of one resource is under way at a time. An agent finishes a few thousand branches a
@@ -24,7 +24,7 @@ static enum work_place place_for(const struct work *w)
     return w->tries == 0 ? WORK_FIRST : WORK_AGAIN;
 }
 
-static void put(struct served_resource *s, struct work *w, enum work_place place)
+static void queues_put(struct served_resource *s, struct work *w, enum work_place place)
 {
     w->served = s;
     w->place = place;
@@ -52,29 +52,29 @@ static bool is_queued(const struct work *w)
 }
 
 /* Returns whether the work is stuck, and the agent that keeps trying it is the one that would get it again. */
-static bool is_retried(const struct leader *d, const struct work *w)
+static bool is_retried(const struct leader *ld, const struct work *w)
 {
-    const struct seat *seat = w->stuck ? seats_first(d, w->resource) : NULL;
+    const struct binding *binding = w->stuck ? bindings_first(ld, w->resource) : NULL;
 
-    return seat != NULL && seat->agent->instance == w->sent_to;
+    return binding != NULL && binding->agent->instance == w->sent_to;
 }
 
-bool queues_due(const struct leader *d, const struct work *w)
+bool queues_due(const struct leader *ld, const struct work *w)
 {
-    uint64_t silence = d->now - w->sent_ms;
+    uint64_t silence = ld->now - w->sent_ms;
 
     if (is_queued(w))
         return false;
-    return w->tries == 0 || (silence >= RESEND_MS && (silence >= STUCK_MS || !is_retried(d, w)));
+    return w->tries == 0 || (silence >= RESEND_MS && (silence >= STUCK_MS || !is_retried(ld, w)));
 }
 
-void queues_add(struct leader *d, struct work *w)
+void queues_add(struct leader *ld, struct work *w)
 {
     if (is_queued(w))
         return;
     queues_cancel(w);
-    put(seats_of(d, w->resource), w, place_for(w));
-    d->work_dirty = true;
+    queues_put(bindings_get_resource(ld, w->resource), w, place_for(w));
+    ld->work_dirty = true;
 }
 
 void queues_stuck(struct work *w)
@@ -84,13 +84,13 @@ void queues_stuck(struct work *w)
         queues_cancel(w);
 }
 
-static bool holder_lives(const struct leader *d, const struct served_resource *s, const char *address)
+static bool holder_lives(const struct leader *ld, const struct served_resource *s, const char *address)
 {
-    const struct seat *seat;
+    const struct binding *binding;
 
-    DL_FOREACH2(s->seats, seat, mate_next)
+    DL_FOREACH2(s->bindings, binding, sibling_next)
     {
-        if (leader_hears(d, seat->agent) && strcmp(seat->agent->address, address) == 0)
+        if (leader_agent_is_alive(ld, binding->agent) && strcmp(binding->agent->address, address) == 0)
             return true;
     }
     return false;
@@ -99,16 +99,16 @@ static bool holder_lives(const struct leader *d, const struct served_resource *s
 /* Returns whether this agent is the right one for the work. The agent whose connection has a branch prepares
  * it. If that agent is gone for good, the first agent is asked, because it can still find out whether the
  * branch was prepared. A new leader first gives the agent time to appear. */
-static bool is_for(const struct leader *d, const struct work *w, const struct seat *seat)
+static bool is_for(const struct leader *ld, const struct work *w, const struct binding *binding)
 {
     if (w->for_whom == FOR_NAMED)
-        return strcmp(w->who, seat->agent->name) == 0;
+        return strcmp(w->who, binding->agent->name) == 0;
     if (w->for_whom != FOR_HOLDER)
-        return seats_first_of(d, seat->served) == seat;
-    if (strcmp(w->who, seat->agent->address) == 0)
+        return bindings_first_of(ld, binding->served) == binding;
+    if (strcmp(w->who, binding->agent->address) == 0)
         return true;
-    return d->now - d->leading_since >= APPEAR_MS && seats_first_of(d, seat->served) == seat &&
-           !holder_lives(d, seat->served, w->who);
+    return ld->now - ld->leading_since >= APPEAR_MS && bindings_first_of(ld, binding->served) == binding &&
+           !holder_lives(ld, binding->served, w->who);
 }
 
 /* Returns whether this agent got the work last and has sent no PULL since then. It may have died. */
@@ -117,39 +117,39 @@ static bool is_doubtful(const struct work *w, const struct known_agent *a)
     return w->sent_to == a->instance && w->sent_for == (uint32_t)a->number;
 }
 
-static bool may_take(const struct leader *d, const struct work *w, const struct seat *seat)
+static bool may_take(const struct leader *ld, const struct work *w, const struct binding *binding)
 {
     switch (w->place) {
     case WORK_URGENT:
-        return w->tries > 0 && w->for_whom == FOR_ANY ? seat->fit && !is_doubtful(w, seat->agent)
-                                                      : is_for(d, w, seat);
+        return w->tries > 0 && w->for_whom == FOR_ANY ? binding->fit && !is_doubtful(w, binding->agent)
+                                                      : is_for(ld, w, binding);
     case WORK_AGAIN:
-        return !is_doubtful(w, seat->agent);
+        return !is_doubtful(w, binding->agent);
     default:
         return true;
     }
 }
 
-static size_t take(struct leader *d, const struct seat *seat, enum work_place place,
-                   struct wire_work_item *items, size_t room)
+static size_t queues_take_from(struct leader *ld, const struct binding *binding, enum work_place place,
+                               struct wire_work_item *items, size_t room)
 {
     struct work *w, *next;
     size_t n = 0;
 
-    DL_FOREACH_SAFE(seat->served->work[place], w, next)
+    DL_FOREACH_SAFE(binding->served->work[place], w, next)
     {
         if (n == room)
             break;
-        if (!may_take(d, w, seat))
+        if (!may_take(ld, w, binding))
             continue;
-        items[n++] = w->item(d, w);
+        items[n++] = w->item(ld, w);
         queues_cancel(w);
         w->tries++;
-        w->sent_ms = d->now;
-        w->sent_to = seat->agent->instance;
-        w->sent_for = (uint32_t)seat->agent->number;
+        w->sent_ms = ld->now;
+        w->sent_to = binding->agent->instance;
+        w->sent_for = (uint32_t)binding->agent->number;
         if (place != WORK_URGENT && !w->stuck)
-            put(seat->served, w, WORK_UNDER_WAY);
+            queues_put(binding->served, w, WORK_UNDER_WAY);
     }
     return n;
 }
@@ -160,11 +160,11 @@ static size_t take(struct leader *d, const struct seat *seat, enum work_place pl
  * RESEND_MS. But the agent may also be slow, and must not get more and more. That is why the work keeps its
  * place until UNWANTED_MS.
  */
-static void forget_unwanted(const struct leader *d, struct served_resource *s)
+static void forget_unwanted(const struct leader *ld, struct served_resource *s)
 {
     struct work *oldest;
 
-    while ((oldest = s->work[WORK_UNDER_WAY]) != NULL && d->now - oldest->sent_ms >= UNWANTED_MS)
+    while ((oldest = s->work[WORK_UNDER_WAY]) != NULL && ld->now - oldest->sent_ms >= UNWANTED_MS)
         queues_cancel(oldest);
 }
 
@@ -173,34 +173,34 @@ static size_t places_left(size_t taken, size_t limit)
     return taken < limit ? limit - taken : 0;
 }
 
-static size_t take_recovery(struct leader *d, const struct seat *seat, struct wire_work_item *items,
+static size_t take_recovery(struct leader *ld, const struct binding *binding, struct wire_work_item *items,
                             size_t room)
 {
-    struct served_resource *s = seat->served;
+    struct served_resource *s = binding->served;
     size_t first, again, n = 0;
 
-    forget_unwanted(d, s);
+    forget_unwanted(ld, s);
     first = places_left(s->n_under_way + s->n_silent, UNDER_WAY_LIMIT);
-    if (seats_first_of(d, s) == seat)
-        n = take(d, seat, WORK_FIRST, items, first < room ? first : room);
+    if (bindings_first_of(ld, s) == binding)
+        n = queues_take_from(ld, binding, WORK_FIRST, items, first < room ? first : room);
     again = places_left(s->n_under_way, UNDER_WAY_LIMIT / 2);
-    if (seat->fit)
-        n += take(d, seat, WORK_AGAIN, items + n, again < room - n ? again : room - n);
+    if (binding->fit)
+        n += queues_take_from(ld, binding, WORK_AGAIN, items + n, again < room - n ? again : room - n);
     return n;
 }
 
-size_t queues_take(struct leader *d, const struct known_agent *a, struct wire_work_item items[REPORT_LIMIT])
+size_t queues_take(struct leader *ld, const struct known_agent *a, struct wire_work_item items[REPORT_LIMIT])
 {
-    struct seat *seat;
+    struct binding *binding;
     size_t n = 0;
 
-    DL_FOREACH(a->seats, seat)
+    DL_FOREACH(a->bindings, binding)
     {
-        n += take(d, seat, WORK_URGENT, items + n, REPORT_LIMIT - n);
+        n += queues_take_from(ld, binding, WORK_URGENT, items + n, REPORT_LIMIT - n);
     }
-    DL_FOREACH(a->seats, seat)
+    DL_FOREACH(a->bindings, binding)
     {
-        n += take_recovery(d, seat, items + n, REPORT_LIMIT - n);
+        n += take_recovery(ld, binding, items + n, REPORT_LIMIT - n);
     }
     return n;
 }

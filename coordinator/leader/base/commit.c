@@ -235,7 +235,7 @@ bool commit_allowed(enum commit_state state, enum commit_event event)
     return false;
 }
 
-bool commit_row(size_t i, struct commit_row *out)
+bool commit_get_row(size_t i, struct commit_row *out)
 {
     if (i >= sizeof transitions / sizeof *transitions)
         return false;

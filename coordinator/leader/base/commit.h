@@ -110,7 +110,7 @@ struct commit_row {
     enum commit_event event;
     const char *reason;
 };
-bool commit_row(size_t i, struct commit_row *out);
+bool commit_get_row(size_t i, struct commit_row *out);
 
 /* Returns the branch with this number in this resource, or NULL. */
 struct commit_branch *commit_find(const struct commit *c, uint16_t number, const char *resource);

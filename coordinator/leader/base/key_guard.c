@@ -3,34 +3,34 @@
 
 struct key_count {
     unsigned role;
-    const uint8_t *but;
+    const uint8_t *except;
     size_t n;
 };
 
-static bool count_key(void *arg, const struct ledger_key *k)
+static bool key_guard_count_one(void *arg, const struct ledger_key *k)
 {
     struct key_count *c = arg;
 
-    c->n += !k->revoked && (k->roles & c->role) != 0 && (c->but == NULL || !key_equal(k->key, c->but));
+    c->n += !k->revoked && (k->roles & c->role) != 0 && (c->except == NULL || !key_equal(k->key, c->except));
     return true;
 }
 
-size_t key_guard_count(const struct leader *d, unsigned role, const uint8_t *but)
+size_t key_guard_count(const struct leader *ld, unsigned role, const uint8_t *except)
 {
-    struct key_count c = {.role = role, .but = but};
+    struct key_count c = {.role = role, .except = except};
 
-    ledger_each_key(d->ledger, count_key, &c);
+    ledger_each_key(ld->ledger, key_guard_count_one, &c);
     return c.n;
 }
 
 /* An operator who asks with another key certainly has that one. Nobody knows whether the remaining operators'
  * keys are still in anybody's hands. */
-static int leaves_operators(const struct leader *d, const struct leader_revocation *r, const char *name,
+static int leaves_operators(const struct leader *ld, const struct leader_revocation *r, const char *name,
                             struct tx_error *e)
 {
     if (r->force || (r->asker != NULL && !key_equal(r->asker, r->key)))
         return TX_OK;
-    if (key_guard_count(d, ROLE_OPERATOR, r->key) == 0)
+    if (key_guard_count(ld, ROLE_OPERATOR, r->key) == 0)
         return err_set(
             e, TX_EREFUSED,
             "this key, of %s, is the last one of an operator: add another first, or force it, and every "
@@ -52,47 +52,47 @@ struct nodes_left {
     size_t able;
 };
 
-static bool is_active(const struct leader *d, const uint8_t *key)
+static bool is_active(const struct leader *ld, const uint8_t *key)
 {
-    const struct ledger_key *k = ledger_key(d->ledger, key);
+    const struct ledger_key *k = ledger_get_key(ld->ledger, key);
 
     return k != NULL && !k->revoked;
 }
 
-static struct nodes_left count_nodes(const struct leader *d, const struct leader_revocation *r)
+static struct nodes_left count_nodes(const struct leader *ld, const struct leader_revocation *r)
 {
-    size_t spare = key_guard_count(d, ROLE_COORDINATOR, r->key), down;
+    size_t spare = key_guard_count(ld, ROLE_COORDINATOR, r->key), down;
     struct nodes_left left = {0};
 
-    for (size_t i = 0; i < r->n_speakers; i++) {
-        if (key_equal(r->speakers[i].key, r->key))
-            left.user = r->speakers[i].node;
+    for (size_t i = 0; i < r->n_live_nodes; i++) {
+        if (key_equal(r->live_nodes[i].key, r->key))
+            left.user = r->live_nodes[i].node;
         else
-            left.up += is_active(d, r->speakers[i].key);
+            left.up += is_active(ld, r->live_nodes[i].key);
     }
     spare -= left.up < spare ? left.up : spare;
-    down = d->n_members - (r->n_speakers < d->n_members ? r->n_speakers : d->n_members);
+    down = ld->n_members - (r->n_live_nodes < ld->n_members ? r->n_live_nodes : ld->n_members);
     left.able = left.up + (down < spare ? down : spare);
-    if (r->n_speakers == 0)
+    if (r->n_live_nodes == 0)
         left.up = left.able; /* which nodes are up is not known */
     return left;
 }
 
 /* If no majority of the nodes can speak to each other, nothing can be committed any more, not even a new
  * key. */
-static int leaves_coordinators(const struct leader *d, const struct leader_revocation *r, const char *name,
+static int leaves_coordinators(const struct leader *ld, const struct leader_revocation *r, const char *name,
                                struct tx_error *e)
 {
-    struct nodes_left left = count_nodes(d, r);
+    struct nodes_left left = count_nodes(ld, r);
 
-    if (left.up < d->n_members / 2 + 1)
+    if (left.up < ld->n_members / 2 + 1)
         return err_set(
             e, TX_EREFUSED,
             "without this key, of %s, only %zu of the group's %zu nodes could speak to each other: no "
             "majority could commit anything, for good. First add the node's new key, and restart "
             "the node with it",
-            name, left.up, d->n_members);
-    if (left.able >= d->n_members || r->force)
+            name, left.up, ld->n_members);
+    if (left.able >= ld->n_members || r->force)
         return TX_OK;
     if (left.user != 0)
         return err_set(
@@ -104,17 +104,17 @@ static int leaves_coordinators(const struct leader *d, const struct leader_revoc
         e, TX_EREFUSED,
         "without this key, of %s, the group's %zu nodes would have %zu keys: first add the node's new "
         "key, or remove the node (txadmin node remove), or force it",
-        name, d->n_members, left.able);
+        name, ld->n_members, left.able);
 }
 
-int key_guard(const struct leader *d, const struct ledger_key *key, const struct leader_revocation *revocation,
+int key_guard(const struct leader *ld, const struct ledger_key *key, const struct leader_revocation *revocation,
               struct tx_error *e)
 {
     int rc = TX_OK;
 
-    if ((key->roles & ROLE_COORDINATOR) != 0 && d->n_members > 0)
-        rc = leaves_coordinators(d, revocation, key->name, e);
+    if ((key->roles & ROLE_COORDINATOR) != 0 && ld->n_members > 0)
+        rc = leaves_coordinators(ld, revocation, key->name, e);
     if (rc == TX_OK && (key->roles & ROLE_OPERATOR) != 0)
-        rc = leaves_operators(d, revocation, key->name, e);
+        rc = leaves_operators(ld, revocation, key->name, e);
     return rc;
 }

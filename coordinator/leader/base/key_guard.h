@@ -6,11 +6,11 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Counts the active keys with this role, except `but` (NULL: all count). */
-size_t key_guard_count(const struct leader *d, unsigned role, const uint8_t *but);
+/* Counts the active keys with this role, except `except` (NULL: all count). */
+size_t key_guard_count(const struct leader *ld, unsigned role, const uint8_t *except);
 /* TX_EREFUSED: without this key no majority of the nodes could speak to each other; `force` does not help
  * then. Without `force` also: one node could not speak to the others, or perhaps no operator would be left. */
-int key_guard(const struct leader *d, const struct ledger_key *key, const struct leader_revocation *revocation,
+int key_guard(const struct leader *ld, const struct ledger_key *key, const struct leader_revocation *revocation,
               struct tx_error *e);
 
 #endif

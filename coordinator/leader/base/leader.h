@@ -71,49 +71,49 @@ struct leader_ops {
  * before anything is applied or restored. */
 int leader_new(struct leader **out, uint64_t group, const struct leader_options *options,
                const struct leader_ops *ops, struct tx_error *e);
-void leader_free(struct leader *d);
-void leader_set_group(struct leader *d, uint64_t group);
+void leader_free(struct leader *ld);
+void leader_set_group(struct leader *ld, uint64_t group);
 
 /* For the server and the replicated log */
 
 /* Handles any request except WIRE_ADMIN. The caller must have checked the permission (access_check()). A node
  * that does not lead answers WIRE_ERROR TX_ENOTLEADER with the leader's address; it answers WIRE_OUTCOME
  * itself if the log that it has applied contains the decision, because that never changes. */
-void leader_request(struct leader *d, uint64_t now, uint64_t wall, const struct caller *caller,
+void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct caller *caller,
                     const struct reply_to *from, const struct wire_message *m);
 /* Handles timeouts, resends and expiry. Call it about every 100 ms. */
-void leader_tick(struct leader *d, uint64_t now, uint64_t wall);
+void leader_tick(struct leader *ld, uint64_t now, uint64_t wall);
 /* Ends a turn of the event loop: proposes the gathered records as one entry, and sends work to agents whose
  * PULL is waiting for it. */
-void leader_flush(struct leader *d, uint64_t now);
+void leader_flush(struct leader *ld, uint64_t now);
 /* Applies a committed entry. Every node calls this. After TX_ECORRUPT, TX_EPROTO or TX_ENOMEM the node must
  * stop. */
-int leader_apply(struct leader *d, uint64_t now, uint64_t index, const void *data, size_t len,
+int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e);
 /* The proposal `ticket` has ended. committed: its entry was applied just before. Otherwise it was refused, or
  * its outcome is unknown. */
-void leader_proposed(struct leader *d, uint64_t now, uint64_t ticket, bool committed);
-void leader_snapshot(const struct leader *d, struct buf *out);
-int leader_restore(struct leader *d, const void *data, size_t len, struct tx_error *e);
+void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool committed);
+void leader_snapshot(const struct leader *ld, struct buf *out);
+int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e);
 /* Says whether this node leads now. A new leader gives every session a fresh lease and continues every
  * unfinished decision. leader_id: 0 if unknown. */
-void leader_set_role(struct leader *d, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id);
+void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leading, uint64_t leader_id);
 /* Sets the group's members. The leader removes the addresses of other nodes from the ledger. */
-void leader_set_members(struct leader *d, uint64_t now, const uint64_t *ids, size_t n);
+void leader_set_members(struct leader *ld, uint64_t now, const uint64_t *ids, size_t n);
 /* Node `id` has reported where it listens for clients. If it is a member, the leader writes the address into
  * the ledger. */
-void leader_set_node_address(struct leader *d, uint64_t now, uint64_t id, const char *address);
+void leader_set_node_address(struct leader *ld, uint64_t now, uint64_t id, const char *address);
 /* Node `id` has reported the newest version of log records that it can read (record.h). */
-void leader_set_node_version(struct leader *d, uint64_t id, unsigned version);
+void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version);
 
 /* For operators */
 
-const struct ledger *leader_ledger(const struct leader *d);
-bool leader_is_active(const struct leader *d);
+const struct ledger *leader_ledger(const struct leader *ld);
+bool leader_is_active(const struct leader *ld);
 /* The leader's address for clients; "" if unknown. */
-const char *leader_address(const struct leader *d);
+const char *leader_address(const struct leader *ld);
 /* 0 if unknown. */
-uint64_t leader_node_id(const struct leader *d);
+uint64_t leader_node_id(const struct leader *ld);
 
 /* A branch of a transaction, as far as the leader knows it. */
 struct leader_branch {
@@ -158,10 +158,10 @@ struct leader_transaction {
 
 /* Calls f for each transaction, ordered by session and sequence number, starting behind `after` (NULL: from
  * the first), until f returns false. */
-void leader_each_transaction(struct leader *d, uint64_t now, uint64_t wall, const struct txid *after,
+void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *after,
                              bool (*f)(void *arg, const struct leader_transaction *t), void *arg);
 /* Calls f for this transaction only. Returns false if nothing is known of it. */
-bool leader_show(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id,
+bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id,
                  void (*f)(void *arg, const struct leader_transaction *t), void *arg);
 
 struct leader_resource {
@@ -190,14 +190,14 @@ struct leader_resource {
  * unknown. */
 const char *leader_server_of(const char *kind);
 /* The name of an agent that two running agents use; NULL if there is none. */
-const char *leader_namesake(struct leader *d, uint64_t now);
-struct leader_namesake {
+const char *leader_clashing_name(struct leader *ld, uint64_t now);
+struct leader_name_clash {
     /* Those of the agent that started later. Valid until the next call of the leader. */
     const char *name, *address;
 };
 /* Returns the next duplicate name to log, or false. Each name is returned once, and again only if a single
  * agent had used it for a while in between. */
-bool leader_take_namesake(struct leader *d, struct leader_namesake *out);
+bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out);
 /* A resource that an agent offers although its key does not permit it. */
 struct leader_denial {
     /* Valid until the next call of the leader. */
@@ -206,17 +206,17 @@ struct leader_denial {
 };
 /* Returns the next denial to write to the audit, or false. Each is returned once, and again only if its agent
  * had been silent for a while in between. */
-bool leader_take_denial(struct leader *d, struct leader_denial *out);
-void leader_each_resource(struct leader *d, uint64_t now, bool (*f)(void *arg, const struct leader_resource *r),
-                          void *arg);
+bool leader_take_denial(struct leader *ld, struct leader_denial *out);
+void leader_each_resource(struct leader *ld, uint64_t now,
+                          bool (*f)(void *arg, const struct leader_resource *r), void *arg);
 /* Only the resources in the ledger. It looks at no transaction, so `unfinished` is not valid. */
-void leader_each_listed_resource(struct leader *d, uint64_t now,
+void leader_each_listed_resource(struct leader *ld, uint64_t now,
                                  bool (*f)(void *arg, const struct leader_resource *r), void *arg);
 
 /* Adds the key of an operator who is named in another node's keys file to the group's keys. Returns true if
  * it has proposed that. Returns false if the ledger already has the key, if the name belongs to a key with
  * other rights, if another change of the keys is under way, or if this node does not lead. */
-bool leader_add_operator(struct leader *d, uint64_t now, const struct key_entry *entry);
+bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry *entry);
 
 /* A living session or agent that has not been sent the coordinators' keys since the ledger's keys reached a
  * given version. It does not trust a node that uses a newer key. */
@@ -224,29 +224,29 @@ struct leader_stale_peer {
     uint64_t session; /* 0 for an agent */
     const char *name; /* the application's or the agent's name */
 };
-void leader_each_stale_peer(struct leader *d, uint64_t now, uint64_t version,
+void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
                             void (*f)(void *arg, const struct leader_stale_peer *u), void *arg);
 
 /* Milliseconds since this leader last heard of the session. */
-uint64_t leader_session_silence(const struct leader *d, uint64_t now, uint64_t session);
+uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session);
 /* The limit because of which this node refused a request within the last `within_ms`; NULL if it refused
  * none. Borrowed until the next call of the leader. */
-const char *leader_limit_reached(const struct leader *d, uint64_t now, uint64_t within_ms);
+const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t within_ms);
 
 /* Proposes an operator's decision. `done` is called once, later: with TX_OK and the verdict that stands,
  * which may differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is
  * not called. TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also
  * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
 typedef void (*leader_done_cb)(void *arg, int rc, enum verdict stands);
-int leader_resolve(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
+int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    leader_done_cb done, void *arg, struct tx_error *e);
 /* Takes a lock from its owners up to this token. TX_ENOTFOUND: it has none. TX_EREFUSED: all of them are
  * decided transactions. Also TX_EBUSY, TX_ENOTLEADER. */
-int leader_break_lock(struct leader *d, uint64_t now, uint64_t wall, const char *name, uint64_t token,
+int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char *name, uint64_t token,
                       leader_done_cb done, void *arg, struct tx_error *e);
 /* Deletes the record of a heuristic outcome. TX_EREFUSED: the transaction has no heuristic outcome. Also
  * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
-int leader_forget(struct leader *d, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
+int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
                   void *arg, struct tx_error *e);
 
 /* The registry of resources. The declaration is borrowed for the call; the caller has checked its strings. */
@@ -255,18 +255,18 @@ struct leader_declaration {
     const char *name, *kind, *settings;
 };
 /* TX_EREFUSED: a resource of this name exists. */
-int leader_add_resource(struct leader *d, uint64_t now, uint64_t wall,
+int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
                         const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                         struct tx_error *e);
 /* Changes a resource's settings. A resource that was registered by an agent counts as declared from then on.
  * TX_ENOTFOUND. */
-int leader_alter_resource(struct leader *d, uint64_t now, uint64_t wall,
+int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
                           const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                           struct tx_error *e);
 /* Removes a resource; agents that opened it with the registry's settings close it. TX_EREFUSED: an agent
  * serves it by its own configuration, or it has unfinished branches. TX_ENOTFOUND. */
-int leader_remove_resource(struct leader *d, uint64_t now, uint64_t wall, const char *name, leader_done_cb done,
-                           void *arg, struct tx_error *e);
+int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
+                           leader_done_cb done, void *arg, struct tx_error *e);
 
 /* Adds a key to the group's keys, one change at a time. The entry is borrowed for the call; the caller has
  * checked its strings. If an agent's key exists, this adds the missing resources to it and to all keys of the
@@ -274,11 +274,11 @@ int leader_remove_resource(struct leader *d, uint64_t now, uint64_t wall, const 
  * TX_EREFUSED: the key exists and lacks nothing, or was revoked, or another key of this name has other roles
  * or resources, or a node is too old to read the record. TX_EBUSY: another change of the keys is under way,
  * or KEY_LIMIT is reached. */
-int leader_add_key(struct leader *d, uint64_t now, uint64_t wall, const struct key_entry *entry,
+int leader_add_key(struct leader *ld, uint64_t now, uint64_t wall, const struct key_entry *entry,
                    leader_done_cb done, void *arg, struct tx_error *e);
 
 /* A node that is up, and the key that it uses towards other nodes. */
-struct leader_speaker {
+struct leader_live_node {
     uint64_t node;
     uint8_t key[KEY_SIZE];
 };
@@ -290,14 +290,15 @@ struct leader_revocation {
     bool force;
     /* The key of the operator who requests this; NULL if unknown. */
     const uint8_t *asker;
-    const struct leader_speaker *speakers;
-    size_t n_speakers;
+    const struct leader_live_node *live_nodes;
+    size_t n_live_nodes;
 };
 /* Revokes a key for good. Sessions that were opened with it expire, and its agents are disconnected.
  * TX_EREFUSED: the key is revoked already, or the group still needs it (key_guard.h). TX_EBUSY: another
  * change of the keys is under way, or KEY_LIMIT is reached. */
-int leader_revoke_key(struct leader *d, uint64_t now, uint64_t wall, const struct leader_revocation *revocation,
-                      leader_done_cb done, void *arg, struct tx_error *e);
+int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
+                      const struct leader_revocation *revocation, leader_done_cb done, void *arg,
+                      struct tx_error *e);
 
 /* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the
  * agent's JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not
@@ -308,13 +309,13 @@ struct leader_inquiry {
     const char *agent;   /* its name; NULL: the resource's first agent */
     unsigned timeout_ms; /* 0: 3 s */
 };
-int leader_inquire(struct leader *d, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
+int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e);
 
 /* The name of a living agent that serves the resource by its own configuration; NULL if there is none. */
-const char *leader_local_agent(struct leader *d, uint64_t now, const char *resource);
+const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource);
 /* Calls f with the name of each living agent that serves the resource or tries to. */
-void leader_each_agent(struct leader *d, uint64_t now, const char *resource,
+void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg);
 
 /* Why a transaction was decided. From CAUSE_REFUSED on, these are the leader's own reasons to abort. */
@@ -332,8 +333,8 @@ struct leader_counters {
     /* A transaction that was staged counts in `staged`, and again in `committed` or `aborted`. */
     uint64_t requests, lookups, staged, committed, aborted, entries, records, sessions_opened, sessions_expired,
         recovered, heuristic, deadlocks;
-    /* strangers: messages about transactions of another group. stranger_group: the group of the last one. */
-    uint64_t strangers, stranger_group;
+    /* strangers: messages about transactions of another group. foreign_group: the group of the last one. */
+    uint64_t foreign_messages, foreign_group;
     size_t in_flight, agents;
     uint64_t answers;
     /* The part of `requests` and `answers` that concerns PULL and LOCATE. */
@@ -343,6 +344,6 @@ struct leader_counters {
         uint64_t commits[DECISION_CAUSES], aborts[DECISION_CAUSES], heuristic, sessions_expired;
     } led;
 };
-void leader_count(const struct leader *d, struct leader_counters *out);
+void leader_count(const struct leader *ld, struct leader_counters *out);
 
 #endif

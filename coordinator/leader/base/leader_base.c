@@ -9,18 +9,18 @@
 #include "coordinator/leader/base/leader_internal.h"
 #include "coordinator/leader/base/readers.h"
 
-bool leader_ours(struct leader *d, const struct txid *id)
+bool leader_check_group(struct leader *ld, const struct txid *id)
 {
-    if (id->group == d->group)
+    if (id->group == ld->group)
         return true;
-    d->counters.strangers++;
-    d->counters.stranger_group = id->group;
+    ld->counters.foreign_messages++;
+    ld->counters.foreign_group = id->group;
     return false;
 }
 
-bool leader_hears(const struct leader *d, const struct known_agent *a)
+bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a)
 {
-    return d->now - a->heard_ms <= d->options.agent_timeout_ms;
+    return ld->now - a->heard_ms <= ld->options.agent_timeout_ms;
 }
 
 void *leader_alloc(size_t n, size_t size)
@@ -32,71 +32,71 @@ void *leader_alloc(size_t n, size_t size)
     return p;
 }
 
-uint64_t leader_wall(const struct leader *d)
+uint64_t leader_wall(const struct leader *ld)
 {
-    return d->wall + (d->now - d->wall_seen);
+    return ld->wall + (ld->now - ld->wall_seen);
 }
 
-void leader_propose(struct leader *d)
+void leader_propose(struct leader *ld)
 {
     size_t len;
     uint8_t *data;
 
-    if (d->entry.failed)
+    if (ld->entry.failed)
         memory_exhausted("an entry of the log");
-    data = buf_detach(&d->entry, &len);
-    d->n_records = 0;
-    d->ops.propose(d->ops.ctx, data, len, d->ticket++);
+    data = buf_detach(&ld->entry, &len);
+    ld->n_records = 0;
+    ld->ops.propose(ld->ops.ctx, data, len, ld->ticket++);
 }
 
-uint64_t leader_log(struct leader *d, struct record *r)
+uint64_t leader_log(struct leader *ld, struct record *r)
 {
-    assert(record_version(r) <= RECORD_COMMON || readers_check(d, record_version(r), NULL) == TX_OK);
-    r->at_ms = leader_wall(d);
-    if (d->n_records > 0 && d->entry.len > ENTRY_LIMIT)
-        leader_propose(d);
-    if (d->n_records++ == 0)
-        record_begin(&d->entry);
-    record_append(&d->entry, r);
-    return d->ticket;
+    assert(record_version(r) <= RECORD_COMMON || readers_check(ld, record_version(r), NULL) == TX_OK);
+    r->at_ms = leader_wall(ld);
+    if (ld->n_records > 0 && ld->entry.len > ENTRY_LIMIT)
+        leader_propose(ld);
+    if (ld->n_records++ == 0)
+        record_begin(&ld->entry);
+    record_append(&ld->entry, r);
+    return ld->ticket;
 }
 
-void leader_keep_together(struct leader *d)
+void leader_keep_together(struct leader *ld)
 {
-    if (d->entry.len > ENTRY_LIMIT / 2)
-        leader_propose(d);
+    if (ld->entry.len > ENTRY_LIMIT / 2)
+        leader_propose(ld);
 }
 
-uint64_t leader_barrier(struct leader *d)
+uint64_t leader_barrier(struct leader *ld)
 {
-    if (d->n_records++ == 0)
-        record_begin(&d->entry);
-    return d->ticket;
+    if (ld->n_records++ == 0)
+        record_begin(&ld->entry);
+    return ld->ticket;
 }
 
-void leader_lazily(struct leader *d)
+void leader_propose_soon(struct leader *ld)
 {
-    if (d->lazy_since == 0)
-        d->lazy_since = d->now + 1; /* because 0 means that nothing waits */
+    if (ld->lazy_since == 0)
+        ld->lazy_since = ld->now + 1; /* because 0 means that nothing waits */
 }
 
-const char *leader_address(const struct leader *d)
+const char *leader_address(const struct leader *ld)
 {
-    const struct ledger_node *n = ledger_node(d->ledger, d->leader_id);
+    const struct ledger_node *n = ledger_get_node(ld->ledger, ld->leader_id);
 
-    if (d->leader_id != 0 && d->leader_id == d->options.node_id && d->options.address != NULL)
-        return d->options.address;
+    if (ld->leader_id != 0 && ld->leader_id == ld->options.node_id && ld->options.address != NULL)
+        return ld->options.address;
     return n != NULL ? n->address : "";
 }
 
-void leader_reply(struct leader *d, const struct reply_to *to, const struct wire_message *m)
+void leader_reply(struct leader *ld, const struct reply_to *to, const struct wire_message *m)
 {
-    d->counters.answers++;
-    d->counters.agent_answers += m->type == WIRE_WORK || m->type == WIRE_LOCATED;
-    d->ops.reply(d->ops.ctx, to, m);
+    ld->counters.answers++;
+    ld->counters.agent_answers += m->type == WIRE_WORK || m->type == WIRE_LOCATED;
+    ld->ops.reply(ld->ops.ctx, to, m);
 }
 
-void leader_reply_error(struct leader *d, const struct reply_to *to, int code, const char *format, ...)
+void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, const char *format, ...)
 {
     struct wire_message m = {.type = WIRE_ERROR};
     char text[TEXT_LIMIT + 1];
@@ -106,16 +106,16 @@ void leader_reply_error(struct leader *d, const struct reply_to *to, int code, c
     vsnprintf(text, sizeof text, format, args);
     va_end(args);
     if (code == TX_EBUSY) {
-        memcpy(d->limit, text, sizeof d->limit);
-        d->limit_ms = d->now;
+        memcpy(ld->limit, text, sizeof ld->limit);
+        ld->limit_ms = ld->now;
     }
     m.error = (struct wire_error){.code = code, .text = text};
-    if (code == TX_ENOTLEADER && !d->leading && *leader_address(d) != '\0')
-        m.error.leader = leader_address(d);
-    leader_reply(d, to, &m);
+    if (code == TX_ENOTLEADER && !ld->leading && *leader_address(ld) != '\0')
+        m.error.leader = leader_address(ld);
+    leader_reply(ld, to, &m);
 }
 
-void leader_reply_unknown(struct leader *d, const struct reply_to *to)
+void leader_reply_unknown(struct leader *ld, const struct reply_to *to)
 {
-    leader_reply_error(d, to, TX_EUNKNOWN, "it is not known whether the log has taken it; ask again");
+    leader_reply_error(ld, to, TX_EUNKNOWN, "it is not known whether the log has taken it; ask again");
 }

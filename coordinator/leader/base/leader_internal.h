@@ -5,7 +5,7 @@
  *   staged      those of them that are staged (parallel commit)
  *   shares      how many of them each client and each resource may have
  *   found       branches that agents' scans saw prepared
- *   moments     which transactions began after the group was restored from a backup
+ *   horizons     which transactions began after the group was restored from a backup
  *   lookups     questions for outcomes that wait for the log
  *   hold        snapshots and restore points; `pauses` keeps flights waiting for them
  *   lock_calls  unanswered requests about named locks
@@ -14,11 +14,11 @@
  *   decide      requests about transactions
  *   reports     what agents report
  *   agents      which agents are alive, and the answers to their PULLs
- *   seats       which agents serve which resource
+ *   bindings       which agents serve which resource
  *   queues      work that waits for agents or is being done by them
  *   definitions resources' settings from the registry, for agents
  *   denials     resources that agents offer and may not serve
- *   namesakes   two agents that use one name
+ *   name_clash   two agents that use one name
  *   asks        operators' proposals, and questions to agents
  *   identities  which database a resource is, for clients
  *   nodes       where the group's coordinators listen
@@ -50,7 +50,7 @@ enum {
     /* Requests that wait for the same transaction; a newer one replaces the oldest. */
     WAITER_LIMIT = 4,
     LOOKUP_LIMIT = 1024,   /* questions for outcomes that wait for the log */
-    ASK_LIMIT = 256,       /* operators' proposals and questions to agents, together */
+    PENDING_LIMIT = 256,   /* operators' proposals and questions to agents, together */
     ENTRY_LIMIT = 1 << 17, /* bytes in the gathered entry after which it is proposed at once */
     /* How long ends and acknowledgements wait for an entry that is proposed anyway. */
     LAZY_MS = 100,
@@ -58,13 +58,13 @@ enum {
     KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without work */
     /* An agent that has sent no PULL for this long gets no more work. A healthy one renews it every 2 s. */
     PULL_OPEN_MS = 2500,
-    APPEAR_MS = 3000,  /* by then every living agent has found a new leader */
-    INQUIRY_MS = 3000, /* how long an agent may take to answer a question */
-    FOUND_MS = 30000,  /* a found branch is forgotten when no scan has seen it for this long */
+    APPEAR_MS = 3000,      /* by then every living agent has found a new leader */
+    INQUIRY_MS = 3000,     /* how long an agent may take to answer a question */
+    DISCOVERED_MS = 30000, /* a found branch is forgotten when no scan has seen it for this long */
     /* A longer pause between two ticks means that the process was stopped, or its machine slept. */
     STANDSTILL_MS = 2000,
     /* How often the leader looks for sessions whose retention time is over. */
-    RETENTION_LOOK_MS = 1000,
+    RETENTION_CHECK_MS = 1000,
 };
 
 /* Which agents of the resource may take the work. */
@@ -89,7 +89,7 @@ struct work {
     const char *who; /* an agent's address or name, depending on `for_whom`; may be NULL */
     /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
      * ledger. */
-    struct wire_work_item (*item)(const struct leader *d, const struct work *w);
+    struct wire_work_item (*item)(const struct leader *ld, const struct work *w);
     uint64_t sent_ms, sent_to; /* when it was last sent, and to which agent's instance */
     uint32_t sent_for;         /* the number of the PULL that it was sent in answer to (the low bits) */
     unsigned tries;            /* how often it was sent */
@@ -106,7 +106,7 @@ struct flight_waiter {
 };
 
 /* What the leader keeps for a branch of a flight, beside struct commit_branch. */
-struct errand {
+struct branch_work {
     /* Here `work.who` is owned: the address of the agent whose connection has the branch. */
     struct work work;
     struct flight *flight;
@@ -127,7 +127,7 @@ struct flight {
     struct txid id;
     struct commit commit;
     /* One for each branch; NULL as long as agents have nothing to do (flight.h). */
-    struct errand *errands;
+    struct branch_work *works;
     enum origin origin;
     /* Set if a vote, or the lack of one, made the leader propose ABORT. */
     enum decision_cause cause;
@@ -145,11 +145,11 @@ struct flight {
     bool ending_queued; /* it is in leader.ends */
     bool seldom;        /* it is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
-    struct flight_waiter *waiters;        /* at most WAITER_LIMIT */
-    struct flight *prev, *next;           /* in leader.due or leader.due_seldom */
-    struct flight *end_prev, *end_next;   /* in leader.ends */
-    struct flight *mate_prev, *mate_next; /* in lease.flights */
-    struct flight *kept_prev, *kept_next; /* in leader.holds.kept; kept_prev is NULL otherwise */
+    struct flight_waiter *waiters;              /* at most WAITER_LIMIT */
+    struct flight *prev, *next;                 /* in leader.due or leader.due_seldom */
+    struct flight *end_prev, *end_next;         /* in leader.ends */
+    struct flight *sibling_prev, *sibling_next; /* in lease.flights */
+    struct flight *kept_prev, *kept_next;       /* in leader.holds.kept; kept_prev is NULL otherwise */
     UT_hash_handle hh;
 };
 
@@ -159,15 +159,15 @@ struct lease {
     uint64_t heard_ms;
     uint32_t timeout_ms;
     /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
-    uint64_t nodes_told;
+    uint64_t node_keys_sent;
     struct owner *owner; /* NULL: opened without a key */
     struct flight *flights;
     struct wire_label *labels; /* from its last heartbeat; owned */
     size_t n_labels;
     struct open_txn *open; /* belongs to open_txns.c */
     /* Numbers that the client has acknowledged and that are not proposed for the log yet. */
-    struct ranges news;
-    bool in_news; /* it is in leader.news */
+    struct ranges acks;
+    bool has_acks; /* it is in leader.news */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
     uint64_t ticket; /* of the proposed EXPIRE or CLOSE */
     /* If heartbeat_sent: the entry with the acknowledgements that came with the heartbeat. */
@@ -176,7 +176,7 @@ struct lease {
     /* The last request that was answered with a list of the coordinators; len 0: none. */
     struct reply_to listed;
     bool listed_at_opening; /* that request opened the session */
-    struct lease *news_prev, *news_next;
+    struct lease *ack_prev, *ack_next;
     struct lease *beat_prev, *beat_next; /* in leader.heartbeats */
     UT_hash_handle hh;
 };
@@ -208,10 +208,10 @@ struct opening {
 };
 
 /* An agent's place among the agents of one resource. */
-struct seat {
+struct binding {
     struct known_agent *agent;
     struct served_resource *served;
-    bool up, told;             /* told: the agent's newest list of resources contains this one */
+    bool up, is_listed;        /* told: the agent's newest list of resources contains this one */
     bool by_registry;          /* the agent opened it with the settings from the registry */
     bool fit;                  /* the agent opened it as the kind of resource that the registry says it is */
     bool define;               /* the agent must be sent the registry's definition */
@@ -221,38 +221,38 @@ struct seat {
     uint64_t oldest_ms;
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
-    struct seat *prev, *next;           /* in agent.seats */
-    struct seat *mate_prev, *mate_next; /* in served.seats, in the order in which the agents came */
+    struct binding *prev, *next;                 /* in agent.bindings */
+    struct binding *sibling_prev, *sibling_next; /* in served.bindings, in the order in which the agents came */
 };
 
-enum { NAMESAKE_LIMIT = 4 };
+enum { NAME_CLASH_LIMIT = 4 };
 
-/* See namesakes.h. */
-struct namesakes {
+/* See name_clash.h. */
+struct name_clash {
     /* Instances that used the name before, the newest first; 0: none. */
-    uint64_t earlier[NAMESAKE_LIMIT];
+    uint64_t earlier[NAME_CLASH_LIMIT];
     uint64_t since_ms; /* when the present instance took the name */
     uint64_t heard_ms; /* when an earlier one was last heard; 0: never */
-    /* An earlier one was heard, and leader_take_namesake() has not returned that yet. */
-    bool untold;
+    /* An earlier one was heard, and leader_take_name_clash() has not returned that yet. */
+    bool is_unlogged;
 };
 
 struct known_agent {
     char name[NAME_LIMIT + 1], address[ADDRESS_LIMIT + 1];
     uint64_t instance, number; /* number: of its newest PULL */
-    bool keyed;                /* it identified itself by a key */
+    bool has_key;              /* it identified itself by a key */
     uint8_t key[KEY_SIZE];
     char key_name[NAME_LIMIT + 1]; /* "": not keyed */
     /* Versions of the clients' keys: the one that the agent says it has, and the one that it was last sent. */
-    uint64_t keys_version, keys_told;
-    uint64_t nodes_told; /* as in struct lease */
+    uint64_t keys_version, keys_sent;
+    uint64_t node_keys_sent; /* as in struct lease */
     uint64_t heard_ms;
     bool introduced; /* it has sent its resources */
     bool parked;     /* its PULL waits for work */
     struct reply_to to;
     uint64_t due_ms; /* when the waiting PULL is answered even without work */
-    struct seat *seats;
-    struct namesakes namesakes;
+    struct binding *bindings;
+    struct name_clash name_clash;
     UT_hash_handle hh;
 };
 
@@ -261,7 +261,7 @@ struct denied_resource {
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
     uint8_t key[KEY_SIZE];
     uint64_t heard_ms;
-    bool untold; /* leader_take_denial() has not returned it yet */
+    bool is_unlogged; /* leader_take_denial() has not returned it yet */
     UT_hash_handle hh;
 };
 
@@ -270,43 +270,43 @@ struct served_resource {
     char name[NAME_LIMIT + 1];
     bool adding; /* a RECORD_ADD_RESOURCE is under way */
     uint64_t ticket;
-    struct seat *seats;
+    struct binding *bindings;
     struct work *work[WORK_PLACES];
     size_t n_under_way, n_silent;
     size_t unfinished;                /* unfinished branches; counted anew for each view */
-    size_t found;                     /* its entries in leader.found */
+    size_t n_discovered;              /* its entries in leader.found */
     size_t flights;                   /* with an unfinished branch in it */
     unsigned changes;                 /* counts changes of its agents and of what they serve */
     uint64_t waits_asked_ms;          /* belongs to detector.c */
     struct served_identity *identity; /* belongs to identities.c; NULL: nobody has asked */
-    struct served_moment *moment;     /* belongs to moments.c; NULL: it was not asked for */
+    struct xid_horizon *horizon;      /* belongs to horizons.c; NULL: it was not asked for */
     UT_hash_handle hh;
 };
 
 /* The key includes the resource. Otherwise an agent's report on a branch in its own resource could pass for
  * one on a branch of the same number in another resource. */
-struct found_key {
+struct discovered_key {
     struct txid id;
     uint64_t branch;
     char resource[NAME_LIMIT + 1]; /* padded with zeros */
 };
 
 /* A transaction of which agents' scans have seen prepared branches. */
-struct doubt {
+struct discovered_txn {
     struct txid id;
     uint64_t since_ms; /* when this leader first heard of it */
     char *label;       /* see naming.h; may be NULL. This copy outlives the session */
-    struct found *branches;
+    struct discovered_branch *branches;
     UT_hash_handle hh;
 };
 
 /* A branch that an agent's scan saw prepared. */
-struct found {
-    struct found_key key;
-    struct doubt *doubt;
-    struct found *prev, *next;             /* in doubt.branches */
-    struct found *heard_prev, *heard_next; /* in leader.heard */
-    uint64_t age_ms, heard_ms;             /* age_ms: as it was at heard_ms */
+struct discovered_branch {
+    struct discovered_key key;
+    struct discovered_txn *parent;
+    struct discovered_branch *prev, *next;             /* in parent.branches */
+    struct discovered_branch *heard_prev, *heard_next; /* in leader.heard */
+    uint64_t age_ms, heard_ms;                         /* age_ms: as it was at heard_ms */
     char *problem;
     uint8_t began; /* enum began; only for a session from before a restore */
     uint8_t kind;  /* enum work_kind */
@@ -317,7 +317,7 @@ struct found {
 };
 
 /* An operator's proposal under way. */
-struct ask {
+struct pending_proposal {
     uint64_t ticket;
     bool changes_keys;
     bool resolve; /* the verdict is looked up when the entry is applied */
@@ -325,7 +325,7 @@ struct ask {
     enum verdict stands;
     leader_done_cb done;
     void *arg;
-    struct ask *prev, *next;
+    struct pending_proposal *prev, *next;
 };
 
 /* A question for an outcome. It is answered when the entry `ticket` is committed. */
@@ -336,7 +336,7 @@ struct lookup {
     struct lookup *prev, *next;
 };
 
-struct open_inquiry {
+struct pending_inquiry {
     uint64_t number, since_ms;
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1]; /* agent "": the resource's first one */
     unsigned timeout_ms;
@@ -344,11 +344,11 @@ struct open_inquiry {
     leader_answer_cb answer;
     void *arg;
     struct work work;
-    struct open_inquiry *prev, *next;
+    struct pending_inquiry *prev, *next;
 };
 
 /* A node of the group, whether it is up or not. */
-struct member {
+struct group_member {
     uint64_t id;
     /* The newest version of log records that it can read; 0: it has not reported that yet. */
     unsigned reads;
@@ -356,7 +356,7 @@ struct member {
 
 /* See hold.h, pauses.h and client_holds.h. */
 struct leader_holds {
-    struct holder *holders;
+    struct commit_holder *holders;
     struct client_hold *of_clients;
     size_t n_holders, n_of_clients; /* n_of_clients: without those that have ended */
     uint64_t last_id, applied_index;
@@ -386,7 +386,7 @@ struct leader {
 
     bool leading;
     uint64_t leader_id;
-    struct member members[NODE_LIMIT];
+    struct group_member members[NODE_LIMIT];
     size_t n_members;
     const char *nodes[NODE_LIMIT]; /* for the message that is being made */
     uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
@@ -406,27 +406,28 @@ struct leader {
     uint64_t lazy_since; /* since when ends or acknowledgements wait for an entry; 0: none wait */
 
     struct flight *flights, *due, *due_seldom, *ends;
-    struct lease *leases, *news, *heartbeats;
+    struct lease *leases, *acks, *heartbeats;
     struct opening *openings;
     struct owner *owners;
     /* Owners of the flights that no client began, and of those of clients without a key. */
     struct owner recovery, nobody;
-    uint64_t retention_looked;
+    uint64_t retention_checked_ms;
     /* By how many the ended sessions exceed the limit; used while they are checked. */
     size_t ended_too_many;
     struct known_agent *agents;
     struct served_resource *served;
-    bool work_dirty;       /* there is new work, or a new PULL that waits for it */
-    bool namesakes_untold; /* some agent's namesakes are `untold` */
+    bool work_dirty;         /* there is new work, or a new PULL that waits for it */
+    bool has_unlogged_clash; /* some agent's name_clash are `is_unlogged` */
     struct denied_resource *denials;
-    bool denials_untold;         /* some denial is `untold` */
-    struct found *found, *heard; /* `heard` has the same items, ordered by their newest report */
-    struct doubt *doubts;
-    struct later *later; /* belongs to moments.c; may be NULL */
-    struct ask *asks;
+    bool has_unlogged_denial; /* some denial is `is_unlogged` */
+    struct discovered_branch *discovered,
+        *heard; /* `heard` has the same items, ordered by their newest report */
+    struct discovered_txn *discovered_txns;
+    struct later_txns *later; /* belongs to horizons.c; may be NULL */
+    struct pending_proposal *proposals;
     struct lookup *lookups;
     size_t n_lookups;
-    struct open_inquiry *inquiries;
+    struct pending_inquiry *inquiries;
     uint64_t inquiry_number;
 
     /* These belong to the files in deadlocks/. */
@@ -448,30 +449,30 @@ struct leader {
 /* leader_base.c: for all parts of the leader */
 
 /* Returns whether the transaction belongs to this group. If not, counts the mistake for the operator. */
-bool leader_ours(struct leader *d, const struct txid *id);
+bool leader_check_group(struct leader *ld, const struct txid *id);
 
 /* Returns whether the agent was heard from lately, and so counts as alive. */
-bool leader_hears(const struct leader *d, const struct known_agent *a);
+bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a);
 /* Returns zeroed memory, never NULL. */
 void *leader_alloc(size_t n, size_t size);
 /* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */
-uint64_t leader_log(struct leader *d, struct record *r);
+uint64_t leader_log(struct leader *ld, struct record *r);
 /* The records that are logged next, of together at most ENTRY_LIMIT / 2 bytes, come into one entry: nobody sees
  * the first of them applied without the others. */
-void leader_keep_together(struct leader *d);
+void leader_keep_together(struct leader *ld);
 /* Has the gathered entry proposed at the end of this turn even if it has no records. Returns its ticket. */
-uint64_t leader_barrier(struct leader *d);
+uint64_t leader_barrier(struct leader *ld);
 /* Proposes the gathered entry now. */
-void leader_propose(struct leader *d);
+void leader_propose(struct leader *ld);
 /* Notes that a record waits which may take up to LAZY_MS. */
-void leader_lazily(struct leader *d);
-/* The wall clock at d->now. */
-uint64_t leader_wall(const struct leader *d);
-void leader_reply(struct leader *d, const struct reply_to *to, const struct wire_message *m);
-void leader_reply_error(struct leader *d, const struct reply_to *to, int code, const char *format, ...)
+void leader_propose_soon(struct leader *ld);
+/* The wall clock at ld->now. */
+uint64_t leader_wall(const struct leader *ld);
+void leader_reply(struct leader *ld, const struct reply_to *to, const struct wire_message *m);
+void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 /* Answers that the request was proposed, and that nobody knows whether it is in the log. The caller must ask
  * again. */
-void leader_reply_unknown(struct leader *d, const struct reply_to *to);
+void leader_reply_unknown(struct leader *ld, const struct reply_to *to);
 
 #endif

@@ -10,8 +10,8 @@
 #include "coordinator/leader/base/leader_internal.h"
 
 /* Call it when this node becomes the leader. */
-void nodes_begin(struct leader *d);
+void nodes_begin(struct leader *ld);
 /* The list for a message; valid until the next call. */
-struct wire_nodes nodes_list(struct leader *d);
+struct wire_nodes nodes_list(struct leader *ld);
 
 #endif

@@ -5,10 +5,10 @@
 #include "coordinator/leader/base/leader_internal.h"
 
 /* Returns the client that this key belongs to; NULL if it uses nothing. */
-struct owner *owners_find(const struct leader *d, const uint8_t key[KEY_SIZE]);
+struct owner *owners_find(const struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Likewise, but creates the client if it is new. */
-struct owner *owners_get(struct leader *d, const uint8_t key[KEY_SIZE]);
+struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Frees the client if it uses nothing any more. Call it after taking something away from it. */
-void owners_tidy(struct leader *d, struct owner *o);
+void owners_free_if_unused(struct leader *ld, struct owner *o);
 
 #endif

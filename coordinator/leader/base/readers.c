@@ -3,22 +3,22 @@
 
 #include <inttypes.h>
 
-void leader_set_node_version(struct leader *d, uint64_t id, unsigned version)
+void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version)
 {
-    for (size_t i = 0; i < d->n_members; i++) {
-        if (d->members[i].id == id)
-            d->members[i].reads = version;
+    for (size_t i = 0; i < ld->n_members; i++) {
+        if (ld->members[i].id == id)
+            ld->members[i].reads = version;
     }
 }
 
-int readers_check(const struct leader *d, unsigned version, struct tx_error *e)
+int readers_check(const struct leader *ld, unsigned version, struct tx_error *e)
 {
-    if (version <= RECORD_LOCKS && ledger_uses_locks(d->ledger))
+    if (version <= RECORD_LOCKS && ledger_uses_locks(ld->ledger))
         return TX_OK; /* the log has such records already, so a node that is down must not stop locks */
-    for (size_t i = 0; i < d->n_members; i++) {
-        const struct member *m = &d->members[i];
+    for (size_t i = 0; i < ld->n_members; i++) {
+        const struct group_member *m = &ld->members[i];
 
-        if (m->id == d->options.node_id || m->reads >= version)
+        if (m->id == ld->options.node_id || m->reads >= version)
             continue;
         if (m->reads != 0)
             return err_set(e, TX_EREFUSED, "node %" PRIu64 " runs an older version: upgrade it first", m->id);

@@ -14,6 +14,6 @@
 /* Checks whether every member can read records of this version. Call it before proposing a record that is
  * newer than RECORD_COMMON: readers_check(d, record_version(&r), e). TX_EREFUSED: the message names the node
  * that must be upgraded or started. */
-int readers_check(const struct leader *d, unsigned version, struct tx_error *e);
+int readers_check(const struct leader *ld, unsigned version, struct tx_error *e);
 
 #endif

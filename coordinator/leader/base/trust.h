@@ -6,20 +6,20 @@
 #include "coordinator/leader/base/leader_internal.h"
 
 /* Call it when this node becomes the leader. */
-void trust_begin(struct leader *d);
-void trust_tick(struct leader *d);
-void trust_proposed(struct leader *d, uint64_t ticket, bool committed);
-void trust_clear(struct leader *d);
+void trust_begin(struct leader *ld);
+void trust_tick(struct leader *ld);
+void trust_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void trust_clear(struct leader *ld);
 /* A backup has replaced all keys at once (RECORD_RESTORE). */
-void trust_restored(struct leader *d);
+void trust_restored(struct leader *ld);
 /* Returns whether a change of the keys is under way, by an operator or by this node. Another change must
  * wait: each of the two could revoke an operator's key because the other one is still there. */
-bool trust_busy(const struct leader *d);
+bool trust_busy(const struct leader *ld);
 
 /* Adds the coordinators' keys to the message. They are borrowed until the ledger's keys change. */
-void trust_nodes(struct leader *d, struct wire_nodes *nodes);
-/* Puts all clients' keys into d->clients and returns how many there are. They are borrowed until the next
+void trust_nodes(struct leader *ld, struct wire_nodes *nodes);
+/* Puts all clients' keys into ld->clients and returns how many there are. They are borrowed until the next
  * record is applied. */
-size_t trust_clients(struct leader *d);
+size_t trust_clients(struct leader *ld);
 
 #endif

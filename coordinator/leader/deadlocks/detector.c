@@ -4,102 +4,102 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/asks.h"
+#include "coordinator/leader/agents/pending.h"
 #include "coordinator/leader/deadlocks/victims.h"
 #include "libtx/shared/util/json.h"
 
 enum { LOOK_ANSWER_MS = 5000 /* then the look goes on without this agent */ };
 
-static void detector_evaluate(struct leader *d)
+static void detector_evaluate(struct leader *ld)
 {
-    lock_look_join(d, d->look, d->last_look);
-    victims_choose(d, d->look);
-    lock_look_free(d->last_look);
-    d->last_look = d->look;
-    d->look = NULL;
+    lock_look_join(ld, ld->look, ld->last_look);
+    victims_choose(ld, ld->look);
+    lock_look_free(ld->last_look);
+    ld->last_look = ld->look;
+    ld->look = NULL;
 }
 
 static void detector_answered(void *arg, const char *json)
 {
-    struct lock_question *q = arg;
-    struct leader *d = q->leader;
+    struct waits_question *q = arg;
+    struct leader *ld = q->leader;
 
     q->answer = json != NULL ? json_parse(json) : NULL;
     if (json != NULL)
-        d->look->slowest_ms = d->now - d->look->begun_ms;
-    if (--d->look->n_unanswered == 0 && d->leading)
-        detector_evaluate(d);
+        ld->look->slowest_ms = ld->now - ld->look->begun_ms;
+    if (--ld->look->n_unanswered == 0 && ld->leading)
+        detector_evaluate(ld);
 }
 
-static void detector_ask_agent(struct leader *d, const struct seat *seat)
+static void detector_ask_agent(struct leader *ld, const struct binding *binding)
 {
-    struct lock_question *q = &d->look->questions[d->look->n_questions++];
+    struct waits_question *q = &ld->look->questions[ld->look->n_questions++];
     char text[NAME_LIMIT + 32];
     const struct leader_inquiry inquiry = {
-        .resource = q->resource, .question = text, .agent = seat->agent->name, .timeout_ms = LOOK_ANSWER_MS};
+        .resource = q->resource, .question = text, .agent = binding->agent->name, .timeout_ms = LOOK_ANSWER_MS};
 
-    q->leader = d;
-    memcpy(q->resource, seat->served->name, sizeof q->resource);
+    q->leader = ld;
+    memcpy(q->resource, binding->served->name, sizeof q->resource);
     snprintf(text, sizeof text, "{\"waits\":\"%s\"}", q->resource);
-    d->look->n_unanswered++;
-    asks_inquire(d, &inquiry, detector_answered, q);
+    ld->look->n_unanswered++;
+    pending_add_inquiry(ld, &inquiry, detector_answered, q);
 }
 
 /* Asks every agent of the resource, because each knows only its own remote branches. */
-static void detector_ask_resource(struct leader *d, const char *resource)
+static void detector_ask_resource(struct leader *ld, const char *resource)
 {
     struct served_resource *s;
 
-    HASH_FIND_STR(d->served, resource, s);
-    if (s == NULL || s->waits_asked_ms == d->now)
+    HASH_FIND_STR(ld->served, resource, s);
+    if (s == NULL || s->waits_asked_ms == ld->now)
         return;
-    s->waits_asked_ms = d->now;
-    for (const struct seat *seat = s->seats; seat != NULL; seat = seat->mate_next) {
-        bool can_answer = seat->up && seat->fit && strcmp(seat->kind, KIND_SERVICE) != 0 &&
-                          d->now - seat->agent->heard_ms <= PULL_OPEN_MS;
+    s->waits_asked_ms = ld->now;
+    for (const struct binding *binding = s->bindings; binding != NULL; binding = binding->sibling_next) {
+        bool can_answer = binding->up && binding->fit && strcmp(binding->kind, KIND_SERVICE) != 0 &&
+                          ld->now - binding->agent->heard_ms <= PULL_OPEN_MS;
 
-        if (can_answer && d->look->n_questions < LOOK_QUESTIONS && !asks_full(d))
-            detector_ask_agent(d, seat);
+        if (can_answer && ld->look->n_questions < LOOK_QUESTIONS && !pending_is_full(ld))
+            detector_ask_agent(ld, binding);
     }
 }
 
-static void detector_look(struct leader *d)
+static void detector_look(struct leader *ld)
 {
-    d->look = leader_alloc(1, sizeof *d->look);
-    d->look->begun_ms = d->now;
-    for (const struct open_txn *t = d->open; t != NULL; t = t->hh.next) {
+    ld->look = leader_alloc(1, sizeof *ld->look);
+    ld->look->begun_ms = ld->now;
+    for (const struct open_txn *t = ld->open; t != NULL; t = t->hh.next) {
         for (size_t i = 0; t->n_branches > 1 && i < t->n_branches; i++)
-            detector_ask_resource(d, t->branches[i].resource);
+            detector_ask_resource(ld, t->branches[i].resource);
     }
-    if (d->look->n_questions == 0)
-        detector_evaluate(d);
+    if (ld->look->n_questions == 0)
+        detector_evaluate(ld);
 }
 
 /* A database with long queues is slow to list them. It spends at most a third of its time on that. */
-static bool detector_pauses(const struct leader *d, const struct lock_look *last)
+static bool detector_pauses(const struct leader *ld, const struct lock_look *last)
 {
-    uint64_t paused_ms = d->now - last->ended_ms;
+    uint64_t paused_ms = ld->now - last->ended_ms;
 
-    return paused_ms < open_txns_pace_ms(d) || paused_ms < 2 * last->slowest_ms;
+    return paused_ms < open_txns_pace_ms(ld) || paused_ms < 2 * last->slowest_ms;
 }
 
-void detector_tick(struct leader *d)
+void detector_tick(struct leader *ld)
 {
-    if (d->look != NULL || (d->last_look != NULL && detector_pauses(d, d->last_look)))
+    if (ld->look != NULL || (ld->last_look != NULL && detector_pauses(ld, ld->last_look)))
         return;
-    if (d->open != NULL) {
-        detector_look(d);
+    if (ld->open != NULL) {
+        detector_look(ld);
     } else {
-        lock_look_free(d->last_look);
-        d->last_look = NULL;
+        lock_look_free(ld->last_look);
+        ld->last_look = NULL;
     }
 }
 
-void detector_clear(struct leader *d)
+void detector_clear(struct leader *ld)
 {
-    lock_look_free(d->look);
-    lock_look_free(d->last_look);
-    d->look = d->last_look = NULL;
-    victims_keep(d, 0);
-    buf_release(&d->victims);
+    lock_look_free(ld->look);
+    lock_look_free(ld->last_look);
+    ld->look = ld->last_look = NULL;
+    victims_keep(ld, 0);
+    buf_release(&ld->victims);
 }

@@ -6,8 +6,8 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-void detector_tick(struct leader *d);
+void detector_tick(struct leader *ld);
 /* The questions to agents must have ended before. */
-void detector_clear(struct leader *d);
+void detector_clear(struct leader *ld);
 
 #endif

@@ -22,14 +22,14 @@ struct backend_owner {
     UT_hash_handle hh;
 };
 
-static const char *member_text(const cJSON *o, const char *name)
+static const char *waits_json_text(const cJSON *o, const char *name)
 {
     const char *text = cJSON_GetStringValue(cJSON_GetObjectItem(o, name));
 
     return text != NULL ? text : "";
 }
 
-static struct backend_key backend_of(const struct lock_question *q, const cJSON *o)
+static struct backend_key backend_of(const struct waits_question *q, const cJSON *o)
 {
     return (struct backend_key){q->server, json_number(cJSON_GetObjectItem(o, "backend"), 0)};
 }
@@ -58,16 +58,16 @@ static void backend_owner_add(struct lock_look *look, const struct backend_owner
     }
 }
 
-static void claim_remote(const struct leader *d, struct lock_look *look, const struct lock_question *q,
+static void claim_remote(const struct leader *ld, struct lock_look *look, const struct waits_question *q,
                          const cJSON *branch)
 {
     struct backend_owner claim = {.key = backend_of(q, branch), .is_proved = true};
     struct txid id;
     unsigned number;
 
-    if (!gid_parse(member_text(branch, "gid"), &id, &number))
+    if (!gid_parse(waits_json_text(branch, "gid"), &id, &number))
         return;
-    claim.txn = open_txns_find(d, &id);
+    claim.txn = open_txns_find(ld, &id);
     claim.branch = (uint16_t)number;
     backend_owner_add(look, &claim);
 }
@@ -75,7 +75,7 @@ static void claim_remote(const struct leader *d, struct lock_look *look, const s
 static void claim_direct(struct lock_look *look, struct open_txn *t, const struct open_branch *b)
 {
     for (size_t i = 0; b->backend != 0 && i < look->n_questions; i++) {
-        const struct lock_question *q = &look->questions[i];
+        const struct waits_question *q = &look->questions[i];
 
         if (strcmp(q->resource, b->resource) == 0)
             backend_owner_add(
@@ -117,7 +117,7 @@ static void lock_wait_read_holders(struct lock_wait *w, const char *text)
 }
 
 /* Several agents, and several resources in one server, report the same wait. */
-static void lock_wait_add(struct lock_look *look, const struct lock_question *q, const cJSON *o)
+static void lock_wait_add(struct lock_look *look, const struct waits_question *q, const cJSON *o)
 {
     struct backend_key key = backend_of(q, o);
     struct lock_wait *w;
@@ -130,8 +130,8 @@ static void lock_wait_add(struct lock_look *look, const struct lock_question *q,
     w->statement = json_number(cJSON_GetObjectItem(o, "statement"), 0);
     w->since_ms = look->ended_ms;
     w->resource = q->resource;
-    w->query = member_text(o, "query");
-    lock_wait_read_holders(w, member_text(o, "holders"));
+    w->query = waits_json_text(o, "query");
+    lock_wait_read_holders(w, waits_json_text(o, "holders"));
     look->nodes[w->node] = w;
     HASH_ADD(hh, look->waits, key, sizeof w->key, w);
 }
@@ -164,9 +164,9 @@ static void lock_wait_assign(struct lock_wait *w, const struct backend_owner *o)
     }
 }
 
-static void read_waits_answer(const struct leader *d, struct lock_look *look, struct lock_question *q)
+static void read_waits_answer(const struct leader *ld, struct lock_look *look, struct waits_question *q)
 {
-    const char *server = member_text(q->answer, "server");
+    const char *server = waits_json_text(q->answer, "server");
     const cJSON *branches = cJSON_GetObjectItem(q->answer, "branches");
     const cJSON *waits = cJSON_GetObjectItem(q->answer, "waits"), *o;
     uint8_t hash[crypto_hash_sha256_BYTES];
@@ -177,7 +177,7 @@ static void read_waits_answer(const struct leader *d, struct lock_look *look, st
     q->server = le_get(hash, sizeof q->server);
     cJSON_ArrayForEach(o, branches)
     {
-        claim_remote(d, look, q, o);
+        claim_remote(ld, look, q, o);
     }
     cJSON_ArrayForEach(o, waits)
     {
@@ -188,9 +188,9 @@ static void read_waits_answer(const struct leader *d, struct lock_look *look, st
 /* Edges */
 
 /* A transaction that is a victim already comes first, then the youngest. The id breaks ties. */
-static uint64_t victim_rank(const struct leader *d, const struct open_txn *t)
+static uint64_t victim_rank(const struct leader *ld, const struct open_txn *t)
 {
-    uint64_t age_ms = t->age_ms + (d->now - t->heard_ms);
+    uint64_t age_ms = t->age_ms + (ld->now - t->heard_ms);
     uint64_t youth = age_ms < UINT32_MAX ? UINT32_MAX - age_ms : 1;
     uint64_t is_victim = t->state == OPEN_VICTIM || t->choices > 0;
 
@@ -209,41 +209,41 @@ static void edge_add(struct cycle_graph *g, const struct lock_wait *from, const 
     g->edges[g->n_edges++] = (struct cycle_edge){from->node, to->node, rank};
 }
 
-static void edges_to_holder(const struct leader *d, struct lock_look *look, const struct lock_wait *w,
+static void edges_to_holder(const struct leader *ld, struct lock_look *look, const struct lock_wait *w,
                             const struct lock_holder *h)
 {
     const struct backend_key key = {w->key.server, h->backend};
     const struct backend_owner *o = backend_owner_find(look, &key);
     const struct lock_wait *itself = lock_wait_find(look, &key);
     const struct open_txn *t =
-        if_reported_since(o != NULL ? o->txn : open_txns_find(d, &h->prepared), h->since_ms);
+        if_reported_since(o != NULL ? o->txn : open_txns_find(ld, &h->prepared), h->since_ms);
 
     edge_add(&look->graph, w, itself, 0);
     for (const struct lock_wait *other = t != NULL ? t->waits : NULL; other != NULL; other = other->sibling) {
         if (other != itself)
-            edge_add(&look->graph, w, other, victim_rank(d, t));
+            edge_add(&look->graph, w, other, victim_rank(ld, t));
     }
 }
 
-static void edges_from(const struct leader *d, struct lock_look *look, const struct lock_wait *w)
+static void edges_from(const struct leader *ld, struct lock_look *look, const struct lock_wait *w)
 {
     if (w->txn != NULL && w->txn->choices > 0 &&
-        d->now - w->txn->chosen_ms < VICTIM_GRACE_MS + open_txns_pace_ms(d))
+        ld->now - w->txn->chosen_ms < VICTIM_GRACE_MS + open_txns_pace_ms(ld))
         return;
     for (size_t i = 0; i < w->n_holders; i++) {
         if (w->holders[i].since_ms < look->ended_ms)
-            edges_to_holder(d, look, w, &w->holders[i]);
+            edges_to_holder(ld, look, w, &w->holders[i]);
     }
 }
 
-void lock_look_join(struct leader *d, struct lock_look *look, const struct lock_look *before)
+void lock_look_join(struct leader *ld, struct lock_look *look, const struct lock_look *before)
 {
-    look->ended_ms = d->now;
+    look->ended_ms = ld->now;
     for (size_t i = 0; i < look->n_questions; i++)
-        read_waits_answer(d, look, &look->questions[i]);
+        read_waits_answer(ld, look, &look->questions[i]);
     if (before == NULL || look->waits == NULL)
         return;
-    for (struct open_txn *t = d->open; t != NULL; t = t->hh.next) {
+    for (struct open_txn *t = ld->open; t != NULL; t = t->hh.next) {
         t->waits = NULL;
         for (size_t i = 0; i < t->n_branches; i++)
             claim_direct(look, t, &t->branches[i]);
@@ -253,7 +253,7 @@ void lock_look_join(struct leader *d, struct lock_look *look, const struct lock_
         lock_wait_assign(w, backend_owner_find(look, &w->key));
     }
     for (size_t i = 0; i < look->graph.n_nodes; i++)
-        edges_from(d, look, look->nodes[i]);
+        edges_from(ld, look, look->nodes[i]);
 }
 
 void lock_look_free(struct lock_look *look)

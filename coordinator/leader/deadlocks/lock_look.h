@@ -17,7 +17,7 @@
 #include "coordinator/leader/deadlocks/open_txns.h"
 
 enum {
-    LOOK_QUESTIONS = ASK_LIMIT / 2,
+    LOOK_QUESTIONS = PENDING_LIMIT / 2,
     LOOK_WAITS = 4096,
     LOOK_HOLDERS = 64, /* of one wait */
     LOOK_EDGES = 1 << 17,
@@ -48,7 +48,7 @@ struct lock_wait {
     UT_hash_handle hh;
 };
 
-struct lock_question {
+struct waits_question {
     struct leader *leader;
     char resource[NAME_LIMIT + 1];
     cJSON *answer;   /* owned; NULL: none */
@@ -56,7 +56,7 @@ struct lock_question {
 };
 
 struct lock_look {
-    struct lock_question questions[LOOK_QUESTIONS];
+    struct waits_question questions[LOOK_QUESTIONS];
     size_t n_questions, n_unanswered;
     uint64_t begun_ms, ended_ms;
     uint64_t slowest_ms; /* how long its last answer took */
@@ -66,7 +66,7 @@ struct lock_look {
 };
 
 /* Builds the graph, when all questions have ended. `before` is the previous look, or NULL. */
-void lock_look_join(struct leader *d, struct lock_look *look, const struct lock_look *before);
+void lock_look_join(struct leader *ld, struct lock_look *look, const struct lock_look *before);
 /* `look` may be NULL. */
 void lock_look_free(struct lock_look *look);
 

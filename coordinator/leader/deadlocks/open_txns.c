@@ -15,39 +15,39 @@ enum {
     BRANCHES_PER_MS = 4,
 };
 
-struct open_txn *open_txns_find(const struct leader *d, const struct txid *id)
+struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
 {
     struct open_txn *t;
 
-    HASH_FIND(hh, d->open, id, sizeof *id, t);
+    HASH_FIND(hh, ld->open, id, sizeof *id, t);
     return t;
 }
 
-static struct open_txn *open_txn_add(struct leader *d, struct lease *lease, const struct txid *id)
+static struct open_txn *open_txn_add(struct leader *ld, struct lease *lease, const struct txid *id)
 {
     struct open_txn *t = leader_alloc(1, sizeof *t);
 
     t->id = *id;
-    t->heard_ms = d->now;
-    HASH_ADD(hh, d->open, id, sizeof t->id, t);
+    t->heard_ms = ld->now;
+    HASH_ADD(hh, ld->open, id, sizeof t->id, t);
     DL_APPEND(lease->open, t);
     return t;
 }
 
-static void open_txn_free(struct leader *d, struct lease *lease, struct open_txn *t)
+static void open_txn_free(struct leader *ld, struct lease *lease, struct open_txn *t)
 {
-    d->n_open_branches -= t->n_branches;
+    ld->n_open_branches -= t->n_branches;
     DL_DELETE(lease->open, t);
-    HASH_DEL(d->open, t);
+    HASH_DEL(ld->open, t);
     free(t->branches);
     free(t);
 }
 
-static void open_txn_set_branches(struct leader *d, struct open_txn *t, const struct wire_open *o)
+static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const struct wire_open *o)
 {
     free(t->branches);
     t->branches = leader_alloc(o->n_branches, sizeof *t->branches);
-    d->n_open_branches = d->n_open_branches - t->n_branches + o->n_branches;
+    ld->n_open_branches = ld->n_open_branches - t->n_branches + o->n_branches;
     t->n_branches = o->n_branches;
     for (size_t i = 0; i < o->n_branches; i++) {
         snprintf(t->branches[i].resource, sizeof t->branches[i].resource, "%s", o->branches[i].resource);
@@ -57,56 +57,56 @@ static void open_txn_set_branches(struct leader *d, struct open_txn *t, const st
 }
 
 /* A delayed report makes a transaction look younger, so the highest age counts. */
-static void open_txn_take(struct leader *d, struct lease *lease, const struct wire_open *o)
+static void open_txn_take(struct leader *ld, struct lease *lease, const struct wire_open *o)
 {
-    const struct txid id = {d->group, lease->id, o->sequence, lease->nonce};
-    struct open_txn *t = open_txns_find(d, &id);
+    const struct txid id = {ld->group, lease->id, o->sequence, lease->nonce};
+    struct open_txn *t = open_txns_find(ld, &id);
 
-    if (d->n_open_branches - (t != NULL ? t->n_branches : 0) + o->n_branches > OPEN_BRANCH_LIMIT)
+    if (ld->n_open_branches - (t != NULL ? t->n_branches : 0) + o->n_branches > OPEN_BRANCH_LIMIT)
         return;
     if (t == NULL)
-        t = open_txn_add(d, lease, &id);
-    t->age_ms += d->now - t->heard_ms;
+        t = open_txn_add(ld, lease, &id);
+    t->age_ms += ld->now - t->heard_ms;
     if (o->age_ms > t->age_ms)
         t->age_ms = o->age_ms < UINT32_MAX ? o->age_ms : UINT32_MAX;
-    t->heard_ms = d->now;
+    t->heard_ms = ld->now;
     t->state = o->state;
     t->is_listed = true;
     utf8_format(t->name, sizeof t->name, "%s", o->name);
     utf8_make_line(t->name);
-    open_txn_set_branches(d, t, o);
+    open_txn_set_branches(ld, t, o);
 }
 
-void open_txns_report(struct leader *d, struct lease *lease, const struct wire_list *list)
+void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_list *list)
 {
     struct open_txn *t, *next;
     struct wire_open o;
     struct cur entries;
 
-    cur_init(&entries, list->data, d->options.deadlock_timeout_ms != 0 ? list->len : 0);
+    cur_init(&entries, list->data, ld->options.deadlock_timeout_ms != 0 ? list->len : 0);
     for (size_t n = 0; wire_open_next(&entries, &o) && n + o.n_branches <= OPEN_LIMIT; n += o.n_branches)
-        open_txn_take(d, lease, &o);
+        open_txn_take(ld, lease, &o);
     DL_FOREACH_SAFE(lease->open, t, next)
     {
         if (t->is_listed)
             t->is_listed = false;
         else
-            open_txn_free(d, lease, t);
+            open_txn_free(ld, lease, t);
     }
 }
 
-uint32_t open_txns_pace_ms(const struct leader *d)
+uint32_t open_txns_pace_ms(const struct leader *ld)
 {
-    size_t ms = d->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;
+    size_t ms = ld->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;
 
-    if (ms < d->n_open_branches / BRANCHES_PER_MS)
-        ms = d->n_open_branches / BRANCHES_PER_MS;
+    if (ms < ld->n_open_branches / BRANCHES_PER_MS)
+        ms = ld->n_open_branches / BRANCHES_PER_MS;
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
-struct wire_detection open_txns_answer(struct leader *d, const struct lease *lease)
+struct wire_detection open_txns_answer(struct leader *ld, const struct lease *lease)
 {
-    struct buf *list = &d->victims;
+    struct buf *list = &ld->victims;
 
     buf_reset(list);
     for (const struct open_txn *t = lease != NULL ? lease->open : NULL; t != NULL; t = t->next) {
@@ -114,5 +114,5 @@ struct wire_detection open_txns_answer(struct leader *d, const struct lease *lea
             wire_victim_put(list, &t->victim);
     }
     return (struct wire_detection){
-        d->options.deadlock_timeout_ms, open_txns_pace_ms(d), {list->data, list->failed ? 0 : list->len}};
+        ld->options.deadlock_timeout_ms, open_txns_pace_ms(ld), {list->data, list->failed ? 0 : list->len}};
 }

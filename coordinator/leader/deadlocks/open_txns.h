@@ -29,12 +29,12 @@ struct open_txn {
 };
 
 /* Replaces the session's transactions by those in the list. */
-void open_txns_report(struct leader *d, struct lease *lease, const struct wire_list *list);
+void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_list *list);
 /* Returns NULL if there is none. */
-struct open_txn *open_txns_find(const struct leader *d, const struct txid *id);
+struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id);
 /* The time between two reports of a client, and between two looks. */
-uint32_t open_txns_pace_ms(const struct leader *d);
+uint32_t open_txns_pace_ms(const struct leader *ld);
 /* Returns what to ask of this session's client, valid until the next call. `lease` may be NULL. */
-struct wire_detection open_txns_answer(struct leader *d, const struct lease *lease);
+struct wire_detection open_txns_answer(struct leader *ld, const struct lease *lease);
 
 #endif

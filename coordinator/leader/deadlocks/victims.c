@@ -9,22 +9,22 @@
 
 enum { LOOK_VICTIMS = 64 /* further cycles wait for the next look */ };
 
-const struct deadlock *victims_history(const struct leader *d)
+const struct deadlock *victims_history(const struct leader *ld)
 {
-    return d->deadlocks;
+    return ld->deadlocks;
 }
 
-void victims_keep(struct leader *d, size_t n)
+void victims_keep(struct leader *ld, size_t n)
 {
-    while (d->deadlocks != NULL && d->counters.deadlocks - d->deadlocks->prev->number >= n) {
-        struct deadlock *oldest = d->deadlocks->prev;
+    while (ld->deadlocks != NULL && ld->counters.deadlocks - ld->deadlocks->prev->number >= n) {
+        struct deadlock *oldest = ld->deadlocks->prev;
 
-        DL_DELETE(d->deadlocks, oldest);
+        DL_DELETE(ld->deadlocks, oldest);
         free(oldest);
     }
 }
 
-static void deadlock_add_wait(const struct leader *d, struct deadlock *k, const struct lock_wait *w)
+static void deadlock_add_wait(const struct leader *ld, struct deadlock *k, const struct lock_wait *w)
 {
     struct deadlock_wait *to = &k->waits[k->n_waits++];
     const struct session *s;
@@ -34,7 +34,7 @@ static void deadlock_add_wait(const struct leader *d, struct deadlock *k, const 
     utf8_format(to->query, sizeof to->query, "%s", w->query);
     if (w->txn == NULL)
         return;
-    s = ledger_session(d->ledger, w->txn->id.session);
+    s = ledger_session(ld->ledger, w->txn->id.session);
     txid_format(&w->txn->id, to->transaction);
     snprintf(to->application, sizeof to->application, "%s", s != NULL ? s->name : "");
     memcpy(to->name, w->txn->name, sizeof to->name);
@@ -75,40 +75,40 @@ static void deadlock_explain(const struct deadlock *k, char reason[TEXT_LIMIT + 
                       : ": it waits for another branch of its own; change this data through one resource");
 }
 
-static void deadlock_note(struct leader *d, const struct lock_look *look, const size_t *path, size_t length)
+static void deadlock_note(struct leader *ld, const struct lock_look *look, const size_t *path, size_t length)
 {
     struct deadlock *k = leader_alloc(1, sizeof *k);
 
-    k->number = ++d->counters.deadlocks;
-    k->at_ms = leader_wall(d);
+    k->number = ++ld->counters.deadlocks;
+    k->at_ms = leader_wall(ld);
     k->length = length;
     for (size_t i = 0; i < length && i < DEADLOCK_WAITS_KEPT; i++)
-        deadlock_add_wait(d, k, look->nodes[path[i]]);
+        deadlock_add_wait(ld, k, look->nodes[path[i]]);
     deadlock_explain(k, look->nodes[path[0]]->txn->reason);
-    if (d->ops.deadlock != NULL)
-        d->ops.deadlock(d->ops.ctx, k);
-    DL_PREPEND(d->deadlocks, k);
-    victims_keep(d, DEADLOCKS_KEPT);
+    if (ld->ops.deadlock != NULL)
+        ld->ops.deadlock(ld->ops.ctx, k);
+    DL_PREPEND(ld->deadlocks, k);
+    victims_keep(ld, DEADLOCKS_KEPT);
 }
 
-static void victim_choose(struct leader *d, struct lock_look *look, const size_t *path, size_t length)
+static void victim_choose(struct leader *ld, struct lock_look *look, const size_t *path, size_t length)
 {
     const struct lock_wait *w = look->nodes[path[0]];
     struct open_txn *t = w->txn;
 
     if (t->choices++ == 0)
-        deadlock_note(d, look, path, length);
-    t->chosen_ms = d->now;
-    t->victim = (struct wire_victim){t->id.sequence, leader_wall(d), w->statement, w->branch, t->reason};
+        deadlock_note(ld, look, path, length);
+    t->chosen_ms = ld->now;
+    t->victim = (struct wire_victim){t->id.sequence, leader_wall(ld), w->statement, w->branch, t->reason};
     for (w = t->waits; w != NULL; w = w->sibling)
         cycles_remove(&look->graph, w->node);
 }
 
-void victims_choose(struct leader *d, struct lock_look *look)
+void victims_choose(struct leader *ld, struct lock_look *look)
 {
     size_t *path = leader_alloc(look->graph.n_nodes + 1, sizeof *path), length;
 
     for (int i = 0; i < LOOK_VICTIMS && (length = cycles_find(&look->graph, path)) > 0; i++)
-        victim_choose(d, look, path, length);
+        victim_choose(ld, look, path, length);
     free(path);
 }

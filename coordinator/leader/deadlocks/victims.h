@@ -26,10 +26,10 @@ struct deadlock {
 };
 
 /* The victims' clients learn of it in the answer to their next report. */
-void victims_choose(struct leader *d, struct lock_look *look);
+void victims_choose(struct leader *ld, struct lock_look *look);
 /* Returns the list of the deadlocks that this leader keeps, the newest first. */
-const struct deadlock *victims_history(const struct leader *d);
+const struct deadlock *victims_history(const struct leader *ld);
 /* Forgets all deadlocks but the latest n. */
-void victims_keep(struct leader *d, size_t n);
+void victims_keep(struct leader *ld, size_t n);
 
 #endif

@@ -7,7 +7,7 @@
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/shares/shares.h"
 
-static char *copy_text(const char *text)
+static char *flight_copy_text(const char *text)
 {
     char *copy = leader_alloc(1, strlen(text) + 1);
 
@@ -17,29 +17,29 @@ static char *copy_text(const char *text)
 void flight_set_text(char **to, const char *text)
 {
     free(*to);
-    *to = text != NULL ? copy_text(text) : NULL;
+    *to = text != NULL ? flight_copy_text(text) : NULL;
 }
 
 /* Branches */
 
-static void release_errands(struct flight *f)
+static void release_branch_work(struct flight *f)
 {
-    for (size_t i = 0; f->errands != NULL && i < f->commit.n; i++) {
-        queues_cancel(&f->errands[i].work);
-        free(f->errands[i].problem);
-        free((void *)(uintptr_t)f->errands[i].work.who);
-        free(f->errands[i].proof);
+    for (size_t i = 0; f->works != NULL && i < f->commit.n; i++) {
+        queues_cancel(&f->works[i].work);
+        free(f->works[i].problem);
+        free((void *)(uintptr_t)f->works[i].work.who);
+        free(f->works[i].proof);
     }
-    free(f->errands);
-    f->errands = NULL;
+    free(f->works);
+    f->works = NULL;
 }
 
-static size_t text_size(const char *text)
+static size_t flight_text_size(const char *text)
 {
     return text != NULL ? strlen(text) + 1 : 0;
 }
 
-static const char *put_text(char **at, const char *text)
+static const char *flight_pack_text(char **at, const char *text)
 {
     char *copy = *at;
 
@@ -58,7 +58,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     char *at;
 
     for (size_t i = 0; i < n; i++)
-        size += text_size(branches[i].resource) + text_size(branches[i].proof);
+        size += flight_text_size(branches[i].resource) + flight_text_size(branches[i].proof);
     if (size == 0)
         return NULL;
     copies = leader_alloc(1, size);
@@ -66,8 +66,8 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     for (size_t i = 0; i < n; i++) {
         struct branch_ref ref = branches[i];
 
-        ref.resource = put_text(&at, ref.resource);
-        ref.proof = put_text(&at, ref.proof);
+        ref.resource = flight_pack_text(&at, ref.resource);
+        ref.proof = flight_pack_text(&at, ref.proof);
         commit_branch_init(&copies[i], &ref, ref.kind == BRANCH_REMOTE ? BRANCH_VOTING : BRANCH_VOTED_YES);
     }
     return copies;
@@ -78,46 +78,46 @@ void flight_set_branches(struct flight *f, const struct branch_ref *branches, si
     struct commit_branch *copies = copy_branches(branches, n);
 
     shares_forget(f);
-    release_errands(f);
+    release_branch_work(f);
     free(f->commit.branches);
     f->commit.branches = copies;
     f->commit.n = n;
     for (size_t i = 0; i < n; i++)
         if (branches[i].kind == BRANCH_REMOTE && branches[i].agent != NULL)
-            flight_errand(f, &f->commit.branches[i])->work.who = copy_text(branches[i].agent);
+            flight_get_work(f, &f->commit.branches[i])->work.who = flight_copy_text(branches[i].agent);
 }
 
-struct errand *flight_errand(struct flight *f, const struct commit_branch *b)
+struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b)
 {
-    if (f->errands == NULL) {
-        f->errands = leader_alloc(f->commit.n, sizeof *f->errands);
+    if (f->works == NULL) {
+        f->works = leader_alloc(f->commit.n, sizeof *f->works);
         for (size_t i = 0; i < f->commit.n; i++)
-            f->errands[i].flight = f;
+            f->works[i].flight = f;
     }
-    return &f->errands[b - f->commit.branches];
+    return &f->works[b - f->commit.branches];
 }
 
-const struct errand *flight_has_errand(const struct flight *f, const struct commit_branch *b)
+const struct branch_work *flight_find_work(const struct flight *f, const struct commit_branch *b)
 {
-    return f->errands != NULL ? &f->errands[b - f->commit.branches] : NULL;
+    return f->works != NULL ? &f->works[b - f->commit.branches] : NULL;
 }
 
 void flight_cancel(struct flight *f, const struct commit_branch *b)
 {
-    if (f->errands != NULL)
-        queues_cancel(&flight_errand(f, b)->work);
+    if (f->works != NULL)
+        queues_cancel(&flight_get_work(f, b)->work);
 }
 
 const char *flight_keep_proof(struct flight *f, const struct commit_branch *b, const char *proof)
 {
-    struct errand *errand;
+    struct branch_work *branch_work;
 
     if (proof == NULL)
         return NULL;
-    errand = flight_errand(f, b);
-    if (errand->proof == NULL)
-        flight_set_text(&errand->proof, proof);
-    return errand->proof;
+    branch_work = flight_get_work(f, b);
+    if (branch_work->proof == NULL)
+        flight_set_text(&branch_work->proof, proof);
+    return branch_work->proof;
 }
 
 /* Waiting callers */
@@ -150,7 +150,7 @@ void flight_keep_waiters(struct flight *f, size_t n)
 
 void flight_release(struct flight *f)
 {
-    release_errands(f);
+    release_branch_work(f);
     free(f->commit.branches);
     free(f->waiters);
     free(f->reason);

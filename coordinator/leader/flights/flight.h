@@ -12,8 +12,8 @@ void flight_set_branches(struct flight *f, const struct branch_ref *branches, si
 
 /* Returns the branch's errand. The first function creates it if necessary, the second returns NULL then.
  * Valid until the branches are replaced. */
-struct errand *flight_errand(struct flight *f, const struct commit_branch *b);
-const struct errand *flight_has_errand(const struct flight *f, const struct commit_branch *b);
+struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b);
+const struct branch_work *flight_find_work(const struct flight *f, const struct commit_branch *b);
 /* Cancels the work on the branch. An agent that has received it may still do it. */
 void flight_cancel(struct flight *f, const struct commit_branch *b);
 

@@ -18,51 +18,54 @@ struct flight_start {
 };
 
 /* Returns NULL if there is none. */
-struct flight *flights_find(const struct leader *d, uint64_t session, uint64_t sequence);
-bool flights_full(const struct leader *d);
+struct flight *flights_find(const struct leader *ld, uint64_t session, uint64_t sequence);
+bool flights_full(const struct leader *ld);
 /* Adds a flight in state COMMIT_NEW. No flight with this number may exist. The caller must follow up with
  * flights_do(). */
-struct flight *flights_add(struct leader *d, const struct flight_start *start);
+struct flight *flights_add(struct leader *ld, const struct flight_start *start);
 /* Sets the reason for an abort that will be proposed, unless it has one already. */
 void flights_reason(struct flight *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Carries out the actions that a commit_step() returned. */
-void flights_do(struct leader *d, struct flight *f, unsigned actions);
+void flights_do(struct leader *ld, struct flight *f, unsigned actions);
+/* Passes the event to the state machine, and carries out its actions. */
+void flights_step(struct leader *ld, struct flight *f, enum commit_event event);
 
 /* Tells the waiting callers to ask again. Frees nothing. */
-void flights_ask_again(struct leader *d, struct flight *f);
+void flights_ask_again(struct leader *ld, struct flight *f);
 /* From now on, agents finish the direct branches, too. Frees nothing. */
-void flights_agents_finish(struct leader *d, struct flight *f);
+void flights_agents_finish(struct leader *ld, struct flight *f);
 /* Answers with the verdict that stands. f may be NULL. */
-void flights_answer(struct leader *d, const struct txid *id, const struct flight *f, const struct reply_to *to);
+void flights_answer(struct leader *ld, const struct txid *id, const struct flight *f,
+                    const struct reply_to *to);
 
 /* Queues this work on the branch for an agent, unless that happened lately. Frees nothing. */
-void flights_queue(struct leader *d, struct flight *f, struct commit_branch *b, enum work_kind kind);
+void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind);
 /* A scan has seen the branch prepared: queues what the decision says, unless that happened lately. */
-void flights_seen(struct leader *d, struct flight *f, struct commit_branch *b);
+void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
-void flights_note_heuristic(struct leader *d, struct flight *f, struct commit_branch *b, enum heuristic kind,
+void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
                             const char *text);
 void flights_problem(struct flight *f, const struct commit_branch *b, const char *text);
 
 /* The leader has applied these records. */
-void flights_decided(struct leader *d, const struct record *r, const struct ledger_result *result);
+void flights_decided(struct leader *ld, const struct record *r, const struct ledger_result *result);
 /* Returns the transaction of this RECORD_END if its branches were being finished, or NULL. */
-struct flight *flights_ending(const struct leader *d, const struct record *r);
-void flights_ended(struct leader *d, const struct record *r);
-void flights_heuristic(struct leader *d, const struct record *r);
+struct flight *flights_ending(const struct leader *ld, const struct record *r);
+void flights_ended(struct leader *ld, const struct record *r);
+void flights_heuristic(struct leader *ld, const struct record *r);
 /* Creates a flight for a decision that has none and is not ended, and drives it on. Does nothing if only an
  * operator may continue it. */
-void flights_adopt(struct leader *d, const struct decision *decision);
+void flights_adopt(struct leader *ld, const struct decision *decision);
 /* The session of this lease is over. */
-void flights_session_over(struct leader *d, struct lease *lease);
+void flights_session_over(struct leader *ld, struct lease *lease);
 /* The client has finished the direct branches of the transactions in this range. */
-void flights_resolved(struct leader *d, struct lease *lease, const struct range *range);
+void flights_resolved(struct leader *ld, struct lease *lease, const struct range *range);
 
-void flights_tick(struct leader *d);
+void flights_tick(struct leader *ld);
 /* Adds the waiting ends to the log entry. */
-void flights_flush(struct leader *d);
-void flights_lost(struct leader *d, uint64_t ticket);
-/* Frees all flights. If `tell` is set, answers the waiting callers that this node does not lead. */
-void flights_clear(struct leader *d, bool tell);
+void flights_flush(struct leader *ld);
+void flights_lost(struct leader *ld, uint64_t ticket);
+/* Frees all flights. If `notify` is set, answers the waiting callers that this node does not lead. */
+void flights_clear(struct leader *ld, bool notify);
 
 #endif

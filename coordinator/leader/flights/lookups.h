@@ -7,12 +7,12 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-typedef void (*lookups_answer_cb)(struct leader *d, const struct reply_to *to, const struct txid *id);
+typedef void (*lookups_answer_cb)(struct leader *ld, const struct reply_to *to, const struct txid *id);
 
-void lookups_add(struct leader *d, const struct reply_to *from, const struct txid *id);
+void lookups_add(struct leader *ld, const struct reply_to *from, const struct txid *id);
 /* The proposal `ticket` has ended. Calls `answer` for each question that waited for it. If the end is
  * unknown, tells the callers to ask again. */
-void lookups_proposed(struct leader *d, uint64_t ticket, bool committed, lookups_answer_cb answer);
-void lookups_clear(struct leader *d, bool tell);
+void lookups_proposed(struct leader *ld, uint64_t ticket, bool committed, lookups_answer_cb answer);
+void lookups_clear(struct leader *ld, bool notify);
 
 #endif

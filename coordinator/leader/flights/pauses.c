@@ -13,19 +13,19 @@ bool pauses_covers(const struct commit_pause *p, const char *resource)
     return p->n_resources == 0;
 }
 
-void pauses_begin(struct leader *d, struct commit_pause *p)
+void pauses_begin(struct leader *ld, struct commit_pause *p)
 {
-    DL_APPEND(d->holds.pauses, p);
+    DL_APPEND(ld->holds.pauses, p);
 }
 
-void pauses_end(struct leader *d, struct commit_pause *p)
+void pauses_end(struct leader *ld, struct commit_pause *p)
 {
-    DL_DELETE(d->holds.pauses, p);
+    DL_DELETE(ld->holds.pauses, p);
 }
 
-static bool pause_stops(const struct leader *d, const struct commit_pause *p, const struct flight *f)
+static bool pause_stops(const struct leader *ld, const struct commit_pause *p, const struct flight *f)
 {
-    if (p->staged_may_commit && ledger_branch_standing(d->ledger, &f->id) == STANDING_STAGED)
+    if (p->staged_may_commit && ledger_branch_status(ld->ledger, &f->id) == STATUS_STAGED)
         return false;
     for (size_t i = 0; i < f->commit.n; i++)
         if (pauses_covers(p, f->commit.branches[i].resource))
@@ -33,52 +33,52 @@ static bool pause_stops(const struct leader *d, const struct commit_pause *p, co
     return false;
 }
 
-static bool is_stopped(const struct leader *d, const struct flight *f)
+static bool is_stopped(const struct leader *ld, const struct flight *f)
 {
-    for (const struct commit_pause *p = d->holds.pauses; p != NULL; p = p->next)
-        if (pause_stops(d, p, f))
+    for (const struct commit_pause *p = ld->holds.pauses; p != NULL; p = p->next)
+        if (pause_stops(ld, p, f))
             return true;
     return false;
 }
 
-void pauses_forget(struct leader *d, struct flight *f)
+void pauses_forget(struct leader *ld, struct flight *f)
 {
     if (f->kept_prev != NULL)
-        DL_DELETE2(d->holds.kept, f, kept_prev, kept_next);
+        DL_DELETE2(ld->holds.kept, f, kept_prev, kept_next);
     f->kept_prev = NULL;
 }
 
 /* ◆ An operator's COMMIT names only the branches that scans have seen, so it may concern any pause. */
-static void overrule_all(struct leader *d)
+static void overrule_all(struct leader *ld)
 {
-    for (struct commit_pause *p = d->holds.pauses; p != NULL; p = p->next)
+    for (struct commit_pause *p = ld->holds.pauses; p != NULL; p = p->next)
         p->overruled = true;
 }
 
-bool pauses_keep(struct leader *d, struct flight *f)
+bool pauses_keep(struct leader *ld, struct flight *f)
 {
-    pauses_forget(d, f);
+    pauses_forget(ld, f);
     if (f->commit.verdict == VERDICT_ABORT)
         return false;
     if (f->origin == ORIGIN_OPERATOR)
-        overrule_all(d);
-    if (f->origin == ORIGIN_OPERATOR || !is_stopped(d, f))
+        overrule_all(ld);
+    if (f->origin == ORIGIN_OPERATOR || !is_stopped(ld, f))
         return false;
     f->ticket = 0;
-    d->holds.has_delayed = true;
-    DL_APPEND2(d->holds.kept, f, kept_prev, kept_next);
+    ld->holds.has_delayed = true;
+    DL_APPEND2(ld->holds.kept, f, kept_prev, kept_next);
     return true;
 }
 
-void pauses_review(struct leader *d)
+void pauses_review(struct leader *ld)
 {
     struct flight *f, *next;
 
-    DL_FOREACH_SAFE2(d->holds.kept, f, next, kept_next)
+    DL_FOREACH_SAFE2(ld->holds.kept, f, next, kept_next)
     {
         if (f->commit.state != COMMIT_STAGING && f->commit.state != COMMIT_DECIDING)
-            pauses_forget(d, f); /* an earlier proposal has reached the log meanwhile */
-        else if (!is_stopped(d, f))
-            flights_do(d, f, COMMIT_DO_PROPOSE);
+            pauses_forget(ld, f); /* an earlier proposal has reached the log meanwhile */
+        else if (!is_stopped(ld, f))
+            flights_do(ld, f, COMMIT_DO_PROPOSE);
     }
 }

@@ -16,15 +16,15 @@ struct commit_pause {
 };
 
 bool pauses_covers(const struct commit_pause *p, const char *resource);
-void pauses_begin(struct leader *d, struct commit_pause *p);
+void pauses_begin(struct leader *ld, struct commit_pause *p);
 /* The caller must follow up with pauses_review(). */
-void pauses_end(struct leader *d, struct commit_pause *p);
+void pauses_end(struct leader *ld, struct commit_pause *p);
 /* Proposes the verdicts of the kept flights that need not wait any more. */
-void pauses_review(struct leader *d);
+void pauses_review(struct leader *ld);
 
 /* The flight is about to propose its verdict. Returns true if it must wait. */
-bool pauses_keep(struct leader *d, struct flight *f);
+bool pauses_keep(struct leader *ld, struct flight *f);
 /* The flight is about to be freed. */
-void pauses_forget(struct leader *d, struct flight *f);
+void pauses_forget(struct leader *ld, struct flight *f);
 
 #endif

@@ -5,16 +5,11 @@
 #include "coordinator/leader/flights/flights.h"
 #include "libtx/shared/log/crash.h"
 
-static void step(struct leader *d, struct flight *f, enum commit_event event)
-{
-    flights_do(d, f, commit_step(&f->commit, event));
-}
-
 /* The log */
 
 /* The copies have no proofs. What a staged record has in that place only serves staged_settle(), and proves
  * no outcome. */
-static void take_over(struct leader *d, struct flight *f, const struct decision *decision)
+static void staged_load_record(struct leader *ld, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
 
@@ -28,21 +23,21 @@ static void take_over(struct leader *d, struct flight *f, const struct decision 
     f->commit.verdict = VERDICT_STAGED;
     f->commit.agents_finish = decision->agents_finish;
     f->origin = decision->origin;
-    f->since_ms = d->now;
+    f->since_ms = ld->now;
 }
 
-void staged_hold(struct leader *d, struct flight *f)
+void staged_hold(struct leader *ld, struct flight *f)
 {
-    take_over(d, f, ledger_decision(d->ledger, f->id.session, f->id.sequence));
+    staged_load_record(ld, f, ledger_decision(ld->ledger, f->id.session, f->id.sequence));
     flight_set_text(&f->reason, NULL); /* the reason for an abort that did not happen */
-    step(d, f, COMMIT_HELD);
+    flights_step(ld, f, COMMIT_HELD);
     if (f->lease == NULL)
-        step(d, f, COMMIT_DOUBTED);
+        flights_step(ld, f, COMMIT_DOUBTED);
 }
 
 /* If a verdict is proposed, the flight waits for that one. But an abort may have been refused, because it was
  * proposed before this leader knew of the stage. Then the transaction is staged again. */
-void staged_applied(struct leader *d, struct flight *f, const struct record *r)
+void staged_applied(struct leader *ld, struct flight *f, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && f->commit.verdict == VERDICT_ABORT;
 
@@ -51,8 +46,8 @@ void staged_applied(struct leader *d, struct flight *f, const struct record *r)
     if (f->commit.state == COMMIT_STAGING)
         crash_point(CRASH_COORD_STAGED);
     else
-        flights_ask_again(d, f); /* this is not what they requested */
-    staged_hold(d, f);
+        flights_ask_again(ld, f); /* this is not what they requested */
+    staged_hold(ld, f);
 }
 
 /* Who decides */
@@ -73,7 +68,7 @@ static bool were_staged(const struct flight *f, const struct wire_decide *m)
     return true;
 }
 
-int staged_decide(struct leader *d, struct flight *f, const struct wire_decide *m, struct tx_error *e)
+int staged_decide(struct leader *ld, struct flight *f, const struct wire_decide *m, struct tx_error *e)
 {
     if (!were_staged(f, m))
         return err_set(e, TX_EINVAL, "a branch was not staged, or is named twice");
@@ -82,20 +77,20 @@ int staged_decide(struct leader *d, struct flight *f, const struct wire_decide *
     f->commit.agents_finish = m->agents_finish != 0;
     if (m->verdict == VERDICT_ABORT)
         flights_reason(f, "rolled back by the application");
-    step(d, f, m->verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
+    flights_step(ld, f, m->verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
     return TX_OK;
 }
 
-void staged_resolve(struct leader *d, struct flight *f, enum verdict verdict)
+void staged_resolve(struct leader *ld, struct flight *f, enum verdict verdict)
 {
     f->origin = ORIGIN_OPERATOR;
     f->commit.agents_finish = true;
     flights_reason(f, "decided by the operator");
-    step(d, f, verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
+    flights_step(ld, f, verdict == VERDICT_COMMIT ? COMMIT_ASKED : COMMIT_CHOSEN);
 }
 
 /* Agents finish all branches from now on: the client is gone, or will get its answer with the decision. */
-void staged_vote(struct leader *d, struct flight *f, struct commit_branch *b, const struct wire_report *r)
+void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, const struct wire_report *r)
 {
     bool refused = r->kind == REPORT_REFUSED;
 
@@ -106,7 +101,7 @@ void staged_vote(struct leader *d, struct flight *f, struct commit_branch *b, co
     if (refused)
         flights_reason(f, "branch %u on %s is not prepared, and can no longer be prepared: %s",
                        (unsigned)b->number, b->resource, r->text != NULL ? r->text : "no reason given");
-    flights_do(d, f,
+    flights_do(ld, f,
                commit_vote(&f->commit, b, refused ? BRANCH_VOTED_NO : BRANCH_VOTED_YES,
                            flight_keep_proof(f, b, r->proof)));
 }
@@ -114,23 +109,23 @@ void staged_vote(struct leader *d, struct flight *f, struct commit_branch *b, co
 /* Inspection */
 
 /* If an agent does not answer, that is no vote. It is asked again until it does. */
-void staged_settle(struct leader *d, struct flight *f)
+void staged_settle(struct leader *ld, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++) {
         struct commit_branch *b = &f->commit.branches[i];
 
         if (b->state == BRANCH_VOTING)
-            flights_queue(d, f, b, WORK_SETTLE);
+            flights_queue(ld, f, b, WORK_SETTLE);
     }
     crash_point(CRASH_COORD_INSPECTING);
 }
 
-void staged_look(struct leader *d, struct flight *f)
+void staged_tick(struct leader *ld, struct flight *f)
 {
-    const struct session *s = ledger_session(d->ledger, f->id.session);
+    const struct session *s = ledger_session(ld->ledger, f->id.session);
 
     if (f->commit.state == COMMIT_INSPECTING)
-        staged_settle(d, f);
-    else if (s != NULL && d->now - f->since_ms > s->transaction_timeout_ms)
-        step(d, f, COMMIT_DOUBTED);
+        staged_settle(ld, f);
+    else if (s != NULL && ld->now - f->since_ms > s->transaction_timeout_ms)
+        flights_step(ld, f, COMMIT_DOUBTED);
 }

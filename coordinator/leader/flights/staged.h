@@ -13,22 +13,22 @@
 #include "coordinator/leader/base/leader_internal.h"
 
 /* A DECIDE record was applied. The ledger has no decision, only that the transaction is staged. */
-void staged_applied(struct leader *d, struct flight *f, const struct record *r);
+void staged_applied(struct leader *ld, struct flight *f, const struct record *r);
 /* The ledger has the transaction as staged. This takes it over from there. If its session is over, agents
  * must check its branches at once. */
-void staged_hold(struct leader *d, struct flight *f);
+void staged_hold(struct leader *ld, struct flight *f);
 
 /* The client requests COMMIT or ABORT, and names the branches as they are now. TX_EINVAL: one of them was not
  * staged; nothing has changed. */
-int staged_decide(struct leader *d, struct flight *f, const struct wire_decide *m, struct tx_error *e);
+int staged_decide(struct leader *ld, struct flight *f, const struct wire_decide *m, struct tx_error *e);
 /* An operator decides. */
-void staged_resolve(struct leader *d, struct flight *f, enum verdict verdict);
+void staged_resolve(struct leader *ld, struct flight *f, enum verdict verdict);
 /* An agent reports that the branch is prepared (PREPARED, FOUND), or that it never will be (REFUSED). */
-void staged_vote(struct leader *d, struct flight *f, struct commit_branch *b, const struct wire_report *r);
+void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, const struct wire_report *r);
 
 /* Has agents settle the branches that nothing is known about. Frees nothing. */
-void staged_settle(struct leader *d, struct flight *f);
+void staged_settle(struct leader *ld, struct flight *f);
 /* Checks whether something is due. Call it from time to time. */
-void staged_look(struct leader *d, struct flight *f);
+void staged_tick(struct leader *ld, struct flight *f);
 
 #endif

@@ -5,12 +5,12 @@
 
 #include "coordinator/leader/flights/flights.h"
 
-static const char *awaited_resource(const struct leader *d, const struct commit_pause *p,
+static const char *awaited_resource(const struct leader *ld, const struct commit_pause *p,
                                     const struct flight *f)
 {
     bool committed = f->commit.state == COMMIT_RESOLVING && f->commit.verdict == VERDICT_COMMIT;
     bool staged =
-        f->commit.state < COMMIT_RESOLVING && ledger_branch_standing(d->ledger, &f->id) == STANDING_STAGED;
+        f->commit.state < COMMIT_RESOLVING && ledger_branch_status(ld->ledger, &f->id) == STATUS_STAGED;
 
     for (size_t i = 0; i < f->commit.n; i++) {
         const struct commit_branch *b = &f->commit.branches[i];
@@ -21,10 +21,10 @@ static const char *awaited_resource(const struct leader *d, const struct commit_
     return NULL;
 }
 
-static bool note_awaited(const struct leader *d, const struct commit_pause *p, const struct flight *f,
+static bool note_awaited(const struct leader *ld, const struct commit_pause *p, const struct flight *f,
                          uint64_t until_ms, struct backlog *last)
 {
-    const char *resource = f->since_ms <= until_ms ? awaited_resource(d, p, f) : NULL;
+    const char *resource = f->since_ms <= until_ms ? awaited_resource(ld, p, f) : NULL;
 
     if (resource == NULL)
         return false;
@@ -34,17 +34,17 @@ static bool note_awaited(const struct leader *d, const struct commit_pause *p, c
 }
 
 /* Recent flights come first: an outage of another resource may have left very many old ones. */
-struct flight *backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,
+struct flight *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
                             struct backlog *last)
 {
-    struct flight *const lists[] = {d->due, d->due_seldom};
-    struct flight *f = flights_find(d, last->id.session, last->id.sequence);
+    struct flight *const lists[] = {ld->due, ld->due_seldom};
+    struct flight *f = flights_find(ld, last->id.session, last->id.sequence);
 
-    if (f != NULL && note_awaited(d, p, f, until_ms, last))
+    if (f != NULL && note_awaited(ld, p, f, until_ms, last))
         return f;
     for (size_t i = 0; i < 2; i++)
         for (f = lists[i]; f != NULL; f = f->next)
-            if (note_awaited(d, p, f, until_ms, last))
+            if (note_awaited(ld, p, f, until_ms, last))
                 return f;
     *last->resource = '\0';
     return NULL;

@@ -13,7 +13,7 @@ struct backlog {
 };
 
 /* Returns one that was decided or staged at `until_ms` or earlier; NULL if there is none. */
-struct flight *backlog_find(const struct leader *d, const struct commit_pause *p, uint64_t until_ms,
+struct flight *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
                             struct backlog *last);
 
 #endif

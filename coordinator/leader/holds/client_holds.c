@@ -24,11 +24,11 @@ struct client_hold {
     UT_hash_handle hh;
 };
 
-static void reply_held(struct leader *d, const struct reply_to *to, int code, const char *text, uint64_t index)
+static void reply_held(struct leader *ld, const struct reply_to *to, int code, const char *text, uint64_t index)
 {
     const struct wire_message m = {.type = WIRE_HELD, .held = {code, code != TX_OK ? text : NULL, index}};
 
-    leader_reply(d, to, &m);
+    leader_reply(ld, to, &m);
 }
 
 static void reply_state(const struct client_hold *c, const struct reply_to *to)
@@ -53,36 +53,36 @@ static void on_hold_event(void *arg, enum hold_event event, const struct tx_erro
         reply_state(c, &c->to);
 }
 
-static void client_hold_free(struct leader *d, struct client_hold *c)
+static void client_hold_free(struct leader *ld, struct client_hold *c)
 {
-    HASH_DEL(d->holds.of_clients, c);
+    HASH_DEL(ld->holds.of_clients, c);
     free(c);
 }
 
-static void forget_oldest_ended(struct leader *d)
+static void forget_oldest_ended(struct leader *ld)
 {
-    struct client_hold *c = d->holds.of_clients;
+    struct client_hold *c = ld->holds.of_clients;
 
     while (c != NULL && c->id != 0)
         c = c->hh.next;
     if (c != NULL)
-        client_hold_free(d, c);
+        client_hold_free(ld, c);
 }
 
 /* A misspelled name must fail: the hold would not cover that database. */
-static int check_hold(const struct leader *d, const struct wire_hold *m, struct tx_error *e)
+static int check_hold(const struct leader *ld, const struct wire_hold *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_resources; i++)
-        if (ledger_resource(d->ledger, m->resources[i]) == NULL)
+        if (ledger_get_resource(ld->ledger, m->resources[i]) == NULL)
             return err_set(e, TX_ENOTFOUND, "no resource %s: correct the name, or start its agent",
                            m->resources[i]);
-    if (d->holds.n_of_clients >= CLIENT_HOLD_LIMIT)
+    if (ld->holds.n_of_clients >= CLIENT_HOLD_LIMIT)
         return err_set(e, TX_EBUSY, "applications are opening %d snapshots, and that is the limit",
                        CLIENT_HOLD_LIMIT);
     return TX_OK;
 }
 
-static void client_hold_begin(struct leader *d, const struct reply_to *from, const struct wire_hold *m)
+static void client_hold_begin(struct leader *ld, const struct reply_to *from, const struct wire_hold *m)
 {
     struct client_hold *c = leader_alloc(1, sizeof *c);
     const struct hold_request request = {.strength = HOLD_FINISHED,
@@ -92,73 +92,73 @@ static void client_hold_begin(struct leader *d, const struct reply_to *from, con
                                          .arg = c};
     struct tx_error e;
 
-    *c = (struct client_hold){.token = m->token, .leader = d, .to = *from};
-    if (check_hold(d, m, &e) != TX_OK || hold_begin(d, d->now, &request, &c->id, &e) != TX_OK) {
-        leader_reply_error(d, from, e.code, "%s", e.msg);
+    *c = (struct client_hold){.token = m->token, .leader = ld, .to = *from};
+    if (check_hold(ld, m, &e) != TX_OK || hold_begin(ld, ld->now, &request, &c->id, &e) != TX_OK) {
+        leader_reply_error(ld, from, e.code, "%s", e.msg);
         free(c);
         return;
     }
-    d->holds.n_of_clients++;
-    HASH_ADD(hh, d->holds.of_clients, token, sizeof c->token, c);
-    if (HASH_COUNT(d->holds.of_clients) > CLIENT_HOLD_MEMORY)
-        forget_oldest_ended(d);
+    ld->holds.n_of_clients++;
+    HASH_ADD(hh, ld->holds.of_clients, token, sizeof c->token, c);
+    if (HASH_COUNT(ld->holds.of_clients) > CLIENT_HOLD_MEMORY)
+        forget_oldest_ended(ld);
 }
 
 /* The client has given up, or has used another leader's hold. c may be NULL. */
-static void client_hold_cancel(struct leader *d, struct client_hold *c, const struct reply_to *from)
+static void client_hold_cancel(struct leader *ld, struct client_hold *c, const struct reply_to *from)
 {
     struct tx_error e;
 
     err_set(&e, TX_ENOTLEADER, "the leader changed while commits were held");
     if (c != NULL && c->id != 0) {
-        hold_cancel(d, c->id);
+        hold_cancel(ld, c->id);
         on_hold_event(c, HOLD_FAILED, &e);
     }
-    reply_held(d, from, e.code, e.msg, 0);
+    reply_held(ld, from, e.code, e.msg, 0);
 }
 
-static void client_hold_release(struct leader *d, struct client_hold *c, const struct reply_to *from,
+static void client_hold_release(struct leader *ld, struct client_hold *c, const struct reply_to *from,
                                 uint64_t index)
 {
     if (c == NULL || index == 0 || index != c->index) {
-        client_hold_cancel(d, c, from);
+        client_hold_cancel(ld, c, from);
     } else if (c->id == 0) {
         reply_state(c, from);
     } else {
         c->to = *from;
         c->is_released = true;
-        hold_release(d, c->id);
+        hold_release(ld, c->id);
     }
 }
 
-void client_holds_request(struct leader *d, const struct caller *caller, const struct reply_to *from,
+void client_holds_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                           const struct wire_hold *m)
 {
     struct client_hold *c;
 
-    HASH_FIND(hh, d->holds.of_clients, &m->token, sizeof m->token, c);
-    if (caller->key != NULL && !grant_has(d->options.snapshot_clients, caller->name))
-        leader_reply_error(d, from, TX_EDENIED,
+    HASH_FIND(hh, ld->holds.of_clients, &m->token, sizeof m->token, c);
+    if (caller->key != NULL && !grant_has(ld->options.snapshot_clients, caller->name))
+        leader_reply_error(ld, from, TX_EDENIED,
                            "client \"%s\" may not open snapshots, which pause commits; add its name to "
                            "snapshot_clients on every coordinator",
                            caller->name);
     else if (m->n_resources == 0)
-        client_hold_release(d, c, from, m->index);
+        client_hold_release(ld, c, from, m->index);
     else if (c == NULL)
-        client_hold_begin(d, from, m);
+        client_hold_begin(ld, from, m);
     else if (c->id != 0 && c->index == 0)
         c->to = *from;
     else
         reply_state(c, from);
 }
 
-void client_holds_clear(struct leader *d)
+void client_holds_clear(struct leader *ld)
 {
     struct client_hold *c, *next;
 
-    HASH_ITER(hh, d->holds.of_clients, c, next)
+    HASH_ITER(hh, ld->holds.of_clients, c, next)
     {
-        client_hold_free(d, c);
+        client_hold_free(ld, c);
     }
-    d->holds.n_of_clients = 0;
+    ld->holds.n_of_clients = 0;
 }

@@ -4,9 +4,9 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-void client_holds_request(struct leader *d, const struct caller *caller, const struct reply_to *from,
+void client_holds_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                           const struct wire_hold *m);
 /* Must follow holds_clear(). */
-void client_holds_clear(struct leader *d);
+void client_holds_clear(struct leader *ld);
 
 #endif

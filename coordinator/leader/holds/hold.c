@@ -29,7 +29,7 @@ enum holder_state {
 
 enum holder_entry { HOLDER_ENTRY_OPEN, HOLDER_ENTRY_COMMITTED, HOLDER_ENTRY_LOST };
 
-struct holder {
+struct commit_holder {
     uint64_t id;
     enum holder_state state;
     struct hold_request request; /* its resources are in `pause` */
@@ -38,7 +38,7 @@ struct holder {
     enum holder_entry entry;
     struct commit_pause pause;
     struct backlog backlog;
-    struct holder *prev, *next;
+    struct commit_holder *prev, *next;
 };
 
 /* Control tests leave the hold out, to show that their checks can fail. */
@@ -51,67 +51,68 @@ static bool is_left_out(void)
 #endif
 }
 
-static bool is_pausing(const struct holder *h)
+static bool is_pausing(const struct commit_holder *h)
 {
     return h->state >= HOLDER_APPLYING && h->state <= HOLDER_MARKING;
 }
 
-static void end_pause(struct leader *d, struct holder *h)
+static void end_pause(struct leader *ld, struct commit_holder *h)
 {
-    pauses_end(d, &h->pause);
-    pauses_review(d);
-    if (d->holds.pauses == NULL && d->holds.has_delayed)
-        d->holds.rest_until_ms = d->now + (d->now - d->holds.paused_ms);
+    pauses_end(ld, &h->pause);
+    pauses_review(ld);
+    if (ld->holds.pauses == NULL && ld->holds.has_delayed)
+        ld->holds.rest_until_ms = ld->now + (ld->now - ld->holds.paused_ms);
 }
 
-static void holder_enter(struct leader *d, struct holder *h, enum holder_state state)
+static void holder_enter(struct leader *ld, struct commit_holder *h, enum holder_state state)
 {
     bool was_pausing = is_pausing(h);
 
     h->state = state;
     if (was_pausing != is_pausing(h) && !is_left_out()) {
         if (was_pausing)
-            end_pause(d, h);
+            end_pause(ld, h);
         else
-            pauses_begin(d, &h->pause);
+            pauses_begin(ld, &h->pause);
     }
     h->pause.staged_may_commit = state == HOLDER_FINISHING && h->request.strength == HOLD_FINISHED;
     if (h->pause.staged_may_commit)
-        pauses_review(d);
+        pauses_review(ld);
     if (state == HOLDER_APPLYING || state == HOLDER_CONFIRMING) {
-        h->ticket = leader_barrier(d);
+        h->ticket = leader_barrier(ld);
         h->entry = HOLDER_ENTRY_OPEN;
     }
 }
 
-static void holder_notify(struct leader *d, struct holder *h, enum hold_event event, const struct tx_error *e)
+static void holder_notify(struct leader *ld, struct commit_holder *h, enum hold_event event,
+                          const struct tx_error *e)
 {
-    holder_enter(d, h, event == HOLD_READY ? HOLDER_MARKING : HOLDER_GONE);
+    holder_enter(ld, h, event == HOLD_READY ? HOLDER_MARKING : HOLDER_GONE);
     h->request.on_event(h->request.arg, event, e);
 }
 
-static void holder_free(struct leader *d, struct holder *h)
+static void holder_free(struct leader *ld, struct commit_holder *h)
 {
-    DL_DELETE(d->holds.holders, h);
-    d->holds.n_holders--;
+    DL_DELETE(ld->holds.holders, h);
+    ld->holds.n_holders--;
     free(h->pause.resources);
     free(h);
 }
 
 /* Holders' calls */
 
-static struct holder *holder_new(struct leader *d, const struct hold_request *request)
+static struct commit_holder *holder_new(struct leader *ld, const struct hold_request *request)
 {
-    struct holder *h = leader_alloc(1, sizeof *h);
+    struct commit_holder *h = leader_alloc(1, sizeof *h);
 
-    h->id = ++d->holds.last_id;
-    h->asked_ms = d->now;
+    h->id = ++ld->holds.last_id;
+    h->asked_ms = ld->now;
     h->request = *request;
     h->request.resources = NULL;
     if (request->limit_ms == 0)
         h->request.limit_ms = HOLD_DEFAULT_MS;
-    DL_APPEND(d->holds.holders, h);
-    d->holds.n_holders++;
+    DL_APPEND(ld->holds.holders, h);
+    ld->holds.n_holders++;
     h->pause.n_resources = request->n_resources;
     h->pause.resources = leader_alloc(request->n_resources + 1, sizeof *h->pause.resources);
     for (size_t i = 0; i < request->n_resources; i++)
@@ -119,25 +120,25 @@ static struct holder *holder_new(struct leader *d, const struct hold_request *re
     return h;
 }
 
-int hold_begin(struct leader *d, uint64_t now, const struct hold_request *request, uint64_t *id,
+int hold_begin(struct leader *ld, uint64_t now, const struct hold_request *request, uint64_t *id,
                struct tx_error *e)
 {
-    d->now = now;
-    if (!d->leading)
+    ld->now = now;
+    if (!ld->leading)
         return err_set(e, TX_ENOTLEADER, "this coordinator does not lead its group");
     if (request->limit_ms > HOLD_MOST_MS)
         return err_set(e, TX_EINVAL, "commits can be held for %d ms at most, not for %u ms", HOLD_MOST_MS,
                        request->limit_ms);
-    if (d->holds.n_holders >= HOLD_LIMIT)
+    if (ld->holds.n_holders >= HOLD_LIMIT)
         return err_set(e, TX_EBUSY, "%d snapshots and restore points are being made, and that is the limit",
                        HOLD_LIMIT);
-    *id = holder_new(d, request)->id;
+    *id = holder_new(ld, request)->id;
     return TX_OK;
 }
 
-static struct holder *holder_find(const struct leader *d, uint64_t id)
+static struct commit_holder *holder_find(const struct leader *ld, uint64_t id)
 {
-    struct holder *h = d->holds.holders;
+    struct commit_holder *h = ld->holds.holders;
 
     while (h != NULL && h->id != id)
         h = h->next;
@@ -146,25 +147,25 @@ static struct holder *holder_find(const struct leader *d, uint64_t id)
 
 /* ◆ This node may have been deposed without knowing it. If an entry that it proposes now is committed while it
  * still leads, no other leader has committed anything before. */
-void hold_release(struct leader *d, uint64_t id)
+void hold_release(struct leader *ld, uint64_t id)
 {
-    struct holder *h = holder_find(d, id);
+    struct commit_holder *h = holder_find(ld, id);
 
     if (h != NULL && h->state == HOLDER_MARKING)
-        holder_enter(d, h, HOLDER_CONFIRMING);
+        holder_enter(ld, h, HOLDER_CONFIRMING);
 }
 
-void hold_cancel(struct leader *d, uint64_t id)
+void hold_cancel(struct leader *ld, uint64_t id)
 {
-    struct holder *h = holder_find(d, id);
+    struct commit_holder *h = holder_find(ld, id);
 
     if (h != NULL)
-        holder_enter(d, h, HOLDER_GONE);
+        holder_enter(ld, h, HOLDER_GONE);
 }
 
 /* Steps */
 
-static int explain_timeout(const struct holder *h, unsigned ms, struct tx_error *e)
+static int explain_timeout(const struct commit_holder *h, unsigned ms, struct tx_error *e)
 {
     char id[TXID_TEXT_SIZE];
 
@@ -178,92 +179,92 @@ static int explain_timeout(const struct holder *h, unsigned ms, struct tx_error 
                    h->backlog.resource, ms, id);
 }
 
-static int holder_check(const struct leader *d, const struct holder *h, struct tx_error *e)
+static int holder_check(const struct leader *ld, const struct commit_holder *h, struct tx_error *e)
 {
     if (h->entry == HOLDER_ENTRY_LOST)
         return err_set(e, TX_ENOTLEADER, "this coordinator may have lost the lead while it held commits");
     if (h->pause.overruled)
         return err_set(e, TX_EREFUSED,
                        "an operator committed a transaction while commits were held; try again");
-    if (h->state == HOLDER_ANNOUNCED && d->now - h->asked_ms >= HOLD_BACKLOG_MS)
+    if (h->state == HOLDER_ANNOUNCED && ld->now - h->asked_ms >= HOLD_BACKLOG_MS)
         return explain_timeout(h, HOLD_BACKLOG_MS, e);
-    if (is_pausing(h) && d->now - d->holds.paused_ms >= h->request.limit_ms)
+    if (is_pausing(h) && ld->now - ld->holds.paused_ms >= h->request.limit_ms)
         return explain_timeout(h, h->request.limit_ms, e);
     return TX_OK;
 }
 
-static bool has_backlog(struct leader *d, struct holder *h, uint64_t until_ms)
+static bool has_backlog(struct leader *ld, struct commit_holder *h, uint64_t until_ms)
 {
     struct flight *f;
 
     if (h->request.strength == HOLD_APPLIED || is_left_out())
         return false;
-    f = backlog_find(d, &h->pause, until_ms, &h->backlog);
-    if (f != NULL && is_pausing(h) && d->now - d->holds.paused_ms >= HOLD_GRACE_MS)
-        flights_agents_finish(d, f);
+    f = backlog_find(ld, &h->pause, until_ms, &h->backlog);
+    if (f != NULL && is_pausing(h) && ld->now - ld->holds.paused_ms >= HOLD_GRACE_MS)
+        flights_agents_finish(ld, f);
     return f != NULL;
 }
 
-static void holder_step(struct leader *d, struct holder *h)
+static void holder_step(struct leader *ld, struct commit_holder *h)
 {
     struct tx_error e;
 
     if (h->request.strength == HOLD_FINISHED)
-        d->holds.hurry_until_ms = d->now + HOLD_HURRY_MS;
-    if (h->state != HOLDER_GONE && holder_check(d, h, &e) != TX_OK)
-        holder_notify(d, h, HOLD_FAILED, &e);
-    if (h->state == HOLDER_ANNOUNCED && !has_backlog(d, h, h->asked_ms))
-        holder_enter(d, h, HOLDER_QUEUED);
+        ld->holds.hurry_until_ms = ld->now + HOLD_HURRY_MS;
+    if (h->state != HOLDER_GONE && holder_check(ld, h, &e) != TX_OK)
+        holder_notify(ld, h, HOLD_FAILED, &e);
+    if (h->state == HOLDER_ANNOUNCED && !has_backlog(ld, h, h->asked_ms))
+        holder_enter(ld, h, HOLDER_QUEUED);
     if (h->state == HOLDER_APPLYING && h->entry == HOLDER_ENTRY_COMMITTED)
-        holder_enter(d, h, HOLDER_FINISHING);
-    if (h->state == HOLDER_FINISHING && !has_backlog(d, h, UINT64_MAX))
-        holder_notify(d, h, HOLD_READY, NULL);
+        holder_enter(ld, h, HOLDER_FINISHING);
+    if (h->state == HOLDER_FINISHING && !has_backlog(ld, h, UINT64_MAX))
+        holder_notify(ld, h, HOLD_READY, NULL);
     if (h->state == HOLDER_CONFIRMING && h->entry == HOLDER_ENTRY_COMMITTED)
-        holder_notify(d, h, HOLD_CONFIRMED, NULL);
+        holder_notify(ld, h, HOLD_CONFIRMED, NULL);
 }
 
 /* Nobody joins a pause that has begun. Otherwise overlapping holds could keep commits waiting forever. */
-static void begin_pause(struct leader *d)
+static void begin_pause(struct leader *ld)
 {
-    d->holds.paused_ms = d->now;
-    d->holds.has_delayed = false;
-    for (struct holder *h = d->holds.holders; h != NULL; h = h->next)
+    ld->holds.paused_ms = ld->now;
+    ld->holds.has_delayed = false;
+    for (struct commit_holder *h = ld->holds.holders; h != NULL; h = h->next)
         if (h->state == HOLDER_QUEUED)
-            holder_enter(d, h, HOLDER_APPLYING);
+            holder_enter(ld, h, HOLDER_APPLYING);
 }
 
-void holds_flush(struct leader *d)
+void holds_flush(struct leader *ld)
 {
-    struct holder *h, *next;
+    struct commit_holder *h, *next;
 
-    for (h = d->holds.holders; h != NULL; h = next) {
-        holder_step(d, h);
+    for (h = ld->holds.holders; h != NULL; h = next) {
+        holder_step(ld, h);
         next = h->next;
         if (h->state == HOLDER_GONE)
-            holder_free(d, h);
+            holder_free(ld, h);
     }
-    if (d->holds.pauses == NULL && d->now >= d->holds.rest_until_ms)
-        begin_pause(d);
+    if (ld->holds.pauses == NULL && ld->now >= ld->holds.rest_until_ms)
+        begin_pause(ld);
 }
 
-void holds_proposed(struct leader *d, uint64_t ticket, bool committed)
+void holds_proposed(struct leader *ld, uint64_t ticket, bool committed)
 {
-    for (struct holder *h = d->holds.holders; h != NULL; h = h->next)
+    for (struct commit_holder *h = ld->holds.holders; h != NULL; h = h->next)
         if (h->ticket == ticket)
             h->entry = committed ? HOLDER_ENTRY_COMMITTED : HOLDER_ENTRY_LOST;
 }
 
-void holds_clear(struct leader *d, bool tell)
+void holds_clear(struct leader *ld, bool notify)
 {
-    struct holder *h, *next;
+    struct commit_holder *h, *next;
     struct tx_error e;
 
     err_set(&e, TX_ENOTLEADER, "this coordinator has lost the lead");
-    DL_FOREACH_SAFE(d->holds.holders, h, next)
+    DL_FOREACH_SAFE(ld->holds.holders, h, next)
     {
-        if (tell && h->state != HOLDER_GONE)
-            holder_notify(d, h, HOLD_FAILED, &e);
-        holder_enter(d, h, HOLDER_GONE);
-        holder_free(d, h);
+        if (notify && h->state != HOLDER_GONE)
+            holder_notify(ld, h, HOLD_FAILED, &e);
+        holder_enter(ld, h, HOLDER_GONE);
+        holder_free(ld, h);
     }
 }

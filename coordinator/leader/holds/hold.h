@@ -52,18 +52,18 @@ struct hold_request {
 };
 
 /* Sets *id, which is never 0. TX_ENOTLEADER; TX_EBUSY: HOLD_LIMIT; TX_EINVAL: more than HOLD_MOST_MS. */
-int hold_begin(struct leader *d, uint64_t now, const struct hold_request *request, uint64_t *id,
+int hold_begin(struct leader *ld, uint64_t now, const struct hold_request *request, uint64_t *id,
                struct tx_error *e);
 /* Lets commits go on at once, and begins the confirmation. Does nothing unless the hold is ready. */
-void hold_release(struct leader *d, uint64_t id);
+void hold_release(struct leader *ld, uint64_t id);
 /* Ends the hold in any state, without a further event. Does nothing if it is gone. */
-void hold_cancel(struct leader *d, uint64_t id);
+void hold_cancel(struct leader *ld, uint64_t id);
 
 /* For leader.c */
 
 /* Advances all holds, and calls their holders. Must run before the gathered entry is proposed. */
-void holds_flush(struct leader *d);
-void holds_proposed(struct leader *d, uint64_t ticket, bool committed);
-void holds_clear(struct leader *d, bool tell);
+void holds_flush(struct leader *ld);
+void holds_proposed(struct leader *ld, uint64_t ticket, bool committed);
+void holds_clear(struct leader *ld, bool notify);
 
 #endif

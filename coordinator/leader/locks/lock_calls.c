@@ -23,9 +23,9 @@ struct lock_call {
 
 /* Answers */
 
-static struct wire_locked state_of_call(const struct leader *d, const struct lock_call *c)
+static struct wire_locked state_of_call(const struct leader *ld, const struct lock_call *c)
 {
-    const struct locker *k = locker_find(ledger_locks(d->ledger), c->session, c->sequence);
+    const struct locker *k = locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
 
     if (k != NULL && k->state == LOCK_BROKEN)
         return (struct wire_locked){.state = LOCK_BROKEN, .text = k->broken};
@@ -36,92 +36,92 @@ static struct wire_locked state_of_call(const struct leader *d, const struct loc
 
 /* A client takes an answer as proof that its request has renewed the session. So it gets none while the
  * session's expiry is on its way into the log. */
-static void answer_lock_call(struct leader *d, const struct lock_call *c)
+static void answer_lock_call(struct leader *ld, const struct lock_call *c)
 {
-    const struct wire_message m = {.type = WIRE_LOCKED, .locked = state_of_call(d, c)};
+    const struct wire_message m = {.type = WIRE_LOCKED, .locked = state_of_call(ld, c)};
     const struct lease *lease;
 
-    HASH_FIND(hh, d->leases, &c->session, sizeof c->session, lease);
+    HASH_FIND(hh, ld->leases, &c->session, sizeof c->session, lease);
     if (lease == NULL)
-        leader_reply_error(d, &c->to, TX_ESESSION, "session %" PRIu64 " has ended", c->session);
+        leader_reply_error(ld, &c->to, TX_ESESSION, "session %" PRIu64 " has ended", c->session);
     else if (lease->expiring)
-        leader_reply_unknown(d, &c->to);
+        leader_reply_unknown(ld, &c->to);
     else
-        leader_reply(d, &c->to, &m);
+        leader_reply(ld, &c->to, &m);
 }
 
-static void keep_lock_call(struct leader *d, struct lock_call **list, const struct lock_call *from)
+static void keep_lock_call(struct leader *ld, struct lock_call **list, const struct lock_call *from)
 {
     struct lock_call *c = leader_alloc(1, sizeof *c);
 
     *c = *from;
     DL_APPEND(*list, c);
-    d->locks.n_calls++;
+    ld->locks.n_calls++;
 }
 
-static void drop_lock_call(struct leader *d, struct lock_call **list, struct lock_call *c)
+static void drop_lock_call(struct leader *ld, struct lock_call **list, struct lock_call *c)
 {
     DL_DELETE(*list, c);
-    d->locks.n_calls--;
+    ld->locks.n_calls--;
     free(c);
 }
 
-void lock_calls_proposed(struct leader *d, uint64_t ticket, bool committed)
+void lock_calls_proposed(struct leader *ld, uint64_t ticket, bool committed)
 {
     struct lock_call *c, *next;
 
-    lock_calls_flush(d); /* answers the next owner before the last one */
-    DL_FOREACH_SAFE(d->locks.logged, c, next)
+    lock_calls_flush(ld); /* answers the next owner before the last one */
+    DL_FOREACH_SAFE(ld->locks.logged, c, next)
     {
         if (c->ticket != ticket)
             continue;
         if (committed)
-            answer_lock_call(d, c);
+            answer_lock_call(ld, c);
         else
-            leader_reply_unknown(d, &c->to);
-        drop_lock_call(d, &d->locks.logged, c);
+            leader_reply_unknown(ld, &c->to);
+        drop_lock_call(ld, &ld->locks.logged, c);
     }
 }
 
-static bool keeps_watching(const struct leader *d, const struct lock_call *c)
+static bool keeps_watching(const struct leader *ld, const struct lock_call *c)
 {
-    return c->op != LOCK_CHECK && d->now < c->due_ms &&
-           state_of_call(d, c).state == (c->op == LOCK_AWAIT_GRANT ? LOCK_QUEUED : LOCK_GRANTED);
+    return c->op != LOCK_CHECK && ld->now < c->due_ms &&
+           state_of_call(ld, c).state == (c->op == LOCK_AWAIT_GRANT ? LOCK_QUEUED : LOCK_GRANTED);
 }
 
-void lock_calls_flush(struct leader *d)
+void lock_calls_flush(struct leader *ld)
 {
-    uint64_t wakeups = ledger_locks(d->ledger)->wakeups;
+    uint64_t wakeups = ledger_locks(ld->ledger)->wakeups;
     struct lock_call *c, *next;
 
-    DL_FOREACH_SAFE(d->locks.watches, c, next)
+    DL_FOREACH_SAFE(ld->locks.watches, c, next)
     {
-        if (wakeups == d->locks.wakeups && d->now < c->due_ms)
+        if (wakeups == ld->locks.wakeups && ld->now < c->due_ms)
             break;
-        if (keeps_watching(d, c))
+        if (keeps_watching(ld, c))
             continue;
-        answer_lock_call(d, c);
-        drop_lock_call(d, &d->locks.watches, c);
+        answer_lock_call(ld, c);
+        drop_lock_call(ld, &ld->locks.watches, c);
     }
-    d->locks.wakeups = wakeups;
+    ld->locks.wakeups = wakeups;
 }
 
-static void drop_lock_calls(struct leader *d, struct lock_call **list, bool tell)
+static void drop_lock_calls(struct leader *ld, struct lock_call **list, bool notify)
 {
     struct lock_call *c, *next;
 
     DL_FOREACH_SAFE(*list, c, next)
     {
-        if (tell)
-            leader_reply_error(d, &c->to, TX_ENOTLEADER, "this coordinator has lost the lead");
-        drop_lock_call(d, list, c);
+        if (notify)
+            leader_reply_error(ld, &c->to, TX_ENOTLEADER, "this coordinator has lost the lead");
+        drop_lock_call(ld, list, c);
     }
 }
 
-void lock_calls_clear(struct leader *d, bool tell)
+void lock_calls_clear(struct leader *ld, bool notify)
 {
-    drop_lock_calls(d, &d->locks.logged, tell);
-    drop_lock_calls(d, &d->locks.watches, tell);
+    drop_lock_calls(ld, &ld->locks.logged, notify);
+    drop_lock_calls(ld, &ld->locks.watches, notify);
 }
 
 /* Requests */
@@ -131,16 +131,16 @@ struct lock_usage {
 };
 
 /* Counts what is in the ledger, and what is on its way there. */
-static struct lock_usage count_lock_usage(const struct leader *d, uint64_t session, const char *name)
+static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t session, const char *name)
 {
-    const struct lock_table *t = ledger_locks(d->ledger);
+    const struct lock_table *t = ledger_locks(ld->ledger);
     const struct lock_session *s = lock_table_session(t, session);
     const struct named_lock *lock = lock_table_find(t, name);
     size_t n_lockers = HASH_COUNT(t->lockers);
     struct lock_usage used = {MAX(t->n_claims, n_lockers), s != NULL ? MAX(s->n_claims, s->n_lockers) : 0,
                               lock != NULL ? lock->n_claims : 0};
 
-    for (const struct lock_call *c = d->locks.logged; c != NULL; c = c->next) {
+    for (const struct lock_call *c = ld->locks.logged; c != NULL; c = c->next) {
         if (*c->claimed == '\0')
             continue;
         used.of_group++;
@@ -151,22 +151,22 @@ static struct lock_usage count_lock_usage(const struct leader *d, uint64_t sessi
 }
 
 /* A duplicate, a late request and a known locker's withdrawal add nothing to the ledger. */
-static bool adds_nothing(const struct leader *d, const struct lock_call *c)
+static bool adds_nothing(const struct leader *ld, const struct lock_call *c)
 {
-    const struct locker *k = locker_find(ledger_locks(d->ledger), c->session, c->sequence);
+    const struct locker *k = locker_find(ledger_locks(ld->ledger), c->session, c->sequence);
 
-    for (const struct lock_call *o = d->locks.logged; o != NULL; o = o->next)
+    for (const struct lock_call *o = ld->locks.logged; o != NULL; o = o->next)
         if (o->session == c->session && o->sequence == c->sequence && o->number == c->number)
             return true;
     return k != NULL && (c->number <= k->request || c->op == LOCK_WITHDRAW);
 }
 
 /* A full queue does not stop the transactions of the handle that owns the lock. */
-static int admit_lock_call(const struct leader *d, struct lock_call *c, const char *name, struct tx_error *e)
+static int admit_lock_call(const struct leader *ld, struct lock_call *c, const char *name, struct tx_error *e)
 {
-    const struct lock_usage used = count_lock_usage(d, c->session, name);
+    const struct lock_usage used = count_lock_usage(ld, c->session, name);
 
-    if (adds_nothing(d, c))
+    if (adds_nothing(ld, c))
         return TX_OK;
     if (used.of_group >= LOCK_GROUP_LIMIT)
         return err_set(e, TX_EBUSY, "the group has reached its limit of %d locks and waiters",
@@ -180,52 +180,52 @@ static int admit_lock_call(const struct leader *d, struct lock_call *c, const ch
 }
 
 /* Right after a start, the other nodes may not have reported their versions yet. The client then asks again. */
-static int check_lock_readers(const struct leader *d, struct tx_error *e)
+static int check_lock_readers(const struct leader *ld, struct tx_error *e)
 {
-    int rc = readers_check(d, RECORD_LOCKS, e);
+    int rc = readers_check(ld, RECORD_LOCKS, e);
 
-    if (rc != TX_OK && d->now - d->leading_since < APPEAR_MS)
+    if (rc != TX_OK && ld->now - ld->leading_since < APPEAR_MS)
         rc = e->code = TX_EUNKNOWN;
     return rc;
 }
 
-static void log_lock_request(struct leader *d, struct lock_call *c, const struct wire_lock *m)
+static void log_lock_request(struct leader *ld, struct lock_call *c, const struct wire_lock *m)
 {
     struct record r = {.type = RECORD_LOCK, .session = c->session, .sequence = c->sequence, .lock = m->request};
     struct tx_error e;
 
-    if (lock_name_check(r.lock.name, &e) != TX_OK || check_lock_readers(d, &e) != TX_OK) {
-        leader_reply_error(d, &c->to, e.code, "%s", e.msg);
-    } else if (admit_lock_call(d, c, r.lock.name, &e) != TX_OK) {
-        leader_reply(d, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
+    if (lock_name_check(r.lock.name, &e) != TX_OK || check_lock_readers(ld, &e) != TX_OK) {
+        leader_reply_error(ld, &c->to, e.code, "%s", e.msg);
+    } else if (admit_lock_call(ld, c, r.lock.name, &e) != TX_OK) {
+        leader_reply(ld, &c->to, &(struct wire_message){.type = WIRE_LOCKED, .locked = {LOCK_FULL, 0, e.msg}});
     } else {
-        flights_flush(d); /* finished transactions release their locks first */
-        c->ticket = leader_log(d, &r);
-        keep_lock_call(d, &d->locks.logged, c);
+        flights_flush(ld); /* finished transactions release their locks first */
+        c->ticket = leader_log(ld, &r);
+        keep_lock_call(ld, &ld->locks.logged, c);
     }
 }
 
-static void log_lock_release(struct leader *d, struct lease *lease, struct lock_call *c)
+static void log_lock_release(struct leader *ld, struct lease *lease, struct lock_call *c)
 {
     const struct range number = {c->sequence, c->sequence};
     struct record r = {.type = RECORD_ACKNOWLEDGE, .session = c->session, .acknowledge = {1, &number}};
 
     if (c->op == LOCK_FINISHED)
-        flights_resolved(d, lease, &number);
-    c->ticket = leader_log(d, &r);
-    keep_lock_call(d, &d->locks.logged, c);
+        flights_resolved(ld, lease, &number);
+    c->ticket = leader_log(ld, &r);
+    keep_lock_call(ld, &ld->locks.logged, c);
 }
 
-int lock_calls_may_break(const struct leader *d, const char *name, uint64_t token, struct tx_error *e)
+int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e)
 {
-    const struct lock_table *t = ledger_locks(d->ledger);
+    const struct lock_table *t = ledger_locks(ld->ledger);
     const struct named_lock *lock = token < t->next_token ? lock_table_find(t, name) : NULL;
     const struct decision *decision = NULL;
     char id[TXID_TEXT_SIZE];
 
     for (const struct lock_claim *c = lock != NULL ? lock->owners : NULL; c != NULL; c = c->next)
         if (c->token <= token &&
-            (decision = ledger_decision(d->ledger, c->locker->session, c->locker->sequence)) == NULL)
+            (decision = ledger_decision(ld->ledger, c->locker->session, c->locker->sequence)) == NULL)
             return TX_OK;
     if (decision == NULL)
         return err_set(e, TX_ENOTFOUND, "%s; see txadmin locks",
@@ -236,7 +236,7 @@ int lock_calls_may_break(const struct leader *d, const char *name, uint64_t toke
                    id);
 }
 
-void lock_calls_request(struct leader *d, struct lease *lease, const struct reply_to *from,
+void lock_calls_request(struct leader *ld, struct lease *lease, const struct reply_to *from,
                         const struct wire_lock *m)
 {
     struct lock_call c = {.to = *from,
@@ -244,16 +244,16 @@ void lock_calls_request(struct leader *d, struct lease *lease, const struct repl
                           .sequence = m->id.sequence,
                           .number = m->request.number,
                           .op = (enum lock_op)m->request.op,
-                          .due_ms = d->now + LOCK_WATCH_MS};
+                          .due_ms = ld->now + LOCK_WATCH_MS};
 
-    if (d->locks.n_calls >= 2 * LOCK_GROUP_LIMIT)
-        leader_reply_error(d, from, TX_EBUSY, "too many requests for locks are under way");
+    if (ld->locks.n_calls >= 2 * LOCK_GROUP_LIMIT)
+        leader_reply_error(ld, from, TX_EBUSY, "too many requests for locks are under way");
     else if (c.op <= LOCK_WITHDRAW)
-        log_lock_request(d, &c, m);
+        log_lock_request(ld, &c, m);
     else if (c.op >= LOCK_RELEASE)
-        log_lock_release(d, lease, &c);
-    else if (keeps_watching(d, &c))
-        keep_lock_call(d, &d->locks.watches, &c);
+        log_lock_release(ld, lease, &c);
+    else if (keeps_watching(ld, &c))
+        keep_lock_call(ld, &ld->locks.watches, &c);
     else
-        answer_lock_call(d, &c);
+        answer_lock_call(ld, &c);
 }

@@ -6,13 +6,13 @@
 #include "coordinator/leader/base/leader_internal.h"
 
 /* `lease` belongs to the request's session. */
-void lock_calls_request(struct leader *d, struct lease *lease, const struct reply_to *from,
+void lock_calls_request(struct leader *ld, struct lease *lease, const struct reply_to *from,
                         const struct wire_lock *m);
-void lock_calls_proposed(struct leader *d, uint64_t ticket, bool committed);
+void lock_calls_proposed(struct leader *ld, uint64_t ticket, bool committed);
 /* Answers the watches whose lock has changed or whose time is over. */
-void lock_calls_flush(struct leader *d);
-void lock_calls_clear(struct leader *d, bool tell);
+void lock_calls_flush(struct leader *ld);
+void lock_calls_clear(struct leader *ld, bool notify);
 /* Checks whether an operator can break the lock; see leader_break_lock(). */
-int lock_calls_may_break(const struct leader *d, const char *name, uint64_t token, struct tx_error *e);
+int lock_calls_may_break(const struct leader *ld, const char *name, uint64_t token, struct tx_error *e);
 
 #endif

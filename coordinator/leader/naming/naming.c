@@ -45,49 +45,49 @@ void naming_heard(struct lease *lease, const struct wire_heartbeat *m)
     memcpy(lease->labels, m->labels, m->n_labels * sizeof *m->labels);
 }
 
-static const char *label_in_lease(const struct leader *d, const struct txid *id)
+static const char *label_in_lease(const struct leader *ld, const struct txid *id)
 {
     const struct lease *lease;
 
-    HASH_FIND(hh, d->leases, &id->session, sizeof id->session, lease);
+    HASH_FIND(hh, ld->leases, &id->session, sizeof id->session, lease);
     for (size_t i = 0; lease != NULL && i < lease->n_labels; i++)
         if (lease->labels[i].sequence == id->sequence)
             return lease->labels[i].text;
     return NULL;
 }
 
-static const char *label_in_memory(const struct leader *d, const struct txid *id)
+static const char *label_in_memory(const struct leader *ld, const struct txid *id)
 {
     const struct flight_key key = {id->session, id->sequence};
     const struct flight *f;
-    const struct doubt *doubt;
+    const struct discovered_txn *discovered;
     const char *label;
 
-    HASH_FIND(hh, d->flights, &key, sizeof key, f);
+    HASH_FIND(hh, ld->flights, &key, sizeof key, f);
     if (f != NULL && f->label != NULL)
         return f->label;
-    label = label_in_lease(d, id);
-    HASH_FIND(hh, d->doubts, id, sizeof *id, doubt);
-    return label == NULL && doubt != NULL ? doubt->label : label;
+    label = label_in_lease(ld, id);
+    HASH_FIND(hh, ld->discovered_txns, id, sizeof *id, discovered);
+    return label == NULL && discovered != NULL ? discovered->label : label;
 }
 
-const char *naming_find(const struct leader *d, const struct txid *id, char room[NAME_LIMIT + 1])
+const char *naming_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1])
 {
-    const struct decision *decision = ledger_decision(d->ledger, id->session, id->sequence);
+    const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
     const char *label;
 
     if (decision == NULL || !has_label(decision))
-        return label_in_memory(d, id);
+        return label_in_memory(ld, id);
     label = decision->reason + strlen(LABEL_PREFIX);
     utf8_format(room, NAME_LIMIT + 1, "%.*s", (int)strcspn(label, "\n"), label);
     utf8_make_line(room);
     return room;
 }
 
-void naming_keep(const struct leader *d, const struct txid *id, char **label)
+void naming_keep(const struct leader *ld, const struct txid *id, char **label)
 {
     char room[NAME_LIMIT + 1];
-    const char *text = *label == NULL ? naming_find(d, id, room) : NULL;
+    const char *text = *label == NULL ? naming_find(ld, id, room) : NULL;
 
     if (text != NULL)
         *label = strcpy(leader_alloc(1, strlen(text) + 1), text);

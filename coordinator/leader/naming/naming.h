@@ -21,8 +21,8 @@ const char *naming_reason(const struct decision *decision);
 void naming_heard(struct lease *lease, const struct wire_heartbeat *m);
 /* Returns the transaction's label, valid until the leader or `room` changes; NULL: it has none, or the leader
  * does not know it. */
-const char *naming_find(const struct leader *d, const struct txid *id, char room[NAME_LIMIT + 1]);
+const char *naming_find(const struct leader *ld, const struct txid *id, char room[NAME_LIMIT + 1]);
 /* If *label is NULL and the label is known, stores a copy there, which the caller frees. */
-void naming_keep(const struct leader *d, const struct txid *id, char **label);
+void naming_keep(const struct leader *ld, const struct txid *id, char **label);
 
 #endif

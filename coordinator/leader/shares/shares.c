@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/seats.h"
+#include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/base/owners.h"
 
 enum {
@@ -18,7 +18,7 @@ _Static_assert(BRANCH_LIMIT <= 64, "flight.counted has a bit for each branch");
 
 /* One resource */
 
-static struct share *find(const struct owner *o, const char *resource)
+static struct share *share_find(const struct owner *o, const char *resource)
 {
     struct share *s;
 
@@ -27,20 +27,20 @@ static struct share *find(const struct owner *o, const char *resource)
 }
 
 /* Returns NULL if the group does not know the resource. Then there is nothing to finish there. */
-static struct share *get(struct leader *d, struct owner *o, const char *resource)
+static struct share *share_get(struct leader *ld, struct owner *o, const char *resource)
 {
-    struct share *s = find(o, resource);
+    struct share *s = share_find(o, resource);
 
-    if (s != NULL || ledger_resource(d->ledger, resource) == NULL)
+    if (s != NULL || ledger_get_resource(ld->ledger, resource) == NULL)
         return s;
     s = leader_alloc(1, sizeof *s);
-    s->served = seats_of(d, resource);
+    s->served = bindings_get_resource(ld, resource);
     s->name = s->served->name;
     HASH_ADD_STR(o->shares, name, s);
     return s;
 }
 
-static void put_back(struct owner *o, struct share *s)
+static void share_release(struct owner *o, struct share *s)
 {
     s->served->flights--;
     if (--s->n > 0)
@@ -51,7 +51,7 @@ static void put_back(struct owner *o, struct share *s)
 
 /* One flight */
 
-static bool is_unfinished(const struct commit_branch *b)
+static bool shares_is_unfinished(const struct commit_branch *b)
 {
     return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO;
 }
@@ -66,10 +66,11 @@ static bool is_counted(const struct flight *f, const char *resource)
     return false;
 }
 
-static void count(struct leader *d, struct flight *f, size_t i)
+static void shares_count_branch(struct leader *ld, struct flight *f, size_t i)
 {
     const struct commit_branch *b = &f->commit.branches[i];
-    struct share *s = is_unfinished(b) && !is_counted(f, b->resource) ? get(d, f->owner, b->resource) : NULL;
+    struct share *s =
+        shares_is_unfinished(b) && !is_counted(f, b->resource) ? share_get(ld, f->owner, b->resource) : NULL;
 
     if (s == NULL)
         return;
@@ -78,87 +79,88 @@ static void count(struct leader *d, struct flight *f, size_t i)
     s->served->flights++;
 }
 
-static void uncount(struct flight *f, size_t i)
+static void shares_uncount_branch(struct flight *f, size_t i)
 {
     f->counted &= ~(1ULL << i);
-    put_back(f->owner, find(f->owner, f->commit.branches[i].resource));
+    share_release(f->owner, share_find(f->owner, f->commit.branches[i].resource));
 }
 
 void shares_forget(struct flight *f)
 {
     for (size_t i = 0; f->counted != 0; i++)
         if ((f->counted & (1ULL << i)) != 0)
-            uncount(f, i);
+            shares_uncount_branch(f, i);
 }
 
 /* One branch in the resource is finished; if another one is not, it counts instead. */
-static void count_another(struct leader *d, struct flight *f, const char *resource)
+static void count_another(struct leader *ld, struct flight *f, const char *resource)
 {
     for (size_t i = 0; i < f->commit.n; i++)
         if (strcmp(f->commit.branches[i].resource, resource) == 0)
-            count(d, f, i);
+            shares_count_branch(ld, f, i);
 }
 
-void shares_update(struct leader *d, struct flight *f)
+void shares_update(struct leader *ld, struct flight *f)
 {
     bool begins = f->counted == 0;
 
     for (size_t i = 0; i < f->commit.n; i++) {
         if (begins) {
-            count(d, f, i);
-        } else if ((f->counted & (1ULL << i)) != 0 && !is_unfinished(&f->commit.branches[i])) {
-            uncount(f, i);
-            count_another(d, f, f->commit.branches[i].resource);
+            shares_count_branch(ld, f, i);
+        } else if ((f->counted & (1ULL << i)) != 0 && !shares_is_unfinished(&f->commit.branches[i])) {
+            shares_uncount_branch(f, i);
+            count_another(ld, f, f->commit.branches[i].resource);
         }
     }
 }
 
-void shares_join(struct leader *d, struct flight *f)
+void shares_join(struct leader *ld, struct flight *f)
 {
-    const struct session *s = ledger_session(d->ledger, f->id.session);
+    const struct session *s = ledger_session(ld->ledger, f->id.session);
 
     if (f->origin == ORIGIN_RECOVERY)
-        f->owner = &d->recovery;
+        f->owner = &ld->recovery;
     else if (s == NULL || !ledger_session_owned(s))
-        f->owner = &d->nobody;
+        f->owner = &ld->nobody;
     else
-        f->owner = f->lease != NULL ? f->lease->owner : owners_get(d, s->owner);
+        f->owner = f->lease != NULL ? f->lease->owner : owners_get(ld, s->owner);
     f->owner->flights++;
 }
 
-void shares_leave(struct leader *d, struct flight *f)
+void shares_leave(struct leader *ld, struct flight *f)
 {
     shares_forget(f);
     f->owner->flights--;
-    owners_tidy(d, f->owner);
+    owners_free_if_unused(ld, f->owner);
 }
 
 /* Admission */
 
 /* Returns how many places are free. */
-static size_t places(const struct leader *d)
+static size_t shares_free_slots(const struct leader *ld)
 {
-    size_t all = HASH_COUNT(d->flights);
+    size_t all = HASH_COUNT(ld->flights);
 
-    return all < d->options.max_transactions ? d->options.max_transactions - all : 0;
+    return all < ld->options.max_transactions ? ld->options.max_transactions - all : 0;
 }
 
 /* Returns how many flights the client has in the resource. Clients without a key have no shares of their
  * own. */
-static size_t own(const struct leader *d, const struct owner *o, const char *resource)
+static size_t share_size(const struct leader *ld, const struct owner *o, const char *resource)
 {
-    const struct share *s = o != &d->nobody ? find(o, resource) : NULL;
+    const struct share *s = o != &ld->nobody ? share_find(o, resource) : NULL;
 
     return s != NULL ? s->n : 0;
 }
 
 /* The client's own flights count several times here. So another client always finds room, even if all
  * together have used up the resource's part. A client that is alone may have half of all places. */
-static int check_resource(struct leader *d, const struct owner *o, const char *resource, struct tx_error *e)
+static int shares_check_resource(struct leader *ld, const struct owner *o, const char *resource,
+                                 struct tx_error *e)
 {
-    size_t all = seats_of(d, resource)->flights;
+    size_t all = bindings_get_resource(ld, resource)->flights;
 
-    if (all + (RESOURCE_PART - 1) * own(d, o, resource) < RESOURCE_PART * places(d))
+    if (all + (RESOURCE_PART - 1) * share_size(ld, o, resource) < RESOURCE_PART * shares_free_slots(ld))
         return TX_OK;
     return err_set(e, TX_EBUSY,
                    "%zu transactions are unfinished in resource %s, and the rest is kept free for other "
@@ -166,39 +168,40 @@ static int check_resource(struct leader *d, const struct owner *o, const char *r
                    all, resource);
 }
 
-static bool is_small(const struct leader *d, const struct owner *o, const struct branch_ref *branches, size_t n)
+static bool fits_small_share(const struct leader *ld, const struct owner *o, const struct branch_ref *branches,
+                             size_t n)
 {
     for (size_t i = 0; i < n; i++)
-        if (ledger_resource(d->ledger, branches[i].resource) == NULL ||
-            SMALL_PART * own(d, o, branches[i].resource) >= places(d))
+        if (ledger_get_resource(ld->ledger, branches[i].resource) == NULL ||
+            SMALL_PART * share_size(ld, o, branches[i].resource) >= shares_free_slots(ld))
             return false;
     return n > 0;
 }
 
-int shares_check(struct leader *d, const struct owner *o, const struct branch_ref *branches, size_t n,
+int shares_check(struct leader *ld, const struct owner *o, const struct branch_ref *branches, size_t n,
                  struct tx_error *e)
 {
     int rc = TX_OK;
 
     if (o == NULL)
-        o = &d->nobody;
-    if (o != &d->nobody && o->flights >= places(d) && !is_small(d, o, branches, n))
+        o = &ld->nobody;
+    if (o != &ld->nobody && o->flights >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
         return err_set(
             e, TX_EBUSY,
             "%zu transactions of client %s are under way, and the rest is kept free for other clients",
             o->flights, o->name);
     for (size_t i = 0; i < n && rc == TX_OK; i++)
-        if (ledger_resource(d->ledger, branches[i].resource) != NULL)
-            rc = check_resource(d, o, branches[i].resource, e);
+        if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
+            rc = shares_check_resource(ld, o, branches[i].resource, e);
     return rc;
 }
 
-bool shares_keep_heuristic(const struct leader *d, const char *resource)
+bool shares_keep_heuristic(const struct leader *ld, const char *resource)
 {
     struct ledger_counts c;
 
-    ledger_count(d->ledger, &c);
-    return c.heuristic < d->options.max_transactions &&
-           ledger_heuristic_in(d->ledger, resource) <
-               RESOURCE_PART * (d->options.max_transactions - c.heuristic);
+    ledger_count(ld->ledger, &c);
+    return c.heuristic < ld->options.max_transactions &&
+           ledger_heuristic_in(ld->ledger, resource) <
+               RESOURCE_PART * (ld->options.max_transactions - c.heuristic);
 }

@@ -13,18 +13,18 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-void shares_join(struct leader *d, struct flight *f);
-void shares_leave(struct leader *d, struct flight *f);
+void shares_join(struct leader *ld, struct flight *f);
+void shares_leave(struct leader *ld, struct flight *f);
 /* Updates the counts after a step of the flight's commit: finished branches no longer count. */
-void shares_update(struct leader *d, struct flight *f);
+void shares_update(struct leader *ld, struct flight *f);
 /* Removes all branches of the flight from the counts. Call it before they are replaced. */
 void shares_forget(struct flight *f);
 
 /* Returns whether this client may begin another flight with these branches. `o` is NULL for a client without
  * a key, which has no share of its own. TX_EBUSY: the message names the limit. */
-int shares_check(struct leader *d, const struct owner *o, const struct branch_ref *branches, size_t n,
+int shares_check(struct leader *ld, const struct owner *o, const struct branch_ref *branches, size_t n,
                  struct tx_error *e);
 /* Returns whether another heuristic outcome in this resource can be kept for an operator. */
-bool shares_keep_heuristic(const struct leader *d, const char *resource);
+bool shares_keep_heuristic(const struct leader *ld, const char *resource);
 
 #endif

@@ -1,4 +1,4 @@
-/* told_keys: a list of the coordinators' keys, as nodes send it to each other.
+/* relayed_keys: a list of the coordinators' keys, as nodes send it to each other.
  *
  * A node that was down when a coordinator's key was added does not trust that coordinator. If that coordinator
  * leads now, the node never receives the entry that adds the key. So nodes send each other the coordinators'
@@ -8,8 +8,8 @@
  *
  * group sends and receives the lists; gate uses them.
  */
-#ifndef ASSENT_TOLD_KEYS_H
-#define ASSENT_TOLD_KEYS_H
+#ifndef ASSENT_RELAYED_KEYS_H
+#define ASSENT_RELAYED_KEYS_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -17,24 +17,24 @@
 
 #include "coordinator/ledger/ledger.h"
 
-struct told_key {
+struct relayed_key {
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1];
 };
 
 /* All zeros: no list received yet. */
-struct told_keys {
+struct relayed_keys {
     uint64_t version;     /* ledger_keys_version() of the sender's ledger */
     uint8_t by[KEY_SIZE]; /* the sender's key */
     size_t n;
-    struct told_key keys[NODE_KEY_LIMIT];
+    struct relayed_key keys[NODE_KEY_LIMIT];
 };
 
 /* Appends this ledger's list, in the format of a message to another node. */
-void told_keys_write(const struct ledger *l, struct buf *out);
+void relayed_keys_write(const struct ledger *l, struct buf *out);
 /* Stores the list if it is newer than `t`. Returns false if it is malformed. */
-bool told_keys_read(struct told_keys *t, const uint8_t by[KEY_SIZE], const void *data, size_t len);
+bool relayed_keys_read(struct relayed_keys *t, const uint8_t by[KEY_SIZE], const void *data, size_t len);
 /* The name of the key. NULL: the list does not have it. */
-const char *told_keys_name(const struct told_keys *t, const uint8_t key[KEY_SIZE]);
+const char *relayed_keys_name(const struct relayed_keys *t, const uint8_t key[KEY_SIZE]);
 
 #endif

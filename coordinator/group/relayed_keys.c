@@ -1,6 +1,6 @@
-/* told_keys: see told_keys.h. Format of a list: version (u64), number of keys (u16), then each key and its
- * name. */
-#include "coordinator/group/told_keys.h"
+/* relayed_keys: see relayed_keys.h. Format of a list: version (u64), number of keys (u16), then each key and
+ * its name. */
+#include "coordinator/group/relayed_keys.h"
 
 #include <string.h>
 
@@ -9,7 +9,7 @@ struct listing {
     uint16_t n;
 };
 
-static bool is_listed(const struct ledger_key *k)
+static bool is_active_coordinator(const struct ledger_key *k)
 {
     return !k->revoked && (k->roles & ROLE_COORDINATOR) != 0;
 }
@@ -18,7 +18,7 @@ static bool count_coordinator(void *arg, const struct ledger_key *k)
 {
     struct listing *l = arg;
 
-    l->n += is_listed(k);
+    l->n += is_active_coordinator(k);
     return l->n < NODE_KEY_LIMIT;
 }
 
@@ -26,14 +26,14 @@ static bool write_coordinator(void *arg, const struct ledger_key *k)
 {
     struct listing *l = arg;
 
-    if (!is_listed(k))
+    if (!is_active_coordinator(k))
         return true;
     buf_put_bytes(l->out, k->key, KEY_SIZE);
     buf_put_str(l->out, k->name);
     return --l->n > 0;
 }
 
-void told_keys_write(const struct ledger *l, struct buf *out)
+void relayed_keys_write(const struct ledger *l, struct buf *out)
 {
     struct listing listing = {.out = out};
 
@@ -44,7 +44,7 @@ void told_keys_write(const struct ledger *l, struct buf *out)
         ledger_each_key(l, write_coordinator, &listing);
 }
 
-static void read_key(struct cur *c, struct told_key *k)
+static void read_key(struct cur *c, struct relayed_key *k)
 {
     const uint8_t *key = cur_bytes(c, KEY_SIZE);
     const char *name = cur_str_required(c, NAME_LIMIT);
@@ -55,26 +55,26 @@ static void read_key(struct cur *c, struct told_key *k)
     memcpy(k->name, name, strlen(name) + 1);
 }
 
-bool told_keys_read(struct told_keys *t, const uint8_t by[KEY_SIZE], const void *data, size_t len)
+bool relayed_keys_read(struct relayed_keys *t, const uint8_t by[KEY_SIZE], const void *data, size_t len)
 {
-    struct told_keys new = {.n = 0};
+    struct relayed_keys parsed = {.n = 0};
     struct cur c;
 
     cur_init(&c, data, len);
-    new.version = cur_u64(&c);
-    new.n = cur_u16(&c);
-    for (size_t i = 0; i < new.n &&i < NODE_KEY_LIMIT && !c.bad; i++)
-        read_key(&c, &new.keys[i]);
-    if (!cur_done(&c) || new.n > NODE_KEY_LIMIT)
+    parsed.version = cur_u64(&c);
+    parsed.n = cur_u16(&c);
+    for (size_t i = 0; i < parsed.n && i < NODE_KEY_LIMIT && !c.bad; i++)
+        read_key(&c, &parsed.keys[i]);
+    if (!cur_done(&c) || parsed.n > NODE_KEY_LIMIT)
         return false;
-    if (new.version <= t->version)
+    if (parsed.version <= t->version)
         return true;
-    memcpy(new.by, by, KEY_SIZE);
-    *t = new;
+    memcpy(parsed.by, by, KEY_SIZE);
+    *t = parsed;
     return true;
 }
 
-const char *told_keys_name(const struct told_keys *t, const uint8_t key[KEY_SIZE])
+const char *relayed_keys_name(const struct relayed_keys *t, const uint8_t key[KEY_SIZE])
 {
     for (size_t i = 0; i < t->n; i++) {
         if (key_equal(t->keys[i].key, key))

@@ -1,4 +1,4 @@
-/* moments: finds out which branches began after this group was restored from a backup, although their
+/* horizons: finds out which branches began after this group was restored from a backup, although their
  * sessions are from before that.
  *
  * The group that was lost may have decided every transaction whose commit was requested by then. An
@@ -10,8 +10,8 @@
  *
  * Only the leader of a restored group does this.
  */
-#ifndef ASSENT_MOMENTS_H
-#define ASSENT_MOMENTS_H
+#ifndef ASSENT_HORIZONS_H
+#define ASSENT_HORIZONS_H
 
 #include "coordinator/leader/base/leader_internal.h"
 
@@ -21,14 +21,14 @@ enum began {
     BEGAN_LATER,
 };
 
-void moments_tick(struct leader *d);
+void horizons_tick(struct leader *ld);
 /* Returns when the branch of this report began to write. */
-enum began moments_compare(struct leader *d, const struct wire_report *r);
+enum began horizons_compare(struct leader *ld, const struct wire_report *r);
 /* The log has this decision of the transaction. If it was aborted because it began later, this remembers it:
  * another branch that cannot prove that may be found at any time. */
-void moments_decided(struct leader *d, const struct txid *id, const struct decision *decision);
+void horizons_decided(struct leader *ld, const struct txid *id, const struct decision *decision);
 /* Returns whether the transaction was aborted lately because it began later. */
-bool moments_knows(const struct leader *d, const struct txid *id);
-void moments_clear(struct leader *d);
+bool horizons_has_aborted(const struct leader *ld, const struct txid *id);
+void horizons_clear(struct leader *ld);
 
 #endif

@@ -1,0 +1,238 @@
+/* bindings: see bindings.h. */
+#include "coordinator/leader/agents/bindings.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/access/access.h"
+#include "coordinator/leader/agents/definitions.h"
+
+static struct served_resource *bindings_find(const struct leader *ld, const char *name)
+{
+    struct served_resource *s;
+
+    HASH_FIND_STR(ld->served, name, s);
+    return s;
+}
+
+struct served_resource *bindings_get_resource(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find(ld, name);
+
+    if (s != NULL)
+        return s;
+    s = leader_alloc(1, sizeof *s);
+    snprintf(s->name, sizeof s->name, "%s", name);
+    HASH_ADD_STR(ld->served, name, s);
+    return s;
+}
+
+struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s)
+{
+    struct binding *binding, *fallback = NULL;
+
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        if (!leader_agent_is_alive(ld, binding->agent) || !binding->fit)
+            continue;
+        if (binding->agent->address[0] != '\0')
+            return binding;
+        if (fallback == NULL)
+            fallback = binding;
+    }
+    return fallback;
+}
+
+const struct binding *bindings_first(const struct leader *ld, const char *resource)
+{
+    const struct served_resource *s = bindings_find(ld, resource);
+
+    return s == NULL ? NULL : bindings_first_of(ld, s);
+}
+
+static void binding_free(struct binding *binding)
+{
+    binding->served->changes++;
+    DL_DELETE(binding->agent->bindings, binding);
+    DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    free(binding);
+}
+
+static struct binding *binding_get(struct leader *ld, struct known_agent *a, const char *resource)
+{
+    struct binding *binding;
+
+    DL_FOREACH(a->bindings, binding)
+    {
+        if (strcmp(binding->served->name, resource) == 0)
+            return binding;
+    }
+    binding = leader_alloc(1, sizeof *binding);
+    binding->agent = a;
+    binding->served = bindings_get_resource(ld, resource);
+    DL_APPEND(a->bindings, binding);
+    DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    return binding;
+}
+
+void bindings_leave(struct known_agent *a)
+{
+    while (a->bindings != NULL)
+        binding_free(a->bindings);
+}
+
+void bindings_move_last(struct known_agent *a)
+{
+    struct binding *binding;
+
+    DL_FOREACH(a->bindings, binding)
+    {
+        DL_DELETE2(binding->served->bindings, binding, sibling_prev, sibling_next);
+        DL_APPEND2(binding->served->bindings, binding, sibling_prev, sibling_next);
+    }
+}
+
+/* What agents report */
+
+bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pull *m)
+{
+    for (size_t i = 0; i < m->n_resources; i++) {
+        const struct ledger_resource *known = ledger_get_resource(ld->ledger, m->resources[i].name);
+
+        if (m->resources[i].by_registry || known == NULL || known->declared ||
+            !access_serves(caller, known->name))
+            continue;
+        if (strcmp(known->kind, m->resources[i].kind) != 0) {
+            leader_reply_error(ld, from, TX_EREFUSED,
+                               "resource %s is registered as %s and agent %s calls it %s; give it another name "
+                               "or remove the old one (txadmin)",
+                               known->name, known->kind, m->name, m->resources[i].kind);
+            return false;
+        }
+    }
+    return true;
+}
+
+static void bindings_register_resource(struct leader *ld, const struct wire_resource *r)
+{
+    struct served_resource *s = bindings_get_resource(ld, r->name);
+    struct record record = {.type = RECORD_ADD_RESOURCE};
+
+    if (s->adding || ledger_get_resource(ld->ledger, r->name) != NULL)
+        return;
+    record.resource.name = r->name;
+    record.resource.kind = r->kind;
+    s->adding = true;
+    s->ticket = leader_log(ld, &record);
+}
+
+static void binding_take(struct leader *ld, struct binding *binding, const struct wire_resource *r)
+{
+    if (!binding->up || r->definition != binding->definition)
+        binding->served->changes++;
+    binding->is_listed = true;
+    binding->up = r->up != 0;
+    binding->by_registry = r->by_registry != 0;
+    binding->definition = r->definition;
+    binding->in_doubt = r->in_doubt;
+    binding->oldest_ms = r->oldest_ms;
+    binding->found = r->found;
+    binding->resolved = r->resolved;
+    binding->rate = r->rate;
+    snprintf(binding->kind, sizeof binding->kind, "%s", r->kind != NULL ? r->kind : "");
+    snprintf(binding->error, sizeof binding->error, "%s", r->error != NULL ? r->error : "");
+    definitions_update(ld, binding);
+}
+
+void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
+                   const struct wire_pull *m)
+{
+    struct binding *binding, *next;
+
+    if (m->n_resources == 0)
+        return;
+    DL_FOREACH(a->bindings, binding)
+    {
+        binding->is_listed = false;
+    }
+    for (size_t i = 0; i < m->n_resources; i++) {
+        const struct wire_resource *r = &m->resources[i];
+
+        if (!access_serves(caller, r->name))
+            continue;
+        if (r->by_registry == 0)
+            bindings_register_resource(ld, r);
+        binding_take(ld, binding_get(ld, a, r->name), r);
+    }
+    DL_FOREACH_SAFE(a->bindings, binding, next)
+    {
+        if (!binding->is_listed)
+            binding_free(binding);
+    }
+    a->introduced = true;
+}
+
+/* What the log says */
+
+void bindings_resource_added(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find(ld, name);
+
+    if (s != NULL)
+        s->adding = false;
+    bindings_resource_changed(ld, name);
+}
+
+void bindings_resource_removed(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find(ld, name);
+    struct binding *binding;
+
+    if (s == NULL)
+        return;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        binding->agent->introduced = false;
+        definitions_update(ld, binding);
+    }
+    ld->work_dirty = true;
+}
+
+void bindings_resource_changed(struct leader *ld, const char *name)
+{
+    struct served_resource *s = bindings_find(ld, name);
+    struct binding *binding;
+
+    if (s == NULL)
+        return;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        definitions_update(ld, binding);
+    }
+}
+
+void bindings_lost(struct leader *ld, uint64_t ticket)
+{
+    struct served_resource *s, *next;
+
+    HASH_ITER(hh, ld->served, s, next)
+    {
+        if (s->ticket == ticket)
+            s->adding = false;
+    }
+}
+
+void bindings_clear(struct leader *ld)
+{
+    struct served_resource *s, *next;
+
+    HASH_ITER(hh, ld->served, s, next)
+    {
+        HASH_DEL(ld->served, s);
+        free(s->identity);
+        free(s->horizon);
+        free(s);
+    }
+}

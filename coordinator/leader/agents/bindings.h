@@ -1,0 +1,39 @@
+/* bindings: which agents serve which resource, in the order in which they came. */
+#ifndef ASSENT_BINDINGS_H
+#define ASSENT_BINDINGS_H
+
+#include "coordinator/leader/base/leader_internal.h"
+
+/* Returns the resource as agents serve it; creates it if necessary. */
+struct served_resource *bindings_get_resource(struct leader *ld, const char *resource);
+/* Returns the binding of the agent that gets the resource's work first; NULL if none of its agents is alive. An
+ * agent that listens for statements comes before one that does not, because only that one can prepare a
+ * branch. */
+const struct binding *bindings_first(const struct leader *ld, const char *resource);
+struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s);
+
+/* Returns false, and refuses the PULL, if the agent uses a registered name for a resource of another kind.
+ * That is a mistake in a configuration, and would mix up the branches of two resources. If an operator
+ * declared the resource, the PULL is accepted instead: the agent is sent the definition, and gets no work for
+ * the resource (definitions_update()). */
+bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
+                          const struct wire_pull *m);
+/* Gives the agent a binding at each resource in its list that its key permits, and frees its other bindings. An
+ * empty list changes nothing. */
+void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
+                   const struct wire_pull *m);
+/* Moves the agent behind the others at all its resources. Call it when the agent was silent: clients now send
+ * statements to the agent that took its place, and their branches must be prepared there. */
+void bindings_move_last(struct known_agent *a);
+void bindings_leave(struct known_agent *a);
+
+void bindings_resource_added(struct leader *ld, const char *name);
+/* The resource was declared, or has new settings: agents that serve it by the registry are sent them. */
+void bindings_resource_changed(struct leader *ld, const char *name);
+/* Asks the resource's agents to send their lists of resources again. */
+void bindings_resource_removed(struct leader *ld, const char *name);
+/* The proposed entry with this ticket was lost. */
+void bindings_lost(struct leader *ld, uint64_t ticket);
+void bindings_clear(struct leader *ld);
+
+#endif

@@ -1,0 +1,165 @@
+/* pending: see pending.h. */
+#include "coordinator/leader/agents/pending.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "coordinator/leader/agents/queues.h"
+
+bool pending_is_full(const struct leader *ld)
+{
+    const struct pending_proposal *a;
+    const struct pending_inquiry *i;
+    size_t n_proposals, n_inquiries;
+
+    DL_COUNT(ld->proposals, a, n_proposals);
+    DL_COUNT(ld->inquiries, i, n_inquiries);
+    return n_proposals + n_inquiries >= PENDING_LIMIT;
+}
+
+/* Proposals */
+
+struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket, leader_done_cb done,
+                                              void *arg)
+{
+    struct pending_proposal *a = leader_alloc(1, sizeof *a);
+
+    a->ticket = ticket;
+    a->done = done;
+    a->arg = arg;
+    DL_APPEND(ld->proposals, a);
+    return a;
+}
+
+/* If a proposed decision left no record, the session was over by then. That means abort. */
+static enum verdict pending_verdict(const struct leader *ld, const struct pending_proposal *a)
+{
+    const struct decision *decision = ledger_decision(ld->ledger, a->key.session, a->key.sequence);
+
+    if (!a->resolve)
+        return a->stands;
+    return decision != NULL ? decision->verdict : VERDICT_ABORT;
+}
+
+void pending_proposed(struct leader *ld, uint64_t ticket, bool committed)
+{
+    struct pending_proposal *a, *next, *ended = NULL;
+
+    DL_FOREACH_SAFE(ld->proposals, a, next)
+    {
+        if (a->ticket == ticket) {
+            DL_DELETE(ld->proposals, a);
+            DL_APPEND(ended, a);
+        }
+    }
+    DL_FOREACH_SAFE(ended, a, next)
+    {
+        a->done(a->arg, committed ? TX_OK : TX_EUNKNOWN, committed ? pending_verdict(ld, a) : VERDICT_NONE);
+        free(a);
+    }
+}
+
+/* Questions to agents */
+
+static struct wire_work_item inquiry_item(const struct leader *ld, const struct work *w)
+{
+    const struct pending_inquiry *i =
+        (const struct pending_inquiry *)((const char *)w - offsetof(struct pending_inquiry, work));
+
+    return (struct wire_work_item){.kind = WORK_INQUIRE,
+                                   .id = {.group = ld->group, .sequence = i->number},
+                                   .resource = i->resource,
+                                   .text = i->question};
+}
+
+static void queue_inquiry(struct leader *ld, struct pending_inquiry *i)
+{
+    i->work.for_whom = i->agent[0] != '\0' ? FOR_NAMED : FOR_FIRST;
+    i->work.who = i->agent;
+    i->work.resource = i->resource;
+    i->work.item = inquiry_item;
+    queues_add(ld, &i->work);
+}
+
+void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg)
+{
+    struct pending_inquiry *i = leader_alloc(1, sizeof *i);
+
+    i->number = ++ld->inquiry_number;
+    i->since_ms = ld->now;
+    i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INQUIRY_MS;
+    snprintf(i->resource, sizeof i->resource, "%s", q->resource);
+    snprintf(i->agent, sizeof i->agent, "%s", q->agent != NULL ? q->agent : "");
+    i->question = leader_alloc(1, strlen(q->question) + 1);
+    strcpy(i->question, q->question);
+    i->answer = answer;
+    i->arg = arg;
+    DL_APPEND(ld->inquiries, i);
+    queue_inquiry(ld, i);
+}
+
+static void inquiry_end(struct leader *ld, struct pending_inquiry *i, bool notify, const char *json)
+{
+    queues_cancel(&i->work);
+    DL_DELETE(ld->inquiries, i);
+    if (notify)
+        i->answer(i->arg, json);
+    free(i->question);
+    free(i);
+}
+
+static bool was_asked(const struct pending_inquiry *i, const struct known_agent *a, const struct wire_report *r)
+{
+    const struct binding *binding;
+
+    if (strcmp(i->resource, r->resource) != 0 || (i->agent[0] != '\0' && strcmp(i->agent, a->name) != 0))
+        return false;
+    DL_FOREACH(a->bindings, binding)
+    {
+        if (strcmp(binding->served->name, i->resource) == 0)
+            return true;
+    }
+    return false;
+}
+
+void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r)
+{
+    struct pending_inquiry *i, *next;
+
+    DL_FOREACH_SAFE(ld->inquiries, i, next)
+    {
+        if (i->number == r->id.sequence && was_asked(i, a, r)) {
+            inquiry_end(ld, i, true, r->text);
+            return;
+        }
+    }
+}
+
+void pending_tick(struct leader *ld)
+{
+    struct pending_inquiry *i, *next;
+
+    DL_FOREACH_SAFE(ld->inquiries, i, next)
+    {
+        if (ld->now - i->since_ms >= i->timeout_ms)
+            inquiry_end(ld, i, true, NULL);
+        else if (queues_due(ld, &i->work))
+            queue_inquiry(ld, i);
+    }
+}
+
+void pending_clear(struct leader *ld, bool notify)
+{
+    struct pending_proposal *proposals = ld->proposals, *a, *next;
+
+    ld->proposals = NULL;
+    DL_FOREACH_SAFE(proposals, a, next)
+    {
+        if (notify)
+            a->done(a->arg, TX_EUNKNOWN, VERDICT_NONE);
+        free(a);
+    }
+    while (ld->inquiries != NULL)
+        inquiry_end(ld, ld->inquiries, notify, NULL);
+}

@@ -1,0 +1,26 @@
+/* pending: operators' requests that wait for something: proposals that are under way, and questions to agents.
+ * The callback of each is called once. */
+#ifndef ASSENT_PENDING_H
+#define ASSENT_PENDING_H
+
+#include "coordinator/leader/base/leader_internal.h"
+
+/* Returns whether PENDING_LIMIT is reached. */
+bool pending_is_full(const struct leader *ld);
+/* Calls `done` when the entry `ticket` is applied or lost. In the result, the caller may still fill in which
+ * verdict `done` gets. */
+struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket, leader_done_cb done,
+                                              void *arg);
+void pending_proposed(struct leader *ld, uint64_t ticket, bool committed);
+
+/* Sends the question to the agent that it names, or to the resource's first one. */
+void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, leader_answer_cb answer, void *arg);
+/* Handles an agent's answer. Answers from agents that were not asked are ignored. */
+void pending_answered(struct leader *ld, const struct known_agent *a, const struct wire_report *r);
+/* Repeats questions, and gives up those that are too old. */
+void pending_tick(struct leader *ld);
+
+/* Removes everything. Calls the callbacks if `notify` is set. */
+void pending_clear(struct leader *ld, bool notify);
+
+#endif

@@ -1,0 +1,27 @@
+/* recovery: branches that agents' scans saw prepared, and what happens to them (docs/architecture.md,
+ * "Recovery"). */
+#ifndef ASSENT_RECOVERY_H
+#define ASSENT_RECOVERY_H
+
+#include "coordinator/leader/base/leader_internal.h"
+
+/* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
+ * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
+void recovery_take_report(struct leader *ld, const struct wire_report *r);
+/* Returns NULL if no scan saw the branch. */
+struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id, uint16_t branch,
+                                               const char *resource);
+/* The branch is finished. Returns whether a scan had seen it. */
+bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
+/* All branches of this RECORD_END's transaction are finished. Call it before flights_ended(). */
+void recovery_forget_ended(struct leader *ld, const struct record *r);
+/* Returns all branches of the transaction, linked by `next`; may be NULL. */
+struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id);
+/* Lists the branches of the transaction that scans saw, as direct ones, at most BRANCH_LIMIT. Returns how
+ * many there are. Their strings are borrowed until one of the branches is finished. */
+size_t recovery_collect_branches(const struct leader *ld, const struct txid *id, struct branch_ref *out);
+
+void recovery_tick(struct leader *ld);
+void recovery_clear(struct leader *ld);
+
+#endif
