@@ -32,8 +32,8 @@
 
 enum {
     TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */
-    FAREWELL_MS = 50,   /* then it still answers for this long, to name the new leader */
-    IN_LOOP_US = 500,   /* a forced write to an SSD takes less, to a hard disk more */
+    FAREWELL_MS = 50,   /* how long it keeps answering after that, to redirect clients */
+    IN_LOOP_US = 500,   /* see wal_options.in_loop_us; an SSD is faster than this, a hard disk slower */
 };
 
 static const struct node_settings *settings;
@@ -50,9 +50,9 @@ static struct this_node {
     struct audit *audit;
     struct gate gate;
     struct server *server;
-    struct http *http; /* NULL: no http_listen */
+    struct http *http; /* NULL without http_listen */
     struct node_metrics metrics;
-    struct page *page; /* likewise */
+    struct page *page; /* NULL without http_listen */
     struct group *group;
     struct restore *restore; /* NULL: this start restores no backup */
     struct replog *replog;
@@ -62,10 +62,10 @@ static struct this_node {
     bool has_snapshot;
 } node;
 
-/* What the log calls */
+/* Callbacks of the replicated log */
 
 /* A node that waits to join a group learns the group's number from the first message of a leader, or when an
- * operator has it begin a group. */
+ * operator bootstraps a group on it. */
 static void learn_group(void)
 {
     uint64_t group = replog_group(node.replog);

@@ -10,10 +10,11 @@
 #include "libtx/shared/wire/wire_many.h"
 
 enum {
-    SERVER_BATCH = 512,  /* messages read in one loop turn, counting each part of a combined message; the loop
-                            then wakes at once for the rest */
-    SERVER_TICK_MS = 50, /* between two calls of leader_tick() */
-    SERVER_REPORT_MS = 1000, /* between two log lines about malformed messages */
+    /* The most requests to read in one loop turn, counting each part of a batch. The loop then wakes at once
+     * for the rest. */
+    SERVER_BATCH = 512,
+    SERVER_TICK_MS = 50,     /* between two calls of leader_tick() */
+    SERVER_REPORT_MS = 1000, /* minimum time between log lines about malformed or refused requests */
 };
 
 struct server {
@@ -26,9 +27,9 @@ struct server {
     uv_timer_t timer;
     uv_prepare_t prepare;
     uv_check_t check;
-    int open_handles; /* of the four handles above, those that uv_close() has not closed yet */
+    int open_handles; /* libuv handles that are not closed yet */
     struct buf out;   /* buffer that every reply reuses */
-    struct buf many;  /* collected answers to the parts of one combined message; empty: none */
+    struct buf many;  /* the answers collected so far for one batch of requests */
     struct reply_to many_to;
     struct wire_scratch scratch;
     uint64_t malformed, reported_at; /* malformed messages since the last log line, and when that was written */
@@ -50,7 +51,7 @@ static bool same_message(const struct reply_to *a, const struct reply_to *b)
     return a->session == b->session && a->len == b->len && memcmp(a->header, b->header, a->len) == 0;
 }
 
-/* If there is no room for the answer, it is dropped: the sender repeats its request. */
+/* Sends the collected answers. If there is no room, they are dropped, and the client repeats its requests. */
 static void server_send_many(struct server *s)
 {
     if (s->many.len > 0 && !s->many.failed)
@@ -58,8 +59,8 @@ static void server_send_many(struct server *s)
     buf_reset(&s->many);
 }
 
-/* Collects the answers to the parts of one combined message. They are sent together at the end of the loop
- * turn, or when an answer to another message comes. */
+/* Collects the answers to the parts of one batch. They are sent together at the end of the loop turn, or when
+ * an answer to another message comes. */
 static void server_add_part(struct server *s, const struct reply_to *to)
 {
     if (s->many.len > 0 && (!same_message(to, &s->many_to) || s->many.len + s->out.len > MANY_BYTES_LIMIT))
@@ -173,10 +174,9 @@ static void server_deny(struct server *s, const struct caller *caller, const str
     server_reply(s, to, &denied);
 }
 
-/* Looks up the key and its rights for every request, so a revocation counts from the next request on.
+/* Looks up the key and its rights for every request, so a revocation takes effect with the next request.
  * Connections of a revoked key stay open and every request gets a refusal: if they were cut, the client would
- * wait for its answers in vain.
- */
+ * wait for its answers in vain. */
 static void server_request(struct server *s, const struct channel_message *in, const struct reply_to *from,
                            const struct wire_message *m)
 {
@@ -209,7 +209,7 @@ static void server_message(struct server *s, const struct channel_message *in, s
         server_malformed(s, from, e.msg);
 }
 
-/* Handles each part of a combined message. Returns the number of parts. */
+/* Handles each part of a batch. Returns the number of parts. */
 static size_t server_parts(struct server *s, const struct channel_message *in)
 {
     struct reply_to from = in->origin;

@@ -23,8 +23,8 @@ struct server;
 /* All pointers are borrowed until server_close(). */
 struct server_options {
     const char *address;
-    const struct channel_security *security; /* NULL: clear text, and everybody may do everything */
-    const struct keyring *file; /* this node's keys file; it counts for keys that the ledger does not know */
+    const struct channel_security *security; /* NULL: no encryption and no access control */
+    const struct keyring *file; /* this node's keys file; it applies to keys that the ledger does not know */
     struct audit *audit;
 };
 

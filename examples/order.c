@@ -1,4 +1,4 @@
-/* order: takes pieces out of the store-room of examples/service.c, and records the order in a PostgreSQL
+/* order: takes items from the inventory service in examples/service.c, and records the order in a PostgreSQL
  * database. Both happen, or neither does.
  *
  *   order 'host=… dbname=…' PORT ITEM [N]
@@ -9,14 +9,13 @@
  * - an agent that serves the database as the resource bank_a
  * - in that database:
  *     CREATE TABLE orders (transaction text, item text, n int);
- * - the service, with something in its store-room:
+ * - the service, with something in stock:
  *     service stock.journal 7500 &
  *     bash -c 'echo put bolt 100 > /dev/tcp/127.0.0.1/7500'
  *
  * Expected output of an order, and of an order for more than there is:
  *   committed: 3 of bolt
- *   not committed: no there are not 1000 of bolt
- */
+ *   not committed: no (fewer than 1000 of bolt in stock) */
 #include <arpa/inet.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -48,7 +47,7 @@ static int take(const char *port, const char *context, const char *item, int n, 
     return strcmp(answer, "ok\n") == 0 ? 0 : -1;
 }
 
-static int write_down(PGconn *bank, const char *id, const char *item, int n)
+static int record_order(PGconn *bank, const char *id, const char *item, int n)
 {
     char count[16];
     const char *values[] = {id, item, count};
@@ -74,7 +73,7 @@ static int order(tx_client *client, PGconn *bank, const char *port, const char *
         printf("not committed: %s\n", e.msg);
     else if (take(port, context, item, n, answer) != 0)
         printf("not committed: %s", answer);
-    else if (write_down(bank, txn_id(t), item, n) != 0)
+    else if (record_order(bank, txn_id(t), item, n) != 0)
         printf("not committed: %s", PQerrorMessage(bank));
     else if ((rc = txn_commit(t, TXN_COMPLETED, &e)) == 0)
         printf("committed: %d of %s\n", n, item);

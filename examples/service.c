@@ -1,12 +1,12 @@
-/* service: a store-room that takes part in transactions. It keeps the number of pieces of each item in its own
- * file. An application can take pieces, and they are gone only if its transaction commits.
+/* service: an inventory service that takes part in transactions. It stores the quantity of each item in a file.
+ * An application can take pieces of an item, and they are gone only if its transaction commits.
  *
  *   service FILE PORT
  *
  * It serves the resource "stock". ASSENT_COORDINATORS says where the coordinators are. ASSENT_IDENTITY names
  * its key, which needs the role agent for "stock"; or set ASSENT_INSECURE=1, on a laptop.
  *
- * It accepts requests over TCP on the loopback address, one a line:
+ * It accepts requests over TCP on the loopback address, one per line:
  *
  *   take CONTEXT ITEM N         CONTEXT from txn_export(); answers "ok" or "no REASON"
  *   put ITEM N                  adds pieces at once, without a transaction
@@ -19,13 +19,12 @@
  *   committed BRANCH            they are gone
  *   rolledback BRANCH           they are available again
  *
- * After a crash the last line may be incomplete. The service cuts it off, because nobody had an answer to it
- * yet. The journal also records which branches have committed, so that a repeated commit gets the same answer.
- * (A service that runs for years would write its state to a new file from time to time.)
+ * After a crash the last line may be incomplete. The service cuts it off, because it was never acknowledged.
+ * The journal also records which branches have committed, so that a repeated commit gets the same answer. (A
+ * service that runs for years would write its state to a new file from time to time.)
  *
  * examples/order.c is an application that calls this service. docs/participant.md says what each callback must
- * do.
- */
+ * do. */
 #include <arpa/inet.h>
 #include <fcntl.h>
 #include <libgen.h>
@@ -54,7 +53,7 @@ static struct branch {
     enum state state;
     char name[TX_BRANCH_SIZE];
     time_t since;
-    unsigned long number; /* the oldest branch has the lowest one */
+    unsigned long number; /* creation order, to find the oldest branch */
     int n_takes;
     struct take takes[TAKES];
 } branches[BRANCHES];
@@ -69,8 +68,7 @@ static volatile sig_atomic_t stopping;
 
 /* The stock */
 
-/* Returns the item, or an unused one if nobody has put any piece of it there. NULL: there are too many items.
- */
+/* Returns the item's entry, or a free entry if the item is unknown. Returns NULL if the table is full. */
 static struct item *find_item(const char *name)
 {
     struct item *unused = NULL;
@@ -170,8 +168,8 @@ static int replay_prepared(char *rest)
     return 0;
 }
 
-/* Returns -1 if the line is not one of this service's. A missing branch is no error: new_branch() has reused
- * its entry. */
+/* Applies a journal line, or returns -1 if it is malformed. A missing branch is not an error: new_branch() has
+ * reused its entry. */
 static int replay_line(char *line)
 {
     char name[TX_BRANCH_SIZE];
@@ -214,7 +212,7 @@ static void replay(const char *path)
     long whole = 0;
 
     journal = fopen(path, "a+e");
-    /* Two services with one journal would each keep their own idea of the stock. */
+    /* Lock the journal, because two processes would disagree about the stock. */
     if (journal == NULL || flock(fileno(journal), LOCK_EX | LOCK_NB) != 0 || force_directory(path) != 0)
         die(path);
     rewind(journal);
@@ -230,7 +228,7 @@ static void replay(const char *path)
         die(path);
 }
 
-/* What the coordinator asks for (libtx_participant.h says what each callback must do) */
+/* The participant's callbacks; libtx_participant.h says what each must do */
 
 /* `arg` points to main()'s variable `p`. */
 static int on_prepare(void *arg, const char *name)
@@ -303,7 +301,7 @@ static int on_list_in_doubt(void *arg, void (*found)(void *list, const char *bra
     return TX_OK;
 }
 
-/* What applications ask for */
+/* Requests from applications */
 
 static void on_take(tx_participant *p, const char *context, const char *item, long n, char answer[LINE])
 {

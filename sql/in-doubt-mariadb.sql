@@ -12,7 +12,7 @@
 --   txadmin show <transaction>
 --
 -- Leave the branch to the agent if the agent can do its work. Finish a branch by hand only as the last resort, and only
--- with the verdict that txadmin shows, because the branch in another database may already have got it:
+-- with the verdict that txadmin shows, because another database may already have applied that verdict:
 --
 --   XA COMMIT X'…',X'…',1095979860      or      XA ROLLBACK X'…',X'…',1095979860
 --

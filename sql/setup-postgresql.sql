@@ -1,5 +1,5 @@
 -- Prepares PostgreSQL for Assent: creates the agent's role and grants its rights, and creates a function for the agent
--- in the present database. Run it once in each database that is a resource. If you run it again, it changes only what
+-- in the current database. Run it once in each database that is a resource. If you run it again, it changes only what
 -- its variables say.
 --
 --   psql -d bank -v applications=app,billing -f setup-postgresql.sql
@@ -52,12 +52,12 @@ SELECT NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent') AS set_inherit
     \set inherit on
 \endif
 
--- The role. It may log in, and nothing else.
+-- Creates the agent's role, with no attribute but LOGIN.
 SELECT format('CREATE ROLE %I LOGIN NOSUPERUSER NOCREATEDB NOCREATEROLE NOREPLICATION', :'agent')
 WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = :'agent')
 \gexec
 
--- The rest does not depend on this. So if you are not a superuser, the script continues after an error.
+-- Later steps do not depend on the following grants. So unless you are a superuser, an error does not stop the script.
 \set ON_ERROR_STOP :superuser
 SELECT format('ALTER ROLE %I %s', :'agent', CASE WHEN :'inherit'::boolean THEN 'INHERIT' ELSE 'NOINHERIT' END)
 FROM pg_roles
@@ -120,7 +120,7 @@ WHERE has_function_privilege('pg_create_restore_point(text)', 'EXECUTE WITH GRAN
     SELECT format('GRANT EXECUTE ON FUNCTION assent.timeline_history() TO %I', :'agent')
     \gexec
 \else
-    -- If the schema exists without the function, the agent knows that the function will not come.
+    -- A schema without the function shows the agent that this script has run but could not create it.
     \set ON_ERROR_STOP :superuser
     SELECT 'CREATE SCHEMA assent' WHERE to_regnamespace('assent') IS NULL
     \gexec

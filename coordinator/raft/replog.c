@@ -175,7 +175,7 @@ static int begin_group(struct replog *r, struct tx_error *e)
     return rc == 0 ? begin_log(r, e) : rc;
 }
 
-/* Warns that the node has begun a group without being asked to, since this may be a mistake. */
+/* Warns that the node has created a group without being asked to, since this may be a mistake. */
 static void tell_founded(const struct replog *r, const char *data_dir)
 {
     log_line(

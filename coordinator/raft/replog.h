@@ -21,10 +21,11 @@ struct replog_options {
     const char *data_dir; /* must exist; this process locks it until replog_close() */
     uint64_t node_id;     /* 1 or higher */
     const char *address;  /* where other nodes reach this one */
-    bool found; /* if data_dir is empty: true begins a group of this node alone, false waits to be added to a
-                   group */
-    uint64_t group;                     /* number of the group that `found` begins; 0: a random one */
-    unsigned heartbeat_ms, election_ms; /* 0: 50 and 500 */
+    /* If data_dir is empty, true creates a group with only this node, and false waits to be added to a
+     * group. */
+    bool found;
+    uint64_t group;                     /* the id for a bootstrapped group; 0: a random one */
+    unsigned heartbeat_ms, election_ms; /* 0 selects the defaults, 50 and 500 */
     size_t segment_bytes;               /* size of a log file, see struct wal_options */
     unsigned in_loop_us;                /* see struct wal_options */
     size_t snapshot_bytes; /* write the next snapshot when the log has grown by this much since the last */
@@ -35,7 +36,7 @@ struct replog_status {
     bool removed; /* a leader has reported that this node is no longer a member */
     uint64_t term, leader_id, node_id;
     uint64_t last_index, commit_index, applied_index, snapshot_index;
-    uint64_t appends, forced_writes, snapshots; /* since start */
+    uint64_t appends, forced_writes, snapshots; /* counted since the start */
     uint64_t forced_ns;                         /* total time of the forced writes */
     uint64_t installs;                          /* snapshots received from a leader since start */
     uint64_t strangers;                         /* refused messages that belong to another log, since start */
@@ -43,34 +44,34 @@ struct replog_status {
 };
 
 /* Opens the log in data_dir. If the directory is empty, begins a group or waits to be added to one; otherwise
- * recovers the last snapshot and the log behind it. A torn last write is cut off and reported in the daemon's
- * log. Any other damage is TX_ECORRUPT, and the message says what to do. Callbacks run only from the loop,
- * except `restore`, which this function may already call. `callbacks` is copied. Errors: TX_EINVAL (the
- * directory belongs to another node), TX_EIO, TX_ECORRUPT, TX_EBUSY (another process has locked it), TX_ENOMEM.
- */
+ * recovers the last snapshot and the entries after it. A torn last write is cut off and reported in the
+ * daemon's log. Any other damage is TX_ECORRUPT, and the message says what to do. Callbacks run only from the
+ * loop, except `restore`, which this function may already call. `callbacks` is copied. Errors: TX_EINVAL (the
+ * directory belongs to another node), TX_EIO, TX_ECORRUPT, TX_EBUSY (another process has locked it),
+ * TX_ENOMEM. */
 int replog_open(struct replog **out, uv_loop_t *loop, const struct replog_options *options,
                 const struct replog_callbacks *callbacks, struct tx_error *e);
 
-/* The group's random number, the same on every node for ever. It is 0 while this node waits to be added to a
- * group, and set before the first entry is applied or restored. */
+/* Returns the group's random id, which is the same on every node and never changes. It is 0 while this node
+ * waits to be added to a group, and is set before the first entry is applied or restored. */
 uint64_t replog_group(const struct replog *r);
-/* Begins a group of this node alone, as `found` does, on a node that waits to be added. TX_EREFUSED: the node
- * already has a group, or has just heard from a node that counts it as a member. After any other error the log
- * calls `fatal`. */
+/* Creates a group with only this node, which must be waiting to be added. TX_EREFUSED: the node already has a
+ * group, or has just heard from a node that counts it as a member. After any other error the log calls
+ * `fatal`. */
 int replog_found(struct replog *r, struct tx_error *e);
-/* The log's random number, the same on every node. A group gets a new one when it begins anew from a backup;
- * replog_group() stays. It is 0 while this node waits to be added. Nodes ignore messages that belong to another
+/* Returns the log's random id, which is the same on every node. Restoring a backup changes it, but not
+ * replog_group(). It is 0 while this node waits to be added. Nodes ignore messages that belong to another
  * log. */
 uint64_t replog_log_id(const struct replog *r);
 
 /* Proposes one entry. Always takes ownership of `data`, which must come from malloc(). The entry must fit into
  * a segment (len < segment_bytes - 8 KiB) and into a message (len <= REPLOG_ENTRY_BYTES). Proposals of one loop
- * turn share a write. Calls `cb` exactly once and never from inside this function, unless the log was already
- * fatal or closing. */
+ * turn share a write. Calls `cb` exactly once and never from inside this function, unless the log has already
+ * failed or is closing. */
 void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_cb cb, void *arg);
 
-/* Takes the bytes that another node's `send` callback sent. Returns false, and drops them, if they are
- * malformed, for another node, or of another log. Must not be called from inside a callback of replog. */
+/* Processes a message from another node's `send` callback. Drops it and returns false if it is malformed, is
+ * addressed to another node, or belongs to another log. Must not be called from a callback of replog. */
 bool replog_receive(struct replog *r, const void *data, size_t len);
 
 /* Changes of the group's members. The leader makes them, one at a time. `done` gets the result: TX_OK;
@@ -81,11 +82,10 @@ struct replog_newcomer {
     const char *address;
     uint64_t replaces; /* the voter whose place it takes; 0: none */
 };
-/* Adds a node with an empty data directory. The node first catches up from a snapshot and the log, then it gets
- * a vote. It starts again from the beginning if an earlier addition was interrupted and left it as a member
- * without a vote, or if it loses its data while it catches up. With `replaces`, removes that voter, which must
- * not be the leader, when the new node has caught up, as replog_remove() does; if that removal is refused, the
- * new node is no member either. */
+/* Adds a node with an empty data directory. The node first catches up from a snapshot and the log, and then
+ * becomes a voter. It starts over if an interrupted addition has left it as a non-voter, or if it loses its
+ * data while catching up. Once it has caught up, the voter `replaces` is removed as by replog_remove(); that
+ * must not be the leader. If this removal is refused, the new node is removed again. */
 void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change_cb done, void *arg);
 /* Removes a node. TX_EREFUSED, and nothing has changed, if no majority of the remaining nodes has answered
  * since the request. The removed node is notified and stays a follower that never starts an election. The
@@ -96,11 +96,11 @@ void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *a
 void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void *arg);
 
 void replog_status(const struct replog *r, struct replog_status *out);
-/* Calls `f` for each entry on this node that is not applied yet, in order. Such an entry may be committed, or
- * may never be. `data` is borrowed. */
+/* Calls `f` for each entry on this node that is not applied yet, in order. Such an entry may or may not become
+ * committed. `data` is borrowed. */
 void replog_each_ahead(const struct replog *r,
                        void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg);
-/* Writes at most `cap` of the present members to `out` and returns how many. Their addresses are borrowed until
+/* Writes at most `cap` of the current members to `out` and returns how many. Their addresses are borrowed until
  * the next turn of the loop. */
 size_t replog_members(const struct replog *r, struct replog_member *out, size_t cap);
 

@@ -8,7 +8,7 @@
 #include "coordinator/raft/replog_disk.h"
 #include "libtx/shared/log/log.h"
 
-enum { CLAIM_MS = 10000 /* another node's claim expires after this time */ };
+enum { CLAIM_MS = 10000 /* how long being addressed as a voter keeps a node from creating a group */ };
 
 static void die_emptied(struct replog *r, const struct replog_message *m)
 {
@@ -34,8 +34,7 @@ int replog_admit_founding(const struct replog *r, struct tx_error *e)
                    c->by, c->group);
 }
 
-/* Decides about a message to a node without data. All that it knows of its group comes from the leader's
- * messages. */
+/* Decides whether a node without data accepts a message. It learns its group only from a leader's messages. */
 static bool admit_to_empty(struct replog *r, const struct replog_message *m)
 {
     struct tx_error e;
@@ -63,7 +62,7 @@ static bool admit_to_empty(struct replog *r, const struct replog_message *m)
     return !r->fatal;
 }
 
-/* Reports both logs. Only an operator can know which one to keep. */
+/* Reports the ids of both conflicting logs. Only an operator can know which one to keep. */
 static void complain(const struct replog *r, const struct replog_message *m)
 {
     bool restored = m->group == r->identity.group;

@@ -42,7 +42,7 @@ static void deliver(struct replog *r, const struct replog_message *m)
     i->last_index = s->index;
     i->last_term = s->term;
     i->conf_index = s->config_index;
-    /* A dummy, which libraft frees or returns. The state itself stays in `arrival`. */
+    /* libraft needs a buffer to free or hand back, so it gets a dummy. The state stays in `arrival`. */
     i->data.base = raft_malloc(1);
     if (i->data.base == NULL || replog_decode_config(&s->config, &i->conf) != 0)
         replog_die_raft(r, RAFT_NOMEM, "snapshot from the leader");
@@ -110,7 +110,7 @@ void replog_arrival_take(struct replog *r, const struct replog_message *m)
     if (p->term < raft_current_term(&r->raft) || r->installing || r->leading_term != 0)
         return;
     if (p->index <= r->applied) {
-        answer(r, m, p->total); /* this node no longer needs it */
+        answer(r, m, p->total); /* this node is past the snapshot, so end the transfer */
         return;
     }
     if (!same_arrival(a, m) && !begin(r, m)) {

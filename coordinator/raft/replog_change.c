@@ -16,8 +16,9 @@ enum {
     MIN_SILENCE_MS = 2000,   /* shortest allowed silence: the node may be restoring a large snapshot */
     CHANGE_ANSWER_MS = 2000, /* time for the remaining nodes to answer */
     PROBE_BYTES = 8,
-    MOVE_MS = 5000, /* between two changes of a node's address, so that two processes with one number cannot
-                       fill the log */
+    /* The minimum time between two changes of a node's address, so that two processes with the same id cannot
+     * fill the log. */
+    MOVE_MS = 5000,
 };
 
 static void finish(struct replog *r, int rc, const char *why)
@@ -44,7 +45,7 @@ static unsigned count_voters(const struct raft_configuration *c)
 
 /* Configurations */
 
-/* Copies the present configuration, but gives node `id` this role and the address r->change.address. Role -1
+/* Copies the current configuration, but gives node `id` this role and the address r->change.address. Role -1
  * leaves the node out. */
 static int make_configuration(struct replog *r, uint64_t id, int role, struct raft_configuration *out)
 {
@@ -177,7 +178,7 @@ void replog_change_heard(struct replog *r, uint64_t from, const char *address)
         r->change.heard_ms = uv_now(r->loop);
 }
 
-/* Has libraft abort the catch-up at its next timeout. */
+/* Makes libraft abort the catch-up at its next timeout. */
 static void stop_catching_up(struct replog *r)
 {
     raft_set_max_catch_up_round_duration(&r->raft, 0);
@@ -191,8 +192,8 @@ void replog_change_stranger(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* libraft cannot use anything that this node sends now. It forgets what the node had acknowledged only if the
- * node is removed, so the node is removed and added again. */
+/* libraft cannot use anything that the emptied node sends. It forgets what the node had acknowledged only if
+ * the node is removed, so the node is removed and added again. */
 void replog_change_emptied(struct replog *r, uint64_t from)
 {
     if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id || r->change.emptied)
@@ -203,7 +204,7 @@ void replog_change_emptied(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* Appends an entry without meaning. rest_answers() checks who has stored it. */
+/* Appends an empty entry as a probe: the nodes that store it are up. */
 static void ask_rest(struct replog *r)
 {
     void *data = calloc(1, PROBE_BYTES);
@@ -220,8 +221,8 @@ static void ask_rest(struct replog *r)
         PROBE_BYTES); /* fails only if this node stops leading, which replog_change_settle() notices */
 }
 
-/* Whether a majority of the remaining nodes has stored the entry r->change.index. It was written after the
- * request, so these nodes are up now. */
+/* Returns whether a majority of the remaining nodes has stored the entry r->change.index. It was written after
+ * the request, so these nodes are up now. */
 static bool rest_answers(struct replog *r)
 {
     const struct raft_configuration *c = &r->raft.configuration;
@@ -417,7 +418,7 @@ static int begin(struct replog *r, uint64_t id, replog_change_cb done, void *arg
     return 0;
 }
 
-/* Returns the reason why this node cannot be replaced. NULL: it can. */
+/* Returns why the member cannot be replaced, or NULL if it can. */
 static const char *judge_replaced(const struct replog *r, uint64_t id)
 {
     const struct raft_server *server = replog_find_server(r, id);
@@ -429,7 +430,7 @@ static const char *judge_replaced(const struct replog *r, uint64_t id)
     return NULL;
 }
 
-/* Returns the reason why this node cannot be added. NULL: it can. */
+/* Returns why the new node cannot be added, or NULL if it can. */
 static const char *judge_newcomer(const struct replog *r, const struct replog_newcomer *n)
 {
     const struct raft_configuration *c = &r->raft.configuration;
@@ -449,7 +450,7 @@ static const char *judge_newcomer(const struct replog *r, const struct replog_ne
     return count_voters(c) >= REPLOG_VOTERS ? "a group has five nodes at most" : NULL;
 }
 
-/* Notes the node that will be removed. NULL: none. */
+/* Records the member that this change removes. `server` is NULL if it removes none. */
 static void set_leaving(struct replog *r, const struct raft_server *server)
 {
     r->change.leaving = server != NULL ? server->id : 0;
@@ -476,7 +477,7 @@ void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change
         propose_or_finish(r, RAFT_SPARE, REPLOG_CHANGE_JOINING);
 }
 
-/* Returns the reason why this node cannot be removed. NULL: it can.
+/* Returns why the member cannot be removed, or NULL if it can.
  *
  * In a group of two, the leader may not remove itself. libraft would let the remaining voter lead in the same
  * term, and two leaders of one term may write different entries at the same index. */

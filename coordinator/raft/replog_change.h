@@ -28,17 +28,17 @@
 
 #include "coordinator/raft/replog.h"
 
-/* Ends the change or continues it, as far as possible. Called after each step of libraft. */
+/* Advances the current change as far as possible. Call it after each step of libraft. */
 void replog_change_settle(struct replog *r);
-/* A message from this node has arrived, and names this address as the node's own. */
+/* Notes that a message from node `from` has arrived, with the address that it advertises. */
 void replog_change_heard(struct replog *r, uint64_t from, const char *address);
-/* This node has the data of another log. */
+/* Notes that node `from` has the data of another log. If it is being added, that fails. */
 void replog_change_stranger(struct replog *r, uint64_t from);
-/* This node's log ends before an entry that it has acknowledged. */
+/* Notes that node `from` has lost acknowledged entries. If it is being added, it starts over. */
 void replog_change_emptied(struct replog *r, uint64_t from);
-/* The configuration with this index is committed. */
+/* Continues the change that waited for the configuration at `index` to be committed. */
 void replog_change_committed(struct replog *r, uint64_t index);
-/* Whether new entries are refused, because the leadership is being transferred. */
+/* Returns whether new entries are refused, because the leadership is being transferred. */
 bool replog_change_refuses(const struct replog *r);
 /* Ends the change when the log closes. Its result is TX_EUNKNOWN. */
 void replog_change_abandon(struct replog *r);

@@ -12,8 +12,8 @@
 #include "libtx/shared/log/log.h"
 
 enum {
-    /* Limits of what is sent to a node and not acknowledged yet, in bytes and in entries. The bytes must fit
-     * into the connection's buffer (peer_nodes.c) with room to spare. */
+    /* Limits on the unacknowledged data sent to a node, in bytes and in entries. The bytes must fit into the
+     * connection's queue (PEER_BUFFER) with room to spare. */
     WINDOW_BYTES = 4 << 20,
     WINDOW_MIN = 8,
     WINDOW_MAX = 4096,
@@ -107,7 +107,7 @@ static void end_leading(struct replog *r)
     replog_give_up(r);
 }
 
-/* Reports that this node no longer leads, if that is so. */
+/* If this node has lost its leadership, ends its proposals and reports the new role. */
 static void leave_lead(struct replog *r)
 {
     bool leads = raft_state(&r->raft) == RAFT_LEADER;
@@ -188,8 +188,9 @@ static void apply_committed(struct replog *r)
 
 /* Steps */
 
-/* Fills `out` with the i-th entry of an update, which then owns its data. If `submitted` has proposals, the
- * update's entries are these. Entries from the leader are copied, since their data belongs to its message. */
+/* Converts the i-th entry of an update to `out`, which then owns its data. If `submitted` is not empty, it
+ * holds the proposal for each entry. Entries from the leader are copied, since their data belongs to its
+ * message. */
 static int own_entry(struct replog *r, const struct raft_entry *from, size_t i, struct replog_entry *out)
 {
     *out = (struct replog_entry){
@@ -350,7 +351,7 @@ static bool leader_is_silent(const struct replog *r, uint64_t candidate)
     return r->leader_id == candidate || uv_now(r->loop) - r->raft.election_timer_start >= r->election_ms;
 }
 
-/* Passes an event to libraft, and lets a member without a vote answer requests for votes.
+/* Passes an event to libraft, and lets a non-voter answer RequestVote.
  *
  * libraft refuses such a request if the node's own configuration gives it no vote, and such a node never
  * considers its leader gone. But the candidate's configuration says whose votes count, and a new member may not
@@ -360,8 +361,7 @@ static bool leader_is_silent(const struct replog *r, uint64_t candidate)
  *
  * This is safe even if this node has voted before and has lost that vote with its data. That vote was for a
  * term before the entry that added the node again, and no candidate of that term has a log as new as this
- * node's.
- */
+ * node's. */
 static int step(struct replog *r, struct raft_event *event, struct raft_update *update)
 {
     bool asked = event->type == RAFT_RECEIVE && event->receive.message->type == RAFT_REQUEST_VOTE;

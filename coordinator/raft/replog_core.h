@@ -18,14 +18,14 @@
 
 /* Passes an event to libraft and carries out the update. Returns 0, or a raft error code: RAFT_NOTLEADER or
  * RAFT_CANTCHANGE for a refused SUBMIT; RAFT_NOTLEADER, RAFT_NOTFOUND or RAFT_BADID for a refused TRANSFER. Any
- * other error makes the log fatal. Once the log is fatal, does nothing and returns 0. */
+ * other error is fatal. After a fatal error, this does nothing and returns 0. */
 int replog_core_step(struct replog *r, struct raft_event *event);
 
 /* Finishes a step: reports a new role or new members, sets the timer, and continues a change of members. */
 void replog_core_settle(struct replog *r);
 
-/* Appends an entry that this leader makes itself. Takes ownership of `data`, which must come from malloc().
- * Returns what replog_core_step() returns. */
+/* Appends one of replog's own entries: a barrier or a configuration. Takes ownership of `data`, which must come
+ * from malloc(). Returns what replog_core_step() returns. */
 int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, size_t len);
 
 #endif

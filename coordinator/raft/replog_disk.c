@@ -50,8 +50,8 @@ void replog_disk_start(struct replog *r)
         replog_die_raft(r, rv, "start");
         return;
     }
-    /* After an error libraft may have freed the entries, or not. They are not freed here, since the process
-     * ends soon. */
+    /* After an error it is unknown whether libraft has freed the entries. Leak them, since the process is about
+     * to exit. */
     if (replog_core_step(r, &event) == 0)
         free(event.start.entries);
     else
@@ -64,8 +64,8 @@ void replog_disk_persisted(void *ctx, uint64_t index)
     struct replog *r = ctx;
 
     replog_log_free_replaced(&r->log);
-    /* libraft need not know if all written entries were replaced meanwhile, or if a snapshot is about to
-     * replace the whole log. */
+    /* Skip libraft if all written entries were replaced meanwhile, or if a snapshot is about to replace the
+     * whole log. */
     if (!r->installing && index > r->raft.last_stored)
         replog_core_step(r, &event);
 }
@@ -77,7 +77,7 @@ void replog_disk_snapshotted(void *ctx, struct snapshot *s)
     struct replog *r = ctx;
     int rv;
 
-    /* A snapshot from the leader may have arrived meanwhile, which is newer. */
+    /* A newer snapshot from the leader may have arrived meanwhile. */
     if (r->fatal || r->installing || s->index <= r->snapshot_index) {
         r->snapshotting = false;
         return;
@@ -92,7 +92,7 @@ void replog_disk_snapshotted(void *ctx, struct snapshot *s)
         return;
     }
     replog_core_step(r, &event);
-    /* Only now, since the step above could otherwise start the next snapshot. */
+    /* Clear the flag only now, or the step above could have started the next snapshot. */
     r->snapshotting = false;
     r->snapshot_index = s->index;
     r->snapshots++;

@@ -9,7 +9,7 @@
 #include "coordinator/raft/replog_core.h"
 #include "libtx/shared/log/log.h"
 
-enum { NOBODY = 0 /* no node has this number */ };
+enum { NOBODY = 0 /* stands for an unknown sender; node ids start at 1 */ };
 
 /* A term has only one leader. If this node leads the term, no other node can. */
 static bool from_possible_leader(const struct replog *r, uint64_t term)
@@ -17,7 +17,8 @@ static bool from_possible_leader(const struct replog *r, uint64_t term)
     return r->leading_term == 0 || term != r->leading_term;
 }
 
-/* Whether the sender's log ends before an entry that it has acknowledged: it has lost its data. */
+/* Returns whether the sender has lost its data, that is, its log ends before an entry that it has
+ * acknowledged. */
 static bool is_from_emptied(struct replog *r, const struct replog_message *m)
 {
     const struct raft_append_entries_result *a = &m->raft.append_entries_result;
@@ -29,8 +30,8 @@ static bool is_from_emptied(struct replog *r, const struct replog_message *m)
            a->last_log_index < match;
 }
 
-/* Whether libraft can handle this result. A follower's log never ends before what it has acknowledged, and
- * libraft aborts the process if a result says so. */
+/* Returns whether libraft can handle this result. A follower's log never ends before what it has acknowledged,
+ * and libraft aborts the process if a result says so. */
 static bool is_possible_result(struct replog *r, const struct replog_message *m)
 {
     const struct raft_append_entries_result *a = &m->raft.append_entries_result;
@@ -39,7 +40,7 @@ static bool is_possible_result(struct replog *r, const struct replog_message *m)
     if (raft_state(&r->raft) != RAFT_LEADER || a->term != raft_current_term(&r->raft) || a->rejected == 0 ||
         raft_match_index(&r->raft, m->from, &match) != 0)
         return true;
-    /* Otherwise the message is late, or its sender has lost its data. */
+    /* A rejection of acknowledged entries is late, or its sender has lost its data. */
     return a->rejected > match && a->last_log_index >= match;
 }
 
@@ -93,8 +94,8 @@ static void step_entries(struct replog *r, const struct raft_message *whole, uns
     r->receiving = false;
 }
 
-/* Removes the entries from a message that this node knows as committed. Every leader's log contains them (Raft
- * paper, 5.4.3), so the rest of a late message is still valid. This is necessary because libraft does not
+/* Strips from a message the entries that this node knows to be committed. Every leader's log contains them
+ * (Raft paper, 5.4.3), so the rest of a late message is still valid. This is necessary because libraft does not
  * compare entries that are only in its snapshot: if nothing precedes the message's first entry, it would append
  * entries that were applied long ago. */
 static void skip_committed(const struct replog *r, struct raft_append_entries *a)
@@ -112,9 +113,9 @@ static void skip_committed(const struct replog *r, struct raft_append_entries *a
         r->commit < r->log.first ? r->raft.trail.snapshot.term : replog_log_at(&r->log, r->commit)->term;
 }
 
-/* Passes each configuration entry to libraft in a message of its own, for two reasons. libraft takes the index
- * of a message's first new entry for that of the configuration. And the committed entries before it must be
- * applied first: otherwise a rollback of the configuration would go back too far. */
+/* Passes each configuration entry to libraft in a message of its own, for two reasons. libraft assumes that a
+ * configuration is the first new entry of its message. And the committed entries before it must be applied
+ * first: otherwise a rollback of the configuration would go back too far. */
 static void receive_entries(struct replog *r, const struct raft_message *whole)
 {
     struct raft_message m = *whole;

@@ -35,7 +35,7 @@ int wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e
     return rc;
 }
 
-/* Making the next segment ready */
+/* Preallocating the next segment */
 
 static void ready_work(uv_work_t *req)
 {
@@ -60,8 +60,8 @@ static void ready_done(uv_work_t *req, int status)
     wal_work_ended(w);
 }
 
-/* Does not start while the previous segment still needs its end frame: recovery accepts only one segment
- * behind the one that did not end (open_next() in wal_recover.c). */
+/* Starts to preallocate the next segment, but not while the previous one lacks its end frame. Recovery accepts
+ * only one segment after the first that has no end frame. */
 static void start_ready(struct wal *w)
 {
     if (w->ready.running || w->write.ended.fd >= 0 || w->log.next.fd >= 0 || w->failed || w->closing)
@@ -206,8 +206,8 @@ static void start_here(struct wal *w)
     uv_idle_start(&w->here, write_here);
 }
 
-/* Returns whether the event loop may make the next write itself. If the disk is slow, a thread waits for it,
- * and not the loop. When the disk becomes slow, the loop is held up once before this is known. */
+/* Returns whether the disk is fast enough for the event loop to do the next write itself. Otherwise a worker
+ * thread does it. A disk that turns slow blocks the loop once before the average shows it. */
 static bool may_write_here(const struct wal *w)
 {
     return w->pace_ns != 0 && w->pace_ns <= w->in_loop_ns && w->write.ended.fd < 0;

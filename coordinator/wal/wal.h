@@ -32,7 +32,7 @@ struct wal_options {
     uint64_t node_id;
     /* WAL_FORMAT_MIN_SEGMENT to WAL_FORMAT_MAX_SEGMENT; rounded down to a multiple of 4096. */
     size_t segment_bytes;
-    /* If forced writes take no longer than this many microseconds on average, the event loop makes them
+    /* If forced writes take no longer than this many microseconds on average, the event loop performs them
      * itself at the end of its turn. Waking a thread and being woken by it would take as long. 0: never. */
     unsigned in_loop_us;
 };
@@ -40,8 +40,8 @@ struct wal_options {
 /* All of these are called from the event loop, except `recovered`, which wal_open() calls. */
 struct wal_callbacks {
     void *ctx;
-    /* Gives an entry that was on disk, in order. Its data is borrowed. An entry with an index that was given
-     * before replaces that one and all behind it. Returns 0 or TX_ENOMEM. */
+    /* Delivers the entries on disk, in order. Their data is borrowed. If an index repeats, that entry replaces
+     * the earlier one and all after it. Returns 0 or TX_ENOMEM. */
     int (*recovered)(void *ctx, uint64_t index, const struct wal_entry *entry);
     /* A write has ended, and all entries up to `index` are durable. If entries were replaced during the
      * write, the index may be lower than in the last call. */
@@ -62,7 +62,7 @@ struct wal_state {
     uint64_t term, vote;
     bool guest;
     uint64_t first_index; /* the first recovered entry; 0: there are none */
-    /* Without entries: 0, or the index of the snapshot that replaced the log. */
+    /* The last recovered entry. If there are none, 0 or the index of the snapshot that replaced the log. */
     uint64_t last_index;
     struct snapshot snapshot; /* the caller must release it; index 0: none */
 };
@@ -80,14 +80,15 @@ int wal_create(struct wal *w, struct wal_identity *identity, bool guest, struct 
 /* Writes entry 1 immediately and waits for the disk. */
 int wal_bootstrap(struct wal *w, const struct wal_entry *entry, struct tx_error *e);
 
-/* Appends entries from `index` on. They go behind the last entry, or replace the one at `index` and all
- * behind it; `index` must be behind the last snapshot. Their data is borrowed until `persisted` reports them;
- * that of replaced entries until the next call of `persisted`. TX_ENOMEM. */
+/* Appends entries starting at `index`, which must be after the last snapshot. If the log has that index
+ * already, they replace its entries from there on. Their data is borrowed until `persisted` reports them, and
+ * that of replaced entries until the next call of `persisted`. Returns 0 or TX_ENOMEM. */
 int wal_append(struct wal *w, uint64_t index, const struct wal_entry *entries, size_t n, struct tx_error *e);
 /* The size of the largest possible entry. */
 uint32_t wal_max_entry(const struct wal *w);
 
-/* Stores the term and the vote, and waits for the disk. No message of that term may be sent before. */
+/* Stores the term and the vote, and waits for the disk. No message of that term may be sent until this
+ * returns. */
 int wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e);
 
 /* Takes ownership of *s and stores it. Then removes older snapshots, and the segments that contain only
@@ -104,14 +105,14 @@ bool wal_read_snapshot(struct wal *w);
 
 struct wal_counters {
     uint64_t forced_writes;
-    uint64_t forced_ns;  /* the time for them, including the writing */
-    uint64_t disk_bytes; /* of all segments, including spares */
+    uint64_t forced_ns;  /* total time of the forced writes, including their syncs */
+    uint64_t disk_bytes; /* size of all segments, including spares */
 };
 void wal_counters(const struct wal *w, struct wal_counters *out);
 
-/* Finishes what is in flight, marks the log as cleanly ended unless it has failed, and frees everything.
- * Entries that are appended and not in flight are not written. `closed` may be called before this function
- * returns; it is the last callback. */
+/* Finishes what is in flight, marks the log as cleanly ended unless it has failed, and frees everything. Queued
+ * entries whose write has not begun are dropped. `closed` may be called before this function returns; it is the
+ * last callback. */
 void wal_close(struct wal *w, void (*closed)(void *arg), void *arg);
 
 #endif

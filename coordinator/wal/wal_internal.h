@@ -1,11 +1,10 @@
-/* wal_internal: the log on disk, for its two files: wal.c writes entries, wal_snapshot.c handles snapshots.
+/* wal_internal: the state that wal.c and wal_snapshot.c share.
  *
- * Several kinds of work run in the thread pool, each at most once at a time: writing, making the next segment
- * ready, storing a snapshot and removing what it makes obsolete, replacing the whole log by a snapshot, and
- * reading a snapshot. The write owns the current segment while it runs. Replacing the log waits until all the
- * others but reading have ended, and none of them starts meanwhile. The jobs share the metadata file and the
- * spare files, which the store's lock protects. Everything else belongs to the event loop's thread.
- */
+ * Five kinds of jobs run in the thread pool, at most one of each kind at a time: writing entries, preallocating
+ * the next segment, storing a snapshot and removing what it makes obsolete, installing the leader's snapshot,
+ * and reading a snapshot. The write owns the current segment while it runs. An installation waits for all other
+ * jobs except reading, and none of those starts meanwhile. The jobs share the metadata file and the spare
+ * files, which the store's lock protects. Everything else belongs to the event loop's thread. */
 #ifndef ASSENT_WAL_INTERNAL_H
 #define ASSENT_WAL_INTERNAL_H
 
@@ -15,7 +14,7 @@
 struct write_job {
     uv_work_t req;
     bool running;
-    struct wal_segment ended; /* this segment gets its end frame first; fd -1: none */
+    struct wal_segment ended; /* a full segment whose end frame must be written first; fd -1: none */
     uint64_t ended_offset;
     struct wal_segment segment;
     uint64_t offset, first_index;
@@ -24,10 +23,10 @@ struct write_job {
     uint64_t valid_last;
     struct wal_entry *entries;
     size_t n, cap;
-    uint8_t *frame; /* kept for the next write */
+    uint8_t *frame; /* the encoded frame; the next write reuses the buffer */
     size_t frame_cap, frame_size;
     unsigned forced;  /* number of syncs */
-    uint64_t took_ns; /* the write and its sync */
+    uint64_t took_ns; /* duration of the write and its sync */
     int rc;
     struct tx_error error;
 };
@@ -83,9 +82,9 @@ struct wal {
     uint64_t snapshot_index; /* the newest snapshot that is durable */
 
     struct write_job write;
-    uv_idle_t here; /* a write that the event loop makes itself */
-    /* pace_ns: how long writes took lately; 0: unknown. The loop writes itself if that is at most
-     * in_loop_ns. */
+    uv_idle_t here; /* runs a write on the event loop instead of in the thread pool */
+    /* pace_ns is the moving average of the write time, or 0 if unknown. While it is at most in_loop_ns, writes
+     * run on the event loop. */
     uint64_t pace_ns, in_loop_ns;
     struct ready_job ready;
     struct snapshot_job snap;
@@ -98,10 +97,10 @@ struct wal {
 
 /* Reports the first error and marks the log as failed. Later errors are ignored. */
 void wal_fail(struct wal *w, const struct tx_error *e);
-/* Starts what waited for the end of a job. Every job calls it when it has ended. */
+/* Continues a pending installation or close. Every job calls this when it ends. */
 void wal_work_ended(struct wal *w);
 
-/* Starts a wanted replacement of the log if the other work has ended. In wal_snapshot.c. */
+/* Starts a pending wal_install() if no conflicting job is running. */
 void wal_install_when_idle(struct wal *w);
 
 #endif

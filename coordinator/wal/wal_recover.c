@@ -103,7 +103,7 @@ static bool is_as_sealed(const struct wal_recovery *r, enum wal_frame_kind kind)
            log->last_index == r->meta->sealed_index;
 }
 
-/* Checks the last segment that has frames, which did not end: nothing may follow its last good frame. */
+/* Checks the segment that has no end frame. No valid frame may follow the place where reading stopped. */
 static int check_tail(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     bool more;
@@ -119,9 +119,9 @@ static int check_tail(struct wal_recovery *r, enum wal_frame_kind kind)
     return r->meta->sealed ? damaged_at(r, r->log->offset, "not as the clean shutdown left it") : 0;
 }
 
-/* Writes the end of the log again and syncs it before anybody is told of it. It was read from the kernel's
- * memory, and may come from a write that was never synced or whose sync failed. The kernel reports such a
- * failure only once, and then treats the pages as written. */
+/* Writes the end of the log again and syncs it before it counts as durable. It was read from the page cache,
+ * and may come from a write that was never synced or whose sync failed. The kernel reports such a failure only
+ * once, and then treats the pages as written. */
 static int write_again(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     uint64_t end = r->log->offset + (kind == WAL_FRAME_END ? WAL_FORMAT_FRAME : 0);
@@ -137,7 +137,7 @@ static int write_again(struct wal_recovery *r, enum wal_frame_kind kind)
     return rc;
 }
 
-/* Opens the segment for writing behind its last good frame. */
+/* Opens the segment for writing after its last good frame. */
 static int open_current(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     struct wal_log *log = r->log;
@@ -193,7 +193,7 @@ static int add_part(struct wal_log *log, uint64_t sequence, uint64_t size, struc
     return 0;
 }
 
-/* Reads the segments from the first one to the one that did not end. */
+/* Reads the segments in order, up to the first that has no end frame. */
 static int read_segments(struct wal_recovery *r)
 {
     enum wal_frame_kind kind;
@@ -221,7 +221,7 @@ static int read_segments(struct wal_recovery *r)
     return r->meta->last_segment == 0 ? 0 : damaged(r, "the log file after it is missing");
 }
 
-/* Removes a segment that the metadata do not name. A crash came while it was being retired or made ready. */
+/* Removes a segment that the metadata does not name. A crash interrupted its retirement or preallocation. */
 static int remove_leftover(struct wal_recovery *r, uint64_t sequence)
 {
     char name[WAL_DIR_NAME_SIZE];

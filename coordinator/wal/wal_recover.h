@@ -1,48 +1,45 @@
-/* wal_recover: reads the log when the node starts, and tells an interrupted last write from damage.
+/* wal_recover: reads the log when the node starts, and distinguishes an interrupted last write from damage.
  *
  * One frame is one write, and only one write is in flight at a time. So a crash can leave at most one bad
- * frame, the last one. Nobody was told that it is durable, so it is cut off.
+ * frame, the last one. It was never reported as durable, so it is cut off.
  *
- * Everything else is damage: a bad frame with a good one behind it; a file that is missing, too short, or has
- * a bad header; a gap in the indexes; after a clean shutdown, any end but the recorded one. Then the node
- * stops. A voter that forgets what it has acknowledged could break the promise of the majority.
+ * Everything else is damage, and stops the node: a bad frame followed by a good one; a file that is missing,
+ * too short, or has a bad header; a gap in the indexes; after a clean shutdown, any end but the recorded one. A
+ * voter that forgets acknowledged entries could make the group lose committed ones.
  *
- * A frame may start at an index that an earlier frame has, too. That happens on a follower if the leader
- * replaces entries that were never committed. Then the new frame replaces that entry and all behind it, in
- * one write.
- */
+ * A frame may repeat an index of an earlier frame. That happens on a follower if the leader replaces entries
+ * that were never committed. The new frame then replaces that entry and all later ones, in one write. */
 #ifndef ASSENT_WAL_RECOVER_H
 #define ASSENT_WAL_RECOVER_H
 
 #include "coordinator/wal/files/wal_meta.h"
 #include "coordinator/wal/files/wal_segment.h"
 
-/* A segment in use. last_index: the log's last index where this segment ends. */
+/* A segment that is part of the log. last_index is the log's last index at the end of this segment. */
 struct wal_part {
     uint64_t sequence, last_index, size;
 };
 
 /* The log as it is on disk. */
 struct wal_log {
-    struct wal_part *parts; /* ascending; the last one is that of `current` */
+    struct wal_part *parts; /* in ascending order; the last one describes `current` */
     size_t n, cap;
     struct wal_segment current; /* new frames go here, at `offset` */
     uint64_t offset;
-    struct wal_segment next; /* made ready, and blank */
+    struct wal_segment next; /* preallocated and still empty */
     /* Without entries: first_index is 0, last_index is meta->base_index. */
     uint64_t first_index, last_index;
 };
 
-/* The data is borrowed for the call. An error ends the recovery and is returned. */
+/* Receives a recovered entry, whose data is valid only during the call. An error ends the recovery. */
 typedef int (*wal_recover_cb)(void *ctx, uint64_t index, const struct wal_entry *entry);
 
 /* Reads the segments from meta->first_segment to meta->last_segment, and calls `each` for every entry, in
- * order. An entry whose index came before replaces that one and all behind it.
+ * order. If an index repeats, that entry replaces the earlier one and all after it.
  *
- * Cuts off an interrupted last write. Writes and syncs the end of the log again, because what was read from
- * the kernel's memory may never have reached the disk. Removes segments outside of that range, which a crash
- * has left. TX_ECORRUPT, TX_EIO, TX_ENOMEM, or the error of `each`; then *log is empty.
- */
+ * Cuts off an interrupted last write. Writes and syncs the end of the log again, because what was read from the
+ * page cache may never have reached the disk. Removes segments outside of that range, which a crash has left.
+ * TX_ECORRUPT, TX_EIO, TX_ENOMEM, or the error of `each`; then *log is empty. */
 int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
                 struct wal_log *log, struct tx_error *e);
 

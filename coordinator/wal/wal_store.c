@@ -7,7 +7,7 @@
 
 #include "coordinator/wal/files/snapshot.h"
 
-/* Writes the changed copy. It replaces the one in memory only once it is durable. */
+/* Writes changed metadata, and updates the copy in memory only once it is durable. */
 static int store_meta(struct wal_store *s, const struct wal_meta *changed, struct tx_error *e)
 {
     int rc = wal_meta_write(&s->dir, changed, e);
@@ -38,7 +38,6 @@ static int check_empty(const struct wal_store *s, struct tx_error *e)
     return rc;
 }
 
-/* After this, the directory has a log, which has no entries yet. */
 int wal_store_create(struct wal_store *s, uint64_t node_id, struct wal_identity identity, bool guest,
                      struct tx_error *e)
 {
@@ -88,8 +87,8 @@ void wal_store_close(struct wal_store *s)
     uv_mutex_destroy(&s->lock);
 }
 
-/* If the next segment was made with another setting, it may be too small for an entry. Then it is removed, so
- * that a new one takes its place. */
+/* Removes the preallocated segment if segment_size has changed, because it may be too small for an entry. A new
+ * one takes its place. */
 static int check_next_size(struct wal_store *s, struct wal_log *log, struct tx_error *e)
 {
     char name[WAL_DIR_NAME_SIZE];
@@ -160,7 +159,7 @@ int wal_store_set_vote(struct wal_store *s, uint64_t term, uint64_t vote, struct
     return rc;
 }
 
-/* Creates a file that the metadata do not name yet. */
+/* Creates a segment file, without adding it to the metadata. */
 static int create_segment(struct wal_store *s, uint64_t sequence, struct wal_segment *out, struct tx_error *e)
 {
     struct wal_segment_header h = {.group = s->identity.group, .sequence = sequence, .size = s->segment_bytes};
@@ -193,8 +192,8 @@ int wal_store_make(struct wal_store *s, uint64_t sequence, struct wal_segment *o
     return rc;
 }
 
-/* Once the metadata are written, the old files are not part of the log any more, whatever a crash leaves of
- * them. The caller holds the lock. */
+/* Stores `m` and retires the segments before its first one. Once the metadata is written, they are no longer
+ * part of the log, even if a crash leaves them behind. The caller holds the lock. */
 static int cut_front(struct wal_store *s, const struct wal_meta *m, struct tx_error *e)
 {
     uint64_t old = s->meta.first_segment, freed;

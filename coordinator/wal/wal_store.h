@@ -1,5 +1,5 @@
 /* wal_store: what the log's threads share: the metadata, the spare files, and which segments make up the log.
- * Any change of that is durable in the metadata before it takes effect. */
+ * Every change is durable in the metadata before it takes effect. */
 #ifndef ASSENT_WAL_STORE_H
 #define ASSENT_WAL_STORE_H
 
@@ -16,13 +16,13 @@ struct wal_store {
     struct wal_identity identity;
     uint64_t segment_bytes;
     uv_mutex_t lock;
-    /* As it is on disk. Needs the lock once threads run. */
+    /* A copy of the metadata on disk. `lock` guards it once worker threads run. */
     struct wal_meta meta;
-    struct wal_spares spares;        /* needs the lock once threads run */
-    atomic_uint_fast64_t disk_bytes; /* of all segments */
+    struct wal_spares spares;        /* guarded by `lock` once worker threads run */
+    atomic_uint_fast64_t disk_bytes; /* total size of all segments */
 };
 
-/* Locks the directory and reads the metadata. If there are none, s->identity is 0. TX_EINVAL: the directory
+/* Locks the directory and reads the metadata. If there is none, s->identity is 0. TX_EINVAL: the directory
  * belongs to another node. TX_ECORRUPT, TX_EIO, TX_EBUSY, TX_ENOMEM. After an error nothing stays open. */
 int wal_store_open(struct wal_store *s, const char *path, uint64_t node_id, uint64_t segment_bytes,
                    struct tx_error *e);
@@ -35,7 +35,7 @@ void wal_store_close(struct wal_store *s);
 /* Prepares the log for writing after recovery: removes the mark of a clean end, finds the spare files, and
  * creates a segment if there is none. */
 int wal_store_begin(struct wal_store *s, struct wal_log *log, struct tx_error *e);
-/* Marks the log as cleanly ended at its present end. At the next start even a bad last frame then counts as
+/* Records a clean shutdown, and where the log ends. At the next start even a bad last frame then counts as
  * damage. */
 int wal_store_seal(struct wal_store *s, const struct wal_log *log, struct tx_error *e);
 

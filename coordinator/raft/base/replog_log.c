@@ -49,7 +49,8 @@ int replog_log_add(struct replog_log *log, const struct replog_entry *e)
     return 0;
 }
 
-/* Allocates first, so that nothing can fail after the log has changed. */
+/* Moves the data of the entries from position `from` on to `replaced`. Allocates first, so that a failure
+ * leaves the log unchanged. */
 static int set_aside(struct replog_log *log, size_t from)
 {
     size_t need = log->n_replaced + (log->n - from);

@@ -1,6 +1,5 @@
-/* replog_log: the log's entries in memory. It begins a little before the last snapshot. While the wal writes
- * entries, it reads their bytes from here.
- */
+/* replog_log: the log's entries in memory. They start shortly before the last snapshot. While the wal writes
+ * entries, it reads their bytes from here. */
 #ifndef ASSENT_REPLOG_LOG_H
 #define ASSENT_REPLOG_LOG_H
 
@@ -22,7 +21,7 @@ struct replog_log {
     struct replog_entry *entries; /* entries[i] has the index first + i */
     uint64_t first;
     size_t n, cap;
-    size_t bytes;       /* of all entries' data */
+    size_t bytes;       /* total size of the entries' data */
     uint8_t **replaced; /* data of removed entries, which the wal may still be reading */
     size_t n_replaced;
 };
@@ -40,7 +39,7 @@ int replog_log_add(struct replog_log *log, const struct replog_entry *e);
  * replog_log_free_replaced(). TX_ENOMEM. */
 int replog_log_truncate(struct replog_log *log, uint64_t index);
 void replog_log_free_replaced(struct replog_log *log);
-/* Removes all entries in the same way. The next entry gets the index `first`. */
+/* Removes all entries, keeping their data like replog_log_truncate(). The next entry gets the index `first`. */
 int replog_log_restart(struct replog_log *log, uint64_t first);
 /* Frees all entries before `keep`. The wal must have written them. */
 void replog_log_drop_before(struct replog_log *log, uint64_t keep);

@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-enum { MESSAGE_BYTES = 512 << 10 /* limit for the entries in a message, unless it has only one */ };
+enum { MESSAGE_BYTES = 512 << 10 /* size limit for the entries of a message; a single entry may exceed it */ };
 
 void replog_send(struct replog *r, struct replog_message *m, const char *address)
 {
@@ -41,9 +41,8 @@ static void fill_entries(struct replog *r, struct raft_append_entries *a, unsign
     }
 }
 
-/* Returns the place that stores the last entry sent to this node. Two nodes whose numbers have the same
- * remainder share a place; the newer one takes it over.
- */
+/* Returns a pointer to the index of the last entry sent to a node. If two node ids map to the same slot, the
+ * latest one takes it over. */
 static uint64_t *end_of_sent(struct replog *r, uint64_t id)
 {
     struct replog_sent *s = &r->sent[id % REPLOG_MESSAGE_NODES];
@@ -54,8 +53,8 @@ static uint64_t *end_of_sent(struct replog *r, uint64_t id)
 }
 
 /* Sends entries, in several messages if they do not fit into one. If they do not continue the entries sent
- * before, libraft is still searching for the end of the follower's log. Then it repeats all but the first
- * message for each answer, so only the first is sent. */
+ * before, libraft is still searching for the end of the follower's log. It would resend all later messages
+ * after each answer, so only the first one is sent in that case. */
 void replog_send_entries(struct replog *r, struct replog_message *m, const char *address)
 {
     struct raft_append_entries *a = &m->raft.append_entries;

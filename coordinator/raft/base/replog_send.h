@@ -4,9 +4,9 @@
 
 #include "coordinator/raft/base/replog_state.h"
 
-/* Sends a message. Fills in group, log, sender, and whether the receiver has a vote. */
+/* Sends a message. Fills in group, log, sender, and whether the receiver is a voter. */
 void replog_send(struct replog *r, struct replog_message *m, const char *address);
-/* Sends a RAFT_APPEND_ENTRIES of libraft with its entries from the log. */
+/* Sends libraft's RAFT_APPEND_ENTRIES message, after filling in its entries from the log. */
 void replog_send_entries(struct replog *r, struct replog_message *m, const char *address);
 
 #endif

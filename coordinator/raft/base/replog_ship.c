@@ -11,8 +11,8 @@
 enum {
     WINDOW = 4 * REPLOG_MESSAGE_CHUNK, /* bytes in flight to a node */
     TICK_MS = 50,
-    SHIP_AGAIN_MS = 200, /* sends again after this time without an acknowledgement */
-    GIVE_UP_MS = 10000,  /* stops after this time; libraft asks again when the node answers again */
+    SHIP_AGAIN_MS = 200, /* resend after this time without an acknowledgement */
+    GIVE_UP_MS = 10000,  /* abandon a stalled transfer; libraft restarts it when the node is back */
 };
 
 struct replog_cargo {
@@ -47,7 +47,7 @@ static struct replog_ship *find_ship(struct replog *r, uint64_t to)
     return NULL;
 }
 
-/* Sends as many pieces as may be in flight. */
+/* Sends pieces until `window` bytes are unacknowledged. */
 static void pump(struct replog *r, struct replog_ship *s, size_t window)
 {
     struct replog_message m = {.type = REPLOG_MESSAGE_PIECE, .to = s->to};
@@ -146,7 +146,7 @@ void replog_ship_acked(struct replog *r, const struct replog_message *m)
         else
             pump(r, s, WINDOW);
     } else if (m->ack.received == 0 && s->acked > 0) {
-        /* The follower has started again and lost what it had received. */
+        /* The follower has restarted and lost what it had received. */
         s->acked = s->next = 0;
     }
 }

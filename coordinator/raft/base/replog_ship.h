@@ -34,10 +34,11 @@ struct replog_ships {
     uv_timer_t timer;
 };
 
-/* Sends the snapshot to node `to`, because libraft asks for it. */
+/* Starts sending the newest snapshot to node `to`, unless a transfer to it is running. */
 void replog_ship_send(struct replog *r, uint64_t to, const char *address);
 void replog_ship_acked(struct replog *r, const struct replog_message *m);
-/* The wal's callback: it has read the file. Takes ownership of `data`; NULL: it could not be read. */
+/* The wal calls this when it has read the snapshot file. Takes ownership of `data`, which is NULL if the file
+ * is gone. */
 void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len);
 /* Stops all transfers, at the end of a term or when the log closes. */
 void replog_ship_stop(struct replog *r);

@@ -5,8 +5,8 @@
 
 enum { TRAILING = 64 /* smallest number of entries to keep before a snapshot */ };
 
-/* Returns the first entry to keep beside a snapshot of this index. In a group of several nodes it keeps as much
- * as is written between two snapshots, for nodes that are slow or were down for a moment. */
+/* Returns the first entry to keep after taking a snapshot at `index`. A group of several nodes keeps one
+ * snapshot interval of log, so that a slow or restarted node can catch up without a snapshot. */
 static uint64_t keep_from(const struct replog *r, uint64_t index)
 {
     uint64_t keep = index < TRAILING ? 1 : index - TRAILING + 1;
@@ -42,9 +42,8 @@ void replog_snapshot_if_due(struct replog *r)
         return;
     if (r->snapshotting || r->installing || r->fatal || r->closing)
         return;
-    /* A majority may have stored an entry that is not on this node's disk yet. The log on the disk must reach
-     * as far as the snapshot, and the snapshot as far as the entry with its configuration. Otherwise no node
-     * accepts the snapshot. */
+    /* A majority may have stored an entry that is not on this node's disk yet. A snapshot is valid only if the
+     * log on disk reaches its index, and if it covers its own configuration entry. So wait for both. */
     if (r->applied > r->raft.last_stored || r->applied < r->raft.configuration_committed_index)
         return;
     snapshot_init(&s);

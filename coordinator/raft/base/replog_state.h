@@ -27,27 +27,27 @@ struct replog_sent {
     uint64_t id, end;
 };
 
-/* The address that a node has given in its messages. */
+/* The address that a node advertises in its messages. */
 struct replog_place {
     uint64_t id;
     char address[REPLOG_MESSAGE_ADDRESS + 1];
-    bool moved;          /* it has given another address before, which the configuration may still have */
-    uint64_t written_ms; /* when the configuration was last changed for this; 0: never */
+    bool moved;          /* the address has changed, so the configuration may be out of date */
+    uint64_t written_ms; /* when the configuration was last updated with it; 0: never */
 };
 
-/* A node that counts this one, which has no data, as a voting member. */
+/* Records that another node considers this one a voter, although this one has no data. */
 struct replog_claim {
     uint64_t by, group, heard_ms; /* heard_ms 0: never */
 };
 
 /* The snapshot that a follower is receiving. */
 struct replog_arrival {
-    uint64_t from, term, index, total; /* from 0: none */
+    uint64_t from, term, index, total; /* `from` is 0 if no snapshot is being received */
     struct buf file;
     struct snapshot snapshot; /* decoded from the complete file */
 };
 
-/* replog_change.h shows how a change passes through these. */
+/* The stages of a membership change. replog_change.h shows their order. */
 enum replog_change_stage {
     REPLOG_CHANGE_NONE,
     REPLOG_CHANGE_JOINING,
@@ -66,9 +66,9 @@ struct replog_change {
     enum replog_change_stage stage;
     uint64_t id; /* the node that the change is about */
     char address[REPLOG_MESSAGE_ADDRESS + 1];
-    uint64_t leaving; /* the node that is removed: the same one, or the one that is replaced; 0: none */
+    uint64_t leaving; /* the node to remove: `id` itself, or the node that it replaces; 0: none */
     char leaving_address[REPLOG_MESSAGE_ADDRESS + 1];
-    uint64_t index;    /* the entry that must be committed; ASKING: that the remaining nodes must store */
+    uint64_t index;    /* the log entry that this stage waits for */
     uint64_t term;     /* the term in which the change takes place */
     uint64_t heard_ms; /* when the stage began, or when the node that catches up was last heard */
     bool stranger;     /* the node has the data of another log */
@@ -90,18 +90,18 @@ struct replog {
     bool guest;                   /* the group existed before this node joined it */
     unsigned election_ms;
     uv_timer_t timer; /* calls libraft when raft_timeout() has passed */
-    uv_idle_t turn;   /* runs once at the end of a loop turn, to submit what has gathered */
-    unsigned handles; /* not closed yet */
+    uv_idle_t turn;   /* runs at the end of a loop turn, to submit that turn's proposals */
+    unsigned handles; /* libuv handles that are not closed yet */
 
     struct replog_proposals gathered;  /* proposals of this loop turn */
     struct replog_proposals submitted; /* proposals in the current SUBMIT event that are not in the log yet */
-    struct raft_entry *batch;          /* the same, in libraft's format */
-    struct wal_entry *wal_batch;       /* the same, in the wal's format */
-    size_t batch_cap;                  /* of both arrays */
+    struct raft_entry *batch;          /* a batch of entries in libraft's format */
+    struct wal_entry *wal_batch;       /* a batch of entries in the wal's format */
+    size_t batch_cap;                  /* capacity of `batch` and `wal_batch` */
 
     enum replog_role role;
     uint64_t leader_id;                        /* as last reported to the `role` callback */
-    uint64_t leading_term;                     /* the term in which libraft leads; 0: it does not lead */
+    uint64_t leading_term;                     /* the term in which this node leads; 0: it does not lead */
     uint64_t noop_index;                       /* first entry of this term if this node leads; 0: none */
     uint64_t told_committed, told_uncommitted; /* the configurations' indexes when `members` was last called */
     uint64_t commit, applied, snapshot_index;
@@ -109,16 +109,16 @@ struct replog {
     size_t max_entry;
     uint64_t appends, snapshots, installs;
 
-    struct snapshot recovered;     /* its state is restored already; libraft gets the rest in its first event */
+    struct snapshot recovered;     /* the snapshot loaded at start; libraft gets its metadata in RAFT_START */
     uint64_t snapshot_keep;        /* first log entry to keep when the snapshot in progress is stored */
     struct replog_arrival arrival; /* a snapshot that is being received; complete while `installing` */
     struct raft_snapshot_metadata installing_metadata;
 
     struct replog_sent sent[REPLOG_MESSAGE_NODES];
-    struct replog_place places[REPLOG_MESSAGE_NODES]; /* index: a node's number modulo the size */
+    struct replog_place places[REPLOG_MESSAGE_NODES]; /* indexed by node id modulo the size */
     struct replog_ships ships;
     struct replog_change change;
-    uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged; index: as above */
+    uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged, per sender */
     uint64_t strangers;
     struct replog_claim claim; /* another node counts this one, which has no data, as a member */
     bool receiving;            /* the entries of the current step come from the leader's message */
@@ -128,7 +128,8 @@ struct replog {
     void *closed_arg;
 };
 
-/* Makes the log fatal. Only the first error is reported. After it, nothing is stepped, applied or answered. */
+/* Stops the log after a fatal error. Only the first error is reported. After it, nothing is stepped, applied or
+ * answered. */
 void replog_die(struct replog *r, const struct tx_error *e);
 void replog_die_raft(struct replog *r, int rv, const char *what);
 
@@ -136,7 +137,7 @@ void replog_die_raft(struct replog *r, int rv, const char *what);
  * the snapshot.
  */
 uint64_t replog_unapplied(const struct replog *r);
-/* Ends all proposals that are not applied yet as REPLOG_UNKNOWN: the next leader may commit them, or not. */
+/* Ends all proposals that are not applied yet as REPLOG_UNKNOWN: the next leader may or may not commit them. */
 void replog_give_up(struct replog *r);
 
 /* Makes room for n entries in `batch` and `wal_batch`. TX_ENOMEM. */
@@ -145,9 +146,9 @@ int replog_reserve(struct replog *r, size_t n);
 /* Decodes a snapshot's configuration. Returns a raft error code. */
 int replog_decode_config(const struct buf *config, struct raft_configuration *out);
 
-/* Returns the member with this number in the present configuration; NULL: none. */
+/* Returns the member with this id in the current configuration, or NULL. */
 const struct raft_server *replog_find_server(const struct replog *r, uint64_t id);
-/* Writes at most `cap` of the present members to `out` and returns how many. */
+/* Writes at most `cap` of the current members to `out` and returns how many. */
 size_t replog_list_members(const struct replog *r, struct replog_member *out, size_t cap);
 
 /* Limits log lines about refused messages: returns true at most once a minute for each sender. */

@@ -13,32 +13,30 @@ struct replog;
 
 enum replog_role {
     REPLOG_FOLLOWER, /* also a new leader whose first entry is not committed yet */
-    REPLOG_LEADER,   /* the first entry of this term is committed and applied, so this node may decide
-                        transactions */
+    REPLOG_LEADER,   /* this term's first entry is applied, so this node may decide transactions */
 };
 
 /* How a proposal ended. */
 enum replog_result {
     REPLOG_COMMITTED, /* applied at `index`; the apply callback has just run for it */
     REPLOG_REFUSED,   /* never appended: this node does not lead */
-    REPLOG_UNKNOWN, /* this node lost its leadership meanwhile: look in the ledger whether the entry was applied
-                     */
+    REPLOG_UNKNOWN,   /* leadership was lost; only the ledger can show whether the entry was applied */
 };
 
 typedef void (*replog_propose_cb)(void *arg, enum replog_result result, uint64_t index);
 
 /* A node of the group. */
 struct replog_member {
-    uint64_t id;          /* 1 or higher */
-    const char *address;  /* where it listens for other nodes; borrowed */
-    bool voter;           /* false: it is still catching up */
-    uint64_t match_index; /* last entry that the leader knows to be on this node's disk; 0 if this node does not
-                             lead */
+    uint64_t id;         /* 1 or higher */
+    const char *address; /* where it listens for other nodes; borrowed */
+    bool voter;          /* false: it is still catching up */
+    /* The last entry that the leader knows to be on the member's disk. Followers report 0. */
+    uint64_t match_index;
 };
 
 enum {
     REPLOG_VOTERS = 5,              /* largest number of voters in a group */
-    REPLOG_ENTRY_BYTES = 768 << 10, /* largest entry; so a message to another node stays below 1 MiB */
+    REPLOG_ENTRY_BYTES = 768 << 10, /* largest entry, which keeps messages between nodes below 1 MiB */
 };
 
 struct replog_callbacks {
@@ -62,7 +60,7 @@ struct replog_callbacks {
     void (*fatal)(void *ctx, const struct tx_error *e);
 };
 
-/* Gets the result of a change of members. */
+/* Receives the result of a membership change. */
 typedef void (*replog_change_cb)(void *arg, int rc, const char *why);
 
 #endif

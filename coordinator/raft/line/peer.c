@@ -33,13 +33,13 @@ enum {
     PEER_KIND_RAFT = 1,
     PEER_KIND_GREETING = 2,
     PEER_KIND_NOTE = 3,
-    PEER_KEEPALIVE_MS = 50, /* between two checks of the handshakes */
+    PEER_KEEPALIVE_MS = 50, /* interval at which pending handshakes are continued */
     PEER_BATCH = 256,       /* messages received in one loop turn */
 };
 
 /* Sending */
 
-/* Writes the beginning of a message to `out`. Returns the version of the message. */
+/* Writes a message's header to p->out, and returns the version that the rest must use. */
 static uint8_t message_begin(struct peers *p, uint64_t to, uint8_t kind)
 {
     const struct peer_node *n = peer_node_find(p, to);
@@ -75,8 +75,8 @@ void peer_note(struct peers *p, uint64_t to, const char *address, const void *da
     bytes_send(p, PEER_KIND_NOTE, to, address, data, len);
 }
 
-/* Whether this node has not heard the other one for a while. Messages are never answered, so a sender cannot
- * notice that they do not arrive. Instead, each greeting says whether its sender hears the receiver. */
+/* Returns whether node `id` has been silent for PEER_SILENCE_MS. Messages are never answered, so a sender
+ * cannot notice that they do not arrive. Instead, each greeting says whether its sender hears the receiver. */
 static bool is_silent(struct peers *p, uint64_t id)
 {
     const struct peer_node *n = peer_node_find(p, id);
@@ -105,7 +105,7 @@ struct peer_traffic peers_traffic(const struct peers *p)
 
 /* Receiving */
 
-/* The beginning of every message. */
+/* The header of every message between nodes. */
 struct head {
     uint8_t version, kind, newest;
     uint64_t from;
@@ -144,7 +144,7 @@ static bool is_of_node(const struct peers *p, const struct peer_node *n, const u
     return p->options.one_node != NULL && p->options.one_node(p->options.ctx, n->key, key);
 }
 
-/* Whether the key may send messages as node `from`. In clear text the number alone is trusted. */
+/* Returns whether the key may send messages as node `from`. Without encryption, any id is accepted. */
 static bool is_by(struct peers *p, const uint8_t *key, uint64_t from)
 {
     const struct peer_node *n = peer_node_find(p, from);
@@ -226,7 +226,7 @@ static void message_take(struct peers *p, const struct channel_message *m)
         taken = take_greeting(p, &c, &h);
     else if (h.kind == PEER_KIND_NOTE && p->options.noted != NULL)
         taken = p->options.noted(p->options.ctx, h.from, m->key, c.p, (size_t)(c.end - c.p));
-    /* Only now, since a node of another group must not replace a member's address. */
+    /* Record the sender only now, so that a node of another group cannot replace a member's address. */
     if (taken)
         node_heard(p, &h, m->key);
 }

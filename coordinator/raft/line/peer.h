@@ -2,18 +2,17 @@
  * duplicated or reordered.
  *
  * There is one channel that listens, and one to each other node, which is opened for the first message to it. A
- * message is a request of that channel which is never answered; only the handshake uses the way back. Nothing
+ * message is a request of that channel which is never answered; only the handshake sends replies. Nothing
  * blocks: a message that the channel does not take at once waits in a queue. It is dropped if the queue is full
  * or if it waits too long, and Raft repeats it.
  *
- * With security, a message counts only if it comes with the key of a trusted coordinator, which is checked for
- * each message. A node's number belongs to the first key that used it, and to other keys of the same node, as
- * long as that key is trusted.
+ * With encryption, a message is accepted only from a trusted coordinator key, which is checked for each
+ * message. A node id belongs to the first key that used it, and to other keys of the same node, as long as that
+ * key is trusted.
  *
- * Every message has its sender's number and address, so a node that has moved is found again when it sends to
- * the others. Nodes send greetings to all members all the time. From these they learn which nodes are up, and
- * where those listen for clients.
- */
+ * Every message carries its sender's id and address, so the others learn when a node has moved. Nodes regularly
+ * send greetings to all members. From these they learn which nodes are up, and where those listen for
+ * clients. */
 #ifndef ASSENT_PEER_H
 #define ASSENT_PEER_H
 
@@ -25,17 +24,17 @@
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/util/err.h"
 
-enum { PEER_NODES = 16 /* largest number of nodes that it knows */ };
+enum { PEER_NODES = 16 /* size of the table of other nodes */ };
 
 struct peers;
 
 /* Tells another node that this one is up. peer_greet() fills in the sender and its address. */
 struct peer_greeting {
     uint64_t id, group, log;
-    uint64_t last_index; /* end of its log */
-    uint8_t reads;       /* newest version of log records that it can read; 0: unknown */
-    const char *address; /* for other nodes */
-    const char *clients; /* for clients */
+    uint64_t last_index; /* last index of the sender's log */
+    uint8_t reads;       /* newest version of log records that the sender can read; 0: unknown */
+    const char *address; /* where the sender listens for other nodes */
+    const char *clients; /* where the sender listens for clients */
 };
 
 struct peer_options {
@@ -45,9 +44,11 @@ struct peer_options {
     /* Callbacks for messages of other nodes. They return false if the sender is not part of this group. */
     bool (*receive)(void *ctx, uint64_t from, const void *data, size_t len);
     bool (*greeted)(void *ctx, const struct peer_greeting *greeting);
-    /* Gets what peer_note() has sent. `key` is the sender's key; NULL: clear text. Returns false as above. */
+    /* Receives a message that was sent with peer_note(). `key` is the sender's key, or NULL without encryption.
+     * Returns false if the sender is not part of this group. */
     bool (*noted)(void *ctx, uint64_t from, const uint8_t *key, const void *data, size_t len);
-    /* Whether two trusted keys belong to one node, which has changed its key. NULL: never. */
+    /* Returns whether two trusted keys belong to the same node, as during a key rotation. If this callback is
+     * NULL, they never do. */
     bool (*one_node)(void *ctx, const uint8_t a[KEY_SIZE], const uint8_t b[KEY_SIZE]);
     /* Reports a message that uses a node's number with the key of another node. May be NULL. */
     void (*impersonated)(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE]);
@@ -63,21 +64,21 @@ void peers_stop(struct peers *p);
 /* Closes all connections, and frees `p` in a later turn of the loop. */
 void peers_close(struct peers *p);
 
-/* Sends a Raft message to node `to`. Uses the address from which the node was last heard; `address` counts only
- * if it was never heard. */
+/* Sends a Raft message to node `to`. Uses the address from which the node was last heard; `address` is the
+ * fallback until then. */
 void peer_send(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
-/* Does the same for any other message that is not a greeting. */
+/* Like peer_send(), for a message that the receiver passes to its `noted` callback instead of Raft. */
 void peer_note(struct peers *p, uint64_t to, const char *address, const void *data, size_t len);
 /* Closes the connections to all nodes that are not in this list, and forgets their addresses. */
 void peers_keep(struct peers *p, const uint64_t *ids, size_t n);
-/* Why the node could not be reached within the last seconds: the reason for a failed handshake, or that the two
- * have no common version. "": neither has happened; the node may still be silent. */
+/* Returns why the node was unreachable in the last few seconds: a failed handshake, or no common protocol
+ * version. Returns "" if neither happened; the node may still be down. */
 const char *peers_refusal(const struct peers *p, uint64_t id);
-/* The key with which the node was last heard. NULL: it was not heard yet, or in clear text. */
+/* Returns the key of the node's last message, or NULL if there was none or it was not encrypted. */
 const uint8_t *peers_key(const struct peers *p, uint64_t id);
-/* Ignores everything that arrives under this key from now on. */
+/* Ends all incoming sessions of this key. */
 void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE]);
-/* Messages since the start, and their bytes without encryption. */
+/* Totals since the start. `sent` and `received` are bytes, without the overhead of encryption. */
 struct peer_traffic {
     uint64_t sent_messages, received_messages, sent, received;
 };

@@ -10,9 +10,9 @@
 enum {
     PEER_BUFFER = 16 << 20, /* bytes that may wait for one node; replog has at most a quarter of it in flight */
     PEER_RETRY_MS = 1,
-    PEER_STALE_MS = 500, /* drops messages that have waited longer: the node is probably down */
-    PEER_REQUEST = 1,    /* number of every request, since none is answered */
-    PEER_DEAF_MS = 2000, /* between two new connections to a node that reports that it does not hear this one */
+    PEER_STALE_MS = 500, /* older queued messages are dropped, because the node is probably down */
+    PEER_REQUEST = 1,    /* all messages use this request id, since none is answered */
+    PEER_DEAF_MS = 2000, /* minimum time between reconnects to a node that reports hearing nothing */
 };
 
 struct peer_message {
@@ -65,7 +65,7 @@ static void node_clear(struct peer_node *n)
     *n = (struct peer_node){.channel.socket = -1};
 }
 
-/* Returns a free entry. If there is none, frees that of the node that has been silent for the longest time. */
+/* Returns a free entry. If there is none, evicts the node that has been silent longest. */
 static struct peer_node *node_room(struct peers *p)
 {
     struct peer_node *oldest = &p->nodes[0];
@@ -107,8 +107,8 @@ static void on_answer(uv_poll_t *poll, int status, int events)
         channel_release(&m);
 }
 
-/* Opens a connection. In clear text it connects only to this machine, wherever the address comes from: it may
- * be from a greeting, or from a log that was written when there were keys. */
+/* Opens a connection. Without encryption it refuses addresses on other machines. These can still come from a
+ * greeting, or from a log that was written while the group used keys. */
 static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
 {
     n->dialled_ms = now;
@@ -179,8 +179,8 @@ void peer_node_deaf(struct peers *p, uint64_t id)
 
 /* Sending */
 
-/* Often fails during a burst: nanomsg takes a message only after the previous one is in the kernel's buffer,
- * which is smaller than a burst. */
+/* Sends without queueing. This often fails during a burst, because the channel accepts a message only when the
+ * previous one is in the kernel's buffer. */
 static bool send_now(struct peers *p, struct peer_node *n, const void *data, size_t len)
 {
     if (channel_send(&n->channel, PEER_REQUEST, data, len) != TX_OK)
@@ -214,7 +214,7 @@ static void on_retry(uv_timer_t *timer)
         uv_timer_stop(timer);
 }
 
-/* The message is lost if there is no connection, room or memory. */
+/* Queues the message in p->out. Drops it if there is no connection, room or memory. */
 static void queue_add(struct peers *p, struct peer_node *n)
 {
     bool room = n->waiting + p->out.len <= PEER_BUFFER && channel_connected(&n->channel);

@@ -8,8 +8,8 @@
 
 enum {
     PEER_MESSAGE_LIMIT = 2 << 20, /* bytes; replog's messages stay below 1 MiB */
-    /* After a cut in the network, TCP may wait up to two minutes before it tries again. So after this silence,
-     * and again after the same time, the connection is replaced by a new one. */
+    /* After a network partition, TCP may wait up to two minutes before it retransmits. So while a node is
+     * silent, its connection is replaced at this interval. */
     PEER_SILENCE_MS = 1000,
     PEER_REFUSAL_MS = 5000, /* how long the reason for a refusal is remembered */
 };
@@ -19,10 +19,10 @@ struct peer_message;
 struct peer_node {
     uint64_t id; /* 0: this entry is free */
     uint64_t heard_ms, dialled_ms;
-    struct channel channel;            /* closed: no connection */
+    struct channel channel;            /* closed while there is no connection */
     uv_poll_t *poll;                   /* watches `channel`; NULL: no connection */
     struct peer_message *first, *last; /* messages that wait until the channel takes them; NULL: none */
-    size_t waiting;                    /* size of these messages in bytes */
+    size_t waiting;                    /* total bytes of the queued messages */
     uint8_t newest; /* newest version that the node speaks; 0: not heard since the last new connection */
     bool has_key;
     uint8_t key[KEY_SIZE]; /* the key with which it was last heard */
@@ -34,7 +34,7 @@ struct peer_node {
 struct peer_refusal {
     uint64_t id, seen_ms;
     char why[TEXT_LIMIT + 1];
-    uint64_t unread_ms, unread_since_ms; /* last and first message of a version that this program lacks */
+    uint64_t unread_ms, unread_since_ms; /* times of the last and first message in an unsupported version */
 };
 
 struct peers {
@@ -43,22 +43,23 @@ struct peers {
     uv_poll_t poll;
     uv_timer_t retry; /* runs while messages wait */
     uv_timer_t keep;
-    int handles;             /* not closed yet */
-    struct channel listener; /* closed: no connections to other nodes */
+    int handles;             /* libuv handles that are not closed yet */
+    struct channel listener; /* closed if this node runs alone */
     struct peer_node nodes[PEER_NODES];
-    struct peer_refusal refusals[PEER_NODES]; /* index: the node's number modulo the size */
+    struct peer_refusal refusals[PEER_NODES]; /* indexed by node id modulo the size */
     struct buf out;
     struct peer_traffic traffic;
 };
 
 /* Returns the node's entry; NULL: none. */
 struct peer_node *peer_node_find(struct peers *p, uint64_t id);
-/* Returns the node's entry, and notes this address in it. Closes its connection if the address has changed. */
+/* Finds or creates the node's entry, and stores the address in it. Closes its connection if the address has
+ * changed. */
 struct peer_node *peer_node_at(struct peers *p, uint64_t id, const char *address);
 /* Closes the connection, and drops the messages that wait for it. */
 void peer_node_close(struct peer_node *n);
-/* Handles a greeting which says that its sender does not hear this node. Their messages arrive here, so only
- * the connection to them is broken, and is replaced. It is kept while a large message is still on its way. */
+/* Handles a node's report that it receives nothing from this one. The report arrived, so only the outgoing
+ * connection is broken. Replaces that connection, unless it is still sending a large message. */
 void peer_node_deaf(struct peers *p, uint64_t id);
 /* Remembers the reason for peers_refusal(), unless it is "". */
 void peer_node_refused(struct peers *p, uint64_t id, const char *why);

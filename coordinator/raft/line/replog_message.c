@@ -11,11 +11,11 @@ enum {
     /* The versions that libraft's own network code uses. */
     REQUEST_VOTE_VERSION = 2,
     RESULT_VERSION = 2,
-    /* Flags of a request for a vote, and of its result. */
+    /* Flags of RequestVote and of its result. */
     VOTE_DISRUPT = 1,
     VOTE_PRE = 2,
     VOTE_GRANTED = 4,
-    FEATURES = 1, /* the message reports a capacity */
+    FEATURES = 1, /* libraft's feature bit for results that report a capacity */
     ENTRY_MIN = 8 + 1 + 4,
 };
 

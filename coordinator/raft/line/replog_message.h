@@ -16,8 +16,8 @@
 
 enum {
     REPLOG_MESSAGE_ADDRESS = 127,     /* longest address, in bytes */
-    REPLOG_MESSAGE_NODES = 16,        /* in a configuration */
-    REPLOG_MESSAGE_ENTRIES = 1 << 16, /* in a message */
+    REPLOG_MESSAGE_NODES = 16,        /* maximum number of nodes in a configuration */
+    REPLOG_MESSAGE_ENTRIES = 1 << 16, /* maximum number of entries in a message */
     REPLOG_MESSAGE_CHUNK = 256 << 10, /* largest piece of a snapshot, in bytes */
 };
 
@@ -26,7 +26,7 @@ enum {
     REPLOG_MESSAGE_PIECE = 16, /* a piece of a snapshot's file; replaces RAFT_INSTALL_SNAPSHOT */
     REPLOG_MESSAGE_PIECE_ACK,
     REPLOG_MESSAGE_REMOVED,  /* the receiver is no longer a member */
-    REPLOG_MESSAGE_STRANGER, /* the receiver has sent a message of another log; has no further content */
+    REPLOG_MESSAGE_STRANGER, /* rejects a message that belongs to another log; has no body */
 };
 
 /* Bytes [offset, offset + len) of a snapshot's file of `total` bytes. */
@@ -44,8 +44,8 @@ struct replog_piece_ack {
 struct replog_message {
     int type;
     uint64_t group, log, from, to;
-    const char *address; /* the sender's; borrowed */
-    bool to_voter;       /* the sender's configuration gives the receiver a vote */
+    const char *address; /* the sender's address; borrowed */
+    bool to_voter;       /* the receiver is a voter in the sender's configuration */
     union {
         struct raft_message raft; /* owns append_entries.entries, but borrows their data; sets no `batch` */
         struct replog_piece piece;
@@ -62,7 +62,7 @@ void replog_message_encode(struct buf *out, const struct replog_message *m);
 bool replog_message_decode(const void *data, size_t len, struct replog_message *m);
 void replog_message_release(struct replog_message *m);
 
-/* Whether libraft can safely decode this configuration. libraft itself checks too little. */
+/* Returns whether libraft can safely decode this configuration. libraft itself checks too little. */
 bool replog_message_check_config(const void *data, size_t len);
 
 #endif

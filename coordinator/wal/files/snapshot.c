@@ -63,7 +63,7 @@ int snapshot_write(const struct wal_dir *d, uint64_t group, const struct snapsho
     return rc;
 }
 
-/* Reads bytes that have their length in front. Returns false if memory or the input runs out. */
+/* Reads a length-prefixed byte string. Returns false if memory or the input runs out. */
 static bool take_bytes(struct cur *c, struct buf *out)
 {
     uint64_t len = cur_u64(c);
@@ -136,7 +136,7 @@ int snapshot_publish_incoming(const struct wal_dir *d, uint64_t index, struct tx
     return wal_dir_publish(d, from, to, e);
 }
 
-/* Handles incoming snapshots that a crash has left. If the metadata name one, it gets its final name; the
+/* Handles incoming snapshots that a crash has left. If the metadata names one, it gets its final name; the
  * others are removed. */
 static int settle_incoming(const struct wal_dir *d, uint64_t needed, struct tx_error *e)
 {

@@ -17,10 +17,10 @@
 #define SNAPSHOT_INCOMING_PREFIX "incoming-"
 
 struct snapshot {
-    uint64_t index, term;  /* of the last entry in it; index 0: no snapshot */
+    uint64_t index, term;  /* of the last entry that the snapshot covers; index 0: no snapshot */
     uint64_t config_index; /* the log index of the group's configuration */
     struct buf config;     /* the group's configuration, as the replicated log encodes it */
-    struct buf data;       /* the state */
+    struct buf data;       /* the serialized ledger */
 };
 
 void snapshot_init(struct snapshot *s);
@@ -43,10 +43,10 @@ int snapshot_write_incoming(const struct wal_dir *d, uint64_t index, const struc
 /* Gives an incoming snapshot its final name. The log's metadata must name it already. */
 int snapshot_publish_incoming(const struct wal_dir *d, uint64_t index, struct tx_error *e);
 
-/* Reads the newest snapshot. It must be undamaged, and not older than `needed`: an older one cannot replace
- * it, because the log behind it may be gone. If the needed one is still "incoming", it gets its final name.
- * If there is no snapshot and none is needed, s->index is 0. Removes older snapshots and unfinished files.
- * TX_ECORRUPT, TX_EIO, TX_ENOMEM. */
+/* Reads the newest snapshot. It must be undamaged and not older than index `needed`. An older one is no
+ * substitute, because the entries after it may be gone. If the needed one is still "incoming", it gets its
+ * final name. If there is no snapshot and none is needed, s->index is 0. Removes older snapshots and unfinished
+ * files. Returns TX_ECORRUPT, TX_EIO or TX_ENOMEM on failure. */
 int snapshot_open(const struct wal_dir *d, uint64_t group, uint64_t needed, struct snapshot *s,
                   struct tx_error *e);
 

@@ -63,7 +63,7 @@ static int lock_busy(const struct wal_dir *d, struct tx_error *e)
                    d->path);
 }
 
-/* The pid in the file is only for people. The kernel holds the lock, and releases it when the process ends. */
+/* The pid in the file is only informative. The kernel holds the lock, and releases it when the process ends. */
 static int lock_take(struct wal_dir *d, struct tx_error *e)
 {
     char pid[32];

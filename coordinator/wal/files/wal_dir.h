@@ -13,7 +13,7 @@ enum { WAL_DIR_NAME_SIZE = 40 };
 
 struct wal_dir {
     char *path;
-    int fd;      /* the directory's; -1: not open */
+    int fd;      /* the directory's descriptor; -1: not open */
     int lock_fd; /* holds the lock on the file `lock` */
 };
 
@@ -36,7 +36,7 @@ void wal_dir_name(char out[WAL_DIR_NAME_SIZE], const char *prefix, uint64_t numb
 int wal_dir_list(const struct wal_dir *d, const char *prefix, uint64_t **numbers, size_t *n,
                  struct tx_error *e);
 
-/* Reads a whole file. The caller must free *data. If the file does not exist, *data is NULL, which is no
+/* Reads a whole file. The caller must free *data. If the file does not exist, *data is NULL, which is not an
  * error. */
 int wal_dir_read(const struct wal_dir *d, const char *name, uint8_t **data, size_t *len, struct tx_error *e);
 /* Creates or overwrites a file and syncs its content, but not the directory. */

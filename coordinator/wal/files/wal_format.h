@@ -11,9 +11,8 @@
  * offset. So bytes from the earlier life of a recycled file, or bytes that were copied to another place,
  * never count as a frame.
  *
- * Behind the last frame is a blank: sixteen zero bytes. Every write adds it, because recycled files are not
- * filled with zeros.
- */
+ * The last frame is followed by a blank: sixteen zero bytes. Every write adds it, because recycled files are
+ * not filled with zeros. */
 #ifndef ASSENT_WAL_FORMAT_H
 #define ASSENT_WAL_FORMAT_H
 
@@ -23,7 +22,7 @@
 
 enum {
     WAL_FORMAT_FIRST = 4096,       /* offset of the first frame */
-    WAL_FORMAT_BLANK = 16,         /* the zero bytes behind the last frame */
+    WAL_FORMAT_BLANK = 16,         /* number of zero bytes after the last frame */
     WAL_FORMAT_FRAME = 32,         /* size of a frame's header */
     WAL_FORMAT_ENTRY = 16,         /* size of an entry's header */
     WAL_FORMAT_MIN_SEGMENT = 8192, /* limits of a segment's size */
@@ -79,12 +78,12 @@ struct wal_frame {
  * checked before it is used. */
 enum wal_frame_kind wal_format_get_frame(const uint8_t *segment, uint64_t size, uint64_t offset, uint64_t salt,
                                          struct wal_frame *f);
-/* Returns up to which offset wal_format_get_frame() reads, once the frame's header is in memory. */
+/* Returns the offset up to which wal_format_get_frame() will read. The frame's header must be in memory. */
 uint64_t wal_format_frame_end(const uint8_t *segment, uint64_t size, uint64_t offset);
-/* Reads the next entry of a good frame. Call it `count` times. The data is borrowed from the segment. */
+/* Reads the next entry of a valid frame. Call it `count` times. The data is borrowed from the segment. */
 void wal_format_next(struct wal_frame *f, struct wal_entry *entry);
 
-/* Returns the offset of the first good frame at or behind `offset`; 0 if there is none. */
+/* Returns the offset of the first valid frame at or after `offset`, or 0 if there is none. */
 uint64_t wal_format_find(const uint8_t *segment, uint64_t size, uint64_t offset, uint64_t salt);
 
 #endif

@@ -10,8 +10,7 @@
 
 enum {
     READ_AHEAD = 256 << 10,
-    /* This much is searched completely: more than one write can have, and the whole of a file of the usual
-     * size. */
+    /* The range that is searched exhaustively. It exceeds the largest write, and the default segment size. */
     NEAR = 16 << 20,
     SAMPLE = 128 << 10,
     SAMPLE_EVERY = 8 << 20,

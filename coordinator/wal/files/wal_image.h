@@ -1,5 +1,5 @@
-/* wal_image: a segment file, as it is read when the daemon starts. Only the necessary parts are read, so a
- * large file with few entries takes no longer than a small one. */
+/* wal_image: reads a segment file during recovery. Only the necessary parts are read, so a large file with few
+ * entries takes no longer than a small one. */
 #ifndef ASSENT_WAL_IMAGE_H
 #define ASSENT_WAL_IMAGE_H
 
@@ -13,8 +13,8 @@ struct wal_image {
     int fd;
     /* Owned; as large as the file, and filled up to `read`. NULL: there is no such file. */
     uint8_t *data;
-    uint64_t size, read;              /* size: the file's */
-    struct wal_segment_header header; /* the caller must set it after reading the beginning */
+    uint64_t size, read;              /* the file's size, and how much of it is in `data` */
+    struct wal_segment_header header; /* the caller parses it after wal_image_open() */
 };
 
 /* Opens the file and reads its first WAL_FORMAT_START bytes, or fewer if it is shorter. *i must be zero
@@ -26,8 +26,8 @@ void wal_image_close(struct wal_image *i);
 int wal_image_frame(struct wal_image *i, uint64_t offset, enum wal_frame_kind *kind, struct wal_frame *f,
                     struct tx_error *e);
 
-/* Finds out whether there are good frames at or behind `offset`. It searches everything near the offset, and
- * samples of the rest, which are enough to find a log that continues there. TX_EIO. */
+/* Sets *has if there are valid frames at or after `offset`. It searches exhaustively near the offset and
+ * samples the rest, which is enough to detect a log that continues there. Returns TX_EIO if a read fails. */
 int wal_image_has_frames(struct wal_image *i, uint64_t offset, bool *has, struct tx_error *e);
 
 #endif

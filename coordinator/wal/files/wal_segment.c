@@ -34,7 +34,7 @@ static int fill(int fd, uint64_t offset, uint64_t size)
     return failed;
 }
 
-/* Opens the file that will become the segment. `name` is its name until then. */
+/* Opens the file that will become a segment, under its temporary name. Fills a fresh file with zeros. */
 static int open_raw(const struct wal_dir *d, const char *name, bool fresh, uint64_t size, struct tx_error *e)
 {
     int fd = openat(d->fd, name, O_RDWR | O_CLOEXEC | (fresh ? O_CREAT | O_TRUNC : 0), 0600);

@@ -1,9 +1,8 @@
-/* wal_segment: the log's files. They are made ready before they are needed, used once, and recycled.
+/* wal_segment: the log's files. Each is preallocated, filled once, and then recycled.
  *
  * A segment has its full size, filled with zeros and synced, before it gets its first frame. So a forced
  * write never has to change the file system's metadata. A segment that the log does not need any more becomes
- * a spare file, and keeps its blocks for the next use.
- */
+ * a spare file, and keeps its blocks for the next use. */
 #ifndef ASSENT_WAL_SEGMENT_H
 #define ASSENT_WAL_SEGMENT_H
 
@@ -22,7 +21,7 @@ struct wal_segment {
     uint64_t sequence, salt, size;
 };
 
-/* The numbers of the spare files, which all have the size of a segment. Further ones are removed. */
+/* The most spare files to keep for recycling. Each has the size of a segment. */
 enum { WAL_SEGMENT_SPARES = 4 };
 struct wal_spares {
     uint64_t numbers[WAL_SEGMENT_SPARES];

@@ -24,9 +24,8 @@ static bool starts_word(const char *value, const char *p)
     return p == value || isblank((unsigned char)p[-1]) || (p - value >= 2 && is_no_break_space(p - 2));
 }
 
-/* Returns the # of a comment in a value that is not in quotes; NULL: there is none. A resource's settings may
- * contain quoted parts after a =, and backslashes before literal characters. *open: a quote is not closed, and
- * a # follows it. */
+/* Returns the # that begins a comment in an unquoted value, or NULL. A resource's settings may contain quoted
+ * parts after a =, and backslash escapes. Sets *open if a # follows an unclosed quote. */
 static char *find_comment(char *value, bool *open)
 {
     char *passed = NULL;
@@ -48,14 +47,14 @@ static char *find_comment(char *value, bool *open)
     return NULL;
 }
 
-/* Returns whether the value may be a file name that contains the #. Such names were always valid, so they must
- * not be cut without notice. */
+/* Returns whether the value may be a file name that contains the #. Earlier releases accepted such names, so
+ * they must not be truncated silently. */
 static bool may_be_a_path(const char *value, const char *comment)
 {
     return (*value == '/' && !starts_with_blank(comment + 1)) || access(value, F_OK) == 0;
 }
 
-/* Returns whether a new path may end in a comment that lacks the blank before its #. */
+/* Returns whether a nonexistent path seems to end in a comment without a space before its #. */
 static bool may_hide_a_comment(const char *value)
 {
     const char *hash = strrchr(value, '#');
@@ -63,7 +62,7 @@ static bool may_hide_a_comment(const char *value)
     return *value == '/' && hash != NULL && starts_with_blank(hash + 1) && access(value, F_OK) != 0;
 }
 
-/* Returns whether a new path ends in what is a comment in other files: INI, C or SQL. */
+/* Returns whether a nonexistent path ends in a comment in INI, C or SQL style. */
 static bool has_foreign_comment(const char *value)
 {
     if (*value != '/')
@@ -95,7 +94,6 @@ static int cut_comment(const char *key, char *value, struct tx_error *e)
     return TX_OK;
 }
 
-/* Removes the quotes. */
 static int unquote(const char *key, char **value, struct tx_error *e)
 {
     char *text = *value + 1, *end = strchr(text, **value), *behind;
@@ -111,7 +109,7 @@ static int unquote(const char *key, char **value, struct tx_error *e)
     return TX_OK;
 }
 
-/* Quotes that word processors insert. */
+/* Detects the curly quotes that word processors insert. */
 static bool is_typographic_quote(const char *value)
 {
     static const char *const quotes[] = {"“", "”", "„", "‘", "’", "‚", "«", "»"};

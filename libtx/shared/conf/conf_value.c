@@ -20,7 +20,7 @@ static const struct conf_unit duration_units[] = {{"ms", 1},      {"s", 1000},  
 static const struct conf_unit size_units[] = {
     {"", 1}, {"k", 1UL << 10}, {"M", 1UL << 20}, {"G", 1UL << 30}, {NULL, 0}};
 
-/* The properties of a numeric type. */
+/* The units, maximum and error texts of a numeric setting type. */
 struct conf_number {
     const struct conf_unit *units;
     unsigned long most;
@@ -77,7 +77,7 @@ static bool parse_number(const char *text, const struct conf_unit *units, unsign
     return true;
 }
 
-/* Uses the largest unit that leaves no remainder. */
+/* Formats `v` in the largest unit that divides it evenly. */
 static void format_number(unsigned long v, const struct conf_unit *units, char out[32])
 {
     const struct conf_unit *best = units;

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-/* Reads "keyword =", with blanks around it, and moves *text behind it. False: there is no such thing. */
+/* Reads "keyword =" with optional whitespace, and advances *text past it. Returns false on a syntax error. */
 static bool pair_keyword(const char **text, char keyword[PAIR_KEYWORD_SIZE])
 {
     const char *p = *text + strspn(*text, " \t\n");
@@ -20,8 +20,8 @@ static bool pair_keyword(const char **text, char keyword[PAIR_KEYWORD_SIZE])
     return true;
 }
 
-/* Reads a value, in quotes or not. A backslash makes the next character literal. False: the value has no end,
- * or is too long. */
+/* Reads a quoted or unquoted value, in which a backslash escapes the next character. Returns false if a quote
+ * is not closed or the value is too long. */
 static bool pair_value(const char **text, char value[PAIR_VALUE_SIZE])
 {
     const char *p = *text + strspn(*text, " \t\n");

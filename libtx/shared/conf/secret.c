@@ -15,7 +15,8 @@ static int hex_digit(char c)
     return at == NULL ? -1 : (int)(at - digits);
 }
 
-/* Returns the letter at *text, in lower case, and moves *text after it. A URI may encode the letter as %70. */
+/* Returns the letter at *text, in lower case, and advances *text past it. A URI may encode the letter as
+ * %70. */
 static int letter(const char **text)
 {
     const char *p = *text;

@@ -31,7 +31,7 @@ static int read_all(struct content *c, FILE *f, const char *path, struct tx_erro
 {
     int rc = TX_OK;
 
-    setvbuf(f, NULL, _IONBF, 0); /* so that no part stays in a buffer that is never wiped */
+    setvbuf(f, NULL, _IONBF, 0); /* stdio would not wipe secrets from its buffer */
     for (size_t size = FIRST_SIZE; rc == TX_OK && !feof(f) && c->len <= TEXTFILE_LIMIT; size *= 2)
         rc = read_more(c, size, f, path, e);
     if (rc == TX_OK && c->len > TEXTFILE_LIMIT)

@@ -1,13 +1,12 @@
 /* connections: see connections.h.
  *
- * nanomsg closes connections without notice. So when there seem to be too many, this file counts which ones
- * still exist. It closes an excess connection before nanomsg sees it. ECONNABORTED means to nanomsg (and, by
- * accept(2), to every program) that the connection was already gone, and that it can accept the next one.
+ * nanomsg does not report when it closes a connection. So at the limit, this file recounts the open ones. It
+ * closes an excess connection before nanomsg sees it. ECONNABORTED means to nanomsg (and, by accept(2), to
+ * every program) that the connection was already gone, and that it can accept the next one.
  *
- * The caller will come back, because nanomsg's callers connect again. To have room by then, this file ends
- * accepted connections that are silent. It uses shutdown(), which nanomsg handles like any other end of a
- * connection. If that hits an honest caller, it also connects again.
- */
+ * A refused caller reconnects by itself. To have room by then, this file ends connections that are silent. It
+ * uses shutdown(), which nanomsg handles like any other disconnect. If that hits a legitimate caller, it
+ * reconnects too. */
 #include "libtx/shared/daemon/connections.h"
 
 #include <errno.h>
@@ -29,26 +28,26 @@
 
 enum {
     WATCH_MS = 1000,
-    FILES_MIN = 256,      /* nanomsg does not work with fewer */
-    FILES_OWN = 128,      /* descriptors for the daemon's own files, databases and peers: at least … */
-    FILES_MOST = 1 << 16, /* … and at most */
-    GREETING = 8,         /* bytes with which a nanomsg caller begins; its handshake follows */
-    COUNT_MS = 20,        /* pause between two counts, because each checks all connections */
-    ROOM_MS = 500,        /* pause between two searches for silent connections, for the same reason */
-    /* When connections are needed, one is closed after so long a silence: the first limit is for callers that
-     * have sent only the greeting, the second for all. Agents, nodes and callers with a session send something
-     * more often. */
+    FILES_MIN = 256,      /* nanomsg needs a limit of at least this many open files */
+    FILES_OWN = 128,      /* descriptors reserved for the daemon's own files, databases and peers */
+    FILES_MOST = 1 << 16, /* upper estimate of the descriptors that the daemon uses itself */
+    GREETING = 8,         /* size of nanomsg's greeting, which precedes our handshake */
+    COUNT_MS = 20,        /* minimum time between recounts, which check every connection */
+    ROOM_MS = 500,        /* minimum time between searches for silent connections */
+    /* At the limit, a connection is closed after this much silence. The first time applies if the caller has
+     * sent only the greeting, the second otherwise. Agents, nodes and clients with a session send more often
+     * than that. */
     STRANGER_MS = 2000,
     SILENT_MS = 60000,
 };
 
-static unsigned most;        /* connections; 0: no limit yet */
-static int bound;            /* connections get only lower descriptors, so that some remain for files */
+static unsigned most;        /* the connection limit; 0: not set yet */
+static int bound;            /* connections must have lower descriptors, so that some remain for files */
 static _Atomic ino_t *taken; /* for each descriptor, the inode of its last accepted connection; 0: none */
-static atomic_uint n_taken;  /* how many of these there are; some may be gone */
+static atomic_uint n_taken;  /* entries in `taken`; some may have been closed since */
 static atomic_uint_fast64_t counted_ms;
-static atomic_uint_fast64_t refused;   /* since the start */
-static atomic_uint_fast64_t ended;     /* since that was last logged */
+static atomic_uint_fast64_t refused;   /* connections refused since the start */
+static atomic_uint_fast64_t ended;     /* silent connections closed since the last log line */
 static atomic_uint_fast64_t looked_ms; /* last search for silent connections */
 static uint64_t refused_ms;            /* when a refusal was last logged; 0: never */
 static atomic_int exempt = -1;
@@ -130,7 +129,7 @@ static ino_t socket_number(int fd)
     return fstat(fd, &st) == 0 ? st.st_ino : 0;
 }
 
-/* Returns true at most once in pause_ms; `last` is the time of the last true. */
+/* Returns true at most once per pause_ms, and then stores the time in *last. */
 static bool is_time(atomic_uint_fast64_t *last, uint_fast64_t pause_ms)
 {
     uint_fast64_t now = uv_hrtime() / 1000000, before = *last;
@@ -160,8 +159,8 @@ static bool has_room(void)
 
 /* Making room */
 
-/* Returns whether the connection may be closed because it is silent. For a Unix socket nothing is known about
- * that, and its caller is on this machine, so it stays. */
+/* Returns whether the connection may be closed because it is silent. A Unix socket is always kept: the kernel
+ * does not report its idle time, and its caller is local. */
 static bool may_be_ended(int fd)
 {
     struct silence s;

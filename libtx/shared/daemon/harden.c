@@ -20,7 +20,7 @@ struct capabilities {
     uint64_t effective, permitted, inheritable;
 };
 
-/* glibc has no functions for these two system calls. */
+/* glibc declares no wrappers for capget() and capset(). */
 static int capabilities_get(struct capabilities *c)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -59,7 +59,7 @@ static int bounding_drop(uint64_t kept)
     return 0;
 }
 
-/* If there is nothing to drop, this makes no system call for it, because a filter may forbid that call. */
+/* Skips capset() if there is nothing to drop, because a seccomp filter may forbid that call. */
 static int capabilities_drop(bool low_ports)
 {
     struct capabilities c;
@@ -72,7 +72,7 @@ static int capabilities_drop(bool low_ports)
         return -1;
     if (c.effective == kept && c.permitted == kept && c.inheritable == 0)
         return 0;
-    return capabilities_keep(kept); /* this also clears the ambient ones */
+    return capabilities_keep(kept); /* this also clears the ambient capabilities */
 }
 
 int harden(bool low_ports, struct tx_error *e)

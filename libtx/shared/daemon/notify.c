@@ -12,8 +12,8 @@
 
 enum { MESSAGE_SIZE = 512 };
 
-/* Finds the socket: a path, or a name in the abstract namespace (unix(7)) if it begins with @. Returns 0 if
- * there is none that is valid. */
+/* Parses NOTIFY_SOCKET: a path, or a name in the abstract namespace (unix(7)) if it begins with @. Returns the
+ * address's length, or 0 if the variable is missing or invalid. */
 static socklen_t find_socket(struct sockaddr_un *to)
 {
     const char *path = getenv("NOTIFY_SOCKET");
@@ -42,7 +42,7 @@ void notify(const char *format, ...)
     fd = length == 0 || n < 0 ? -1 : socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     if (fd < 0)
         return;
-    /* This blocks if the manager is slow to read. If a READY were lost, nobody would send it again. */
+    /* Block if the service manager is slow to read, because a lost READY would never be resent. */
     (void)sendto(fd, message, n < MESSAGE_SIZE ? (size_t)n : MESSAGE_SIZE - 1, MSG_NOSIGNAL,
                  (struct sockaddr *)&to, length);
     close(fd);

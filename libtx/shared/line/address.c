@@ -12,7 +12,7 @@ const char *address_told(const struct address *a)
     return a->listen == NULL || a->advertise == NULL ? a->listen : a->advertise;
 }
 
-/* A process can listen on all addresses, but others cannot connect to "all addresses". */
+/* Detects wildcard addresses. A process can listen on them, but others cannot connect to them. */
 static bool address_is_everywhere(const char *address)
 {
     struct endpoint p;

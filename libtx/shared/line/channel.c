@@ -11,24 +11,24 @@
 #include "libtx/shared/secure/secure_inside.h"
 
 enum {
-    CHANNEL_HANDSHAKE_MS = 250, /* repeat a handshake after so long without an answer. The time doubles … */
-    CHANNEL_HANDSHAKE_MAX_MS = 4000,        /* … up to this, because the connection may be slow */
-    CHANNEL_REFUSED_MS = 1000,              /* after a refusal, wait so long */
-    CHANNEL_REKEY_MS = 3600000,             /* renew a session at this age; messages under way survive it */
+    CHANNEL_HANDSHAKE_MS = 250,             /* first timeout of a handshake; doubles after each failure */
+    CHANNEL_HANDSHAKE_MAX_MS = 4000,        /* longest timeout of a handshake, for slow connections */
+    CHANNEL_REFUSED_MS = 1000,              /* pause after a refused handshake */
+    CHANNEL_REKEY_MS = 3600000,             /* age at which a session is renewed; no message is lost */
     CHANNEL_HEADERS = 64 + SECURE_OVERHEAD, /* bytes of a message besides its content */
     CHANNEL_LARGE = 4096,                   /* encrypt larger messages only if there is room to send them */
-    CHANNEL_BATCH = 64,                     /* messages of handshakes taken at once */
-    HANDSHAKE_REQUEST = 0,                  /* number of handshake messages; requests count from 1 */
+    CHANNEL_BATCH = 64,                     /* handshake messages that one channel_receive() handles */
+    HANDSHAKE_REQUEST = 0,                  /* request id of handshake messages; other ids start at 1 */
 };
 
 struct channel_caller {
     struct secure_caller secure;
     uint64_t begun_ms;    /* start of the last handshake, or of its second half; 0: begin one at once */
-    unsigned patience_ms; /* timeout of the present handshake */
-    uint64_t opened_ms;   /* start of the open session … */
-    unsigned connection;  /* … and the stream's connection on which it was opened */
+    unsigned patience_ms; /* timeout of the current handshake */
+    uint64_t opened_ms;   /* when the current session was opened */
+    unsigned connection;  /* the value of stream_connections() at that time */
     bool refused;         /* the last handshake ended with a refusal */
-    unsigned lost;        /* sessions that this end has not ended itself */
+    unsigned lost;        /* number of sessions lost through a reset or a reconnect */
 };
 
 static int caller_new(struct channel *c, const struct channel_security *security, struct tx_error *e)
@@ -357,7 +357,7 @@ static bool channel_take(struct channel *c, struct channel_message *m)
     return c->server != NULL ? server_take(c, m) : clear_take(c, m);
 }
 
-/* Takes the next message of the caller's end. Returns 0 if there is none. */
+/* Receives the next raw message at the caller's end. Returns 0 if there is none. */
 static int caller_next(struct channel *c, struct channel_message *m)
 {
     uint8_t header[STREAM_HEADER];
@@ -370,7 +370,7 @@ static int caller_next(struct channel *c, struct channel_message *m)
     return 1;
 }
 
-/* Does the same for the server's end; also returns TX_EIO. */
+/* Receives the next raw message at the server's end. Returns 1, 0 if there is none, or TX_EIO. */
 static int server_next(struct channel *c, struct channel_message *m)
 {
     size_t header = sizeof m->origin.header;
@@ -395,7 +395,7 @@ int channel_receive(struct channel *c, struct channel_message *m)
 
     if (c->socket < 0)
         return TX_EIO;
-    /* If more messages wait after so many without content, they wake the loop again. */
+    /* Limit the handshake work per call. Remaining messages keep the descriptor readable. */
     for (int i = 0; i < CHANNEL_BATCH; i++) {
         rc = c->stream != NULL ? caller_next(c, m) : server_next(c, m);
         if (rc != 1)

@@ -119,7 +119,7 @@ bool endpoint_parse(struct endpoint *out, const char *address)
     return strncmp(address, "ipc://", 6) == 0 && parse_ipc(out, address + 6);
 }
 
-/* Names */
+/* Resolving host names */
 
 struct look_up {
     struct endpoint endpoint;
@@ -136,8 +136,8 @@ static void add_family(struct endpoint *p, const struct addrinfo *list, int fami
     }
 }
 
-/* Sends the addresses, or one byte if there are none. Closing the socket would not be enough: a forked child
- * may hold the descriptor too, and then the other end would see nothing. */
+/* The resolver thread. Sends the addresses, or one byte if there are none. Closing the socket would not be
+ * enough: a forked child may hold the descriptor too, and then the other end would see nothing. */
 static void *look_up(void *arg)
 {
     const struct addrinfo hints = {.ai_socktype = SOCK_STREAM};

@@ -91,7 +91,7 @@ static int bind_to_found(int socket, const union socket_address *a, uint16_t por
     return bind_to(socket, address, ipv6);
 }
 
-/* Looks up the addresses of a name. Digits and dots are a mistyped address, not a name. */
+/* Looks up the addresses of a name. Skips a name of only digits and dots, which is a mistyped IP address. */
 static void listener_look_up(struct endpoint *p)
 {
     struct pollfd answer = {.events = POLLIN};

@@ -17,15 +17,16 @@
 #include "libtx/shared/util/buf.h"
 
 enum {
-    STREAM_PAUSE_MS = 20,      /* after a failed attempt to connect; doubled each time … */
-    STREAM_PAUSE_MAX_MS = 200, /* … up to this */
-    STREAM_NEXT_MS = 1000,     /* then try the next address of the name */
+    STREAM_PAUSE_MS = 20,      /* first pause after a failed connect; doubles each time */
+    STREAM_PAUSE_MAX_MS = 200, /* longest pause between two attempts to connect */
+    STREAM_NEXT_MS = 1000,     /* connect timeout if the host has another address to try */
     STREAM_MOVING_MS = 2000,   /* longest pause between two parts of a message on a slow connection */
-    STREAM_SLOWEST = 64,    /* lowest rate of a message that is being received, in bytes per millisecond. If its
-                               length is wrong, the bytes that arrive may belong to other messages */
-    STREAM_LARGE = 1 << 16, /* size of a message that may take long to leave the kernel */
-    STREAM_GREETING_MS = 1000, /* time limit for the other end's greeting as a REP socket */
-    STREAM_BUFFER = 4 << 20,   /* for a Unix socket; TCP finds the right size by itself if none is set */
+    /* The lowest rate, in bytes per millisecond, at which an incoming message counts as progressing. If its
+     * length field is corrupt, the arriving bytes may belong to later messages. */
+    STREAM_SLOWEST = 64,
+    STREAM_LARGE = 1 << 16,    /* size of a message that may take long to leave the kernel */
+    STREAM_GREETING_MS = 1000, /* time limit for the server's greeting */
+    STREAM_BUFFER = 4 << 20,   /* send buffer of a Unix socket; TCP tunes its own */
     GREETING_SIZE = 8,
     SIZE_BYTES = 8,  /* each message begins with its size */
     IPC_MESSAGE = 1, /* on a Unix socket, this byte comes before the size */
@@ -37,7 +38,7 @@ static const uint8_t request_greeting[GREETING_SIZE] = {0, 'S', 'P', 0, 0, 48, 0
 static const uint8_t reply_greeting[GREETING_SIZE] = {0, 'S', 'P', 0, 0, 49, 0, 0};
 
 enum stream_state {
-    STREAM_PAUSED,     /* until due_ms */
+    STREAM_PAUSED,     /* waits until due_ms before it reconnects */
     STREAM_LOOKING_UP, /* `socket` will return the name's addresses */
     STREAM_CONNECTING,
     STREAM_GREETING, /* has sent its greeting and waits for the other end's */
@@ -49,7 +50,7 @@ struct stream {
     enum stream_state state;
     size_t at; /* index of the endpoint's address in use */
     int epoll, timer, socket;
-    uint64_t due_ms; /* when the present state times out; UINT64_MAX: never */
+    uint64_t due_ms; /* when the current state times out; UINT64_MAX: never */
     uint64_t connected_ms;
     unsigned connections;       /* number of connections so far */
     uint64_t left_ms;           /* when bytes were last sent */
@@ -86,7 +87,7 @@ static size_t frame_size(const struct stream *s)
 
 /* States */
 
-/* ms 0: no timeout. The descriptor becomes readable when the time is over. */
+/* Makes the stream's descriptor readable after `ms`. 0 cancels the timer. */
 static void stream_set_timer(struct stream *s, unsigned ms)
 {
     struct itimerspec t = {.it_value = {ms / 1000, (long)(ms % 1000) * 1000000}};
@@ -175,7 +176,7 @@ static void stream_begin(struct stream *s)
     stream_set_timer(s, 0);
 }
 
-/* The present address does not work, so tries the next one. */
+/* Gives up on the current address and tries the next one. */
 static void stream_try_next(struct stream *s)
 {
     stream_hang_up(s);
@@ -183,9 +184,9 @@ static void stream_try_next(struct stream *s)
     stream_dial(s);
 }
 
-/* Connects anew. It does so at once if the connection was good, because it may have broken long ago without
- * being noticed. If the connection ended right after the greeting, it counts as a failed attempt, so that the
- * pauses keep growing. */
+/* Reconnects. It does so at once if the connection was good, because it may have broken long ago without being
+ * noticed. If the connection ended right after the greeting, it counts as a failed attempt, so that the pauses
+ * keep growing. */
 static void stream_lost(struct stream *s)
 {
     if (stream_now_ms() - s->connected_ms < STREAM_PAUSE_MAX_MS) {
@@ -479,7 +480,7 @@ int stream_send(struct stream *s, const uint8_t header[STREAM_HEADER], const voi
     return TX_OK;
 }
 
-/* The frame is complete: allocates memory for the content. */
+/* Checks the received frame and allocates memory for the message's content. */
 static bool stream_take_frame(struct stream *s)
 {
     const uint8_t *p = s->frame;

@@ -10,13 +10,13 @@
 
 enum {
     SHARE_A_SECOND = 5,
-    LINE_SIZE = LOG_TEXT_SIZE + 256, /* a whole audit line, and the text before it */
+    LINE_SIZE = LOG_TEXT_SIZE + 256, /* room for a whole audit line and its prefix */
 };
 
 static const char *const level_names[] = {"error", "warn", "info", "debug", "audit"};
 static const char *log_program = "assent";
 static int log_max = -1;
-/* These belong to one thread, because a program may embed several participants that do not know each other. */
+/* The sink is per thread, because a program may embed several independent participants. */
 static _Thread_local void (*log_sink)(void *arg, const char *line);
 static _Thread_local void *log_sink_arg;
 

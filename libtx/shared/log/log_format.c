@@ -17,7 +17,7 @@ static const char the_end[] = "…\""; /* marks a value that did not fit */
 
 struct line {
     char *out;
-    size_t len, room; /* always leaves room for the_end */
+    size_t len, room; /* `room` excludes the space for the ellipsis */
     bool quoted;      /* between quotation marks */
     bool full;        /* something did not fit, so nothing more is added */
 };
@@ -37,7 +37,7 @@ static void put_quotation_mark(struct line *l)
     l->quoted = l->quoted != !l->full;
 }
 
-/* Writes text between quotation marks. */
+/* Writes text inside a quoted value, with quotation marks and backslashes made harmless. */
 static void put_escaped(struct line *l, const char *text)
 {
     for (size_t n; *text != '\0'; text += n) {
@@ -51,7 +51,7 @@ static void put_escaped(struct line *l, const char *text)
     }
 }
 
-/* is_value: the text follows a `=`. */
+/* Writes an argument. If it follows a `=` (is_value), adds quotation marks when it needs them. */
 static void put_text(struct line *l, const char *text, bool is_value)
 {
     bool quotes = !l->quoted && is_value && strpbrk(text, " \"\\") != NULL;
@@ -85,7 +85,7 @@ struct conversion {
     char type;
 };
 
-/* `p` points after the `%`. Returns the text after the conversion. */
+/* Parses the conversion that follows a `%`, and returns the rest of the format. */
 static const char *read_conversion(const char *p, struct conversion *c, va_list *args)
 {
     char *end;
@@ -169,7 +169,7 @@ void log_vformat(char *out, size_t size, const char *format, va_list args)
     va_list rest;
 
     *out = '\0';
-    va_copy(rest, args); /* a copy, because the address of an argument of this type cannot be passed on */
+    va_copy(rest, args); /* a va_list parameter cannot be passed on by address */
     for (const char *p = format; *p != '\0';) {
         bool is_value = p > format && p[-1] == '=';
 

@@ -62,8 +62,8 @@ int identity_write(const struct identity *i, const char *path, struct tx_error *
     return err_set(e, TX_EIO, "%s: %s", path, strerror(failed));
 }
 
-/* Refuses a file if other users have one of the rights in `mask`. `what` says for the message what these rights
- * allow. */
+/* Refuses a file that has any of the permission bits in `mask`. For the error message, `what` says what these
+ * bits would let other users do. */
 static int check_mode(int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
 {
     struct stat st;
@@ -100,8 +100,7 @@ static int secret_line(void *arg, char *line, unsigned number, struct tx_error *
     return TX_OK;
 }
 
-/* Opens a stream on fd, which comes from open_text(), and takes fd over. Sets *f if it returns TX_OK. `mask`
- * and `what` are for check_mode(). */
+/* Checks the file with check_mode(), and opens it as *f. Takes ownership of `fd`, even on failure. */
 static int open_checked(FILE **f, int fd, const char *path, mode_t mask, const char *what, struct tx_error *e)
 {
     int rc = check_mode(fd, path, mask, what, e);
@@ -114,7 +113,7 @@ static int open_checked(FILE **f, int fd, const char *path, mode_t mask, const c
     return rc;
 }
 
-/* O_NONBLOCK, because the path may not be a regular file, and opening it could block forever. */
+/* Uses O_NONBLOCK, because opening a FIFO or a device could block forever. */
 static int open_text(const char *path)
 {
     return open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
@@ -138,14 +137,14 @@ int identity_load(struct identity *i, const char *path, struct tx_error *e)
     return rc;
 }
 
-/* Text */
+/* Keys, roles and grants as text */
 
 void key_format(const uint8_t key[KEY_SIZE], char out[KEY_TEXT_SIZE])
 {
     sodium_bin2base64(out, KEY_TEXT_SIZE, key, KEY_SIZE, BASE64);
 }
 
-/* libsodium accepts some bytes as letters that are not ASCII. */
+/* libsodium's base64 decoder accepts some non-ASCII bytes, so they must be rejected first. */
 static bool is_ascii(const char *text)
 {
     uint8_t all = 0;

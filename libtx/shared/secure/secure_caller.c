@@ -40,7 +40,8 @@ static enum secure_event give_up(struct secure_caller *c, const char *why)
     return SECURE_REFUSED;
 }
 
-/* Drops the keys of the session before the present one: its answers have arrived, or never will. */
+/* Writes the AUTH message. It also asks the server to drop the session before the current one, whose answers
+ * have arrived by now or never will. */
 static void authenticate(struct secure_caller *c, const uint8_t *welcome, struct secure_result *r)
 {
     const struct secure_parties parties = {.caller_ephemeral = c->public_key,
@@ -60,8 +61,8 @@ static void authenticate(struct secure_caller *c, const uint8_t *welcome, struct
     c->authenticating = true;
 }
 
-/* Ignores a message that does not come from the holder of the ephemeral key. If it does, but the key is not
- * trusted, the handshake ends. */
+/* Handles WELCOME. Ignores it unless it was encrypted for this handshake. Ends the handshake if the server's
+ * signature is wrong or its key is not trusted. */
 static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *message, size_t len,
                                       struct secure_result *r)
 {

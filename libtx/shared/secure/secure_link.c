@@ -35,8 +35,8 @@ unsigned secure_kind_of(const uint8_t *message, size_t len)
 
 enum { SWORN_MAX = 16 + 4 * KEY_SIZE };
 
-/* All fields have a fixed length, and the signer's role comes first. So no signature is valid for another
- * purpose. */
+/* Writes the bytes that a signature covers. All fields have a fixed length, and the signer's role comes first.
+ * So no signature is valid for another purpose. */
 static size_t sworn(uint8_t out[SWORN_MAX], const struct secure_parties *p)
 {
     size_t n = 16;
@@ -144,8 +144,8 @@ static bool is_new(const struct secure_window *w, uint64_t number)
     return number > w->top || (w->bits[number / 64 % WORDS] >> (number % 64) & 1) == 0;
 }
 
-/* The window is one word shorter than the ring of words. So the word that the highest number enters can be
- * cleared (RFC 6479). */
+/* Marks a number as received. The bitmap is a ring that is one word longer than the window, so advancing can
+ * clear whole words (RFC 6479). */
 static void note(struct secure_window *w, uint64_t number)
 {
     if (number > w->top) {

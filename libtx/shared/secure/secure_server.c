@@ -1,12 +1,11 @@
 /* secure_server: the server's end of all connections: handshakes under way, and sessions. See secure.h.
  *
- * A caller that has not proved its identity costs little: one place in a ring of fixed size, which later
- * callers reuse, and the work that the limits on handshakes allow.
- */
+ * A caller that has not proved its identity costs little: one slot in a ring of fixed size, which later callers
+ * reuse, and the work that the limits on handshakes allow. */
 #include <stdlib.h>
 #include <string.h>
 
-/* If memory runs out, uthash then sets hh.tbl to NULL instead of calling exit(). */
+/* Makes uthash set hh.tbl to NULL instead of calling exit() if memory runs out. */
 #define HASH_NONFATAL_OOM 1
 #include <uthash.h>
 #include <utlist.h>
@@ -14,9 +13,9 @@
 #include "libtx/shared/secure/secure_inside.h"
 
 enum {
-    IDLE_MS = 2 * 3600000, /* end a session so long silent; callers begin a new one every hour */
-    PENDING = 4096,        /* handshakes that have begun and not ended */
-    CONNECTIONS = 1024,    /* counters of handshakes; connections may share one */
+    IDLE_MS = 2 * 3600000, /* idle timeout of a session; callers renew theirs every hour */
+    PENDING = 4096,        /* slots for handshakes in progress */
+    CONNECTIONS = 1024,    /* per-connection handshake counters; connections may share one */
     FIRST_SESSIONS = 64,
     DEFAULT_HANDSHAKES = 1000,
     DEFAULT_OF_ONE = 20,
@@ -25,7 +24,7 @@ enum {
 };
 
 struct pending {
-    uint64_t id;                        /* 0: free */
+    uint64_t id;                        /* 0: the slot is free */
     uint8_t public_key[32], caller[32]; /* both ephemeral keys */
     uint8_t rx[32], tx[32];             /* the keys that both ends derived from them */
 };
@@ -33,13 +32,13 @@ struct pending {
 /* A trusted key with its sessions. */
 struct holder {
     uint8_t key[KEY_SIZE];
-    struct secure_session *sessions; /* the one that was silent longest comes first */
+    struct secure_session *sessions; /* least recently used first */
     size_t n;
     UT_hash_handle hh;
 };
 
 struct secure_session {
-    struct secure_link link; /* id 0: free */
+    struct secure_link link;
     struct holder *holder;
     uint64_t heard_ms;
     struct secure_session *prev, *next;           /* in server.sessions */
@@ -63,7 +62,7 @@ struct secure_server {
     struct counter all, of_one[CONNECTIONS];
     struct secure_session **slots;
     size_t n_slots, free_hint;
-    struct secure_session *sessions; /* the one that was silent longest comes first */
+    struct secure_session *sessions; /* least recently used first */
     size_t n_sessions;
     struct holder *holders;
     struct secure_counts counts;
@@ -93,8 +92,8 @@ struct secure_server *secure_server_new(const struct identity *self, const struc
     return s;
 }
 
-/* Sessions. An id is the slot's number with a random number above it, so that it does not refer to another
- * session after a restart. */
+/* Sessions. An id has the slot's number in its low half. Its high half is random, so that an old id matches no
+ * new session after a restart. */
 
 static void session_end(struct secure_server *s, struct secure_session *n)
 {
@@ -280,7 +279,7 @@ static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connect
     return false;
 }
 
-/* Derives the keys here, once per handshake. So forged messages in this handshake cost almost nothing. NULL:
+/* Begins a handshake and derives its keys, so that checking a forged AUTH costs almost nothing. Returns NULL if
  * the caller's ephemeral key is invalid. */
 static struct pending *pending_new(struct secure_server *s, const uint8_t *caller)
 {
@@ -352,7 +351,7 @@ static void refuse(const struct secure_server *s, struct secure_result *r, const
     ready(r, group.young ? READY_REFUSED_YOUNG : READY_REFUSED, group.number, tx);
 }
 
-/* The caller has proved that it owns its key. */
+/* Opens a session for an authenticated caller, or refuses it if its key is not trusted. */
 static enum secure_event admit(struct secure_server *s, uint64_t now_ms, const uint8_t secret[AUTH_SECRET],
                                const uint8_t rx[32], const uint8_t tx[32], struct secure_result *r)
 {

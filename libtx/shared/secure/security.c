@@ -14,7 +14,7 @@ static const char *environment(const char *name)
     return value != NULL && *value != '\0' ? value : NULL;
 }
 
-/* A typing error must neither disable encryption, nor let the user believe that it is disabled. */
+/* Rejects unknown values of ASSENT_INSECURE, so that a typo cannot silently switch encryption on or off. */
 static int insecure_environment(bool *out, struct tx_error *e)
 {
     static const char *const words[] = {"0", "1", "false", "true", "no", "yes", "off", "on"};
@@ -76,8 +76,8 @@ void security_release(struct security *s)
     keyring_release(&s->ring);
 }
 
-/* Parses "tcp://[interface;]host:port" (nn_tcp(7)). Only numeric addresses and localhost are certain to stay on
- * this machine. Any other name depends on a name server. */
+/* Returns whether "host:port" is on loopback. Only numeric addresses and localhost are certain to stay on this
+ * machine. Any other name depends on a name server. */
 static bool is_loopback(const char *host)
 {
     size_t n = strcspn(host, ":, ");
@@ -100,7 +100,7 @@ bool security_is_local(const char *address)
     return strncmp(address, "tcp://", 6) == 0 && is_loopback(address + 6);
 }
 
-/* Ignores what is not an address at all: the function that opens it has a better error message. */
+/* Text without a scheme is skipped, because the function that opens it gives a better error message. */
 static bool is_address(const char *text, size_t n)
 {
     const char *scheme = strstr(text, "://");

@@ -7,14 +7,16 @@
 #include <stdlib.h>
 
 enum {
-    BLOCK_REUSED = 32 << 20, /* bytes; the largest value that glibc accepts */
-    FREE_MOST = 128 << 20,   /* free bytes at the end of the heap; more than that is returned at once */
-    REST_MS = 1000,          /* after the last large row. Doubled each time, up to … */
-    REST_MAX_MS = 600000, /* … this, because answers may still be leaving, and other programs need memory too */
+    BLOCK_REUSED = 32 << 20, /* smaller blocks come from the heap; the most that glibc accepts */
+    FREE_MOST = 128 << 20,   /* malloc() returns the free end of the heap at once above this size */
+    REST_MS = 1000,          /* time from the last large row to the first malloc_trim() */
+    /* Trimming repeats, because answers that were still being sent free their memory later. The interval
+     * doubles up to this. */
+    REST_MAX_MS = 600000,
 };
 
-/* Only a daemon's one thread writes these. A program that embeds a participant does not call memory_reuse(),
- * and so only reads them. */
+/* Only a daemon's main thread writes these variables. A program that embeds a participant does not call
+ * memory_reuse(), and so only reads them. */
 static bool reuses, noted;
 static uint64_t since_ms, rest_ms = REST_MS;
 
@@ -54,7 +56,7 @@ void memory_rest(uint64_t now_ms)
 
 void memory_exhausted(const char *what)
 {
-    /* No log_line(), because not every program has started a log. */
+    /* log_line() would be silent in a program that has not called log_init(). */
     fprintf(stderr, "event=no_memory what=\"%s\"\n", what);
     abort();
 }

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* Returns the length of a character that begins with this byte; 0: none does. */
+/* Returns the length of a character that begins with this byte, or 0 for an invalid first byte. */
 static size_t announced_length(unsigned char first)
 {
     if (first < 0x80)
@@ -17,8 +17,8 @@ static bool is_continuation(char c)
     return ((unsigned char)c & 0xc0) == 0x80;
 }
 
-/* Returns the character's length, and its code point in *code. A NUL ends a character, so this reads nothing
- * after it. */
+/* Returns the character's length, and its code point in *code. Returns 0 if it is invalid, and never reads past
+ * a NUL. */
 static size_t decode(const char *p, unsigned *code)
 {
     size_t n = announced_length((unsigned char)*p);

@@ -87,7 +87,7 @@ bool ranges_add(struct ranges *r, uint64_t from, uint64_t to)
     size_t first, end;
 
     assert(from <= to);
-    /* Also finds neighbours that only touch. Neither the difference nor the sum may overflow. */
+    /* Widen the search by one on each side, without overflow, so that adjacent intervals merge too. */
     first = ranges_ending_from(r, from == 0 ? 0 : from - 1);
     end = ranges_beginning_after(r, to == UINT64_MAX ? to : to + 1);
     if (first < end) {

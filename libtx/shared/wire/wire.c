@@ -1,9 +1,8 @@
-/* wire: see wire.h. wire_field.c encodes and decodes the single fields.
+/* wire: see wire.h. wire_field.c encodes and decodes the individual fields.
  *
  * Each message has an encoder and a decoder, which name the same fields in the same order. The table at the end
  * assigns them to the message's type. After a malformed field a decoder continues with zeros; wire_decode()
- * checks for errors at the end.
- */
+ * checks for errors at the end. */
 #include "libtx/shared/wire/wire.h"
 
 #include <assert.h>

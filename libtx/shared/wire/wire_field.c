@@ -277,7 +277,7 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
     return branches;
 }
 
-/* Reads n keys. All zeros are not a key, and elsewhere would mean that no key is required. */
+/* Reads n keys. Rejects an all-zero key, because elsewhere that means that no key is required. */
 static const uint8_t *get_keys(struct wire_reader *r, const char *field, size_t n)
 {
     static const uint8_t nobody[KEY_SIZE];

@@ -12,7 +12,8 @@ void wire_put_label(struct wire_writer *w, const char *label)
         wire_put_optional(w, label != NULL && *label != '\0' ? label : NULL, NAME_LIMIT);
 }
 
-/* Rejects only what no release will ever send. Printers also replace other invisible characters. */
+/* Rejects only empty labels, ASCII control characters and invalid UTF-8, which no release sends. Other
+ * invisible characters are replaced when a label is printed. */
 static bool label_valid(const char *label)
 {
     const char *p = label;

@@ -3,7 +3,7 @@
 
 #include "libtx/shared/util/err.h"
 
-/* MANY_VERSION is that of this envelope, whatever version the messages in it have. */
+/* The envelope has its own version, independent of the messages in it. */
 enum { MANY_VERSION = 7, MANY_TYPE = 255, MANY_HEADER = 4 };
 
 void many_begin(struct buf *out)

@@ -15,7 +15,8 @@
 
 enum {
     HTTP_SWEEP_MS = 1000,
-    /* After a route, the next one waits this many times as long as it took, within the bounds below. */
+    /* To leave the loop time for commits, each request is followed by a pause of this multiple of its duration,
+     * within the bounds below. */
     HTTP_PAUSE_FACTOR = 9,
     HTTP_PAUSE_MIN_MS = 2,
     HTTP_PAUSE_MAX_MS = 100,
@@ -23,18 +24,18 @@ enum {
 
 enum visit_state {
     VISIT_FREE,
-    VISIT_OPEN,     /* it reads a request or writes an answer */
+    VISIT_OPEN,     /* libmicrohttpd is reading a request or writing an answer */
     VISIT_QUEUED,   /* suspended; its request waits for the loop */
     VISIT_ROUTED,   /* suspended; a route has its request */
     VISIT_ANSWERED, /* resumed; libmicrohttpd has not taken `response` yet */
 };
 
-/* One connection. */
+/* The state of one HTTP connection. */
 struct http_visit {
     enum visit_state state;
     struct MHD_Connection *connection;
     int fd;
-    /* libmicrohttpd's own timeout starts anew with every byte, so it would never end a trickle. */
+    /* libmicrohttpd's own timeout restarts with every byte, so it would never end a very slow request. */
     uint64_t deadline_ms;
     uint64_t ticket;
     char path[HTTP_PATH_LIMIT + 1];
@@ -78,7 +79,7 @@ static struct http_answer plain_answer(unsigned status, const char *text)
     return (struct http_answer){.status = status, .body = text, .len = strlen(text)};
 }
 
-/* NULL: out of memory. */
+/* Builds a response with all headers. Returns NULL if memory runs out. */
 static struct MHD_Response *response_new(struct http_answer a)
 {
     bool asks_for_token = a.status == MHD_HTTP_UNAUTHORIZED;
@@ -104,7 +105,7 @@ static struct MHD_Response *response_new(struct http_answer a)
     return r;
 }
 
-/* In libmicrohttpd's thread. MHD_NO closes the connection. */
+/* The following functions run in libmicrohttpd's thread. Returning MHD_NO closes the connection. */
 
 static enum MHD_Result response_send(struct MHD_Connection *c, unsigned status, struct MHD_Response *r)
 {
@@ -144,7 +145,8 @@ static bool is_authorized(const struct http_guard *g, struct MHD_Connection *c)
     return is_admitted;
 }
 
-/* Load balancers probe with HTTP/1.0 and no Host header. A browser always sends one. */
+/* Refuses a request whose headers are not acceptable. HTTP/1.0 may omit Host, as the probes of load balancers
+ * do. That is safe because a browser always sends it. */
 static enum MHD_Result check_headers(const struct http *h, struct MHD_Connection *c, const char *path,
                                      const char *method, const char *version)
 {
@@ -236,7 +238,7 @@ static void on_http_connection(void *arg, struct MHD_Connection *c, void **visit
     pthread_mutex_unlock(&h->lock);
 }
 
-/* On the loop */
+/* The following functions run on the daemon's loop. */
 
 static void visit_answer(struct http_visit *v, struct http_answer answer)
 {

@@ -32,7 +32,7 @@ static bool parse_literal(union socket_address *out, const char *host, size_t n,
     return true;
 }
 
-/* Also accepts the scheme of a browser's address, and that of the other settings. */
+/* Parses http_listen, with or without an http:// or tcp:// prefix. */
 static bool parse_listen(union socket_address *out, const char *text)
 {
     static const char any[] = "0.0.0.0";
@@ -51,7 +51,8 @@ static bool is_loopback_address(const union socket_address *a)
     return memcmp(&a->in6.sin6_addr, &in6addr_loopback, sizeof in6addr_loopback) == 0;
 }
 
-/* The characters are those of RFC 6750, 2.1. No message shows the line. */
+/* Reads a line of the token file. RFC 6750, 2.1 defines the valid characters. Errors never quote the line,
+ * because it is secret. */
 static int take_token(void *arg, char *line, unsigned number, struct tx_error *e)
 {
     struct http_guard *g = arg;
