@@ -16,7 +16,8 @@
 
 #include "coordinator/ledger/ledger.h"
 
-enum { FILE_OPERATORS = 8 /* in one message; the others follow when the ledger has these */ };
+/* Limit per message. The rest follow once the ledger has these. */
+enum { FILE_OPERATORS = 8 };
 
 /* Appends the list to `out` and returns its length. Writes nothing if there are none. */
 size_t file_operators_write(const struct keyring *file, const struct ledger *l, struct buf *out);

@@ -9,11 +9,11 @@
 
 enum {
     SETTLE_MS = 1000, /* within this time, a follower learns what is committed */
-    YOUNG_S = 86400,  /* a group younger than this may have replaced an older one that the refused program is
-                         looking for */
+    /* A younger group may have replaced the one that a refused program is looking for. */
+    YOUNG_S = 86400,
 };
 
-/* Looks up the key in the applied ledger, as server does for each request. */
+/* Looks up the key in the applied ledger, as the server does for each request. */
 static bool gate_find_caller(const struct gate *g, const uint8_t key[KEY_SIZE], struct caller *out)
 {
     const struct key_entry *entry;
@@ -120,8 +120,8 @@ static bool find_oldest(void *arg, const struct ledger_key *k)
     return true;
 }
 
-/* Sent to a program that is refused. It may have worked with another group before: a coordinator that has lost
- * its data directory begins a new one. */
+/* Describes this group to a refused program. That program may have worked with another group before: a
+ * coordinator that has lost its data directory begins a new one. */
 static struct secure_group on_group(void *ctx)
 {
     const struct gate *g = ctx;

@@ -1,10 +1,9 @@
-/* gate: this node's own key, and the decision whose connections it accepts. The ledger's keys decide; the
+/* gate: this node's own key, and the check of every key that connects to it. The ledger's keys decide; the
  * node's keys file counts only for keys that the ledger does not know.
  *
  * The node's channels call it for every handshake. It audits the programs that it refuses. After each change of
  * the ledger's keys it closes the connections of other nodes whose key was revoked. Connections of revoked
- * clients stay open, and server refuses their requests.
- */
+ * clients stay open, and the server refuses their requests. */
 #ifndef ASSENT_GATE_H
 #define ASSENT_GATE_H
 
@@ -29,8 +28,8 @@ struct gate {
     struct ledger *ahead; /* decides about nodes' keys instead of the leader's ledger; NULL: not in use */
     uint64_t ahead_last;  /* last log entry that `ahead` contains */
     uint64_t version;     /* version of the ledger's keys when gate_drop_revoked() last checked them */
-    uint64_t settled_ms;  /* uv_now() from which on an unknown key is refused with a reason; before that it gets
-                             no answer */
+    /* Until this uv_now(), an unknown key gets no answer. Later it is refused with a reason. */
+    uint64_t settled_ms;
 };
 
 struct gate_options {
@@ -45,14 +44,14 @@ struct gate_options {
 int gate_open(struct gate *g, const struct gate_options *options, struct tx_error *e);
 void gate_release(struct gate *g);
 
-/* For channels and admin. All return NULL if the node runs with `insecure`. */
+/* These return NULL if the node runs with `insecure`. */
 const struct channel_security *gate_everybody(const struct gate *g);
 const struct channel_security *gate_nodes(const struct gate *g);
 const struct keyring *gate_file(const struct gate *g);
 
-/* Sets from when on unknown keys are refused with a reason. A node that has just started, or has no leader, may
- * not have received the newest keys yet. Until it has, it stays silent instead of wrongly reporting a key as
- * unknown. */
+/* Sets when the gate starts to give unknown keys a reason for the refusal. A node that has just started, or has
+ * no leader, may not have received the newest keys yet. Until it has, it stays silent instead of wrongly
+ * reporting a key as unknown. */
 void gate_settle(struct gate *g, bool leading, bool knows_leader);
 
 /* Whether this is a trusted coordinator's key by this node's own ledger and keys file. A list that another node

@@ -16,10 +16,11 @@ enum {
     GROUP_GREETINGS = 4,     /* the keys are sent with every fourth greeting */
     GROUP_SILENCE_MS = 2000, /* after this silence a node is shown as down; nothing else depends on it */
     GROUP_COMPLAIN_MS = 60000,
-    GROUP_LOST_MS = 5000, /* without a message from any node at a new address, until it warns */
+    /* A node with a new address warns after hearing no other node for this long. */
+    GROUP_LOST_MS = 5000,
 };
 
-/* What a note contains: a byte that follows the sender's group number and log number. */
+/* The type of a note between nodes. This byte follows the sender's group id and log id. */
 enum group_note {
     NOTE_LEDGER = 1, /* the coordinators' keys of the sender's ledger */
     NOTE_FILE = 2,   /* operators of the sender's keys file */
@@ -34,10 +35,12 @@ struct group {
     struct leader *leader;
     struct group_node nodes[PEER_NODES];
     size_t n;
-    unsigned greetings;                       /* sent since the keys were last sent */
-    uint64_t impersonated_ms;                 /* time of the last log line about an impersonated node */
-    uint64_t lost_ms;                         /* when to log that no other node is heard; 0: one is */
-    uint64_t foreign_messages, complained_ms; /* requests of another group that are logged already, and when */
+    unsigned greetings;       /* greetings since the keys were last sent */
+    uint64_t impersonated_ms; /* time of the last log line about an impersonated node */
+    /* When to warn that all other nodes are silent; 0: they are not. */
+    uint64_t lost_ms;
+    /* How many messages about another group had arrived at the last warning, and when that was. */
+    uint64_t foreign_messages, complained_ms;
 };
 
 static struct group_node *node_of(struct group *g, uint64_t id)
@@ -141,8 +144,8 @@ static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
              id, text);
 }
 
-/* A single coordinator that has lost its data directory begins a new group. That agents and clients still refer
- * to the old group may be the only sign of it. */
+/* A single coordinator that has lost its data directory begins a new group. The only sign may be that agents
+ * and clients still refer to the old group. */
 static void warn_of_other_group(struct group *g)
 {
     struct leader_counters n;

@@ -1,9 +1,8 @@
 /* group: the other nodes of this node's group, and the connections to them.
  *
  * It carries replog's messages (group_send()) and learns from replog who is a member (group_members()). It
- * greets every member several times a second. Greetings tell leader where each node listens for clients, and
- * admin which nodes are up and how far behind they are.
- */
+ * greets every member several times a second. Greetings show which nodes are up, how far their logs reach, and
+ * where they listen for clients. */
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
@@ -17,8 +16,9 @@ struct group;
 struct group_options {
     uint64_t node_id;
     const char *peer_listen,
-        *peer_address;   /* NULL: no connections to other nodes; borrowed, as are the following pointers */
-    const char *clients; /* this node's address for clients */
+        /* Both are NULL if the node has no peers. All pointers in this struct are borrowed. */
+        *peer_address;
+    const char *clients;                     /* this node's address for clients */
     const struct channel_security *security; /* NULL: clear text */
     struct gate *gate; /* receives the keys that other nodes send; may be NULL in clear text */
 };
@@ -29,7 +29,7 @@ struct group_node {
     bool voter;
     bool moved;          /* this node has a new address, and the group's configuration still has the old one */
     uint64_t heard_ms;   /* uv_now() when it last sent anything; 0: never */
-    bool greeted;        /* has sent a greeting, so `last_index` is known: */
+    bool greeted;        /* it has sent a greeting, so `last_index` is valid */
     uint64_t last_index; /* end of its log, from its last greeting */
 };
 
@@ -62,9 +62,10 @@ size_t group_voters(const struct group *g);
 size_t group_live_nodes(const struct group *g, struct leader_live_node out[PEER_NODES]);
 /* Whether the node is this one, or has sent something within the last 2 seconds. */
 bool group_alive(const struct group *g, const struct group_node *n);
-/* "up", "silent" (it has missed some greetings and is probably down), or "down" (group_alive() is false). */
+/* Returns "up", "silent" (it has missed some greetings and is probably down), or "down" (group_alive() is
+ * false). */
 const char *group_state(const struct group *g, const struct group_node *n);
-/* What an operator can do if the group has no leader. */
+/* Returns advice for the operator if the group has no leader. */
 const char *group_remedy(const struct group *g);
 /* Explains to an operator why there is no leader: "node 2 (tcp://…) is unreachable, 1 of 3 reachable, 2
  * needed". */

@@ -2,7 +2,7 @@
  *
  * Nodes trust each other by the keys in the ledger, and a node applies an entry only when a leader reports it
  * as committed. But after a stop of the whole group, no leader can be elected before the nodes trust each
- * other. So without a leader, a node also goes by the entries of its log that are not applied yet.
+ * other. So without a leader, a node also uses the entries of its log that are not applied yet.
  *
  * Such an entry may never be committed. Then the node has for a while trusted, or not trusted, a key that an
  * operator was just adding or revoking.

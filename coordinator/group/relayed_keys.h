@@ -6,8 +6,7 @@
  * else, too. Two rules limit the list: it never brings back a key that the receiver knows as revoked, and it
  * counts only as long as the receiver trusts the sender without any list.
  *
- * group sends and receives the lists; gate uses them.
- */
+ * group.c sends and receives the lists, and gate.c uses them. */
 #ifndef ASSENT_RELAYED_KEYS_H
 #define ASSENT_RELAYED_KEYS_H
 

@@ -1,9 +1,8 @@
 /* restore: makes a backup the ledger of a new group with the old group's number.
  *
- * main uses it if txcoordd was started with --restore. It proposes the backup to the new group's log, piece by
- * piece; the node serves nobody before the last piece is applied. Until then a mark in the data directory says
- * that the directory must not be used, in case this process dies in between.
- */
+ * This implements txcoordd --restore. It proposes the backup to the new group's log, piece by piece; the node
+ * serves nobody before the last piece is applied. Until then a marker file in the data directory says that the
+ * directory must not be used, in case this process dies in between. */
 #ifndef ASSENT_RESTORE_H
 #define ASSENT_RESTORE_H
 
@@ -12,19 +11,19 @@
 
 struct restore;
 
-/* Looks for the mark of an unfinished restore in this directory. TX_EREFUSED: there is one; the message says
- * what to do. */
+/* Looks for the marker file of an unfinished restore in this directory. TX_EREFUSED: there is one; the message
+ * says what to do. */
 int restore_check(const char *data_dir, struct tx_error *e);
 
-/* Reads the backup from `path`, and puts the mark into data_dir, which must be empty. TX_EREFUSED (not empty),
- * TX_EIO, TX_ECORRUPT, TX_EPROTO, TX_ENOMEM. `point`: see backup_rewind(); NULL: the databases were not
+/* Reads the backup from `path`, and puts the marker file into data_dir, which must be empty. TX_EREFUSED (not
+ * empty), TX_EIO, TX_ECORRUPT, TX_EPROTO, TX_ENOMEM. `point`: see backup_rewind(); NULL: the databases were not
  * restored. A point that left a resource out is TX_EREFUSED without `allows_partial`. */
 int restore_open(struct restore **out, const char *path, const char *point, bool allows_partial,
                  const char *data_dir, struct tx_error *e);
-/* The number that the new group must have. */
+/* Returns the id that the new group must have. */
 uint64_t restore_group(const struct restore *r);
-/* Proposes all pieces. Call it when this node leads. `done` is called when all pieces are applied and the mark
- * is removed, or with the error. */
+/* Proposes all pieces. Call it when this node leads. `done` is called when all pieces are applied and the
+ * marker file is removed, or with the error. */
 void restore_run(struct restore *r, struct replog *replog, uint64_t wall,
                  void (*done)(void *arg, int rc, const struct tx_error *e), void *arg);
 /* `r` may be NULL. */

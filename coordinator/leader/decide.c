@@ -138,8 +138,8 @@ static const char *why_malformed(const struct wire_decide *m)
     return NULL;
 }
 
-/* Right after a change of leaders, living agents may not have found the new one yet. They get as long as an
- * agent may be silent. */
+/* Right after a change of leaders, live agents may not have connected to the new one yet. They get as long as
+ * an agent may be silent. */
 static bool agents_known(const struct leader *ld)
 {
     return ld->now - ld->leading_since >= ld->options.agent_timeout_ms;

@@ -11,11 +11,11 @@
 
 enum {
     IDENTITY_FRESH_MS = 10000,
-    IDENTITY_WAIT_MS = 1000,     /* a commit waits for this */
-    IDENTITY_WAITERS_LIMIT = 64, /* the others ask again with their next commit */
+    IDENTITY_WAIT_MS = 1000,     /* timeout for the agent's answer; a commit waits meanwhile */
+    IDENTITY_WAITERS_LIMIT = 64, /* further clients ask again with their next commit */
 };
 
-/* What is known about one resource. */
+/* The cached identity of one resource, and the clients that wait for it. */
 struct served_identity {
     struct leader *leader;
     const struct served_resource *served;

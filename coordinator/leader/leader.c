@@ -297,7 +297,7 @@ static void count_as_leader(struct leader *ld, const struct record *r, const str
     ld->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
     if (r->type != RECORD_DECIDE || !result->first)
         return;
-    if (result->verdict != r->decide.verdict) /* it has lost a lock */
+    if (result->verdict != r->decide.verdict) /* the ledger aborted it because it lost a lock */
         ld->counters.led.aborts[CAUSE_REFUSED]++;
     else if (result->verdict == VERDICT_COMMIT)
         ld->counters.led.commits[cause_of_decision(ld, r)]++;
@@ -314,7 +314,7 @@ static bool adopt_one(void *arg, const struct decision *decision)
     return true;
 }
 
-/* Does what the leader must do about a record that was just applied. */
+/* Updates the leader's own state after a record that was just applied. */
 static void follow_up(struct leader *ld, const struct record *r, const struct ledger_result *result)
 {
     switch (r->type) {

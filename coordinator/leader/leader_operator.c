@@ -40,7 +40,7 @@ static int operator_admit(struct leader *ld, uint64_t now, uint64_t wall, struct
 /* Resolve */
 
 /* The client may already have told the application that the transaction is committed. If the client is gone,
- * agents find out what it would have said. An operator may decide only while they have not managed that. */
+ * agents inspect the branches. An operator may decide only during that inspection. */
 static int may_resolve_staged(const struct leader *ld, const struct txid *id, struct tx_error *e)
 {
     const struct flight *f = flights_find(ld, id->session, id->sequence);
@@ -121,9 +121,9 @@ static bool is_leftover(const struct leader *ld, const struct txid *id, const st
            flights_find(ld, id->session, id->sequence) == NULL && recovery_branches_of(ld, id) == NULL;
 }
 
-/* Removes the record by logging an abort and its end: in an ended session, the record of an abort goes as
- * soon as it has ended. Both records must be in one log entry, so that nobody can be told that the
- * transaction was aborted. */
+/* Removes the record by logging an abort and its end: in an ended session, the record of an abort is dropped as
+ * soon as it has ended. Both records must be in one log entry, so that nobody can be told that the transaction
+ * was aborted. */
 static uint64_t drop_leftover(struct leader *ld, const struct txid *id)
 {
     struct record decide = {.type = RECORD_DECIDE, .session = id->session, .sequence = id->sequence};
@@ -209,8 +209,8 @@ static const struct flight *undecided_flight_in(const struct leader *ld, const c
     return NULL;
 }
 
-/* Finds a living agent that speaks against removing the resource: it serves it by its own configuration or,
- * if `prepared`, has seen prepared branches in it. */
+/* Finds a live agent that prevents removing the resource: it serves it by its own configuration or, if
+ * `prepared`, has seen prepared branches in it. */
 static const struct binding *blocking_binding(const struct leader *ld, const char *resource, bool prepared)
 {
     const struct served_resource *s;

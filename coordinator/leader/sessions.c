@@ -45,7 +45,7 @@ static void lease_add(struct leader *ld, const struct session *s)
     HASH_ADD(hh, ld->leases, id, sizeof lease->id, lease);
 }
 
-/* News */
+/* Acknowledgements */
 
 static bool covered(const struct ranges *set, const struct range *r)
 {
@@ -426,7 +426,7 @@ void sessions_proposed(struct leader *ld, uint64_t ticket)
     }
 }
 
-/* The callers ask again, and send their acknowledgements with that again. */
+/* The entry may be lost. The clients repeat their requests, including the acknowledgements. */
 void sessions_lost(struct leader *ld, uint64_t ticket)
 {
     struct lease *lease, *next;

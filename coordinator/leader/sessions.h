@@ -1,9 +1,8 @@
 /* sessions: which clients are alive, judged by when this leader last heard from them. It opens, closes and
  * expires sessions, and drops them after the retention time.
  *
- * Clients attach news to their requests: the transactions whose direct branches they have finished, and those
- * that they will not ask about again (acknowledged). That is handled here, too.
- */
+ * Clients attach two kinds of acknowledgements to their requests: transactions whose direct branches they have
+ * finished, and transactions that they will not ask about again. Only the second kind is logged. */
 #ifndef ASSENT_SESSIONS_H
 #define ASSENT_SESSIONS_H
 
@@ -19,12 +18,13 @@ void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t se
 /* Returns the session's lease and restarts its timeout. Returns NULL if the session is not open or the nonce
  * is wrong. */
 struct lease *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce);
-/* Handles the client's news. Returns true if acknowledgements of this session wait for the log. */
+/* Handles the acknowledgements in a request. Returns true if acknowledgements of this session wait for the
+ * log. */
 bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_news *news);
 
 /* Gives every open session of the ledger a lease. */
 void sessions_begin(struct leader *ld);
-/* session is 0 if it was not opened (struct ledger_result). */
+/* Answers the client after its RECORD_OPEN_SESSION was applied. `session` is 0 if the ledger refused it. */
 void sessions_opened(struct leader *ld, const struct record *r, uint64_t session);
 void sessions_ended(struct leader *ld, uint64_t session);
 /* A key was revoked, and the ledger has expired its sessions. This ends their leases. */

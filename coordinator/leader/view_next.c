@@ -124,7 +124,7 @@ static void next_staged(struct view *v)
         (unsigned long long)seconds_left(timeout, v->now - v->flight->since_ms));
 }
 
-/* Speaks of the first branch that nothing is known about. */
+/* Describes the first branch whose state is unknown. */
 static void next_inspected(struct view *v)
 {
     for (size_t i = 0; i < v->t.n_branches; i++) {

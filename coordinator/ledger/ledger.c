@@ -71,8 +71,8 @@ static void session_settle(struct ledger *l, struct session_entry *s)
         ledger_remove_session(l, s);
 }
 
-/* Removes the decision and its session if they may go. Call it after every change that may permit that; both
- * can be gone afterwards. */
+/* Removes the decision and its session if they are no longer needed. Call it after every change that may permit
+ * that; both can be gone afterwards. */
 static void decision_settle(struct ledger *l, struct decision_entry *e)
 {
     struct session_entry *s = e->session;
@@ -246,8 +246,9 @@ static bool is_branch(const struct decision_branch *b, const struct record *r)
     return b->number == r->heuristic.branch && strcmp(b->resource, r->heuristic.resource) == 0;
 }
 
-/* A known outcome stays; it replaces a hazard. A branch that is missing in the record is added. If the record
- * is full, the report is ignored: no transaction has more branches, so it is not about one of them. */
+/* A known outcome replaces a hazard, and is never replaced itself. A branch that is missing in the record is
+ * added. If the record is full, the report is ignored: no transaction has more branches, so it is not about one
+ * of them. */
 static int heuristic_note(struct ledger *l, struct decision_entry *e, const struct record *r)
 {
     struct decision_branch branches[BRANCH_LIMIT];

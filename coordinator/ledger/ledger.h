@@ -95,7 +95,7 @@ void ledger_free(struct ledger *l);
 /* Sets the group of a ledger that was created with group 0 because the node did not know it yet. */
 void ledger_set_group(struct ledger *l, uint64_t group);
 
-/* What a record has done. */
+/* The result of applying a record. */
 struct ledger_result {
     /* OPEN_SESSION: the session's number. If an open session has the same nonce, it is that one's. 0: the key
      * of its owner is revoked, or the nonce belongs to another client's session. */
@@ -114,14 +114,14 @@ struct ledger_result {
  * one changes nothing (the code describes each case). The only error is TX_ENOMEM; then the node must stop. */
 int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 
-/* What the ledger knows of a transaction. If the id has a wrong nonce, the transaction is FOREIGN. */
+/* A transaction's status in the ledger. If the id has a wrong nonce, the transaction is FOREIGN. */
 enum ledger_status {
-    STATUS_COMMIT, /* the record says so */
-    /* The record says so. Or there is none, and the session is over or the number acknowledged: then abort is
-     * presumed. */
+    STATUS_COMMIT, /* the record has the verdict COMMIT */
+    /* The record has the verdict ABORT. Or there is no record, and the session is over or the number
+     * acknowledged: then abort is presumed. */
     STATUS_ABORT,
-    STATUS_OPEN, /* there is no record and the session is open, so it may still become either */
-    /* It may become either. Neither its age nor the end of its session aborts it. */
+    STATUS_OPEN, /* there is no record and the session is open, so it may still commit or abort */
+    /* It may still commit or abort. Neither its age nor the end of its session aborts it. */
     STATUS_STAGED,
     /* Finished and acknowledged, or past the retention time. Only ledger_outcome() returns this. */
     STATUS_FORGOTTEN,
@@ -133,9 +133,10 @@ enum ledger_status {
     STATUS_LOST,
 };
 
-/* Returns what must happen to a branch that was found prepared (docs/architecture.md, "Recovery"). */
+/* Returns what must happen to a prepared branch that a scan has discovered (docs/architecture.md,
+ * "Recovery"). */
 enum ledger_status ledger_branch_status(const struct ledger *l, const struct txid *id);
-/* Returns the outcome for somebody who asks. It never says "aborted" if the outcome is only no longer known. */
+/* Returns the outcome for a look-up. It never reports a forgotten outcome as an abort. */
 enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id);
 
 /* Returns whether this ledger was ever restored from a backup. */

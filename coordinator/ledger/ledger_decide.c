@@ -1,5 +1,5 @@
-/* ledger_decide: the write-once register. It says what a proposal is answered, and whether it makes a record
- * or replaces a staged one. */
+/* ledger_decide: the write-once register. It determines the answer to a proposal, and whether the proposal
+ * creates a record or replaces a staged one. */
 #include "coordinator/ledger/ledger.h"
 
 #include <assert.h>
@@ -42,11 +42,10 @@ static int decision_make(struct ledger *l, uint64_t index, const struct record *
 
 /* ◆ Returns whether the record may decide a staged transaction.
  *
- * All its branches may be prepared, and its application may have been told that it is committed. So nobody
- * may abort it without having looked: not a leader that proposed the abort before it knew of the stage, and
- * not one that did so because of the branches' age. The client requests an abort only if it has told nobody
- * of a commit. An inspection does so if it has seen a branch that never can be prepared.
- */
+ * All its branches may be prepared, and its application may have been told that it is committed. So an ABORT
+ * that ignores the state of the branches must fail: one that a leader proposed before it knew of the stage, or
+ * because of the branches' age. The client requests an abort only if it has told nobody of a commit. An
+ * inspection does so if it has seen a branch that never can be prepared. */
 static bool decides_staged(const struct record *r)
 {
     switch ((enum origin)r->decide.origin) {
@@ -117,9 +116,8 @@ static int decide_first(struct ledger *l, uint64_t index, const struct record *r
     return lock != NULL ? decide_without_lock(l, index, r, lock) : decision_make(l, index, r);
 }
 
-/* ◆ The lost log may have a decision that somebody was told of. So only an operator may decide by what is
- * left, or an inspection that has seen that the transaction began after the restore: then there is no such
- * decision. */
+/* ◆ The lost log may contain a decision that a client has seen. So only an operator may decide. The exception
+ * is an ABORT for a transaction that began after the restore, which the lost log cannot contain. */
 static bool decides_lost(const struct record *r)
 {
     return r->decide.origin == ORIGIN_OPERATOR ||

@@ -1,8 +1,8 @@
 /* ledger_locks: ties named locks to decisions and sessions (docs/architecture.md, "Locks").
  *
- * No record of its own releases a lock. A locker with a decision ends when all its branches are finished. Any
- * other ends when it can no longer commit: its client has acknowledged its number, or its session is over.
- */
+ * There is no record type for releasing a lock. A locker with a decision ends when all its branches are
+ * finished. Any other ends when it can no longer commit: its client has acknowledged its number, or its session
+ * is over. */
 #include "coordinator/ledger/ledger_table.h"
 
 #include <utlist.h>

@@ -23,9 +23,9 @@
 
 /* Far more than the sessions that can be opened, or the changes of keys that can be made, after a backup. */
 #define RESTORE_GAP (1ULL << 32)
-/* No group ever reaches this number of sessions, whatever it was restored from and how often. */
+/* A backup's counters must be below this. No group reaches it, however often it is restored. */
 #define RESTORE_LIMIT (1ULL << 62)
-/* Nor this one, whatever happens after a restore. */
+/* A snapshot's counters must be below this. No group reaches it, even after restores. */
 #define LEDGER_NUMBER_LIMIT (1ULL << 63)
 
 /* Far more sessions than can be opened in a millisecond. (So until 2039 a session's number fits into a
@@ -485,9 +485,8 @@ bool ledger_may_begin(const struct ledger *l)
  * RESTORE_LIMIT.
  *
  * The result depends on the time of the restore, because the same backup may have been restored before. Then
- * numbers behind the fixed gap were used, too, and their log is lost as well. If the clock is off by
- * millennia, only the gap counts.
- */
+ * numbers beyond the fixed gap were used, too, and their log is lost as well. If the clock is off by millennia,
+ * only the gap counts. */
 static uint64_t first_after_restore(uint64_t next, uint64_t at_ms)
 {
     uint64_t after_gap = next + RESTORE_GAP, by_time = at_ms << RESTORE_PER_MS_BITS;

@@ -33,8 +33,8 @@ struct session_entry {
 struct decision_entry {
     struct decision d; /* its strings and d.branches are in this allocation */
     struct session_entry *session;
-    /* RECORD_HEURISTIC made this record when the outcome was no longer known. It means ABORT for branches,
-     * but it does not answer questions for the outcome. */
+    /* RECORD_HEURISTIC made this record when the outcome was no longer known. It means ABORT for branches, but
+     * it does not answer look-ups. */
     bool presumed;
     struct decision_entry *prev, *next;
     UT_hash_handle hh; /* by d.id.session, d.id.sequence */
@@ -137,7 +137,7 @@ bool ledger_never_opened(const struct ledger *l, uint64_t session);
 /* Returns the session; NULL if its outcomes are no longer known because it is gone or its retention time is
  * over. */
 struct session_entry *ledger_known_session(const struct ledger *l, uint64_t id);
-/* Returns whether the transaction may have a decision in the log that was lost behind a backup. If it was
+/* Returns whether the transaction may have a decision in the log that was lost after the backup. If it was
  * acknowledged before the backup, it has none there. */
 bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence);
 /* Returns whether the transaction was staged when the backup was made. Then its decision, if there was one,
@@ -165,8 +165,8 @@ int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms)
  * "A decision is a write-once register in the log"). */
 bool ledger_decision_may_go(const struct decision_entry *e);
 bool ledger_session_may_go(const struct session_entry *s);
-/* Removes those of the session's records that may go, and then possibly the session. Call it after a change
- * of the session's state. */
+/* Removes those of the session's records that are no longer needed, and then possibly the session. Call it
+ * after a change of the session's state. */
 void ledger_settle_session(struct ledger *l, struct session_entry *s);
 
 /* ledger_rewind.c: for a restore to a restore point. After TX_ENOMEM, the ledger can only be freed. */

@@ -64,8 +64,8 @@ static bool ranges_valid(const struct range *ranges, size_t n)
     return true;
 }
 
-/* Without branches, "all are prepared" would always be true. Whether a remote branch is prepared, nobody
- * could find out. */
+/* Without branches, "all are prepared" would always be true. For a remote branch, recovery could not establish
+ * whether it is prepared. */
 static bool staged_valid(const struct record *r)
 {
     for (size_t i = 0; i < r->decide.n_branches; i++) {

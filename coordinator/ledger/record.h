@@ -19,11 +19,10 @@
  * owner. Version 4 added the verdict STAGED and the origin INSPECTION to DECIDE. Version 5 added GRANT_KEY.
  * Version 6 added RESTORE with a rewound snapshot. Version 7 added LOCK and BREAK_LOCK.
  *
- * A node stops at an entry that is newer than itself. So an entry has the lowest version that knows all its
- * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If
- * an older node would read or apply something differently, make it a new type of record, never a new field of
- * an old one.
- */
+ * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
+ * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If an
+ * older node would read or apply something differently, make it a new type of record, never a new field of an
+ * old one. */
 enum {
     RECORD_COMMON = 4, /* the previous release can read it */
     RECORD_GRANTS = 5,

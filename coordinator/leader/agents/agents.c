@@ -15,7 +15,8 @@
 #include "coordinator/leader/base/trust.h"
 #include "libtx/shared/log/crash.h"
 
-enum { WORK_MESSAGES = 16 /* to one agent, in one turn of the event loop */ };
+/* Limit of messages to one agent in one turn of the event loop. */
+enum { WORK_MESSAGES = 16 };
 
 void agents_locate(struct leader *ld, const struct reply_to *from, const struct wire_locate *m)
 {
@@ -247,8 +248,8 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
     return a;
 }
 
-/* Returns false if a living agent with a key of another name uses this name. If that agent is gone, the name
- * is free. Its bindings are not, because they were granted to its key, so the agent is removed. Sets *a to the
+/* Returns false if a live agent with a key of another name uses this name. If that agent is gone, the name is
+ * free. Its bindings are not, because they were granted to its key, so the agent is removed. Sets *a to the
  * agent that continues under this name, or to NULL. */
 static bool name_is_free(struct leader *ld, const struct caller *caller, const char *name,
                          struct known_agent **a)
@@ -345,7 +346,7 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
         answer_pull(ld, a, queues_take(ld, a, ld->items));
 }
 
-/* The end */
+/* Losing the lead */
 
 void agents_clear(struct leader *ld, bool notify)
 {

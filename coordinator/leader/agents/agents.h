@@ -2,9 +2,8 @@
  *
  * A PULL is the request that an agent keeps open to get work. The leader answers it every time there is work,
  * until the agent's next PULL replaces it, so work never waits for a PULL. Work for a resource goes to its
- * first living agent, which is also the one that clients send statements to. If that failed, any agent of the
- * resource may take it.
- */
+ * first live agent, which is also the one that clients send statements to. If that failed, any agent of the
+ * resource may take it. */
 #ifndef ASSENT_AGENTS_H
 #define ASSENT_AGENTS_H
 
@@ -24,7 +23,7 @@ const char *agents_proof(const struct leader *ld, const struct txid *id, uint16_
 
 /* The clients' keys have changed: sends them to the agents. */
 void agents_keys_changed(struct leader *ld);
-/* Likewise. Agents with keys of this name may now serve more resources, and are asked for their list again. */
+/* Agents with keys of this name may now serve more resources. Asks them to list their resources again. */
 void agents_granted(struct leader *ld, const char *key_name);
 /* Removes the agent with this key; its work goes to the next agent. Also sends the changed keys to the
  * others. */

@@ -93,7 +93,7 @@ void bindings_move_last(struct known_agent *a)
     }
 }
 
-/* What agents report */
+/* Agents' lists of resources */
 
 bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                           const struct wire_pull *m)
@@ -174,7 +174,7 @@ void bindings_take(struct leader *ld, struct known_agent *a, const struct caller
     a->introduced = true;
 }
 
-/* What the log says */
+/* Applied records */
 
 void bindings_resource_added(struct leader *ld, const char *name)
 {

@@ -1,10 +1,11 @@
-/* bindings: which agents serve which resource, in the order in which they came. */
+/* bindings: which agents serve which resource. A binding links one agent to one resource. A resource's bindings
+ * are in the order in which its agents connected. */
 #ifndef ASSENT_BINDINGS_H
 #define ASSENT_BINDINGS_H
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Returns the resource as agents serve it; creates it if necessary. */
+/* Returns the leader's state for the resource, and creates it if necessary. */
 struct served_resource *bindings_get_resource(struct leader *ld, const char *resource);
 /* Returns the binding of the agent that gets the resource's work first; NULL if none of its agents is alive. An
  * agent that listens for statements comes before one that does not, because only that one can prepare a
@@ -18,8 +19,8 @@ struct binding *bindings_first_of(const struct leader *ld, const struct served_r
  * the resource (definitions_update()). */
 bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                           const struct wire_pull *m);
-/* Gives the agent a binding at each resource in its list that its key permits, and frees its other bindings. An
- * empty list changes nothing. */
+/* Binds the agent to each resource in its list that its key permits, and frees its other bindings. An empty
+ * list changes nothing. */
 void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
                    const struct wire_pull *m);
 /* Moves the agent behind the others at all its resources. Call it when the agent was silent: clients now send
@@ -32,7 +33,7 @@ void bindings_resource_added(struct leader *ld, const char *name);
 void bindings_resource_changed(struct leader *ld, const char *name);
 /* Asks the resource's agents to send their lists of resources again. */
 void bindings_resource_removed(struct leader *ld, const char *name);
-/* The proposed entry with this ticket was lost. */
+/* The entry `ticket` was lost. Allows the resources in it to be proposed again. */
 void bindings_lost(struct leader *ld, uint64_t ticket);
 void bindings_clear(struct leader *ld);
 

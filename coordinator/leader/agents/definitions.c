@@ -3,7 +3,8 @@
 
 #include <string.h>
 
-enum { DEFINITION_NONE = 1 /* the mark that stands for no definition */ };
+/* Marks are hashes of definitions. This one means that there is no definition. */
+enum { DEFINITION_NONE = 1 };
 
 /* FNV-1a (Fowler, Noll, Vo), 64 bits. */
 static uint64_t hash_text(uint64_t h, const char *s)
@@ -21,8 +22,8 @@ static uint64_t mark_of(const struct ledger_resource *r)
     return h > DEFINITION_NONE ? h : h + 2;
 }
 
-/* Returns the definition that the agent in this binding must have. An agent's own settings take precedence,
- * unless it opened the resource as another kind than the registry's. */
+/* Returns the definition that the agent must have. An agent's own settings take precedence, unless it opened
+ * the resource as another kind than the registry's. */
 static struct wire_definition definition_for(const struct leader *ld, const struct binding *binding)
 {
     const struct ledger_resource *r = ledger_get_resource(ld->ledger, binding->served->name);

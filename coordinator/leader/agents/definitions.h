@@ -1,12 +1,12 @@
-/* definitions: what the registry says about the resources that an agent serves: which agents must be sent a
- * definition, and which of them may work there. */
+/* definitions: sends agents the kind and settings that the registry has for their resources, and checks that
+ * they have opened each resource as that kind. */
 #ifndef ASSENT_DEFINITIONS_H
 #define ASSENT_DEFINITIONS_H
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Decides whether the agent in this binding may get work there, and whether it must be sent the definition.
- * Call it whenever the agent or the registry has changed. */
+/* Decides whether the agent may get work for this resource, and whether it must be sent the definition. Call it
+ * whenever the agent or the registry has changed. */
 void definitions_update(struct leader *ld, struct binding *binding);
 bool definitions_due(const struct known_agent *a);
 /* Puts the definitions that the agent must be sent into ld->definitions, and returns how many there are. If

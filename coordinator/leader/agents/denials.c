@@ -8,8 +8,9 @@
 #include "coordinator/access/access.h"
 
 enum {
-    DENIAL_LIMIT = 256, /* Resources. Further denials are reported to the agent only. */
-    DENIAL_LIST = 120,  /* bytes for resources' names in a message */
+    /* Limit of recorded denials. Only the agent learns of further ones. */
+    DENIAL_LIMIT = 256,
+    DENIAL_LIST = 120, /* bytes for resources' names in a message */
 };
 
 static void denial_free(struct leader *ld, struct denied_resource *n)

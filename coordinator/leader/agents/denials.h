@@ -6,7 +6,7 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Notes which of its resources the agent may not serve, and answers that. */
+/* Records the offered resources that the agent may not serve, and sends it an error that names them. */
 void denials_take(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                   const struct wire_pull *m);
 /* Returns why an agent that offers the resource may not serve it; NULL if there is no such agent. */

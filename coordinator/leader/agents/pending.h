@@ -1,5 +1,5 @@
-/* pending: operators' requests that wait for something: proposals that are under way, and questions to agents.
- * The callback of each is called once. */
+/* pending: requests that complete through a callback: operators' proposals, which wait for the log, and
+ * inquiries, which wait for an agent's answer. Each callback runs once. */
 #ifndef ASSENT_PENDING_H
 #define ASSENT_PENDING_H
 
@@ -7,8 +7,8 @@
 
 /* Returns whether PENDING_LIMIT is reached. */
 bool pending_is_full(const struct leader *ld);
-/* Calls `done` when the entry `ticket` is applied or lost. In the result, the caller may still fill in which
- * verdict `done` gets. */
+/* Calls `done` when the entry `ticket` is applied or lost. The caller may set the verdict for `done` in the
+ * returned struct. */
 struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket, leader_done_cb done,
                                               void *arg);
 void pending_proposed(struct leader *ld, uint64_t ticket, bool committed);

@@ -1,8 +1,8 @@
 /* queues: the work that waits for agents, by resource, and the work that they are doing.
  *
- * Each resource has three queues. The first is for work that somebody waits for or that only one agent can
- * do. Then comes work for the resource's first living agent, and last, work that was tried before, which any
- * of its agents may take.
+ * Each resource has three queues. The first is for work that somebody waits for or that only one agent can do.
+ * Then comes work for the resource's first live agent, and last, work that was tried before, which any of its
+ * agents may take.
  *
  * For the last two queues the amount of work under way is limited. So an agent that comes back after an
  * outage gets work as fast as it finishes it, and none of its resources waits for another. Work counts as

@@ -24,9 +24,8 @@
  *                       └─────────────▶ DECIDING ◀───────────┘
  *
  * In NEW and PREPARING the verdict is open, and any doubt makes it ABORT. In STAGED and INSPECTING it is open
- * too, but the client may already know that it is COMMIT. So only those can make it ABORT who know that a
- * branch is not prepared, or who may decide for the client. From DECIDING on, the log says what the verdict is.
- */
+ * too, but the client may already know that it is COMMIT. So ABORT needs the client, an operator, or proof that
+ * a branch is not prepared. From DECIDING on, the log says what the verdict is. */
 #include "coordinator/leader/base/commit.h"
 
 #include <assert.h>

@@ -1,9 +1,8 @@
 /* commit: the state machine of one transaction at the leader: prepare, decide, finish. Pure.
  *
- * The caller feeds it events (a vote, a decision that stands, a report) and carries out the actions that it
- * returns, a set of enum commit_action. It lives only as long as this node leads. What must outlive it is in
- * the ledger; a new leader starts from there, with COMMIT_STANDS or COMMIT_HELD.
- */
+ * The caller feeds it events (a vote, a logged decision, a report) and carries out the actions that it returns,
+ * a set of enum commit_action. It lives only as long as this node leads. All durable state is in the ledger; a
+ * new leader starts from there, with COMMIT_STANDS or COMMIT_HELD. */
 #ifndef ASSENT_COMMIT_H
 #define ASSENT_COMMIT_H
 
@@ -16,35 +15,34 @@
 enum commit_state {
     COMMIT_NEW,
     COMMIT_PREPARING, /* waits for the votes of remote branches */
-    COMMIT_STAGING,   /* a record that the transaction is staged is proposed */
-    /* It is staged: it is committed as soon as every branch is prepared. The client knows first that they
-     * are. */
+    COMMIT_STAGING,   /* waits for the staged record to be logged */
+    /* The transaction commits as soon as every branch is prepared. The leader waits for the client to confirm
+     * that. */
     COMMIT_STAGED,
-    /* It is staged, and its client says nothing; agents check which branches are prepared. */
+    /* The client of a staged transaction is silent, so agents check which branches are prepared. */
     COMMIT_INSPECTING,
-    COMMIT_DECIDING,  /* a verdict is proposed */
-    COMMIT_RESOLVING, /* a decision stands, and the branches are being finished */
+    COMMIT_DECIDING,  /* waits for the proposed verdict to be logged */
+    COMMIT_RESOLVING, /* the decision is logged, and the branches are being finished */
     COMMIT_ENDING,    /* every branch is finished; the end must be logged */
     COMMIT_OVER,
 };
 
 enum commit_event {
-    COMMIT_ASKED,  /* the client requests the commit, and nothing speaks against it */
-    COMMIT_STAGE,  /* the client requests that it be staged, and nothing speaks against it */
+    COMMIT_ASKED,  /* the client requests the commit, and the leader's checks have passed */
+    COMMIT_STAGE,  /* the client requests staging, and the leader's checks have passed */
     COMMIT_CHOSEN, /* the verdict needs no votes: it is an abort, or an operator's decision */
     /* A branch voted yes or read-only. If staged: the branch is prepared. */
     COMMIT_VOTED,
     /* A branch voted no. If staged: it is not prepared and never will be. */
     COMMIT_REFUSED,
     COMMIT_OVERDUE, /* a vote did not come in time */
-    COMMIT_DOUBTED, /* its session, or its timeout, is over while it is staged */
-    /* The ledger says that it is staged, and has no decision. The caller has taken over the branches from
-     * there. */
+    COMMIT_DOUBTED, /* a staged transaction has timed out, or its session has ended */
+    /* The ledger has a staged record and no decision. The caller has copied the record's branches. */
     COMMIT_HELD,
-    /* The ledger has a decision. The caller has taken over the branches from there. */
+    /* The ledger has a decision. The caller has copied the record's branches. */
     COMMIT_STANDS,
     COMMIT_PRESUMED, /* there is no decision and never will be one: it is aborted */
-    COMMIT_LOST,     /* nobody knows how a proposal ended */
+    COMMIT_LOST,     /* it is unknown whether a proposal reached the log */
     COMMIT_REPORTED, /* a branch is finished, in whatever way */
     COMMIT_ENDED,    /* the end is logged */
 };
@@ -59,7 +57,7 @@ enum commit_action {
     COMMIT_DO_ANSWER = 8,    /* answer requests that wait for the decision */
     COMMIT_DO_HAND_OUT = 16, /* have agents finish branches */
     COMMIT_DO_COMPLETE = 32, /* answer requests that wait for completion, if it is reached */
-    COMMIT_DO_END = 64,      /* have the end logged, without hurry */
+    COMMIT_DO_END = 64,      /* log the end record with a later entry */
     COMMIT_DO_DROP = 128,    /* forget the transaction */
 };
 
@@ -68,7 +66,7 @@ enum commit_branch_state {
     BRANCH_VOTED_YES,       /* prepared by its client (direct), or voted yes (remote) */
     BRANCH_VOTED_READ_ONLY, /* it wrote nothing and has ended */
     BRANCH_VOTED_NO,        /* it voted no and has rolled back */
-    BRANCH_FINISHING,       /* a decision stands and must be carried out */
+    BRANCH_FINISHING,       /* the decision is logged and must be carried out */
     BRANCH_DONE,            /* carried out, or ended against the decision (heuristic) */
 };
 
@@ -83,7 +81,7 @@ struct commit_branch {
 
 struct commit {
     enum commit_state state;
-    /* As requested, then as proposed, then as it stands; may be VERDICT_STAGED. */
+    /* First the requested verdict, then the proposed one, and finally the logged one. May be VERDICT_STAGED. */
     enum verdict verdict;
     bool agents_finish; /* agents finish direct branches too */
     size_t n;
@@ -103,8 +101,8 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
 unsigned commit_step(struct commit *c, enum commit_event event);
 /* Returns whether the table lists this pair. */
 bool commit_allowed(enum commit_state state, enum commit_event event);
-/* Gives the rows of the table, for tests; returns false behind the last one. After a step, struct commit's
- * `why` is the `reason` of the row that was taken. */
+/* Returns row `i` of the table, for tests, or false after the last one. After a step, struct commit's `why` is
+ * the `reason` of the row that was taken. */
 struct commit_row {
     enum commit_state state, next;
     enum commit_event event;
@@ -118,7 +116,7 @@ struct commit_branch *commit_find(const struct commit *c, uint16_t number, const
 bool commit_staged(const struct commit *c);
 
 /* Takes a branch's vote: BRANCH_VOTED_YES (with its proof, which may be NULL), BRANCH_VOTED_READ_ONLY or
- * BRANCH_VOTED_NO. Returns the actions. If an abort stands already, a "no" also means that the branch is
+ * BRANCH_VOTED_NO. Returns the actions. If ABORT is logged already, a "no" also means that the branch is
  * finished. */
 unsigned commit_vote(struct commit *c, struct commit_branch *b, enum commit_branch_state vote,
                      const char *proof);
@@ -127,8 +125,8 @@ unsigned commit_report(struct commit *c, struct commit_branch *b);
 /* The client has finished all direct branches. Returns the actions. */
 unsigned commit_report_direct(struct commit *c);
 
-/* Returns whether a WAIT_COMPLETED can be answered: a decision stands, and agents have finished all branches
- * that they must finish. */
+/* Returns whether a WAIT_COMPLETED can be answered: the decision is logged, and agents have finished all
+ * branches that they must finish. */
 bool commit_completed(const struct commit *c);
 
 /* Writes the branches that the proposed verdict concerns to `out`, which has room for c->n, and returns how

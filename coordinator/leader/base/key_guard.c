@@ -23,8 +23,8 @@ size_t key_guard_count(const struct leader *ld, unsigned role, const uint8_t *ex
     return c.n;
 }
 
-/* An operator who asks with another key certainly has that one. Nobody knows whether the remaining operators'
- * keys are still in anybody's hands. */
+/* A request with another key proves that an operator keeps access. A key in the ledger does not, because its
+ * private half may be lost. */
 static int leaves_operators(const struct leader *ld, const struct leader_revocation *r, const char *name,
                             struct tx_error *e)
 {
@@ -44,11 +44,11 @@ static int leaves_operators(const struct leader *ld, const struct leader_revocat
                    name);
 }
 
-/* What would become of the nodes without the key. */
+/* The nodes that could still take part after the key is revoked. */
 struct nodes_left {
     uint64_t user; /* a node that uses it; 0: none */
     size_t up;     /* nodes that are up and use another one */
-    /* Those, and the nodes that are down and could come back with a key that no other node uses. */
+    /* The nodes in `up`, plus those that are down and could come back with a key that no other node uses. */
     size_t able;
 };
 
@@ -78,7 +78,7 @@ static struct nodes_left count_nodes(const struct leader *ld, const struct leade
     return left;
 }
 
-/* If no majority of the nodes can speak to each other, nothing can be committed any more, not even a new
+/* If no majority of the nodes can connect to each other, nothing can be committed any more, not even a new
  * key. */
 static int leaves_coordinators(const struct leader *ld, const struct leader_revocation *r, const char *name,
                                struct tx_error *e)

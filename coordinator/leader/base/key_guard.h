@@ -1,4 +1,4 @@
-/* key_guard: decides whether a key may be revoked. The nodes must keep the keys that they need to speak to
+/* key_guard: decides whether a key may be revoked. The nodes must keep the keys that they need to connect to
  * each other, and an operator must be left. A key that nobody uses does not make up for one that is in use.
  * Pure: it looks only at the ledger and at the request. */
 #ifndef ASSENT_KEY_GUARD_H
@@ -8,8 +8,9 @@
 
 /* Counts the active keys with this role, except `except` (NULL: all count). */
 size_t key_guard_count(const struct leader *ld, unsigned role, const uint8_t *except);
-/* TX_EREFUSED: without this key no majority of the nodes could speak to each other; `force` does not help
- * then. Without `force` also: one node could not speak to the others, or perhaps no operator would be left. */
+/* TX_EREFUSED: without this key no majority of the nodes could connect to each other; `force` does not help
+ * then. Without `force` also: one node could not connect to the others, or perhaps no operator would be
+ * left. */
 int key_guard(const struct leader *ld, const struct ledger_key *key, const struct leader_revocation *revocation,
               struct tx_error *e);
 

@@ -6,8 +6,9 @@
  * (leader_flush()). The server passes it decoded requests and sends its answers; the replicated log calls it
  * with committed entries.
  *
- * Apart from the ledger, everything here is lost when this node stops leading. Clients and agents send it
- * again to the next leader.
+ * Every node has a struct leader, but on a follower it only applies entries and answers look-ups. Apart from
+ * the ledger, everything here is lost when this node stops leading. Clients and agents send it again to the
+ * next leader.
  *
  * The leader does no I/O, reads no clock and writes no log lines, so the daemon and the simulator run the
  * same code. Time is an argument, in milliseconds: `now` is monotonic, `wall` counts since 1970.
@@ -110,9 +111,9 @@ void leader_set_node_version(struct leader *ld, uint64_t id, unsigned version);
 
 const struct ledger *leader_ledger(const struct leader *ld);
 bool leader_is_active(const struct leader *ld);
-/* The leader's address for clients; "" if unknown. */
+/* Returns the current leader's address for clients; "" if unknown. */
 const char *leader_address(const struct leader *ld);
-/* 0 if unknown. */
+/* Returns the current leader's node id; 0 if unknown. */
 uint64_t leader_node_id(const struct leader *ld);
 
 /* A branch of a transaction, as far as the leader knows it. */
@@ -130,8 +131,8 @@ struct leader_branch {
     uint64_t prepared_ms;
 };
 
-/* A transaction. It is in flight, or has a record in the ledger, or agents have found it prepared without
- * either: then it is in doubt and waits for its client. Borrowed during the callback. */
+/* A transaction. It is in flight or has a record in the ledger. If only agents' scans know of it, it is in
+ * doubt and waits for its client. Borrowed during the callback. */
 struct leader_transaction {
     struct txid id;
     /* "open" (its client reports it as old), "preparing", "staging", "staged", "inspecting" (staged, and agents
@@ -156,8 +157,8 @@ struct leader_transaction {
     bool left_to_operator;
 };
 
-/* Calls f for each transaction, ordered by session and sequence number, starting behind `after` (NULL: from
- * the first), until f returns false. */
+/* Calls f for each transaction, ordered by session and sequence number, starting after `after` (NULL: from the
+ * first), until f returns false. */
 void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *after,
                              bool (*f)(void *arg, const struct leader_transaction *t), void *arg);
 /* Calls f for this transaction only. Returns false if nothing is known of it. */
@@ -174,7 +175,7 @@ struct leader_resource {
     /* Wall clock; altered_ms is 0 if it was never altered. */
     uint64_t added_ms, altered_ms;
     bool alive, up;
-    /* How many living agents serve it; `agent` is the first of them. */
+    /* How many live agents serve it; `agent` is the first of them. */
     uint32_t agents;
     uint32_t in_doubt;
     /* heard_ms: time since the agent's last message. */
@@ -186,13 +187,13 @@ struct leader_resource {
     /* Why an agent that offers this resource may not serve it; NULL if there is no such agent. */
     const char *denied;
 };
-/* What a user must start to serve a resource of this kind, to complete the message "start %s". kind: NULL if
- * unknown. */
+/* Returns what a user must start to serve a resource of this kind, to complete the message "start %s". kind:
+ * NULL if unknown. */
 const char *leader_server_of(const char *kind);
 /* The name of an agent that two running agents use; NULL if there is none. */
 const char *leader_clashing_name(struct leader *ld, uint64_t now);
 struct leader_name_clash {
-    /* Those of the agent that started later. Valid until the next call of the leader. */
+    /* These belong to the agent that started later. Valid until the next call of the leader. */
     const char *name, *address;
 };
 /* Returns the next duplicate name to log, or false. Each name is returned once, and again only if a single
@@ -209,7 +210,8 @@ struct leader_denial {
 bool leader_take_denial(struct leader *ld, struct leader_denial *out);
 void leader_each_resource(struct leader *ld, uint64_t now,
                           bool (*f)(void *arg, const struct leader_resource *r), void *arg);
-/* Only the resources in the ledger. It looks at no transaction, so `unfinished` is not valid. */
+/* Like leader_each_resource(), but only for the resources in the ledger. It looks at no transaction, so
+ * `unfinished` is not valid. */
 void leader_each_listed_resource(struct leader *ld, uint64_t now,
                                  bool (*f)(void *arg, const struct leader_resource *r), void *arg);
 
@@ -218,8 +220,8 @@ void leader_each_listed_resource(struct leader *ld, uint64_t now,
  * other rights, if another change of the keys is under way, or if this node does not lead. */
 bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry *entry);
 
-/* A living session or agent that has not been sent the coordinators' keys since the ledger's keys reached a
- * given version. It does not trust a node that uses a newer key. */
+/* A live session or agent that has not been sent the coordinators' keys since the ledger's keys reached a given
+ * version. It does not trust a node that uses a newer key. */
 struct leader_stale_peer {
     uint64_t session; /* 0 for an agent */
     const char *name; /* the application's or the agent's name */
@@ -229,14 +231,14 @@ void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
 
 /* Milliseconds since this leader last heard of the session. */
 uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session);
-/* The limit because of which this node refused a request within the last `within_ms`; NULL if it refused
- * none. Borrowed until the next call of the leader. */
+/* Returns the message of the last limit that made this node refuse a request within `within_ms`, or NULL.
+ * Borrowed until the next call of the leader. */
 const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t within_ms);
 
-/* Proposes an operator's decision. `done` is called once, later: with TX_OK and the verdict that stands,
- * which may differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is
- * not called. TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also
- * TX_ENOTFOUND, TX_EBUSY, TX_ENOTLEADER. */
+/* Proposes an operator's decision. `done` is called once, later: with TX_OK and the final verdict, which may
+ * differ from the requested one, or with TX_EUNKNOWN. If this function returns an error, `done` is not called.
+ * TX_EREFUSED: the transaction is decided already, or its client is still working on it. Also TX_ENOTFOUND,
+ * TX_EBUSY, TX_ENOTLEADER. */
 typedef void (*leader_done_cb)(void *arg, int rc, enum verdict stands);
 int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    leader_done_cb done, void *arg, struct tx_error *e);
@@ -300,9 +302,9 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
                       const struct leader_revocation *revocation, leader_done_cb done, void *arg,
                       struct tx_error *e);
 
-/* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the
- * agent's JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not
- * called. TX_ENOTFOUND: no living agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
+/* Sends a question to an agent of the resource (WORK_INQUIRE). `answer` is called once, later, with the agent's
+ * JSON, or with NULL if it did not answer in time. If this function returns an error, `answer` is not called.
+ * TX_ENOTFOUND: no live agent serves the resource. Also TX_EBUSY, TX_ENOTLEADER. */
 typedef void (*leader_answer_cb)(void *arg, const char *json);
 struct leader_inquiry {
     const char *resource, *question;
@@ -312,9 +314,9 @@ struct leader_inquiry {
 int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e);
 
-/* The name of a living agent that serves the resource by its own configuration; NULL if there is none. */
+/* The name of a live agent that serves the resource by its own configuration; NULL if there is none. */
 const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource);
-/* Calls f with the name of each living agent that serves the resource or tries to. */
+/* Calls f with the name of each live agent that serves the resource or tries to. */
 void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg);
 
@@ -333,7 +335,7 @@ struct leader_counters {
     /* A transaction that was staged counts in `staged`, and again in `committed` or `aborted`. */
     uint64_t requests, lookups, staged, committed, aborted, entries, records, sessions_opened, sessions_expired,
         recovered, heuristic, deadlocks;
-    /* strangers: messages about transactions of another group. foreign_group: the group of the last one. */
+    /* Counts messages about another group's transactions, and names the group of the last one. */
     uint64_t foreign_messages, foreign_group;
     size_t in_flight, agents;
     uint64_t answers;

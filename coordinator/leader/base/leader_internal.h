@@ -58,9 +58,9 @@ enum {
     KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without work */
     /* An agent that has sent no PULL for this long gets no more work. A healthy one renews it every 2 s. */
     PULL_OPEN_MS = 2500,
-    APPEAR_MS = 3000,      /* by then every living agent has found a new leader */
+    APPEAR_MS = 3000,      /* time for all running agents to connect to a new leader */
     INQUIRY_MS = 3000,     /* how long an agent may take to answer a question */
-    DISCOVERED_MS = 30000, /* a found branch is forgotten when no scan has seen it for this long */
+    DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */
     /* A longer pause between two ticks means that the process was stopped, or its machine slept. */
     STANDSTILL_MS = 2000,
     /* How often the leader looks for sessions whose retention time is over. */
@@ -76,14 +76,14 @@ enum work_for {
     FOR_NAMED, /* only the agent whose name is in `who` */
 };
 
-/* Where the work is now, see queues.h. */
+/* The list that the work is in; see queues.h. */
 enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLACES };
 
 /* One piece of work for an agent. It waits in its resource's queue and is sent; if no report comes, its owner
  * queues it again. The owner also owns the strings. */
 struct work {
     struct work *prev, *next; /* in served->work[place] */
-    /* The resource in whose list it is; NULL if it is neither queued nor under way. */
+    /* The resource whose list contains it; NULL if it is neither queued nor under way. */
     struct served_resource *served;
     const char *resource;
     const char *who; /* an agent's address or name, depending on `for_whom`; may be NULL */
@@ -110,8 +110,8 @@ struct branch_work {
     /* Here `work.who` is owned: the address of the agent whose connection has the branch. */
     struct work work;
     struct flight *flight;
-    char *problem; /* as last reported; may be NULL */
-    char *proof;   /* as it came with the vote; may be NULL */
+    char *problem; /* the last error that an agent reported; may be NULL */
+    char *proof;   /* from the branch's vote; may be NULL */
     uint8_t kind;  /* enum work_kind */
     /* A heuristic outcome is proposed for the log. This is not repeated until the work is handed out again. */
     bool noted;
@@ -134,11 +134,11 @@ struct flight {
     char *reason;        /* why an abort is proposed; may be NULL */
     char *label;         /* see naming.h; may be NULL */
     uint64_t started_ms; /* on the clock of `now` */
-    /* When it was requested; once the decision stands, when this leader saw that. */
+    /* When the request arrived. Reset when this leader applies the decision or the staged record. */
     uint64_t since_ms;
-    uint64_t due_ms;     /* when to look at it again */
-    uint64_t ticket;     /* of its last proposal */
-    struct lease *lease; /* its session's; NULL: the session is over */
+    uint64_t due_ms;     /* when to check its timers again */
+    uint64_t ticket;     /* identifies the log entry with its last proposal */
+    struct lease *lease; /* NULL if its session has ended */
     struct owner *owner; /* the client whose share it counts in */
     /* One bit for each branch that counts in its resource's share, see shares.h. */
     uint64_t counted;
@@ -153,7 +153,7 @@ struct flight {
     UT_hash_handle hh;
 };
 
-/* What this leader knows of an open session. */
+/* An open session, which expires unless its client renews it within the timeout. */
 struct lease {
     uint64_t id, nonce;
     uint64_t heard_ms;
@@ -167,9 +167,9 @@ struct lease {
     struct open_txn *open; /* belongs to open_txns.c */
     /* Numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges acks;
-    bool has_acks; /* it is in leader.news */
+    bool has_acks; /* it is in leader.sessions.with_acks */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
-    uint64_t ticket; /* of the proposed EXPIRE or CLOSE */
+    uint64_t ticket; /* identifies the log entry with its EXPIRE or CLOSE */
     /* If heartbeat_sent: the entry with the acknowledgements that came with the heartbeat. */
     uint64_t heartbeat_ticket;
     struct reply_to closer, heartbeat;
@@ -177,7 +177,7 @@ struct lease {
     struct reply_to listed;
     bool listed_at_opening; /* that request opened the session */
     struct lease *ack_prev, *ack_next;
-    struct lease *beat_prev, *beat_next; /* in leader.heartbeats */
+    struct lease *beat_prev, *beat_next; /* in leader.sessions.heartbeats */
     UT_hash_handle hh;
 };
 
@@ -190,7 +190,7 @@ struct owner {
     UT_hash_handle hh;
 };
 
-/* What a client uses in one resource. */
+/* Counts a client's flights in one resource. */
 struct share {
     const char *name; /* the resource's name */
     struct served_resource *served;
@@ -207,16 +207,16 @@ struct opening {
     UT_hash_handle hh;
 };
 
-/* An agent's place among the agents of one resource. */
+/* Links an agent to a resource that it serves. */
 struct binding {
     struct known_agent *agent;
     struct served_resource *served;
-    bool up, is_listed;        /* told: the agent's newest list of resources contains this one */
+    bool up, is_listed;        /* is_listed: the agent's newest list of resources contains this one */
     bool by_registry;          /* the agent opened it with the settings from the registry */
     bool fit;                  /* the agent opened it as the kind of resource that the registry says it is */
     bool define;               /* the agent must be sent the registry's definition */
     char kind[NAME_LIMIT + 1]; /* the kind that the agent opened it as; "": not open */
-    uint64_t definition;       /* the mark of the definition that the agent has */
+    uint64_t definition;       /* the hash of the definition that the agent has */
     uint32_t in_doubt;
     uint64_t oldest_ms;
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
@@ -227,7 +227,7 @@ struct binding {
 
 enum { NAME_CLASH_LIMIT = 4 };
 
-/* See name_clash.h. */
+/* The processes that have used one agent name; see name_clash.h. */
 struct name_clash {
     /* Instances that used the name before, the newest first; 0: none. */
     uint64_t earlier[NAME_CLASH_LIMIT];
@@ -242,10 +242,10 @@ struct known_agent {
     uint64_t instance, number; /* number: of its newest PULL */
     bool has_key;              /* it identified itself by a key */
     uint8_t key[KEY_SIZE];
-    char key_name[NAME_LIMIT + 1]; /* "": not keyed */
+    char key_name[NAME_LIMIT + 1]; /* "" if it has no key */
     /* Versions of the clients' keys: the one that the agent says it has, and the one that it was last sent. */
     uint64_t keys_version, keys_sent;
-    uint64_t node_keys_sent; /* as in struct lease */
+    uint64_t node_keys_sent; /* version of the coordinators' keys that it was last sent */
     uint64_t heard_ms;
     bool introduced; /* it has sent its resources */
     bool parked;     /* its PULL waits for work */
@@ -256,7 +256,7 @@ struct known_agent {
     UT_hash_handle hh;
 };
 
-/* See denials.h. */
+/* A resource that an agent offers without permission. */
 struct denied_resource {
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
     uint8_t key[KEY_SIZE];
@@ -274,8 +274,8 @@ struct served_resource {
     struct work *work[WORK_PLACES];
     size_t n_under_way, n_silent;
     size_t unfinished;                /* unfinished branches; counted anew for each view */
-    size_t n_discovered;              /* its entries in leader.found */
-    size_t flights;                   /* with an unfinished branch in it */
+    size_t n_discovered;              /* branches that scans have discovered in it */
+    size_t flights;                   /* flights with an unfinished branch in it */
     unsigned changes;                 /* counts changes of its agents and of what they serve */
     uint64_t waits_asked_ms;          /* belongs to detector.c */
     struct served_identity *identity; /* belongs to identities.c; NULL: nobody has asked */
@@ -291,7 +291,7 @@ struct discovered_key {
     char resource[NAME_LIMIT + 1]; /* padded with zeros */
 };
 
-/* A transaction of which agents' scans have seen prepared branches. */
+/* A transaction with prepared branches that scans have discovered. */
 struct discovered_txn {
     struct txid id;
     uint64_t since_ms; /* when this leader first heard of it */
@@ -305,7 +305,7 @@ struct discovered_branch {
     struct discovered_key key;
     struct discovered_txn *parent;
     struct discovered_branch *prev, *next;             /* in parent.branches */
-    struct discovered_branch *heard_prev, *heard_next; /* in leader.heard */
+    struct discovered_branch *heard_prev, *heard_next; /* in leader.discovered_by_age */
     uint64_t age_ms, heard_ms;                         /* age_ms: as it was at heard_ms */
     char *problem;
     uint8_t began; /* enum began; only for a session from before a restore */
@@ -328,7 +328,7 @@ struct pending_proposal {
     struct pending_proposal *prev, *next;
 };
 
-/* A question for an outcome. It is answered when the entry `ticket` is committed. */
+/* A look-up of an outcome. It is answered when the entry `ticket` is committed. */
 struct lookup {
     uint64_t ticket;
     struct txid id;
@@ -354,7 +354,7 @@ struct group_member {
     unsigned reads;
 };
 
-/* See hold.h, pauses.h and client_holds.h. */
+/* The state of holds on commits; see hold.h, pauses.h and client_holds.h. */
 struct leader_holds {
     struct commit_holder *holders;
     struct client_hold *of_clients;
@@ -363,16 +363,16 @@ struct leader_holds {
     struct commit_pause *pauses;
     struct flight *kept;
     uint64_t paused_ms;      /* when the present pauses began */
-    bool has_delayed;        /* they have kept a flight */
+    bool has_delayed;        /* these pauses have delayed a commit */
     uint64_t rest_until_ms;  /* no pause begins before this */
     uint64_t hurry_until_ms; /* until then, clients must report finished branches at once */
 };
 
-/* See lock_calls.h. */
+/* Unanswered requests about named locks; see lock_calls.h. */
 struct leader_locks {
     struct lock_call *logged, *watches; /* both in the order of their arrival */
     size_t n_calls;
-    uint64_t wakeups; /* of the ledger's locks, when the watches were last checked */
+    uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
 };
 
 struct leader {
@@ -451,20 +451,19 @@ struct leader {
 /* Returns whether the transaction belongs to this group. If not, counts the mistake for the operator. */
 bool leader_check_group(struct leader *ld, const struct txid *id);
 
-/* Returns whether the agent was heard from lately, and so counts as alive. */
+/* Returns whether the agent was heard from recently, and so counts as alive. */
 bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a);
 /* Returns zeroed memory, never NULL. */
 void *leader_alloc(size_t n, size_t size);
 /* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */
 uint64_t leader_log(struct leader *ld, struct record *r);
-/* The records that are logged next, of together at most ENTRY_LIMIT / 2 bytes, come into one entry: nobody sees
- * the first of them applied without the others. */
+/* Ensures that the next records, up to ENTRY_LIMIT / 2 bytes, go into one entry and so are applied together. */
 void leader_keep_together(struct leader *ld);
-/* Has the gathered entry proposed at the end of this turn even if it has no records. Returns its ticket. */
+/* Proposes the gathered entry at the end of this turn even if it has no records. Returns its ticket. */
 uint64_t leader_barrier(struct leader *ld);
 /* Proposes the gathered entry now. */
 void leader_propose(struct leader *ld);
-/* Notes that a record waits which may take up to LAZY_MS. */
+/* Makes sure that the queued end records and acknowledgements are proposed within LAZY_MS. */
 void leader_propose_soon(struct leader *ld);
 /* The wall clock at ld->now. */
 uint64_t leader_wall(const struct leader *ld);

@@ -9,9 +9,9 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Call it when this node becomes the leader. */
+/* Updates the ledger's list of nodes. Call it when this node becomes the leader. */
 void nodes_begin(struct leader *ld);
-/* The list for a message; valid until the next call. */
+/* Returns the coordinators' addresses and keys for a message, valid until the next call. */
 struct wire_nodes nodes_list(struct leader *ld);
 
 #endif

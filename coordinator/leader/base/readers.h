@@ -1,7 +1,7 @@
-/* readers: which log records every node of the group can read. A node stops when it meets a record that is
- * newer than itself. So the leader writes a new kind of record only after every member has reported that it
- * can read it. That includes members that are joining, and members that are down: they will read the log when
- * they are back.
+/* readers: which log records every node of the group can read. A node stops when it meets a record that is too
+ * new for it. So the leader writes a new kind of record only after every member has reported that it can read
+ * it. That includes members that are joining, and members that are down: they will read the log when they are
+ * back.
  *
  * Members report their version with the messages that nodes send each other. It is kept in memory only, so
  * after a restart this node must hear from each member once.

@@ -21,7 +21,7 @@ static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
     return true;
 }
 
-/* The coordinators' keys go first, so that they are in one log entry: whoever has been sent some of the
+/* The coordinators' keys go first, so that they are in one log entry: a program that has received some of the
  * coordinators' keys trusts no other coordinator. */
 void trust_begin(struct leader *ld)
 {

@@ -1,11 +1,11 @@
-/* trust: puts the group's keys to use. A new leader writes the keys from its own keys file into the ledger.
+/* trust: distributes the group's keys. A new leader writes the keys from its own keys file into the ledger.
  * Clients and agents are sent the keys that they must trust. */
 #ifndef ASSENT_TRUST_H
 #define ASSENT_TRUST_H
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Call it when this node becomes the leader. */
+/* Proposes the new keys of this node's keys file. Call it when this node becomes the leader. */
 void trust_begin(struct leader *ld);
 void trust_tick(struct leader *ld);
 void trust_proposed(struct leader *ld, uint64_t ticket, bool committed);

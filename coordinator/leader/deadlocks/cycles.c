@@ -85,7 +85,7 @@ static struct cycle_edge search_best_edge(const struct cycle_search *s)
     return best;
 }
 
-/* Lets the parent of each reachable node lead back to `start` on a shortest path. */
+/* Sets the parents so that they lead from each reachable node back to `start` on a shortest path. */
 static void search_breadth_first(const struct cycle_search *s, size_t start, size_t *queue)
 {
     size_t n = 0;

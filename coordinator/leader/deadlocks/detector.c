@@ -8,7 +8,8 @@
 #include "coordinator/leader/deadlocks/victims.h"
 #include "libtx/shared/util/json.h"
 
-enum { LOOK_ANSWER_MS = 5000 /* then the look goes on without this agent */ };
+/* How long a round waits for an agent's answer. */
+enum { LOOK_ANSWER_MS = 5000 };
 
 static void detector_evaluate(struct leader *ld)
 {

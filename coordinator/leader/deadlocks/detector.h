@@ -7,7 +7,7 @@
 #include "coordinator/leader/base/leader_internal.h"
 
 void detector_tick(struct leader *ld);
-/* The questions to agents must have ended before. */
+/* Call pending_clear() first, because pending inquiries point into the detector's memory. */
 void detector_clear(struct leader *ld);
 
 #endif

@@ -10,7 +10,7 @@
 
 enum {
     VICTIM_GRACE_MS = 2000, /* how long a victim's client gets to end the wait */
-    VICTIM_CHOICES = 3,     /* if it fails so often, the next transaction is chosen */
+    VICTIM_CHOICES = 3,     /* after this many tries, another transaction becomes the victim */
 };
 
 /* The branch that works in a database session. */
@@ -18,7 +18,7 @@ struct backend_owner {
     struct backend_key key;
     struct open_txn *txn; /* NULL: not reported, or disputed */
     uint16_t branch;
-    bool is_proved; /* an agent says so, not a client */
+    bool is_proved; /* the claim comes from an agent, not from a client */
     UT_hash_handle hh;
 };
 

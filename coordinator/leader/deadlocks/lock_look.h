@@ -1,5 +1,5 @@
-/* lock_look: one look at the lock waits of all databases. It joins the agents' answers (rm_waits.h) and the
- * clients' reports into a graph.
+/* lock_look: one round of deadlock detection, with the lock waits of all databases. It joins the agents'
+ * answers (rm_waits.h) and the clients' reports into a graph.
  *
  * The nodes are the database sessions that wait. An edge leads to a holder that waits itself. If the holder is
  * a branch of a transaction, edges also lead to that transaction's other waiting sessions. No database sees
@@ -7,7 +7,8 @@
  * transaction that merely stands in a queue is no victim: the next one would take its place.
  *
  * The answers come from different moments, so their waits may never have existed together. An edge therefore
- * counts only if the look before had it too, for the same statement. All such waits existed between the two. */
+ * counts only if the previous round had it too, for the same statement. All such waits existed between the
+ * two. */
 #ifndef ASSENT_LOCK_LOOK_H
 #define ASSENT_LOCK_LOOK_H
 
@@ -19,19 +20,19 @@
 enum {
     LOOK_QUESTIONS = PENDING_LIMIT / 2,
     LOOK_WAITS = 4096,
-    LOOK_HOLDERS = 64, /* of one wait */
+    LOOK_HOLDERS = 64, /* limit of holders for one wait */
     LOOK_EDGES = 1 << 17,
 };
 
 struct backend_key {
-    uint64_t server; /* a hash of its name */
+    uint64_t server; /* a hash of the server's name */
     uint64_t backend;
 };
 
 struct lock_holder {
-    uint64_t backend;     /* 0: a prepared branch … */
-    struct txid prepared; /* … of this transaction */
-    uint64_t since_ms;    /* the end of the first of the successive looks that saw it */
+    uint64_t backend;     /* the holder's database session; 0: a prepared branch */
+    struct txid prepared; /* the transaction of that prepared branch */
+    uint64_t since_ms;    /* every round since this time has seen the holder */
 };
 
 struct lock_wait {
@@ -41,7 +42,7 @@ struct lock_wait {
     const char *resource, *query;
     size_t n_holders;
     struct lock_holder holders[LOOK_HOLDERS];
-    /* Valid only while the look is evaluated. */
+    /* Valid only while the round is evaluated. */
     struct open_txn *txn; /* NULL: the session belongs to no reported transaction */
     uint16_t branch;
     struct lock_wait *sibling; /* in txn.waits */
@@ -65,7 +66,7 @@ struct lock_look {
     struct cycle_graph graph;
 };
 
-/* Builds the graph, when all questions have ended. `before` is the previous look, or NULL. */
+/* Builds the graph, when all questions have ended. `before` is the previous round, or NULL. */
 void lock_look_join(struct leader *ld, struct lock_look *look, const struct lock_look *before);
 /* `look` may be NULL. */
 void lock_look_free(struct lock_look *look);

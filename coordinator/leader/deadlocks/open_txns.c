@@ -7,7 +7,7 @@
 #include "libtx/shared/util/utf8.h"
 
 enum {
-    OPEN_BRANCH_LIMIT = 65536, /* of all clients */
+    OPEN_BRANCH_LIMIT = 65536, /* limit of reported branches, for all clients together */
     PACES_PER_TIMEOUT = 5,
     PACE_LEAST_MS = 120, /* InnoDB refreshes its list of waits only after 100 ms without a reader */
     PACE_MOST_MS = 5000,

@@ -7,7 +7,7 @@
 
 struct open_branch {
     char resource[NAME_LIMIT + 1];
-    uint64_t backend; /* as its client claims; 0: remote */
+    uint64_t backend; /* its database session, according to the client; 0: a remote branch */
     uint16_t number;
 };
 
@@ -18,12 +18,12 @@ struct open_txn {
     uint64_t heard_ms, age_ms; /* age_ms: as it was at heard_ms */
     size_t n_branches;
     struct open_branch *branches;
-    unsigned choices;   /* how often this leader has chosen it as a victim … */
-    uint64_t chosen_ms; /* … and when it last did */
+    unsigned choices;   /* how often this leader has chosen it as a victim */
+    uint64_t chosen_ms; /* when it was last chosen */
     struct wire_victim victim;
-    char reason[TEXT_LIMIT + 1];  /* of `victim` */
-    struct lock_wait *waits;      /* valid only while a look is evaluated */
-    bool is_listed;               /* in the report that is being read */
+    char reason[TEXT_LIMIT + 1];  /* the text that `victim` points to */
+    struct lock_wait *waits;      /* valid only while a round is evaluated */
+    bool is_listed;               /* the report that is being read contains it */
     struct open_txn *prev, *next; /* in lease.open */
     UT_hash_handle hh;
 };
@@ -32,9 +32,10 @@ struct open_txn {
 void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_list *list);
 /* Returns NULL if there is none. */
 struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id);
-/* The time between two reports of a client, and between two looks. */
+/* The time between two reports of a client, and between two rounds of detection. */
 uint32_t open_txns_pace_ms(const struct leader *ld);
-/* Returns what to ask of this session's client, valid until the next call. `lease` may be NULL. */
+/* Returns the reporting intervals and the victims for this session's client, valid until the next call. `lease`
+ * may be NULL. */
 struct wire_detection open_txns_answer(struct leader *ld, const struct lease *lease);
 
 #endif

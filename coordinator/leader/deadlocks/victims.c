@@ -7,7 +7,7 @@
 
 #include "libtx/shared/util/utf8.h"
 
-enum { LOOK_VICTIMS = 64 /* further cycles wait for the next look */ };
+enum { LOOK_VICTIMS = 64 /* further cycles wait for the next round */ };
 
 const struct deadlock *victims_history(const struct leader *ld)
 {
@@ -56,7 +56,7 @@ static bool deadlock_repeats_resource(const struct deadlock *k, size_t at)
     return false;
 }
 
-/* The victim's client gets no statement of another one. */
+/* Writes the reason for the victim's client. It must not reveal other clients' statements. */
 static void deadlock_explain(const struct deadlock *k, char reason[TEXT_LIMIT + 1])
 {
     size_t others = 0;

@@ -1,4 +1,4 @@
-/* victims: chooses the victims of a look's cycles, and keeps the latest deadlocks for operators. */
+/* victims: chooses a victim for each cycle of waits, and keeps the latest deadlocks for operators. */
 #ifndef ASSENT_VICTIMS_H
 #define ASSENT_VICTIMS_H
 
@@ -6,7 +6,7 @@
 
 enum {
     DEADLOCKS_KEPT = 100,
-    DEADLOCK_WAITS_KEPT = 32, /* of one cycle */
+    DEADLOCK_WAITS_KEPT = 32, /* limit of recorded waits for one cycle */
     DEADLOCK_QUERY_SIZE = 256,
 };
 

@@ -6,12 +6,12 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Replaces the flight's branches by copies of these. Direct branches start as PREPARED, remote ones as
- * PREPARING. */
+/* Replaces the flight's branches by copies of these. Direct branches start as BRANCH_VOTED_YES, remote ones as
+ * BRANCH_VOTING. */
 void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n);
 
-/* Returns the branch's errand. The first function creates it if necessary, the second returns NULL then.
- * Valid until the branches are replaced. */
+/* These return the agents' work on the branch. The first function creates it if necessary, the second returns
+ * NULL then. Valid until the branches are replaced. */
 struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b);
 const struct branch_work *flight_find_work(const struct flight *f, const struct commit_branch *b);
 /* Cancels the work on the branch. An agent that has received it may still do it. */

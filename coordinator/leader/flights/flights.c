@@ -140,7 +140,7 @@ static const char *over_reason(const struct leader *ld, uint64_t session)
     return s != NULL && s->state == SESSION_EXPIRED ? "session expired" : "session closed";
 }
 
-/* Returns the verdict that stands. f may be NULL. Without a record and a flight, it is the presumed abort. */
+/* Returns the final verdict. f may be NULL. Without a record and a flight, it is the presumed abort. */
 static enum verdict flights_final_verdict(const struct decision *decision, const struct flight *f)
 {
     if (decision != NULL)
@@ -268,8 +268,8 @@ void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b)
 
 /* Proposals */
 
-/* Removes branches in resources that are not registered. Nobody would ever report on them, so the record
- * could not go. If such a resource gets an agent later, that agent's scan asks what to do. */
+/* Removes branches in resources that are not registered. Nobody would ever report on them, so the record would
+ * stay forever. If such a resource gets an agent later, that agent's scan asks what to do. */
 static size_t leave_unknown_out(struct leader *ld, size_t n)
 {
     size_t left = 0;
@@ -382,8 +382,8 @@ void flights_step(struct leader *ld, struct flight *f, enum commit_event event)
     flights_do(ld, f, commit_step(&f->commit, event));
 }
 
-/* Replaces what was requested by the decision that stands. Even the branches may be those of another
- * proposal. Proofs stay in the record. */
+/* Replaces the requested verdict by the logged one. Even the branches may be those of another proposal. Proofs
+ * stay in the record. */
 static void flights_load_decision(struct leader *ld, struct flight *f, const struct decision *decision)
 {
     for (size_t i = 0; i < decision->n_branches; i++) {
@@ -488,7 +488,7 @@ void flights_heuristic(struct leader *ld, const struct record *r)
 
 /* The client is gone, so agents must finish its branches. A transaction without a decision will never be
  * committed: the end of the session is in the log (the fence). A staged transaction is not affected by that.
- * Its client will not say any more whether the branches are prepared, so agents must find out. */
+ * Its client can no longer report whether the branches are prepared, so agents must find out. */
 void flights_session_over(struct leader *ld, struct lease *lease)
 {
     struct flight *f, *next;
@@ -581,7 +581,7 @@ void flights_tick(struct leader *ld)
     flights_check_due(ld, &ld->due_seldom);
 }
 
-/* The callers must ask again. But a staged transaction goes on without them. */
+/* The proposal may be lost, so the callers must ask again. A staged transaction continues without them. */
 static void flights_proposal_lost(struct leader *ld, struct flight *f)
 {
     flights_ask_again(ld, f);

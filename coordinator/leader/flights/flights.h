@@ -34,35 +34,35 @@ void flights_step(struct leader *ld, struct flight *f, enum commit_event event);
 void flights_ask_again(struct leader *ld, struct flight *f);
 /* From now on, agents finish the direct branches, too. Frees nothing. */
 void flights_agents_finish(struct leader *ld, struct flight *f);
-/* Answers with the verdict that stands. f may be NULL. */
+/* Answers with the final verdict. f may be NULL. */
 void flights_answer(struct leader *ld, const struct txid *id, const struct flight *f,
                     const struct reply_to *to);
 
-/* Queues this work on the branch for an agent, unless that happened lately. Frees nothing. */
+/* Queues this work on the branch for an agent, unless that happened recently. Frees nothing. */
 void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind);
-/* A scan has seen the branch prepared: queues what the decision says, unless that happened lately. */
+/* A scan has seen the branch prepared: queues what the decision says, unless that happened recently. */
 void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
 void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
                             const char *text);
 void flights_problem(struct flight *f, const struct commit_branch *b, const char *text);
 
-/* The leader has applied these records. */
+/* The next four functions handle a record that the leader has just applied. */
 void flights_decided(struct leader *ld, const struct record *r, const struct ledger_result *result);
 /* Returns the transaction of this RECORD_END if its branches were being finished, or NULL. */
 struct flight *flights_ending(const struct leader *ld, const struct record *r);
 void flights_ended(struct leader *ld, const struct record *r);
 void flights_heuristic(struct leader *ld, const struct record *r);
-/* Creates a flight for a decision that has none and is not ended, and drives it on. Does nothing if only an
+/* Creates a flight for a decision that has none and is not ended, and resumes it. Does nothing if only an
  * operator may continue it. */
 void flights_adopt(struct leader *ld, const struct decision *decision);
-/* The session of this lease is over. */
+/* Hands the flights of an ended session to the agents, and aborts those that still wait for votes. */
 void flights_session_over(struct leader *ld, struct lease *lease);
 /* The client has finished the direct branches of the transactions in this range. */
 void flights_resolved(struct leader *ld, struct lease *lease, const struct range *range);
 
 void flights_tick(struct leader *ld);
-/* Adds the waiting ends to the log entry. */
+/* Adds the queued end records to the log entry. */
 void flights_flush(struct leader *ld);
 void flights_lost(struct leader *ld, uint64_t ticket);
 /* Frees all flights. If `notify` is set, answers the waiting callers that this node does not lead. */

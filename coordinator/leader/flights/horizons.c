@@ -11,10 +11,10 @@
 
 enum {
     HORIZON_AGAIN_MS = 5000, /* pause after a question that got no answer */
-    LATER_LIMIT = 1024,      /* the oldest entries are overwritten */
+    LATER_LIMIT = 1024,      /* limit of remembered aborts; the oldest are overwritten */
 };
 
-/* The moment of one resource. */
+/* A resource's current xid at some time after the restore. */
 struct xid_horizon {
     uint64_t asked_ms;
     bool known;
@@ -27,7 +27,7 @@ struct later_txns {
 };
 
 /* An older agent does not know this question, and some kinds of resources do not number their transactions.
- * Then the answer has no moment. */
+ * Then the answer has no field "moment". */
 static void horizon_answered(void *arg, const char *json)
 {
     struct xid_horizon *m = arg;
@@ -68,8 +68,8 @@ void horizons_tick(struct leader *ld)
     }
 }
 
-/* ◆ This must not happen when the decision is only proposed. Until it is in the log, an operator may still
- * decide otherwise at another leader. */
+/* ◆ Only a logged decision counts, not a proposed one. Until it is in the log, an operator may still decide
+ * otherwise at another leader. */
 void horizons_decided(struct leader *ld, const struct txid *id, const struct decision *decision)
 {
     if (decision->verdict != VERDICT_ABORT || decision->origin != ORIGIN_INSPECTION ||
@@ -90,8 +90,8 @@ bool horizons_has_aborted(const struct leader *ld, const struct txid *id)
     return false;
 }
 
-/* After a failover of the database its numbers continue on another timeline, so the leader asks for the
- * moment again. */
+/* After a failover of the database its numbers continue on another timeline, so the leader asks for the horizon
+ * again. */
 enum began horizons_compare(struct leader *ld, const struct wire_report *r)
 {
     struct xid_horizon *m = bindings_get_resource(ld, r->resource)->horizon;

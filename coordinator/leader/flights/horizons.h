@@ -1,12 +1,12 @@
 /* horizons: finds out which branches began after this group was restored from a backup, although their
  * sessions are from before that.
  *
- * The group that was lost may have decided every transaction whose commit was requested by then. An
- * application requests that only when all branches have done their work. So nobody has decided a transaction
- * that had written nothing when the present leader began to serve. Clocks cannot show this, because they may
- * be set anew after a disaster. But PostgreSQL numbers transactions in the order in which they begin to
- * write. So the leader asks the agent of each resource for the present number, and compares it with the
- * branches that scans find later.
+ * The group that was lost may have decided every transaction whose commit was requested by then. An application
+ * requests that only when all branches have done their work. So nobody has decided a transaction that had
+ * written nothing when the present leader began to serve. Clocks cannot show this, because they may be set anew
+ * after a disaster. But PostgreSQL numbers transactions in the order in which they begin to write. So the
+ * leader asks the agent of each resource for the current xid, its horizon, and compares it with the branches
+ * that scans discover later.
  *
  * Only the leader of a restored group does this.
  */
@@ -17,17 +17,17 @@
 
 enum began {
     BEGAN_UNKNOWN, /* this kind of resource does not number its transactions */
-    BEGAN_EARLIER, /* or nobody can tell now */
+    BEGAN_EARLIER, /* it began before the restore, or the horizon is unknown */
     BEGAN_LATER,
 };
 
 void horizons_tick(struct leader *ld);
 /* Returns when the branch of this report began to write. */
 enum began horizons_compare(struct leader *ld, const struct wire_report *r);
-/* The log has this decision of the transaction. If it was aborted because it began later, this remembers it:
- * another branch that cannot prove that may be found at any time. */
+/* Call it for each logged decision. It remembers transactions that were aborted because they began after the
+ * restore: a scan may still discover another branch, which cannot prove that by itself. */
 void horizons_decided(struct leader *ld, const struct txid *id, const struct decision *decision);
-/* Returns whether the transaction was aborted lately because it began later. */
+/* Returns whether the transaction was recently aborted because it began after the restore. */
 bool horizons_has_aborted(const struct leader *ld, const struct txid *id);
 void horizons_clear(struct leader *ld);
 

@@ -1,7 +1,6 @@
-/* lookups: questions for the outcome of a transaction that may still change. The leader answers them when an
- * entry that it proposed after the question is committed. Otherwise a node that has lost the lead without
- * knowing it could answer "pending" although another leader has decided (linearizable reads; Ongaro 2014,
- * 6.4). */
+/* lookups: look-ups of outcomes that may still change. The leader answers them when an entry that it proposed
+ * after the question is committed. Otherwise a node that has lost the lead without knowing it could answer
+ * "pending" although another leader has decided (linearizable reads; Ongaro 2014, 6.4). */
 #ifndef ASSENT_LOOKUPS_H
 #define ASSENT_LOOKUPS_H
 

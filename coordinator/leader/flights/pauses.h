@@ -6,11 +6,11 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* The caller provides the storage. */
+/* A pause of the commits in some resources. The caller owns the struct. */
 struct commit_pause {
-    size_t n_resources; /* 0: all */
+    size_t n_resources; /* 0: the pause covers all resources */
     char (*resources)[NAME_LIMIT + 1];
-    bool staged_may_commit; /* transactions that the ledger has as staged are not kept */
+    bool staged_may_commit; /* transactions that the ledger has as staged need not wait */
     bool overruled;         /* set if an operator's COMMIT has passed */
     struct commit_pause *prev, *next;
 };
@@ -24,7 +24,7 @@ void pauses_review(struct leader *ld);
 
 /* The flight is about to propose its verdict. Returns true if it must wait. */
 bool pauses_keep(struct leader *ld, struct flight *f);
-/* The flight is about to be freed. */
+/* Removes the flight from the waiting ones. Call it before freeing the flight. */
 void pauses_forget(struct leader *ld, struct flight *f);
 
 #endif

@@ -72,10 +72,9 @@ static void discovered_txn_leave(struct leader *ld, struct discovered_branch *f)
     free(f->parent);
 }
 
-/* Returns whether there is room for another branch of the resource. The table has as many places as there may
- * be flights. One resource may use as many of them as it leaves free for the others. So an agent that reports
- * branches without end cannot keep those of other agents from being finished. The next scan reports again
- * what found no room. */
+/* Returns whether there is room for another branch of the resource. The table has max_transactions slots. One
+ * resource may use as many of them as it leaves free for the others. So an agent that reports branches without
+ * end cannot keep those of other agents from being finished. The next scan reports a skipped branch again. */
 static bool recovery_has_room(struct leader *ld, const char *resource)
 {
     size_t n = HASH_COUNT(ld->discovered);
@@ -194,7 +193,7 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
 }
 
 /* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
- * still does so later, it gets the decision that stands. */
+ * still does so later, it gets the logged decision. */
 static void abort_old(struct leader *ld, const struct discovered_branch *f)
 {
     const struct session *s = ledger_session(ld->ledger, f->key.id.session);

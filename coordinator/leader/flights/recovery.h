@@ -1,4 +1,4 @@
-/* recovery: branches that agents' scans saw prepared, and what happens to them (docs/architecture.md,
+/* recovery: decides what happens to the prepared branches that agents' scans discover (docs/architecture.md,
  * "Recovery"). */
 #ifndef ASSENT_RECOVERY_H
 #define ASSENT_RECOVERY_H
@@ -11,9 +11,9 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r);
 /* Returns NULL if no scan saw the branch. */
 struct discovered_branch *recovery_find_branch(const struct leader *ld, const struct txid *id, uint16_t branch,
                                                const char *resource);
-/* The branch is finished. Returns whether a scan had seen it. */
+/* Forgets a finished branch. Returns whether a scan had seen it. */
 bool recovery_forget_branch(struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
-/* All branches of this RECORD_END's transaction are finished. Call it before flights_ended(). */
+/* Forgets all branches of the transaction that this RECORD_END ends. Call it before flights_ended(). */
 void recovery_forget_ended(struct leader *ld, const struct record *r);
 /* Returns all branches of the transaction, linked by `next`; may be NULL. */
 struct discovered_branch *recovery_branches_of(const struct leader *ld, const struct txid *id);

@@ -7,8 +7,8 @@
 
 /* The log */
 
-/* The copies have no proofs. What a staged record has in that place only serves staged_settle(), and proves
- * no outcome. */
+/* The copies have no proofs. In a staged record that field only names a database session for
+ * staged_settle(). */
 static void staged_load_record(struct leader *ld, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -50,7 +50,7 @@ void staged_applied(struct leader *ld, struct flight *f, const struct record *r)
     staged_hold(ld, f);
 }
 
-/* Who decides */
+/* Verdicts */
 
 /* Returns whether each of these branches was staged, and none is named twice. */
 static bool were_staged(const struct flight *f, const struct wire_decide *m)

@@ -14,21 +14,22 @@
 
 /* A DECIDE record was applied. The ledger has no decision, only that the transaction is staged. */
 void staged_applied(struct leader *ld, struct flight *f, const struct record *r);
-/* The ledger has the transaction as staged. This takes it over from there. If its session is over, agents
- * must check its branches at once. */
+/* Loads the flight from the staged record in the ledger. If its session is over, agents must check its branches
+ * at once. */
 void staged_hold(struct leader *ld, struct flight *f);
 
 /* The client requests COMMIT or ABORT, and names the branches as they are now. TX_EINVAL: one of them was not
  * staged; nothing has changed. */
 int staged_decide(struct leader *ld, struct flight *f, const struct wire_decide *m, struct tx_error *e);
-/* An operator decides. */
+/* Proposes an operator's verdict. */
 void staged_resolve(struct leader *ld, struct flight *f, enum verdict verdict);
 /* An agent reports that the branch is prepared (PREPARED, FOUND), or that it never will be (REFUSED). */
 void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, const struct wire_report *r);
 
 /* Has agents settle the branches that nothing is known about. Frees nothing. */
 void staged_settle(struct leader *ld, struct flight *f);
-/* Checks whether something is due. Call it from time to time. */
+/* Starts the inspection after the transaction's timeout, and repeats unanswered questions. Call it
+ * regularly. */
 void staged_tick(struct leader *ld, struct flight *f);
 
 #endif

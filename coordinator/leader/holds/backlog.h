@@ -12,7 +12,7 @@ struct backlog {
     char resource[NAME_LIMIT + 1]; /* "": none */
 };
 
-/* Returns one that was decided or staged at `until_ms` or earlier; NULL if there is none. */
+/* Returns such a transaction that was decided or staged at `until_ms` or earlier; NULL if there is none. */
 struct flight *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
                             struct backlog *last);
 

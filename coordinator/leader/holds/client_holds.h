@@ -1,4 +1,4 @@
-/* client_holds: serves WIRE_HOLD, with which tx_snapshot_open() has commits held. */
+/* client_holds: serves WIRE_HOLD, which tx_snapshot_open() sends to pause commits. */
 #ifndef ASSENT_CLIENT_HOLDS_H
 #define ASSENT_CLIENT_HOLDS_H
 

@@ -34,7 +34,7 @@ struct commit_holder {
     enum holder_state state;
     struct hold_request request; /* its resources are in `pause` */
     uint64_t asked_ms;
-    uint64_t ticket; /* of the log entry that it waits for */
+    uint64_t ticket; /* identifies the log entry that it waits for */
     enum holder_entry entry;
     struct commit_pause pause;
     struct backlog backlog;

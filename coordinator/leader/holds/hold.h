@@ -23,7 +23,7 @@ enum {
     HOLD_BACKLOG_MS = 3000,
 };
 
-/* What is true from HOLD_READY until the release. */
+/* The guarantee that lasts from HOLD_READY until the release. */
 enum hold_strength {
     HOLD_APPLIED,  /* every COMMIT is applied to this node's ledger */
     HOLD_FINISHED, /* also, their branches are committed, and no transaction is staged */
@@ -34,8 +34,8 @@ enum hold_event {
      * the COMMIT of a branch that was still prepared at its database's mark. */
     HOLD_READY,
     HOLD_CONFIRMED, /* no node has logged a COMMIT that the hold covers between HOLD_READY and the release */
-    /* TX_ETIMEOUT: a limit is over. TX_ENOTLEADER: this node has lost the lead, or cannot prove that it has it.
-     * TX_EREFUSED: an operator has committed a transaction. */
+    /* TX_ETIMEOUT: a time limit has passed. TX_ENOTLEADER: this node has lost the lead, or cannot prove that it
+     * has it. TX_EREFUSED: an operator has committed a transaction. */
     HOLD_FAILED,
 };
 

@@ -16,7 +16,7 @@ struct lock_call {
     uint64_t session, sequence, number;
     enum lock_op op;
     uint64_t ticket;                   /* in locks.logged: the entry that it waits for */
-    uint64_t due_ms;                   /* in locks.watches */
+    uint64_t due_ms;                   /* in locks.watches: when to answer even without a change */
     char claimed[LOCK_NAME_LIMIT + 1]; /* in locks.logged: the lock whose limit it counts for; "": none */
     struct lock_call *prev, *next;
 };
@@ -130,7 +130,7 @@ struct lock_usage {
     size_t of_group, of_session, of_lock;
 };
 
-/* Counts what is in the ledger, and what is on its way there. */
+/* Counts the claims in the ledger, and those that are proposed. */
 static struct lock_usage count_lock_usage(const struct leader *ld, uint64_t session, const char *name)
 {
     const struct lock_table *t = ledger_locks(ld->ledger);

@@ -9,8 +9,8 @@
 #include "coordinator/leader/base/owners.h"
 
 enum {
-    RESOURCE_PART = 3, /* a resource may have this many times the number of free places */
-    /* In each resource, a client may always have the free places divided by this. */
+    RESOURCE_PART = 3, /* a resource may have this many times the number of free slots */
+    /* In each resource, a client may always have the free slots divided by this. */
     SMALL_PART = 16,
 };
 
@@ -136,7 +136,7 @@ void shares_leave(struct leader *ld, struct flight *f)
 
 /* Admission */
 
-/* Returns how many places are free. */
+/* Returns how many slots are free. */
 static size_t shares_free_slots(const struct leader *ld)
 {
     size_t all = HASH_COUNT(ld->flights);
@@ -153,8 +153,8 @@ static size_t share_size(const struct leader *ld, const struct owner *o, const c
     return s != NULL ? s->n : 0;
 }
 
-/* The client's own flights count several times here. So another client always finds room, even if all
- * together have used up the resource's part. A client that is alone may have half of all places. */
+/* The client's own flights count several times here. So another client always finds room, even if all together
+ * have used up the resource's part. A client that is alone may have half of all slots. */
 static int shares_check_resource(struct leader *ld, const struct owner *o, const char *resource,
                                  struct tx_error *e)
 {

@@ -1,9 +1,9 @@
-/* shares: how many of the possible flights each client and each resource may have.
+/* shares: divides the max_transactions slots for flights among clients and resources.
  *
  * A client may have as many flights as it leaves free for all others, so half of them at most. If it reaches
- * that because one resource does not finish its branches, it still gets a small share in every other
- * resource. In one resource, all clients together leave a quarter of the places to transactions that have no
- * unfinished branch there.
+ * that because one resource does not finish its branches, it still gets a small share in every other resource.
+ * In one resource, all clients together leave a quarter of the slots to transactions that have no unfinished
+ * branch there.
  *
  * Recovery rolls back what clients left behind. It counts as a client, because agents name those
  * transactions, not clients.

@@ -16,7 +16,7 @@ static bool has_conflict(const struct lock_claim *c)
     return false;
 }
 
-/* Nobody passes the first waiter, so readers cannot starve a writer. */
+/* No request overtakes the first waiter, so readers cannot starve a writer. */
 static void grant_waiters(struct lock_table *t, struct named_lock *lock)
 {
     struct lock_claim *c;

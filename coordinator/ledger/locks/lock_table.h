@@ -1,5 +1,5 @@
-/* lock_table: who owns each named lock and who waits for it. It is part of the ledger, and as pure. It knows
- * nothing of decisions; ledger_locks.c says when a locker ends.
+/* lock_table: who owns each named lock and who waits for it. Like the rest of the ledger, it uses no clock and
+ * no I/O. It knows nothing of decisions; ledger_locks.c says when a locker ends.
  *
  * A locker is a transaction or a tx_lock handle. Both have a sequence number of their session. A locker numbers
  * its requests and sends one at a time, so the number of the last one identifies duplicates and late ones.
@@ -27,7 +27,7 @@ struct lock_claim {
     struct lock_claim *mate_prev, *mate_next; /* in locker.claims */
 };
 
-/* It exists only while it has an owner. */
+/* A lock exists only while it has an owner. */
 struct named_lock {
     struct lock_claim *owners, *waiters;
     size_t n_claims;
@@ -40,7 +40,7 @@ struct named_lock {
 struct locker {
     uint64_t session, sequence; /* the table's key */
     uint64_t request, thread;   /* of its last request; thread 0: it is decided, and needs no thread to end */
-    enum lock_state state;      /* what became of that request; LOCK_BROKEN is final */
+    enum lock_state state;      /* the result of that request; LOCK_BROKEN is final */
     bool is_handle;
     char broken[LOCK_NAME_LIMIT + 1]; /* LOCK_BROKEN: the first lock that it lost */
     struct lock_claim *claims;        /* ordered by request; with LOCK_QUEUED the last one waits */
@@ -64,9 +64,9 @@ struct lock_table {
     struct lock_session *sessions;
     uint64_t next_token; /* 0: the group has never used a lock */
     size_t n_claims;
-    uint64_t now_ms;   /* of the record that is being applied */
-    uint64_t wakeups;  /* grows when a waiter or an owner may have something to learn; differs between nodes */
-    uint64_t searches; /* differs between nodes */
+    uint64_t now_ms;   /* the time of the record that is being applied */
+    uint64_t wakeups;  /* grows when a locker's state may have changed; differs between nodes */
+    uint64_t searches; /* counts searches for deadlocks; differs between nodes */
 };
 
 /* lock_table.c: storage. The functions that add return NULL if memory runs out, and then change nothing. */
@@ -78,11 +78,11 @@ struct locker *locker_add(struct lock_table *t, uint64_t session, uint64_t seque
 void locker_set_state(struct locker *k, enum lock_state state);
 /* Returns its newest claim; NULL: it has none. */
 struct lock_claim *locker_last_claim(const struct locker *k);
-/* It must have no claims. */
+/* Frees the locker, which must have no claims. */
 void locker_remove(struct lock_table *t, struct locker *k);
 /* Adds a copy of *from as the last owner, or without a token as the last waiter. */
 struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from);
-/* Returns the claim's lock, or NULL if that has gone with it. */
+/* Returns the claim's lock, or NULL if this was its last claim. */
 struct named_lock *lock_claim_remove(struct lock_table *t, struct lock_claim *c);
 void lock_table_clear(struct lock_table *t);
 
