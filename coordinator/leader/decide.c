@@ -74,7 +74,7 @@ static void join_staged(struct leader *ld, struct flight *f, const struct reply_
             flights_answer(ld, &f->id, f, from);
         else
             flight_wait(f, from, wait_of(m));
-        flights_do(ld, f, commit_step(&f->commit, COMMIT_STAGE));
+        flights_step(ld, f, COMMIT_STAGE);
     } else if (staged_decide(ld, f, m, &e) == TX_OK) {
         flight_wait(f, from, wait_of(m));
     } else {
@@ -100,7 +100,7 @@ static void decide_join(struct leader *ld, struct flight *f, const struct reply_
         flight_wait(f, from, wait_of(m));
     if (m->verdict == VERDICT_ABORT)
         flights_reason(f, "rolled back by the application");
-    flights_do(ld, f, commit_step(&f->commit, event_of(m)));
+    flights_step(ld, f, event_of(m));
 }
 
 /* Returns whether all branches can be staged. Remote ones cannot: their agents prepare them only when COMMIT
@@ -200,7 +200,7 @@ static void decide_start(struct leader *ld, const struct reply_to *from, const s
         decide_check_resources(ld, f, m);
     if (m->verdict != VERDICT_ABORT && f->reason != NULL)
         decide_refuse(f);
-    flights_do(ld, f, commit_step(&f->commit, f->reason == NULL ? event_of(m) : COMMIT_CHOSEN));
+    flights_step(ld, f, f->reason == NULL ? event_of(m) : COMMIT_CHOSEN);
 }
 
 void decide_request(struct leader *ld, const struct reply_to *from, const struct wire_decide *m)

@@ -22,6 +22,11 @@
 #include "coordinator/leader/reports.h"
 #include "coordinator/leader/sessions.h"
 
+enum {
+    /* A longer pause between two ticks means that the process was stopped, or its machine slept. */
+    STANDSTILL_MS = 2000,
+};
+
 /* Creation and end */
 
 static void set_defaults(struct leader_options *o)

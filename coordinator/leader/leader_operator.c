@@ -103,7 +103,7 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
     } else {
         f = flights_add(ld, &start);
         flights_reason(f, "decided by the operator");
-        flights_do(ld, f, commit_step(&f->commit, COMMIT_CHOSEN));
+        flights_step(ld, f, COMMIT_CHOSEN);
     }
     a = pending_add_proposal(ld, f->ticket, done, arg);
     a->resolve = true;
@@ -216,7 +216,7 @@ static const struct binding *blocking_binding(const struct leader *ld, const cha
     const struct served_resource *s;
     const struct binding *binding;
 
-    HASH_FIND_STR(ld->served, resource, s);
+    s = bindings_find_resource(ld, resource);
     if (s == NULL)
         return NULL;
     DL_FOREACH2(s->bindings, binding, sibling_next)
@@ -525,7 +525,7 @@ void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
     const struct binding *binding;
 
     ld->now = now;
-    HASH_FIND_STR(ld->served, resource, s);
+    s = bindings_find_resource(ld, resource);
     if (s == NULL)
         return;
     DL_FOREACH2(s->bindings, binding, sibling_next)

@@ -359,7 +359,7 @@ static void count_unfinished(struct leader *ld)
 
             if (b->state != BRANCH_VOTING && b->state != BRANCH_FINISHING)
                 continue;
-            HASH_FIND_STR(ld->served, b->resource, s);
+            s = bindings_find_resource(ld, b->resource);
             if (s != NULL)
                 s->unfinished++;
         }
@@ -408,7 +408,7 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
     const struct served_resource *s;
 
     r->denied = r->error = denials_why(w->ld, r->name);
-    HASH_FIND_STR(w->ld->served, r->name, s);
+    s = bindings_find_resource(w->ld, r->name);
     if (s == NULL)
         return w->f(w->arg, r);
     r->unfinished = s->unfinished;
@@ -473,7 +473,7 @@ static void walk_denied(struct resource_walk *w)
     {
         struct leader_resource r = {.name = n->resource};
 
-        HASH_FIND_STR(w->ld->served, n->resource, s);
+        s = bindings_find_resource(w->ld, n->resource);
         if ((s != NULL && s->bindings != NULL) || ledger_get_resource(w->ld->ledger, n->resource) != NULL ||
             denials_why(w->ld, n->resource) == NULL)
             continue;
@@ -519,9 +519,8 @@ const char *leader_clashing_name(struct leader *ld, uint64_t now)
 
 uint64_t leader_session_silence(const struct leader *ld, uint64_t now, uint64_t session)
 {
-    struct lease *lease;
+    struct lease *lease = leader_find_lease(ld, session);
 
-    HASH_FIND(hh, ld->leases, &session, sizeof session, lease);
     return lease == NULL ? 0 : now - lease->heard_ms;
 }
 

@@ -154,12 +154,7 @@ static void take_stuck(struct leader *ld, const struct wire_report *r)
     if (seen == NULL)
         return;
     queues_stuck(&seen->work);
-    free(seen->problem);
-    seen->problem = NULL;
-    if (r->text != NULL) {
-        seen->problem = leader_alloc(1, strlen(r->text) + 1);
-        strcpy(seen->problem, r->text);
-    }
+    flight_set_text(&seen->problem, r->text);
 }
 
 static void reports_dispatch(struct leader *ld, const struct known_agent *a, const struct wire_report *r)

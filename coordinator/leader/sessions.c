@@ -12,13 +12,19 @@
 #include "coordinator/leader/naming/naming.h"
 #include "libtx/shared/log/crash.h"
 
-static struct lease *lease_find(const struct leader *ld, uint64_t session)
-{
-    struct lease *lease;
+enum {
+    /* How often the leader looks for sessions whose retention time is over. */
+    RETENTION_CHECK_MS = 1000,
+};
 
-    HASH_FIND(hh, ld->leases, &session, sizeof session, lease);
-    return lease;
-}
+/* A session that is proposed for the log and not open yet. */
+struct opening {
+    uint64_t nonce, ticket;
+    uint8_t key[KEY_SIZE]; /* zeros: opened without a key */
+    struct owner *owner;
+    struct reply_to to;
+    UT_hash_handle hh;
+};
 
 /* `o` may be NULL. */
 static void owner_leave(struct leader *ld, struct owner *o)
@@ -58,7 +64,7 @@ static bool covered(const struct ranges *set, const struct range *r)
 static void unqueue_acks(struct leader *ld, struct lease *lease)
 {
     if (lease->has_acks)
-        DL_DELETE2(ld->acks, lease, ack_prev, ack_next);
+        DL_DELETE2(ld->sessions.with_acks, lease, ack_prev, ack_next);
     lease->has_acks = false;
 }
 
@@ -93,7 +99,7 @@ bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wir
             log_acks(ld, lease);
         if (ranges_add(&lease->acks, r->from, r->to) && !lease->has_acks) {
             lease->has_acks = true;
-            DL_APPEND2(ld->acks, lease, ack_prev, ack_next);
+            DL_APPEND2(ld->sessions.with_acks, lease, ack_prev, ack_next);
             leader_propose_soon(ld);
         }
     }
@@ -102,15 +108,15 @@ bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wir
 
 void sessions_flush(struct leader *ld)
 {
-    while (ld->acks != NULL)
-        log_acks(ld, ld->acks);
+    while (ld->sessions.with_acks != NULL)
+        log_acks(ld, ld->sessions.with_acks);
 }
 
 /* Requests */
 
 struct lease *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce)
 {
-    struct lease *lease = lease_find(ld, session);
+    struct lease *lease = leader_find_lease(ld, session);
 
     if (lease == NULL || lease->nonce != nonce)
         return NULL;
@@ -141,7 +147,7 @@ static void note_listed(const struct leader *ld, struct lease *lease, const stru
 static void reply_session(struct leader *ld, const struct reply_to *to, uint64_t session)
 {
     struct wire_message m = opened_message(ld, session);
-    struct lease *lease = lease_find(ld, session);
+    struct lease *lease = leader_find_lease(ld, session);
 
     if (lease != NULL)
         note_listed(ld, lease, to, true);
@@ -205,13 +211,13 @@ static void propose_open(struct leader *ld, const struct caller *caller, const s
     o->nonce = m->nonce;
     o->to = *from;
     o->ticket = leader_log(ld, &r);
-    HASH_ADD(hh, ld->openings, nonce, sizeof o->nonce, o);
+    HASH_ADD(hh, ld->sessions.openings, nonce, sizeof o->nonce, o);
 }
 
 static void opening_free(struct leader *ld, struct opening *o)
 {
     owner_leave(ld, o->owner);
-    HASH_DEL(ld->openings, o);
+    HASH_DEL(ld->sessions.openings, o);
     free(o);
 }
 
@@ -220,7 +226,7 @@ static bool refuse_at_limit(struct leader *ld, const struct caller *caller, cons
 {
     const struct owner *o = caller->key != NULL ? owners_find(ld, caller->key) : NULL;
 
-    if (HASH_COUNT(ld->leases) + HASH_COUNT(ld->openings) >= ld->options.max_sessions) {
+    if (HASH_COUNT(ld->leases) + HASH_COUNT(ld->sessions.openings) >= ld->options.max_sessions) {
         leader_reply_error(ld, from, TX_EBUSY, "%zu sessions are open, and that is the limit (max_sessions)",
                            ld->options.max_sessions);
         return true;
@@ -257,7 +263,7 @@ void sessions_open(struct leader *ld, const struct caller *caller, const struct 
     struct lease *lease = lease_of_nonce(ld, m->nonce);
     struct opening *o;
 
-    HASH_FIND(hh, ld->openings, &m->nonce, sizeof m->nonce, o);
+    HASH_FIND(hh, ld->sessions.openings, &m->nonce, sizeof m->nonce, o);
     if (is_nonce_taken(ld, caller, lease, o)) {
         reply_nonce_taken(ld, from);
     } else if (lease != NULL) {
@@ -284,7 +290,7 @@ void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t se
 static void stop_heartbeat(struct leader *ld, struct lease *lease)
 {
     if (lease->heartbeat_waits)
-        DL_DELETE2(ld->heartbeats, lease, beat_prev, beat_next);
+        DL_DELETE2(ld->sessions.heartbeats, lease, beat_prev, beat_next);
     lease->heartbeat_waits = lease->heartbeat_sent = false;
 }
 
@@ -305,7 +311,7 @@ void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const st
         return;
     }
     if (!lease->heartbeat_waits)
-        DL_APPEND2(ld->heartbeats, lease, beat_prev, beat_next);
+        DL_APPEND2(ld->sessions.heartbeats, lease, beat_prev, beat_next);
     lease->heartbeat_waits = true;
     lease->heartbeat_sent = false;
     lease->heartbeat = *from;
@@ -353,9 +359,9 @@ void sessions_opened(struct leader *ld, const struct record *r, uint64_t session
     const struct session *s = ledger_session(ld->ledger, session);
     struct opening *o;
 
-    if (s != NULL && lease_find(ld, session) == NULL)
+    if (s != NULL && leader_find_lease(ld, session) == NULL)
         lease_add(ld, s);
-    HASH_FIND(hh, ld->openings, &r->open_session.nonce, sizeof r->open_session.nonce, o);
+    HASH_FIND(hh, ld->sessions.openings, &r->open_session.nonce, sizeof r->open_session.nonce, o);
     if (o == NULL)
         return;
     crash_point(CRASH_COORD_SESSION_OPENED);
@@ -380,14 +386,14 @@ static void lease_free(struct leader *ld, struct lease *lease)
 
 bool sessions_ending(const struct leader *ld, uint64_t session)
 {
-    const struct lease *lease = lease_find(ld, session);
+    const struct lease *lease = leader_find_lease(ld, session);
 
     return lease != NULL && (lease->expiring || lease->closing);
 }
 
 void sessions_ended(struct leader *ld, uint64_t session)
 {
-    struct lease *lease = lease_find(ld, session);
+    struct lease *lease = leader_find_lease(ld, session);
     struct wire_message closed = {.type = WIRE_CLOSED};
 
     if (lease == NULL)
@@ -417,7 +423,7 @@ void sessions_proposed(struct leader *ld, uint64_t ticket)
 {
     struct lease *lease, *next;
 
-    DL_FOREACH_SAFE2(ld->heartbeats, lease, next, beat_next)
+    DL_FOREACH_SAFE2(ld->sessions.heartbeats, lease, next, beat_next)
     {
         if (!lease->heartbeat_sent || lease->heartbeat_ticket != ticket)
             continue;
@@ -443,7 +449,7 @@ void sessions_lost(struct leader *ld, uint64_t ticket)
             stop_heartbeat(ld, lease);
         }
     }
-    HASH_ITER(hh, ld->openings, o, next_opening)
+    HASH_ITER(hh, ld->sessions.openings, o, next_opening)
     {
         if (o->ticket != ticket)
             continue;
@@ -454,35 +460,41 @@ void sessions_lost(struct leader *ld, uint64_t ticket)
 
 /* Time */
 
+struct session_sweep {
+    struct leader *ld;
+    size_t excess; /* ended sessions above the limit */
+};
+
 /* Drops a session whose retention time is over. If more sessions have ended than may be open, it also drops
  * the oldest ones that left no decisions. Otherwise a client that keeps dying and coming back would fill the
  * ledger. */
 static bool drop_one(void *arg, const struct session *s)
 {
-    struct leader *ld = arg;
+    struct session_sweep *sweep = arg;
+    struct leader *ld = sweep->ld;
     struct record r = {.type = RECORD_DROP_SESSION, .session = s->id};
     uint64_t wall = leader_wall(ld);
 
     bool old = wall > s->ended_ms && wall - s->ended_ms > ld->options.retention_ms;
-    bool spare = ld->ended_too_many > 0 && s->n_decisions == 0;
+    bool spare = sweep->excess > 0 && s->n_decisions == 0;
 
     if (s->state == SESSION_OPEN || s->retention_over || !(old || spare))
         return true;
-    if (ld->ended_too_many > 0)
-        ld->ended_too_many--;
+    if (sweep->excess > 0)
+        sweep->excess--;
     (void)leader_log(ld, &r);
     return true;
 }
 
 static void drop_ended_sessions(struct leader *ld)
 {
+    struct session_sweep sweep = {.ld = ld};
     struct ledger_counts c;
 
     ledger_count(ld->ledger, &c);
-    ld->ended_too_many = c.sessions - c.open_sessions;
-    ld->ended_too_many -=
-        ld->ended_too_many < ld->options.max_sessions ? ld->ended_too_many : ld->options.max_sessions;
-    ledger_each_session(ld->ledger, drop_one, ld);
+    if (c.sessions - c.open_sessions > ld->options.max_sessions)
+        sweep.excess = c.sessions - c.open_sessions - ld->options.max_sessions;
+    ledger_each_session(ld->ledger, drop_one, &sweep);
 }
 
 /* This process was stopped for a while. So it has heard from no client, which does not mean that they are
@@ -511,30 +523,30 @@ void sessions_tick(struct leader *ld)
         lease->expiring = true;
         lease->ticket = leader_log(ld, &r);
     }
-    if (ld->now - ld->retention_checked_ms >= RETENTION_CHECK_MS) {
-        ld->retention_checked_ms = ld->now;
+    if (ld->now - ld->sessions.retention_checked_ms >= RETENTION_CHECK_MS) {
+        ld->sessions.retention_checked_ms = ld->now;
         drop_ended_sessions(ld);
     }
 }
 
 void sessions_clear(struct leader *ld, bool notify)
 {
-    static const char *const why = "this coordinator has lost the lead";
+
     struct lease *lease, *next;
     struct opening *o, *next_opening;
 
     HASH_ITER(hh, ld->leases, lease, next)
     {
         if (notify && lease->closing)
-            leader_reply_error(ld, &lease->closer, TX_ENOTLEADER, "%s", why);
+            leader_reply_deposed(ld, &lease->closer);
         if (notify && lease->heartbeat_waits)
-            leader_reply_error(ld, &lease->heartbeat, TX_ENOTLEADER, "%s", why);
+            leader_reply_deposed(ld, &lease->heartbeat);
         lease_free(ld, lease);
     }
-    HASH_ITER(hh, ld->openings, o, next_opening)
+    HASH_ITER(hh, ld->sessions.openings, o, next_opening)
     {
         if (notify)
-            leader_reply_error(ld, &o->to, TX_ENOTLEADER, "%s", why);
+            leader_reply_deposed(ld, &o->to);
         opening_free(ld, o);
     }
 }

@@ -85,8 +85,7 @@ static void decision_settle(struct ledger *l, struct decision_entry *e)
 
 /* If the same client repeats the request while the session is open, it gets the same number, because it may
  * have lost the answer. If its key was revoked after the leader proposed this record, no session is opened. */
-static int apply_open_session(struct ledger *l, uint64_t index, const struct record *r,
-                              struct ledger_result *result)
+static int apply_open_session(struct ledger *l, const struct record *r, struct ledger_result *result)
 {
     const struct session_entry *same = ledger_find_open(l, r->open_session.nonce);
     const struct ledger_key *k = ledger_get_key(l, r->open_session.owner);
@@ -98,7 +97,6 @@ static int apply_open_session(struct ledger *l, uint64_t index, const struct rec
                         .opened_ms = r->at_ms,
                         .name = r->open_session.name};
 
-    (void)index;
     memcpy(s.owner, r->open_session.owner, KEY_SIZE);
     if (k != NULL && k->revoked)
         return 0;
@@ -114,13 +112,10 @@ static int apply_open_session(struct ledger *l, uint64_t index, const struct rec
 }
 
 /* Applies CLOSE and EXPIRE. Does nothing if the session is unknown or has ended. */
-static int apply_end_session(struct ledger *l, uint64_t index, const struct record *r,
-                             struct ledger_result *result)
+static int apply_end_session(struct ledger *l, const struct record *r)
 {
     struct session_entry *s = ledger_find_session(l, r->session);
 
-    (void)index;
-    (void)result;
     if (s == NULL || s->s.state != SESSION_OPEN)
         return 0;
     ledger_end_session(l, s, r->type == RECORD_CLOSE_SESSION ? SESSION_CLOSED : SESSION_EXPIRED, r->at_ms);
@@ -129,13 +124,10 @@ static int apply_end_session(struct ledger *l, uint64_t index, const struct reco
 }
 
 /* Does nothing if the session is unknown, open, or dropped already. */
-static int apply_drop_session(struct ledger *l, uint64_t index, const struct record *r,
-                              struct ledger_result *result)
+static int apply_drop_session(struct ledger *l, const struct record *r)
 {
     struct session_entry *s = ledger_find_session(l, r->session);
 
-    (void)index;
-    (void)result;
     if (s == NULL || s->s.state == SESSION_OPEN)
         return 0;
     s->s.retention_over = true;
@@ -172,13 +164,10 @@ static void acknowledge_range(struct ledger *l, struct session_entry *s, const s
 }
 
 /* Does nothing if the session is not known any more: its numbers cannot be decided again anyway. */
-static int apply_acknowledge(struct ledger *l, uint64_t index, const struct record *r,
-                             struct ledger_result *result)
+static int apply_acknowledge(struct ledger *l, const struct record *r)
 {
     struct session_entry *s = ledger_known_session(l, r->session);
 
-    (void)index;
-    (void)result;
     if (s == NULL)
         return 0;
     for (size_t i = 0; i < r->acknowledge.n_ranges; i++) {
@@ -195,12 +184,10 @@ static int apply_acknowledge(struct ledger *l, uint64_t index, const struct reco
 }
 
 /* Does nothing if there is no record, or if the transaction is only staged. */
-static int apply_end(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
+static int apply_end(struct ledger *l, const struct record *r)
 {
     struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);
 
-    (void)index;
-    (void)result;
     if (e == NULL || e->d.verdict == VERDICT_STAGED)
         return 0;
     e->d.ended = true;
@@ -276,12 +263,10 @@ static int heuristic_note(struct ledger *l, struct decision_entry *e, const stru
 /* Does nothing if the session was never opened, or if the transaction's decision may be in a log that was
  * lost before a restore. Does nothing either if the transaction is staged: there is no verdict that the
  * branch could contradict. */
-static int apply_heuristic(struct ledger *l, uint64_t index, const struct record *r,
-                           struct ledger_result *result)
+static int apply_heuristic(struct ledger *l, uint64_t index, const struct record *r)
 {
     struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);
 
-    (void)result;
     if (e != NULL)
         return e->d.verdict == VERDICT_STAGED ? 0 : heuristic_note(l, e, r);
     if (ledger_never_opened(l, r->session) || ledger_is_lost(l, r->session, r->sequence))
@@ -306,13 +291,11 @@ static bool all_heuristic(const struct decision *d)
  * If the session is over, no client will acknowledge the transaction, so the operator does. The number must
  * be added to the acknowledged ones. Otherwise a missing record would now turn a COMMIT into an ABORT.
  */
-static int apply_forget(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
+static int apply_forget(struct ledger *l, const struct record *r)
 {
     struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);
     struct session_entry *s = ledger_known_session(l, r->session);
 
-    (void)index;
-    (void)result;
     if (e == NULL || e->d.heuristic == HEURISTIC_NONE)
         return 0;
     if (s != NULL && s->s.state != SESSION_OPEN) {
@@ -332,15 +315,12 @@ static int put_resource(struct ledger *l, const struct ledger_resource *r)
 }
 
 /* If the resource exists, replaces its kind. A resource that an operator declared stays as it is. */
-static int apply_add_resource(struct ledger *l, uint64_t index, const struct record *r,
-                              struct ledger_result *result)
+static int apply_add_resource(struct ledger *l, const struct record *r)
 {
     const struct ledger_resource *known = ledger_get_resource(l, r->resource.name);
     struct ledger_resource resource = {
         .name = r->resource.name, .kind = r->resource.kind, .settings = "", .added_ms = r->at_ms};
 
-    (void)index;
-    (void)result;
     if (known != NULL && known->declared)
         return 0;
     if (known != NULL)
@@ -349,8 +329,7 @@ static int apply_add_resource(struct ledger *l, uint64_t index, const struct rec
 }
 
 /* Does nothing if the resource exists: the first declaration wins. */
-static int apply_declare_resource(struct ledger *l, uint64_t index, const struct record *r,
-                                  struct ledger_result *result)
+static int apply_declare_resource(struct ledger *l, const struct record *r)
 {
     const struct ledger_resource resource = {.name = r->resource.name,
                                              .kind = r->resource.kind,
@@ -358,20 +337,15 @@ static int apply_declare_resource(struct ledger *l, uint64_t index, const struct
                                              .declared = true,
                                              .added_ms = r->at_ms};
 
-    (void)index;
-    (void)result;
     return ledger_get_resource(l, resource.name) != NULL ? 0 : put_resource(l, &resource);
 }
 
 /* Does nothing if the resource does not exist. */
-static int apply_alter_resource(struct ledger *l, uint64_t index, const struct record *r,
-                                struct ledger_result *result)
+static int apply_alter_resource(struct ledger *l, const struct record *r)
 {
     const struct ledger_resource *known = ledger_get_resource(l, r->resource.name);
     struct ledger_resource resource;
 
-    (void)index;
-    (void)result;
     if (known == NULL)
         return 0;
     resource = *known;
@@ -381,13 +355,10 @@ static int apply_alter_resource(struct ledger *l, uint64_t index, const struct r
     return put_resource(l, &resource);
 }
 
-static int apply_remove_resource(struct ledger *l, uint64_t index, const struct record *r,
-                                 struct ledger_result *result)
+static int apply_remove_resource(struct ledger *l, const struct record *r)
 {
     struct resource_entry *e = ledger_find_resource(l, r->resource.name);
 
-    (void)index;
-    (void)result;
     if (e != NULL)
         ledger_remove_resource(l, e);
     return 0;
@@ -395,34 +366,22 @@ static int apply_remove_resource(struct ledger *l, uint64_t index, const struct 
 
 /* If the node is known, replaces its address. Does nothing if the ledger has NODE_LIMIT nodes; the group's
  * size is limited elsewhere. */
-static int apply_add_node(struct ledger *l, uint64_t index, const struct record *r,
-                          struct ledger_result *result)
+static int apply_add_node(struct ledger *l, const struct record *r)
 {
     const struct ledger_node node = {r->node.id, r->node.address};
 
-    (void)index;
-    (void)result;
     if (ledger_find_node(l, node.id) == NULL && HASH_COUNT(l->nodes) >= NODE_LIMIT)
         return 0;
     return ledger_put_node(l, &node) == NULL ? TX_ENOMEM : 0;
 }
 
-static int apply_remove_node(struct ledger *l, uint64_t index, const struct record *r,
-                             struct ledger_result *result)
+static int apply_remove_node(struct ledger *l, const struct record *r)
 {
     struct node_entry *e = ledger_find_node(l, r->node.id);
 
-    (void)index;
-    (void)result;
     if (e != NULL)
         ledger_remove_node(l, e);
     return 0;
-}
-
-static int apply_add_key(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
-{
-    (void)result;
-    return ledger_add_key(l, index, r);
 }
 
 /* The fence: after this record, sessions that were opened with the key commit nothing more. */
@@ -442,21 +401,11 @@ static int apply_revoke_key(struct ledger *l, uint64_t index, const struct recor
     return ledger_revoke_key(l, index, r);
 }
 
-static int apply_grant_key(struct ledger *l, uint64_t index, const struct record *r,
-                           struct ledger_result *result)
-{
-    (void)result;
-    ledger_grant_key(l, index, r);
-    return 0;
-}
-
 /* Ignores a piece that is out of order or a duplicate. */
-static int apply_restore(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
+static int apply_restore(struct ledger *l, const struct record *r)
 {
     int rc;
 
-    (void)index;
-    (void)result;
     if (r->restore.at == 0)
         buf_reset(&l->incoming);
     if (r->restore.at != l->incoming.len)
@@ -472,37 +421,64 @@ static int apply_restore(struct ledger *l, uint64_t index, const struct record *
     return rc == TX_ENOMEM ? rc : 0; /* a bad backup changes nothing; it was refused earlier */
 }
 
+static int ledger_dispatch(struct ledger *l, uint64_t index, const struct record *r,
+                           struct ledger_result *result)
+{
+    switch (r->type) {
+    case RECORD_OPEN_SESSION:
+        return apply_open_session(l, r, result);
+    case RECORD_CLOSE_SESSION:
+    case RECORD_EXPIRE_SESSION:
+        return apply_end_session(l, r);
+    case RECORD_DROP_SESSION:
+        return apply_drop_session(l, r);
+    case RECORD_DECIDE:
+        return ledger_decide(l, index, r, result);
+    case RECORD_ACKNOWLEDGE:
+        return apply_acknowledge(l, r);
+    case RECORD_END:
+        return apply_end(l, r);
+    case RECORD_HEURISTIC:
+        return apply_heuristic(l, index, r);
+    case RECORD_FORGET:
+        return apply_forget(l, r);
+    case RECORD_ADD_RESOURCE:
+        return apply_add_resource(l, r);
+    case RECORD_REMOVE_RESOURCE:
+        return apply_remove_resource(l, r);
+    case RECORD_ADD_NODE:
+        return apply_add_node(l, r);
+    case RECORD_REMOVE_NODE:
+        return apply_remove_node(l, r);
+    case RECORD_RESTORE:
+        return apply_restore(l, r);
+    case RECORD_DECLARE_RESOURCE:
+        return apply_declare_resource(l, r);
+    case RECORD_ALTER_RESOURCE:
+        return apply_alter_resource(l, r);
+    case RECORD_ADD_KEY:
+        return ledger_add_key(l, index, r);
+    case RECORD_REVOKE_KEY:
+        return apply_revoke_key(l, index, r, result);
+    case RECORD_GRANT_KEY:
+        ledger_grant_key(l, index, r);
+        break;
+    case RECORD_LOCK:
+        return ledger_apply_lock(l, index, r, result);
+    case RECORD_BREAK_LOCK:
+        return ledger_apply_break(l, index, r, result);
+    }
+    return 0;
+}
+
 int ledger_apply(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
 {
-    static int (*const apply[])(struct ledger *, uint64_t, const struct record *, struct ledger_result *) = {
-        [RECORD_OPEN_SESSION] = apply_open_session,
-        [RECORD_CLOSE_SESSION] = apply_end_session,
-        [RECORD_EXPIRE_SESSION] = apply_end_session,
-        [RECORD_DROP_SESSION] = apply_drop_session,
-        [RECORD_DECIDE] = ledger_decide,
-        [RECORD_ACKNOWLEDGE] = apply_acknowledge,
-        [RECORD_END] = apply_end,
-        [RECORD_HEURISTIC] = apply_heuristic,
-        [RECORD_FORGET] = apply_forget,
-        [RECORD_ADD_RESOURCE] = apply_add_resource,
-        [RECORD_REMOVE_RESOURCE] = apply_remove_resource,
-        [RECORD_ADD_NODE] = apply_add_node,
-        [RECORD_REMOVE_NODE] = apply_remove_node,
-        [RECORD_RESTORE] = apply_restore,
-        [RECORD_DECLARE_RESOURCE] = apply_declare_resource,
-        [RECORD_ALTER_RESOURCE] = apply_alter_resource,
-        [RECORD_ADD_KEY] = apply_add_key,
-        [RECORD_REVOKE_KEY] = apply_revoke_key,
-        [RECORD_GRANT_KEY] = apply_grant_key,
-        [RECORD_LOCK] = ledger_apply_lock,
-        [RECORD_BREAK_LOCK] = ledger_apply_break,
-    };
     int rc;
 
-    assert((size_t)r->type < sizeof apply / sizeof apply[0] && apply[r->type] != NULL);
+    assert(r->type >= RECORD_OPEN_SESSION && r->type <= RECORD_BREAK_LOCK);
     memset(result, 0, sizeof *result);
     l->locks.now_ms = r->at_ms;
-    rc = apply[r->type](l, index, r, result);
+    rc = ledger_dispatch(l, index, r, result);
     if (rc == 0 && l->locks.lockers != NULL)
         ledger_settle_locks(l, r);
     return rc;

@@ -15,8 +15,11 @@
 #include "coordinator/leader/base/trust.h"
 #include "libtx/shared/log/crash.h"
 
-/* Limit of messages to one agent in one turn of the event loop. */
-enum { WORK_MESSAGES = 16 };
+enum {
+    /* Limit of messages to one agent in one turn of the event loop. */
+    WORK_MESSAGES = 16,
+    KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without work */
+};
 
 void agents_locate(struct leader *ld, const struct reply_to *from, const struct wire_locate *m)
 {
@@ -108,28 +111,28 @@ static void add_clients(struct leader *ld, struct known_agent *a, struct wire_wo
     a->keys_sent = version;
     work->keys_version = version;
     work->n_clients = trust_clients(ld);
-    work->clients = ld->clients;
+    work->clients = ld->out.clients;
 }
 
 static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
 {
     struct wire_message m = {.type = WIRE_WORK};
 
-    add_owners(ld, ld->items, n);
+    add_owners(ld, ld->out.items, n);
     m.work = (struct wire_work){.group = ld->group,
                                 .received = a->number,
                                 .introduce = !a->introduced,
                                 .n_items = n,
-                                .items = ld->items,
+                                .items = ld->out.items,
                                 .n_definitions = definitions_take(ld, a),
-                                .definitions = ld->definitions,
+                                .definitions = ld->out.definitions,
                                 .nodes = nodes_list(ld)};
     a->node_keys_sent = ld->node_keys_version;
     add_clients(ld, a, &m.work);
     a->parked = ld->now - a->heard_ms < PULL_OPEN_MS;
     a->due_ms = ld->now + KEEPALIVE_MS;
     leader_reply(ld, &a->to, &m);
-    pass_crash_points(ld->items, n);
+    pass_crash_points(ld->out.items, n);
 }
 
 /* Sends as many messages as the agent's work fills, up to a limit. The rest waits for the next turn. */
@@ -138,7 +141,7 @@ static void send_work(struct leader *ld, struct known_agent *a)
     size_t n = REPORT_LIMIT;
 
     for (int i = 0; i < WORK_MESSAGES && n == REPORT_LIMIT && a->parked; i++) {
-        n = queues_take(ld, a, ld->items);
+        n = queues_take(ld, a, ld->out.items);
         if (n > 0 || !a->introduced || definitions_due(a) || keys_due(ld, a))
             answer_pull(ld, a, n);
     }
@@ -211,7 +214,7 @@ void agents_tick(struct leader *ld)
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (a->parked && ld->now >= a->due_ms)
-            answer_pull(ld, a, queues_take(ld, a, ld->items));
+            answer_pull(ld, a, queues_take(ld, a, ld->out.items));
     }
 }
 
@@ -343,7 +346,7 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
     a->due_ms = m->n_reports > 0 ? ld->now : ld->now + KEEPALIVE_MS;
     ld->work_dirty = true;
     if (m->n_reports >= REPORT_LIMIT / 8)
-        answer_pull(ld, a, queues_take(ld, a, ld->items));
+        answer_pull(ld, a, queues_take(ld, a, ld->out.items));
 }
 
 /* Losing the lead */
@@ -355,7 +358,7 @@ void agents_clear(struct leader *ld, bool notify)
     HASH_ITER(hh, ld->agents, a, next)
     {
         if (notify && a->parked)
-            leader_reply_error(ld, &a->to, TX_ENOTLEADER, "this coordinator has lost the lead");
+            leader_reply_deposed(ld, &a->to);
         agent_free(ld, a);
     }
     bindings_clear(ld);

@@ -8,7 +8,7 @@
 #include "coordinator/access/access.h"
 #include "coordinator/leader/agents/definitions.h"
 
-static struct served_resource *bindings_find(const struct leader *ld, const char *name)
+struct served_resource *bindings_find_resource(const struct leader *ld, const char *name)
 {
     struct served_resource *s;
 
@@ -18,7 +18,7 @@ static struct served_resource *bindings_find(const struct leader *ld, const char
 
 struct served_resource *bindings_get_resource(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find(ld, name);
+    struct served_resource *s = bindings_find_resource(ld, name);
 
     if (s != NULL)
         return s;
@@ -46,7 +46,7 @@ struct binding *bindings_first_of(const struct leader *ld, const struct served_r
 
 const struct binding *bindings_first(const struct leader *ld, const char *resource)
 {
-    const struct served_resource *s = bindings_find(ld, resource);
+    const struct served_resource *s = bindings_find_resource(ld, resource);
 
     return s == NULL ? NULL : bindings_first_of(ld, s);
 }
@@ -178,7 +178,7 @@ void bindings_take(struct leader *ld, struct known_agent *a, const struct caller
 
 void bindings_resource_added(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find(ld, name);
+    struct served_resource *s = bindings_find_resource(ld, name);
 
     if (s != NULL)
         s->adding = false;
@@ -187,7 +187,7 @@ void bindings_resource_added(struct leader *ld, const char *name)
 
 void bindings_resource_removed(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find(ld, name);
+    struct served_resource *s = bindings_find_resource(ld, name);
     struct binding *binding;
 
     if (s == NULL)
@@ -202,7 +202,7 @@ void bindings_resource_removed(struct leader *ld, const char *name)
 
 void bindings_resource_changed(struct leader *ld, const char *name)
 {
-    struct served_resource *s = bindings_find(ld, name);
+    struct served_resource *s = bindings_find_resource(ld, name);
     struct binding *binding;
 
     if (s == NULL)

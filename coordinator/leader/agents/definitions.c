@@ -67,7 +67,7 @@ size_t definitions_take(struct leader *ld, struct known_agent *a)
     {
         if (!binding->define || n == RESOURCE_LIMIT)
             continue;
-        ld->definitions[n++] = definition_for(ld, binding);
+        ld->out.definitions[n++] = definition_for(ld, binding);
         binding->define = false;
     }
     return n;

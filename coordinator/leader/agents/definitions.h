@@ -9,7 +9,7 @@
  * whenever the agent or the registry has changed. */
 void definitions_update(struct leader *ld, struct binding *binding);
 bool definitions_due(const struct known_agent *a);
-/* Puts the definitions that the agent must be sent into ld->definitions, and returns how many there are. If
+/* Puts the definitions that the agent must be sent into ld->out.definitions, and returns how many there are. If
  * the message is lost, they are due again when the agent next sends its resources. */
 size_t definitions_take(struct leader *ld, struct known_agent *a);
 

@@ -6,6 +6,15 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
+/* A resource that an agent offers without permission. */
+struct denied_resource {
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
+    uint8_t key[KEY_SIZE];
+    uint64_t heard_ms;
+    bool is_unlogged; /* leader_take_denial() has not returned it yet */
+    UT_hash_handle hh;
+};
+
 /* Records the offered resources that the agent may not serve, and sends it an error that names them. */
 void denials_take(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                   const struct wire_pull *m);

@@ -7,6 +7,21 @@
 
 #include "coordinator/leader/agents/queues.h"
 
+enum {
+    INQUIRY_MS = 3000, /* how long an agent may take to answer a question */
+};
+
+struct pending_inquiry {
+    uint64_t number, since_ms;
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1]; /* agent "": the resource's first one */
+    unsigned timeout_ms;
+    char *question;
+    leader_answer_cb answer;
+    void *arg;
+    struct work work;
+    struct pending_inquiry *prev, *next;
+};
+
 bool pending_is_full(const struct leader *ld)
 {
     const struct pending_proposal *a;
@@ -14,7 +29,7 @@ bool pending_is_full(const struct leader *ld)
     size_t n_proposals, n_inquiries;
 
     DL_COUNT(ld->proposals, a, n_proposals);
-    DL_COUNT(ld->inquiries, i, n_inquiries);
+    DL_COUNT(ld->pending.inquiries, i, n_inquiries);
     return n_proposals + n_inquiries >= PENDING_LIMIT;
 }
 
@@ -86,7 +101,7 @@ void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, lead
 {
     struct pending_inquiry *i = leader_alloc(1, sizeof *i);
 
-    i->number = ++ld->inquiry_number;
+    i->number = ++ld->pending.last_number;
     i->since_ms = ld->now;
     i->timeout_ms = q->timeout_ms != 0 ? q->timeout_ms : INQUIRY_MS;
     snprintf(i->resource, sizeof i->resource, "%s", q->resource);
@@ -95,14 +110,14 @@ void pending_add_inquiry(struct leader *ld, const struct leader_inquiry *q, lead
     strcpy(i->question, q->question);
     i->answer = answer;
     i->arg = arg;
-    DL_APPEND(ld->inquiries, i);
+    DL_APPEND(ld->pending.inquiries, i);
     queue_inquiry(ld, i);
 }
 
 static void inquiry_end(struct leader *ld, struct pending_inquiry *i, bool notify, const char *json)
 {
     queues_cancel(&i->work);
-    DL_DELETE(ld->inquiries, i);
+    DL_DELETE(ld->pending.inquiries, i);
     if (notify)
         i->answer(i->arg, json);
     free(i->question);
@@ -127,7 +142,7 @@ void pending_answered(struct leader *ld, const struct known_agent *a, const stru
 {
     struct pending_inquiry *i, *next;
 
-    DL_FOREACH_SAFE(ld->inquiries, i, next)
+    DL_FOREACH_SAFE(ld->pending.inquiries, i, next)
     {
         if (i->number == r->id.sequence && was_asked(i, a, r)) {
             inquiry_end(ld, i, true, r->text);
@@ -140,7 +155,7 @@ void pending_tick(struct leader *ld)
 {
     struct pending_inquiry *i, *next;
 
-    DL_FOREACH_SAFE(ld->inquiries, i, next)
+    DL_FOREACH_SAFE(ld->pending.inquiries, i, next)
     {
         if (ld->now - i->since_ms >= i->timeout_ms)
             inquiry_end(ld, i, true, NULL);
@@ -160,6 +175,6 @@ void pending_clear(struct leader *ld, bool notify)
             a->done(a->arg, TX_EUNKNOWN, VERDICT_NONE);
         free(a);
     }
-    while (ld->inquiries != NULL)
-        inquiry_end(ld, ld->inquiries, notify, NULL);
+    while (ld->pending.inquiries != NULL)
+        inquiry_end(ld, ld->pending.inquiries, notify, NULL);
 }

@@ -23,6 +23,14 @@ bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a)
     return ld->now - a->heard_ms <= ld->options.agent_timeout_ms;
 }
 
+struct lease *leader_find_lease(const struct leader *ld, uint64_t session)
+{
+    struct lease *lease;
+
+    HASH_FIND(hh, ld->leases, &session, sizeof session, lease);
+    return lease;
+}
+
 void *leader_alloc(size_t n, size_t size)
 {
     void *p = calloc(n, size);
@@ -118,4 +126,9 @@ void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, 
 void leader_reply_unknown(struct leader *ld, const struct reply_to *to)
 {
     leader_reply_error(ld, to, TX_EUNKNOWN, "it is not known whether the log has taken it; ask again");
+}
+
+void leader_reply_deposed(struct leader *ld, const struct reply_to *to)
+{
+    leader_reply_error(ld, to, TX_ENOTLEADER, "this coordinator has lost the lead");
 }

@@ -1,31 +1,13 @@
-/* leader_internal: what the leader keeps in memory beside the ledger. It is shared by leader.c and these
- * files:
+/* leader_internal: the state that the leader keeps in memory beside the ledger, as far as its parts share it.
+ * docs/architecture.md, "Folders", lists the parts.
  *
- *   flights     transactions that are being decided or finished; `flight` has the memory of one
- *   staged      those of them that are staged (parallel commit)
- *   shares      how many of them each client and each resource may have
- *   found       branches that agents' scans saw prepared
- *   horizons     which transactions began after the group was restored from a backup
- *   lookups     questions for outcomes that wait for the log
- *   hold        snapshots and restore points; `pauses` keeps flights waiting for them
- *   lock_calls  unanswered requests about named locks
- *   sessions    which clients are alive, and the acknowledgements that they send along
- *   owners      clients, by the names of their keys
- *   decide      requests about transactions
- *   reports     what agents report
- *   agents      which agents are alive, and the answers to their PULLs
- *   bindings       which agents serve which resource
- *   queues      work that waits for agents or is being done by them
- *   definitions resources' settings from the registry, for agents
- *   denials     resources that agents offer and may not serve
- *   name_clash   two agents that use one name
- *   asks        operators' proposals, and questions to agents
- *   identities  which database a resource is, for clients
- *   nodes       where the group's coordinators listen
- *   trust       the group's keys, and who is sent them
- *   readers     which log records every node can read
+ * leader.c calls the parts through functions with these suffixes:
  *
- * leader_operator and leader_view implement what leader.h offers to operators.
+ *   _tick       handles timeouts, about every 100 ms
+ *   _flush      runs at the end of each turn of the event loop
+ *   _proposed   the proposal of a log entry has ended; its `ticket` is the number from leader_log()
+ *   _lost       likewise, but the entry may not have reached the log
+ *   _clear      frees the part's state; with `notify`, waiting callers get an error
  *
  * All of this is lost when the node stops leading (leader_set_role()). The next leader gets it from clients and
  * agents again, or rebuilds it from the ledger. Tables are walked in the order in which their items were
@@ -47,24 +29,14 @@
 
 /* Limits, and times in milliseconds that no option sets. */
 enum {
-    /* Requests that wait for the same transaction; a newer one replaces the oldest. */
-    WAITER_LIMIT = 4,
-    LOOKUP_LIMIT = 1024,   /* questions for outcomes that wait for the log */
     PENDING_LIMIT = 256,   /* operators' proposals and questions to agents, together */
     ENTRY_LIMIT = 1 << 17, /* bytes in the gathered entry after which it is proposed at once */
     /* How long ends and acknowledgements wait for an entry that is proposed anyway. */
     LAZY_MS = 100,
-    RESEND_MS = 1000,    /* work without a report is handed out again after this time */
-    KEEPALIVE_MS = 1000, /* a waiting PULL is answered after this time even without work */
+    RESEND_MS = 1000, /* work without a report is handed out again after this time */
     /* An agent that has sent no PULL for this long gets no more work. A healthy one renews it every 2 s. */
     PULL_OPEN_MS = 2500,
-    APPEAR_MS = 3000,      /* time for all running agents to connect to a new leader */
-    INQUIRY_MS = 3000,     /* how long an agent may take to answer a question */
-    DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */
-    /* A longer pause between two ticks means that the process was stopped, or its machine slept. */
-    STANDSTILL_MS = 2000,
-    /* How often the leader looks for sessions whose retention time is over. */
-    RETENTION_CHECK_MS = 1000,
+    APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
 };
 
 /* Which agents of the resource may take the work. */
@@ -98,23 +70,6 @@ struct work {
     bool urgent; /* somebody waits for it */
     bool stuck;  /* its agent last reported that it cannot finish it now */
     bool silent; /* it waits to be sent again because no report came */
-};
-
-struct flight_waiter {
-    struct reply_to to;
-    uint8_t wait; /* enum wire_wait */
-};
-
-/* What the leader keeps for a branch of a flight, beside struct commit_branch. */
-struct branch_work {
-    /* Here `work.who` is owned: the address of the agent whose connection has the branch. */
-    struct work work;
-    struct flight *flight;
-    char *problem; /* the last error that an agent reported; may be NULL */
-    char *proof;   /* from the branch's vote; may be NULL */
-    uint8_t kind;  /* enum work_kind */
-    /* A heuristic outcome is proposed for the log. This is not repeated until the work is handed out again. */
-    bool noted;
 };
 
 struct flight_key {
@@ -190,23 +145,6 @@ struct owner {
     UT_hash_handle hh;
 };
 
-/* Counts a client's flights in one resource. */
-struct share {
-    const char *name; /* the resource's name */
-    struct served_resource *served;
-    size_t n; /* flights with an unfinished branch there; never 0 */
-    UT_hash_handle hh;
-};
-
-/* A session that is proposed for the log and not open yet. */
-struct opening {
-    uint64_t nonce, ticket;
-    uint8_t key[KEY_SIZE]; /* zeros: opened without a key */
-    struct owner *owner;
-    struct reply_to to;
-    UT_hash_handle hh;
-};
-
 /* Links an agent to a resource that it serves. */
 struct binding {
     struct known_agent *agent;
@@ -256,15 +194,6 @@ struct known_agent {
     UT_hash_handle hh;
 };
 
-/* A resource that an agent offers without permission. */
-struct denied_resource {
-    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
-    uint8_t key[KEY_SIZE];
-    uint64_t heard_ms;
-    bool is_unlogged; /* leader_take_denial() has not returned it yet */
-    UT_hash_handle hh;
-};
-
 /* A resource, and the agents that serve it. */
 struct served_resource {
     char name[NAME_LIMIT + 1];
@@ -283,36 +212,12 @@ struct served_resource {
     UT_hash_handle hh;
 };
 
-/* The key includes the resource. Otherwise an agent's report on a branch in its own resource could pass for
- * one on a branch of the same number in another resource. */
-struct discovered_key {
-    struct txid id;
-    uint64_t branch;
-    char resource[NAME_LIMIT + 1]; /* padded with zeros */
-};
-
 /* A transaction with prepared branches that scans have discovered. */
 struct discovered_txn {
     struct txid id;
     uint64_t since_ms; /* when this leader first heard of it */
     char *label;       /* see naming.h; may be NULL. This copy outlives the session */
     struct discovered_branch *branches;
-    UT_hash_handle hh;
-};
-
-/* A branch that an agent's scan saw prepared. */
-struct discovered_branch {
-    struct discovered_key key;
-    struct discovered_txn *parent;
-    struct discovered_branch *prev, *next;             /* in parent.branches */
-    struct discovered_branch *heard_prev, *heard_next; /* in leader.discovered_by_age */
-    uint64_t age_ms, heard_ms;                         /* age_ms: as it was at heard_ms */
-    char *problem;
-    uint8_t began; /* enum began; only for a session from before a restore */
-    uint8_t kind;  /* enum work_kind */
-    /* A copy for the work, because the ledger's record may be gone when the work is sent. */
-    char proof[PROOF_LIMIT + 1];
-    struct work work; /* used if no flight handles the branch */
     UT_hash_handle hh;
 };
 
@@ -326,25 +231,6 @@ struct pending_proposal {
     leader_done_cb done;
     void *arg;
     struct pending_proposal *prev, *next;
-};
-
-/* A look-up of an outcome. It is answered when the entry `ticket` is committed. */
-struct lookup {
-    uint64_t ticket;
-    struct txid id;
-    struct reply_to to;
-    struct lookup *prev, *next;
-};
-
-struct pending_inquiry {
-    uint64_t number, since_ms;
-    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1]; /* agent "": the resource's first one */
-    unsigned timeout_ms;
-    char *question;
-    leader_answer_cb answer;
-    void *arg;
-    struct work work;
-    struct pending_inquiry *prev, *next;
 };
 
 /* A node of the group, whether it is up or not. */
@@ -388,15 +274,9 @@ struct leader {
     uint64_t leader_id;
     struct group_member members[NODE_LIMIT];
     size_t n_members;
-    const char *nodes[NODE_LIMIT]; /* for the message that is being made */
-    uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
-    size_t n_node_keys;
     /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
     bool nodes_changed;
-    uint64_t node_keys_version; /* ledger_keys_version() when node_keys was filled; 0: never */
-    bool trust_due;             /* the ledger may lack keys from this node's keys file */
-    /* Tickets of the first and last of those keys that are proposed; 0: none. */
-    uint64_t trust_first, trust_last;
+    uint64_t node_keys_version; /* ledger_keys_version() when trust.node_keys was filled; 0: never */
     uint64_t leading_since, ticked;
     uint64_t now, wall, wall_seen; /* `wall` was read when `now` was wall_seen */
 
@@ -406,44 +286,64 @@ struct leader {
     uint64_t lazy_since; /* since when ends or acknowledgements wait for an entry; 0: none wait */
 
     struct flight *flights, *due, *due_seldom, *ends;
-    struct lease *leases, *acks, *heartbeats;
-    struct opening *openings;
+    struct lease *leases;
     struct owner *owners;
-    /* Owners of the flights that no client began, and of those of clients without a key. */
+    /* These own the flights that recovery began, and those of clients without a key. */
     struct owner recovery, nobody;
-    uint64_t retention_checked_ms;
-    /* By how many the ended sessions exceed the limit; used while they are checked. */
-    size_t ended_too_many;
     struct known_agent *agents;
     struct served_resource *served;
-    bool work_dirty;         /* there is new work, or a new PULL that waits for it */
-    bool has_unlogged_clash; /* some agent's name_clash are `is_unlogged` */
+    bool work_dirty; /* there is new work, or a new PULL that waits for it */
     struct denied_resource *denials;
-    bool has_unlogged_denial; /* some denial is `is_unlogged` */
-    struct discovered_branch *discovered,
-        *heard; /* `heard` has the same items, ordered by their newest report */
+    /* The second list has the same branches, ordered by their latest report. */
+    struct discovered_branch *discovered, *discovered_by_age;
     struct discovered_txn *discovered_txns;
-    struct later_txns *later; /* belongs to horizons.c; may be NULL */
     struct pending_proposal *proposals;
-    struct lookup *lookups;
-    size_t n_lookups;
-    struct pending_inquiry *inquiries;
-    uint64_t inquiry_number;
-
-    /* These belong to the files in deadlocks/. */
     struct open_txn *open;
-    size_t n_open_branches;
-    struct lock_look *look, *last_look; /* `look` waits for answers; both may be NULL */
-    struct deadlock *deadlocks;
-    struct buf victims; /* for the message that is being made */
     struct leader_holds holds;
+    struct record_reader reader;
+
+    /* Each of the following is private to the file or folder of its name. */
+    struct {
+        struct opening *openings;
+        struct lease *with_acks;  /* their acknowledgements are not proposed yet */
+        struct lease *heartbeats; /* their heartbeats wait for the log */
+        uint64_t retention_checked_ms;
+    } sessions;
+    struct {
+        uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
+        size_t n_node_keys;
+        bool is_due;                        /* the ledger may lack keys from this node's keys file */
+        uint64_t first_ticket, last_ticket; /* the proposed entries with those keys; 0: none */
+    } trust;
+    struct {
+        struct pending_inquiry *inquiries;
+        uint64_t last_number;
+    } pending;
+    struct {
+        struct lookup *waiting;
+        size_t n;
+    } lookups;
+    struct {
+        struct later_txns *later; /* may be NULL */
+    } horizons;
+    struct {
+        size_t n_open_branches;
+        struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
+        struct deadlock *history;
+    } deadlocks;
     struct leader_locks locks;
 
-    struct record_reader reader;
-    struct branch_ref branches[BRANCH_LIMIT];
-    struct wire_work_item items[REPORT_LIMIT];
-    struct wire_definition definitions[RESOURCE_LIMIT];
-    struct wire_client_key clients[KEY_LIMIT];
+    /* These flags save a search of the tables if there is nothing new to log. */
+    bool has_unlogged_clash, has_unlogged_denial;
+
+    /* Storage for the lists in the message that is being built. */
+    struct {
+        const char *nodes[NODE_LIMIT];
+        struct wire_work_item items[REPORT_LIMIT];
+        struct wire_definition definitions[RESOURCE_LIMIT];
+        struct wire_client_key clients[KEY_LIMIT];
+        struct buf victims;
+    } out;
 };
 
 /* leader_base.c: for all parts of the leader */
@@ -453,6 +353,8 @@ bool leader_check_group(struct leader *ld, const struct txid *id);
 
 /* Returns whether the agent was heard from recently, and so counts as alive. */
 bool leader_agent_is_alive(const struct leader *ld, const struct known_agent *a);
+/* Returns NULL if the session is not open. */
+struct lease *leader_find_lease(const struct leader *ld, uint64_t session);
 /* Returns zeroed memory, never NULL. */
 void *leader_alloc(size_t n, size_t size);
 /* Adds a record to the entry that is being gathered, and returns that entry's ticket. Sets r->at_ms. */
@@ -473,5 +375,7 @@ void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, 
 /* Answers that the request was proposed, and that nobody knows whether it is in the log. The caller must ask
  * again. */
 void leader_reply_unknown(struct leader *ld, const struct reply_to *to);
+/* Answers a waiting caller that this node no longer leads. */
+void leader_reply_deposed(struct leader *ld, const struct reply_to *to);
 
 #endif

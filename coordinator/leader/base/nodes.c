@@ -79,7 +79,7 @@ static bool list_node(void *arg, const struct ledger_node *n)
 {
     struct node_listing *l = arg;
 
-    l->ld->nodes[l->n++] = n->address;
+    l->ld->out.nodes[l->n++] = n->address;
     return l->n < NODE_LIMIT;
 }
 
@@ -89,7 +89,7 @@ struct wire_nodes nodes_list(struct leader *ld)
     struct wire_nodes nodes;
 
     ledger_each_node(ld->ledger, list_node, &l);
-    nodes = (struct wire_nodes){.n = l.n, .addresses = ld->nodes};
+    nodes = (struct wire_nodes){.n = l.n, .addresses = ld->out.nodes};
     trust_nodes(ld, &nodes);
     return nodes;
 }

@@ -15,9 +15,9 @@ static bool trust_propose_key(struct leader *ld, const struct key_entry *entry)
         !ledger_key_fits(ld->ledger, entry->name, entry->roles, entry->grant))
         return false;
     memcpy(r.key.key, entry->key, KEY_SIZE);
-    ld->trust_last = leader_log(ld, &r);
-    if (ld->trust_first == 0)
-        ld->trust_first = ld->trust_last;
+    ld->trust.last_ticket = leader_log(ld, &r);
+    if (ld->trust.first_ticket == 0)
+        ld->trust.first_ticket = ld->trust.last_ticket;
     return true;
 }
 
@@ -27,7 +27,7 @@ void trust_begin(struct leader *ld)
 {
     const struct keyring *file = ld->options.bootstrap;
 
-    ld->trust_due = false;
+    ld->trust.is_due = false;
     for (size_t i = 0; file != NULL && i < file->n; i++)
         if (file->entries[i].roles & ROLE_COORDINATOR)
             (void)trust_propose_key(ld, &file->entries[i]);
@@ -44,29 +44,29 @@ bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry
 
 void trust_tick(struct leader *ld)
 {
-    if (ld->trust_due && ld->trust_last == 0)
+    if (ld->trust.is_due && ld->trust.last_ticket == 0)
         trust_begin(ld);
 }
 
 void trust_proposed(struct leader *ld, uint64_t ticket, bool committed)
 {
-    if (ld->trust_last == 0 || ticket < ld->trust_first || ticket > ld->trust_last)
+    if (ld->trust.last_ticket == 0 || ticket < ld->trust.first_ticket || ticket > ld->trust.last_ticket)
         return;
     if (!committed)
-        ld->trust_due = true;
-    if (ticket == ld->trust_last)
-        ld->trust_first = ld->trust_last = 0;
+        ld->trust.is_due = true;
+    if (ticket == ld->trust.last_ticket)
+        ld->trust.first_ticket = ld->trust.last_ticket = 0;
 }
 
 void trust_clear(struct leader *ld)
 {
-    ld->trust_due = false;
-    ld->trust_first = ld->trust_last = 0;
+    ld->trust.is_due = false;
+    ld->trust.first_ticket = ld->trust.last_ticket = 0;
 }
 
 void trust_restored(struct leader *ld)
 {
-    ld->trust_due = true;
+    ld->trust.is_due = true;
     ld->work_dirty = true;
 }
 
@@ -84,7 +84,7 @@ static bool operator_changes_them(const struct leader *ld)
 
 bool trust_busy(const struct leader *ld)
 {
-    return ld->trust_last != 0 || operator_changes_them(ld);
+    return ld->trust.last_ticket != 0 || operator_changes_them(ld);
 }
 
 /* Keys that clients and agents are sent */
@@ -95,19 +95,19 @@ static bool take_node(void *arg, const struct ledger_key *k)
 
     if (k->revoked || (k->roles & ROLE_COORDINATOR) == 0)
         return true;
-    memcpy(ld->node_keys + ld->n_node_keys++ * KEY_SIZE, k->key, KEY_SIZE);
-    return ld->n_node_keys < NODE_KEY_LIMIT;
+    memcpy(ld->trust.node_keys + ld->trust.n_node_keys++ * KEY_SIZE, k->key, KEY_SIZE);
+    return ld->trust.n_node_keys < NODE_KEY_LIMIT;
 }
 
 void trust_nodes(struct leader *ld, struct wire_nodes *nodes)
 {
     if (ld->node_keys_version != ledger_keys_version(ld->ledger)) {
-        ld->n_node_keys = 0;
+        ld->trust.n_node_keys = 0;
         ledger_each_key(ld->ledger, take_node, ld);
         ld->node_keys_version = ledger_keys_version(ld->ledger);
     }
-    nodes->n_keys = ld->n_node_keys;
-    nodes->keys = ld->node_keys;
+    nodes->n_keys = ld->trust.n_node_keys;
+    nodes->keys = ld->trust.node_keys;
 }
 
 void leader_each_stale_peer(struct leader *ld, uint64_t now, uint64_t version,
@@ -141,7 +141,7 @@ static bool take_client(void *arg, const struct ledger_key *k)
     struct client_list *c = arg;
 
     if (!k->revoked && (k->roles & ROLE_CLIENT) != 0)
-        c->ld->clients[c->n++] = (struct wire_client_key){k->key, k->name};
+        c->ld->out.clients[c->n++] = (struct wire_client_key){k->key, k->name};
     return c->n < KEY_LIMIT;
 }
 

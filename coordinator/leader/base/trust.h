@@ -18,7 +18,7 @@ bool trust_busy(const struct leader *ld);
 
 /* Adds the coordinators' keys to the message. They are borrowed until the ledger's keys change. */
 void trust_nodes(struct leader *ld, struct wire_nodes *nodes);
-/* Puts all clients' keys into ld->clients and returns how many there are. They are borrowed until the next
+/* Puts all clients' keys into ld->out.clients and returns how many there are. They are borrowed until the next
  * record is applied. */
 size_t trust_clients(struct leader *ld);
 

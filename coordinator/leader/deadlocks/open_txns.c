@@ -36,7 +36,7 @@ static struct open_txn *open_txn_add(struct leader *ld, struct lease *lease, con
 
 static void open_txn_free(struct leader *ld, struct lease *lease, struct open_txn *t)
 {
-    ld->n_open_branches -= t->n_branches;
+    ld->deadlocks.n_open_branches -= t->n_branches;
     DL_DELETE(lease->open, t);
     HASH_DEL(ld->open, t);
     free(t->branches);
@@ -47,7 +47,7 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
 {
     free(t->branches);
     t->branches = leader_alloc(o->n_branches, sizeof *t->branches);
-    ld->n_open_branches = ld->n_open_branches - t->n_branches + o->n_branches;
+    ld->deadlocks.n_open_branches = ld->deadlocks.n_open_branches - t->n_branches + o->n_branches;
     t->n_branches = o->n_branches;
     for (size_t i = 0; i < o->n_branches; i++) {
         snprintf(t->branches[i].resource, sizeof t->branches[i].resource, "%s", o->branches[i].resource);
@@ -62,7 +62,7 @@ static void open_txn_take(struct leader *ld, struct lease *lease, const struct w
     const struct txid id = {ld->group, lease->id, o->sequence, lease->nonce};
     struct open_txn *t = open_txns_find(ld, &id);
 
-    if (ld->n_open_branches - (t != NULL ? t->n_branches : 0) + o->n_branches > OPEN_BRANCH_LIMIT)
+    if (ld->deadlocks.n_open_branches - (t != NULL ? t->n_branches : 0) + o->n_branches > OPEN_BRANCH_LIMIT)
         return;
     if (t == NULL)
         t = open_txn_add(ld, lease, &id);
@@ -99,14 +99,14 @@ uint32_t open_txns_pace_ms(const struct leader *ld)
 {
     size_t ms = ld->options.deadlock_timeout_ms / PACES_PER_TIMEOUT;
 
-    if (ms < ld->n_open_branches / BRANCHES_PER_MS)
-        ms = ld->n_open_branches / BRANCHES_PER_MS;
+    if (ms < ld->deadlocks.n_open_branches / BRANCHES_PER_MS)
+        ms = ld->deadlocks.n_open_branches / BRANCHES_PER_MS;
     return ms < PACE_LEAST_MS ? PACE_LEAST_MS : ms > PACE_MOST_MS ? PACE_MOST_MS : (uint32_t)ms;
 }
 
 struct wire_detection open_txns_answer(struct leader *ld, const struct lease *lease)
 {
-    struct buf *list = &ld->victims;
+    struct buf *list = &ld->out.victims;
 
     buf_reset(list);
     for (const struct open_txn *t = lease != NULL ? lease->open : NULL; t != NULL; t = t->next) {

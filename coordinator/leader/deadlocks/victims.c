@@ -7,19 +7,19 @@
 
 #include "libtx/shared/util/utf8.h"
 
-enum { LOOK_VICTIMS = 64 /* further cycles wait for the next round */ };
+enum { ROUND_VICTIMS = 64 /* further cycles wait for the next round */ };
 
 const struct deadlock *victims_history(const struct leader *ld)
 {
-    return ld->deadlocks;
+    return ld->deadlocks.history;
 }
 
 void victims_keep(struct leader *ld, size_t n)
 {
-    while (ld->deadlocks != NULL && ld->counters.deadlocks - ld->deadlocks->prev->number >= n) {
-        struct deadlock *oldest = ld->deadlocks->prev;
+    while (ld->deadlocks.history != NULL && ld->counters.deadlocks - ld->deadlocks.history->prev->number >= n) {
+        struct deadlock *oldest = ld->deadlocks.history->prev;
 
-        DL_DELETE(ld->deadlocks, oldest);
+        DL_DELETE(ld->deadlocks.history, oldest);
         free(oldest);
     }
 }
@@ -75,7 +75,7 @@ static void deadlock_explain(const struct deadlock *k, char reason[TEXT_LIMIT + 
                       : ": it waits for another branch of its own; change this data through one resource");
 }
 
-static void deadlock_note(struct leader *ld, const struct lock_look *look, const size_t *path, size_t length)
+static void deadlock_note(struct leader *ld, const struct lock_round *round, const size_t *path, size_t length)
 {
     struct deadlock *k = leader_alloc(1, sizeof *k);
 
@@ -83,32 +83,32 @@ static void deadlock_note(struct leader *ld, const struct lock_look *look, const
     k->at_ms = leader_wall(ld);
     k->length = length;
     for (size_t i = 0; i < length && i < DEADLOCK_WAITS_KEPT; i++)
-        deadlock_add_wait(ld, k, look->nodes[path[i]]);
-    deadlock_explain(k, look->nodes[path[0]]->txn->reason);
+        deadlock_add_wait(ld, k, round->nodes[path[i]]);
+    deadlock_explain(k, round->nodes[path[0]]->txn->reason);
     if (ld->ops.deadlock != NULL)
         ld->ops.deadlock(ld->ops.ctx, k);
-    DL_PREPEND(ld->deadlocks, k);
+    DL_PREPEND(ld->deadlocks.history, k);
     victims_keep(ld, DEADLOCKS_KEPT);
 }
 
-static void victim_choose(struct leader *ld, struct lock_look *look, const size_t *path, size_t length)
+static void victim_choose(struct leader *ld, struct lock_round *round, const size_t *path, size_t length)
 {
-    const struct lock_wait *w = look->nodes[path[0]];
+    const struct lock_wait *w = round->nodes[path[0]];
     struct open_txn *t = w->txn;
 
     if (t->choices++ == 0)
-        deadlock_note(ld, look, path, length);
+        deadlock_note(ld, round, path, length);
     t->chosen_ms = ld->now;
     t->victim = (struct wire_victim){t->id.sequence, leader_wall(ld), w->statement, w->branch, t->reason};
     for (w = t->waits; w != NULL; w = w->sibling)
-        cycles_remove(&look->graph, w->node);
+        cycles_remove(&round->graph, w->node);
 }
 
-void victims_choose(struct leader *ld, struct lock_look *look)
+void victims_choose(struct leader *ld, struct lock_round *round)
 {
-    size_t *path = leader_alloc(look->graph.n_nodes + 1, sizeof *path), length;
+    size_t *path = leader_alloc(round->graph.n_nodes + 1, sizeof *path), length;
 
-    for (int i = 0; i < LOOK_VICTIMS && (length = cycles_find(&look->graph, path)) > 0; i++)
-        victim_choose(ld, look, path, length);
+    for (int i = 0; i < ROUND_VICTIMS && (length = cycles_find(&round->graph, path)) > 0; i++)
+        victim_choose(ld, round, path, length);
     free(path);
 }

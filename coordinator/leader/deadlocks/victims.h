@@ -2,7 +2,7 @@
 #ifndef ASSENT_VICTIMS_H
 #define ASSENT_VICTIMS_H
 
-#include "coordinator/leader/deadlocks/lock_look.h"
+#include "coordinator/leader/deadlocks/lock_round.h"
 
 enum {
     DEADLOCKS_KEPT = 100,
@@ -26,7 +26,7 @@ struct deadlock {
 };
 
 /* The victims' clients learn of it in the answer to their next report. */
-void victims_choose(struct leader *ld, struct lock_look *look);
+void victims_choose(struct leader *ld, struct lock_round *round);
 /* Returns the list of the deadlocks that this leader keeps, the newest first. */
 const struct deadlock *victims_history(const struct leader *ld);
 /* Forgets all deadlocks but the latest n. */

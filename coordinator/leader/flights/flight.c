@@ -7,6 +7,11 @@
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/shares/shares.h"
 
+enum {
+    /* Requests that wait for the same transaction; a newer one replaces the oldest. */
+    WAITER_LIMIT = 4,
+};
+
 static char *flight_copy_text(const char *text)
 {
     char *copy = leader_alloc(1, strlen(text) + 1);

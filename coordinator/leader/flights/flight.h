@@ -6,6 +6,23 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
+struct flight_waiter {
+    struct reply_to to;
+    uint8_t wait; /* enum wire_wait */
+};
+
+/* What the leader keeps for a branch of a flight, beside struct commit_branch. */
+struct branch_work {
+    /* Here `work.who` is owned: the address of the agent whose connection has the branch. */
+    struct work work;
+    struct flight *flight;
+    char *problem; /* the last error that an agent reported; may be NULL */
+    char *proof;   /* from the branch's vote; may be NULL */
+    uint8_t kind;  /* enum work_kind */
+    /* A heuristic outcome is proposed for the log. This is not repeated until the work is handed out again. */
+    bool noted;
+};
+
 /* Replaces the flight's branches by copies of these. Direct branches start as BRANCH_VOTED_YES, remote ones as
  * BRANCH_VOTING. */
 void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n);

@@ -80,7 +80,7 @@ struct flight *flights_add(struct leader *ld, const struct flight_start *start)
     flight_set_branches(f, start->branches, start->n);
     HASH_ADD(hh, ld->flights, id.session, sizeof(struct flight_key), f);
     schedule(ld, f);
-    HASH_FIND(hh, ld->leases, &f->id.session, sizeof f->id.session, lease);
+    lease = leader_find_lease(ld, f->id.session);
     f->lease = lease;
     if (lease != NULL)
         DL_APPEND2(lease->flights, f, sibling_prev, sibling_next);
@@ -270,24 +270,25 @@ void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b)
 
 /* Removes branches in resources that are not registered. Nobody would ever report on them, so the record would
  * stay forever. If such a resource gets an agent later, that agent's scan asks what to do. */
-static size_t leave_unknown_out(struct leader *ld, size_t n)
+static size_t leave_unknown_out(const struct leader *ld, struct branch_ref *branches, size_t n)
 {
     size_t left = 0;
 
     for (size_t i = 0; i < n; i++)
-        if (ledger_get_resource(ld->ledger, ld->branches[i].resource) != NULL)
-            ld->branches[left++] = ld->branches[i];
+        if (ledger_get_resource(ld->ledger, branches[i].resource) != NULL)
+            branches[left++] = branches[i];
     return left;
 }
 
 static void flights_propose(struct leader *ld, struct flight *f)
 {
     char text[TEXT_LIMIT + 1];
-    size_t n = commit_decided_branches(&f->commit, ld->branches);
+    struct branch_ref branches[BRANCH_LIMIT];
+    size_t n = commit_decided_branches(&f->commit, branches);
     struct record r = {.type = RECORD_DECIDE, .session = f->id.session, .sequence = f->id.sequence};
 
     if (f->commit.verdict == VERDICT_ABORT)
-        n = leave_unknown_out(ld, n);
+        n = leave_unknown_out(ld, branches, n);
     else if (f->commit.verdict == VERDICT_COMMIT)
         crash_point(CRASH_COORD_ALL_VOTED);
     r.decide.verdict = (uint8_t)f->commit.verdict;
@@ -295,7 +296,7 @@ static void flights_propose(struct leader *ld, struct flight *f)
     r.decide.agents_finish = f->commit.agents_finish;
     r.decide.reason = naming_join(f->label, f->commit.verdict == VERDICT_ABORT ? f->reason : NULL, text);
     r.decide.n_branches = n;
-    r.decide.branches = ld->branches;
+    r.decide.branches = branches;
     f->ticket = leader_log(ld, &r);
 }
 
@@ -386,13 +387,15 @@ void flights_step(struct leader *ld, struct flight *f, enum commit_event event)
  * stay in the record. */
 static void flights_load_decision(struct leader *ld, struct flight *f, const struct decision *decision)
 {
+    struct branch_ref branches[BRANCH_LIMIT];
+
     for (size_t i = 0; i < decision->n_branches; i++) {
         const struct decision_branch *from = &decision->branches[i];
 
-        ld->branches[i] =
+        branches[i] =
             (struct branch_ref){.number = from->number, .kind = from->kind, .resource = from->resource};
     }
-    flight_set_branches(f, ld->branches, decision->n_branches);
+    flight_set_branches(f, branches, decision->n_branches);
     for (size_t i = 0; i < decision->n_branches; i++)
         f->commit.branches[i].state =
             decision->branches[i].heuristic == HEURISTIC_NONE ? BRANCH_FINISHING : BRANCH_DONE;
@@ -613,7 +616,7 @@ void flights_clear(struct leader *ld, bool notify)
     HASH_ITER(hh, ld->flights, f, next)
     {
         for (size_t i = 0; notify && i < f->n_waiters; i++)
-            leader_reply_error(ld, &f->waiters[i].to, TX_ENOTLEADER, "this coordinator has lost the lead");
+            leader_reply_deposed(ld, &f->waiters[i].to);
         flights_drop(ld, f);
     }
 }

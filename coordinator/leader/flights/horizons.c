@@ -75,16 +75,16 @@ void horizons_decided(struct leader *ld, const struct txid *id, const struct dec
     if (decision->verdict != VERDICT_ABORT || decision->origin != ORIGIN_INSPECTION ||
         !ledger_session_lost(ld->ledger, id->session))
         return;
-    if (ld->later == NULL)
-        ld->later = leader_alloc(1, sizeof *ld->later);
+    if (ld->horizons.later == NULL)
+        ld->horizons.later = leader_alloc(1, sizeof *ld->horizons.later);
     if (!horizons_has_aborted(ld, id))
-        ld->later->ids[ld->later->n++ % LATER_LIMIT] = *id;
+        ld->horizons.later->ids[ld->horizons.later->n++ % LATER_LIMIT] = *id;
 }
 
 bool horizons_has_aborted(const struct leader *ld, const struct txid *id)
 {
-    for (size_t i = 0; ld->later != NULL && i < ld->later->n && i < LATER_LIMIT; i++) {
-        if (txid_equal(&ld->later->ids[i], id))
+    for (size_t i = 0; ld->horizons.later != NULL && i < ld->horizons.later->n && i < LATER_LIMIT; i++) {
+        if (txid_equal(&ld->horizons.later->ids[i], id))
             return true;
     }
     return false;
@@ -107,6 +107,6 @@ enum began horizons_compare(struct leader *ld, const struct wire_report *r)
 
 void horizons_clear(struct leader *ld)
 {
-    free(ld->later);
-    ld->later = NULL;
+    free(ld->horizons.later);
+    ld->horizons.later = NULL;
 }

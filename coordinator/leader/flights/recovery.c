@@ -15,6 +15,10 @@
 #include "coordinator/leader/naming/naming.h"
 #include "coordinator/leader/shares/shares.h"
 
+enum {
+    DISCOVERED_MS = 30000, /* a discovered branch is forgotten when no scan has seen it for this long */
+};
+
 static struct discovered_key key_of(const struct txid *id, uint16_t branch, const char *resource)
 {
     struct discovered_key key = {.id = *id, .branch = branch};
@@ -96,9 +100,9 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
         HASH_ADD(hh, ld->discovered, key, sizeof f->key, f);
         discovered_txn_join(ld, f);
     } else {
-        DL_DELETE2(ld->heard, f, heard_prev, heard_next);
+        DL_DELETE2(ld->discovered_by_age, f, heard_prev, heard_next);
     }
-    DL_APPEND2(ld->heard, f, heard_prev, heard_next);
+    DL_APPEND2(ld->discovered_by_age, f, heard_prev, heard_next);
     naming_keep(ld, &r->id, &f->parent->label);
     f->age_ms = r->age_ms;
     f->heard_ms = ld->now;
@@ -110,7 +114,7 @@ static void discovered_free(struct leader *ld, struct discovered_branch *f)
     queues_cancel(&f->work);
     bindings_get_resource(ld, f->key.resource)->n_discovered--;
     discovered_txn_leave(ld, f);
-    DL_DELETE2(ld->heard, f, heard_prev, heard_next);
+    DL_DELETE2(ld->discovered_by_age, f, heard_prev, heard_next);
     HASH_DEL(ld->discovered, f);
     free(f->problem);
     free(f);
@@ -189,7 +193,7 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
         return;
     flight = flights_add(ld, &start);
     flights_reason(flight, "%s", reason);
-    flights_do(ld, flight, commit_step(&flight->commit, COMMIT_CHOSEN));
+    flights_step(ld, flight, COMMIT_CHOSEN);
 }
 
 /* Proposes ABORT if the client has not requested the commit within the transaction's timeout. If the client
@@ -268,8 +272,8 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
 
 void recovery_tick(struct leader *ld)
 {
-    while (ld->heard != NULL && ld->now - ld->heard->heard_ms > DISCOVERED_MS)
-        discovered_free(ld, ld->heard);
+    while (ld->discovered_by_age != NULL && ld->now - ld->discovered_by_age->heard_ms > DISCOVERED_MS)
+        discovered_free(ld, ld->discovered_by_age);
 }
 
 void recovery_clear(struct leader *ld)

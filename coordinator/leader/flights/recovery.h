@@ -5,6 +5,30 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
+/* The key includes the resource. Otherwise an agent's report on a branch in its own resource could pass for
+ * one on a branch of the same number in another resource. */
+struct discovered_key {
+    struct txid id;
+    uint64_t branch;
+    char resource[NAME_LIMIT + 1]; /* padded with zeros */
+};
+
+/* A branch that an agent's scan saw prepared. */
+struct discovered_branch {
+    struct discovered_key key;
+    struct discovered_txn *parent;
+    struct discovered_branch *prev, *next;             /* in parent.branches */
+    struct discovered_branch *heard_prev, *heard_next; /* in leader.discovered_by_age */
+    uint64_t age_ms, heard_ms;                         /* age_ms: as it was at heard_ms */
+    char *problem;
+    uint8_t began; /* enum began; only for a session from before a restore */
+    uint8_t kind;  /* enum work_kind */
+    /* A copy for the work, because the ledger's record may be gone when the work is sent. */
+    char proof[PROOF_LIMIT + 1];
+    struct work work; /* used if no flight handles the branch */
+    UT_hash_handle hh;
+};
+
 /* Handles a report that a branch is prepared. If there is a decision, hands it out. If there is none and the
  * branch is too old, proposes ABORT. If the transaction is staged, the report counts as a vote. */
 void recovery_take_report(struct leader *ld, const struct wire_report *r);

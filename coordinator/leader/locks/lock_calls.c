@@ -39,9 +39,8 @@ static struct wire_locked state_of_call(const struct leader *ld, const struct lo
 static void answer_lock_call(struct leader *ld, const struct lock_call *c)
 {
     const struct wire_message m = {.type = WIRE_LOCKED, .locked = state_of_call(ld, c)};
-    const struct lease *lease;
+    const struct lease *lease = leader_find_lease(ld, c->session);
 
-    HASH_FIND(hh, ld->leases, &c->session, sizeof c->session, lease);
     if (lease == NULL)
         leader_reply_error(ld, &c->to, TX_ESESSION, "session %" PRIu64 " has ended", c->session);
     else if (lease->expiring)
@@ -113,7 +112,7 @@ static void drop_lock_calls(struct leader *ld, struct lock_call **list, bool not
     DL_FOREACH_SAFE(*list, c, next)
     {
         if (notify)
-            leader_reply_error(ld, &c->to, TX_ENOTLEADER, "this coordinator has lost the lead");
+            leader_reply_deposed(ld, &c->to);
         drop_lock_call(ld, list, c);
     }
 }

@@ -47,9 +47,8 @@ void naming_heard(struct lease *lease, const struct wire_heartbeat *m)
 
 static const char *label_in_lease(const struct leader *ld, const struct txid *id)
 {
-    const struct lease *lease;
+    const struct lease *lease = leader_find_lease(ld, id->session);
 
-    HASH_FIND(hh, ld->leases, &id->session, sizeof id->session, lease);
     for (size_t i = 0; lease != NULL && i < lease->n_labels; i++)
         if (lease->labels[i].sequence == id->sequence)
             return lease->labels[i].text;

@@ -14,6 +14,14 @@ enum {
     SMALL_PART = 16,
 };
 
+/* Counts a client's flights in one resource. */
+struct share {
+    const char *name; /* the resource's name */
+    struct served_resource *served;
+    size_t n; /* flights with an unfinished branch there; never 0 */
+    UT_hash_handle hh;
+};
+
 _Static_assert(BRANCH_LIMIT <= 64, "flight.counted has a bit for each branch");
 
 /* One resource */

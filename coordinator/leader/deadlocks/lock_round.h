@@ -1,4 +1,4 @@
-/* lock_look: one round of deadlock detection, with the lock waits of all databases. It joins the agents'
+/* lock_round: one round of deadlock detection, with the lock waits of all databases. It joins the agents'
  * answers (rm_waits.h) and the clients' reports into a graph.
  *
  * The nodes are the database sessions that wait. An edge leads to a holder that waits itself. If the holder is
@@ -9,8 +9,8 @@
  * The answers come from different moments, so their waits may never have existed together. An edge therefore
  * counts only if the previous round had it too, for the same statement. All such waits existed between the
  * two. */
-#ifndef ASSENT_LOCK_LOOK_H
-#define ASSENT_LOCK_LOOK_H
+#ifndef ASSENT_LOCK_ROUND_H
+#define ASSENT_LOCK_ROUND_H
 
 #include <cjson/cJSON.h>
 
@@ -18,10 +18,10 @@
 #include "coordinator/leader/deadlocks/open_txns.h"
 
 enum {
-    LOOK_QUESTIONS = PENDING_LIMIT / 2,
-    LOOK_WAITS = 4096,
-    LOOK_HOLDERS = 64, /* limit of holders for one wait */
-    LOOK_EDGES = 1 << 17,
+    ROUND_QUESTIONS = PENDING_LIMIT / 2,
+    ROUND_WAITS = 4096,
+    ROUND_HOLDERS = 64, /* limit of holders for one wait */
+    ROUND_EDGES = 1 << 17,
 };
 
 struct backend_key {
@@ -41,7 +41,7 @@ struct lock_wait {
     uint64_t statement, since_ms;
     const char *resource, *query;
     size_t n_holders;
-    struct lock_holder holders[LOOK_HOLDERS];
+    struct lock_holder holders[ROUND_HOLDERS];
     /* Valid only while the round is evaluated. */
     struct open_txn *txn; /* NULL: the session belongs to no reported transaction */
     uint16_t branch;
@@ -56,19 +56,19 @@ struct waits_question {
     uint64_t server; /* see struct backend_key; 0: unknown */
 };
 
-struct lock_look {
-    struct waits_question questions[LOOK_QUESTIONS];
+struct lock_round {
+    struct waits_question questions[ROUND_QUESTIONS];
     size_t n_questions, n_unanswered;
     uint64_t begun_ms, ended_ms;
     uint64_t slowest_ms; /* how long its last answer took */
     struct backend_owner *owners;
-    struct lock_wait *waits, *nodes[LOOK_WAITS];
+    struct lock_wait *waits, *nodes[ROUND_WAITS];
     struct cycle_graph graph;
 };
 
 /* Builds the graph, when all questions have ended. `before` is the previous round, or NULL. */
-void lock_look_join(struct leader *ld, struct lock_look *look, const struct lock_look *before);
-/* `look` may be NULL. */
-void lock_look_free(struct lock_look *look);
+void lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before);
+/* `round` may be NULL. */
+void lock_round_free(struct lock_round *round);
 
 #endif

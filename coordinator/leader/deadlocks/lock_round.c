@@ -1,5 +1,5 @@
-/* lock_look: see lock_look.h. */
-#include "coordinator/leader/deadlocks/lock_look.h"
+/* lock_round: see lock_round.h. */
+#include "coordinator/leader/deadlocks/lock_round.h"
 
 #include <sodium.h>
 #include <stdio.h>
@@ -36,29 +36,29 @@ static struct backend_key backend_of(const struct waits_question *q, const cJSON
 
 /* Owners */
 
-static struct backend_owner *backend_owner_find(const struct lock_look *look, const struct backend_key *key)
+static struct backend_owner *backend_owner_find(const struct lock_round *round, const struct backend_key *key)
 {
     struct backend_owner *o;
 
-    HASH_FIND(hh, look->owners, key, sizeof *key, o);
+    HASH_FIND(hh, round->owners, key, sizeof *key, o);
     return o;
 }
 
 /* Agents' claims must come first. A session that two clients claim belongs to neither. */
-static void backend_owner_add(struct lock_look *look, const struct backend_owner *claim)
+static void backend_owner_add(struct lock_round *round, const struct backend_owner *claim)
 {
-    struct backend_owner *o = backend_owner_find(look, &claim->key);
+    struct backend_owner *o = backend_owner_find(round, &claim->key);
 
     if (o == NULL) {
         o = leader_alloc(1, sizeof *o);
         *o = *claim;
-        HASH_ADD(hh, look->owners, key, sizeof o->key, o);
+        HASH_ADD(hh, round->owners, key, sizeof o->key, o);
     } else if (!o->is_proved && o->txn != claim->txn) {
         o->txn = NULL;
     }
 }
 
-static void claim_remote(const struct leader *ld, struct lock_look *look, const struct waits_question *q,
+static void claim_remote(const struct leader *ld, struct lock_round *round, const struct waits_question *q,
                          const cJSON *branch)
 {
     struct backend_owner claim = {.key = backend_of(q, branch), .is_proved = true};
@@ -69,17 +69,17 @@ static void claim_remote(const struct leader *ld, struct lock_look *look, const 
         return;
     claim.txn = open_txns_find(ld, &id);
     claim.branch = (uint16_t)number;
-    backend_owner_add(look, &claim);
+    backend_owner_add(round, &claim);
 }
 
-static void claim_direct(struct lock_look *look, struct open_txn *t, const struct open_branch *b)
+static void claim_direct(struct lock_round *round, struct open_txn *t, const struct open_branch *b)
 {
-    for (size_t i = 0; b->backend != 0 && i < look->n_questions; i++) {
-        const struct waits_question *q = &look->questions[i];
+    for (size_t i = 0; b->backend != 0 && i < round->n_questions; i++) {
+        const struct waits_question *q = &round->questions[i];
 
         if (strcmp(q->resource, b->resource) == 0)
             backend_owner_add(
-                look, &(struct backend_owner){.key = {q->server, b->backend}, .txn = t, .branch = b->number});
+                round, &(struct backend_owner){.key = {q->server, b->backend}, .txn = t, .branch = b->number});
     }
 }
 
@@ -92,17 +92,17 @@ static struct open_txn *if_reported_since(struct open_txn *t, uint64_t since_ms)
 
 /* Waits */
 
-static struct lock_wait *lock_wait_find(const struct lock_look *look, const struct backend_key *key)
+static struct lock_wait *lock_wait_find(const struct lock_round *round, const struct backend_key *key)
 {
     struct lock_wait *w;
 
-    HASH_FIND(hh, look->waits, key, sizeof *key, w);
+    HASH_FIND(hh, round->waits, key, sizeof *key, w);
     return w;
 }
 
 static void lock_wait_read_holders(struct lock_wait *w, const char *text)
 {
-    while (*text != '\0' && w->n_holders < LOOK_HOLDERS) {
+    while (*text != '\0' && w->n_holders < ROUND_HOLDERS) {
         struct lock_holder h = {.since_ms = w->since_ms};
         size_t len = strcspn(text, " ");
         char word[GID_SIZE];
@@ -117,23 +117,23 @@ static void lock_wait_read_holders(struct lock_wait *w, const char *text)
 }
 
 /* Several agents, and several resources in one server, report the same wait. */
-static void lock_wait_add(struct lock_look *look, const struct waits_question *q, const cJSON *o)
+static void lock_wait_add(struct lock_round *round, const struct waits_question *q, const cJSON *o)
 {
     struct backend_key key = backend_of(q, o);
     struct lock_wait *w;
 
-    if (look->graph.n_nodes == LOOK_WAITS || key.backend == 0 || lock_wait_find(look, &key) != NULL)
+    if (round->graph.n_nodes == ROUND_WAITS || key.backend == 0 || lock_wait_find(round, &key) != NULL)
         return;
     w = leader_alloc(1, sizeof *w);
     w->key = key;
-    w->node = look->graph.n_nodes++;
+    w->node = round->graph.n_nodes++;
     w->statement = json_number(cJSON_GetObjectItem(o, "statement"), 0);
-    w->since_ms = look->ended_ms;
+    w->since_ms = round->ended_ms;
     w->resource = q->resource;
     w->query = waits_json_text(o, "query");
     lock_wait_read_holders(w, waits_json_text(o, "holders"));
-    look->nodes[w->node] = w;
-    HASH_ADD(hh, look->waits, key, sizeof w->key, w);
+    round->nodes[w->node] = w;
+    HASH_ADD(hh, round->waits, key, sizeof w->key, w);
 }
 
 static void lock_wait_continue(struct lock_wait *w, const struct lock_wait *before)
@@ -164,7 +164,7 @@ static void lock_wait_assign(struct lock_wait *w, const struct backend_owner *o)
     }
 }
 
-static void read_waits_answer(const struct leader *ld, struct lock_look *look, struct waits_question *q)
+static void read_waits_answer(const struct leader *ld, struct lock_round *round, struct waits_question *q)
 {
     const char *server = waits_json_text(q->answer, "server");
     const cJSON *branches = cJSON_GetObjectItem(q->answer, "branches");
@@ -177,11 +177,11 @@ static void read_waits_answer(const struct leader *ld, struct lock_look *look, s
     q->server = le_get(hash, sizeof q->server);
     cJSON_ArrayForEach(o, branches)
     {
-        claim_remote(ld, look, q, o);
+        claim_remote(ld, round, q, o);
     }
     cJSON_ArrayForEach(o, waits)
     {
-        lock_wait_add(look, q, o);
+        lock_wait_add(round, q, o);
     }
 }
 
@@ -202,77 +202,77 @@ static uint64_t victim_rank(const struct leader *ld, const struct open_txn *t)
 static void edge_add(struct cycle_graph *g, const struct lock_wait *from, const struct lock_wait *to,
                      uint64_t rank)
 {
-    if (to == NULL || g->n_edges == LOOK_EDGES)
+    if (to == NULL || g->n_edges == ROUND_EDGES)
         return;
     if (g->edges == NULL)
-        g->edges = leader_alloc(LOOK_EDGES, sizeof *g->edges);
+        g->edges = leader_alloc(ROUND_EDGES, sizeof *g->edges);
     g->edges[g->n_edges++] = (struct cycle_edge){from->node, to->node, rank};
 }
 
-static void edges_to_holder(const struct leader *ld, struct lock_look *look, const struct lock_wait *w,
+static void edges_to_holder(const struct leader *ld, struct lock_round *round, const struct lock_wait *w,
                             const struct lock_holder *h)
 {
     const struct backend_key key = {w->key.server, h->backend};
-    const struct backend_owner *o = backend_owner_find(look, &key);
-    const struct lock_wait *itself = lock_wait_find(look, &key);
+    const struct backend_owner *o = backend_owner_find(round, &key);
+    const struct lock_wait *itself = lock_wait_find(round, &key);
     const struct open_txn *t =
         if_reported_since(o != NULL ? o->txn : open_txns_find(ld, &h->prepared), h->since_ms);
 
-    edge_add(&look->graph, w, itself, 0);
+    edge_add(&round->graph, w, itself, 0);
     for (const struct lock_wait *other = t != NULL ? t->waits : NULL; other != NULL; other = other->sibling) {
         if (other != itself)
-            edge_add(&look->graph, w, other, victim_rank(ld, t));
+            edge_add(&round->graph, w, other, victim_rank(ld, t));
     }
 }
 
-static void edges_from(const struct leader *ld, struct lock_look *look, const struct lock_wait *w)
+static void edges_from(const struct leader *ld, struct lock_round *round, const struct lock_wait *w)
 {
     if (w->txn != NULL && w->txn->choices > 0 &&
         ld->now - w->txn->chosen_ms < VICTIM_GRACE_MS + open_txns_pace_ms(ld))
         return;
     for (size_t i = 0; i < w->n_holders; i++) {
-        if (w->holders[i].since_ms < look->ended_ms)
-            edges_to_holder(ld, look, w, &w->holders[i]);
+        if (w->holders[i].since_ms < round->ended_ms)
+            edges_to_holder(ld, round, w, &w->holders[i]);
     }
 }
 
-void lock_look_join(struct leader *ld, struct lock_look *look, const struct lock_look *before)
+void lock_round_join(struct leader *ld, struct lock_round *round, const struct lock_round *before)
 {
-    look->ended_ms = ld->now;
-    for (size_t i = 0; i < look->n_questions; i++)
-        read_waits_answer(ld, look, &look->questions[i]);
-    if (before == NULL || look->waits == NULL)
+    round->ended_ms = ld->now;
+    for (size_t i = 0; i < round->n_questions; i++)
+        read_waits_answer(ld, round, &round->questions[i]);
+    if (before == NULL || round->waits == NULL)
         return;
     for (struct open_txn *t = ld->open; t != NULL; t = t->hh.next) {
         t->waits = NULL;
         for (size_t i = 0; i < t->n_branches; i++)
-            claim_direct(look, t, &t->branches[i]);
+            claim_direct(round, t, &t->branches[i]);
     }
-    for (struct lock_wait *w = look->waits; w != NULL; w = w->hh.next) {
+    for (struct lock_wait *w = round->waits; w != NULL; w = w->hh.next) {
         lock_wait_continue(w, lock_wait_find(before, &w->key));
-        lock_wait_assign(w, backend_owner_find(look, &w->key));
+        lock_wait_assign(w, backend_owner_find(round, &w->key));
     }
-    for (size_t i = 0; i < look->graph.n_nodes; i++)
-        edges_from(ld, look, look->nodes[i]);
+    for (size_t i = 0; i < round->graph.n_nodes; i++)
+        edges_from(ld, round, round->nodes[i]);
 }
 
-void lock_look_free(struct lock_look *look)
+void lock_round_free(struct lock_round *round)
 {
     struct backend_owner *o, *next;
 
-    if (look == NULL)
+    if (round == NULL)
         return;
-    HASH_ITER(hh, look->owners, o, next)
+    HASH_ITER(hh, round->owners, o, next)
     {
-        HASH_DEL(look->owners, o);
+        HASH_DEL(round->owners, o);
         free(o);
     }
-    for (size_t i = 0; i < look->graph.n_nodes; i++) {
-        HASH_DEL(look->waits, look->nodes[i]);
-        free(look->nodes[i]);
+    for (size_t i = 0; i < round->graph.n_nodes; i++) {
+        HASH_DEL(round->waits, round->nodes[i]);
+        free(round->nodes[i]);
     }
-    for (size_t i = 0; i < look->n_questions; i++)
-        cJSON_Delete(look->questions[i].answer);
-    free(look->graph.edges);
-    free(look);
+    for (size_t i = 0; i < round->n_questions; i++)
+        cJSON_Delete(round->questions[i].answer);
+    free(round->graph.edges);
+    free(round);
 }
