@@ -160,6 +160,8 @@ int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, stru
 /* Replaces this ledger by a snapshot from a backup, as the ledger of a group that has lost everything after
  * it. */
 int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms);
+/* Returns whether ledger_snapshot_rewind() has marked this valid snapshot. */
+bool ledger_snapshot_is_rewound(const uint8_t *snapshot);
 
 /* These say whether a record or a session can be removed without changing any answer (docs/architecture.md,
  * "A decision is a write-once register in the log"). */

@@ -1,5 +1,5 @@
 /* view_next: see view_next.h. */
-#include "coordinator/leader/view_next.h"
+#include "coordinator/leader/operator/view_next.h"
 
 #include <stdarg.h>
 #include <stdio.h>

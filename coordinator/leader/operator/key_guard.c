@@ -1,5 +1,5 @@
 /* key_guard: see key_guard.h. */
-#include "coordinator/leader/base/key_guard.h"
+#include "coordinator/leader/operator/key_guard.h"
 
 struct key_count {
     unsigned role;

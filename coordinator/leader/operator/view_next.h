@@ -4,7 +4,7 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* One transaction, as leader_view puts it together for an operator. */
+/* One transaction, as view_transactions.c puts it together for an operator. */
 struct view {
     struct leader *ld;
     uint64_t now, wall;

@@ -1,0 +1,143 @@
+/* operator_resolve: resolves and forgets transactions, and breaks locks. See leader.h. */
+#include "coordinator/leader/agents/pending.h"
+#include "coordinator/leader/flights/flights.h"
+#include "coordinator/leader/flights/recovery.h"
+#include "coordinator/leader/flights/staged.h"
+#include "coordinator/leader/locks/lock_calls.h"
+#include "coordinator/leader/operator/operator.h"
+#include "coordinator/leader/sessions.h"
+
+/* Resolve */
+
+/* The client may already have told the application that the transaction is committed. If the client is gone,
+ * agents inspect the branches. An operator may decide only during that inspection. */
+static int may_resolve_staged(const struct leader *ld, const struct txid *id, struct tx_error *e)
+{
+    const struct flight *f = flights_find(ld, id->session, id->sequence);
+
+    if (f == NULL || f->commit.state == COMMIT_DECIDING)
+        return err_set(e, TX_EREFUSED, "it is staged, and is just being decided");
+    if (f->commit.state == COMMIT_STAGED)
+        return err_set(e, TX_EREFUSED,
+                       "its client is committing it; when its session is over, or at its timeout, agents find "
+                       "out which branches are prepared, and that decides it");
+    return TX_OK;
+}
+
+/* An operator may decide a transaction that is in doubt: it is prepared somewhere, has no decision, and
+ * nobody is working on it. */
+static int may_resolve(const struct leader *ld, const struct txid *id, size_t n_discovered, struct tx_error *e)
+{
+    const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
+    enum ledger_status status = ledger_branch_status(ld->ledger, id);
+
+    if (status == STATUS_FOREIGN)
+        return err_set(e, TX_ENOTFOUND, "no such transaction was ever begun in this group");
+    if (status == STATUS_STAGED)
+        return may_resolve_staged(ld, id, e);
+    if (decision != NULL && status != STATUS_LOST)
+        return err_set(e, TX_EREFUSED, "it is decided already: %s, by the %s", verdict_name(decision->verdict),
+                       origin_name(decision->origin));
+    if (flights_find(ld, id->session, id->sequence) != NULL)
+        return err_set(e, TX_EREFUSED, "its client has asked for the commit, and it is being decided");
+    if (sessions_ending(ld, id->session))
+        return err_set(e, TX_EREFUSED, "its session is just ending, and it will be aborted with that");
+    if (status == STATUS_ABORT && n_discovered > 0)
+        return err_set(e, TX_EREFUSED,
+                       "its session is over or has acknowledged it, so it is aborted: its agents "
+                       "roll back what is prepared");
+    if (n_discovered == 0)
+        return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
+    return flights_full(ld) ? err_set(e, TX_EBUSY, "too many transactions are under way") : 0;
+}
+
+int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
+                   leader_done_cb done, void *arg, struct tx_error *e)
+{
+    struct branch_ref branches[BRANCH_LIMIT];
+    struct flight_start start = {
+        .id = *id, .verdict = verdict, .origin = ORIGIN_OPERATOR, .agents_finish = true, .branches = branches};
+    struct flight *f;
+    struct pending_proposal *a;
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc != 0)
+        return rc;
+    start.n = recovery_collect_branches(ld, id, branches);
+    rc = may_resolve(ld, id, start.n, e);
+    if (rc != 0)
+        return rc;
+    if (ledger_branch_status(ld->ledger, id) == STATUS_STAGED) {
+        f = flights_find(ld, id->session, id->sequence);
+        staged_resolve(ld, f, verdict);
+    } else {
+        f = flights_add(ld, &start);
+        flights_reason(f, "decided by the operator");
+        flights_step(ld, f, COMMIT_CHOSEN);
+    }
+    a = pending_add_proposal(ld, f->ticket, done, arg);
+    a->resolve = true;
+    a->key = (struct flight_key){f->id.session, f->id.sequence};
+    return 0;
+}
+
+/* Forget */
+
+/* Returns whether the transaction was staged in the backup and has no prepared branch any more. Then it was
+ * finished in the part of the log that is lost. */
+static bool is_leftover(const struct leader *ld, const struct txid *id, const struct decision *decision)
+{
+    return decision->verdict == VERDICT_STAGED && ledger_branch_status(ld->ledger, id) == STATUS_LOST &&
+           flights_find(ld, id->session, id->sequence) == NULL && recovery_branches_of(ld, id) == NULL;
+}
+
+/* Removes the record by logging an abort and its end: in an ended session, the record of an abort is dropped as
+ * soon as it has ended. Both records must be in one log entry, so that nobody can be told that the transaction
+ * was aborted. */
+static uint64_t drop_leftover(struct leader *ld, const struct txid *id)
+{
+    struct record decide = {.type = RECORD_DECIDE, .session = id->session, .sequence = id->sequence};
+    struct record end = {.type = RECORD_END, .session = id->session, .sequence = id->sequence};
+
+    decide.decide.verdict = VERDICT_ABORT;
+    decide.decide.origin = ORIGIN_OPERATOR;
+    leader_keep_together(ld);
+    (void)leader_log(ld, &decide);
+    return leader_log(ld, &end);
+}
+
+int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
+                  void *arg, struct tx_error *e)
+{
+    const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
+    struct record r = {.type = RECORD_FORGET, .session = id->session, .sequence = id->sequence};
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc != 0)
+        return rc;
+    if (decision == NULL || ledger_branch_status(ld->ledger, id) == STATUS_FOREIGN)
+        return err_set(e, TX_ENOTFOUND, "no decision of this transaction stands");
+    if (is_leftover(ld, id, decision)) {
+        (void)pending_add_proposal(ld, drop_leftover(ld, id), done, arg);
+        return 0;
+    }
+    if (decision->heuristic == HEURISTIC_NONE)
+        return err_set(e, TX_EREFUSED, "it has no heuristic outcome; its record is dropped automatically");
+    pending_add_proposal(ld, leader_log(ld, &r), done, arg)->stands = decision->verdict;
+    return 0;
+}
+
+/* Locks */
+
+int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char *name, uint64_t token,
+                      leader_done_cb done, void *arg, struct tx_error *e)
+{
+    struct record r = {.type = RECORD_BREAK_LOCK, .break_lock = {name, token}};
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc == TX_OK)
+        rc = lock_calls_may_break(ld, name, token, e);
+    if (rc == TX_OK)
+        (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    return rc;
+}

@@ -1,0 +1,198 @@
+/* operator_resources: adds, alters and removes resources in the registry. See leader.h. */
+#include <string.h>
+
+#include "coordinator/leader/agents/bindings.h"
+#include "coordinator/leader/agents/pending.h"
+#include "coordinator/leader/flights/recovery.h"
+#include "coordinator/leader/operator/operator.h"
+
+/* Unfinished branches of a resource */
+
+static bool has_branch_in(const struct decision *decision, const char *resource)
+{
+    for (size_t i = 0; i < decision->n_branches; i++)
+        if (strcmp(decision->branches[i].resource, resource) == 0)
+            return true;
+    return false;
+}
+
+struct unfinished_search {
+    const struct ledger *ledger;
+    const char *resource;
+    const struct decision *seen;
+};
+
+/* Skips transactions that were staged before a restore. Nobody waits for them, and the operator says that the
+ * resource is gone. */
+static bool search_unfinished(void *arg, const struct decision *decision)
+{
+    struct unfinished_search *s = arg;
+
+    if (!decision->ended && ledger_branch_status(s->ledger, &decision->id) != STATUS_LOST &&
+        has_branch_in(decision, s->resource))
+        s->seen = decision;
+    return s->seen == NULL;
+}
+
+static const struct flight *undecided_flight_in(const struct leader *ld, const char *resource)
+{
+    for (const struct flight *f = ld->flights; f != NULL; f = f->hh.next)
+        for (size_t i = 0; i < f->commit.n; i++)
+            if (f->commit.state < COMMIT_RESOLVING && strcmp(f->commit.branches[i].resource, resource) == 0)
+                return f;
+    return NULL;
+}
+
+/* Finds a live agent that prevents removing the resource: it serves it by its own configuration or, if
+ * `prepared`, has seen prepared branches in it. */
+static const struct binding *blocking_binding(const struct leader *ld, const char *resource, bool prepared)
+{
+    const struct served_resource *s;
+    const struct binding *binding;
+
+    s = bindings_find_resource(ld, resource);
+    if (s == NULL)
+        return NULL;
+    DL_FOREACH2(s->bindings, binding, sibling_next)
+    {
+        if (leader_agent_is_alive(ld, binding->agent) &&
+            (prepared ? binding->in_doubt > 0 : !binding->by_registry))
+            return binding;
+    }
+    return NULL;
+}
+
+/* Returns the branch that a scan has seen last, because finished branches are forgotten only after a while.
+ * If an agent serves the resource and sees no prepared branches, there are none. */
+static const struct discovered_branch *discovered_in(const struct leader *ld, const char *resource)
+{
+    const struct discovered_branch *last = NULL;
+
+    if (bindings_first(ld, resource) != NULL && blocking_binding(ld, resource, true) == NULL)
+        return NULL;
+    for (const struct discovered_branch *f = ld->discovered; f != NULL; f = f->hh.next) {
+        if (strcmp(f->key.resource, resource) == 0 && (last == NULL || f->heard_ms > last->heard_ms))
+            last = f;
+    }
+    return last;
+}
+
+/* Returns a transaction with an unfinished branch in the resource: one that is decided, being decided, or
+ * only seen prepared. NULL if there is none. */
+static const struct txid *unfinished_in(const struct leader *ld, const char *resource)
+{
+    struct unfinished_search search = {.ledger = ld->ledger, .resource = resource};
+    const struct flight *flight = undecided_flight_in(ld, resource);
+    const struct discovered_branch *branch = discovered_in(ld, resource);
+
+    ledger_each_decision(ld->ledger, search_unfinished, &search);
+    if (search.seen != NULL)
+        return &search.seen->id;
+    if (flight != NULL)
+        return &flight->id;
+    return branch != NULL ? &branch->key.id : NULL;
+}
+
+/* The registry */
+
+static int not_registered(const char *name, struct tx_error *e)
+{
+    return err_set(e, TX_ENOTFOUND, "no resource %s is registered; txadmin resource list shows those that are",
+                   name);
+}
+
+int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
+                        const struct leader_declaration *declaration, leader_done_cb done, void *arg,
+                        struct tx_error *e)
+{
+    const struct ledger_resource *known = ledger_get_resource(ld->ledger, declaration->name);
+    struct record r = {.type = RECORD_DECLARE_RESOURCE};
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc != 0)
+        return rc;
+    if (known != NULL)
+        return err_set(
+            e, TX_EREFUSED,
+            "resource %s is there already, as %s%s; for other settings: txadmin resource alter %s SETTINGS",
+            known->name, known->kind, known->declared ? "" : ", brought by an agent", known->name);
+    r.resource.name = declaration->name;
+    r.resource.kind = declaration->kind;
+    r.resource.settings = declaration->settings;
+    (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    return 0;
+}
+
+int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
+                          const struct leader_declaration *declaration, leader_done_cb done, void *arg,
+                          struct tx_error *e)
+{
+    struct record r = {.type = RECORD_ALTER_RESOURCE};
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc != 0)
+        return rc;
+    if (ledger_get_resource(ld->ledger, declaration->name) == NULL)
+        return not_registered(declaration->name, e);
+    r.resource.name = declaration->name;
+    r.resource.settings = declaration->settings;
+    (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    return 0;
+}
+
+/* Returns 0 if the resource can be removed. */
+static int may_remove_resource(const struct leader *ld, const char *name, struct tx_error *e)
+{
+    const struct binding *binding = blocking_binding(ld, name, false);
+    const struct txid *id = unfinished_in(ld, name);
+    char text[TXID_TEXT_SIZE];
+
+    if (ledger_get_resource(ld->ledger, name) == NULL)
+        return not_registered(name, e);
+    if (binding != NULL)
+        return err_set(
+            e, TX_EREFUSED,
+            "agent %s serves %s by its own configuration: take --resource.%s out there, restart it, and "
+            "remove the resource then",
+            binding->agent->name, name, name);
+    if (id != NULL) {
+        txid_format(id, text);
+        return err_set(
+            e, TX_EREFUSED,
+            "transaction %s has a branch in %s that is not finished: txadmin show %s says what it waits "
+            "for",
+            text, name, text);
+    }
+    binding = blocking_binding(ld, name, true);
+    if (binding == NULL)
+        return 0;
+    return err_set(
+        e, TX_EREFUSED,
+        "agent %s has seen %u prepared branches in %s: txadmin transactions --resource %s shows them; "
+        "try again when they are finished",
+        binding->agent->name, (unsigned)binding->in_doubt, name, name);
+}
+
+int leader_remove_resource(struct leader *ld, uint64_t now, uint64_t wall, const char *name,
+                           leader_done_cb done, void *arg, struct tx_error *e)
+{
+    struct record r = {.type = RECORD_REMOVE_RESOURCE};
+    int rc = operator_admit(ld, now, wall, e);
+
+    if (rc == 0)
+        rc = may_remove_resource(ld, name, e);
+    if (rc != 0)
+        return rc;
+    r.resource.name = name;
+    (void)pending_add_proposal(ld, leader_log(ld, &r), done, arg);
+    return 0;
+}
+
+const char *leader_local_agent(struct leader *ld, uint64_t now, const char *resource)
+{
+    const struct binding *binding;
+
+    ld->now = now;
+    binding = blocking_binding(ld, resource, false);
+    return binding == NULL ? NULL : binding->agent->name;
+}

@@ -1,0 +1,118 @@
+/* ledger_adopt: turns a backup into the ledger of a new group. The log after the backup is lost, so this ends
+ * the open sessions and skips all numbers that the lost log may have used. */
+#include <assert.h>
+#include <utlist.h>
+
+#include "coordinator/ledger/ledger_table.h"
+
+/* Far more than the sessions that can be opened, or the changes of keys that can be made, after a backup. */
+#define RESTORE_GAP (1ULL << 32)
+/* A backup's counters must be below this. No group reaches it, however often it is restored. */
+#define RESTORE_LIMIT (1ULL << 62)
+/* Far more sessions than can be opened in a millisecond. (So until 2039 a session's number fits into a
+ * double, as in JSON.) */
+enum { RESTORE_PER_MS_BITS = 12 };
+
+bool ledger_may_begin(const struct ledger *l)
+{
+    return l->next_session < RESTORE_LIMIT && l->keys_version < RESTORE_LIMIT &&
+           l->locks.next_token < RESTORE_LIMIT;
+}
+
+/* Returns the first number to use after a restore. `next` is the next number according to the backup, below
+ * RESTORE_LIMIT.
+ *
+ * The result depends on the time of the restore, because the same backup may have been restored before. Then
+ * numbers beyond the fixed gap were used, too, and their log is lost as well. If the clock is off by millennia,
+ * only the gap counts. */
+static uint64_t first_after_restore(uint64_t next, uint64_t at_ms)
+{
+    uint64_t after_gap = next + RESTORE_GAP, by_time = at_ms << RESTORE_PER_MS_BITS;
+
+    assert(after_gap > next);
+    return at_ms < RESTORE_LIMIT >> RESTORE_PER_MS_BITS && by_time > after_gap ? by_time : after_gap;
+}
+
+static bool has_staged(const struct session_entry *s)
+{
+    const struct decision_entry *e;
+
+    DL_FOREACH(s->decisions, e)
+    {
+        if (e->d.verdict == VERDICT_STAGED)
+            return true;
+    }
+    return false;
+}
+
+/* Marks the sessions that may have decisions in the lost log. These are sessions that were open when the
+ * backup was made, sessions with staged transactions, and sessions that were opened later, whose numbers are
+ * in the gap. Any of their transactions may have been committed.
+ *
+ * ◆ If the databases were rewound, none of them has such a commit, so the sessions only expire. Those in the
+ * gap stay lost: their branches can only be in a database that was not rewound. */
+static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
+{
+    uint64_t first = first_after_restore(l->next_session, at_ms);
+    struct session_entry *s, *next;
+
+    HASH_ITER(hh, l->sessions, s, next)
+    {
+        if (s->s.state != SESSION_OPEN && !has_staged(s))
+            continue;
+        if (!rewound && !ranges_add(&l->lost, s->s.id, s->s.id))
+            return TX_ENOMEM;
+        if (s->s.state == SESSION_OPEN)
+            ledger_end_session(l, s, SESSION_EXPIRED, at_ms);
+        ledger_settle_session(l, s);
+    }
+    if (!ranges_add(&l->lost, l->next_session, first - 1))
+        return TX_ENOMEM;
+    l->next_session = first;
+    l->keys_version = first_after_restore(l->keys_version, at_ms);
+    l->locks.now_ms = at_ms;
+    if (ledger_uses_locks(l))
+        l->locks.next_token = first_after_restore(l->locks.next_token, at_ms);
+    return 0;
+}
+
+static int adopt_nodes(struct ledger *to, const struct ledger *from)
+{
+    struct node_entry *n, *next;
+
+    HASH_ITER(hh, to->nodes, n, next)
+    {
+        ledger_remove_node(to, n);
+    }
+    for (n = from->nodes; n != NULL; n = n->hh.next) {
+        if (ledger_put_node(to, &n->n) == NULL)
+            return TX_ENOMEM;
+    }
+    return 0;
+}
+
+int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms)
+{
+    struct ledger *fresh = ledger_new(l->group);
+    struct ledger old;
+    int rc = fresh == NULL ? TX_ENOMEM : ledger_restore(fresh, data, len, NULL);
+
+    if (rc == 0 && !ledger_may_begin(fresh))
+        rc = TX_ECORRUPT;
+    if (rc == 0)
+        rc = lose_later_sessions(fresh, at_ms, ledger_snapshot_is_rewound(data));
+    if (rc == 0 && ledger_snapshot_is_rewound(data))
+        rc = ledger_complete_proofs(fresh);
+    if (rc == 0)
+        rc = adopt_nodes(fresh, l);
+    if (rc == 0) {
+        old = *l;
+        *l = *fresh;
+        *fresh = old;
+        /* The caller still reads the incoming bytes, and releases them. */
+        l->incoming = old.incoming;
+        buf_init(&fresh->incoming);
+    }
+    ledger_free(fresh);
+    return rc;
+}
