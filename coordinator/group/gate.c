@@ -104,7 +104,7 @@ static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
     if (!has_other_role && g->leader != NULL)
         caller.name = access_name(leader_ledger(g->leader), key);
     entry.error =
-        has_other_role ? "only a coordinator's key is taken here" : "this key is not known, or was revoked";
+        has_other_role ? "this port accepts only coordinators' keys" : "this key is not known, or was revoked";
     entry.name = caller.name;
     audit_write(g->audit, uv_now(g->loop), &entry);
     return true;

@@ -138,9 +138,9 @@ static void on_impersonated(void *ctx, uint64_t id, const uint8_t key[KEY_SIZE])
     g->impersonated_ms = uv_now(g->loop);
     key_format(key, text);
     log_line(LOG_WARN, "impersonated",
-             "node=%" PRIu64 " key=%s text=\"a key of another name speaks as this node; if the node "
-             "has a new key, add it under the old key's name, or revoke the old key: txadmin key "
-             "revoke\"",
+             "node=%" PRIu64
+             " key=%s text=\"a key of another name claims to be this node; if the node has a new key, add it "
+             "under the old key's name, or revoke the old key: txadmin key revoke\"",
              id, text);
 }
 
@@ -157,9 +157,9 @@ static void warn_of_other_group(struct group *g)
     g->complained_ms = uv_now(g->loop);
     log_line(LOG_ERROR, "other_group",
              "group=%016" PRIx64 " here_group=%016" PRIx64 " count=%" PRIu64
-             " text=\"agents or applications speak of transactions of another group: was the data directory of "
-             "this coordinator lost, or is its disk not mounted? Then stop it and bring the data back; nothing "
-             "of that group is decided here\"",
+             " text=\"agents or applications refer to transactions of another group: was the data directory of "
+             "this coordinator lost, or is its disk not mounted? Then stop it and bring the data back; this "
+             "node decides nothing for that group\"",
              n.foreign_group, replog_group(g->replog), n.foreign_messages - g->foreign_messages);
     g->foreign_messages = n.foreign_messages;
 }

@@ -15,9 +15,8 @@ struct group;
 
 struct group_options {
     uint64_t node_id;
-    const char *peer_listen,
-        /* Both are NULL if the node has no peers. All pointers in this struct are borrowed. */
-        *peer_address;
+    /* Both are NULL if the node has no peers. All pointers in this struct are borrowed. */
+    const char *peer_listen, *peer_address;
     const char *clients;                     /* this node's address for clients */
     const struct channel_security *security; /* NULL: clear text */
     struct gate *gate; /* receives the keys that other nodes send; may be NULL in clear text */

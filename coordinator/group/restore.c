@@ -59,9 +59,9 @@ static int restore_check_empty(const char *data_dir, struct tx_error *e)
     while ((entry = readdir(dir)) != NULL)
         empty = empty && is_in_new_file_system(entry->d_name);
     closedir(dir);
-    return empty ? TX_OK
-                 : err_set(e, TX_EREFUSED, "data_dir %s is not empty; a backup is restored into an empty one",
-                           data_dir);
+    return empty
+               ? TX_OK
+               : err_set(e, TX_EREFUSED, "data_dir %s is not empty; restore into an empty directory", data_dir);
 }
 
 static int mark_make(const struct restore *r, struct tx_error *e)
@@ -171,7 +171,10 @@ static void restore_on_proposed(void *arg, enum replog_result result, uint64_t i
     (void)index;
     if (result != REPLOG_COMMITTED)
         restore_finish(
-            r, err_set(&e, TX_EIO, "restore: the log did not take it; empty data_dir, and restore again"), &e);
+            r,
+            err_set(&e, TX_EIO,
+                    "restore: cannot write the backup to the log; empty data_dir, and restore again"),
+            &e);
     else if (r->at < r->backup.len)
         propose_next(r);
     else if (unlink(r->mark) < 0)

@@ -103,39 +103,35 @@ static void decide_join(struct leader *ld, struct flight *f, const struct reply_
     flights_step(ld, f, event_of(m));
 }
 
-/* Returns whether all branches can be staged. Remote ones cannot: their agents prepare them only when COMMIT
- * is requested. A direct one must name the database session that works in it. Without that, no agent could
- * ever find out whether the branch is prepared, and the record would stay forever. */
-static bool may_be_staged(const struct wire_decide *m)
+/* Returns why the branches cannot be staged, or NULL. Agents prepare a remote branch only when COMMIT is
+ * requested. A direct one must name its database session. Otherwise no agent could ever establish whether the
+ * branch is prepared, and the record would stay forever. */
+static const char *why_not_stageable(const struct wire_decide *m)
 {
     struct pg_backend session;
 
-    for (size_t i = 0; i < m->n_branches; i++)
-        if (m->branches[i].kind != BRANCH_DIRECT || !pg_backend_parse(m->branches[i].proof, &session))
-            return false;
-    return m->n_branches > 0;
+    for (size_t i = 0; i < m->n_branches; i++) {
+        if (m->branches[i].kind != BRANCH_DIRECT)
+            return "a remote branch cannot be staged";
+        if (!pg_backend_parse(m->branches[i].proof, &session))
+            return "a staged branch must name its database session";
+        for (size_t k = 0; k < i; k++)
+            if (strcmp(m->branches[i].resource, m->branches[k].resource) == 0)
+                return "two staged branches have the same resource";
+    }
+    return m->n_branches == 0 ? "a transaction without branches cannot be staged" : NULL;
 }
 
-/* Returns whether two branches have the same number. In a staged transaction they must not share a resource
- * either. */
-static bool same_branch(const struct wire_decide *m, size_t i, size_t k)
-{
-    return m->branches[i].number == m->branches[k].number ||
-           (m->verdict == VERDICT_STAGED && strcmp(m->branches[i].resource, m->branches[k].resource) == 0);
-}
-
-/* Returns why the request makes no sense; NULL: it does. */
+/* Returns why the request is invalid, or NULL. */
 static const char *why_malformed(const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches; i++)
         for (size_t k = 0; k < i; k++)
-            if (same_branch(m, i, k))
-                return "two branches have the same number, or two staged ones the same resource";
+            if (m->branches[i].number == m->branches[k].number)
+                return "two branches have the same number";
     if (m->id.sequence == 0 || m->id.sequence == TXID_TRIAL)
-        return "the transaction has no number";
-    if (m->verdict == VERDICT_STAGED && !may_be_staged(m))
-        return "only a transaction whose branches are all direct can be staged";
-    return NULL;
+        return "the transaction's sequence number is reserved";
+    return m->verdict == VERDICT_STAGED ? why_not_stageable(m) : NULL;
 }
 
 /* Right after a change of leaders, live agents may not have connected to the new one yet. They get as long as

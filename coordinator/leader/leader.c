@@ -202,7 +202,7 @@ void leader_request(struct leader *ld, uint64_t now, uint64_t wall, const struct
         take_pull(ld, caller, from, &m->pull);
         break;
     default:
-        leader_reply_error(ld, from, TX_EPROTO, "a coordinator takes no %s", wire_type_name(m->type));
+        leader_reply_error(ld, from, TX_EPROTO, "a coordinator does not accept %s", wire_type_name(m->type));
         break;
     }
 }

@@ -253,8 +253,7 @@ static bool is_nonce_taken(const struct leader *ld, const struct caller *caller,
 
 static void reply_nonce_taken(struct leader *ld, const struct reply_to *to)
 {
-    leader_reply_error(ld, to, TX_EDENIED,
-                       "cannot open a session: its nonce belongs to another client, or the key is revoked");
+    leader_reply_error(ld, to, TX_EDENIED, "cannot open a session: its nonce belongs to another client");
 }
 
 void sessions_open(struct leader *ld, const struct caller *caller, const struct reply_to *from,
@@ -356,6 +355,7 @@ void sessions_begin(struct leader *ld)
 
 void sessions_opened(struct leader *ld, const struct record *r, uint64_t session)
 {
+    const struct ledger_key *key = ledger_get_key(ld->ledger, r->open_session.owner);
     const struct session *s = ledger_session(ld->ledger, session);
     struct opening *o;
 
@@ -367,6 +367,9 @@ void sessions_opened(struct leader *ld, const struct record *r, uint64_t session
     crash_point(CRASH_COORD_SESSION_OPENED);
     if (session != 0)
         reply_session(ld, &o->to, session);
+    else if (key != NULL && key->revoked)
+        leader_reply_error(ld, &o->to, TX_EDENIED, "cannot open a session: the key of %s is revoked",
+                           key->name);
     else
         reply_nonce_taken(ld, &o->to);
     opening_free(ld, o);

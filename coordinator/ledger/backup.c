@@ -55,7 +55,7 @@ static int backup_read_file(struct buf *to, const char *path, struct tx_error *e
     if (ferror(f))
         rc = err_set(e, TX_EIO, "%s: %s", path, strerror(errno));
     else if (to->failed)
-        rc = err_set(e, TX_ENOMEM, "%s: no memory for it", path);
+        rc = err_set(e, TX_ENOMEM, "%s: out of memory", path);
     fclose(f);
     return rc;
 }
@@ -97,7 +97,7 @@ static int try_restore(const struct backup *b, const char *path, struct tx_error
     int rc = l == NULL ? err_set(e, TX_ENOMEM, "out of memory") : ledger_restore(l, b->ledger, b->len, e);
 
     if (rc == TX_OK && !ledger_may_begin(l))
-        rc = err_set(e, TX_ECORRUPT, "its numbers are impossible for any group");
+        rc = err_set(e, TX_ECORRUPT, "its counters are out of range");
     ledger_free(l);
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", path);
 }

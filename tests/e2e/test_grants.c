@@ -74,7 +74,7 @@ static void test_more_resources_for_a_key(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, is_up, (void *)(uintptr_t)WORLD_ARGS("bank_b")));
     if (change("bank_b", &e) != TX_OK)
         fail_msg("%s", e.msg);
-    grant("half", "bank_b", 1, "there already");
+    grant("half", "bank_b", 1, "already exists");
     kit_assert_admin(&kit, WORLD_ARGS("key", "list"), 0, "bank_a,bank_b");
     assert_int_equal(world_process_stop(agent), 0);
 }

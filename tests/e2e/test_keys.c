@@ -151,8 +151,8 @@ static void test_a_key_is_added_while_it_runs(void **state)
     snprintf(words, sizeof words, "act=key_add what=guest public=%s roles=observer outcome=ok", text);
     assert_int_equal(audited(words), 1);
     /* The same again, as somebody else, as something else. */
-    assert_admin(WORLD_ARGS("key", "add", "guest", "observer", text), REFUSED, "there already");
-    assert_admin(WORLD_ARGS("key", "add", "visitor", "operator", text), REFUSED, "there already");
+    assert_admin(WORLD_ARGS("key", "add", "guest", "observer", text), REFUSED, "already exists");
+    assert_admin(WORLD_ARGS("key", "add", "visitor", "operator", text), REFUSED, "already exists");
     assert_status_as("guest", DONE, "leader");
     restart();
     assert_status_as("guest", DONE, "leader");

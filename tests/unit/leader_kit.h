@@ -362,7 +362,7 @@ static inline uint32_t kit_found(struct kit *k, uint64_t sequence, uint16_t bran
     return kit_pull(k, &r, 1);
 }
 
-/* The errand of that kind for the branch in the newest answer to a PULL that has any; NULL: none. */
+/* The work of that kind for the branch in the newest answer to a PULL that has any; NULL: none. */
 static inline const struct wire_work_item *kit_work(struct kit *k, uint32_t pull, enum work_kind kind,
                                                     uint16_t branch)
 {

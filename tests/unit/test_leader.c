@@ -235,7 +235,7 @@ static void test_mixed_commit(void **state)
     kit_free(k);
 }
 
-/* A message may be lost: what nobody reports on is handed out again, and a dead agent's errands go to another.
+/* A message may be lost: what nobody reports on is handed out again, and a dead agent's work goes to another.
  */
 static void test_work_again(void **state)
 {

@@ -26,7 +26,7 @@ static void test_adding(void **state)
     (void)state;
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     assert_string_equal(kit_known(k, SHOP)->name, "shop");
-    assert_int_equal(refused(k, SHOP, "shop", ROLE_CLIENT, "there already, as shop"), TX_EREFUSED);
+    assert_int_equal(refused(k, SHOP, "shop", ROLE_CLIENT, "already exists, as shop"), TX_EREFUSED);
     assert_int_equal(refused(k, WEB, "shop", ROLE_OPERATOR, "choose another name"), TX_EREFUSED);
     kit_set_key(k, WEB, "shop", ROLE_CLIENT); /* the next key of the same */
     kit_set_key(k, SHOP, NULL, 0);
@@ -56,7 +56,7 @@ static void test_more_resources(void **state)
     assert_int_equal(add_agent(k, "a", ""), TX_OK);
     assert_int_equal(add_agent(k, "b,a", ""), TX_OK);
     assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
-    assert_int_equal(add_agent(k, "b", "there already"), TX_EREFUSED);
+    assert_int_equal(add_agent(k, "b", "already exists"), TX_EREFUSED);
     assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
     kit_free(k);
 }
@@ -74,11 +74,11 @@ static void test_older_nodes(void **state)
     leader_set_node_version(k->d, 2, RECORD_COMMON);
     assert_int_equal(add_agent(k, "b", "node 2 runs an older version: upgrade it first"), TX_EREFUSED);
     leader_set_node_version(k->d, 2, RECORD_VERSION);
-    assert_int_equal(add_agent(k, "b", "node 3 has not said yet"), TX_EREFUSED);
+    assert_int_equal(add_agent(k, "b", "node 3 has not reported its version"), TX_EREFUSED);
     leader_set_members(k->d, k->now, ids, 2);
     assert_int_equal(add_agent(k, "b", ""), TX_OK);
     leader_set_members(k->d, k->now, ids, 3);
-    assert_int_equal(add_agent(k, "c", "node 3 has not said yet"), TX_EREFUSED);
+    assert_int_equal(add_agent(k, "c", "node 3 has not reported its version"), TX_EREFUSED);
     assert_string_equal(kit_known(k, AGENT)->grant, "a,b");
     kit_free(k);
 }
@@ -186,7 +186,7 @@ static void test_spare_keys_of_operators(void **state)
     kit_set_key(k, OPS_TOO, "ops_too", ROLE_OPERATOR);
     assert_int_equal(revoke(k, OPS, false, "--identity"), TX_EREFUSED);
     assert_int_equal(revoke(k, OPS_TOO, false, ""), TX_OK);
-    assert_int_equal(revoke(k, OPS, false, "last one of an operator"), TX_EREFUSED);
+    assert_int_equal(revoke(k, OPS, false, "last operator key"), TX_EREFUSED);
     circumstances = &unknown;
     kit_free(k);
 }
@@ -201,7 +201,7 @@ static void test_revoking_one_of_both(void **state)
     leader_set_members(k->d, k->now, ids, 1);
     kit_set_key(k, NODE, "all", ROLE_COORDINATOR | ROLE_OPERATOR);
     kit_set_key(k, NODE + 1, "node", ROLE_COORDINATOR);
-    assert_int_equal(revoke(k, NODE, false, "last one of an operator"), TX_EREFUSED);
+    assert_int_equal(revoke(k, NODE, false, "last operator key"), TX_EREFUSED);
     assert_int_equal(revoke(k, NODE, true, ""), TX_OK);
     kit_free(k);
 }

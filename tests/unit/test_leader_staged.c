@@ -112,7 +112,7 @@ static void test_what_could_never_be_settled_is_not_staged(void **state)
 
     (void)state;
     kit_turn(k);
-    kit_expect_error(k, asked, TX_EINVAL);
+    assert_non_null(strstr(kit_expect_error(k, asked, TX_EINVAL).text, "must name its database session"));
     kit_free(k);
 }
 
@@ -127,15 +127,20 @@ static void test_refused_requests(void **state)
     struct kit *k = kit_new(NULL);
 
     (void)state;
-    kit_expect_error(k, ask(k, VERDICT_STAGED, remote, 2), TX_EINVAL);
-    kit_expect_error(k, ask(k, VERDICT_STAGED, twice, 2), TX_EINVAL);
-    kit_expect_error(k, ask(k, VERDICT_STAGED, NULL, 0), TX_EINVAL);
+    assert_non_null(
+        strstr(kit_expect_error(k, ask(k, VERDICT_STAGED, &remote[1], 1), TX_EINVAL).text, "a remote branch"));
+    assert_non_null(
+        strstr(kit_expect_error(k, ask(k, VERDICT_STAGED, twice, 2), TX_EINVAL).text, "the same number"));
+    assert_non_null(
+        strstr(kit_expect_error(k, ask(k, VERDICT_STAGED, NULL, 0), TX_EINVAL).text, "without branches"));
     (void)stage(k);
     kit_turn(k);
     kit_expect_error(k, ask(k, VERDICT_COMMIT, remote, 2), TX_EINVAL);
-    kit_expect_error(k, ask(k, VERDICT_COMMIT, other, 1), TX_EINVAL);
+    assert_non_null(strstr(kit_expect_error(k, ask(k, VERDICT_COMMIT, other, 1), TX_EINVAL).text,
+                           "branch 3 on bank_a was not staged"));
     kit_expect_error(k, ask(k, VERDICT_ABORT, elsewhere, 1), TX_EINVAL);
-    kit_expect_error(k, ask(k, VERDICT_COMMIT, twice, 2), TX_EINVAL);
+    assert_non_null(strstr(kit_expect_error(k, ask(k, VERDICT_COMMIT, twice, 2), TX_EINVAL).text,
+                           "branch 1 is named twice"));
     kit_turn(k);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
     kit_free(k);

@@ -29,8 +29,8 @@ void agents_locate(struct leader *ld, const struct reply_to *from, const struct 
 
     if (binding == NULL && ld->now - ld->leading_since < APPEAR_MS &&
         ledger_get_resource(ld->ledger, m->resource) != NULL) {
-        leader_reply_error(ld, from, TX_EUNREACHABLE, "no agent of resource %s has found this new leader yet",
-                           m->resource);
+        leader_reply_error(ld, from, TX_EUNREACHABLE,
+                           "no agent of resource %s has connected to the new leader yet", m->resource);
     } else if (binding == NULL && denied != NULL) {
         leader_reply_error(ld, from, TX_ENOTFOUND, "no agent serves resource %s: %s", m->resource, denied);
     } else if (binding == NULL) {
@@ -41,7 +41,7 @@ void agents_locate(struct leader *ld, const struct reply_to *from, const struct 
             m->resource);
     } else if (binding->agent->address[0] == '\0') {
         leader_reply_error(ld, from, TX_ENOTFOUND,
-                           "agent %s of resource %s takes no statements; start it with an address to listen at",
+                           "agent %s of resource %s accepts no statements; start it with --listen",
                            binding->agent->name, m->resource);
     } else {
         answer.located.address = binding->agent->address;

@@ -157,7 +157,7 @@ struct leader_transaction {
     bool left_to_operator;
 };
 
-/* Calls f for each transaction, ordered by session and sequence number, starting after `after` (NULL: from the
+/* Calls f for each transaction, ordered by session and sequence number, starting past `after` (NULL: from the
  * first), until f returns false. */
 void leader_each_transaction(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *after,
                              bool (*f)(void *arg, const struct leader_transaction *t), void *arg);

@@ -36,7 +36,7 @@ void *leader_alloc(size_t n, size_t size)
     void *p = calloc(n, size);
 
     if (p == NULL)
-        memory_exhausted("what the leader keeps");
+        memory_exhausted("the leader's state");
     return p;
 }
 
@@ -125,7 +125,7 @@ void leader_reply_error(struct leader *ld, const struct reply_to *to, int code, 
 
 void leader_reply_unknown(struct leader *ld, const struct reply_to *to)
 {
-    leader_reply_error(ld, to, TX_EUNKNOWN, "it is not known whether the log has taken it; ask again");
+    leader_reply_error(ld, to, TX_EUNKNOWN, "it is not known whether the request was logged; ask again");
 }
 
 void leader_reply_deposed(struct leader *ld, const struct reply_to *to)

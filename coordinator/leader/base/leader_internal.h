@@ -1,4 +1,4 @@
-/* leader_internal: the state that the leader keeps in memory beside the ledger, as far as its parts share it.
+/* leader_internal: the state that the leader's parts share, apart from the ledger.
  * docs/architecture.md, "Folders", lists the parts.
  *
  * leader.c calls the parts through functions with these suffixes:
@@ -18,7 +18,7 @@
 #define ASSENT_LEADER_INTERNAL_H
 
 /* Without this, uthash would call exit() and log nothing. */
-#define uthash_fatal(message) memory_exhausted("what the leader keeps")
+#define uthash_fatal(message) memory_exhausted("the leader's state")
 #include <uthash.h>
 #include <utlist.h>
 

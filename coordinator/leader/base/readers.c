@@ -22,10 +22,11 @@ int readers_check(const struct leader *ld, unsigned version, struct tx_error *e)
             continue;
         if (m->reads != 0)
             return err_set(e, TX_EREFUSED, "node %" PRIu64 " runs an older version: upgrade it first", m->id);
-        return err_set(e, TX_EREFUSED,
-                       "node %" PRIu64 " has not said yet which version it runs: start it, or remove it "
-                       "(txadmin node remove), and try again",
-                       m->id);
+        return err_set(
+            e, TX_EREFUSED,
+            "node %" PRIu64
+            " has not reported its version yet: start it, or remove it (txadmin node remove), and try again",
+            m->id);
     }
     return TX_OK;
 }

@@ -417,7 +417,7 @@ void flights_adopt(struct leader *ld, const struct decision *decision)
     f = flights_add(ld, &start);
     naming_keep(ld, &f->id, &f->label);
     if (decision->verdict == VERDICT_STAGED) {
-        staged_hold(ld, f);
+        staged_resume(ld, f);
         return;
     }
     flights_load_decision(ld, f, decision);
@@ -589,7 +589,7 @@ static void flights_proposal_lost(struct leader *ld, struct flight *f)
 {
     flights_ask_again(ld, f);
     if (ledger_branch_status(ld->ledger, &f->id) == STATUS_STAGED)
-        staged_hold(ld, f);
+        staged_resume(ld, f);
     else
         flights_step(ld, f, COMMIT_LOST);
 }

@@ -20,7 +20,7 @@ void lookups_add(struct leader *ld, const struct reply_to *from, const struct tx
     struct lookup *l;
 
     if (ld->lookups.n >= LOOKUP_LIMIT) {
-        leader_reply_error(ld, from, TX_EBUSY, "%d questions for outcomes are under way, and that is the limit",
+        leader_reply_error(ld, from, TX_EBUSY, "%d look-ups of outcomes are under way, and that is the limit",
                            LOOKUP_LIMIT);
         return;
     }

@@ -26,7 +26,7 @@ static void staged_load_record(struct leader *ld, struct flight *f, const struct
     f->since_ms = ld->now;
 }
 
-void staged_hold(struct leader *ld, struct flight *f)
+void staged_resume(struct leader *ld, struct flight *f)
 {
     staged_load_record(ld, f, ledger_decision(ld->ledger, f->id.session, f->id.sequence));
     flight_set_text(&f->reason, NULL); /* the reason for an abort that did not happen */
@@ -47,31 +47,31 @@ void staged_applied(struct leader *ld, struct flight *f, const struct record *r)
         crash_point(CRASH_COORD_STAGED);
     else
         flights_ask_again(ld, f); /* this is not what they requested */
-    staged_hold(ld, f);
+    staged_resume(ld, f);
 }
 
 /* Verdicts */
 
-/* Returns whether each of these branches was staged, and none is named twice. */
-static bool were_staged(const struct flight *f, const struct wire_decide *m)
+/* The decision may name only staged branches, each of them once. */
+static int staged_check_branches(const struct flight *f, const struct wire_decide *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_branches; i++) {
         const struct branch_ref *b = &m->branches[i];
 
         if (b->kind != BRANCH_DIRECT || commit_find(&f->commit, b->number, b->resource) == NULL)
-            return false;
+            return err_set(e, TX_EINVAL, "branch %u on %s was not staged", (unsigned)b->number, b->resource);
         for (size_t k = 0; k < i; k++) {
             if (m->branches[k].number == b->number)
-                return false;
+                return err_set(e, TX_EINVAL, "branch %u is named twice", (unsigned)b->number);
         }
     }
-    return true;
+    return TX_OK;
 }
 
 int staged_decide(struct leader *ld, struct flight *f, const struct wire_decide *m, struct tx_error *e)
 {
-    if (!were_staged(f, m))
-        return err_set(e, TX_EINVAL, "a branch was not staged, or is named twice");
+    if (staged_check_branches(f, m, e) != TX_OK)
+        return TX_EINVAL;
     flight_set_branches(f, m->branches, m->n_branches);
     f->origin = ORIGIN_CLIENT;
     f->commit.agents_finish = m->agents_finish != 0;

@@ -16,7 +16,7 @@
 void staged_applied(struct leader *ld, struct flight *f, const struct record *r);
 /* Loads the flight from the staged record in the ledger. If its session is over, agents must check its branches
  * at once. */
-void staged_hold(struct leader *ld, struct flight *f);
+void staged_resume(struct leader *ld, struct flight *f);
 
 /* The client requests COMMIT or ABORT, and names the branches as they are now. TX_EINVAL: one of them was not
  * staged; nothing has changed. */

@@ -31,15 +31,14 @@ static int leaves_operators(const struct leader *ld, const struct leader_revocat
     if (r->force || (r->asker != NULL && !key_equal(r->asker, r->key)))
         return TX_OK;
     if (key_guard_count(ld, ROLE_OPERATOR, r->key) == 0)
-        return err_set(
-            e, TX_EREFUSED,
-            "this key, of %s, is the last one of an operator: add another first, or force it, and every "
-            "node will need a new key in its keys file",
-            name);
+        return err_set(e, TX_EREFUSED,
+                       "this key of %s is the last operator key: add another first, or force it, and every "
+                       "node will need a new key in its keys file",
+                       name);
     if (r->asker == NULL)
         return TX_OK;
     return err_set(e, TX_EREFUSED,
-                   "this key, of %s, is the one that you use: revoke it with another operator's key "
+                   "this key of %s is the one that you use: revoke it with another operator's key "
                    "(--identity), to prove that one still works; or force it",
                    name);
 }
@@ -88,23 +87,20 @@ static int leaves_coordinators(const struct leader *ld, const struct leader_revo
     if (left.up < ld->n_members / 2 + 1)
         return err_set(
             e, TX_EREFUSED,
-            "without this key, of %s, only %zu of the group's %zu nodes could speak to each other: no "
-            "majority could commit anything, for good. First add the node's new key, and restart "
-            "the node with it",
+            "without this key of %s, only %zu of the group's %zu nodes could connect to each other: no "
+            "majority could ever commit again. First add the node's new key, and restart the node with it",
             name, left.up, ld->n_members);
     if (left.able >= ld->n_members || r->force)
         return TX_OK;
     if (left.user != 0)
-        return err_set(
-            e, TX_EREFUSED,
-            "node %llu uses this key, of %s: first add the node's new key, and restart the node with it; "
-            "or remove the node (txadmin node remove), or force it",
-            (unsigned long long)left.user, name);
-    return err_set(
-        e, TX_EREFUSED,
-        "without this key, of %s, the group's %zu nodes would have %zu keys: first add the node's new "
-        "key, or remove the node (txadmin node remove), or force it",
-        name, ld->n_members, left.able);
+        return err_set(e, TX_EREFUSED,
+                       "node %llu uses this key of %s: first add the node's new key, and restart the node with "
+                       "it; or remove the node (txadmin node remove), or force it",
+                       (unsigned long long)left.user, name);
+    return err_set(e, TX_EREFUSED,
+                   "without this key of %s, the group's %zu nodes would have %zu keys: first add the node's "
+                   "new key, or remove the node (txadmin node remove), or force it",
+                   name, ld->n_members, left.able);
 }
 
 int key_guard(const struct leader *ld, const struct ledger_key *key, const struct leader_revocation *revocation,

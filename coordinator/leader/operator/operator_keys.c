@@ -25,8 +25,8 @@ static int room_for_key(const struct leader *ld, struct tx_error *e)
     if (c.keys < KEY_LIMIT)
         return 0;
     return err_set(e, TX_EBUSY,
-                   "the group knows %d keys, the revoked ones among them, and that is the limit; let "
-                   "programs with the same rights share a key",
+                   "the group knows %d keys, including revoked ones, and that is the limit; let programs with "
+                   "the same rights share a key",
                    KEY_LIMIT);
 }
 
@@ -36,10 +36,9 @@ static int may_add_key(const struct leader *ld, const struct key_entry *entry, s
 
     if (known != NULL && known->revoked)
         return err_set(e, TX_EREFUSED,
-                       "this key, of %s, was revoked, and that is for good: make another one (txadmin keygen)",
-                       known->name);
+                       "this key of %s is permanently revoked: make another one (txadmin keygen)", known->name);
     if (known != NULL)
-        return err_set(e, TX_EREFUSED, "this key is there already, as %s", known->name);
+        return err_set(e, TX_EREFUSED, "this key already exists, as %s", known->name);
     if (!ledger_key_fits(ld->ledger, entry->name, entry->roles, entry->grant))
         return err_set(e, TX_EREFUSED,
                        "the name %s has a key with other roles or resources: choose another name, or revoke "
@@ -106,7 +105,7 @@ static int may_revoke_key(const struct leader *ld, const struct leader_revocatio
     if (known == NULL)
         return room_for_key(ld, e);
     if (known->revoked)
-        return err_set(e, TX_EREFUSED, "this key, of %s, is revoked already", known->name);
+        return err_set(e, TX_EREFUSED, "this key of %s is revoked already", known->name);
     return key_guard(ld, known, revocation, e);
 }
 

@@ -16,7 +16,7 @@ static int may_resolve_staged(const struct leader *ld, const struct txid *id, st
     const struct flight *f = flights_find(ld, id->session, id->sequence);
 
     if (f == NULL || f->commit.state == COMMIT_DECIDING)
-        return err_set(e, TX_EREFUSED, "it is staged, and is just being decided");
+        return err_set(e, TX_EREFUSED, "it is staged, and its decision is being logged");
     if (f->commit.state == COMMIT_STAGED)
         return err_set(e, TX_EREFUSED,
                        "its client is committing it; when its session is over, or at its timeout, agents find "
@@ -41,14 +41,15 @@ static int may_resolve(const struct leader *ld, const struct txid *id, size_t n_
     if (flights_find(ld, id->session, id->sequence) != NULL)
         return err_set(e, TX_EREFUSED, "its client has asked for the commit, and it is being decided");
     if (sessions_ending(ld, id->session))
-        return err_set(e, TX_EREFUSED, "its session is just ending, and it will be aborted with that");
+        return err_set(e, TX_EREFUSED, "its session is ending, which will abort it");
     if (status == STATUS_ABORT && n_discovered > 0)
         return err_set(e, TX_EREFUSED,
                        "its session is over or has acknowledged it, so it is aborted: its agents "
                        "roll back what is prepared");
     if (n_discovered == 0)
         return err_set(e, TX_ENOTFOUND, "no agent sees a prepared branch of it");
-    return flights_full(ld) ? err_set(e, TX_EBUSY, "too many transactions are under way") : 0;
+    return flights_full(ld) ? err_set(e, TX_EBUSY, "too many transactions are under way (max_transactions)")
+                            : 0;
 }
 
 int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
@@ -116,7 +117,7 @@ int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct t
     if (rc != 0)
         return rc;
     if (decision == NULL || ledger_branch_status(ld->ledger, id) == STATUS_FOREIGN)
-        return err_set(e, TX_ENOTFOUND, "no decision of this transaction stands");
+        return err_set(e, TX_ENOTFOUND, "the ledger has no decision for this transaction");
     if (is_leftover(ld, id, decision)) {
         (void)pending_add_proposal(ld, drop_leftover(ld, id), done, arg);
         return 0;

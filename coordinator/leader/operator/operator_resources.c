@@ -114,8 +114,8 @@ int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
     if (known != NULL)
         return err_set(
             e, TX_EREFUSED,
-            "resource %s is there already, as %s%s; for other settings: txadmin resource alter %s SETTINGS",
-            known->name, known->kind, known->declared ? "" : ", brought by an agent", known->name);
+            "resource %s already exists, as %s%s; for other settings: txadmin resource alter %s SETTINGS",
+            known->name, known->kind, known->declared ? "" : ", registered by an agent", known->name);
     r.resource.name = declaration->name;
     r.resource.kind = declaration->kind;
     r.resource.settings = declaration->settings;
@@ -150,11 +150,10 @@ static int may_remove_resource(const struct leader *ld, const char *name, struct
     if (ledger_get_resource(ld->ledger, name) == NULL)
         return not_registered(name, e);
     if (binding != NULL)
-        return err_set(
-            e, TX_EREFUSED,
-            "agent %s serves %s by its own configuration: take --resource.%s out there, restart it, and "
-            "remove the resource then",
-            binding->agent->name, name, name);
+        return err_set(e, TX_EREFUSED,
+                       "agent %s serves %s by its own configuration: delete --resource.%s from it, restart the "
+                       "agent, then remove the resource",
+                       binding->agent->name, name, name);
     if (id != NULL) {
         txid_format(id, text);
         return err_set(

@@ -96,7 +96,7 @@ static void next_in_doubt(struct view *v)
         txid_format(&v->t.id, id);
         say(v,
             "waits for an operator: its decision, if there was one, is not in the backup; txadmin resolve %s "
-            "does what follows from its databases",
+            "decides it from the state of its databases",
             id);
     } else if (left == 0)
         say(v, "its timeout of %llu s is over: it is rolled back at the next scan of an agent",
