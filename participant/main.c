@@ -24,19 +24,19 @@ static struct {
 } conf;
 
 static struct {
-    struct agent_resource list[RESOURCE_LIMIT];
+    struct resource_config list[RESOURCE_LIMIT];
     size_t n;
 } resources;
 
-static void resource_release(struct agent_resource *r)
+static void resource_release(struct resource_config *r)
 {
     free((char *)(uintptr_t)r->name);
     free((char *)(uintptr_t)r->settings);
-    *r = (struct agent_resource){0};
+    *r = (struct resource_config){0};
 }
 
 /* Parses "KIND SETTINGS". */
-static int resource_parse(struct agent_resource *r, const char *name, const char *value, struct tx_error *e)
+static int resource_parse(struct resource_config *r, const char *name, const char *value, struct tx_error *e)
 {
     size_t n = strcspn(value, " ");
     char kind[NAME_LIMIT + 1];
@@ -56,14 +56,15 @@ static int resource_parse(struct agent_resource *r, const char *name, const char
     return r->name != NULL && r->settings != NULL ? TX_OK : err_set(e, TX_ENOMEM, "no memory for settings");
 }
 
-/* Returns the entry of this name, or a new one. NULL, with the error: the name is invalid, or the list is
+/* Returns the entry of this name, or a new one. Returns NULL and sets `e` if the name is invalid or the list is
  * full. */
-static struct agent_resource *resource_place(const char *name, struct tx_error *e)
+static struct resource_config *resource_place(const char *name, struct tx_error *e)
 {
     size_t i = 0;
 
     if (!wire_name_valid(name)) {
-        err_set(e, TX_EINVAL, "«%s» is no name for a resource; 1 to %d of a-z A-Z 0-9 _ . -", name, NAME_LIMIT);
+        err_set(e, TX_EINVAL, "«%s» is not a valid resource name; use 1 to %d of a-z A-Z 0-9 _ . -", name,
+                NAME_LIMIT);
         return NULL;
     }
     while (i < resources.n && strcmp(resources.list[i].name, name) != 0)
@@ -78,9 +79,9 @@ static struct agent_resource *resource_place(const char *name, struct tx_error *
 }
 
 /* Takes --resource.NAME="KIND SETTINGS". The last one of a name counts, so that a flag overrides the file. */
-static int resource_add(void *target, const char *name, const char *value, struct tx_error *e)
+static int resource_configure(void *target, const char *name, const char *value, struct tx_error *e)
 {
-    struct agent_resource *r = resource_place(name, e);
+    struct resource_config *r = resource_place(name, e);
 
     (void)target;
     if (r == NULL)
@@ -91,7 +92,7 @@ static int resource_add(void *target, const char *name, const char *value, struc
 
 static int resource_serve(const char *name, struct tx_error *e)
 {
-    struct agent_resource *r = resource_place(name, e);
+    struct resource_config *r = resource_place(name, e);
 
     if (r == NULL)
         return e->code;
@@ -119,7 +120,7 @@ static int resources_serve(const char *list, struct tx_error *e)
     return rc;
 }
 
-static const struct conf_key keys[] = {
+static const struct conf_key txagentd_keys[] = {
     {.name = "coordinators",
      .type = CONF_STRING,
      .target = &conf.coordinators,
@@ -170,7 +171,7 @@ static const struct conf_key keys[] = {
      .target = &resources,
      .argument = "\"KIND SETTINGS\"",
      .help = "a database to serve as resource NAME; KIND is postgresql or mariadb",
-     .each = resource_add},
+     .each = resource_configure},
     {.name = "serve",
      .type = CONF_STRING,
      .target = &conf.serve,
@@ -284,7 +285,7 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
         return e->code;
     if (resources.n == 0)
         return err_set(e, TX_EINVAL,
-                       "no resource to serve; write --serve NAME where the registry defines it, or "
+                       "no resource to serve; write --serve NAME if the registry defines it, or "
                        "--resource.NAME=\"KIND SETTINGS\" with KIND %s",
                        rm_kinds());
     if (conf.name == NULL && run_name(name, e) != TX_OK)
@@ -292,8 +293,8 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     o->name = conf.name == NULL ? name : conf.name;
     if (!wire_name_valid(o->name))
         return err_set(e, TX_EINVAL,
-                       "«%s» is no name for an agent; 1 to %d of a-z A-Z 0-9 _ . -; write --name NAME", o->name,
-                       NAME_LIMIT);
+                       "«%s» is not a valid agent name; use 1 to %d of a-z A-Z 0-9 _ . -; write --name NAME",
+                       o->name, NAME_LIMIT);
     o->coordinators = conf.coordinators;
     o->listen = address.listen;
     o->advertise = address_told(&address);
@@ -338,8 +339,8 @@ static void run_begin(struct run *run, uv_loop_t *loop)
     run->watching = true;
 }
 
-/* Each resource may hold a thread with a look-up that hangs. libuv has four threads by default, gives half of
- * its threads to look-ups, and takes another number only from the environment. */
+/* Enlarges libuv's thread pool, because each resource may block one thread in a DNS look-up. libuv uses at most
+ * half of the pool for look-ups, and reads its size only from the environment. */
 static void reserve_threads(size_t n_resources)
 {
     char size[24];
@@ -391,7 +392,7 @@ int main(int argc, char **argv)
     log_init("txagentd", LOG_INFO);
     signal(SIGPIPE, SIG_IGN);
     memory_reuse();
-    rc = conf_load(keys, "txagentd",
+    rc = conf_load(txagentd_keys, "txagentd",
                    "Commits or rolls back prepared branches in the databases it serves. See txagentd(8).",
                    "/etc/assent/txagentd.conf", argc, argv, &e);
     if (rc == TX_OK)
@@ -400,6 +401,6 @@ int main(int argc, char **argv)
         fprintf(stderr, "txagentd: %s\n", e.msg);
     for (size_t i = 0; i < resources.n; i++)
         resource_release(&resources.list[i]);
-    conf_release(keys);
+    conf_release(txagentd_keys);
     return rc == TX_OK ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -15,7 +15,7 @@ struct client_key {
     char name[NAME_LIMIT + 1];
 };
 
-static struct client_key *find(struct client_key *table, const uint8_t key[KEY_SIZE])
+static struct client_key *clients_find(struct client_key *table, const uint8_t key[KEY_SIZE])
 {
     struct client_key *k;
 
@@ -35,11 +35,11 @@ static void free_table(struct client_key **table)
 }
 
 /* False: out of memory. */
-static bool add(struct client_key **table, const struct wire_client_key *from)
+static bool clients_add(struct client_key **table, const struct wire_client_key *from)
 {
     struct client_key *k;
 
-    if (find(*table, from->key) != NULL)
+    if (clients_find(*table, from->key) != NULL)
         return true;
     k = calloc(1, sizeof *k);
     if (k == NULL)
@@ -62,7 +62,7 @@ int clients_take(struct clients *c, const struct wire_work *work,
     if (work->keys_version == 0)
         return TX_OK;
     for (size_t i = 0; i < work->n_clients; i++) {
-        if (add(&table, &work->clients[i]))
+        if (clients_add(&table, &work->clients[i]))
             continue;
         free_table(&table);
         return err_set(e, TX_ENOMEM, "no memory for the keys of %zu clients", work->n_clients);
@@ -71,7 +71,7 @@ int clients_take(struct clients *c, const struct wire_work *work,
     c->version = work->keys_version;
     HASH_ITER(hh, old, k, next)
     {
-        if (find(table, k->key) == NULL)
+        if (clients_find(table, k->key) == NULL)
             gone(arg, k->key);
     }
     free_table(&old);
@@ -80,7 +80,7 @@ int clients_take(struct clients *c, const struct wire_work *work,
 
 const char *clients_name(const struct clients *c, const uint8_t key[KEY_SIZE])
 {
-    const struct client_key *k = find(c->table, key);
+    const struct client_key *k = clients_find(c->table, key);
 
     return k != NULL ? k->name : NULL;
 }

@@ -14,7 +14,7 @@
 
 struct client_key;
 
-/* All zeros: no keys have come yet. */
+/* A zeroed struct has no keys. */
 struct clients {
     uint64_t version; /* the coordinator's version of the keys; 0: none have come yet */
     struct client_key *table;

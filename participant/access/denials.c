@@ -5,7 +5,7 @@
 
 enum { DENIALS_KEY = 8 /* characters of the key that a line shows */ };
 
-void denials_tell(struct log_share *lines, uint64_t now_ms, const struct denial *what)
+void denial_log(struct log_share *lines, uint64_t now_ms, const struct denial *what)
 {
     char key[KEY_TEXT_SIZE] = "none", count[32] = "";
 

@@ -9,7 +9,7 @@
 #include "libtx/shared/conf/textfile.h"
 #include "libtx/shared/wire/wire.h"
 
-static const struct named_statement *find(const struct named *t, const char *name)
+static const struct named_statement *named_find(const struct named *t, const char *name)
 {
     for (size_t i = 0; i < t->n; i++) {
         if (strcmp(t->list[i].name, name) == 0)
@@ -18,7 +18,7 @@ static const struct named_statement *find(const struct named *t, const char *nam
     return NULL;
 }
 
-static int add(struct named *t, const char *name, const char *sql, struct tx_error *e)
+static int named_add(struct named *t, const char *name, const char *sql, struct tx_error *e)
 {
     struct named_statement *more;
 
@@ -52,14 +52,15 @@ static int named_line(void *arg, char *line, unsigned number, struct tx_error *e
     name = textfile_trim(name);
     sql = textfile_trim(sql);
     if (!wire_name_valid(name))
-        return err_set(e, TX_EINVAL,
-                       "«%.80s» is no name for a statement; 1 to %d of a-z A-Z 0-9 _ . -, then = and its SQL",
-                       name, NAME_LIMIT);
+        return err_set(
+            e, TX_EINVAL,
+            "«%.80s» is not a valid statement name; use 1 to %d of a-z A-Z 0-9 _ . -, then = and its SQL", name,
+            NAME_LIMIT);
     if (*sql == '\0')
-        return err_set(e, TX_EINVAL, "%s has no SQL behind its =", name);
-    if (find(t, name) != NULL)
-        return err_set(e, TX_EINVAL, "%s is there twice; choose another name", name);
-    return add(t, name, sql, e);
+        return err_set(e, TX_EINVAL, "%s has no SQL after the =", name);
+    if (named_find(t, name) != NULL)
+        return err_set(e, TX_EINVAL, "%s is defined twice; choose another name", name);
+    return named_add(t, name, sql, e);
 }
 
 static int named_read(struct named *t, FILE *f, const char *path, struct tx_error *e)
@@ -98,7 +99,7 @@ const char *named_resolve(const struct named *t, const char *statement, struct t
 
     if (t == NULL || !t->restricted)
         return statement;
-    s = find(t, statement + (*statement == '@'));
+    s = named_find(t, statement + (*statement == '@'));
     if (s != NULL)
         return s->sql;
     if (t->n == 0)

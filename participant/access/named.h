@@ -23,7 +23,7 @@ struct named_statement {
     char *sql; /* owned */
 };
 
-/* All zeros: applications may execute any statement. */
+/* A zeroed struct allows any statement. */
 struct named {
     bool restricted; /* only statements in `list` may be executed; an empty list allows none */
     size_t n;

@@ -27,87 +27,84 @@ enum {
 static struct agent_branch *agent_branch_for(struct agent *a, const struct wire_work_item *item)
 {
     struct resource *r = agent_resource(a, item->resource);
-    struct agent_branch *h;
+    struct agent_branch *branch;
 
     if (r == NULL || item->id.group != a->group) {
         log_line(LOG_WARN, "refused", "from=coordinator resource=%s error=\"%s\"", item->resource,
-                 r == NULL ? "not served here" : "of another group");
+                 r == NULL ? "not served here" : "the transaction belongs to another group");
         return NULL;
     }
-    h = branches_find(&a->branches, &item->id, item->branch);
-    if (h != NULL && h->resource != r) {
-        agent_log(h, LOG_WARN, "refused", "asked for in another resource");
+    branch = branches_find(&a->branches, &item->id, item->branch);
+    if (branch != NULL && branch->resource != r) {
+        agent_log(branch, LOG_WARN, "refused", "the coordinator names another resource for this branch");
         return NULL;
     }
-    if (h == NULL && branches_take_work(&a->branches, &r->share))
-        h = branches_add(&a->branches, &r->share, &item->id, item->branch);
-    if (h == NULL)
-        return NULL;
-    h->agent = a;
-    h->resource = r;
-    return h;
+    if (branch == NULL && branches_may_take_work(&a->branches, &r->share))
+        branch = agent_add_branch(r, &item->id, item->branch);
+    return branch;
 }
 
-/* If the branch has work here, this agent's own session may still prepare it. Then no other session must be
- * looked for: it would be gone, and that would prove nothing. */
-static void agent_note_backend(struct agent_branch *h, const char *backend)
+/* Notes which database session to end when the branch is settled. A branch with work in this agent gets none:
+ * the agent's own session may still prepare it, so the end of another session would prove nothing. */
+static void agent_note_backend(struct agent_branch *branch, const char *backend)
 {
-    if (h->work == NULL)
-        branches_set(&h->backend, backend == NULL ? "" : backend);
+    if (branch->work == NULL)
+        branches_set_text(&branch->backend, backend == NULL ? "" : backend);
 }
 
 /* Remembers a decision, unless the coordinator has only repeated it. */
-static void agent_note_verdict(struct agent_branch *h, enum work_kind kind)
+static void agent_note_verdict(struct agent_branch *branch, enum work_kind kind)
 {
     enum verdict verdict = kind == WORK_COMMIT ? VERDICT_COMMIT : VERDICT_ABORT;
 
-    if ((kind != WORK_COMMIT && kind != WORK_ROLLBACK) || h->told == verdict)
+    if ((kind != WORK_COMMIT && kind != WORK_ROLLBACK) || branch->verdict == verdict)
         return;
-    h->told = verdict;
-    verdicts_note(&h->agent->verdicts, &h->key.id, verdict);
+    branch->verdict = verdict;
+    verdicts_note(&branch->agent->verdicts, &branch->key.id, verdict);
 }
 
-static void agent_item(struct agent *a, const struct wire_work_item *item)
+static void agent_take_item(struct agent *a, const struct wire_work_item *item)
 {
-    static const enum branch_event events[] = {[WORK_PREPARE] = ON_WORK_PREPARE,
-                                               [WORK_COMMIT] = ON_WORK_COMMIT,
-                                               [WORK_ROLLBACK] = ON_WORK_ROLLBACK,
-                                               [WORK_SETTLE] = ON_WORK_SETTLE};
-    struct agent_branch *h;
+    static const enum branch_event work_events[] = {[WORK_PREPARE] = ON_WORK_PREPARE,
+                                                    [WORK_COMMIT] = ON_WORK_COMMIT,
+                                                    [WORK_ROLLBACK] = ON_WORK_ROLLBACK,
+                                                    [WORK_SETTLE] = ON_WORK_SETTLE};
+    struct agent_branch *branch;
 
     if (item->kind == WORK_INQUIRE) {
         inquire(a, item);
         return;
     }
-    h = agent_branch_for(a, item);
-    if (h == NULL)
+    branch = agent_branch_for(a, item);
+    if (branch == NULL)
         return;
-    h->asked = true;
+    branch->asked = true;
     if (item->label != NULL)
-        branches_set(&h->label, item->label);
-    agent_note_verdict(h, (enum work_kind)item->kind);
-    h->by_application = h->by_application || (h->state == AT_NONE && item->branch_kind == BRANCH_DIRECT);
-    if (item->kind == WORK_PREPARE && !statements_is_by(h, item->owner)) {
-        branches_set(&h->text, "the branch was begun by another client than the transaction's");
-        agent_log(h, LOG_WARN, "audit", h->text);
-        agent_event(h, ON_INCOMPLETE);
-        h->asked = false; /* its last statement may still prepare it, but that is not a vote */
+        branches_set_text(&branch->label, item->label);
+    agent_note_verdict(branch, (enum work_kind)item->kind);
+    branch->by_application =
+        branch->by_application || (branch->state == AT_NONE && item->branch_kind == BRANCH_DIRECT);
+    if (item->kind == WORK_PREPARE && !statements_may_prepare(branch, item->owner)) {
+        branches_set_text(&branch->text, "the branch was begun by another client than the transaction's");
+        agent_log(branch, LOG_WARN, "audit", branch->text);
+        agent_event(branch, ON_INCOMPLETE);
+        branch->asked = false; /* its last statement may still prepare it, but that is not a vote */
         return;
     }
-    if (item->kind == WORK_PREPARE && !statements_complete(h, item->proof)) {
-        agent_event(h, ON_INCOMPLETE);
+    if (item->kind == WORK_PREPARE && !statements_complete(branch, item->proof)) {
+        agent_event(branch, ON_INCOMPLETE);
         return;
     }
     if (item->kind == WORK_SETTLE)
-        agent_note_backend(h, item->proof);
-    else if (h->proof == NULL && item->kind != WORK_PREPARE)
-        branches_set(&h->proof, item->proof);
-    agent_event(h, events[item->kind]);
+        agent_note_backend(branch, item->proof);
+    else if (branch->proof == NULL && item->kind != WORK_PREPARE)
+        branches_set_text(&branch->proof, item->proof);
+    agent_event(branch, work_events[item->kind]);
 }
 
 /* The agent learns its group from the first coordinator that it reaches. A coordinator of another group is a
  * mistake in the configuration, and the agent ignores all that it says. */
-static bool agent_group(struct agent *a, uint64_t group)
+static bool agent_check_group(struct agent *a, uint64_t group)
 {
     if (a->group == group && group != 0)
         return true;
@@ -145,7 +142,7 @@ static void agent_client_gone(void *arg, const uint8_t key[KEY_SIZE])
 
 /* If memory runs out, the agent keeps its old version of the keys. The next PULL shows that, so the
  * coordinator sends them again. */
-static void agent_clients(struct agent *a, const struct wire_work *work)
+static void agent_take_clients(struct agent *a, const struct wire_work *work)
 {
     struct tx_error e;
 
@@ -157,9 +154,9 @@ static void agent_clients(struct agent *a, const struct wire_work *work)
         statements_begin(&a->statements);
 }
 
-/* Whether the agent must send another PULL soon. The last one stays open after an answer, so normally the next
- * one can wait. But the coordinator may need the results of this work, or there are reports that did not fit
- * into the newest PULL. */
+/* Whether the agent must send another PULL soon. A PULL stays open after its answer, so the next one can
+ * usually wait. It cannot if the coordinator waits for the agent's new state, or if some reports did not fit.
+ */
 static bool agent_has_more(const struct agent *a, const struct wire_work *work)
 {
     return work->introduce || work->keys_version != 0 || work->n_definitions > 0 ||
@@ -170,16 +167,16 @@ static void agent_work(void *arg, const struct wire_work *work)
 {
     struct agent *a = arg;
 
-    if (!agent_group(a, work->group))
+    if (!agent_check_group(a, work->group))
         return;
-    agent_clients(a, work);
+    agent_take_clients(a, work);
     outbox_received(&a->outbox, work->received);
     if (work->introduce)
-        a->tell_resources = true;
+        a->must_report_resources = true;
     for (size_t i = 0; i < work->n_definitions; i++)
         agent_define(a, &work->definitions[i]);
     for (size_t i = 0; i < work->n_items; i++)
-        agent_item(a, &work->items[i]);
+        agent_take_item(a, &work->items[i]);
     for (size_t i = 0; i < a->n_resources; i++)
         scan_turn(&a->resources[i]);
     if (agent_has_more(a, work))
@@ -190,7 +187,7 @@ static void agent_met(void *arg)
 {
     struct agent *a = arg;
 
-    a->tell_resources = true; /* saves the coordinator from asking for them */
+    a->must_report_resources = true; /* saves the coordinator from asking for them */
     for (size_t i = 0; i < a->n_resources; i++)
         scan_request(&a->resources[i], false);
 }
@@ -205,7 +202,7 @@ static bool agent_refused(void *arg, size_t n_reports, const char *why)
 static size_t agent_fill_resources(struct agent *a)
 {
     for (size_t i = 0; i < a->n_resources; i++)
-        a->told[i] = resource_state(&a->resources[i]);
+        a->resource_states[i] = resource_state(&a->resources[i]);
     return a->n_resources;
 }
 
@@ -216,12 +213,12 @@ static void agent_fill(void *arg, struct wire_pull *pull)
     pull->instance = a->instance;
     pull->name = a->options.name;
     pull->address = a->options.advertise;
-    /* The agent sends its resources only after it knows its group. A coordinator answers an agent that it
-     * doesn't know at once, and asks for its resources; one that it knows gets an answer only when there is
-     * work. So the first PULL brings the group, and no application is sent here before the agent knows it. */
+    /* The agent sends its resources only after it knows its group, so that no application is sent here too
+     * early. The coordinator answers the first PULL of an unknown agent at once, and that answer names the
+     * group. */
     pull->n_resources =
-        a->tell_resources && a->group != 0 && pull_connected(&a->pull) ? agent_fill_resources(a) : 0;
-    pull->resources = a->told;
+        a->must_report_resources && a->group != 0 && pull_connected(&a->pull) ? agent_fill_resources(a) : 0;
+    pull->resources = a->resource_states;
     pull->n_reports = outbox_fill(&a->outbox, pull->number, a->reports);
     pull->reports = a->reports;
     pull->keys_version = a->clients.version;
@@ -231,7 +228,7 @@ static void agent_sent(void *arg, const struct wire_pull *pull)
 {
     struct agent *a = arg;
 
-    a->tell_resources = a->tell_resources && pull->n_resources == 0;
+    a->must_report_resources = a->must_report_resources && pull->n_resources == 0;
     for (size_t i = 0; i < pull->n_reports; i++) {
         if (pull->reports[i].kind == REPORT_PREPARED)
             crash_point(CRASH_AGENT_VOTED);
@@ -242,23 +239,23 @@ static void agent_sent(void *arg, const struct wire_pull *pull)
 
 /* timers */
 
-static void agent_tick_branch(struct agent_branch *h, uint64_t now)
+static void agent_tick_branch(struct agent_branch *branch, uint64_t now)
 {
     char text[128];
 
-    if (h->state == AT_ACTIVE && statements_overdue(h, now)) {
+    if (branch->state == AT_ACTIVE && statements_overdue(branch, now)) {
         snprintf(text, sizeof text, "the application was silent for %u ms; the branch was rolled back",
-                 h->statements->timeout_ms);
-        branches_set(&h->text, text);
-        agent_log(h, LOG_INFO, "timeout", text);
-        agent_event(h, ON_TIMEOUT);
+                 branch->statements->timeout_ms);
+        branches_set_text(&branch->text, text);
+        agent_log(branch, LOG_INFO, "timeout", text);
+        agent_event(branch, ON_TIMEOUT);
     }
-    if (h->retry_ms != 0 && now >= h->retry_ms && agent_may_retry(h->share)) {
-        h->share->retried++;
-        h->retry_ms = 0;
-        branches_resume(h);
-        if (branch_on(h->state, ON_RETRY) != NULL)
-            agent_event(h, ON_RETRY);
+    if (branch->retry_ms != 0 && now >= branch->retry_ms && agent_may_retry(branch->share)) {
+        branch->share->retried++;
+        branch->retry_ms = 0;
+        branches_resume(branch);
+        if (branch_on(branch->state, ON_RETRY) != NULL)
+            agent_event(branch, ON_RETRY);
     }
 }
 
@@ -266,15 +263,15 @@ static void agent_tick(uv_timer_t *timer)
 {
     struct agent *a = timer->data;
     uint64_t now = agent_now(a);
-    struct agent_branch *h, *next;
+    struct agent_branch *branch, *next;
 
     if (++a->ticks % AGENT_RESOURCES_TICKS == 0)
-        a->tell_resources = true;
+        a->must_report_resources = true;
     for (size_t i = 0; i < a->n_resources; i++)
         a->resources[i].share.retried = 0;
-    DL_FOREACH_SAFE(a->branches.lists[BRANCHES_OPEN], h, next)
+    DL_FOREACH_SAFE(a->branches.lists[BRANCHES_OPEN], branch, next)
     {
-        agent_tick_branch(h, now);
+        agent_tick_branch(branch, now);
     }
     memory_rest(now);
     if (now > AGENT_KEEP_MS)
@@ -317,8 +314,8 @@ static int agent_check_security(const struct agent_options *o, struct tx_error *
     if (rc == TX_OK)
         log_line(
             LOG_WARN, "insecure",
-            "text=\"messages are in clear text, and whoever is on this machine may execute statements in the "
-            "resources: leave insecure out, and give an identity\"");
+            "text=\"messages are in clear text, and any user of this machine can execute statements in the "
+            "resources: remove insecure, and set identity\"");
     return rc;
 }
 
@@ -333,7 +330,7 @@ int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *opt
     uv_timer_init(loop, &a->tick);
     a->tick.data = a;
     if (getrandom(&a->instance, sizeof a->instance, 0) != (ssize_t)sizeof a->instance)
-        return err_set(e, TX_EIO, "no random number");
+        return err_set(e, TX_EIO, "cannot get a random number from the kernel");
     branches_init(&a->branches, a->instance);
     rc = agent_check_security(options, e);
     if (rc == TX_OK)
@@ -363,12 +360,12 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
 
 void agent_release(struct agent *a)
 {
-    struct agent_branch *h, *next;
+    struct agent_branch *branch, *next;
 
-    HASH_ITER(hh, a->branches.table, h, next)
+    HASH_ITER(hh, a->branches.table, branch, next)
     {
-        if (h->work != NULL)
-            h->resource->ops->end(h->work);
+        if (branch->work != NULL)
+            branch->resource->ops->end(branch->work);
     }
     branches_release(&a->branches);
     verdicts_release(&a->verdicts);

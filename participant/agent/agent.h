@@ -4,10 +4,10 @@
  * Its parts:
  *   pull        the connection to the coordinator that leads
  *   outbox      reports that wait for the coordinator
- *   branches    the table of branches; branch has the rules
+ *   branches    the table of branches; branch.h has their state machine
  *   statements  applications: their statements and requests
  *   clients     which applications may use the agent; named: which statements they may execute
- *   scan        looks for prepared branches in the resources; recovery shows the progress
+ *   scan        looks for prepared branches in the resources, and tracks the progress of recovery
  *   inquire     answers the operator's questions; trace: what is known of one transaction
  *   verdicts    remembers the coordinators' decisions
  *   resource    opens, redefines and closes a resource; rm is the interface to its database
@@ -44,7 +44,7 @@ struct agent_options {
     const struct named *named;       /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, scan_interval_ms;
     size_t n_resources;
-    const struct agent_resource *resources;
+    const struct resource_config *resources;
     /* Finds the kind of a resource that the registry defines (rm.h). NULL if the agent's own settings define
      * all resources. */
     const struct rm_ops *(*find_kind)(const char *kind);
@@ -71,11 +71,11 @@ struct agent {
     struct agent_meters meters;
     uv_timer_t tick;
     struct log_share lines; /* limits log lines about branches */
-    bool tell_resources, stopping;
+    bool must_report_resources, stopping;
     unsigned ticks;
-    struct agent_inquiry *inquiries;           /* under way; see inquire.c */
-    struct wire_resource told[RESOURCE_LIMIT]; /* the resources that the newest PULL names */
-    struct wire_report reports[REPORT_LIMIT];  /* the reports that it carries */
+    struct agent_inquiry *inquiries;                      /* the unanswered questions; see inquire.h */
+    struct wire_resource resource_states[RESOURCE_LIMIT]; /* the resources that the newest PULL names */
+    struct wire_report reports[REPORT_LIMIT];             /* the reports that the newest PULL carries */
     void (*stopped)(void *arg);
     void *stopped_arg;
 };
@@ -94,14 +94,16 @@ void agent_release(struct agent *a);
 uint64_t agent_now(const struct agent *a);
 /* NULL: the agent doesn't serve this resource, or it is not open. */
 struct resource *agent_resource(struct agent *a, const char *name);
+/* Adds a branch of this resource in state NONE. Returns NULL if the table is full, or memory runs out. */
+struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id, uint16_t number);
 /* Applies an event to a branch: changes its state, and carries out the rule's actions except DO_EXEC, which is
  * left to the caller. Returns NULL if the event came from the wire and isn't allowed in this state; then
  * nothing has changed. */
-const struct branch_rule *agent_event(struct agent_branch *h, enum branch_event event);
+const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_event event);
 /* Whether one more branch of this resource may be retried in this tick. Thousands of branches may be stuck for
  * the same reason. So while retries fail, only a few in each tick check whether the reason still holds. */
 bool agent_may_retry(const struct branch_share *share);
-/* Queues a report for the coordinator. If the queue is full the report is dropped, and the coordinator asks
+/* Queues a report for the coordinator. If the queue is full, the report is dropped, and the coordinator asks
  * again. */
 void agent_report(struct agent *a, const struct wire_report *report);
 /* Like agent_resource(), but also returns a resource that is not open. */
@@ -112,13 +114,15 @@ void agent_retry_now(struct resource *r);
 void agent_abandon(struct resource *r, const char *why);
 /* Whether the resource has a branch that has not ended. */
 bool agent_is_busy(const struct resource *r);
-/* A resource manager has finished closing. */
+/* Call this when a resource manager has finished closing. After the last one, a stopping agent calls `stopped`.
+ */
 void agent_closed(struct agent *a);
-/* The state of a resource has changed: reports all resources with the next PULL. */
-void agent_tell_resources(struct agent *a);
+/* Reports the state of all resources with the next PULL, and sends that soon. */
+void agent_report_resources(struct agent *a);
 /* Writes a log line about a branch. Apart from LOG_DEBUG, only a few lines a second are written. */
-void agent_log(const struct agent_branch *h, enum log_level level, const char *event, const char *text);
-/* The work of a branch is lost, usually because its connection broke. `arg` is the struct agent_branch. */
+void agent_log(const struct agent_branch *branch, enum log_level level, const char *event, const char *text);
+/* Ends an active branch that its resource has rolled back, usually because the connection broke. `arg` is the
+ * struct agent_branch. */
 void agent_work_lost(void *arg, const char *why);
 
 #endif

@@ -24,9 +24,20 @@ struct resource *agent_resource(struct agent *a, const char *name)
     return r == NULL || r->rm == NULL ? NULL : r;
 }
 
-void agent_tell_resources(struct agent *a)
+struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id, uint16_t number)
 {
-    a->tell_resources = true;
+    struct agent_branch *branch = branches_add(&r->agent->branches, &r->share, id, number);
+
+    if (branch != NULL) {
+        branch->agent = r->agent;
+        branch->resource = r;
+    }
+    return branch;
+}
+
+void agent_report_resources(struct agent *a)
+{
+    a->must_report_resources = true;
     pull_wake(&a->pull);
 }
 

@@ -15,8 +15,8 @@
 
 enum {
     INQUIRIES_LIMIT = 64,
-    WAITS_TRIES = 3,       /* after so many failures in a row the agent warns, and pauses … */
-    WAITS_PAUSE_MS = 1000, /* … this much longer after each one */
+    WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
+    WAITS_PAUSE_MS = 1000, /* each further failure lengthens the pause by this much */
     WAITS_PAUSES_MOST = 60,
 };
 
@@ -28,11 +28,11 @@ struct agent_inquiry {
     char target[NAME_LIMIT + 1]; /* repeated in the answer; "": none */
     bool diagnose;
     bool is_about_waits;
-    const char *member; /* the name of a text in the answer, see inquire_text() */
-    uint64_t scan;      /* waits for the end of this scan or a later one; 0: for none */
+    const char *member; /* the JSON member for the answer of inquire_text() */
+    uint64_t scan;      /* the number of the scan that it waits for; 0: none */
 };
 
-static void inquire_answer(struct agent *a, const struct txid *id, const char *resource, const char *json)
+static void inquire_report(struct agent *a, const struct txid *id, const char *resource, const char *json)
 {
     struct wire_report report = {.kind = REPORT_ANSWER, .id = *id, .resource = resource, .text = json};
 
@@ -40,8 +40,8 @@ static void inquire_answer(struct agent *a, const struct txid *id, const char *r
 }
 
 /* Answers with the resource's JSON and name, or with the error. Frees `o`, which may be NULL. */
-static void inquire_tell(struct agent *a, const struct txid *id, const char *resource, cJSON *o,
-                         const char *error)
+static void inquire_reply(struct agent *a, const struct txid *id, const char *resource, cJSON *o,
+                          const char *error)
 {
     char *json;
 
@@ -53,13 +53,13 @@ static void inquire_tell(struct agent *a, const struct txid *id, const char *res
     json = cJSON_PrintUnformatted(o);
     cJSON_Delete(o);
     if (json != NULL && strlen(json) <= MESSAGE_LIMIT / 2)
-        inquire_answer(a, id, resource, json);
+        inquire_report(a, id, resource, json);
     else
-        inquire_answer(a, id, resource, "{\"error\":\"the answer is too long for a message\"}");
+        inquire_report(a, id, resource, "{\"error\":\"the answer is too long for a message\"}");
     free(json);
 }
 
-/* Adds what only the scan knows: names that look like this group's, but belong to no branch. */
+/* Adds a warning if the scan saw prepared transactions with this group's prefix, but no valid branch name. */
 static void inquire_add_strange(struct agent *a, const char *name, cJSON *o)
 {
     const struct resource *r = agent_resource(a, name);
@@ -68,7 +68,8 @@ static void inquire_add_strange(struct agent *a, const char *name, cJSON *o)
 
     if (r == NULL || r->scan.strange.n == 0 || !cJSON_IsArray(findings))
         return;
-    snprintf(text, sizeof text, "named as this group's, but no transaction's branch: %" PRIu32 ": %s",
+    snprintf(text, sizeof text,
+             "prepared transactions with this group's prefix, but an invalid name: %" PRIu32 ": %s",
              r->scan.strange.n, r->scan.strange.text);
     f = cJSON_CreateObject();
     cJSON_AddStringToObject(f, "level", "warning");
@@ -93,11 +94,11 @@ static void inquire_done(void *arg, const char *json, const char *error)
         cJSON_AddStringToObject(o, "target", q->target);
     if (q->diagnose)
         inquire_add_strange(q->agent, q->resource, o);
-    inquire_tell(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
+    inquire_reply(q->agent, &q->id, q->resource, o, o == NULL ? error : NULL);
     free(q);
 }
 
-/* The coordinator repeats a question until it has an answer. */
+/* Whether this question is already being answered. The coordinator repeats it until it has the answer. */
 static bool inquiry_known(const struct agent *a, const struct txid *id)
 {
     const struct agent_inquiry *q;
@@ -110,8 +111,8 @@ static bool inquiry_known(const struct agent *a, const struct txid *id)
     return false;
 }
 
-/* A resource may have as many open questions as it leaves free for all others, so that one that doesn't answer
- * can't block them. */
+/* A resource may hold only as many places for questions as remain free. So a resource that does not answer
+ * cannot block questions to the others. */
 static bool inquiry_has_room(const struct agent *a, const struct resource *r)
 {
     const struct agent_inquiry *q;
@@ -130,7 +131,7 @@ static struct agent_inquiry *inquiry_new(struct agent *a, const struct txid *id,
     struct agent_inquiry *q = inquiry_has_room(a, r) ? calloc(1, sizeof *q) : NULL;
 
     if (q == NULL) {
-        inquire_tell(a, id, r->name, NULL, "the agent is busy; ask again");
+        inquire_reply(a, id, r->name, NULL, "the agent is busy; ask again");
         return NULL;
     }
     q->agent = a;
@@ -150,7 +151,7 @@ static void inquire_branch(struct agent *a, const struct txid *id, struct resour
 
     if (!txid_parse(text, &branch) || !cJSON_IsNumber(number) || number->valueint < 1 ||
         number->valueint > UINT16_MAX) {
-        inquire_tell(a, id, r->name, NULL, "not a transaction and branch number");
+        inquire_reply(a, id, r->name, NULL, "not a transaction and branch number");
         return;
     }
     q = inquiry_new(a, id, r);
@@ -166,7 +167,7 @@ static void inquire_trace(struct agent *a, const struct txid *id, struct resourc
     struct agent_inquiry *q;
 
     if (!txid_parse(cJSON_GetStringValue(cJSON_GetObjectItem(question, "trace")), &transaction))
-        inquire_tell(a, id, r->name, NULL, "not a transaction");
+        inquire_reply(a, id, r->name, NULL, "not a transaction");
     else if ((q = inquiry_new(a, id, r)) != NULL)
         trace(r, &transaction, inquire_done, q);
 }
@@ -178,7 +179,7 @@ static void inquire_scan(struct agent *a, const struct txid *id, struct resource
 
     (void)question;
     if (!r->up) {
-        inquire_tell(a, id, r->name, NULL, r->error);
+        inquire_reply(a, id, r->name, NULL, r->error);
         return;
     }
     q = inquiry_new(a, id, r);
@@ -195,7 +196,7 @@ void inquire_scanned(struct resource *r, bool complete)
     DL_FOREACH_SAFE(r->agent->inquiries, q, next)
     {
         if (q->scan != 0 && (q->scan <= r->scan.begun || !r->up) && strcmp(q->resource, r->name) == 0)
-            inquire_done(q, complete ? "{}" : NULL, "what is prepared there cannot be read now");
+            inquire_done(q, complete ? "{}" : NULL, "its prepared transactions cannot be listed now");
     }
 }
 
@@ -212,7 +213,7 @@ static void inquire_resource(struct agent *a, const struct txid *id, struct reso
     r->ops->diagnose(r->rm, prefix, inquire_done, q);
 }
 
-/* For a resource that is not open, the only result is what is wrong with its definition. */
+/* Answers a test of a resource that is not open. The only check is its definition, which has failed. */
 static void inquire_unopened(struct agent *a, const struct txid *id, const struct resource *r)
 {
     cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
@@ -223,7 +224,7 @@ static void inquire_unopened(struct agent *a, const struct txid *id, const struc
     cJSON_AddStringToObject(check, "text", r->problem);
     cJSON_AddStringToObject(check, "remedy",
                             "txadmin resource add, or alter; for another kind remove it and add it anew");
-    inquire_tell(a, id, r->name, o, NULL);
+    inquire_reply(a, id, r->name, o, NULL);
 }
 
 static void inquire_test(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
@@ -236,9 +237,9 @@ static void inquire_test(struct agent *a, const struct txid *id, struct resource
     if (r->rm == NULL) {
         inquire_unopened(a, id, r);
     } else if (r->ops->test == NULL) {
-        inquire_tell(a, id, r->name, NULL, "this kind has no test");
+        inquire_reply(a, id, r->name, NULL, "this kind has no test");
     } else if (getrandom(&trial.nonce, sizeof trial.nonce, 0) != (ssize_t)sizeof trial.nonce) {
-        inquire_tell(a, id, r->name, NULL, "no random number for a branch's name");
+        inquire_reply(a, id, r->name, NULL, "no random number for a branch's name");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         gid_format(&trial, 1, gid);
         r->ops->test(r->rm, gid, inquire_done, q);
@@ -253,7 +254,7 @@ static void text_done(void *arg, const char *text, const char *error)
     DL_DELETE(q->agent->inquiries, q);
     if (text != NULL)
         cJSON_AddStringToObject(o, q->member, text);
-    inquire_tell(q->agent, &q->id, q->resource, o, error);
+    inquire_reply(q->agent, &q->id, q->resource, o, error);
     free(q);
 }
 
@@ -264,7 +265,7 @@ static void inquire_text(struct agent *a, const struct txid *id, struct resource
     struct agent_inquiry *q;
 
     if (ask == NULL) {
-        inquire_tell(a, id, r->name, NULL, "this kind cannot tell");
+        inquire_reply(a, id, r->name, NULL, "this kind of resource does not support the question");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         q->member = member;
         ask(r->rm, text_done, q);
@@ -293,9 +294,9 @@ static void inquire_point(struct agent *a, const struct txid *id, struct resourc
     while (step < POINT_STEP_COUNT && strcmp(point_step_name(step), name) != 0)
         step++;
     if (step == POINT_STEP_COUNT || target == NULL || !wire_name_valid(target)) {
-        inquire_tell(a, id, r->name, NULL, "not a step and a target");
+        inquire_reply(a, id, r->name, NULL, "not a step and a target");
     } else if (r->ops->point == NULL) {
-        inquire_tell(a, id, r->name, NULL, "a service has no restore points or snapshots");
+        inquire_reply(a, id, r->name, NULL, "a service has no restore points or snapshots");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         snprintf(q->target, sizeof q->target, "%s", target);
         r->ops->point(r->rm, step, target, inquire_done, q);
@@ -311,7 +312,8 @@ static bool inquiry_reads_waits(const struct agent *a, const struct resource *r)
     return false;
 }
 
-/* The leader asks several times a second, and each failure would be a line in the database's log. */
+/* Pauses after repeated failures. The leader asks several times a second, and each failure adds a line to the
+ * database's log. */
 static void waits_note_failure(struct resource *r, const char *error)
 {
     r->waits_failures += r->waits_failures < WAITS_TRIES + WAITS_PAUSES_MOST;
@@ -333,29 +335,30 @@ static void waits_done(void *arg, const char *json, const char *error)
     inquire_done(q, json, error);
 }
 
-/* One at a time, or these questions would take all connections of a slow database. */
+/* Reads the lock waits, one request at a time. Otherwise a slow database would lose all its connections to
+ * them. */
 static void inquire_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct agent_inquiry *q;
 
     (void)question;
     if (r->ops->waits == NULL || inquiry_reads_waits(a, r) || agent_now(a) < r->waits_retry_ms) {
-        inquire_tell(a, id, r->name, NULL, "its lock waits cannot be read now");
+        inquire_reply(a, id, r->name, NULL, "its lock waits cannot be read now");
     } else if ((q = inquiry_new(a, id, r)) != NULL) {
         q->is_about_waits = true;
         r->ops->waits(r->rm, waits_done, q);
     }
 }
 
-/* Each question has a member of its own, by which the agent recognises it. */
-struct question {
+/* A kind of question. The agent recognises it by the JSON member `name`. */
+struct inquiry_kind {
     const char *name;
     const char *resource; /* the member that names the resource */
     bool unopened;        /* can also be answered if the resource is not open */
     void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question);
 };
 
-static const struct question questions[] = {
+static const struct inquiry_kind questions[] = {
     {"inspect", "resource", false, inquire_branch},
     {"trace", "resource", false, inquire_trace},
     {"scan", "scan", false, inquire_scan},
@@ -367,7 +370,7 @@ static const struct question questions[] = {
     {"test", "test", true, inquire_test},
 };
 
-static const struct question *question_find(const cJSON *question)
+static const struct inquiry_kind *question_find(const cJSON *question)
 {
     for (size_t i = 0; i < sizeof questions / sizeof *questions; i++) {
         if (cJSON_IsString(cJSON_GetObjectItem(question, questions[i].name)))
@@ -378,14 +381,14 @@ static const struct question *question_find(const cJSON *question)
 
 static void inquire_question(struct agent *a, const struct wire_work_item *item, const cJSON *question)
 {
-    const struct question *q = question_find(question);
+    const struct inquiry_kind *q = question_find(question);
     const char *name = q == NULL ? NULL : cJSON_GetStringValue(cJSON_GetObjectItem(question, q->resource));
     struct resource *r = name == NULL ? NULL : agent_resource_named(a, name);
 
     if (q == NULL)
-        inquire_tell(a, &item->id, item->resource, NULL, "the agent does not understand the question");
+        inquire_reply(a, &item->id, item->resource, NULL, "the agent does not understand the question");
     else if (r == NULL || (!q->unopened && r->rm == NULL))
-        inquire_tell(a, &item->id, item->resource, NULL, "the agent does not serve this resource");
+        inquire_reply(a, &item->id, item->resource, NULL, "the agent does not serve this resource");
     else
         q->answer(a, &item->id, r, question);
 }

@@ -20,11 +20,11 @@ struct agent;
 struct resource;
 
 void inquire(struct agent *a, const struct wire_work_item *item);
-/* A scan has ended, or the resource is down and no scan will end. Answers the questions that wait for it. */
+/* Answers the questions that wait for a scan. Call it when a scan ends, or when the resource goes down. */
 void inquire_scanned(struct resource *r, bool complete);
 
-/* Reports what a resource and this agent know of one transaction, in all its branches there. If the group has
- * lost its decision, nothing else is left to go by:
+/* Reports what a resource and this agent know about one transaction. This is the only evidence if the group
+ * has lost the decision:
  *   {"prepared": [numbers], "committed": [numbers], "begun": [numbers], "told": "commit" | "abort"}
  * `committed` are the branches that the resource can prove to be committed, `begun` those that applications
  * began at this agent. `told` is the decision that a coordinator sent to this agent, for any branch of the

@@ -64,7 +64,7 @@ void recovery_seen(struct resource *r, uint32_t in_doubt, uint64_t oldest_ms)
     v->moves = in_doubt < before;
     v->rate = v->moves ? recovery_rate(before - in_doubt, now - last) : 0;
     v->found += v->moves ? 0 : in_doubt - before;
-    agent_tell_resources(r->agent);
+    agent_report_resources(r->agent);
     if (in_doubt == 0)
         recovery_end(r);
     else if (now - v->logged_ms >= RECOVERY_LOG_MS && v->logged != in_doubt)

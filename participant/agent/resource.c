@@ -9,7 +9,9 @@
 #include "participant/agent/agent.h"
 #include "participant/agent/inquire.h"
 
-struct opened {
+#define RESOURCE_UNDEFINED "not in the registry: txadmin resource add %s KIND SETTINGS"
+
+struct rm_instance {
     struct resource *resource;
     bool current; /* false: it is being closed, and its status is ignored */
 };
@@ -23,7 +25,7 @@ static void resource_log(const struct resource *r, enum log_level level, const c
 
 static void resource_status(void *arg, bool up, const char *error)
 {
-    const struct opened *o = arg;
+    const struct rm_instance *o = arg;
     struct resource *r = o->resource;
 
     if (!o->current || r->agent->stopping)
@@ -31,7 +33,7 @@ static void resource_status(void *arg, bool up, const char *error)
     r->up = up;
     snprintf(r->error, sizeof r->error, "%s", error == NULL ? "" : error);
     resource_log(r, up ? LOG_INFO : LOG_WARN, up ? "up" : "down", r->error);
-    agent_tell_resources(r->agent);
+    agent_report_resources(r->agent);
     if (up) {
         scan_request(r, true);
         agent_retry_now(r);
@@ -43,7 +45,7 @@ static void resource_status(void *arg, bool up, const char *error)
 
 static void resource_closed(void *arg)
 {
-    struct opened *o = arg;
+    struct rm_instance *o = arg;
     struct agent *a = o->resource->agent;
 
     free(o);
@@ -51,9 +53,9 @@ static void resource_closed(void *arg)
 }
 
 /* Opens a new resource manager. The caller must close the old one. After an error nothing has changed. */
-static int resource_begin(struct resource *r, const struct agent_resource *from, struct tx_error *e)
+static int resource_begin(struct resource *r, const struct resource_config *from, struct tx_error *e)
 {
-    struct opened *o = calloc(1, sizeof *o);
+    struct rm_instance *o = calloc(1, sizeof *o);
     struct rm_options options = {.loop = r->agent->loop,
                                  .name = r->name,
                                  .settings = from->settings,
@@ -72,14 +74,14 @@ static int resource_begin(struct resource *r, const struct agent_resource *from,
     o->current = true;
     r->ops = from->ops;
     r->rm = rm;
-    r->opened = o;
+    r->instance = o;
     r->up = false;
     snprintf(r->error, sizeof r->error, "not connected yet");
     r->agent->n_open++;
     return TX_OK;
 }
 
-int resource_open(struct resource *r, struct agent *a, const struct agent_resource *from, struct tx_error *e)
+int resource_open(struct resource *r, struct agent *a, const struct resource_config *from, struct tx_error *e)
 {
     r->agent = a;
     snprintf(r->name, sizeof r->name, "%s", from->name);
@@ -90,7 +92,7 @@ int resource_open(struct resource *r, struct agent *a, const struct agent_resour
     return TX_OK;
 }
 
-static void resource_end(const struct rm_ops *ops, struct rm *rm, struct opened *o)
+static void resource_end(const struct rm_ops *ops, struct rm *rm, struct rm_instance *o)
 {
     o->current = false;
     ops->close(rm, resource_closed, o);
@@ -105,7 +107,7 @@ void resource_close(struct resource *r)
     r->rm = NULL;
     r->up = false;
     inquire_scanned(r, false);
-    resource_end(r->ops, rm, r->opened);
+    resource_end(r->ops, rm, r->instance);
 }
 
 /* definitions */
@@ -126,9 +128,9 @@ static void resource_leave(struct resource *r)
 {
     if (r->leaving)
         return;
-    resource_log(r, LOG_INFO, "leaving", "taken off the registry");
+    resource_log(r, LOG_INFO, "leaving", "removed from the registry");
     r->leaving = true;
-    agent_abandon(r, "the resource was taken off the registry; the branch was rolled back");
+    agent_abandon(r, "the resource was removed from the registry; the branch was rolled back");
     scan_request(r, true);
     r->scan.fresh = r->scan.clear = false;
 }
@@ -145,7 +147,7 @@ static void resource_undefine(struct resource *r)
         resource_leave(r);
         return;
     }
-    snprintf(text, sizeof text, "not in the registry: txadmin resource add %s KIND SETTINGS", r->name);
+    snprintf(text, sizeof text, RESOURCE_UNDEFINED, r->name);
     resource_problem(r, text);
 }
 
@@ -166,8 +168,8 @@ static void resource_disagree(struct resource *r, const struct wire_definition *
 static int resource_reopen(struct resource *r, const struct rm_ops *ops, const char *settings,
                            struct tx_error *e)
 {
-    const struct agent_resource from = {.name = r->name, .ops = ops, .settings = settings};
-    struct opened *o = r->opened;
+    const struct resource_config from = {.name = r->name, .ops = ops, .settings = settings};
+    struct rm_instance *o = r->instance;
     struct rm *old = r->rm;
     int rc = resource_begin(r, &from, e);
 
@@ -176,8 +178,8 @@ static int resource_reopen(struct resource *r, const struct rm_ops *ops, const c
     return rc;
 }
 
-/* Returns true if the resource now follows the definition, or never can. False: the old one must be finished
- * first. */
+/* Opens the resource with a new definition, or notes why that fails. Returns false if the definition must wait
+ * until the old resource has closed. */
 static bool resource_follow(struct resource *r, const struct wire_definition *d)
 {
     const struct rm_ops *ops = r->agent->options.find_kind(d->kind);
@@ -216,21 +218,18 @@ void resource_define(struct resource *r, const struct wire_definition *d)
     if (!done)
         return; /* the coordinator will send the definition again */
     r->definition = d->mark;
-    agent_tell_resources(r->agent);
+    agent_report_resources(r->agent);
 }
 
 void resource_turn(struct resource *r)
 {
-    char text[TEXT_LIMIT + 1];
-
     if (!r->leaving || r->rm == NULL || !r->scan.clear || agent_is_busy(r))
         return;
     r->leaving = false;
-    resource_log(r, LOG_INFO, "closed", "taken off the registry");
+    resource_log(r, LOG_INFO, "closed", "removed from the registry");
     resource_close(r);
-    snprintf(text, sizeof text, "not in the registry: txadmin resource add %s KIND SETTINGS", r->name);
-    snprintf(r->problem, sizeof r->problem, "%s", text);
-    agent_tell_resources(r->agent);
+    snprintf(r->problem, sizeof r->problem, RESOURCE_UNDEFINED, r->name);
+    agent_report_resources(r->agent);
 }
 
 /* state for the coordinator */
@@ -241,7 +240,7 @@ struct wire_resource resource_state(const struct resource *r)
     const char *error = r->problem[0] != '\0' ? r->problem : r->up ? NULL : r->error;
 
     if (r->leaving)
-        error = "taken off the registry; it stays open here until nothing of this group is prepared in it";
+        error = "removed from the registry; it stays open here until nothing of this group is prepared in it";
     return (struct wire_resource){.name = r->name,
                                   .kind = r->rm == NULL ? NULL : r->ops->kind,
                                   .by_registry = r->by_registry,

@@ -25,7 +25,7 @@
 struct agent;
 
 /* A resource to serve. Its pointers are borrowed until the agent has stopped. */
-struct agent_resource {
+struct resource_config {
     const char *name;
     const struct rm_ops *ops; /* NULL: the registry defines the resource */
     const char *settings;     /* as the operator wrote them; NULL if the kind takes `context` */
@@ -33,7 +33,7 @@ struct agent_resource {
 };
 
 /* An opened resource manager. An old one may still be closing while the resource has a new one. */
-struct opened;
+struct rm_instance;
 
 struct resource {
     struct agent *agent;
@@ -41,25 +41,25 @@ struct resource {
     bool by_registry;
     const struct rm_ops *ops; /* of the newest resource manager; NULL: none was ever opened */
     struct rm *rm;            /* NULL: not open */
-    struct opened *opened;
+    struct rm_instance *instance;
     bool up;
     bool leaving;                 /* removed from the registry, but not closed yet */
     char error[TEXT_LIMIT + 1];   /* why it is down */
     char problem[TEXT_LIMIT + 1]; /* what is wrong with its definition; "": nothing */
-    uint64_t definition;          /* mark of the newest definition in the registry; 0: none came yet */
+    uint64_t definition;          /* identifies the registry's newest definition; 0: none yet */
     struct branch_share share;    /* its part of the table of branches */
     unsigned asked;               /* FINISH_STATUS requests under way */
-    unsigned waits_failures;      /* how often in a row its lock waits could not be read … */
-    uint64_t waits_retry_ms;      /* … and when to try again */
-    struct scan scan;
+    unsigned waits_failures;      /* failures in a row to read its lock waits */
+    uint64_t waits_retry_ms;      /* its lock waits are not read before this time */
+    struct resource_scan scan;
     struct recovery recovery;
     struct resource_meters meters;
 };
 
 /* Opens the resource, or waits until the registry defines it. TX_EINVAL: wrong settings, the message says what
  * to write; TX_ENOMEM. */
-int resource_open(struct resource *r, struct agent *a, const struct agent_resource *from, struct tx_error *e);
-/* Takes the registry's definition. */
+int resource_open(struct resource *r, struct agent *a, const struct resource_config *from, struct tx_error *e);
+/* Opens, reopens or retires the resource, as the registry's definition requires. */
 void resource_define(struct resource *r, const struct wire_definition *d);
 /* Closes a resource that was removed from the registry, as soon as nothing is prepared in it. */
 void resource_turn(struct resource *r);

@@ -14,8 +14,8 @@
 enum {
     SCAN_PAGE = 8 * REPORT_LIMIT,
     SCAN_RETRY_MS = 1000,
-    SCAN_LOOK_MS = 1000,  /* shortest pause between two looks at a busy resource */
-    SCAN_LOOK_TIMES = 20, /* the pause is also at least so many times as long as a look takes */
+    SCAN_LOOK_MS = 1000,  /* the shortest pause between two listings of a busy resource */
+    SCAN_LOOK_TIMES = 20, /* the pause is also at least this multiple of a listing's duration */
     SCAN_IDLE = 64,       /* a resource with fewer branches under way is not busy */
 };
 
@@ -46,7 +46,7 @@ static bool scan_may_go_on(const struct resource *r)
 {
     bool idle = r->share.n - r->share.n_paused < SCAN_IDLE;
 
-    /* due: somebody waits for the next scan, so this one must end soon. */
+    /* If the next scan is already due, this one must end soon. */
     return r->agent->outbox.received >= r->scan.mark &&
            (idle || r->scan.due || scan_may_look(r, r->scan.asked_ms));
 }
@@ -59,21 +59,21 @@ static void scan_ask(struct resource *r)
 
 void scan_seen(struct resource *r, const struct rm_list *list)
 {
-    struct scan *s = &r->scan;
+    struct resource_scan *s = &r->scan;
     uint32_t strange = s->strange.n > s->strange_seen.n ? s->strange.n : s->strange_seen.n;
 
     if (list->total != s->in_doubt || list->total > 0)
-        agent_tell_resources(r->agent);
+        agent_report_resources(r->agent);
     s->in_doubt = list->total;
     s->oldest_ms = list->oldest_ms;
     recovery_seen(r, list->in_doubt > strange ? list->in_doubt - strange : 0, list->oldest_ms);
 }
 
-static void scan_report(struct resource *r, const struct txid *id, uint16_t branch, const struct rm_found *f)
+static void scan_report(struct resource *r, const struct txid *id, uint16_t number, const struct rm_found *f)
 {
     struct wire_report report = {.kind = REPORT_FOUND,
                                  .id = *id,
-                                 .branch = branch,
+                                 .branch = number,
                                  .resource = r->name,
                                  .age_ms = f->age_ms,
                                  .proof = f->proof};
@@ -81,7 +81,8 @@ static void scan_report(struct resource *r, const struct txid *id, uint16_t bran
     agent_report(r->agent, &report);
 }
 
-/* The agent leaves this prepared transaction alone, so it must tell the operator about it. */
+/* Notes a prepared transaction with an invalid name for the operator, because the agent will never finish it.
+ */
 static void scan_see_strange(struct scan_strange *s, const struct rm_found *f)
 {
     size_t n = strlen(s->text);
@@ -97,33 +98,34 @@ static void scan_see_strange(struct scan_strange *s, const struct rm_found *f)
 static void scan_see(struct resource *r, const struct rm_found *f)
 {
     struct txid id;
-    unsigned branch;
-    struct agent_branch *h;
+    unsigned number;
+    struct agent_branch *branch;
     bool young = f->age_ms < RM_YOUNG_MS;
 
-    if (!gid_parse(f->gid, &id, &branch) || id.group != r->agent->group) {
+    if (!gid_parse(f->gid, &id, &number) || id.group != r->agent->group) {
         if (!young)
             scan_see_strange(&r->scan.strange_seen, f);
         return;
     }
-    h = branches_find(&r->agent->branches, &id, (uint16_t)branch);
-    if (h == NULL) {
+    branch = branches_find(&r->agent->branches, &id, (uint16_t)number);
+    if (branch == NULL) {
         if (!young || r->scan.all)
-            scan_report(r, &id, (uint16_t)branch, f);
+            scan_report(r, &id, (uint16_t)number, f);
         return;
     }
-    h->seen_ms = agent_now(r->agent);
-    if (young || h->resource != r || (branch_is_final(h->state) && h->ended_ms >= r->scan.asked_ms))
+    branch->seen_ms = agent_now(r->agent);
+    if (young || branch->resource != r ||
+        (branch_is_final(branch->state) && branch->ended_ms >= r->scan.asked_ms))
         return;
-    if (h->state == AT_ACTIVE && h->statements != NULL && h->statements->last)
+    if (branch->state == AT_ACTIVE && branch->statements != NULL && branch->statements->last)
         return; /* its last statement has just prepared it, or still waits for a standby */
-    if (h->proof == NULL)
-        branches_set(&h->proof, f->proof);
-    if (branch_on(h->state, ON_FOUND) == NULL)
+    if (branch->proof == NULL)
+        branches_set_text(&branch->proof, f->proof);
+    if (branch_on(branch->state, ON_FOUND) == NULL)
         return; /* in this state there is nothing to ask the coordinator */
-    h->asked = true;
-    h->age_ms = f->age_ms;
-    agent_event(h, ON_FOUND);
+    branch->asked = true;
+    branch->age_ms = f->age_ms;
+    agent_event(branch, ON_FOUND);
 }
 
 /* Forgets branches that are prepared according to the table, but were on no page: another agent or an operator
@@ -131,18 +133,18 @@ static void scan_see(struct resource *r, const struct rm_found *f)
  * restart. */
 static void scan_forget(struct resource *r)
 {
-    struct agent_branch *h, *next;
+    struct agent_branch *branch, *next;
 
-    DL_FOREACH_SAFE(r->agent->branches.lists[BRANCHES_OPEN], h, next)
+    DL_FOREACH_SAFE(r->agent->branches.lists[BRANCHES_OPEN], branch, next)
     {
-        if (h->resource == r && h->state == AT_PREPARED && h->seen_ms < r->scan.began_ms)
-            branches_remove(&r->agent->branches, h);
+        if (branch->resource == r && branch->state == AT_PREPARED && branch->seen_ms < r->scan.began_ms)
+            branches_remove(&r->agent->branches, branch);
     }
 }
 
 static void scan_end(struct resource *r, bool complete)
 {
-    struct scan *s = &r->scan;
+    struct resource_scan *s = &r->scan;
 
     s->running = false;
     s->waiting = false;
@@ -162,7 +164,7 @@ static void scan_end(struct resource *r, bool complete)
 static void scan_page(void *arg, const struct rm_list *list)
 {
     struct resource *r = arg;
-    struct scan *s = &r->scan;
+    struct resource_scan *s = &r->scan;
 
     s->look_ms = agent_now(r->agent) - s->asked_ms;
     if (list->n < 0 || r->agent->stopping) {
@@ -184,7 +186,7 @@ static void scan_page(void *arg, const struct rm_list *list)
 
 void scan_turn(struct resource *r)
 {
-    struct scan *s = &r->scan;
+    struct resource_scan *s = &r->scan;
 
     if (r->agent->group == 0 || r->agent->stopping)
         return;

@@ -1,4 +1,5 @@
-/* statements: see statements.h. This file has the channel, the owners of branches, and EXEC. */
+/* statements: see statements.h. This file sends replies, checks the owners of branches, and handles WIRE_EXEC.
+ */
 
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +20,7 @@ enum {
 
 /* replies */
 
-/* Encodes the reply, or the reason why that fails, into s->out. Returns false if there is nothing to send. */
+/* Encodes the reply into s->out, or an error if that fails. Returns false if there is nothing to send. */
 static bool statements_encode(struct statements *s, const struct reply_to *to, const struct wire_message *m)
 {
     struct wire_message failed = {.type = WIRE_ERROR};
@@ -81,26 +82,26 @@ static void statements_rows_error(struct statements *s, const struct reply_to *t
 
 /* owners of branches */
 
-int statements_check_owner(const struct statements *s, const struct agent_branch *h, struct tx_error *e)
+int statements_check_owner(const struct statements *s, const struct agent_branch *branch, struct tx_error *e)
 {
-    const char *owner = h != NULL && h->statements != NULL ? h->statements->owner : "";
+    const char *owner = branch != NULL && branch->statements != NULL ? branch->statements->owner : "";
 
     if (s->who == NULL || *owner == '\0' || strcmp(s->who, owner) == 0)
         return TX_OK;
     return err_set(e, TX_EDENIED, "the branch was begun by another client than %s", s->who);
 }
 
-void statements_own(const struct statements *s, struct agent_branch *h)
+void statements_own(const struct statements *s, struct agent_branch *branch)
 {
-    if (s->who != NULL && h->statements != NULL && *h->statements->owner == '\0')
-        strcpy(h->statements->owner, s->who);
+    if (s->who != NULL && branch->statements != NULL && *branch->statements->owner == '\0')
+        strcpy(branch->statements->owner, s->who);
 }
 
 void statements_denied(struct statements *s, const char *act, const char *resource, const char *why)
 {
     const struct denial what = {.name = s->who, .key = s->key, .act = act, .resource = resource, .why = why};
 
-    denials_tell(&s->denials, agent_now(s->agent), &what);
+    denial_log(&s->denials, agent_now(s->agent), &what);
 }
 
 /* EXEC */
@@ -146,17 +147,18 @@ static void statements_send_cut(struct statements *s, const struct reply_to *to,
     buf_release(&cells);
 }
 
-/* Large rows stay in the depot. Then the reply, also to duplicates, is the offer to fetch them. */
-static void statements_send_rows(struct statements *s, const struct agent_branch *h,
+/* Sends the rows. Large ones go into the depot instead, and the reply offers the client to fetch them in parts.
+ */
+static void statements_send_rows(struct statements *s, const struct agent_branch *branch,
                                  const struct wire_message *m)
 {
-    const struct branch_statements *b = h->statements;
+    const struct branch_statements *b = branch->statements;
     struct wire_part offer = {.kind = PART_OFFER};
 
     if (!statements_encode(s, &b->origin, m))
         return;
-    offer.key =
-        (struct part_key){h->key.id, (uint16_t)h->key.number, b->number, (uint32_t)s->out.len, m->rows.mark};
+    offer.key = (struct part_key){branch->key.id, (uint16_t)branch->key.number, b->number, (uint32_t)s->out.len,
+                                  m->rows.mark};
     if (s->out.len > PART_BYTES && depot_offer(&s->depot, b->owner, &offer.key, &s->out, agent_now(s->agent)))
         statements_send_part(s, &b->origin, &offer);
     else
@@ -165,64 +167,64 @@ static void statements_send_rows(struct statements *s, const struct agent_branch
 
 static void statements_executed(void *arg, const struct wire_rows *rows, bool lost)
 {
-    struct agent_branch *h = arg;
-    struct branch_statements *b = h->statements;
-    struct statements *s = &h->agent->statements;
+    struct agent_branch *branch = arg;
+    struct branch_statements *b = branch->statements;
+    struct statements *s = &branch->agent->statements;
     struct wire_message m = {.type = WIRE_ROWS, .rows = *rows};
 
-    m.rows.mark = branches_mark(&h->agent->branches);
+    m.rows.mark = branches_mark(&branch->agent->branches);
     crash_point(CRASH_AGENT_EXEC_DONE);
     b->executing = false;
-    h->touched_ms = agent_now(h->agent);
+    branch->touched_ms = agent_now(branch->agent);
     if (b->binary)
-        statements_send_rows(s, h, &m);
+        statements_send_rows(s, branch, &m);
     else
         statements_send_cut(s, &b->origin, &m);
     statements_keep(s, b);
     if (rows->code == TX_EHEURISTIC)
-        agent_log(h, LOG_WARN, "heuristic", rows->text);
+        agent_log(branch, LOG_WARN, "heuristic", rows->text);
     b->unsure = b->last && rows->code != TX_OK && rows->code != TX_ESTATEMENT;
     b->ended = lost;
     if (lost)
-        agent_work_lost(h, rows->text);
-    else if (b->last && rows->code == TX_OK && h->state == AT_ACTIVE)
-        agent_event(h, ON_WORK_PREPARE);
+        agent_work_lost(branch, rows->text);
+    else if (b->last && rows->code == TX_OK && branch->state == AT_ACTIVE)
+        agent_event(branch, ON_WORK_PREPARE);
 }
 
-/* The newest statement has come again: it was executed already, or still is being executed. */
-static void statements_repeat(struct statements *s, struct agent_branch *h, const struct reply_to *from)
+/* Answers a duplicate of the newest statement, without executing it again. */
+static void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from)
 {
-    struct branch_statements *b = h->statements;
+    struct branch_statements *b = branch->statements;
 
     if (b->executing)
         b->origin = *from;
     else if (b->reply != NULL)
         channel_reply(&s->channel, from, b->reply, b->reply_len);
     else
-        statements_rows_error(s, from, TX_EREFUSED,
-                              "the statement was executed, and its rows were too many to be kept; roll back");
+        statements_rows_error(
+            s, from, TX_EREFUSED,
+            "the statement was executed, and the agent had no room to keep its lost reply; roll back");
 }
 
 /* Whether this is a duplicate of the newest statement, sent again because its reply was lost. This can also
  * happen after the branch has left ACTIVE: the last statement prepared it, or the statement itself ended it,
  * and the reply says why. */
-static bool statements_is_repeated(const struct agent_branch *h, uint32_t number)
+static bool statements_is_repeated(const struct agent_branch *branch, uint32_t number)
 {
-    const struct branch_statements *b = h->statements;
+    const struct branch_statements *b = branch->statements;
 
-    return b != NULL && number == b->number && (h->state == AT_ACTIVE || b->last || b->ended);
+    return b != NULL && number == b->number && (branch->state == AT_ACTIVE || b->last || b->ended);
 }
 
-/* TX_OK: this is the next statement of its branch, or the newest one again. Otherwise the error says why
- * not. */
-static int statements_check(const struct agent_branch *h, const struct wire_exec *x, struct tx_error *e)
+/* Checks that this is the next statement of its branch, or a duplicate of the newest one. */
+static int statements_check(const struct agent_branch *branch, const struct wire_exec *x, struct tx_error *e)
 {
-    const struct branch_statements *b = h->statements;
+    const struct branch_statements *b = branch->statements;
 
-    if (strcmp(h->resource->name, x->resource) != 0)
-        return err_set(e, TX_EINVAL, "the branch belongs to resource %s", h->resource->name);
-    if (b == NULL || h->state != AT_ACTIVE)
-        return TX_OK; /* the rules of branches decide */
+    if (strcmp(branch->resource->name, x->resource) != 0)
+        return err_set(e, TX_EINVAL, "the branch belongs to resource %s", branch->resource->name);
+    if (b == NULL || branch->state != AT_ACTIVE)
+        return TX_OK; /* the branch's state machine decides */
     if (x->number < b->number || x->number > b->number + 1)
         return err_set(e, TX_EREFUSED, "statement %u comes out of order; the last one was %u", x->number,
                        b->number);
@@ -246,14 +248,14 @@ static int statements_values(struct statements *s, const struct wire_exec *x)
 }
 
 /* Returns the branch's work, which begins here if there is none. NULL: out of memory. */
-static struct rm_work *statements_work(struct agent_branch *h)
+static struct rm_work *statements_work(struct agent_branch *branch)
 {
     char gid[GID_SIZE];
 
-    gid_format(&h->key.id, (unsigned)h->key.number, gid);
-    if (h->work == NULL)
-        h->work = h->resource->ops->begin(h->resource->rm, gid, agent_work_lost, h);
-    return h->work;
+    gid_format(&branch->key.id, (unsigned)branch->key.number, gid);
+    if (branch->work == NULL)
+        branch->work = branch->resource->ops->begin(branch->resource->rm, gid, agent_work_lost, branch);
+    return branch->work;
 }
 
 static void statements_count(struct branch_statements *b, const struct wire_exec *x)
@@ -263,34 +265,34 @@ static void statements_count(struct branch_statements *b, const struct wire_exec
     b->timeout_ms = b->timeout_ms > TIMEOUT_MAX_MS ? TIMEOUT_MAX_MS : b->timeout_ms;
 }
 
-/* Whether the branch must be prepared right after this statement. That is wrong if late duplicates may have
- * begun the branch anew, which the mark shows. */
-static bool statements_is_last(const struct agent_branch *h, const struct wire_exec *x)
+/* Whether the branch must be prepared right after this statement. The client asks for that by sending a mark.
+ * The agent ignores the request if the mark shows that late duplicates may have begun the branch anew. */
+static bool statements_is_last(const struct agent_branch *branch, const struct wire_exec *x)
 {
     if (x->mark == 0)
         return false;
-    return x->number == 1 ? branches_remember(&h->agent->branches, x->mark)
-                          : branches_knew(&h->agent->branches, h, x->mark);
+    return x->number == 1 ? branches_remember(&branch->agent->branches, x->mark)
+                          : branches_knew(&branch->agent->branches, branch, x->mark);
 }
 
-static void statements_execute(struct statements *s, struct agent_branch *h, const struct wire_exec *x,
+static void statements_execute(struct statements *s, struct agent_branch *branch, const struct wire_exec *x,
                                const char *sql, const struct reply_to *from)
 {
-    struct branch_statements *b = h->statements;
-    bool last = statements_is_last(h, x);
+    struct branch_statements *b = branch->statements;
+    bool last = statements_is_last(branch, x);
     struct rm_statement statement = {sql, statements_values(s, x), s->values, last};
     struct tx_error e = {0};
-    int rc = statements_work(h) == NULL
+    int rc = statements_work(branch) == NULL
                  ? err_set(&e, TX_ENOMEM, "no memory for a branch")
-                 : h->resource->ops->exec(h->work, &statement, statements_executed, h, &e);
+                 : branch->resource->ops->exec(branch->work, &statement, statements_executed, branch, &e);
 
     if (rc != TX_OK) {
         statements_rows_error(s, from, rc, e.msg);
         if (b->number == 0)
-            agent_work_lost(h, e.msg);
+            agent_work_lost(branch, e.msg);
         return;
     }
-    branches_set(&h->label, x->label);
+    branches_set_text(&branch->label, x->label);
     statements_count(b, x);
     b->last = last;
     b->executing = true;
@@ -298,7 +300,7 @@ static void statements_execute(struct statements *s, struct agent_branch *h, con
     b->origin = *from;
 }
 
-static int statements_begins(const struct resource *r, const struct wire_exec *x, struct tx_error *e)
+static int statements_check_first(const struct resource *r, const struct wire_exec *x, struct tx_error *e)
 {
     char gid[GID_SIZE];
 
@@ -306,8 +308,8 @@ static int statements_begins(const struct resource *r, const struct wire_exec *x
         return err_set(e, TX_EROLLBACK,
                        "the branch is not known here: rolled back after its timeout, or the agent was "
                        "restarted");
-    /* The agent's previous process may have prepared this branch. Then whatever we execute now would not be
-     * what is committed. */
+    /* The agent may have prepared this branch before its restart. Then the commit would apply that work, and
+     * not the statement that it executes now. */
     if (x->mark != 0 && !branches_gave(&r->agent->branches, x->mark))
         return err_set(e, TX_EROLLBACK,
                        "the agent was restarted meanwhile, and may have executed the statement before");
@@ -315,50 +317,49 @@ static int statements_begins(const struct resource *r, const struct wire_exec *x
     return r->ops->admit == NULL ? TX_OK : r->ops->admit(r->rm, gid, e);
 }
 
-/* Begins a branch for its first statement. NULL, with the error: not possible. */
-static struct agent_branch *statements_branch(struct statements *s, const struct wire_exec *x,
-                                              struct tx_error *e)
+/* Begins a branch for its first statement. Returns NULL and sets `e` on failure. */
+static struct agent_branch *statements_begin_branch(struct statements *s, const struct wire_exec *x,
+                                                    struct tx_error *e)
 {
     struct resource *r = agent_resource(s->agent, x->resource);
-    struct agent_branch *h;
+    struct agent_branch *branch;
 
     if (r == NULL || r->leaving) {
         err_set(e, TX_ENOTFOUND, "this agent does not serve resource %s%s", x->resource,
-                r == NULL ? "" : " any more: it was taken off the registry");
+                r == NULL ? "" : " any more: it was removed from the registry");
         return NULL;
     }
-    if (statements_begins(r, x, e) != TX_OK)
+    if (statements_check_first(r, x, e) != TX_OK)
         return NULL;
-    h = branches_add(&s->agent->branches, &r->share, &x->id, x->branch);
-    if (h == NULL) {
+    branch = agent_add_branch(r, &x->id, x->branch);
+    if (branch == NULL) {
         err_set(e, TX_EBUSY, "the agent has too many branches; try again later");
         return NULL;
     }
-    h->agent = s->agent;
-    h->resource = r;
-    h->statements = calloc(1, sizeof *h->statements);
-    if (h->statements == NULL) {
-        branches_remove(&s->agent->branches, h);
+    branch->statements = calloc(1, sizeof *branch->statements);
+    if (branch->statements == NULL) {
+        branches_remove(&s->agent->branches, branch);
         err_set(e, TX_ENOMEM, "no memory for a branch");
         return NULL;
     }
     verdicts_note_begun(&s->agent->verdicts, &x->id, x->branch);
-    return h;
+    return branch;
 }
 
-/* Finds or begins the branch of a statement. NULL, with the error: the statement may not be executed. */
+/* Finds or begins the branch of a statement. Returns NULL and sets `e` if the statement must not be executed.
+ */
 static struct agent_branch *statements_find(struct statements *s, const struct wire_exec *x, struct tx_error *e)
 {
-    struct agent_branch *h = branches_find(&s->agent->branches, &x->id, x->branch);
+    struct agent_branch *branch = branches_find(&s->agent->branches, &x->id, x->branch);
 
-    if (statements_admit(s, &x->id, e) != TX_OK || statements_check_owner(s, h, e) != TX_OK)
+    if (statements_admit(s, &x->id, e) != TX_OK || statements_check_owner(s, branch, e) != TX_OK)
         return NULL;
-    if (h == NULL)
-        h = statements_branch(s, x, e);
-    if (h == NULL || statements_check(h, x, e) != TX_OK)
+    if (branch == NULL)
+        branch = statements_begin_branch(s, x, e);
+    if (branch == NULL || statements_check(branch, x, e) != TX_OK)
         return NULL;
-    statements_own(s, h);
-    return h;
+    statements_own(s, branch);
+    return branch;
 }
 
 int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e)
@@ -375,81 +376,83 @@ static void statements_exec(struct statements *s, const struct wire_exec *x, con
     struct tx_error e = {0};
     const char *sql = named_resolve(s->agent->options.named, x->statement, &e);
     const struct branch_rule *rule;
-    struct agent_branch *h = sql == NULL ? NULL : statements_find(s, x, &e);
+    struct agent_branch *branch = sql == NULL ? NULL : statements_find(s, x, &e);
 
-    if (h == NULL && e.code == TX_EDENIED)
+    if (branch == NULL && e.code == TX_EDENIED)
         statements_denied(s, "exec", x->resource, e.msg);
-    if (h == NULL) {
+    if (branch == NULL) {
         statements_rows_error(s, from, e.code, e.msg);
         return;
     }
-    h->touched_ms = agent_now(s->agent);
-    if (statements_is_repeated(h, x->number)) {
-        statements_repeat(s, h, from);
+    branch->touched_ms = agent_now(s->agent);
+    if (statements_is_repeated(branch, x->number)) {
+        statements_repeat(s, branch, from);
         return;
     }
-    rule = agent_event(h, ON_STATEMENT);
+    rule = agent_event(branch, ON_STATEMENT);
     if (rule == NULL)
         statements_rows_error(s, from, TX_EREFUSED, "the transaction is being ended; no statement is possible");
     else if ((rule->actions & DO_EXEC) != 0)
-        statements_execute(s, h, x, sql, from);
+        statements_execute(s, branch, x, sql, from);
     else
-        statements_rows_error(s, from, TX_EROLLBACK, h->text != NULL ? h->text : "the branch was rolled back");
+        statements_rows_error(s, from, TX_EROLLBACK,
+                              branch->text != NULL ? branch->text : "the branch was rolled back");
 }
 
 int statements_join(struct statements *s, const struct wire_exec *x, struct tx_error *e)
 {
     const struct branch_rule *rule;
-    struct agent_branch *h = statements_find(s, x, e);
+    struct agent_branch *branch = statements_find(s, x, e);
 
-    if (h == NULL)
+    if (branch == NULL)
         return e->code;
-    if (statements_is_repeated(h, x->number))
+    if (statements_is_repeated(branch, x->number))
         return err_set(e, TX_EREFUSED, "request %u of this transaction was taken before", x->number);
-    h->touched_ms = agent_now(s->agent);
-    rule = agent_event(h, ON_STATEMENT);
+    branch->touched_ms = agent_now(s->agent);
+    rule = agent_event(branch, ON_STATEMENT);
     if (rule == NULL)
         return err_set(e, TX_EROLLBACK, "the transaction is being ended");
     if ((rule->actions & DO_EXEC) == 0)
-        return err_set(e, TX_EROLLBACK, "%s", h->text != NULL ? h->text : "the branch was rolled back");
-    if (statements_work(h) == NULL) {
-        agent_work_lost(h, "no memory for a branch");
+        return err_set(e, TX_EROLLBACK, "%s",
+                       branch->text != NULL ? branch->text : "the branch was rolled back");
+    if (statements_work(branch) == NULL) {
+        agent_work_lost(branch, "no memory for a branch");
         return err_set(e, TX_ENOMEM, "no memory for a branch");
     }
-    statements_count(h->statements, x);
+    statements_count(branch->statements, x);
     return TX_OK;
 }
 
-bool statements_overdue(const struct agent_branch *h, uint64_t now)
+bool statements_overdue(const struct agent_branch *branch, uint64_t now)
 {
-    return h->statements != NULL && now - h->touched_ms >= h->statements->timeout_ms;
+    return branch->statements != NULL && now - branch->touched_ms >= branch->statements->timeout_ms;
 }
 
-bool statements_is_by(const struct agent_branch *h, const char *owner)
+bool statements_may_prepare(const struct agent_branch *branch, const char *owner)
 {
-    const struct branch_statements *b = h->statements;
+    const struct branch_statements *b = branch->statements;
 
     if (b == NULL || owner == NULL || *b->owner == '\0' ||
-        !(h->state == AT_ACTIVE || (branch_is_voting(h->state) && b->last)))
+        !(branch->state == AT_ACTIVE || (branch_is_voting(branch->state) && b->last)))
         return true;
     return strcmp(b->owner, owner) == 0;
 }
 
-bool statements_complete(const struct agent_branch *h, const char *proof)
+bool statements_complete(const struct agent_branch *branch, const char *proof)
 {
     static const char statements[] = PROOF_STATEMENTS, mark[] = PROOF_MARK;
     char *rest;
 
-    if (h->state != AT_ACTIVE || h->statements == NULL)
+    if (branch->state != AT_ACTIVE || branch->statements == NULL)
         return true;
-    if (h->statements->executing || h->statements->proving || h->statements->last)
+    if (branch->statements->executing || branch->statements->proving || branch->statements->last)
         return false;
     if (proof == NULL || strncmp(proof, statements, sizeof statements - 1) != 0)
         return true;
-    if (strtoul(proof + sizeof statements - 1, &rest, 10) != h->statements->number)
+    if (strtoul(proof + sizeof statements - 1, &rest, 10) != branch->statements->number)
         return false;
     return strncmp(rest, mark, sizeof mark - 1) != 0 ||
-           branches_knew(&h->agent->branches, h, strtoull(rest + sizeof mark - 1, NULL, 10));
+           branches_knew(&branch->agent->branches, branch, strtoull(rest + sizeof mark - 1, NULL, 10));
 }
 
 /* the channel */
@@ -503,24 +506,26 @@ static void statements_message(struct statements *s, const struct channel_messag
     }
 }
 
-/* PART_RUN stands for the whole statement. Returns false if the client must send parts of it first. */
+/* Executes a statement whose parts have all arrived, or repeats its reply. Returns false if parts are missing.
+ */
 static bool statements_run(struct statements *s, const char *owner, const struct part_key *key,
                            const struct reply_to *from)
 {
     struct channel_message whole = {
         .data = depot_take(&s->depot, owner, key), .len = key->total, .origin = *from};
-    struct agent_branch *h;
+    struct agent_branch *branch;
 
     if (whole.data != NULL) {
         statements_message(s, &whole);
         free(whole.data);
         return true;
     }
-    h = branches_find(&s->agent->branches, &key->id, key->branch);
-    if (h == NULL || statements_check_owner(s, h, NULL) != TX_OK || !statements_is_repeated(h, key->number))
+    branch = branches_find(&s->agent->branches, &key->id, key->branch);
+    if (branch == NULL || statements_check_owner(s, branch, NULL) != TX_OK ||
+        !statements_is_repeated(branch, key->number))
         return false;
-    h->touched_ms = agent_now(s->agent);
-    statements_repeat(s, h, from);
+    branch->touched_ms = agent_now(s->agent);
+    statements_repeat(s, branch, from);
     return true;
 }
 
@@ -543,7 +548,8 @@ static void statements_part(struct statements *s, struct wire_part *p, const str
     }
 }
 
-/* Stops after a part. The request for the next one may be there already, and the databases need their turn. */
+/* Reads requests, but returns to the loop after each part of a large message. Otherwise a fast client could
+ * keep the agent from serving the databases. */
 static void statements_readable(uv_poll_t *handle, int status, int events)
 {
     struct statements *s = handle->data;

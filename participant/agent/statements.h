@@ -43,9 +43,9 @@ struct statements {
     unsigned asking;     /* number of FINISH_STATUS requests under way */
 };
 
-/* `address` NULL: doesn't listen. TX_EINVAL, TX_EIO, TX_ENOMEM. */
+/* Listens on `address`, unless that is NULL. TX_EINVAL, TX_EIO, TX_ENOMEM. */
 int statements_open(struct statements *s, struct agent *a, const char *address, struct tx_error *e);
-/* The clients' keys are known, so the agent can serve them now. May be called more than once. */
+/* Starts to read requests. Call it when the clients' keys are known; further calls do no harm. */
 void statements_begin(struct statements *s);
 /* Closes the connections of a client that has been removed. */
 void statements_drop(struct statements *s, const uint8_t key[KEY_SIZE]);
@@ -57,20 +57,19 @@ void statements_release(struct statements *s);
  * TX_EBUSY, TX_ENOTFOUND, TX_EINVAL, TX_ENOMEM. */
 int statements_join(struct statements *s, const struct wire_exec *x, struct tx_error *e);
 /* Whether the application has been silent for too long in this branch. */
-bool statements_overdue(const struct agent_branch *h, uint64_t now);
-/* Whether this client may have the branch prepared (NULL: anybody). False: another client works in the branch,
- * or has prepared it with its last statement. */
-bool statements_is_by(const struct agent_branch *h, const char *owner);
+bool statements_overdue(const struct agent_branch *branch, uint64_t now);
+/* Whether the client `owner` may have the branch prepared. It may not if another client works in the branch, or
+ * has prepared it with its last statement. A NULL owner always may. */
+bool statements_may_prepare(const struct agent_branch *branch, const char *owner);
 /* Whether an active branch has had all its statements, so that it can end. False: a statement is missing or
  * under way, the last one has failed, or `proof` belongs to another branch of the same name: after a restart of
  * the agent, a late duplicate of the first statement can begin a branch anew. `proof` is "statements=<n>
  * mark=<m>" (struct wire_finish). */
-bool statements_complete(const struct agent_branch *h, const char *proof);
-/* The branch has ended (DO_ANSWER): answers the application, if it waits for that. */
-void statements_answer(struct agent_branch *h);
+bool statements_complete(const struct agent_branch *branch, const char *proof);
+/* Answers the application if it waits for the end of this branch (DO_ANSWER). */
+void statements_answer(struct agent_branch *branch);
 
-/* statements.c (the channel, EXEC) and statements_finish.c (FINISH) share the functions below. Nobody else may
- * call them. */
+/* The functions below are private to the statements*.c files. */
 
 void statements_send(struct statements *s, const struct reply_to *to, const struct wire_message *m);
 void statements_error(struct statements *s, const struct reply_to *to, int code, const char *text);
@@ -79,10 +78,10 @@ void statements_error(struct statements *s, const struct reply_to *to, int code,
 int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e);
 /* Whether the branch (may be NULL) belongs to the client that sent the message. TX_EDENIED: another client
  * began it. */
-int statements_check_owner(const struct statements *s, const struct agent_branch *h, struct tx_error *e);
+int statements_check_owner(const struct statements *s, const struct agent_branch *branch, struct tx_error *e);
 /* Makes the client that sent the message the owner of the branch, unless it has one. A branch that no
- * application has used stays the coordinator's. */
-void statements_own(const struct statements *s, struct agent_branch *h);
+ * application has used gets no owner. */
+void statements_own(const struct statements *s, struct agent_branch *branch);
 /* Writes an audit line about a refusal. */
 void statements_denied(struct statements *s, const char *act, const char *resource, const char *why);
 

@@ -7,7 +7,7 @@
 #include "participant/agent/agent.h"
 #include "participant/agent/statements.h"
 
-/* Limit of FINISH_STATUS requests under way. A resource may have as many as it leaves free for all others. */
+/* The limit on FINISH_STATUS requests under way. A resource may hold only as many places as remain free. */
 enum { ASKING_LIMIT = 1024 };
 
 static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
@@ -18,22 +18,22 @@ static void statements_finished(struct statements *s, const struct reply_to *to,
     statements_send(s, to, &m);
 }
 
-/* A rollback that has succeeded is normally answered with TX_OK. But if the agent has executed nothing in this
- * branch, or got no answer to its last statement, that statement may have prepared the branch, perhaps before a
- * restart. Unless the coordinator knows of the branch, nobody here can exclude that, and the answer is
- * TX_EINDOUBT. */
-void statements_answer(struct agent_branch *h)
+/* A successful rollback is normally answered with TX_OK. But a last statement may have prepared the branch
+ * unnoticed: before a restart of the agent, or when the resource did not answer. In those cases the answer is
+ * TX_EINDOUBT, unless the coordinator knows of the branch. */
+void statements_answer(struct agent_branch *branch)
 {
-    struct branch_statements *b = h->statements;
-    int code = branch_result(h->state);
+    struct branch_statements *b = branch->statements;
+    int code = branch_result(branch->state);
 
     if (b == NULL || !b->finish_asked)
         return;
     if (b->finish == FINISH_ROLLBACK && code == TX_EROLLBACK)
-        code = (b->number == 0 || b->unsure) && !h->asked ? TX_EINDOUBT : TX_OK;
+        code = (b->number == 0 || b->unsure) && !branch->asked ? TX_EINDOUBT : TX_OK;
     b->finish_asked = false;
-    statements_finished(&h->agent->statements, &b->finish_origin, code,
-                        h->text != NULL || code == TX_OK ? h->text : tx_strerror(code), h->proof);
+    statements_finished(&branch->agent->statements, &b->finish_origin, code,
+                        branch->text != NULL || code == TX_OK ? branch->text : tx_strerror(code),
+                        branch->proof);
 }
 
 struct status_asked {
@@ -72,7 +72,7 @@ static void statements_status(struct statements *s, const struct wire_finish *f,
     }
     q = r->asked < ASKING_LIMIT - s->asking ? calloc(1, sizeof *q) : NULL;
     if (q == NULL) {
-        statements_error(s, from, TX_EBUSY, "too many such questions at once");
+        statements_error(s, from, TX_EBUSY, "too many outcomes are being looked up; try again later");
         return;
     }
     s->asking++;
@@ -86,23 +86,24 @@ static void statements_status(struct statements *s, const struct wire_finish *f,
 
 static void statements_proved(void *arg, const struct rm_answer *a)
 {
-    struct agent_branch *h = arg;
-    struct branch_statements *b = h->statements;
+    struct agent_branch *branch = arg;
+    struct branch_statements *b = branch->statements;
     int code = a->outcome == RM_DONE ? TX_OK : TX_EROLLBACK;
 
     b->proving = false;
     b->proved = code == TX_OK;
     if (b->proved)
-        branches_set(&h->proof, a->proof);
-    statements_finished(&h->agent->statements, &b->proof_origin, code,
+        branches_set_text(&branch->proof, a->proof);
+    statements_finished(&branch->agent->statements, &b->proof_origin, code,
                         a->text != NULL || code == TX_OK ? a->text : tx_strerror(code), a->proof);
 }
 
-static void statements_no_proof(struct statements *s, const struct agent_branch *h, const struct reply_to *from)
+static void statements_no_proof(struct statements *s, const struct agent_branch *branch,
+                                const struct reply_to *from)
 {
     statements_finished(s, from, TX_EROLLBACK,
-                        h != NULL && h->text != NULL
-                            ? h->text
+                        branch != NULL && branch->text != NULL
+                            ? branch->text
                             : "the branch is not known here: rolled back after its timeout, or the agent was "
                               "restarted",
                         NULL);
@@ -112,108 +113,106 @@ static void statements_no_proof(struct statements *s, const struct agent_branch 
  * a statement. */
 static void statements_prove(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
-    struct branch_statements *b = h != NULL ? h->statements : NULL;
+    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct branch_statements *b = branch != NULL ? branch->statements : NULL;
 
-    if (b == NULL || branch_result(h->state) == TX_EROLLBACK) {
-        statements_no_proof(s, h, from);
+    if (b == NULL || branch_result(branch->state) == TX_EROLLBACK) {
+        statements_no_proof(s, branch, from);
     } else if (b->proved) {
-        statements_finished(s, from, TX_OK, NULL, h->proof);
-    } else if (h->state != AT_ACTIVE) {
+        statements_finished(s, from, TX_OK, NULL, branch->proof);
+    } else if (branch->state != AT_ACTIVE) {
         statements_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
     } else if (b->proving) {
         b->proof_origin = *from;
-    } else if (!statements_complete(h, f->proof)) {
-        agent_event(h, ON_INCOMPLETE);
-        statements_no_proof(s, h, from);
+    } else if (!statements_complete(branch, f->proof)) {
+        agent_event(branch, ON_INCOMPLETE);
+        statements_no_proof(s, branch, from);
     } else {
         b->proving = true;
         b->proof_origin = *from;
-        h->touched_ms = agent_now(s->agent);
-        h->resource->ops->prove(h->work, statements_proved, h);
+        branch->touched_ms = agent_now(s->agent);
+        branch->resource->ops->prove(branch->work, statements_proved, branch);
     }
 }
 
 /* Whether this is the very branch that gave the proof. After a restart of the agent, late duplicates can begin
  * another branch of the same name. A request for the first one must neither commit the second one nor be
  * answered with its outcome. */
-static bool statements_gave(const struct agent_branch *h, const char *proof)
+static bool statements_gave_proof(const struct agent_branch *branch, const char *proof)
 {
-    if (h == NULL || h->statements == NULL || !h->statements->proved)
+    if (branch == NULL || branch->statements == NULL || !branch->statements->proved)
         return false;
-    if (proof == NULL || h->proof == NULL)
-        return proof == h->proof;
-    return strcmp(proof, h->proof) == 0;
+    if (proof == NULL || branch->proof == NULL)
+        return proof == branch->proof;
+    return strcmp(proof, branch->proof) == 0;
 }
 
 /* The application wants a commit in one phase, but its branch is no longer here. Only the proof can show
  * whether it was committed before. */
 static void statements_gone(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
 
-    if (h != NULL && h->state == AT_ACTIVE)
-        agent_event(h, ON_INCOMPLETE);
+    if (branch != NULL && branch->state == AT_ACTIVE)
+        agent_event(branch, ON_INCOMPLETE);
     statements_finished(s, from, TX_EINDOUBT, "the agent was restarted during the commit", f->proof);
 }
 
 /* Returns the branch that must be finished. If the agent doesn't know it, it is added to the table, so that a
  * late statement finds it ended. */
-static struct agent_branch *statements_held(struct statements *s, const struct wire_finish *f)
+static struct agent_branch *statements_find_to_end(struct statements *s, const struct wire_finish *f)
 {
     struct resource *r = agent_resource(s->agent, f->resource);
-    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
 
-    if (h == NULL && r != NULL) {
-        h = branches_add(&s->agent->branches, &r->share, &f->id, f->branch);
-        if (h == NULL)
+    if (branch == NULL && r != NULL) {
+        branch = agent_add_branch(r, &f->id, f->branch);
+        if (branch == NULL)
             return NULL;
-        h->agent = s->agent;
-        h->resource = r;
-        h->touched_ms = h->ended_ms = agent_now(s->agent);
+        branch->touched_ms = branch->ended_ms = agent_now(s->agent);
     }
-    if (h != NULL && h->statements == NULL)
-        h->statements = calloc(1, sizeof *h->statements);
-    if (h == NULL || h->statements == NULL)
+    if (branch != NULL && branch->statements == NULL)
+        branch->statements = calloc(1, sizeof *branch->statements);
+    if (branch == NULL || branch->statements == NULL)
         return NULL;
-    branches_resume(h); /* the application waits for it, so the table must keep it */
-    statements_own(s, h);
-    return h;
+    branches_resume(branch); /* the application waits for it, so the table must keep it */
+    statements_own(s, branch);
+    return branch;
 }
 
-/* Whether the coordinator decides about a branch that is prepared or about to be. When its last statement has
- * prepared a branch, the application alone decides, until the coordinator knows of the branch. */
-static bool statements_is_decided_elsewhere(const struct agent_branch *h)
+/* Whether only the coordinator may end this branch. The application may still roll back a branch that its last
+ * statement has prepared, but only until the coordinator knows of it. */
+static bool statements_is_decided_elsewhere(const struct agent_branch *branch)
 {
-    return h->asked && branch_is_voting(h->state);
+    return branch->asked && branch_is_voting(branch->state);
 }
 
 static void statements_end(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *h = statements_held(s, f);
+    struct agent_branch *branch = statements_find_to_end(s, f);
     enum branch_event event = f->op == FINISH_ROLLBACK ? ON_FINISH_ROLLBACK : ON_FINISH_ONE_PHASE;
 
-    if (h == NULL) {
+    if (branch == NULL) {
         statements_error(s, from, TX_EBUSY, "this agent does not serve the resource, or has too many branches");
         return;
     }
-    h->statements->finish_asked = true;
-    h->statements->finish = f->op;
-    h->statements->finish_origin = *from;
-    if (statements_is_decided_elsewhere(h) || agent_event(h, event) == NULL) {
-        h->statements->finish_asked = false;
+    branch->statements->finish_asked = true;
+    branch->statements->finish = f->op;
+    branch->statements->finish_origin = *from;
+    if (statements_is_decided_elsewhere(branch) || agent_event(branch, event) == NULL) {
+        branch->statements->finish_asked = false;
         statements_error(s, from, TX_EREFUSED, "the coordinator ends this branch");
     }
 }
 
 void statements_finish(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
-    struct agent_branch *h = branches_find(&s->agent->branches, &f->id, f->branch);
+    struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);
     struct tx_error e = {0};
     int rc = statements_admit(s, &f->id, &e);
 
     if (rc == TX_OK)
-        rc = statements_check_owner(s, h, &e);
+        rc = statements_check_owner(s, branch, &e);
     if (rc == TX_EDENIED)
         statements_denied(s, "finish", f->resource, e.msg);
     if (rc != TX_OK)
@@ -222,7 +221,7 @@ void statements_finish(struct statements *s, const struct wire_finish *f, const 
         statements_status(s, f, from);
     else if (f->op == FINISH_PROOF)
         statements_prove(s, f, from);
-    else if (f->op == FINISH_ONE_PHASE && !statements_gave(h, f->proof))
+    else if (f->op == FINISH_ONE_PHASE && !statements_gave_proof(branch, f->proof))
         statements_gone(s, f, from);
     else
         statements_end(s, f, from);

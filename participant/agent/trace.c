@@ -31,12 +31,12 @@ static void trace_begun(struct trace *t)
 
 static void trace_end(struct trace *t, const char *error)
 {
-    enum verdict told = verdicts_find(&t->resource->agent->verdicts, &t->id);
+    enum verdict verdict = verdicts_find(&t->resource->agent->verdicts, &t->id);
     char *json = NULL;
 
     trace_begun(t);
-    if (told != VERDICT_NONE)
-        cJSON_AddStringToObject(t->answer, "told", verdict_name(told));
+    if (verdict != VERDICT_NONE)
+        cJSON_AddStringToObject(t->answer, "told", verdict_name(verdict));
     if (error == NULL)
         json = cJSON_PrintUnformatted(t->answer);
     t->done(t->arg, json, error);
@@ -74,7 +74,7 @@ static void trace_prepared(void *arg, const struct rm_list *list)
     const struct resource *r = t->resource;
 
     if (!trace_take(t, "prepared", list))
-        trace_end(t, "what is prepared there cannot be read now");
+        trace_end(t, "its prepared transactions cannot be listed now");
     else if (r->rm != NULL && r->ops->committed != NULL)
         r->ops->committed(r->rm, &t->id, trace_committed, t);
     else

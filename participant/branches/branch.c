@@ -23,57 +23,57 @@
 #define LATER DO_RETRY_LATER
 #define ANSWER DO_ANSWER
 
-static const struct branch_rule branch_table[] = {
+static const struct branch_rule agent_branch_rules[] = {
     ROW(NONE, STATEMENT, ACTIVE, EXEC, "its first statement begins it"),
-    ROW(NONE, WORK_PREPARE, LOOKING, LOOK,
-        "worked in before a restart, or rolled back: maybe prepared all the same"),
+    ROW(NONE, WORK_PREPARE, LOOKING, LOOK, "it may have been prepared before a restart"),
     ROW(NONE, WORK_COMMIT, COMMITTING, COMMIT, "a direct branch, or prepared before a restart"),
     ROW(NONE, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "a direct branch, or prepared before a restart"),
     ROW(NONE, WORK_SETTLE, SETTLING, SETTLE, "staged: is it prepared, or can it still become so?"),
-    ROW(NONE, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "no work is left of it"),
+    ROW(NONE, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "there is nothing to roll back"),
 
     ROW(ACTIVE, STATEMENT, ACTIVE, EXEC, "the next statement"),
     ROW(ACTIVE, WORK_PREPARE, PREPARING, PREPARE, "phase one; or its last statement was executed"),
-    ROW(ACTIVE, WORK_COMMIT, COMMIT_PENDING, ABANDON, "its vote came before a restart: this is a double"),
+    ROW(ACTIVE, WORK_COMMIT, COMMIT_PENDING, ABANDON, "its vote came before a restart: this is a duplicate"),
     ROW(ACTIVE, WORK_ROLLBACK, LEAVING, ABANDON, "the transaction is aborted"),
     ROW(ACTIVE, FINISH_ROLLBACK, LEAVING, ABANDON, "the application rolls back"),
     ROW(ACTIVE, FINISH_ONE_PHASE, ONE_PHASE, ONE_PHASE_COMMIT, "the only branch of its transaction"),
-    ROW(ACTIVE, TIMEOUT, LEAVING, ABANDON, "the application is taken for gone"),
-    ROW(ACTIVE, INCOMPLETE, LEAVING, ABANDON | REPORT_NO, "a double of its first statement began it anew"),
+    ROW(ACTIVE, TIMEOUT, LEAVING, ABANDON, "the application was silent for too long"),
+    ROW(ACTIVE, INCOMPLETE, LEAVING, ABANDON | REPORT_NO, "a duplicate of its first statement began it anew"),
     ROW(ACTIVE, LOST, ROLLED_BACK, 0, "the server rolls back what was not prepared"),
-    ROW(ACTIVE, FOUND, DOUBLE, ABANDON, "prepared before a restart: this is a double"),
+    ROW(ACTIVE, FOUND, DOUBLE, ABANDON, "prepared before a restart: this is a duplicate"),
 
-    ROW(DOUBLE, DONE, PREPARED, ASK, "the double is gone; the branch is in doubt"),
-    ROW(DOUBLE, UNKNOWN, PREPARED, ASK, "the double is gone; the branch is in doubt"),
+    ROW(DOUBLE, DONE, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
+    ROW(DOUBLE, UNKNOWN, PREPARED, ASK, "the duplicate is gone; the branch is in doubt"),
     ROW(DOUBLE, ANSWERED_HEURISTIC_COMMIT, PREPARED, ASK, "finished meanwhile; the coordinator knows"),
     ROW(DOUBLE, WORK_PREPARE, DOUBLE, 0, "votes when it is asked again"),
-    ROW(DOUBLE, WORK_COMMIT, COMMIT_PENDING, 0, "as soon as the double is gone"),
-    ROW(DOUBLE, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "as soon as the double is gone"),
-    ROW(DOUBLE, FOUND, DOUBLE, 0, "it is known"),
+    ROW(DOUBLE, WORK_COMMIT, COMMIT_PENDING, 0, "as soon as the duplicate is gone"),
+    ROW(DOUBLE, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "as soon as the duplicate is gone"),
+    ROW(DOUBLE, FOUND, DOUBLE, 0, "an earlier scan saw it"),
 
     ROW(LEAVING, DONE, ROLLED_BACK, REPORT | ANSWER, "rolled back"),
-    ROW(LEAVING, UNKNOWN, PREPARED, ASK | ANSWER, "it was a double; the branch itself is prepared"),
+    ROW(LEAVING, UNKNOWN, PREPARED, ASK | ANSWER, "it was a duplicate; the branch itself is prepared"),
     ROW(LEAVING, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER,
-        "it was a double of one that is committed, or somebody committed it"),
-    ROW(LEAVING, WORK_COMMIT, COMMIT_PENDING, 0, "its vote came before a restart: this is a double"),
+        "it was a duplicate of one that is committed, or somebody committed it"),
+    ROW(LEAVING, WORK_COMMIT, COMMIT_PENDING, 0, "its vote came before a restart: this is a duplicate"),
     ROW(LEAVING, STATEMENT, LEAVING, ANSWER, "too late"),
     ROW(LEAVING, WORK_PREPARE, LEAVING, REPORT_NO, "it can no longer be prepared"),
     ROW(LEAVING, WORK_ROLLBACK, LEAVING, 0, "under way"),
-    ROW(LEAVING, FINISH_ROLLBACK, LEAVING, 0, "under way; answered at its end"),
-    ROW(LEAVING, FINISH_ONE_PHASE, LEAVING, 0, "answered at its end: rolled back"),
+    ROW(LEAVING, FINISH_ROLLBACK, LEAVING, 0, "under way; answered when the branch ends"),
+    ROW(LEAVING, FINISH_ONE_PHASE, LEAVING, 0, "answered when the branch ends: rolled back"),
 
     ROW(ONE_PHASE, DONE, COMMITTED, ANSWER, "committed"),
     ROW(ONE_PHASE, ANSWERED_REFUSED, ROLLED_BACK, ANSWER, "the resource rolled it back"),
-    ROW(ONE_PHASE, UNKNOWN, ONE_PHASE_UNKNOWN, ANSWER, "the connection broke; the proof will tell"),
-    ROW(ONE_PHASE, FINISH_ONE_PHASE, ONE_PHASE, 0, "a double; answered at its end"),
-    ROW(ONE_PHASE_UNKNOWN, FINISH_ONE_PHASE, ONE_PHASE_UNKNOWN, ANSWER, "still not known; the proof will tell"),
-    ROW(ONE_PHASE_UNKNOWN, FOUND, PREPARED, ASK, "the resource prepares first, and the commit was lost: asks"),
+    ROW(ONE_PHASE, UNKNOWN, ONE_PHASE_UNKNOWN, ANSWER, "the connection broke; the proof shows the outcome"),
+    ROW(ONE_PHASE, FINISH_ONE_PHASE, ONE_PHASE, 0, "a duplicate; answered when the branch ends"),
+    ROW(ONE_PHASE_UNKNOWN, FINISH_ONE_PHASE, ONE_PHASE_UNKNOWN, ANSWER,
+        "still not known; the proof shows the outcome"),
+    ROW(ONE_PHASE_UNKNOWN, FOUND, PREPARED, ASK, "it was prepared first, and the commit was lost"),
 
     ROW(PREPARING, DONE, PREPARED, REPORT, "votes yes"),
     ROW(PREPARING, ANSWERED_READ_ONLY, READ_ONLY, REPORT, "votes read-only"),
     ROW(PREPARING, ANSWERED_REFUSED, REFUSED, REPORT, "votes no"),
     ROW(PREPARING, UNKNOWN, LOOKING, LOOK, "the connection broke: it may be prepared"),
-    ROW(PREPARING, WORK_PREPARE, PREPARING, 0, "a double; its vote is under way"),
+    ROW(PREPARING, WORK_PREPARE, PREPARING, 0, "a duplicate; its vote is under way"),
     ROW(PREPARING, WORK_ROLLBACK, ROLLBACK_PENDING, 0,
         "aborted without this vote; first see what prepare does"),
     ROW(PREPARING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0,
@@ -82,10 +82,10 @@ static const struct branch_rule branch_table[] = {
     ROW(PREPARING, FOUND, PREPARING, 0, "its vote is under way"),
 
     ROW(LOOKING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
-    ROW(LOOKING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "is not, and cannot become so: votes no"),
-    ROW(LOOKING, UNKNOWN, LOOKING, LATER, "no vote before it is known"),
+    ROW(LOOKING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
+    ROW(LOOKING, UNKNOWN, LOOKING, LATER, "it cannot vote until the resource answers"),
     ROW(LOOKING, RETRY, LOOKING, LOOK, "looks again"),
-    ROW(LOOKING, WORK_PREPARE, LOOKING, 0, "a double; its vote is under way"),
+    ROW(LOOKING, WORK_PREPARE, LOOKING, 0, "a duplicate; its vote is under way"),
     ROW(LOOKING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
     ROW(LOOKING, WORK_COMMIT, COMMIT_PENDING, 0, "its vote was counted before a restart"),
     ROW(LOOKING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0,
@@ -94,23 +94,23 @@ static const struct branch_rule branch_table[] = {
     ROW(LOOKING, FOUND, LOOKING, 0, "its vote is under way"),
 
     ROW(SETTLING, DONE, PREPARED, REPORT, "is prepared: votes yes"),
-    ROW(SETTLING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "is not, and cannot become so: votes no"),
-    ROW(SETTLING, UNKNOWN, UNSETTLED, 0, "no vote; who still wants one asks again"),
+    ROW(SETTLING, ANSWERED_NOT_FOUND, REFUSED, REPORT, "it can no longer be prepared: votes no"),
+    ROW(SETTLING, UNKNOWN, UNSETTLED, 0, "no vote; the coordinator asks again if it needs one"),
     ROW(SETTLING, FAILED, UNSETTLED, STUCK, "its session cannot be ended: no vote, and reports why"),
-    ROW(SETTLING, WORK_SETTLE, SETTLING, 0, "a double; its vote is under way"),
+    ROW(SETTLING, WORK_SETTLE, SETTLING, 0, "a duplicate; its vote is under way"),
     ROW(SETTLING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "aborted without this vote"),
     ROW(SETTLING, WORK_COMMIT, COMMIT_PENDING, 0, "committed without this vote"),
     ROW(SETTLING, FOUND, SETTLING, 0, "its vote is under way"),
 
-    ROW(PREPARED, WORK_PREPARE, PREPARED, REPORT, "a double: votes again"),
-    ROW(PREPARED, WORK_SETTLE, PREPARED, REPORT, "found prepared, or a double: votes yes"),
+    ROW(PREPARED, WORK_PREPARE, PREPARED, REPORT, "a duplicate: votes again"),
+    ROW(PREPARED, WORK_SETTLE, PREPARED, REPORT, "found prepared, or a duplicate: votes yes"),
     ROW(PREPARED, WORK_COMMIT, COMMITTING, COMMIT, "phase two"),
     ROW(PREPARED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "phase two"),
     ROW(PREPARED, FINISH_ROLLBACK, ROLLING_BACK, ROLLBACK,
         "its last statement prepared it; no commit was asked for"),
     ROW(PREPARED, INCOMPLETE, PREPARED, REPORT_NO,
-        "another client's last statement prepared it; the scan asks what is to become of it"),
-    ROW(PREPARED, FOUND, PREPARED, ASK, "in doubt for a while: asks"),
+        "another client's last statement prepared it; the next scan asks for the decision"),
+    ROW(PREPARED, FOUND, PREPARED, ASK, "in doubt for a while: asks for the decision"),
 
     ROW(ROLLBACK_PENDING, DONE, ROLLING_BACK, ROLLBACK, "is prepared"),
     ROW(ROLLBACK_PENDING, ANSWERED_READ_ONLY, ROLLED_BACK, REPORT | ANSWER, "it wrote nothing"),
@@ -118,26 +118,25 @@ static const struct branch_rule branch_table[] = {
     ROW(ROLLBACK_PENDING, ANSWERED_NOT_FOUND, ROLLED_BACK, REPORT | ANSWER, "rolled back already"),
     ROW(ROLLBACK_PENDING, ANSWERED_HEURISTIC_COMMIT, HEURISTIC_COMMIT, REPORT | ANSWER,
         "somebody committed it"),
-    ROW(ROLLBACK_PENDING, UNKNOWN, ROLLING_BACK, ROLLBACK, "may be prepared; a later scan sees what turns up"),
-    ROW(ROLLBACK_PENDING, RETRY, ROLLING_BACK, ROLLBACK, "may be prepared; a later scan sees what turns up"),
-    ROW(ROLLBACK_PENDING, FAILED, ROLLING_BACK, ROLLBACK, "may be prepared; a later scan sees what turns up"),
-    ROW(ROLLBACK_PENDING, WORK_SETTLE, ROLLBACK_PENDING, 0, "a late double; it is aborted"),
-    ROW(ROLLBACK_PENDING, WORK_PREPARE, ROLLBACK_PENDING, 0, "a late double; it is aborted"),
-    ROW(ROLLBACK_PENDING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "a double"),
-    ROW(ROLLBACK_PENDING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0, "answered at its end"),
+    ROW(ROLLBACK_PENDING, UNKNOWN, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
+    ROW(ROLLBACK_PENDING, RETRY, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
+    ROW(ROLLBACK_PENDING, FAILED, ROLLING_BACK, ROLLBACK, "may be prepared; a scan catches a late prepare"),
+    ROW(ROLLBACK_PENDING, WORK_SETTLE, ROLLBACK_PENDING, 0, "a late duplicate; it is aborted"),
+    ROW(ROLLBACK_PENDING, WORK_PREPARE, ROLLBACK_PENDING, 0, "a late duplicate; it is aborted"),
+    ROW(ROLLBACK_PENDING, WORK_ROLLBACK, ROLLBACK_PENDING, 0, "a duplicate"),
+    ROW(ROLLBACK_PENDING, FINISH_ROLLBACK, ROLLBACK_PENDING, 0, "answered when the branch ends"),
     ROW(ROLLBACK_PENDING, FOUND, ROLLBACK_PENDING, 0, "about to be rolled back"),
 
-    ROW(COMMIT_PENDING, DONE, COMMITTING, COMMIT, "is prepared, or what a double began is gone"),
-    ROW(COMMIT_PENDING, ANSWERED_NOT_FOUND, COMMITTING, COMMIT,
-        "the proof shows while committing what became of it"),
+    ROW(COMMIT_PENDING, DONE, COMMITTING, COMMIT, "it is prepared, or the duplicate is rolled back"),
+    ROW(COMMIT_PENDING, ANSWERED_NOT_FOUND, COMMITTING, COMMIT, "the commit will check the proof"),
     ROW(COMMIT_PENDING, ANSWERED_HEURISTIC_COMMIT, COMMITTING, COMMIT,
-        "a double was in the way; it is committed"),
-    ROW(COMMIT_PENDING, UNKNOWN, COMMITTING, COMMIT, "committing finds out"),
-    ROW(COMMIT_PENDING, RETRY, COMMITTING, COMMIT, "committing finds out"),
-    ROW(COMMIT_PENDING, FAILED, COMMITTING, COMMIT, "committing finds out"),
-    ROW(COMMIT_PENDING, WORK_SETTLE, COMMIT_PENDING, 0, "a late double"),
-    ROW(COMMIT_PENDING, WORK_PREPARE, COMMIT_PENDING, 0, "a late double"),
-    ROW(COMMIT_PENDING, WORK_COMMIT, COMMIT_PENDING, 0, "a double"),
+        "a duplicate was in the way; it is committed"),
+    ROW(COMMIT_PENDING, UNKNOWN, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
+    ROW(COMMIT_PENDING, RETRY, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
+    ROW(COMMIT_PENDING, FAILED, COMMITTING, COMMIT, "the commit will show whether it is prepared"),
+    ROW(COMMIT_PENDING, WORK_SETTLE, COMMIT_PENDING, 0, "a late duplicate"),
+    ROW(COMMIT_PENDING, WORK_PREPARE, COMMIT_PENDING, 0, "a late duplicate"),
+    ROW(COMMIT_PENDING, WORK_COMMIT, COMMIT_PENDING, 0, "a duplicate"),
     ROW(COMMIT_PENDING, FOUND, COMMIT_PENDING, 0, "about to be committed"),
 
     ROW(COMMITTING, DONE, COMMITTED, REPORT, "committed"),
@@ -146,9 +145,9 @@ static const struct branch_rule branch_table[] = {
     ROW(COMMITTING, UNKNOWN, COMMITTING, LATER, "in doubt; tries again"),
     ROW(COMMITTING, FAILED, COMMITTING, LATER | STUCK, "retries for ever, and reports why"),
     ROW(COMMITTING, RETRY, COMMITTING, COMMIT, "tries again"),
-    ROW(COMMITTING, WORK_COMMIT, COMMITTING, 0, "a double; it is under way"),
-    ROW(COMMITTING, WORK_PREPARE, COMMITTING, 0, "a late double"),
-    ROW(COMMITTING, WORK_SETTLE, COMMITTING, 0, "a late double"),
+    ROW(COMMITTING, WORK_COMMIT, COMMITTING, 0, "a duplicate; it is under way"),
+    ROW(COMMITTING, WORK_PREPARE, COMMITTING, 0, "a late duplicate"),
+    ROW(COMMITTING, WORK_SETTLE, COMMITTING, 0, "a late duplicate"),
     ROW(COMMITTING, FOUND, COMMITTING, 0, "it is under way"),
 
     ROW(ROLLING_BACK, DONE, ROLLED_BACK, REPORT | ANSWER, "rolled back"),
@@ -158,19 +157,19 @@ static const struct branch_rule branch_table[] = {
     ROW(ROLLING_BACK, UNKNOWN, ROLLING_BACK, LATER, "in doubt; tries again"),
     ROW(ROLLING_BACK, FAILED, ROLLING_BACK, LATER | STUCK, "retries for ever, and reports why"),
     ROW(ROLLING_BACK, RETRY, ROLLING_BACK, ROLLBACK, "tries again"),
-    ROW(ROLLING_BACK, WORK_ROLLBACK, ROLLING_BACK, 0, "a double; it is under way"),
-    ROW(ROLLING_BACK, WORK_PREPARE, ROLLING_BACK, 0, "a late double"),
-    ROW(ROLLING_BACK, WORK_SETTLE, ROLLING_BACK, 0, "a late double"),
-    ROW(ROLLING_BACK, FINISH_ROLLBACK, ROLLING_BACK, 0, "answered at its end"),
+    ROW(ROLLING_BACK, WORK_ROLLBACK, ROLLING_BACK, 0, "a duplicate; it is under way"),
+    ROW(ROLLING_BACK, WORK_PREPARE, ROLLING_BACK, 0, "a late duplicate"),
+    ROW(ROLLING_BACK, WORK_SETTLE, ROLLING_BACK, 0, "a late duplicate"),
+    ROW(ROLLING_BACK, FINISH_ROLLBACK, ROLLING_BACK, 0, "answered when the branch ends"),
     ROW(ROLLING_BACK, FOUND, ROLLING_BACK, 0, "it is under way"),
 
-    ROW(READ_ONLY, WORK_PREPARE, READ_ONLY, REPORT, "a double: votes again"),
+    ROW(READ_ONLY, WORK_PREPARE, READ_ONLY, REPORT, "a duplicate: votes again"),
     ROW(READ_ONLY, WORK_COMMIT, COMMITTED, REPORT, "it was committed in phase one"),
     ROW(READ_ONLY, WORK_ROLLBACK, ROLLED_BACK, REPORT, "it wrote nothing"),
     ROW(READ_ONLY, FINISH_ROLLBACK, READ_ONLY, ANSWER, "it wrote nothing"),
 
-    ROW(REFUSED, WORK_PREPARE, REFUSED, REPORT, "a double: votes again"),
-    ROW(REFUSED, WORK_SETTLE, SETTLING, SETTLE, "looks anew: a no is only as good as its last look"),
+    ROW(REFUSED, WORK_PREPARE, REFUSED, REPORT, "a duplicate: votes again"),
+    ROW(REFUSED, WORK_SETTLE, SETTLING, SETTLE, "checks again, since the vote may be outdated"),
     ROW(REFUSED, FINISH_ROLLBACK, REFUSED, ANSWER, "rolled back already"),
     ROW(REFUSED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
     ROW(REFUSED, WORK_COMMIT, COMMITTING, COMMIT, "a vote before a restart was counted; the proof shows it"),
@@ -179,13 +178,13 @@ static const struct branch_rule branch_table[] = {
     ROW(UNSETTLED, WORK_SETTLE, SETTLING, SETTLE, "asked again: still staged"),
     ROW(UNSETTLED, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "aborted without this vote"),
     ROW(UNSETTLED, WORK_COMMIT, COMMITTING, COMMIT, "committed without this vote"),
-    ROW(UNSETTLED, FOUND, UNSETTLED, ASK, "listed, maybe not settled yet: asks, and looks when it is asked"),
+    ROW(UNSETTLED, FOUND, UNSETTLED, ASK, "reports it, but votes only after settling"),
 
     ROW(COMMITTED, WORK_COMMIT, COMMITTED, REPORT, "a duplicate: reported again"),
-    ROW(COMMITTED, WORK_PREPARE, COMMITTED, 0, "a late double"),
-    ROW(COMMITTED, WORK_SETTLE, COMMITTED, 0, "a late double"),
+    ROW(COMMITTED, WORK_PREPARE, COMMITTED, 0, "a late duplicate"),
+    ROW(COMMITTED, WORK_SETTLE, COMMITTED, 0, "a late duplicate"),
     ROW(COMMITTED, FINISH_ONE_PHASE, COMMITTED, ANSWER, "a duplicate: reported again"),
-    ROW(COMMITTED, FOUND, PREPARED, ASK, "the resource went back in time: asks"),
+    ROW(COMMITTED, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
 
     ROW(ROLLED_BACK, WORK_ROLLBACK, ROLLING_BACK, ROLLBACK, "it may have turned up prepared since"),
     ROW(ROLLED_BACK, WORK_COMMIT, COMMITTING, COMMIT,
@@ -195,25 +194,25 @@ static const struct branch_rule branch_table[] = {
     ROW(ROLLED_BACK, STATEMENT, ROLLED_BACK, ANSWER, "too late"),
     ROW(ROLLED_BACK, FINISH_ROLLBACK, ROLLED_BACK, ANSWER, "a duplicate: reported again"),
     ROW(ROLLED_BACK, FINISH_ONE_PHASE, ROLLED_BACK, ANSWER, "too late"),
-    ROW(ROLLED_BACK, FOUND, PREPARED, ASK, "its prepare was still on the way: asks"),
+    ROW(ROLLED_BACK, FOUND, PREPARED, ASK, "its prepare was still on the way: asks for the decision"),
 
     ROW(HEURISTIC_COMMIT, WORK_COMMIT, COMMITTING, COMMIT,
         "a duplicate of it was given up; committing shows the outcome"),
     ROW(HEURISTIC_COMMIT, WORK_ROLLBACK, HEURISTIC_COMMIT, REPORT, "a duplicate: reported again"),
-    ROW(HEURISTIC_COMMIT, FOUND, PREPARED, ASK, "the resource went back in time: asks"),
+    ROW(HEURISTIC_COMMIT, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
     ROW(HEURISTIC_ROLLBACK, WORK_COMMIT, HEURISTIC_ROLLBACK, REPORT, "a duplicate: reported again"),
-    ROW(HEURISTIC_ROLLBACK, FOUND, PREPARED, ASK, "the resource went back in time: asks"),
+    ROW(HEURISTIC_ROLLBACK, FOUND, PREPARED, ASK, "the resource went back in time: asks for the decision"),
     ROW(HAZARD, WORK_COMMIT, COMMITTING, COMMIT, "looks again; it may have turned up"),
     ROW(HAZARD, FOUND, PREPARED, ASK, "it turned up prepared after all"),
 };
 
-enum { BRANCH_RULES = sizeof branch_table / sizeof *branch_table };
+enum { BRANCH_RULES = sizeof agent_branch_rules / sizeof *agent_branch_rules };
 
 const struct branch_rule *branch_on(enum agent_branch_state state, enum branch_event event)
 {
     for (size_t i = 0; i < BRANCH_RULES; i++) {
-        if (branch_table[i].state == state && branch_table[i].event == event)
-            return &branch_table[i];
+        if (agent_branch_rules[i].state == state && agent_branch_rules[i].event == event)
+            return &agent_branch_rules[i];
     }
     return NULL;
 }
@@ -221,7 +220,7 @@ const struct branch_rule *branch_on(enum agent_branch_state state, enum branch_e
 const struct branch_rule *branch_rules(size_t *n)
 {
     *n = BRANCH_RULES;
-    return branch_table;
+    return agent_branch_rules;
 }
 
 int branch_report(enum agent_branch_state state)

@@ -11,8 +11,8 @@
  *         (rollback likewise) LEAVING ─▶ ROLLED_BACK ◀── ROLLING_BACK ─▶ HEURISTIC_COMMIT
  *
  * A statement can arrive twice, with a restart of the agent in between. The duplicate then begins an ACTIVE
- * branch with the name of one that is already prepared or committed. What becomes of the duplicate must never
- * be taken for what becomes of the branch: see the rows of DOUBLE, and the answers to DO_ABANDON in other
+ * branch with the name of one that is already prepared or committed. The agent must never report the
+ * duplicate's outcome as that of the original: see the rows of DOUBLE, and the answers to DO_ABANDON in other
  * states.
  *
  * If a transaction is staged, the coordinator may ask the agent to settle a branch (SETTLING). The resource
@@ -32,28 +32,28 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#define BRANCH_STATE_LIST(X)                                                                         \
-    X(NONE)              /* the agent knows nothing of it */                                         \
-    X(ACTIVE)            /* statements run on its connection */                                      \
-    X(LEAVING)           /* its connection is rolling back */                                        \
-    X(DOUBLE)            /* a duplicate is rolling back; the branch itself was found prepared */     \
-    X(ONE_PHASE)         /* a commit in one phase is under way */                                    \
-    X(ONE_PHASE_UNKNOWN) /* the result of that commit is unknown; the proof will show it */          \
-    X(PREPARING)         /* prepare is under way */                                                  \
-    X(LOOKING)           /* the agent asks the resource whether it is prepared */                    \
-    X(SETTLING)          /* the same, and the resource ends the session that may still prepare it */ \
-    X(PREPARED)          /* voted yes, or a scan found it prepared */                                \
-    X(ROLLBACK_PENDING)  /* will be rolled back as soon as prepare or look has answered */           \
-    X(COMMIT_PENDING)    /* will be committed as soon as look or abandon has answered */             \
-    X(COMMITTING)        /* the prepared work is being committed, with retries */                    \
-    X(ROLLING_BACK)      /* the prepared work is being rolled back, with retries */                  \
-    X(READ_ONLY)         /* voted read-only: it was committed in phase one */                        \
-    X(REFUSED)           /* voted no: rolled back */                                                 \
-    X(UNSETTLED)         /* no vote: it could not be settled; the coordinator asks again */          \
-    X(COMMITTED)                                                                                     \
-    X(ROLLED_BACK)                                                                                   \
-    X(HEURISTIC_COMMIT)                                                                              \
-    X(HEURISTIC_ROLLBACK)                                                                            \
+#define BRANCH_STATE_LIST(X)                                                                     \
+    X(NONE)              /* the agent knows nothing of it */                                     \
+    X(ACTIVE)            /* statements run on its connection */                                  \
+    X(LEAVING)           /* its connection is rolling back */                                    \
+    X(DOUBLE)            /* a duplicate is rolling back; the branch itself was found prepared */ \
+    X(ONE_PHASE)         /* a commit in one phase is under way */                                \
+    X(ONE_PHASE_UNKNOWN) /* the result of that commit is unknown; the proof will show it */      \
+    X(PREPARING)         /* the resource is preparing it */                                      \
+    X(LOOKING)           /* the agent asks the resource whether it is prepared */                \
+    X(SETTLING)          /* like LOOKING, but also ends the session that may prepare it */       \
+    X(PREPARED)          /* voted yes, or a scan found it prepared */                            \
+    X(ROLLBACK_PENDING)  /* will be rolled back when the current operation has answered */       \
+    X(COMMIT_PENDING)    /* will be committed when the current operation has answered */         \
+    X(COMMITTING)        /* the prepared work is being committed, with retries */                \
+    X(ROLLING_BACK)      /* the prepared work is being rolled back, with retries */              \
+    X(READ_ONLY)         /* voted read-only: it was committed in phase one */                    \
+    X(REFUSED)           /* voted no: rolled back */                                             \
+    X(UNSETTLED)         /* no vote: it could not be settled; the coordinator asks again */      \
+    X(COMMITTED)                                                                                 \
+    X(ROLLED_BACK)                                                                               \
+    X(HEURISTIC_COMMIT)                                                                          \
+    X(HEURISTIC_ROLLBACK)                                                                        \
     X(HAZARD)
 
 enum agent_branch_state {
@@ -63,28 +63,28 @@ enum agent_branch_state {
         AT_COUNT
 };
 
-/* X(name, source): W is the coordinator, A the application, I the agent itself. */
-#define BRANCH_EVENT_LIST(X)                                                                \
-    X(WORK_PREPARE, W)                                                                      \
-    X(WORK_COMMIT, W)                                                                       \
-    X(WORK_ROLLBACK, W)                                                                     \
-    X(WORK_SETTLE, W) /* the transaction is staged: is this branch prepared, for good? */   \
-    X(STATEMENT, A)                                                                         \
-    X(FINISH_ROLLBACK, A)                                                                   \
-    X(FINISH_ONE_PHASE, A)                                                                  \
-    X(TIMEOUT, I)    /* the application was silent for too long */                          \
-    X(INCOMPLETE, I) /* statements are missing, or another client began the branch */       \
-    X(LOST, I)       /* the connection broke outside prepare and commit */                  \
-    X(RETRY, I)      /* the pause after DO_RETRY_LATER is over */                           \
-    X(FOUND, I)      /* a scan saw it prepared; a scan from before its end doesn't count */ \
-    X(DONE, I)       /* from here on: the resource's answers, see enum rm_outcome */        \
-    X(ANSWERED_READ_ONLY, I)                                                                \
-    X(ANSWERED_REFUSED, I)                                                                  \
-    X(ANSWERED_NOT_FOUND, I)                                                                \
-    X(ANSWERED_HEURISTIC_COMMIT, I)                                                         \
-    X(ANSWERED_HEURISTIC_ROLLBACK, I)                                                       \
-    X(ANSWERED_HAZARD, I)                                                                   \
-    X(UNKNOWN, I)                                                                           \
+/* X(name, source). The source is W for work from the coordinator, A for the application, I for internal. */
+#define BRANCH_EVENT_LIST(X)                                                          \
+    X(WORK_PREPARE, W)                                                                \
+    X(WORK_COMMIT, W)                                                                 \
+    X(WORK_ROLLBACK, W)                                                               \
+    X(WORK_SETTLE, W) /* asks for the final vote of a staged transaction's branch */  \
+    X(STATEMENT, A)                                                                   \
+    X(FINISH_ROLLBACK, A)                                                             \
+    X(FINISH_ONE_PHASE, A)                                                            \
+    X(TIMEOUT, I)    /* the application was silent for too long */                    \
+    X(INCOMPLETE, I) /* statements are missing, or another client began the branch */ \
+    X(LOST, I)       /* the connection broke outside prepare and commit */            \
+    X(RETRY, I)      /* the pause after DO_RETRY_LATER is over */                     \
+    X(FOUND, I)      /* a scan saw it prepared; outdated pages do not count */        \
+    X(DONE, I)       /* this and the rest are the resource's answers: rm_outcome */   \
+    X(ANSWERED_READ_ONLY, I)                                                          \
+    X(ANSWERED_REFUSED, I)                                                            \
+    X(ANSWERED_NOT_FOUND, I)                                                          \
+    X(ANSWERED_HEURISTIC_COMMIT, I)                                                   \
+    X(ANSWERED_HEURISTIC_ROLLBACK, I)                                                 \
+    X(ANSWERED_HAZARD, I)                                                             \
+    X(UNKNOWN, I)                                                                     \
     X(FAILED, I)
 
 enum branch_event {
@@ -94,14 +94,15 @@ enum branch_event {
         ON_COUNT
 };
 
-/* What the agent must do, combined with `|`. A rule has at most one action of the first group. */
+/* The actions of a rule, combined with `|`. A rule has at most one of the first group, which call the resource.
+ */
 enum branch_action {
     DO_EXEC = 1 << 0,      /* execute the statement */
     DO_PREPARE = 1 << 1,   /* prepare, on the branch's own connection */
     DO_ONE_PHASE = 1 << 2, /* commit in one phase, on the branch's own connection */
     DO_ABANDON = 1 << 3,   /* roll the branch's own connection back */
     DO_LOOK = 1 << 4,      /* ask the resource whether the gid is prepared */
-    DO_SETTLE = 1 << 5,    /* the same, and end the session that may still prepare it */
+    DO_SETTLE = 1 << 5,    /* like DO_LOOK, but also end the session that may still prepare it */
     DO_COMMIT = 1 << 6,    /* commit the gid, on any connection */
     DO_ROLLBACK = 1 << 7,  /* roll the gid back, on any connection */
 
@@ -140,7 +141,7 @@ bool branch_is_voting(enum agent_branch_state state);
  * outside. */
 bool branch_is_final(enum agent_branch_state state);
 
-/* Whether the event comes from the wire, so that it may not fit the state. */
+/* Whether the event comes from another program. Such an event may arrive in a state that has no rule for it. */
 bool branch_event_is_foreign(enum branch_event event);
 
 const char *branch_state_name(enum agent_branch_state state);

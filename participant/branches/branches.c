@@ -23,9 +23,9 @@ bool branches_gave(const struct branches *t, uint64_t mark)
     return t->first <= mark && mark <= t->entered;
 }
 
-bool branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark)
+bool branches_knew(const struct branches *t, const struct agent_branch *branch, uint64_t mark)
 {
-    return h->entry <= mark && branches_gave(t, mark);
+    return branch->entry <= mark && branches_gave(t, mark);
 }
 
 bool branches_remember(const struct branches *t, uint64_t mark)
@@ -46,32 +46,32 @@ static struct branch_key branches_key(const struct txid *id, uint16_t number)
 struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number)
 {
     struct branch_key key = branches_key(id, number);
-    struct agent_branch *h;
+    struct agent_branch *branch;
 
-    HASH_FIND(hh, t->table, &key, sizeof key, h);
-    return h;
+    HASH_FIND(hh, t->table, &key, sizeof key, branch);
+    return branch;
 }
 
 /* lists */
 
-static void branches_link(struct branches *t, struct agent_branch *h, enum branch_list list)
+static void branches_link(struct branches *t, struct agent_branch *branch, enum branch_list list)
 {
-    h->list = list;
-    DL_APPEND(t->lists[list], h);
+    branch->list = list;
+    DL_APPEND(t->lists[list], branch);
     if (list != BRANCHES_OPEN)
         return;
     t->n_open++;
-    h->share->n++;
+    branch->share->n++;
 }
 
-static void branches_unlink(struct branches *t, struct agent_branch *h)
+static void branches_unlink(struct branches *t, struct agent_branch *branch)
 {
-    branches_resume(h);
-    DL_DELETE(t->lists[h->list], h);
-    if (h->list != BRANCHES_OPEN)
+    branches_resume(branch);
+    DL_DELETE(t->lists[branch->list], branch);
+    if (branch->list != BRANCHES_OPEN)
         return;
     t->n_open--;
-    h->share->n--;
+    branch->share->n--;
 }
 
 /* A reply is kept to be repeated. After the end of a branch only those replies are still needed that
@@ -85,56 +85,56 @@ static void branches_drop_reply(struct branch_statements *b)
     b->reply_len = 0;
 }
 
-void branches_moved(struct branches *t, struct agent_branch *h)
+void branches_moved(struct branches *t, struct agent_branch *branch)
 {
-    enum branch_list list = !branch_is_final(h->state) ? BRANCHES_OPEN
-                            : h->statements == NULL    ? BRANCHES_ENDED
-                                                       : BRANCHES_SERVED;
+    enum branch_list list = !branch_is_final(branch->state) ? BRANCHES_OPEN
+                            : branch->statements == NULL    ? BRANCHES_ENDED
+                                                            : BRANCHES_SERVED;
 
-    if (list == h->list)
+    if (list == branch->list)
         return;
     if (list != BRANCHES_OPEN)
-        branches_drop_reply(h->statements);
-    branches_unlink(t, h);
-    branches_link(t, h, list);
+        branches_drop_reply(branch->statements);
+    branches_unlink(t, branch);
+    branches_link(t, branch, list);
 }
 
-void branches_pause(struct agent_branch *h)
+void branches_pause(struct agent_branch *branch)
 {
-    if (h->paused || h->statements != NULL)
+    if (branch->paused || branch->statements != NULL)
         return;
-    h->paused = true;
-    DL_APPEND2(h->share->paused, h, pause_prev, pause_next);
-    h->share->n_paused++;
+    branch->paused = true;
+    DL_APPEND2(branch->share->paused, branch, pause_prev, pause_next);
+    branch->share->n_paused++;
 }
 
-void branches_resume(struct agent_branch *h)
+void branches_resume(struct agent_branch *branch)
 {
-    if (!h->paused)
+    if (!branch->paused)
         return;
-    h->paused = false;
-    DL_DELETE2(h->share->paused, h, pause_prev, pause_next);
-    h->share->n_paused--;
+    branch->paused = false;
+    DL_DELETE2(branch->share->paused, branch, pause_prev, pause_next);
+    branch->share->n_paused--;
 }
 
 /* adding and removing */
 
-void branches_remove(struct branches *t, struct agent_branch *h)
+void branches_remove(struct branches *t, struct agent_branch *branch)
 {
-    HASH_DELETE(hh, t->table, h);
-    branches_unlink(t, h);
+    HASH_DELETE(hh, t->table, branch);
+    branches_unlink(t, branch);
     t->n--;
-    if (h->entry > t->forgotten)
-        t->forgotten = h->entry;
-    if (h->statements != NULL)
-        free(h->statements->reply);
-    free(h->statements);
-    free(h->proof);
-    free(h->text);
-    free(h->backend);
-    free(h->stuck);
-    free(h->label);
-    free(h);
+    if (branch->entry > t->forgotten)
+        t->forgotten = branch->entry;
+    if (branch->statements != NULL)
+        free(branch->statements->reply);
+    free(branch->statements);
+    free(branch->proof);
+    free(branch->text);
+    free(branch->backend);
+    free(branch->stuck);
+    free(branch->label);
+    free(branch);
 }
 
 void branches_release(struct branches *t)
@@ -168,7 +168,7 @@ static bool branches_make_room(struct branches *t, const struct branch_share *sh
     return ended != NULL;
 }
 
-bool branches_take_work(const struct branches *t, const struct branch_share *share)
+bool branches_may_take_work(const struct branches *t, const struct branch_share *share)
 {
     return share->n - share->n_paused < (BRANCHES_LIMIT - t->n_open + share->n_paused) / 2;
 }
@@ -176,28 +176,28 @@ bool branches_take_work(const struct branches *t, const struct branch_share *sha
 struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
                                   uint16_t number)
 {
-    struct agent_branch *h;
+    struct agent_branch *branch;
 
     if (!branches_make_room(t, share))
         return NULL;
-    h = calloc(1, sizeof *h);
-    if (h == NULL)
+    branch = calloc(1, sizeof *branch);
+    if (branch == NULL)
         return NULL;
-    h->key = branches_key(id, number);
-    h->state = AT_NONE;
-    HASH_ADD(hh, t->table, key, sizeof h->key, h);
-    if (h->hh.tbl == NULL) {
-        free(h);
+    branch->key = branches_key(id, number);
+    branch->state = AT_NONE;
+    HASH_ADD(hh, t->table, key, sizeof branch->key, branch);
+    if (branch->hh.tbl == NULL) {
+        free(branch);
         return NULL;
     }
-    h->entry = ++t->entered;
-    h->share = share;
-    branches_link(t, h, BRANCHES_OPEN);
+    branch->entry = ++t->entered;
+    branch->share = share;
+    branches_link(t, branch, BRANCHES_OPEN);
     t->n++;
-    return h;
+    return branch;
 }
 
-void branches_set(char **to, const char *text)
+void branches_set_text(char **to, const char *text)
 {
     char *copy = text == NULL ? NULL : strdup(text);
 

@@ -27,13 +27,13 @@
 struct agent;
 struct resource;
 
-/* What an application does in a branch. */
+/* The state of a branch in which an application executes statements. */
 struct branch_statements {
     /* The client that began the branch. "": no client has yet, or clients need no keys. */
     char owner[NAME_LIMIT + 1];
-    uint32_t number;     /* of the newest statement */
+    uint32_t number;     /* the number of the newest statement */
     uint32_t timeout_ms; /* the branch is rolled back after so long without a statement */
-    bool last;           /* the newest is the last one: if it succeeds, the branch is prepared at once */
+    bool last;           /* no statement follows; if this one succeeds, the branch is prepared */
     bool executing;
     bool binary;            /* the client accepts values that contain zero bytes */
     bool ended;             /* the newest statement ended the branch; `reply` says why */
@@ -44,8 +44,8 @@ struct branch_statements {
     bool finish_asked; /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
     uint8_t finish;    /* enum wire_finish_op */
     struct reply_to finish_origin;
-    /* `proving`: FINISH_PROOF is under way. `proved`: it succeeded, and `proof` in struct agent_branch is its
-     * result. */
+    /* `proving`: the resource is answering FINISH_PROOF. `proved`: it has answered, and agent_branch.proof
+     * holds the result. */
     bool proving, proved;
     struct reply_to proof_origin;
 };
@@ -60,9 +60,9 @@ struct branch_share {
 
 /* Each branch is in one of these lists. */
 enum branch_list {
-    BRANCHES_OPEN,   /* has not ended; in the order of entry */
-    BRANCHES_ENDED,  /* has ended without any statement here, so it is removed first; in the order of ending */
-    BRANCHES_SERVED, /* has ended after statements came here; in the order of ending */
+    BRANCHES_OPEN,   /* not ended yet; oldest first */
+    BRANCHES_ENDED,  /* ended without statements here; oldest first; removed before the next list */
+    BRANCHES_SERVED, /* ended after statements here; oldest first */
     BRANCHES_LISTS
 };
 
@@ -79,15 +79,15 @@ struct agent_branch {
     uint64_t seen_ms; /* when its state last changed, or a scan last saw it prepared */
     struct agent *agent;
     struct resource *resource;
-    struct branch_share *share;                   /* that of `resource` */
+    struct branch_share *share;                   /* points to resource->share */
     enum branch_list list;                        /* the list that it is in */
     struct agent_branch *prev, *next;             /* neighbours in that list */
     struct agent_branch *pause_prev, *pause_next; /* neighbours in share->paused */
     bool paused;
     enum agent_branch_state state;
-    enum verdict told;   /* the newest decision that a coordinator sent */
-    bool asked;          /* the coordinator knows of the branch, so the agent reports how it ends */
-    bool by_application; /* a direct branch, prepared on the application's own connection */
+    enum verdict verdict; /* the newest decision that a coordinator sent */
+    bool asked;           /* the coordinator knows of the branch, so the agent reports how it ends */
+    bool by_application;  /* a direct branch, prepared on the application's own connection */
     struct rm_work *work;
     uint64_t touched_ms; /* when the application was last active in it */
     uint64_t called_us;  /* when the resource was last asked about it */
@@ -96,8 +96,8 @@ struct agent_branch {
     unsigned backoff_ms;
     char *proof, *text; /* owned; may be NULL. `text` says why the branch ended as it did */
     char *label;        /* owned; the transaction's business name, for the log; may be NULL */
-    char *backend;      /* owned; NULL: must not be settled. See struct rm_look */
-    char *stuck;        /* owned; the reason that was reported last, so that only a new one is reported */
+    char *backend;      /* owned; the database session to end when settling (struct rm_look), or NULL */
+    char *stuck;        /* owned; the last reported reason for being stuck, to avoid repeating it */
     struct branch_statements *statements; /* owned; NULL: no application used the branch here */
 };
 
@@ -106,43 +106,43 @@ struct branches {
     struct agent_branch *lists[BRANCHES_LISTS];
     size_t n;
     size_t n_open;               /* branches that have not ended */
-    uint64_t first;              /* the number before that of the first entry */
+    uint64_t first;              /* entries are numbered from first + 1 */
     uint64_t entered, forgotten; /* numbers of the newest entry, and of the newest one that was removed */
 };
 
-/* `mark` is a random number. Entries are numbered from there, so that marks of another process are
- * recognised. */
+/* `mark` must be random. Entries are numbered from it, so the table can recognise marks from before a restart.
+ */
 void branches_init(struct branches *t, uint64_t mark);
 /* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
 uint64_t branches_mark(const struct branches *t);
 /* Whether this process gave out the mark, and not an earlier one. */
 bool branches_gave(const struct branches *t, uint64_t mark);
-/* Whether this process gave out the mark while `h` was in the table. If not, the mark may belong to an earlier
- * branch of the same name. */
-bool branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark);
-/* Whether this process gave out the mark, and still has every branch that was entered since then. If so, a
- * branch that is missing now was never there since. */
+/* Whether this process gave out the mark while `branch` was in the table. If not, the mark may belong to an
+ * earlier branch of the same name. */
+bool branches_knew(const struct branches *t, const struct agent_branch *branch, uint64_t mark);
+/* Whether this process gave out the mark, and still has every branch that was added since. If so, a branch that
+ * is missing from the table has not begun since the mark. */
 bool branches_remember(const struct branches *t, uint64_t mark);
-/* Frees all branches. Their works must have ended. */
+/* Frees all branches. The caller must have ended the `work` of each. */
 void branches_release(struct branches *t);
 struct agent_branch *branches_find(const struct branches *t, const struct txid *id, uint16_t number);
 /* Adds a branch in state NONE. `share` is its resource's. NULL: the table is full, or out of memory. */
 struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
                                   uint16_t number);
-/* Whether one more branch may be added for the coordinator alone. Such branches leave half of the resource's
- * share to applications. */
-bool branches_take_work(const struct branches *t, const struct branch_share *share);
+/* Whether the resource has room for one more branch that only the coordinator asks about. Recovery may use half
+ * of the resource's share, so that applications can still begin branches. */
+bool branches_may_take_work(const struct branches *t, const struct branch_share *share);
 /* Puts a branch into the list for its new state. Must be called before the next branch is added. */
-void branches_moved(struct branches *t, struct agent_branch *h);
-/* Nothing is under way for the branch until its next retry. Unless an application uses it, the table may
- * forget it until then. */
-void branches_pause(struct agent_branch *h);
-/* Something is under way for the branch again, so the table must keep it. */
-void branches_resume(struct agent_branch *h);
+void branches_moved(struct branches *t, struct agent_branch *branch);
+/* Marks the branch as idle until its next retry. A full table may then forget it, unless an application uses
+ * it. */
+void branches_pause(struct agent_branch *branch);
+/* Undoes branches_pause(), so the table keeps the branch. */
+void branches_resume(struct agent_branch *branch);
 /* Forgets the branches that ended before this time. */
 void branches_expire(struct branches *t, uint64_t before_ms);
-void branches_remove(struct branches *t, struct agent_branch *h);
+void branches_remove(struct branches *t, struct agent_branch *branch);
 /* Replaces an owned text by a copy of `text`. Both may be NULL; out of memory leaves NULL. */
-void branches_set(char **to, const char *text);
+void branches_set_text(char **to, const char *text);
 
 #endif

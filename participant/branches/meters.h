@@ -1,4 +1,4 @@
-/* meters: what the agent counts for its metrics. No decision depends on it. All zero is the start. */
+/* meters: the counters behind the agent's metrics. They start at zero, and no decision depends on them. */
 #ifndef ASSENT_METERS_H
 #define ASSENT_METERS_H
 
@@ -9,7 +9,7 @@ enum resource_fault { FAULT_OF_CONNECTION, FAULT_OF_DEFINITION, FAULT_OF_PHASE_T
 
 struct resource_meters {
     uint64_t retries;
-    int64_t failed_s[FAULT_KINDS]; /* wall clock; 0: never */
+    int64_t failed_s[FAULT_KINDS]; /* the Unix time of the last fault of each kind; 0: never */
 };
 
 struct agent_meters {
@@ -18,8 +18,8 @@ struct agent_meters {
 };
 
 void meters_note_fault(struct resource_meters *r, enum resource_fault kind);
-/* The resource has answered about this branch, whose state has not changed yet. */
-void meters_note_answer(struct agent_meters *a, struct resource_meters *r, const struct agent_branch *h,
+/* Counts and times the resource's answer about a branch. Call it before the branch changes its state. */
+void meters_note_answer(struct agent_meters *a, struct resource_meters *r, const struct agent_branch *branch,
                         enum rm_outcome outcome);
 
 #endif

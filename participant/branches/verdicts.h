@@ -1,6 +1,6 @@
 /* verdicts: remembers the decisions that coordinators have sent to this agent, and the branches that
- * applications have begun here. When it is full, the oldest ones go. After a restore from a backup the group's
- * own record may be incomplete; then an operator asks for these. Pure but for its memory. */
+ * applications have begun here. After a restore from a backup, the group's own record may be incomplete, and
+ * txadmin asks the agents for theirs. New entries replace the oldest ones. */
 #ifndef ASSENT_VERDICTS_H
 #define ASSENT_VERDICTS_H
 
@@ -11,12 +11,12 @@
 
 enum { VERDICTS_LIMIT = 1 << 17 /* entries of 24 bytes each; a new one replaces the oldest */ };
 
-struct verdict_told;
+struct verdict_entry;
 
-/* All zeros: nothing noted yet. */
+/* A zeroed struct is empty. */
 struct verdicts {
-    struct verdict_told *told; /* owned; a ring */
-    size_t n;                  /* number of all entries that were ever noted */
+    struct verdict_entry *ring; /* owned; a ring */
+    size_t n;                   /* number of all entries that were ever noted */
 };
 
 /* Notes a decision. Without memory for the ring, nothing is noted. */

@@ -32,7 +32,7 @@ struct tx_participant {
     uv_async_t wake; /* ends a wait after another thread has changed something */
     struct agent agent;
     struct security security;
-    struct agent_resource resource;
+    struct resource_config resource;
     char *coordinators, *name, *listen, *advertise; /* owned, and so is resource.name */
     struct service service;
     struct service_job *calling; /* the job whose callback is running */
@@ -72,11 +72,6 @@ static int participant_check_process(const tx_participant *p, struct tx_error *e
 }
 
 /* opening */
-
-static void participant_woken(uv_async_t *async)
-{
-    (void)async; /* only ends the wait */
-}
 
 static void participant_wake(void *arg)
 {
@@ -200,7 +195,7 @@ static int participant_open_loop(tx_participant *p, struct tx_error *e)
 {
     if (!participant_may_open_loop() || uv_loop_init(&p->loop) != 0)
         return err_set(e, TX_EIO, "out of file descriptors");
-    if (uv_async_init(&p->loop, &p->wake, participant_woken) == 0)
+    if (uv_async_init(&p->loop, &p->wake, NULL) == 0)
         return TX_OK;
     uv_loop_close(&p->loop);
     return err_set(e, TX_EIO, "out of file descriptors");
@@ -289,8 +284,8 @@ static void participant_call(tx_participant *p, struct service_job *job)
     }
 }
 
-/* Does nothing inside a callback, or while another thread runs one: that thread will do the rest. Nor does it
- * do anything after tx_participant_stop(). */
+/* Returns at once while a callback is running, because the thread that called it will run the remaining jobs.
+ * Also returns at once after tx_participant_stop(). */
 void tx_participant_dispatch(tx_participant *p)
 {
     struct service_job *job;
@@ -359,10 +354,11 @@ int tx_participant_start(tx_participant *p, struct tx_error *error)
     if (rc != TX_OK)
         return rc;
     if (p->threaded || p->stopping)
-        return err_set(error, TX_EINVAL, p->stopping ? "stopped already" : "started before");
+        return err_set(error, TX_EINVAL,
+                       p->stopping ? "the participant has been stopped" : "the participant is already started");
     rc = thread_start(&p->thread, participant_thread, p);
     p->threaded = rc == 0;
-    return rc == 0 ? TX_OK : err_set(error, TX_ENOMEM, "no thread: %s", strerror(rc));
+    return rc == 0 ? TX_OK : err_set(error, TX_ENOMEM, "cannot start a thread: %s", strerror(rc));
 }
 
 void tx_participant_stop(tx_participant *p)

@@ -65,7 +65,8 @@ uint64_t service_due_ms(const struct service *s)
     return due;
 }
 
-/* The program can't answer lists and delays in this way. So a mistaken call must not answer them. */
+/* Ignores answers to SERVICE_LIST and SERVICE_NOTHING jobs. The program cannot answer those later, so such a
+ * call is a mistake. */
 void service_answer(struct service *s, const char *branch, int answer, const char *text)
 {
     struct service_job *job = service_find(s, branch);

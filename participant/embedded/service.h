@@ -44,7 +44,7 @@ struct service_job {
     size_t n_found, found_cap;
     /* Turns the job's answer into that of the operation. */
     void (*done)(struct service_job *job);
-    struct rm *rm;
+    struct service_rm *rm;
     rm_answer_cb answer_cb; /* at most one of these four is set */
     rm_rows_cb rows_cb;
     rm_list_cb list_cb;
@@ -56,13 +56,13 @@ struct service_job {
 
 TAILQ_HEAD(service_jobs, service_job);
 
-/* What participant.c and the operations share; agent_resource.context points to it. All zeros, except for the
- * lists. */
+/* The job queues between the agent and the program; resource_config.context points to them. Initialise it with
+ * service_init(). */
 struct service {
     struct tx_participant_callbacks callbacks;
-    struct rm *rm;               /* NULL: not open */
+    struct service_rm *rm;       /* NULL: not open */
     struct service_jobs waiting; /* in the order of their arrival */
-    struct service_jobs running; /* the program has them, and may have answered them */
+    struct service_jobs running; /* handed to the program, which may have answered already */
     void (*wake)(void *arg);     /* called when a new job waits */
     void *wake_arg;
 };

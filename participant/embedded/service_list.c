@@ -13,10 +13,10 @@ static int compare_found(const void *a, const void *b)
     return strcmp(((const struct rm_found *)a)->gid, ((const struct rm_found *)b)->gid);
 }
 
-static void listed(struct service_job *job)
+static void service_listed(struct service_job *job)
 {
     struct rm_list list = {.n = -1};
-    struct rm *rm = job->rm;
+    struct service_rm *rm = job->rm;
     size_t from = 0;
 
     if (job->answer == TX_OK &&
@@ -41,7 +41,7 @@ static void listed(struct service_job *job)
 void service_rm_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg)
 {
-    struct service_job *job = service_must(rm, SERVICE_LIST, prefix, arg, listed);
+    struct service_job *job = service_queue((struct service_rm *)rm, SERVICE_LIST, prefix, arg, service_listed);
 
     job->list_cb = done;
     job->limit = limit;
@@ -50,22 +50,28 @@ void service_rm_list(struct rm *rm, const char *prefix, const char *after, unsig
 
 /* for the operator */
 
-static void inspected(struct service_job *job)
+/* Frees `o`. */
+static void service_answer_json(const struct service_job *job, cJSON *o)
 {
-    cJSON *o = cJSON_CreateObject();
-    char *json;
+    char *json = cJSON_PrintUnformatted(o);
 
-    cJSON_AddStringToObject(o, "gid", job->branch);
-    cJSON_AddBoolToObject(o, "prepared", job->answer == TX_OK && service_lists(job, job->branch));
-    json = cJSON_PrintUnformatted(o);
     job->json_cb(job->arg, json, json == NULL ? "out of memory" : NULL);
     cJSON_Delete(o);
     free(json);
 }
 
+static void inspected(struct service_job *job)
+{
+    cJSON *o = cJSON_CreateObject();
+
+    cJSON_AddStringToObject(o, "gid", job->branch);
+    cJSON_AddBoolToObject(o, "prepared", job->answer == TX_OK && service_lists(job, job->branch));
+    service_answer_json(job, o);
+}
+
 void service_rm_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
-    service_must(rm, SERVICE_LIST, gid, arg, inspected)->json_cb = done;
+    service_queue((struct service_rm *)rm, SERVICE_LIST, gid, arg, inspected)->json_cb = done;
 }
 
 static void diagnosed(struct service_job *job)
@@ -75,15 +81,15 @@ static void diagnosed(struct service_job *job)
 
 void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
 {
-    service_must(rm, SERVICE_NOTHING, prefix, arg, diagnosed)->json_cb = done;
+    service_queue((struct service_rm *)rm, SERVICE_NOTHING, prefix, arg, diagnosed)->json_cb = done;
 }
 
-/* Without a branch, the agent can test nothing but the program's list. */
+/* The test of a service only calls list_in_doubt, because the other callbacks need a branch. */
 static void tested(struct service_job *job)
 {
     cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
     bool ok = job->answer == TX_OK;
-    char text[64], *json;
+    char text[64];
 
     snprintf(text, sizeof text, "%zu branches in doubt", job->n_found);
     cJSON_AddItemToArray(cJSON_AddArrayToObject(o, "checks"), check);
@@ -92,10 +98,7 @@ static void tested(struct service_job *job)
     cJSON_AddStringToObject(check, "text", ok ? text : service_text(job));
     cJSON_AddStringToObject(check, "remedy",
                             ok ? "" : "see the service's own log: it cannot list its branches in doubt");
-    json = cJSON_PrintUnformatted(o);
-    job->json_cb(job->arg, json, json == NULL ? "out of memory" : NULL);
-    cJSON_Delete(o);
-    free(json);
+    service_answer_json(job, o);
 }
 
 void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
@@ -104,5 +107,5 @@ void service_rm_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 
     /* The part of the gid before the session: all branches of the group begin with it. */
     snprintf(group, sizeof group, "%.*s", (int)(sizeof GID_PREFIX - 1 + 17), gid);
-    service_must(rm, SERVICE_LIST, group, arg, tested)->json_cb = done;
+    service_queue((struct service_rm *)rm, SERVICE_LIST, group, arg, tested)->json_cb = done;
 }

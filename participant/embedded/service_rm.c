@@ -7,13 +7,13 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/embedded/service_inside.h"
 
-enum { SERVICE_AGAIN_MS = 1000 /* pause before a call that failed, but must succeed, is repeated */ };
+enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried */ };
 
 #define SERVICE_PROOF_PREFIX "branch="
 
 /* jobs */
 
-static struct service_job *job_new(struct rm *rm, enum service_op op, const char *branch, void *arg)
+static struct service_job *job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg)
 {
     struct service_job *job = calloc(1, sizeof *job);
 
@@ -34,27 +34,27 @@ static void job_put(struct service_job *job)
     s->wake(s->wake_arg);
 }
 
-struct service_job *service_must(struct rm *rm, enum service_op op, const char *branch, void *arg,
-                                 void (*done)(struct service_job *job))
+struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,
+                                  void (*done)(struct service_job *job))
 {
     struct service_job *job = job_new(rm, op, branch, arg);
 
     if (job == NULL)
-        memory_exhausted("an order");
+        memory_exhausted("a job for the service");
     job->done = done;
     job_put(job);
     return job;
 }
 
 /* Queues a job that ends with an rm_answer. */
-static void job_ask(struct rm *rm, enum service_op op, const char *branch, rm_answer_cb cb, void *arg,
+static void job_ask(struct service_rm *rm, enum service_op op, const char *branch, rm_answer_cb cb, void *arg,
                     void (*done)(struct service_job *job))
 {
-    service_must(rm, op, branch, arg, done)->answer_cb = cb;
+    service_queue(rm, op, branch, arg, done)->answer_cb = cb;
 }
 
-static void job_tell(const struct service_job *job, enum rm_outcome outcome, const char *text,
-                     const char *proof)
+static void job_report(const struct service_job *job, enum rm_outcome outcome, const char *text,
+                       const char *proof)
 {
     const struct rm_answer a = {.outcome = outcome, .text = text, .proof = proof};
 
@@ -67,9 +67,9 @@ const char *service_text(const struct service_job *job)
 }
 
 /* Repeats the same call after a pause. */
-static void job_again(const struct service_job *job)
+static void job_retry(const struct service_job *job)
 {
-    struct service_job *again = service_must(job->rm, job->op, job->branch, job->arg, job->done);
+    struct service_job *again = service_queue(job->rm, job->op, job->branch, job->arg, job->done);
 
     again->answer_cb = job->answer_cb;
     again->not_before_ms = uv_now(job->rm->options.loop) + SERVICE_AGAIN_MS;
@@ -89,28 +89,23 @@ bool service_lists(const struct service_job *job, const char *branch)
 /* The program has listed its prepared branches. From now on the agent can recognise duplicate requests. */
 static void first_listed(struct service_job *job)
 {
-    struct rm *rm = job->rm;
+    struct service_rm *rm = job->rm;
 
     if (job->answer == TX_OK &&
         service_seen_take(&rm->seen, job->branch, job->found, job->n_found, uv_now(rm->options.loop))) {
         rm->options.status(rm->options.arg, true, NULL);
         return;
     }
-    if (!rm->told)
+    if (!rm->has_reported_failure)
         rm->options.status(rm->options.arg, false,
                            "its list_in_doubt has failed, and the service accepts no work until that succeeds");
-    rm->told = true;
-    job_again(job);
-}
-
-static void rm_unused(uv_async_t *async)
-{
-    (void)async;
+    rm->has_reported_failure = true;
+    job_retry(job);
 }
 
 static int rm_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
-    struct rm *rm = calloc(1, sizeof *rm);
+    struct service_rm *rm = calloc(1, sizeof *rm);
 
     if (rm == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
@@ -118,19 +113,19 @@ static int rm_open(struct rm **out, const struct rm_options *options, struct tx_
     rm->service = options->context;
     LIST_INIT(&rm->works);
     rm->async.data = rm;
-    if (uv_async_init(options->loop, &rm->async, rm_unused) != 0) {
+    if (uv_async_init(options->loop, &rm->async, NULL) != 0) {
         free(rm);
         return err_set(e, TX_EIO, "out of file descriptors");
     }
     rm->service->rm = rm;
-    service_must(rm, SERVICE_LIST, GID_PREFIX, NULL, first_listed);
-    *out = rm;
+    service_queue(rm, SERVICE_LIST, GID_PREFIX, NULL, first_listed);
+    *out = (struct rm *)rm;
     return TX_OK;
 }
 
 static void rm_closed(uv_handle_t *handle)
 {
-    struct rm *rm = handle->data;
+    struct service_rm *rm = handle->data;
 
     rm->closed(rm->closed_arg);
     service_seen_release(&rm->seen);
@@ -138,7 +133,7 @@ static void rm_closed(uv_handle_t *handle)
 }
 
 /* Whether the program is already preparing, committing or rolling back this work. */
-static bool work_is_ending(const struct rm_work *w)
+static bool work_is_ending(const struct service_work *w)
 {
     const struct service_job *job = service_find(w->rm->service, w->branch);
 
@@ -149,11 +144,11 @@ static bool work_is_ending(const struct rm_work *w)
 /* Unfinished work is lost with this process, so the program must roll it back while it can still be called. But
  * it keeps the branches that it lists as prepared, since the coordinators' log may say that they are
  * committed. */
-static void works_roll_back(struct rm *rm)
+static void works_roll_back(struct service_rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;
     struct service_job *list = job_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
-    struct rm_work *w;
+    struct service_work *w;
 
     if (list != NULL && service_call(rm->service, list) == TX_OK) {
         LIST_FOREACH(w, &rm->works, link)
@@ -174,7 +169,7 @@ static void job_end(const struct service_job *job)
     const struct rm_list list = {.n = -1};
 
     if (job->answer_cb != NULL)
-        job_tell(job, RM_UNKNOWN, text, NULL);
+        job_report(job, RM_UNKNOWN, text, NULL);
     if (job->rows_cb != NULL)
         job->rows_cb(job->arg, &rows, true);
     if (job->list_cb != NULL)
@@ -194,9 +189,10 @@ static void jobs_end(struct service_jobs *jobs)
     }
 }
 
-static void rm_close(struct rm *rm, void (*closed)(void *arg), void *arg)
+static void rm_close(struct rm *handle, void (*closed)(void *arg), void *arg)
 {
-    struct rm_work *w;
+    struct service_rm *rm = (struct service_rm *)handle;
+    struct service_work *w;
 
     rm->closed = closed;
     rm->closed_arg = arg;
@@ -214,8 +210,10 @@ static void rm_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 
 /* a branch's work */
 
-static int rm_admit(struct rm *rm, const char *gid, struct tx_error *e)
+static int rm_admit(struct rm *handle, const char *gid, struct tx_error *e)
 {
+    struct service_rm *rm = (struct service_rm *)handle;
+
     if (!rm->seen.complete)
         return err_set(e, TX_EUNREACHABLE, "the service has not reported yet what it has prepared");
     if (service_seen_has(&rm->seen, gid))
@@ -223,10 +221,11 @@ static int rm_admit(struct rm *rm, const char *gid, struct tx_error *e)
     return TX_OK;
 }
 
-static struct rm_work *work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
+static struct rm_work *work_begin(struct rm *handle, const char *gid, void (*lost)(void *arg, const char *why),
                                   void *arg)
 {
-    struct rm_work *w = calloc(1, sizeof *w);
+    struct service_rm *rm = (struct service_rm *)handle;
+    struct service_work *w = calloc(1, sizeof *w);
 
     (void)lost; /* there is no connection that could break */
     (void)arg;
@@ -235,20 +234,22 @@ static struct rm_work *work_begin(struct rm *rm, const char *gid, void (*lost)(v
     w->rm = rm;
     snprintf(w->branch, sizeof w->branch, "%s", gid);
     LIST_INSERT_HEAD(&rm->works, w, link);
-    return w;
+    return (struct rm_work *)w;
 }
 
-static void work_end(struct rm_work *w)
+static void work_end(struct rm_work *handle)
 {
+    struct service_work *w = (struct service_work *)handle;
+
     if (w->rm != NULL)
         LIST_REMOVE(w, link);
     free(w);
 }
 
-/* NULL: nobody works in this branch. */
-static struct rm_work *find_work(const struct rm *rm, const char *branch)
+/* Returns NULL if the branch has no work here. */
+static struct service_work *find_work(const struct service_rm *rm, const char *branch)
 {
-    struct rm_work *w;
+    struct service_work *w;
 
     LIST_FOREACH(w, &rm->works, link)
     {
@@ -293,9 +294,10 @@ static bool exec_copy(struct service_job *job, const struct rm_statement *s)
     return true;
 }
 
-static int work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
+static int work_exec(struct rm_work *handle, const struct rm_statement *s, rm_rows_cb done, void *arg,
                      struct tx_error *e)
 {
+    struct service_work *w = (struct service_work *)handle;
     struct service_job *job;
 
     if (w->rm->service->callbacks.exec == NULL)
@@ -315,16 +317,16 @@ static int work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb
 static void prepare_done(struct service_job *job)
 {
     if (job->answer == TX_OK)
-        job_tell(job, RM_DONE, NULL, NULL);
+        job_report(job, RM_DONE, NULL, NULL);
     else if (job->answer == TX_PARTICIPANT_READ_ONLY)
-        job_tell(job, RM_READ_ONLY, NULL, NULL);
+        job_report(job, RM_READ_ONLY, NULL, NULL);
     else
-        job_tell(job, RM_REFUSED, service_text(job), NULL);
+        job_report(job, RM_REFUSED, service_text(job), NULL);
 }
 
 static void work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
 {
-    job_ask(w->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
+    job_ask(((struct service_work *)w)->rm, SERVICE_PREPARE, gid, done, arg, prepare_done);
 }
 
 static void proved(struct service_job *job)
@@ -332,11 +334,13 @@ static void proved(struct service_job *job)
     char proof[PROOF_LIMIT + 1];
 
     snprintf(proof, sizeof proof, SERVICE_PROOF_PREFIX "%s", job->branch);
-    job_tell(job, RM_DONE, NULL, proof);
+    job_report(job, RM_DONE, NULL, proof);
 }
 
-static void work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
+static void work_prove(struct rm_work *handle, rm_answer_cb done, void *arg)
 {
+    struct service_work *w = (struct service_work *)handle;
+
     job_ask(w->rm, SERVICE_NOTHING, w->branch, done, arg, proved);
 }
 
@@ -344,13 +348,13 @@ static void work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
 static void commit_done(struct service_job *job)
 {
     if (job->answer == TX_OK)
-        job_tell(job, RM_DONE, NULL, NULL);
+        job_report(job, RM_DONE, NULL, NULL);
     else if (job->answer == TX_ENOTFOUND)
-        job_tell(job, RM_HAZARD, "the service knows nothing of this branch", NULL);
+        job_report(job, RM_HAZARD, "the service knows nothing of this branch", NULL);
     else if (job->answer == TX_EHEURISTIC)
-        job_tell(job, RM_HEURISTIC_ROLLBACK, "the service has rolled it back by itself", NULL);
+        job_report(job, RM_HEURISTIC_ROLLBACK, "the service has rolled it back by itself", NULL);
     else
-        job_tell(job, RM_FAILED, service_text(job), NULL);
+        job_report(job, RM_FAILED, service_text(job), NULL);
 }
 
 /* Repeats the commit until the program has done it. The coordinator doesn't know of this branch, so otherwise
@@ -358,32 +362,34 @@ static void commit_done(struct service_job *job)
 static void one_phase_committed(struct service_job *job)
 {
     if (job->answer == TX_OK)
-        job_tell(job, RM_DONE, NULL, NULL);
+        job_report(job, RM_DONE, NULL, NULL);
     else if (job->answer == TX_ENOTFOUND || job->answer == TX_EHEURISTIC)
-        job_tell(job, RM_UNKNOWN, service_text(job), NULL);
+        job_report(job, RM_UNKNOWN, service_text(job), NULL);
     else
-        job_again(job);
+        job_retry(job);
 }
 
 /* A program can't commit without preparing. If it dies between the two, a scan finds the branch in doubt. As
  * there is no decision about it, it is then rolled back. */
 static void one_phase_prepared(struct service_job *job)
 {
-    struct rm_work *w = find_work(job->rm, job->branch);
+    struct service_work *w = find_work(job->rm, job->branch);
 
     if (job->answer == TX_OK) {
         if (w != NULL)
             w->prepared = true;
         job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, one_phase_committed);
     } else if (job->answer == TX_PARTICIPANT_READ_ONLY) {
-        job_tell(job, RM_DONE, NULL, NULL);
+        job_report(job, RM_DONE, NULL, NULL);
     } else {
-        job_tell(job, RM_REFUSED, service_text(job), NULL);
+        job_report(job, RM_REFUSED, service_text(job), NULL);
     }
 }
 
-static void work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
+static void work_one_phase(struct rm_work *handle, rm_answer_cb done, void *arg)
 {
+    struct service_work *w = (struct service_work *)handle;
+
     job_ask(w->rm, SERVICE_PREPARE, w->branch, done, arg, one_phase_prepared);
 }
 
@@ -391,14 +397,14 @@ static void work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
 static void abandoned(struct service_job *job)
 {
     if (job->answer == TX_OK)
-        job_tell(job, RM_DONE, NULL, NULL);
+        job_report(job, RM_DONE, NULL, NULL);
     else if (job->answer == TX_EHEURISTIC)
-        job_tell(job, RM_HEURISTIC_COMMIT,
-                 "the service says that it is committed: a request was duplicated, or somebody "
-                 "committed it by hand",
-                 NULL);
+        job_report(job, RM_HEURISTIC_COMMIT,
+                   "the service says that it is committed: a request was duplicated, or somebody "
+                   "committed it by hand",
+                   NULL);
     else
-        job_again(job);
+        job_retry(job);
 }
 
 /* The program knows work only by its name. If a branch of this name is prepared, the work was a duplicate, and
@@ -406,15 +412,17 @@ static void abandoned(struct service_job *job)
 static void abandon_listed(struct service_job *job)
 {
     if (job->answer != TX_OK)
-        job_again(job);
+        job_retry(job);
     else if (service_lists(job, job->branch))
-        job_tell(job, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
+        job_report(job, RM_UNKNOWN, "the branch is prepared; this request is a duplicate", NULL);
     else
         job_ask(job->rm, SERVICE_ROLLBACK, job->branch, job->answer_cb, job->arg, abandoned);
 }
 
-static void work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
+static void work_abandon(struct rm_work *handle, rm_answer_cb done, void *arg)
 {
+    struct service_work *w = (struct service_work *)handle;
+
     job_ask(w->rm, SERVICE_LIST, w->branch, done, arg, abandon_listed);
 }
 
@@ -423,71 +431,73 @@ static void work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
 static void looked(struct service_job *job)
 {
     if (job->answer != TX_OK)
-        job_tell(job, RM_UNKNOWN, service_text(job), NULL);
+        job_report(job, RM_UNKNOWN, service_text(job), NULL);
     else
-        job_tell(job, service_lists(job, job->branch) ? RM_DONE : RM_NOT_FOUND, NULL, NULL);
+        job_report(job, service_lists(job, job->branch) ? RM_DONE : RM_NOT_FOUND, NULL, NULL);
 }
 
 static void looked_to_settle(struct service_job *job)
 {
     if (job->answer == TX_OK && !service_lists(job, job->branch))
-        job_tell(job, RM_FAILED, "not prepared, and a service cannot rule out that it will be", NULL);
+        job_report(job, RM_FAILED, "not prepared, and a service cannot rule out that it will be", NULL);
     else
         looked(job);
 }
 
-static void rm_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
+static void service_rm_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    job_ask(rm, SERVICE_LIST, l->gid, done, arg, l->backend == NULL ? looked : looked_to_settle);
+    job_ask((struct service_rm *)rm, SERVICE_LIST, l->gid, done, arg,
+            l->backend == NULL ? looked : looked_to_settle);
 }
 
 static void rm_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
 {
-    job_ask(rm, SERVICE_COMMIT, f->gid, done, arg, commit_done);
+    job_ask((struct service_rm *)rm, SERVICE_COMMIT, f->gid, done, arg, commit_done);
 }
 
 static void rolled_back(struct service_job *job)
 {
     if (job->answer == TX_OK)
-        job_tell(job, RM_DONE, NULL, NULL);
+        job_report(job, RM_DONE, NULL, NULL);
     else if (job->answer == TX_EHEURISTIC)
-        job_tell(job, RM_HEURISTIC_COMMIT, "the service has committed it by itself", NULL);
+        job_report(job, RM_HEURISTIC_COMMIT, "the service has committed it by itself", NULL);
     else
-        job_tell(job, RM_FAILED, service_text(job), NULL);
+        job_report(job, RM_FAILED, service_text(job), NULL);
 }
 
 static void rm_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
 {
-    job_ask(rm, SERVICE_ROLLBACK, f->gid, done, arg, rolled_back);
+    job_ask((struct service_rm *)rm, SERVICE_ROLLBACK, f->gid, done, arg, rolled_back);
 }
 
 /* Programs remember the branches that they have committed (libtx_participant.h). So if the program doesn't know
  * a branch, and nobody works in it, it was rolled back. */
-static void status_known(struct service_job *job)
+static void service_status_done(struct service_job *job)
 {
     if (job->answer == TX_OK)
-        job_tell(job, RM_DONE, NULL, NULL);
+        job_report(job, RM_DONE, NULL, NULL);
     else if (job->answer == TX_ENOTFOUND || job->answer == TX_EHEURISTIC)
-        job_tell(job, RM_REFUSED, "the service has rolled the branch back", NULL);
+        job_report(job, RM_REFUSED, "the service has rolled the branch back", NULL);
     else
-        job_tell(job, RM_UNKNOWN, service_text(job), NULL);
+        job_report(job, RM_UNKNOWN, service_text(job), NULL);
 }
 
 static void status_listed(struct service_job *job)
 {
     if (job->answer != TX_OK || service_lists(job, job->branch) || find_work(job->rm, job->branch) != NULL)
-        job_tell(job, RM_UNKNOWN, "not over yet", NULL);
+        job_report(job, RM_UNKNOWN, "not over yet", NULL);
     else
-        job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, status_known);
+        job_ask(job->rm, SERVICE_COMMIT, job->branch, job->answer_cb, job->arg, service_status_done);
 }
 
-static void status_tells_nothing(struct service_job *job)
+static void status_without_proof(struct service_job *job)
 {
-    job_tell(job, RM_HAZARD, "the proof names no branch of this service", NULL);
+    job_report(job, RM_HAZARD, "the proof names no branch of this service", NULL);
 }
 
-static void rm_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
+static void rm_status(struct rm *handle, const char *proof, rm_answer_cb done, void *arg)
 {
+    struct service_rm *rm = (struct service_rm *)handle;
     size_t n = strlen(SERVICE_PROOF_PREFIX);
     struct txid id;
     unsigned number;
@@ -495,7 +505,7 @@ static void rm_status(struct rm *rm, const char *proof, rm_answer_cb done, void 
     if (strncmp(proof, SERVICE_PROOF_PREFIX, n) == 0 && gid_parse(proof + n, &id, &number))
         job_ask(rm, SERVICE_LIST, proof + n, done, arg, status_listed);
     else
-        job_ask(rm, SERVICE_NOTHING, "", done, arg, status_tells_nothing);
+        job_ask(rm, SERVICE_NOTHING, "", done, arg, status_without_proof);
 }
 
 const struct rm_ops service_ops = {
@@ -511,7 +521,7 @@ const struct rm_ops service_ops = {
     .one_phase = work_one_phase,
     .abandon = work_abandon,
     .end = work_end,
-    .look = rm_look,
+    .look = service_rm_look,
     .commit = rm_commit,
     .rollback = rm_rollback,
     .status = rm_status,

@@ -15,7 +15,7 @@ struct seen_branch {
     UT_hash_handle hh;
     char gid[GID_SIZE];
     uint64_t since_ms;
-    bool listed; /* is on the list that is being taken */
+    bool listed; /* appears in the list that service_seen_take() is processing */
 };
 
 static struct seen_branch *seen_find(const struct service_seen *s, const char *gid)

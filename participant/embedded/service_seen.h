@@ -1,9 +1,9 @@
-/* service_seen: remembers which branches the program has listed as prepared, and when it listed each one first.
+/* service_seen: remembers which branches the program has listed as prepared, and since when, in the loop's
+ * time.
  *
- * This has two uses. No request may begin a branch with the name of a prepared one, because whatever ends the
- * new work would also end the prepared branch. And if a program doesn't know the age of its branches and always
- * reports 0, the agent still knows for how long it has listed them. All times are the loop's.
- */
+ * This has two uses. The agent refuses to begin a branch with the name of a prepared one, because rolling back
+ * the new work would also roll back the prepared branch. And it can estimate a branch's age if the program
+ * always reports 0. */
 #ifndef LIBTX_SERVICE_SEEN_H
 #define LIBTX_SERVICE_SEEN_H
 
@@ -15,10 +15,10 @@
 
 struct seen_branch;
 
-/* All zeros: nothing listed yet. */
+/* A zeroed struct is empty. */
 struct service_seen {
     struct seen_branch *branches;
-    bool complete; /* a list has been taken; before that, nothing is known */
+    bool complete; /* the program has delivered at least one complete list */
 };
 
 /* Takes the complete list of prepared branches whose names begin with `prefix`, and forgets all others with

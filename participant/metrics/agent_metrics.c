@@ -7,7 +7,8 @@
 
 #include "libtx/shared/daemon/http/scrape.h"
 
-/* NULL: the agent is ready. One resource that is down does not keep it from serving the others. */
+/* Returns why the agent is not ready, or NULL if it is. A resource that is down does not count, since the agent
+ * still serves the others. */
 static const char *agent_why_unready(const struct agent *a)
 {
     if (a->stopping)

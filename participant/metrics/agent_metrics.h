@@ -6,7 +6,7 @@
 #include "libtx/shared/daemon/http/http.h"
 #include "participant/agent/agent.h"
 
-/* A server's places for prepared transactions, from the newest answer to rm_ops.slots(). */
+/* A server's slots for prepared transactions, from the last answer to rm_ops.slots(). */
 struct prepared_slots {
     bool is_asking;
     double used, limit; /* NAN: unknown */

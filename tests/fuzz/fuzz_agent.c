@@ -411,8 +411,8 @@ static void begin(uv_loop_t *loop)
 {
     static const struct fuzz_net_ops net = {.sent = on_sent, .replied = on_replied};
     static const struct security security; /* proofs are not this target's */
-    static const struct agent_resource served[] = {{.name = "a", .ops = &fuzz_rm_ops, .settings = "good"},
-                                                   {.name = "b"}};
+    static const struct resource_config served[] = {{.name = "a", .ops = &fuzz_rm_ops, .settings = "good"},
+                                                    {.name = "b"}};
     const struct agent_options options = {.name = "agent",
                                           .coordinators = "tcp://c:1,tcp://d:1",
                                           .listen = here,

@@ -364,7 +364,7 @@ void agent_main(void *arg)
     uv_loop_t *loop = calloc(1, sizeof *loop);
     struct agent *a = calloc(1, sizeof *a);
     char settings[8], listen[ADDRESS_LIMIT];
-    struct agent_resource resource = {.ops = &sim_ops, .settings = settings};
+    struct resource_config resource = {.ops = &sim_ops, .settings = settings};
     const struct security security = {.insecure = true};
     struct agent_options options = {.name = p->name,
                                     .coordinators = world_coordinators(),

@@ -298,7 +298,7 @@ static void stopped(void *arg)
 
 static void assert_situation(const struct situation *s)
 {
-    static const struct agent_resource bank = {.name = "bank", .ops = &ops};
+    static const struct resource_config bank = {.name = "bank", .ops = &ops};
     const struct agent_options options = {.name = "agent",
                                           .coordinators = "tcp://127.0.0.1:1",
                                           .connections = 4,

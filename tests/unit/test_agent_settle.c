@@ -376,7 +376,7 @@ static void many_reports_at_once(void **state)
 
 static int set_up(void **state)
 {
-    static const struct agent_resource resource = {.name = "bank", .ops = &fake_ops};
+    static const struct resource_config resource = {.name = "bank", .ops = &fake_ops};
     struct agent_options options = {.name = "agent_a", .n_resources = 1, .resources = &resource};
     struct tx_error e;
 

@@ -150,11 +150,11 @@ static void test_recovery_leaves_room_to_applications(void **state)
     unsigned n = 0;
 
     (void)state;
-    for (; branches_take_work(&agent.branches, &share) && n < FAR_TOO_MANY; n++)
+    for (; branches_may_take_work(&agent.branches, &share) && n < FAR_TOO_MANY; n++)
         assert_non_null(add_number(&share, n));
     assert_in_range(n, ROOM / 8, ROOM / 2);
     branches_pause(branches_find(&agent.branches, &(struct txid){7, 2, 0, 5}, 1));
-    assert_true(branches_take_work(&agent.branches, &share));
+    assert_true(branches_may_take_work(&agent.branches, &share));
     assert_in_range(fill(&share, n, NULL), n / 4, n);
 }
 

@@ -139,20 +139,20 @@ static void refusals_are_counted_where_there_are_many(void **state)
 
     (void)state;
     log_divert(note_line, NULL);
-    denials_tell(&d, 5000, &what);
+    denial_log(&d, 5000, &what);
     assert_int_equal(lines.n, 1);
     assert_non_null(strstr(lines.last,
                            " audit event=audit name=shop key=AQAAAAAA act=exec resource=bank outcome=denied "
                            "error=\"for a reason\""));
     for (int i = 0; i < 100; i++)
-        denials_tell(&d, 5500, &what);
+        denial_log(&d, 5500, &what);
     assert_in_range(lines.n, 2, 5);
     lines.n = 0;
-    denials_tell(&d, 6100, &stranger);
+    denial_log(&d, 6100, &stranger);
     assert_int_equal(lines.n, 1);
     assert_non_null(strstr(lines.last, "name=unknown key=AgAAAAAA act=handshake resource=none outcome=denied "
                                        "left_out=96 error="));
-    denials_tell(&d, 6200, &stranger);
+    denial_log(&d, 6200, &stranger);
     assert_null(strstr(lines.last, "left_out"));
     log_divert(NULL, NULL);
 }

@@ -126,7 +126,7 @@ static void a_bad_file_is_refused(void **state)
     assert_refused("@debit = SELECT 1\n", "is no name");
     assert_refused("= SELECT 1\n", "is no name");
     assert_refused("debit =   \n", "debit has no SQL");
-    assert_refused("debit = SELECT 1\n\ndebit = SELECT 2\n", ":3: debit is there twice");
+    assert_refused("debit = SELECT 1\n\ndebit = SELECT 2\n", ":3: debit is defined twice");
     assert_refused("# nothing\n", "has no statement");
     assert_int_equal(named_load(&t, "/nonexistent/statements", &e), TX_EIO);
     assert_non_null(strstr(e.msg, "any, or none"));

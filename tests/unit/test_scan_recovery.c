@@ -37,7 +37,7 @@ static void turn_after(unsigned ms)
 static void answer_after(unsigned ms, uint32_t in_doubt)
 {
     now_ms += ms;
-    agent.tell_resources = false;
+    agent.must_report_resources = false;
     listed(bank, &(struct rm_list){.total = in_doubt, .in_doubt = in_doubt, .oldest_ms = in_doubt ? 9000 : 0});
 }
 
@@ -64,7 +64,7 @@ static void test_progress_from_begin_to_end(void **state)
 {
     (void)state;
     begin_recovery();
-    assert_true(agent.tell_resources);
+    assert_true(agent.must_report_resources);
     assert_int_equal(bank->scan.in_doubt, 900);
     assert_int_equal(bank->scan.oldest_ms, 9000);
     assert_false(bank->scan.clear);
@@ -93,9 +93,9 @@ static void test_a_stuck_recovery_is_left_to_the_scans(void **state)
     recovery_seen(bank, 950, 1);
     assert_happened("[recovery state=runs in_doubt=950 resolved=0 remaining=950 rate=0 oldest_ms=1] ");
     now_ms += 5000;
-    agent.tell_resources = false;
+    agent.must_report_resources = false;
     recovery_seen(bank, 900, 1);
-    assert_true(agent.tell_resources);
+    assert_true(agent.must_report_resources);
     assert_happened("[recovery state=runs in_doubt=950 resolved=50 remaining=900 rate=10 oldest_ms=1] ");
 }
 
@@ -120,7 +120,7 @@ static void test_a_failed_scan_is_repeated_soon(void **state)
     assert_true(bank->scan.all);
     assert_looks_after(1000, "page() ");
     answer_after(0, 0);
-    assert_false(bank->scan.all || agent.tell_resources);
+    assert_false(bank->scan.all || agent.must_report_resources);
     assert_true(bank->scan.clear);
     assert_looks_after(SCAN_INTERVAL_MS, "page() ");
     assert_false(bank->scan.clear);

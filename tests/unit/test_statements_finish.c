@@ -246,7 +246,7 @@ static void test_a_silent_resource_leaves_questions_to_others(void **state)
     }
     ask(FINISH_STATUS, "x1");
     ask_at("shop", 1, FINISH_STATUS, "x1");
-    assert_happened("error(too many such questions at once) status ");
+    assert_happened("error(too many outcomes are being looked up; try again later) status ");
     while (n_waiting > 0)
         answer(RM_DONE, NULL, NULL);
     assert_int_equal(s->asking + bank->asked + shop->asked, 0);
