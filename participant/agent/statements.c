@@ -56,7 +56,7 @@ static void statements_expire(uv_timer_t *timer)
         uv_timer_stop(timer);
 }
 
-static void statements_send_part(struct statements *s, const struct reply_to *to, const struct wire_part *part)
+void statements_send_part(struct statements *s, const struct reply_to *to, const struct wire_part *part)
 {
     if (!uv_is_active((uv_handle_t *)&s->expiry))
         uv_timer_start(&s->expiry, statements_expire, EXPIRY_MS, EXPIRY_MS);
@@ -73,7 +73,7 @@ void statements_error(struct statements *s, const struct reply_to *to, int code,
     statements_send(s, to, &m);
 }
 
-static void statements_rows_error(struct statements *s, const struct reply_to *to, int code, const char *text)
+void statements_rows_error(struct statements *s, const struct reply_to *to, int code, const char *text)
 {
     struct wire_message m = {.type = WIRE_ROWS, .rows = {.code = code, .text = text}};
 
@@ -191,8 +191,7 @@ static void statements_executed(void *arg, const struct wire_rows *rows, bool lo
         agent_event(branch, ON_WORK_PREPARE);
 }
 
-/* Answers a duplicate of the newest statement, without executing it again. */
-static void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from)
+void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from)
 {
     struct branch_statements *b = branch->statements;
 
@@ -206,10 +205,7 @@ static void statements_repeat(struct statements *s, struct agent_branch *branch,
             "the statement was executed, and the agent had no room to keep its lost reply; roll back");
 }
 
-/* Whether this is a duplicate of the newest statement, sent again because its reply was lost. This can also
- * happen after the branch has left ACTIVE: the last statement prepared it, or the statement itself ended it,
- * and the reply says why. */
-static bool statements_is_repeated(const struct agent_branch *branch, uint32_t number)
+bool statements_is_repeated(const struct agent_branch *branch, uint32_t number)
 {
     const struct branch_statements *b = branch->statements;
 
@@ -371,7 +367,7 @@ int statements_admit(const struct statements *s, const struct txid *id, struct t
     return TX_OK;
 }
 
-static void statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from)
+void statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from)
 {
     struct tx_error e = {0};
     const char *sql = named_resolve(s->agent->options.named, x->statement, &e);
@@ -453,194 +449,4 @@ bool statements_complete(const struct agent_branch *branch, const char *proof)
         return false;
     return strncmp(rest, mark, sizeof mark - 1) != 0 ||
            branches_knew(&branch->agent->branches, branch, strtoull(rest + sizeof mark - 1, NULL, 10));
-}
-
-/* the channel */
-
-/* Only clients may connect. When a client is removed, its connections are closed, too. So each message comes
- * from a client in the table. */
-static bool statements_accept(void *ctx, const uint8_t key[KEY_SIZE])
-{
-    const struct statements *s = ctx;
-
-    return clients_name(&s->agent->clients, key) != NULL;
-}
-
-static bool statements_stranger(void *ctx, const uint8_t key[KEY_SIZE])
-{
-    struct statements *s = ctx;
-
-    s->who = NULL;
-    s->key = key;
-    statements_denied(s, "handshake", NULL,
-                      "this key is not a client's; an operator can add it: txadmin key add");
-    s->key = NULL;
-    return true;
-}
-
-static void statements_malformed(struct statements *s, const char *why)
-{
-    if (!log_share_take(&s->malformed, agent_now(s->agent)))
-        return;
-    log_line(LOG_WARN, "refused", "from=application left_out=%u error=\"%s\"", s->malformed.left_out, why);
-    s->malformed.left_out = 0;
-}
-
-static void statements_message(struct statements *s, const struct channel_message *in)
-{
-    struct wire_message m;
-    struct tx_error e = {0};
-
-    if (wire_decode(&m, in->data, in->len, s->scratch, &e) != TX_OK) {
-        if (!wire_is_newer(in->data, in->len))
-            statements_malformed(s, e.msg);
-        statements_error(s, &in->origin, TX_EPROTO, e.msg);
-    } else if (m.type == WIRE_EXEC || m.type == WIRE_EXEC_BINARY) {
-        s->binary = m.type == WIRE_EXEC_BINARY;
-        statements_exec(s, &m.exec, &in->origin);
-    } else if (m.type == WIRE_FINISH) {
-        statements_finish(s, &m.finish, &in->origin);
-    } else {
-        statements_error(s, &in->origin, TX_EPROTO,
-                         "an agent takes statements; send this request to a coordinator");
-    }
-}
-
-/* Executes a statement whose parts have all arrived, or repeats its reply. Returns false if parts are missing.
- */
-static bool statements_run(struct statements *s, const char *owner, const struct part_key *key,
-                           const struct reply_to *from)
-{
-    struct channel_message whole = {
-        .data = depot_take(&s->depot, owner, key), .len = key->total, .origin = *from};
-    struct agent_branch *branch;
-
-    if (whole.data != NULL) {
-        statements_message(s, &whole);
-        free(whole.data);
-        return true;
-    }
-    branch = branches_find(&s->agent->branches, &key->id, key->branch);
-    if (branch == NULL || statements_check_owner(s, branch, NULL) != TX_OK ||
-        !statements_is_repeated(branch, key->number))
-        return false;
-    branch->touched_ms = agent_now(s->agent);
-    statements_repeat(s, branch, from);
-    return true;
-}
-
-static void statements_part(struct statements *s, struct wire_part *p, const struct reply_to *from)
-{
-    const char *owner = s->who != NULL ? s->who : "";
-    uint64_t now = agent_now(s->agent);
-
-    if (p->kind == PART_PUT || (p->kind == PART_RUN && !statements_run(s, owner, &p->key, from))) {
-        *p = depot_put(&s->depot, owner, p, now);
-        statements_send_part(s, from, p);
-    } else if (p->kind == PART_GET && depot_get(&s->depot, owner, p, now)) {
-        statements_send_part(s, from, p);
-    } else if (p->kind == PART_GET) {
-        statements_rows_error(s, from, TX_EREFUSED,
-                              "the statement was executed, but the agent no longer has its rows: it was "
-                              "restarted, or the connection was down for too long; roll back");
-    } else if (p->kind == PART_DROP) {
-        depot_drop(&s->depot, owner, &p->key);
-    }
-}
-
-/* Reads requests, but returns to the loop after each part of a large message. Otherwise a fast client could
- * keep the agent from serving the databases. */
-static void statements_readable(uv_poll_t *handle, int status, int events)
-{
-    struct statements *s = handle->data;
-    struct channel_message in;
-    struct wire_part part;
-    bool is_part = false;
-
-    (void)status;
-    (void)events;
-    while (!is_part && s->listening && channel_receive(&s->channel, &in) == 1) {
-        s->key = in.key;
-        s->who = in.key != NULL ? clients_name(&s->agent->clients, in.key) : NULL;
-        if (in.key == NULL || s->who != NULL) {
-            in.origin.version = wire_answer_version(in.data, in.len);
-            is_part = part_decode(&part, in.data, in.len);
-            if (is_part)
-                statements_part(s, &part, &in.origin);
-            else
-                statements_message(s, &in);
-        }
-        s->key = NULL;
-        s->who = NULL;
-        channel_release(&in);
-    }
-}
-
-void statements_begin(struct statements *s)
-{
-    if (s->listening)
-        uv_poll_start(&s->poll, UV_READABLE, statements_readable);
-}
-
-void statements_drop(struct statements *s, const uint8_t key[KEY_SIZE])
-{
-    if (s->listening)
-        channel_drop(&s->channel, key);
-}
-
-static const struct channel_security *statements_security(struct statements *s)
-{
-    const struct security *own = s->agent->options.security;
-
-    if (own == NULL || own->insecure)
-        return NULL;
-    s->security = (struct channel_security){
-        .self = &own->self, .accept = statements_accept, .refused = statements_stranger, .ctx = s};
-    return &s->security;
-}
-
-int statements_open(struct statements *s, struct agent *a, const char *address, struct tx_error *e)
-{
-    const struct channel_security *security;
-    int rc;
-
-    memset(s, 0, sizeof *s);
-    s->agent = a;
-    s->channel.socket = -1;
-    buf_init(&s->out);
-    if (address == NULL)
-        return TX_OK;
-    s->scratch = malloc(sizeof *s->scratch);
-    s->values = malloc(VALUE_LIMIT * sizeof *s->values);
-    if (s->scratch == NULL || s->values == NULL)
-        return err_set(e, TX_ENOMEM, "no memory for messages");
-    security = statements_security(s);
-    rc = channel_listen(&s->channel, address, ROWS_LIMIT, security, e);
-    if (rc != TX_OK)
-        return err_wrap(e, rc, "listen");
-    uv_poll_init(a->loop, &s->poll, channel_fd(&s->channel));
-    uv_timer_init(a->loop, &s->expiry);
-    s->poll.data = s->expiry.data = s;
-    s->listening = true;
-    if (security == NULL)
-        statements_begin(s);
-    return TX_OK;
-}
-
-void statements_close(struct statements *s)
-{
-    if (!s->listening)
-        return;
-    s->listening = false;
-    uv_close((uv_handle_t *)&s->poll, NULL);
-    uv_close((uv_handle_t *)&s->expiry, NULL);
-    channel_close(&s->channel);
-}
-
-void statements_release(struct statements *s)
-{
-    buf_release(&s->out);
-    depot_expire(&s->depot, UINT64_MAX);
-    free(s->scratch);
-    free(s->values);
 }

@@ -85,6 +85,16 @@ void statements_own(const struct statements *s, struct agent_branch *branch);
 /* Writes an audit line about a refusal. */
 void statements_denied(struct statements *s, const char *act, const char *resource, const char *why);
 
+void statements_send_part(struct statements *s, const struct reply_to *to, const struct wire_part *part);
+void statements_rows_error(struct statements *s, const struct reply_to *to, int code, const char *text);
+/* Answers a duplicate of the newest statement, without executing it again. */
+void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from);
+/* Whether this is a duplicate of the newest statement, sent again because its reply was lost. This can also
+ * happen after the branch has left ACTIVE: the last statement prepared it, or the statement itself ended it,
+ * and the reply says why. */
+bool statements_is_repeated(const struct agent_branch *branch, uint32_t number);
+
+void statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from);
 void statements_finish(struct statements *s, const struct wire_finish *f, const struct reply_to *from);
 
 #endif

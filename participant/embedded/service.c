@@ -5,6 +5,56 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/util/memory.h"
+#include "participant/embedded/service_inside.h"
+
+struct service_job *service_job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg)
+{
+    struct service_job *job = calloc(1, sizeof *job);
+
+    if (job == NULL)
+        return NULL;
+    job->op = op;
+    job->rm = rm;
+    job->arg = arg;
+    snprintf(job->branch, sizeof job->branch, "%s", branch);
+    return job;
+}
+
+void service_job_put(struct service_job *job)
+{
+    struct service *s = job->rm->service;
+
+    TAILQ_INSERT_TAIL(&s->waiting, job, link);
+    s->wake(s->wake_arg);
+}
+
+struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,
+                                  void (*done)(struct service_job *job))
+{
+    struct service_job *job = service_job_new(rm, op, branch, arg);
+
+    if (job == NULL)
+        memory_exhausted("a job for the service");
+    job->done = done;
+    service_job_put(job);
+    return job;
+}
+
+const char *service_text(const struct service_job *job)
+{
+    return *job->text != '\0' ? job->text : tx_strerror(job->answer);
+}
+
+bool service_lists(const struct service_job *job, const char *branch)
+{
+    for (size_t i = 0; i < job->n_found; i++) {
+        if (strcmp(job->found[i].gid, branch) == 0)
+            return true;
+    }
+    return false;
+}
+
 void service_job_free(struct service_job *job)
 {
     for (int i = 0; i < job->n_values; i++)

@@ -25,6 +25,10 @@ struct service_rm {
     void *closed_arg;
 };
 
+/* Returns NULL if memory runs out. */
+struct service_job *service_job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg);
+/* Queues the job, and wakes the program's thread. */
+void service_job_put(struct service_job *job);
 /* Queues a job for an operation that can't return an error. If memory runs out the process must end, and
  * recovers after its restart. */
 struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "libtx/shared/util/buf.h"
-#include "libtx/shared/util/memory.h"
 #include "participant/embedded/service_inside.h"
 
 enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried */ };
@@ -12,39 +11,6 @@ enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried 
 #define SERVICE_PROOF_PREFIX "branch="
 
 /* jobs */
-
-static struct service_job *job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg)
-{
-    struct service_job *job = calloc(1, sizeof *job);
-
-    if (job == NULL)
-        return NULL;
-    job->op = op;
-    job->rm = rm;
-    job->arg = arg;
-    snprintf(job->branch, sizeof job->branch, "%s", branch);
-    return job;
-}
-
-static void job_put(struct service_job *job)
-{
-    struct service *s = job->rm->service;
-
-    TAILQ_INSERT_TAIL(&s->waiting, job, link);
-    s->wake(s->wake_arg);
-}
-
-struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,
-                                  void (*done)(struct service_job *job))
-{
-    struct service_job *job = job_new(rm, op, branch, arg);
-
-    if (job == NULL)
-        memory_exhausted("a job for the service");
-    job->done = done;
-    job_put(job);
-    return job;
-}
 
 /* Queues a job that ends with an rm_answer. */
 static void job_ask(struct service_rm *rm, enum service_op op, const char *branch, rm_answer_cb cb, void *arg,
@@ -61,11 +27,6 @@ static void job_report(const struct service_job *job, enum rm_outcome outcome, c
     job->answer_cb(job->arg, &a);
 }
 
-const char *service_text(const struct service_job *job)
-{
-    return *job->text != '\0' ? job->text : tx_strerror(job->answer);
-}
-
 /* Repeats the same call after a pause. */
 static void job_retry(const struct service_job *job)
 {
@@ -73,15 +34,6 @@ static void job_retry(const struct service_job *job)
 
     again->answer_cb = job->answer_cb;
     again->not_before_ms = uv_now(job->rm->options.loop) + SERVICE_AGAIN_MS;
-}
-
-bool service_lists(const struct service_job *job, const char *branch)
-{
-    for (size_t i = 0; i < job->n_found; i++) {
-        if (strcmp(job->found[i].gid, branch) == 0)
-            return true;
-    }
-    return false;
 }
 
 /* opening and closing */
@@ -147,7 +99,7 @@ static bool work_is_ending(const struct service_work *w)
 static void works_roll_back(struct service_rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;
-    struct service_job *list = job_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
+    struct service_job *list = service_job_new(rm, SERVICE_LIST, GID_PREFIX, NULL);
     struct service_work *w;
 
     if (list != NULL && service_call(rm->service, list) == TX_OK) {
@@ -302,7 +254,7 @@ static int work_exec(struct rm_work *handle, const struct rm_statement *s, rm_ro
 
     if (w->rm->service->callbacks.exec == NULL)
         return err_set(e, TX_EREFUSED, "this service takes no statements; call it with txn_export()'s context");
-    job = job_new(w->rm, SERVICE_EXEC, w->branch, arg);
+    job = service_job_new(w->rm, SERVICE_EXEC, w->branch, arg);
     if (job == NULL || !exec_copy(job, s)) {
         if (job != NULL)
             service_job_free(job);
@@ -310,7 +262,7 @@ static int work_exec(struct rm_work *handle, const struct rm_statement *s, rm_ro
     }
     job->rows_cb = done;
     job->done = exec_done;
-    job_put(job);
+    service_job_put(job);
     return TX_OK;
 }
 
