@@ -17,7 +17,7 @@
 #include <stdint.h>
 #include <uv.h>
 
-#include "libtx/shared/line/believed.h"
+#include "libtx/shared/contact/trusted.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/wire/wire.h"

@@ -8,7 +8,7 @@
 #include <sys/queue.h>
 
 #include "libtx/calls/peers/peers.h"
-#include "libtx/shared/line/believed.h"
+#include "libtx/shared/contact/trusted.h"
 
 enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
 

@@ -1,5 +1,5 @@
 /* believed: see believed.h. */
-#include "libtx/shared/line/believed.h"
+#include "libtx/shared/contact/trusted.h"
 
 #include <string.h>
 
