@@ -18,7 +18,7 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
     TAILQ_INIT(&cs->idle);
     buf_init(&cs->many);
     cs->security = security;
-    believed_init(&cs->believed, security);
+    trusted_init(&cs->trusted, security);
     rc = calls_dial(cs, coordinators, e);
     if (rc != TX_OK) {
         calls_free(cs);
@@ -50,7 +50,7 @@ unsigned calls_line(struct calls *cs, struct peer *p)
 
     calls_lock(cs);
     calls_look(cs, p, call_now_ms());
-    line = p->line;
+    line = p->contact.generation;
     calls_unlock(cs);
     return line;
 }
@@ -91,16 +91,19 @@ static bool call_frees(const struct wire_message *m)
     }
 }
 
-/* Returns whether the request may share a message with others. Excludes requests that take long to answer:
- * those that wait for votes of remote branches, or for completion.
- */
-static bool call_is_joint(const struct wire_message *m)
+/* Only decisions that are answered quickly go into a batch. That excludes those that wait for the votes of
+ * remote branches, or for completion. */
+static enum call_route call_choose_route(const struct wire_message *m, const struct waiter *w)
 {
-    bool direct = m->type == WIRE_DECIDE && m->decide.wait == WAIT_DECIDED;
-
-    for (size_t i = 0; direct && i < m->decide.n_branches; i++)
-        direct = m->decide.branches[i].kind == BRANCH_DIRECT;
-    return direct;
+    if (m->type == WIRE_OUTCOME)
+        return ROUTE_ANY;
+    if (w == NULL || m->type != WIRE_DECIDE || m->decide.wait != WAIT_DECIDED)
+        return ROUTE_ALONE;
+    for (size_t i = 0; i < m->decide.n_branches; i++) {
+        if (m->decide.branches[i].kind != BRANCH_DIRECT)
+            return ROUTE_ALONE;
+    }
+    return ROUTE_BATCH;
 }
 
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
@@ -117,9 +120,8 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     c->waiter = w;
     c->want = want;
     c->fixed = agent;
-    c->spread = m->type == WIRE_OUTCOME;
+    c->route = agent != NULL ? ROUTE_ALONE : call_choose_route(m, w);
     c->place = w == NULL ? PLACE_ASIDE : call_frees(m) ? PLACE_NONE : PLACE_NEEDED;
-    c->joint = w != NULL && agent == NULL && call_is_joint(m);
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
     call_begin_parts(c, m);
@@ -131,7 +133,7 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     calls_lock(cs);
     c->id = calls_number(cs);
     LIST_INSERT_HEAD(&cs->pending[c->id % CALL_BUCKETS], c, pending);
-    call_place(c, agent != NULL ? agent : c->spread ? calls_turn(cs, now) : cs->leader, now);
+    call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
     calls_unlock(cs);
     return TX_OK;
 }
@@ -169,7 +171,7 @@ static void call_list(const struct call *c, char *list, size_t size)
             const struct peer *p = cs->peers[i];
 
             if ((c->fixed != NULL ? p == c->fixed : p->kind == PEER_COORDINATOR) && p->answers == answers)
-                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", p->address,
+                n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", p->contact.address,
                                       peer_why(p));
         }
     }

@@ -49,6 +49,12 @@ enum call_state {
     CALL_DONE,        /* the reply or an error is there */
 };
 
+enum call_route {
+    ROUTE_ALONE, /* goes to its agent or to the leader, in a message of its own */
+    ROUTE_BATCH, /* goes to the leader, and may share a message with other calls */
+    ROUTE_ANY,   /* goes to any coordinator; one that lacks the answer redirects it to the leader */
+};
+
 /* A connection has OUTSTANDING_LIMIT places for calls that are under way. */
 enum place_need {
     PLACE_NEEDED,
@@ -64,11 +70,10 @@ struct call {
     enum place_need place;
     enum wire_type want; /* expected type of the answer */
     uint32_t id;
-    struct peer *fixed;    /* the connection to an agent; NULL: the leading coordinator */
-    bool spread;           /* any coordinator may have the answer; one that has not names the leader */
+    struct peer *fixed; /* the connection to an agent; NULL: the leading coordinator */
+    enum call_route route;
     struct peer *at;       /* its peer while it is queued, gathered or under way; otherwise NULL */
     struct places *places; /* of `at`: it holds one of them or waits for one; NULL: it needs none */
-    bool joint;            /* may share a message with others, and gathers while one is under way */
     bool sent;             /* has left this process at least once, so a peer may have taken it */
     bool sent_before;      /* the same before it was last sent: another peer may have taken it too */
     unsigned line;         /* number of the connection to `at` on which it was sent */

@@ -105,7 +105,7 @@ static bool call_passing(const struct call *c, int code)
 static void call_learn(struct calls *cs, struct wire_message *reply)
 {
     if (reply->type == WIRE_SESSION)
-        cs->believed.group = reply->session.group;
+        cs->trusted.group = reply->session.group;
     if (reply->type == WIRE_SESSION)
         calls_learn(cs, &reply->session.nodes);
     else if (reply->type == WIRE_HEARTBEAT_OK)
@@ -133,9 +133,9 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
     if (reply->type == WIRE_ERROR)
         err_set(&c->error, err->code, "%s", err->text != NULL ? err->text : tx_strerror(err->code));
     else if (reply->type != c->want)
-        err_set(&c->error, TX_EPROTO, "%s answered a request with «%s»; is it another version?", from->address,
-                wire_type_name(reply->type));
-    if (c->fixed == NULL && !c->spread && from->kind == PEER_COORDINATOR) {
+        err_set(&c->error, TX_EPROTO, "%s answered a request with «%s»; is it another version?",
+                from->contact.address, wire_type_name(reply->type));
+    if (c->fixed == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR) {
         c->calls->leader = from;
         from->leaderless = false;
     }
@@ -171,11 +171,11 @@ static void calls_take_unasked(struct calls *cs, const struct peer *p, const str
 /* The peer speaks an older version and has not processed the request. Resends it in that version. */
 static void call_send_older(struct call *c, struct peer *p, uint8_t version, uint64_t now)
 {
-    if (wire_rewrite(&c->request, version, p->address, &c->calls->scratch, &c->error) != TX_OK) {
+    if (wire_rewrite(&c->request, version, p->contact.address, &c->calls->scratch, &c->error) != TX_OK) {
         call_finish(c, now);
         return;
     }
-    p->version = version;
+    p->contact.version = version;
     (void)call_transmit(c, p);
 }
 
@@ -223,7 +223,7 @@ static void call_take_fetched(struct call *c, struct peer *p, uint64_t now)
 {
     if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->calls->scratch, NULL) != TX_OK ||
         c->reply.type != c->want)
-        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", p->address);
+        err_set(&c->error, TX_EIO, "%s sent rows that cannot be read", p->contact.address);
     c->message = (struct channel_message){.data = c->fetched, .len = c->part.key.total, .chunk = c->fetched};
     c->fetched = NULL;
     call_finish(c, now);
@@ -273,6 +273,6 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
     if (answered)
         peer_send_gathered(cs, p, now);
     calls_look(cs, p, now);
-    if (!p->open && believed_channel(&cs->believed) == NULL)
+    if (!p->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
         calls_each(cs, p, now, call_mismatched);
 }

@@ -79,14 +79,14 @@ void call_leave(struct call *c, uint64_t now)
 /* The call was just sent to p, in the message `id`. */
 static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
 {
-    if (c->joint) {
+    if (c->route == ROUTE_BATCH) {
         p->under_way = id;
         p->under_way_ms = now;
     }
     call_attach(c, p, CALL_UNDER_WAY);
     c->sent_before = c->sent;
     c->sent = true;
-    c->line = p->line;
+    c->line = p->contact.generation;
     c->again_ms = now + c->pause_ms + c->held_ms;
     c->look_ms = now + CALL_LOOK_MS;
 }
@@ -94,7 +94,7 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
 /* Keeps the call until the message under way is answered. Returns false if it can be sent now. */
 static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
-    if (!c->joint || c->request.len > MANY_BYTES_LIMIT / 4)
+    if (c->route != ROUTE_BATCH || c->request.len > MANY_BYTES_LIMIT / 4)
         return false;
     if (p->under_way == 0 || now - p->under_way_ms >= CALL_GATHER_MS)
         return false;
@@ -108,7 +108,7 @@ static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
 {
     const struct places *places = call_places(c, p);
 
-    if (wire_rewrite(&c->request, p->version, p->address, &c->calls->scratch, NULL) != TX_OK)
+    if (wire_rewrite(&c->request, p->contact.version, p->contact.address, &c->calls->scratch, NULL) != TX_OK)
         return false;
     if (places != NULL && places->vacant == 0) {
         call_attach(c, p, CALL_QUEUED);
@@ -210,10 +210,10 @@ void call_opened(struct call *c, struct peer *p, uint64_t now)
     if (c->state == CALL_UNREACHABLE && (c->fixed == p || (c->fixed == NULL && p->kind == PEER_COORDINATOR))) {
         call_end_aside(c);
         call_place(c, p, now);
-    } else if (c->at == p && c->state == CALL_UNDER_WAY && c->line != p->line) {
+    } else if (c->at == p && c->state == CALL_UNDER_WAY && c->line != p->contact.generation) {
         (void)call_transmit(c, p);
         c->sent_before = true;
-        c->line = p->line;
+        c->line = p->contact.generation;
         c->again_ms = now + c->pause_ms;
     } else {
         return;
@@ -237,7 +237,7 @@ unsigned call_first_pause_ms(const struct call *c)
  * them on the same connection. */
 static bool call_moves(const struct call *c)
 {
-    return c->fixed != NULL && c->state == CALL_UNDER_WAY && c->line == c->at->line &&
+    return c->fixed != NULL && c->state == CALL_UNDER_WAY && c->line == c->at->contact.generation &&
            channel_state(&c->at->channel).moving;
 }
 

@@ -52,7 +52,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     s->id = w->session;
     s->nonce = nonce;
     s->sequence = 0;
-    s->heard_ms = s->beat_ms = call_now_ms();
+    s->beat_ms = call_now_ms();
     s->news_ms = 0;
     s->lost = false;
     s->doubt = false;
@@ -188,7 +188,6 @@ void session_news_take(struct app_session *s, uint64_t session, struct news *out
 {
     out->n_acknowledged = out->n_resolved = 0;
     out->session = session;
-    out->taken_ms = call_now_ms();
     pthread_mutex_lock(&s->mutex);
     if (session == s->id && !s->lost) {
         out->n_acknowledged = news_copy(out->acknowledged, &s->acknowledged);
@@ -212,8 +211,6 @@ void session_news_told(struct app_session *s, const struct news *n)
     if (n->session == s->id && !s->lost) {
         news_remove(&s->acknowledged, n->acknowledged, n->n_acknowledged);
         news_remove(&s->resolved, n->resolved, n->n_resolved);
-        if (n->taken_ms > s->heard_ms)
-            s->heard_ms = n->taken_ms;
     }
     pthread_mutex_unlock(&s->mutex);
 }

@@ -23,7 +23,7 @@
 
 /* The acknowledgements that one request carries. */
 struct news {
-    uint64_t session, taken_ms;
+    uint64_t session;
     size_t n_acknowledged, n_resolved;
     struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
 };
@@ -46,7 +46,6 @@ struct app_session {
     bool dozing; /* the keeper sleeps for longer than acknowledgements may wait */
     uint64_t group, id, nonce, sequence;
     struct tx_error failure; /* why the last attempt to open a session failed */
-    uint64_t heard_ms;       /* when the last answered request was sent */
     uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
     uint64_t news_ms;  /* since when an acknowledgement waits to be sent; 0: none does */
     uint64_t retry_ms; /* no heartbeat before this time */

@@ -158,18 +158,3 @@ bool outbox_refused(struct outbox *r, size_t n, const char *why)
     }
     return true;
 }
-
-bool outbox_fresh(const struct outbox *r)
-{
-    const struct held_report *h;
-    size_t n = 0;
-
-    DL_FOREACH(r->list, h)
-    {
-        if (n++ == r->most)
-            return false;
-        if (h->pull == 0)
-            return true;
-    }
-    return false;
-}

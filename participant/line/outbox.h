@@ -43,7 +43,5 @@ void outbox_received(struct outbox *r, uint64_t number);
 /* The leader has refused a PULL with `n` reports, for the reason `why`. True: the next PULL will be
  * different. */
 bool outbox_refused(struct outbox *r, size_t n, const char *why);
-/* Whether the next PULL would carry a report that none has carried yet. */
-bool outbox_fresh(const struct outbox *r);
 
 #endif

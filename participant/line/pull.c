@@ -1,5 +1,5 @@
 /* pull: see pull.h. */
-#include "participant/line/pull.h"
+#include "participant/line/pull_lines.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -20,134 +20,9 @@ enum {
     PULL_PAUSE_MS = 40,
     PULL_LONG_PAUSE_MS = 500, /* the pause after nobody has led for PULL_LONG_MS */
     PULL_LONG_MS = 3000,
-    /* After a cut in the network, TCP may wait up to two minutes before its next attempt. So while the agent
-     * looks for a leader, it reconnects to every coordinator that has been silent for this time. */
-    PULL_REDIAL_MS = 2000,
     PULL_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
     PULL_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
 };
-
-static uint64_t pull_now(const struct pull *p)
-{
-    return uv_now(p->options.loop);
-}
-
-/* connections */
-
-static void line_readable(uv_poll_t *handle, int status, int events);
-
-static void line_poll_freed(uv_handle_t *handle)
-{
-    free(handle);
-}
-
-static void line_hang_up(struct pull_line *l)
-{
-    if (l->poll != NULL)
-        uv_close((uv_handle_t *)l->poll, line_poll_freed);
-    l->poll = NULL;
-    channel_close(&l->channel);
-}
-
-static int line_dial(struct pull_line *l, struct tx_error *e)
-{
-    int rc = channel_dial(&l->channel, l->address, MESSAGE_LIMIT, believed_channel(&l->pull->believed), e);
-
-    l->dialled_ms = pull_now(l->pull);
-    l->version = 0;
-    if (rc != TX_OK)
-        return rc;
-    l->open = channel_state(&l->channel).open;
-    l->lost = 0;
-    l->poll = malloc(sizeof *l->poll);
-    if (l->poll == NULL || uv_poll_init(l->pull->options.loop, l->poll, channel_fd(&l->channel)) != 0) {
-        free(l->poll);
-        l->poll = NULL;
-        channel_close(&l->channel);
-        return err_set(e, TX_ENOMEM, "no memory for a connection to %s", l->address);
-    }
-    l->poll->data = l;
-    uv_poll_start(l->poll, UV_READABLE, line_readable);
-    return TX_OK;
-}
-
-/* Replaces the connection. Late answers on the old one are ignored. If the new one can't be opened now, the
- * next tick tries again. */
-static void line_redial(struct pull_line *l)
-{
-    line_hang_up(l);
-    (void)line_dial(l, NULL);
-}
-
-static struct pull_line *pull_find(const struct pull *p, const char *address)
-{
-    for (size_t i = 0; i < p->n_lines; i++) {
-        if (strcmp(p->lines[i]->address, address) == 0)
-            return p->lines[i];
-    }
-    return NULL;
-}
-
-/* Adds a coordinator, and connects to it. NULL, with the error: no room, or it can't be dialled. */
-static struct pull_line *pull_add(struct pull *p, const char *address, struct tx_error *e)
-{
-    struct pull_line *l;
-
-    if (p->n_lines == PULL_COORDINATORS || strlen(address) > ADDRESS_LIMIT) {
-        err_set(e, TX_EINVAL, "write tcp://host:port, up to %d of them, with commas", PULL_COORDINATORS);
-        return NULL;
-    }
-    l = calloc(1, sizeof *l);
-    if (l == NULL) {
-        err_set(e, TX_ENOMEM, "out of memory");
-        return NULL;
-    }
-    l->pull = p;
-    l->channel.socket = -1;
-    snprintf(l->address, sizeof l->address, "%s", address);
-    if (line_dial(l, e) != TX_OK) {
-        free(l);
-        return NULL;
-    }
-    p->lines[p->n_lines++] = l;
-    return l;
-}
-
-/* Frees the connections to coordinators that have left the group. Must not be called while a message is
- * handled. */
-static void pull_sweep(struct pull *p)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < p->n_lines; i++) {
-        struct pull_line *l = p->lines[i];
-
-        if (l->gone && l != p->leader) {
-            line_hang_up(l);
-            free(l);
-            continue;
-        }
-        if (l->poll == NULL)
-            line_redial(l);
-        p->lines[n++] = l;
-    }
-    p->n_lines = n;
-}
-
-/* Closes the connections but keeps their memory, because one of them may be reading at the moment. */
-static void pull_hang_up(struct pull *p)
-{
-    for (size_t i = 0; i < p->n_lines; i++)
-        line_hang_up(p->lines[i]);
-    p->leader = NULL;
-}
-
-static void pull_free_lines(struct pull *p)
-{
-    for (size_t i = 0; i < p->n_lines; i++)
-        free(p->lines[i]);
-    p->n_lines = 0;
-}
 
 /* sending */
 
@@ -167,7 +42,7 @@ static int pull_send_message(struct pull *p, struct pull_line *l, const struct w
     buf_reset(&p->out);
     if (l->poll == NULL)
         return TX_EBUSY;
-    rc = wire_encode_in(l->version, m, &p->out);
+    rc = wire_encode_in(l->contact.version, m, &p->out);
     if (rc != TX_OK)
         return rc;
     p->request = (p->request + 1) & 0x7fffffff;
@@ -238,26 +113,11 @@ bool pull_is_served(const struct pull *p)
 
 /* looking for the leader */
 
-/* Reconnects to the coordinators that have been silent for too long. */
-static void pull_redial(struct pull *p)
-{
-    uint64_t now = pull_now(p);
-
-    for (size_t i = 0; i < p->n_lines; i++) {
-        struct pull_line *l = p->lines[i];
-
-        if (channel_state(&l->channel).looking_up || channel_state(&l->channel).moving)
-            l->dialled_ms = now;
-        if (now - l->heard_ms >= PULL_REDIAL_MS && now - l->dialled_ms >= PULL_REDIAL_MS)
-            line_redial(l);
-    }
-}
-
 /* Logs once that nobody leads, after more time than an election takes. The line says for each coordinator why
  * not. So the operator can tell an agent that is cut off from a group without a majority. */
 static void pull_tell_none(struct pull *p)
 {
-    char list[PULL_COORDINATORS * (ADDRESS_LIMIT + PULL_WHY + 8)] = "";
+    char list[COORDINATOR_LIMIT * (ADDRESS_LIMIT + PULL_WHY + 8)] = "";
     uint64_t now = pull_now(p);
     size_t n = 0;
 
@@ -270,8 +130,8 @@ static void pull_tell_none(struct pull *p)
                           : now - l->heard_ms >= PULL_NONE_MS / 2 ? "no answer"
                                                                   : l->said;
 
-        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "", l->address, PULL_WHY,
-                              why);
+        n += (size_t)snprintf(list + n, sizeof list - n, "%s%s (%.*s)", i > 0 ? ", " : "", l->contact.address,
+                              PULL_WHY, why);
     }
     log_line(LOG_WARN, "coordinator", "state=none error=\"%s\"", list);
     p->none_told = true;
@@ -285,7 +145,7 @@ static void pull_search(uv_timer_t *timer)
     if (p->leader != NULL)
         return;
     pull_tell_none(p);
-    pull_redial(p);
+    pull_redial_silent(p);
     pull_ask_others(p);
     uv_timer_start(&p->search, pull_search, long_ago ? PULL_LONG_PAUSE_MS : p->pause_ms, 0);
     p->pause_ms = p->pause_ms * 2 < PULL_PAUSE_MS ? p->pause_ms * 2 : PULL_PAUSE_MS;
@@ -304,7 +164,7 @@ static void pull_give_up(struct pull *p, const char *why)
     struct pull_line *l = p->leader;
 
     if (!p->lost_told)
-        log_line(LOG_WARN, "coordinator", "state=lost address=%s error=\"%s\"", l->address, why);
+        log_line(LOG_WARN, "coordinator", "state=lost address=%s error=\"%s\"", l->contact.address, why);
     p->lost_told = true;
     snprintf(p->reason, sizeof p->reason, "%s", why);
     p->leader = NULL;
@@ -318,7 +178,7 @@ static void pull_met(struct pull *p, struct pull_line *l)
     p->heard_ms = p->ready_ms = p->worked_ms = pull_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
-    log_line(LOG_INFO, "coordinator", "state=connected address=%s", l->address);
+    log_line(LOG_INFO, "coordinator", "state=connected address=%s", l->contact.address);
     p->options.met(p->options.arg);
 }
 
@@ -343,8 +203,8 @@ static void pull_leads(struct pull *p, struct pull_line *l)
 static void pull_not_leader(struct pull *p, struct pull_line *l, const struct wire_error *error)
 {
     snprintf(l->said, sizeof l->said, "%s", error->leader != NULL ? "does not lead" : "knows of no leader");
-    if (error->leader != NULL && pull_find(p, error->leader) == NULL)
-        (void)pull_add(p, error->leader, NULL);
+    if (error->leader != NULL)
+        pull_learn_address(p, error->leader);
     if (l != p->leader)
         return;
     pull_give_up(p, error->text);
@@ -359,7 +219,8 @@ static void pull_error(struct pull *p, struct pull_line *l, const struct wire_er
         pull_not_leader(p, l, error);
     } else if (l == p->leader) {
         if (strcmp(p->reason, error->text) != 0)
-            log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", l->address, error->text);
+            log_line(LOG_WARN, "coordinator", "state=refuses address=%s error=\"%s\"", l->contact.address,
+                     error->text);
         snprintf(p->reason, sizeof p->reason, "%s", error->text);
         p->refused_until_ms = pull_now(p) + PULL_RENEW_MS + PULL_SILENCE_MS;
         if (error->code == TX_EPROTO && request == p->pull_request)
@@ -367,47 +228,18 @@ static void pull_error(struct pull *p, struct pull_line *l, const struct wire_er
     }
 }
 
-/* Learns from the leader which coordinators to trust. If that changes, the agent reconnects to all others,
- * since one that is no longer trusted may still have a connection. */
-static void pull_believe(struct pull *p, const struct wire_nodes *nodes)
-{
-    if (!believed_learn(&p->believed, nodes))
-        return;
-    for (size_t i = 0; i < p->n_lines; i++) {
-        if (p->lines[i] != p->leader)
-            line_redial(p->lines[i]);
-    }
-}
-
-/* Learns the group's coordinators. Those in the settings stay, even if they have left the group. */
-static void pull_learn(struct pull *p, const struct wire_nodes *nodes)
-{
-    struct pull_line *l;
-
-    pull_believe(p, nodes);
-    for (size_t i = 0; i < p->n_lines; i++)
-        p->lines[i]->gone = !p->lines[i]->configured && nodes->n > 0;
-    for (size_t i = 0; i < nodes->n; i++) {
-        l = pull_find(p, nodes->addresses[i]);
-        if (l == NULL)
-            l = pull_add(p, nodes->addresses[i], NULL);
-        if (l != NULL)
-            l->gone = false;
-    }
-}
-
 /* Whether the coordinator is older than the request that it got. If so, the agent asks again soon, in a version
  * that the coordinator speaks. */
 static bool line_is_older(struct pull_line *l, const struct channel_message *in)
 {
-    uint8_t version = wire_wants_older(l->version, in->data, in->len);
+    uint8_t version = wire_wants_older(l->contact.version, in->data, in->len);
 
     if (version == 0)
         return false;
     if (version < wire_versions().oldest)
         snprintf(l->said, sizeof l->said, "its protocol version %d is too old: upgrade it first", version);
     else
-        l->version = version;
+        l->contact.version = version;
     pull_wake(l->pull);
     return true;
 }
@@ -423,7 +255,7 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
         return;
     }
     if (wire_decode(&m, in->data, in->len, p->scratch, &e) != TX_OK) {
-        log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", l->address, e.msg);
+        log_line(LOG_WARN, "refused", "from=%s error=\"%s\"", l->contact.address, e.msg);
         return;
     }
     l->heard_ms = pull_now(p);
@@ -432,8 +264,8 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
     if (m.type == WIRE_ERROR) {
         pull_error(p, l, &m.error, in->id);
     } else if (m.type == WIRE_WORK && l == p->leader) {
-        p->believed.group = p->believed.group == 0 ? m.work.group : p->believed.group;
-        p->is_foreign = m.work.group != p->believed.group;
+        p->trusted.group = p->trusted.group == 0 ? m.work.group : p->trusted.group;
+        p->is_foreign = m.work.group != p->trusted.group;
         pull_learn(p, &m.work.nodes);
         if (m.work.n_items > 0)
             p->worked_ms = pull_now(p);
@@ -447,7 +279,7 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
 static void line_tell_refusal(struct pull_line *l, bool refused)
 {
     if (refused && !l->refusal_told)
-        log_line(LOG_WARN, "coordinator", "state=refused address=%s error=\"%s\"", l->address,
+        log_line(LOG_WARN, "coordinator", "state=refused address=%s error=\"%s\"", l->contact.address,
                  channel_why(&l->channel));
     l->refusal_told = refused;
 }
@@ -457,12 +289,8 @@ static void line_tell_refusal(struct pull_line *l, bool refused)
 static void line_look(struct pull_line *l)
 {
     struct channel_state state = channel_state(&l->channel);
-    bool opened = state.open && (!l->open || state.lost != l->lost);
+    bool opened = contact_observe(&l->contact, state);
 
-    if (state.lost != l->lost)
-        l->version = 0; /* the coordinator may have been upgraded */
-    l->open = state.open;
-    l->lost = state.lost;
     if (state.open || state.refused)
         line_tell_refusal(l, !state.open);
     if (!opened)
@@ -537,32 +365,6 @@ static void pull_tick(uv_timer_t *timer)
 
 /* opening and closing */
 
-/* Reads the setting, and connects to each coordinator in it. A wrong address is an error right away. */
-static int pull_parse(struct pull *p, const char *list, struct tx_error *e)
-{
-    char address[ADDRESS_LIMIT + 1];
-    struct pull_line *l;
-    size_t n;
-
-    for (const char *s = list; *s != '\0'; s += n + (s[n] == ',' ? 1 : 0)) {
-        n = strcspn(s, ",");
-        if (n == 0 || n > ADDRESS_LIMIT)
-            return err_set(e, TX_EINVAL, "«%s»: write tcp://host:port, up to %d of them, with commas", list,
-                           PULL_COORDINATORS);
-        memcpy(address, s, n);
-        address[n] = '\0';
-        l = pull_find(p, address);
-        if (l == NULL)
-            l = pull_add(p, address, e);
-        if (l == NULL)
-            return e->code;
-        l->configured = true;
-    }
-    if (p->n_lines == 0)
-        return err_set(e, TX_EINVAL, "no coordinator is named; write --coordinators tcp://host:port[,…]");
-    return TX_OK;
-}
-
 int pull_open(struct pull *p, const struct pull_options *options, struct tx_error *e)
 {
     int rc;
@@ -570,8 +372,9 @@ int pull_open(struct pull *p, const struct pull_options *options, struct tx_erro
     memset(p, 0, sizeof *p);
     p->options = *options;
     buf_init(&p->out);
-    believed_init(&p->believed, options->security);
-    rc = pull_parse(p, options->coordinators, e);
+    trusted_init(&p->trusted, options->security);
+    p->on_readable = line_readable;
+    rc = pull_dial(p, e);
     if (rc == TX_OK)
         p->scratch = malloc(sizeof *p->scratch);
     if (rc == TX_OK && p->scratch == NULL)

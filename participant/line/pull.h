@@ -8,7 +8,7 @@
  * silent, the agent leaves it only after another coordinator has answered as leader, or after a longer time.
  *
  * Every WORK names the group's coordinators and their keys, so the agent also learns of those that were added
- * later (believed.h). All connections are kept ready, so that a failover needs no handshake.
+ * later (trusted.h). All connections are kept ready, so that a failover needs no handshake.
  */
 #ifndef ASSENT_PULL_H
 #define ASSENT_PULL_H
@@ -17,12 +17,10 @@
 #include <stdint.h>
 #include <uv.h>
 
+#include "libtx/shared/contact/contact.h"
 #include "libtx/shared/contact/trusted.h"
-#include "libtx/shared/line/channel.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/wire/wire.h"
-
-enum { PULL_COORDINATORS = 16 };
 
 struct pull_options {
     uv_loop_t *loop;
@@ -47,27 +45,21 @@ struct pull;
 /* The connection to one coordinator. */
 struct pull_line {
     struct pull *pull;
-    char address[ADDRESS_LIMIT + 1];
-    bool configured; /* named in the settings; the leader named the others */
-    bool gone;       /* has left the group, so this will be freed */
-    uint64_t dialled_ms, heard_ms;
-    char said[64]; /* why it does not lead, according to its newest answer */
-    /* `open` and `lost` are the values that channel_state() returned last. */
-    bool open;
-    unsigned lost;
-    bool refusal_told; /* already logged that one of the two does not trust the other */
+    struct contact contact;
     struct channel channel;
-    /* The protocol version that the coordinator speaks, if it has said that it is older than this program;
-     * else 0. */
-    uint8_t version;
-    uv_poll_t *poll; /* NULL: not connected */
+    bool has_left;     /* the coordinator has left the group, so the next tick frees this struct */
+    uint64_t heard_ms; /* when its last message arrived */
+    char said[64];     /* why it does not lead, according to its newest answer */
+    bool refusal_told; /* the log already says that the handshake was refused */
+    uv_poll_t *poll;   /* NULL: not connected */
 };
 
 struct pull {
     struct pull_options options;
-    struct pull_line *lines[PULL_COORDINATORS]; /* owned */
+    struct pull_line *lines[COORDINATOR_LIMIT]; /* owned */
     size_t n_lines;
     struct pull_line *leader; /* NULL: the agent is looking for it */
+    uv_poll_cb on_readable;   /* for every connection; the handle's data is its struct pull_line */
     uv_timer_t tick, search;
     uv_prepare_t turn;
     bool due, lost_told, none_told;
@@ -79,7 +71,7 @@ struct pull {
     size_t n_reports;                               /* in the newest PULL */
     uint64_t refused_until_ms;                      /* the last refusal counts until then */
     bool is_foreign;                                /* the newest WORK came from another group */
-    struct believed believed;
+    struct trusted_keys trusted;
     struct buf out;
     struct wire_scratch *scratch;
     char reason[TEXT_LIMIT + 1]; /* why the last leader was given up, or why it refuses the agent */

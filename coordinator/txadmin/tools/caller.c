@@ -5,18 +5,16 @@
  */
 #include <poll.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
-#include "libtx/shared/line/channel.h"
+#include "libtx/calls/peers/peers.h"
+#include "libtx/shared/contact/contact.h"
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 #include "libtx/shared/wire/wire.h"
 
 enum {
-    NODES = 16,
     CONNECT_MS = 1000, /* waits this long for a connection before it tries the next node … */
     AHEAD_MS = 100,    /* … or only this long if another node is already connected */
     ANSWER_MS = 5000,  /* waits this long for an answer; agents may need 3 s of it. See also `patient` */
@@ -27,11 +25,10 @@ enum {
 };
 
 struct asked_node {
-    char address[ADDRESS_LIMIT + 1];
     struct channel channel;
     bool dialed;
     bool outside;   /* this node is not part of any group */
-    bool distrust;  /* one side does not trust the other's key */
+    bool refused;   /* one side does not trust the other's key */
     bool has_early; /* `early` has an answer that came before the present request was sent */
     struct channel_message early;
     char said[TEXT_LIMIT + 1]; /* how the last attempt at this node ended; "": none yet */
@@ -39,8 +36,9 @@ struct asked_node {
 
 struct asking {
     const struct channel_security *security; /* NULL: clear text */
-    struct asked_node nodes[NODES];
-    size_t n, current;
+    struct address_list addresses;
+    struct asked_node nodes[COORDINATOR_LIMIT]; /* in the order of `addresses` */
+    size_t current;
     uint64_t deadline;
     uint32_t id; /* number of the newest request */
     bool connected;
@@ -55,82 +53,33 @@ struct asking {
 /* How an attempt ended. */
 enum attempt { ATTEMPT_ANSWERED, ATTEMPT_NEXT, ATTEMPT_AGAIN, ATTEMPT_FAILED };
 
-static uint64_t now_ms(void)
+static int caller_dial(struct asking *c, size_t i, struct tx_error *e)
 {
-    struct timespec t;
+    struct asked_node *node = &c->nodes[i];
+    int rc = TX_OK;
 
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
-static void pause_ms(int ms)
-{
-    poll(NULL, 0, ms);
-}
-
-/* Returns the index of the node with this address, and adds the node if it is new. Returns c->n if there is no
- * room. */
-static size_t caller_node(struct asking *c, const char *address)
-{
-    size_t i;
-
-    for (i = 0; i < c->n; i++) {
-        if (strcmp(c->nodes[i].address, address) == 0)
-            return i;
-    }
-    if (c->n == NODES || strlen(address) > ADDRESS_LIMIT)
-        return c->n;
-    memcpy(c->nodes[i].address, address, strlen(address) + 1);
-    c->n++;
-    return i;
-}
-
-static int caller_parse(struct asking *c, const char *list)
-{
-    char *copy = strdup(list), *rest = copy, *address;
-    int rc = 0;
-
-    while (rc == 0 && copy != NULL && (address = strsep(&rest, ", ")) != NULL) {
-        if (*address == '\0' || caller_node(c, address) < c->n)
-            continue;
-        complain("too many coordinators, or an address is too long: %s", address);
-        rc = -1;
-    }
-    if (rc == 0 && c->n == 0) {
-        complain("no coordinator is named in «%s»", list);
-        rc = -1;
-    }
-    free(copy);
+    if (!node->dialed)
+        rc = channel_dial(&node->channel, c->addresses.items[i], MESSAGE_LIMIT, c->security, e);
+    node->dialed = rc == TX_OK;
     return rc;
 }
 
-static int caller_dial(const struct asking *c, struct asked_node *node)
+/* Connects to all nodes at once, so that the next one is ready when the first fails. */
+static int caller_dial_all(struct asking *c, const char *coordinators)
 {
     struct tx_error e;
+    int rc = address_list_parse(&c->addresses, coordinators, &e);
 
-    if (node->dialed)
-        return 0;
-    if (channel_dial(&node->channel, node->address, MESSAGE_LIMIT, c->security, &e) != TX_OK) {
+    for (size_t i = 0; rc == TX_OK && i < c->addresses.n; i++)
+        rc = caller_dial(c, i, &e);
+    if (rc != TX_OK)
         complain("%s", e.msg);
-        return -1;
-    }
-    node->dialed = true;
-    return 0;
-}
-
-/* Connects to all nodes at once, so that the next one is ready when the first fails. */
-static int caller_dial_all(struct asking *c)
-{
-    for (size_t i = 0; i < c->n; i++) {
-        if (caller_dial(c, &c->nodes[i]) < 0)
-            return -1;
-    }
-    return 0;
+    return rc;
 }
 
 static void caller_hang_up(struct asking *c)
 {
-    for (size_t i = 0; i < c->n; i++) {
+    for (size_t i = 0; i < c->addresses.n; i++) {
         if (c->nodes[i].has_early)
             channel_release(&c->nodes[i].early);
         if (c->nodes[i].dialed)
@@ -156,12 +105,12 @@ static void attempt_wait(struct asked_node *node)
 }
 
 /* Whether one side has refused the other's key, as far as known by now. Notes the reason. */
-static bool is_distrusted(struct asking *c, struct asked_node *node)
+static bool check_refusal(struct asking *c, struct asked_node *node)
 {
     const char *why = channel_why(&node->channel);
 
-    node->distrust = *why != '\0';
-    if (!node->distrust)
+    node->refused = *why != '\0';
+    if (!node->refused)
         return false;
     snprintf(node->said, sizeof node->said, "%s", why);
     c->connected = true;
@@ -169,9 +118,9 @@ static bool is_distrusted(struct asking *c, struct asked_node *node)
 }
 
 /* Whether another node is connected that may be able to answer. */
-static bool another_waits(struct asking *c, const struct asked_node *node)
+static bool another_is_ready(struct asking *c, const struct asked_node *node)
 {
-    for (size_t i = 0; i < c->n; i++) {
+    for (size_t i = 0; i < c->addresses.n; i++) {
         struct asked_node *other = &c->nodes[i];
 
         if (other != node && other->dialed && !other->outside && channel_ready(&other->channel))
@@ -182,16 +131,16 @@ static bool another_waits(struct asking *c, const struct asked_node *node)
 
 static bool attempt_send(struct asking *c, struct asked_node *node, const struct buf *request)
 {
-    uint64_t begun = now_ms(), until = begun + CONNECT_MS;
+    uint64_t begun = call_now_ms(), until = begun + CONNECT_MS;
 
     c->id = (c->id + 1) & 0x7fffffff;
     if (until > c->deadline)
         until = c->deadline;
     while (channel_send(&node->channel, c->id, request->data, request->len) != TX_OK) {
-        if (now_ms() >= until || (now_ms() >= begun + AHEAD_MS && another_waits(c, node)))
+        if (call_now_ms() >= until || (call_now_ms() >= begun + AHEAD_MS && another_is_ready(c, node)))
             return false;
         attempt_wait(node);
-        if (is_distrusted(c, node))
+        if (check_refusal(c, node))
             return false;
     }
     c->connected = true;
@@ -211,7 +160,7 @@ static bool next_message(struct asked_node *node, struct channel_message *in)
 static bool receive(struct asking *c, struct asked_node *node, const uint32_t ids[2], uint64_t ms,
                     struct channel_message *in)
 {
-    uint64_t until = now_ms() + ms, now;
+    uint64_t until = call_now_ms() + ms, now;
     struct pollfd p = {.fd = channel_fd(&node->channel), .events = POLLIN};
 
     if (until > c->deadline)
@@ -222,8 +171,8 @@ static bool receive(struct asking *c, struct asked_node *node, const uint32_t id
                 return true;
             channel_release(in);
         }
-        now = now_ms();
-        if (now >= until || is_distrusted(c, node))
+        now = call_now_ms();
+        if (now >= until || check_refusal(c, node))
             return false;
         channel_keep(&node->channel);
         poll(&p, 1, until - now < KEEP_MS ? (int)(until - now) : KEEP_MS);
@@ -238,7 +187,7 @@ static bool receive_patiently(struct asking *c, struct asked_node *node, uint32_
 {
     const uint32_t only[2] = {asked, asked};
 
-    while (now_ms() < c->deadline) {
+    while (call_now_ms() < c->deadline) {
         uint32_t ids[2] = {asked, 0};
 
         if (!attempt_send(c, node, &c->probe))
@@ -271,10 +220,10 @@ static void list_attempts(const struct asking *c, char *text, size_t size)
     size_t at = 0;
 
     *text = '\0';
-    for (size_t i = 0; i < c->n && at < size; i++) {
+    for (size_t i = 0; i < c->addresses.n && at < size; i++) {
         const struct asked_node *n = &c->nodes[i];
 
-        at += (size_t)snprintf(text + at, size - at, "%s%s: %s", i > 0 ? "; " : "", n->address,
+        at += (size_t)snprintf(text + at, size - at, "%s%s: %s", i > 0 ? "; " : "", c->addresses.items[i],
                                *n->said != '\0' ? n->said : "not asked");
     }
 }
@@ -284,14 +233,14 @@ static bool is_outside(const struct asked_node *n)
     return n->outside;
 }
 
-static bool is_strange(const struct asked_node *n)
+static bool is_refused(const struct asked_node *n)
 {
-    return n->distrust;
+    return n->refused;
 }
 
 static bool all_nodes(const struct asking *c, bool (*is)(const struct asked_node *n))
 {
-    for (size_t i = 0; i < c->n; i++) {
+    for (size_t i = 0; i < c->addresses.n; i++) {
         if (!is(&c->nodes[i]))
             return false;
     }
@@ -299,11 +248,11 @@ static bool all_nodes(const struct asking *c, bool (*is)(const struct asked_node
 }
 
 /* Continues with the next node, unless it is in vain with every known node. Then it complains and gives up. */
-static enum attempt next_unless_all(struct asking *c, bool (*in_vain)(const struct asked_node *n), int code)
+static enum attempt next_unless_all(struct asking *c, bool (*is_useless)(const struct asked_node *n), int code)
 {
     char attempts[4 * TEXT_LIMIT];
 
-    if (!all_nodes(c, in_vain))
+    if (!all_nodes(c, is_useless))
         return ATTEMPT_NEXT;
     list_attempts(c, attempts, sizeof attempts);
     complain("%s", attempts);
@@ -313,23 +262,22 @@ static enum attempt next_unless_all(struct asking *c, bool (*in_vain)(const stru
 
 static enum attempt take_error(struct asking *c, const struct wire_error *error)
 {
-    size_t leader;
+    struct asked_node *node = &c->nodes[c->current];
+    int leader;
 
+    snprintf(node->said, sizeof node->said, "%s", error->text);
     switch (error->code) {
     case TX_ENOTLEADER:
-        snprintf(c->nodes[c->current].said, TEXT_LIMIT + 1, "%s", error->text);
-        leader = error->leader != NULL ? caller_node(c, error->leader) : c->n;
+        leader = error->leader != NULL ? address_list_add(&c->addresses, error->leader) : -1;
         c->leaderless = c->leaderless || error->leader == NULL;
-        if (leader == c->n || leader == c->current)
+        if (leader < 0 || (size_t)leader == c->current)
             return ATTEMPT_NEXT;
-        c->current = leader;
+        c->current = (size_t)leader;
         return ATTEMPT_AGAIN;
     case TX_EREFUSED:
-        snprintf(c->nodes[c->current].said, TEXT_LIMIT + 1, "%s", error->text);
-        c->nodes[c->current].outside = true;
+        node->outside = true;
         return next_unless_all(c, is_outside, TX_EREFUSED);
     case TX_EBUSY:
-        snprintf(c->nodes[c->current].said, TEXT_LIMIT + 1, "%s", error->text);
         return ATTEMPT_AGAIN;
     default:
         c->code = error->code;
@@ -353,9 +301,9 @@ static enum attempt take_outside(struct asking *c, cJSON **answer)
     return ATTEMPT_NEXT;
 }
 
-static enum attempt ask_in_older(struct asking *c, uint8_t version, struct wire_scratch *scratch)
+static enum attempt downgrade_request(struct asking *c, uint8_t version, struct wire_scratch *scratch)
 {
-    const char *address = c->nodes[c->current].address;
+    const char *address = c->addresses.items[c->current];
     struct tx_error e;
 
     if (wire_rewrite(&c->request, version, address, scratch, &e) == TX_OK &&
@@ -373,9 +321,9 @@ static enum attempt take_reply(struct asking *c, const struct channel_message *i
     struct tx_error e;
 
     if (older != 0)
-        return ask_in_older(c, older, &wire_scratch);
+        return downgrade_request(c, older, &wire_scratch);
     if (wire_decode(&m, in->data, in->len, &wire_scratch, &e) != TX_OK) {
-        complain("%s sent an invalid answer: %s", c->nodes[c->current].address, e.msg);
+        complain("%s sent an invalid answer: %s", c->addresses.items[c->current], e.msg);
         return ATTEMPT_FAILED;
     }
     if (m.type == WIRE_ERROR)
@@ -383,7 +331,7 @@ static enum attempt take_reply(struct asking *c, const struct channel_message *i
     *answer = m.type == WIRE_ADMIN_REPLY ? json_parse(m.admin.json) : NULL;
     if (*answer != NULL)
         return *text_of(*answer, "outside") != '\0' ? take_outside(c, answer) : ATTEMPT_ANSWERED;
-    complain("%s sent an invalid answer", c->nodes[c->current].address);
+    complain("%s sent an invalid answer", c->addresses.items[c->current]);
     return ATTEMPT_FAILED;
 }
 
@@ -392,15 +340,18 @@ static enum attempt caller_attempt(struct asking *c, cJSON **answer)
     struct asked_node *node = &c->nodes[c->current];
     struct channel_message in;
     enum attempt result;
+    struct tx_error e;
     bool sent;
 
     /* Another node may just have named this one as the leader, so there may be no connection yet. */
-    if (caller_dial(c, node) < 0)
+    if (caller_dial(c, c->current, &e) != TX_OK) {
+        complain("%s", e.msg);
         return ATTEMPT_FAILED;
+    }
     sent = attempt_send(c, node, &c->request);
     if (!sent || !attempt_receive(c, node, &in)) {
-        if (node->distrust)
-            return next_unless_all(c, is_strange, TX_EDENIED);
+        if (node->refused)
+            return next_unless_all(c, is_refused, TX_EDENIED);
         snprintf(node->said, sizeof node->said, "%s", sent ? "no answer" : "cannot be reached");
         return ATTEMPT_NEXT;
     }
@@ -427,20 +378,20 @@ static enum exit_status give_up(const struct asking *c, const struct arguments *
 
 static enum exit_status caller_run(struct asking *c, const struct arguments *a, cJSON **answer)
 {
-    while (now_ms() < c->deadline) {
+    while (call_now_ms() < c->deadline) {
         switch (caller_attempt(c, answer)) {
         case ATTEMPT_ANSWERED:
             return EXIT_DONE;
         case ATTEMPT_FAILED:
             return c->code == TX_EDENIED ? EXIT_DENIED : EXIT_REFUSED;
         case ATTEMPT_NEXT:
-            c->current = (c->current + 1) % c->n;
+            c->current = (c->current + 1) % c->addresses.n;
             break;
         case ATTEMPT_AGAIN:
             break;
         }
         if (c->connected)
-            pause_ms(AGAIN_MS);
+            poll(NULL, 0, AGAIN_MS);
     }
     return give_up(c, a);
 }
@@ -479,17 +430,16 @@ static enum exit_status caller_exchange(const struct arguments *a, cJSON *questi
     buf_init(&c.request);
     buf_init(&c.probe);
     c.code = TX_EPROTO;
-    c.deadline = now_ms() + a->timeout_ms;
+    c.deadline = call_now_ms() + a->timeout_ms;
     /* Start at another number than the previous question of this process, so that a late answer to that one is
      * not mistaken for an answer to this one. */
-    c.id = (uint32_t)now_ms() & 0x7fffffff;
+    c.id = (uint32_t)call_now_ms() & 0x7fffffff;
     c.patient =
         strncmp(text_of(question, "verb"), "node_", 5) == 0 || cJSON_HasObjectItem(question, "max_pause_ms");
     if (caller_encode(question, &c.request) != TX_OK ||
         caller_encode(caller_question("nodes"), &c.probe) != TX_OK)
         status = EXIT_REFUSED;
-    else if (credentials_open(a, &c.security) != EXIT_DONE || caller_parse(&c, a->coordinators) < 0 ||
-             caller_dial_all(&c) < 0)
+    else if (credentials_open(a, &c.security) != EXIT_DONE || caller_dial_all(&c, a->coordinators) != TX_OK)
         status = EXIT_USAGE;
     else
         status = caller_run(&c, a, answer);

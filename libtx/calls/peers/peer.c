@@ -9,9 +9,6 @@
 
 enum {
     PEER_DOUBT_MS = 750, /* no new requests for so long to a coordinator that did not answer the last one */
-    /* After a cut in the network, TCP may wait up to two minutes until its next attempt. So after this time
-     * without a connection or an answer, the client connects to the coordinator anew. */
-    PEER_REDIAL_MS = 2000,
     PEER_REDIAL_AGENT_MS = 5000, /* the same for an agent, which may be working on a long statement */
     PEER_KEEP_MS = 100,          /* how often a connection that is not ready is checked … */
     PEER_KEEP_FRESH_MS = 2,      /* … and how often at first, when it is most likely being set up */
@@ -29,7 +26,7 @@ static struct peer *peer_find(struct calls *cs, const char *address, enum peer_k
 {
     for (size_t i = 0; i < cs->n_peers; i++) {
         if (cs->peers[i]->kind == kind && cs->peers[i]->agent == NULL &&
-            strcmp(cs->peers[i]->address, address) == 0)
+            strcmp(cs->peers[i]->contact.address, address) == 0)
             return cs->peers[i];
     }
     return NULL;
@@ -45,7 +42,7 @@ static bool agent_accept(void *ctx, const uint8_t key[KEY_SIZE])
 
 static const struct channel_security *peer_security(struct calls *cs, struct peer *p)
 {
-    const struct channel_security *security = believed_channel(&cs->believed);
+    const struct channel_security *security = trusted_channel(&cs->trusted);
 
     if (security == NULL || p->kind != PEER_AGENT)
         return security;
@@ -56,14 +53,11 @@ static const struct channel_security *peer_security(struct calls *cs, struct pee
 static int peer_dial(struct calls *cs, struct peer *p, struct tx_error *e)
 {
     size_t limit = p->kind == PEER_AGENT ? ROWS_LIMIT : MESSAGE_LIMIT;
-    int rc = channel_dial(&p->channel, p->address, limit, peer_security(cs, p), e);
+    int rc = channel_dial(&p->channel, p->contact.address, limit, peer_security(cs, p), e);
 
     p->fd = rc == TX_OK ? channel_fd(&p->channel) : -1;
-    p->dialled_ms = call_now_ms();
-    p->open = rc == TX_OK && channel_state(&p->channel).open;
-    p->lost = 0;
-    p->line++;
-    p->version = 0;
+    contact_dialled(&p->contact, rc == TX_OK ? channel_state(&p->channel) : (struct channel_state){0},
+                    call_now_ms());
     p->stranger = false;
     return rc;
 }
@@ -83,7 +77,7 @@ int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct 
     p = calloc(1, sizeof *p);
     if (p == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    strcpy(p->address, address);
+    strcpy(p->contact.address, address);
     p->kind = kind;
     rc = peer_dial(cs, p, e);
     if (rc != TX_OK) {
@@ -112,26 +106,21 @@ int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind,
 
 int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e)
 {
-    char *list = strdup(coordinators), *rest = list, *address;
+    struct address_list list;
     struct peer *p;
-    int rc = list == NULL ? err_set(e, TX_ENOMEM, "out of memory") : TX_OK;
+    int rc = address_list_parse(&list, coordinators, e);
 
-    while (rc == TX_OK && (address = strsep(&rest, ", ")) != NULL) {
-        if (*address == '\0')
-            continue;
-        rc = peer_find_or_add(cs, address, PEER_COORDINATOR, &p, e);
+    for (size_t i = 0; rc == TX_OK && i < list.n; i++) {
+        rc = peer_add(cs, list.items[i], PEER_COORDINATOR, &p, e);
         if (rc == TX_OK)
-            p->configured = true;
+            p->contact.is_configured = true;
     }
-    free(list);
-    if (rc == TX_OK && cs->n_coordinators == 0)
-        rc = err_set(e, TX_EINVAL, "no coordinator is named; write tcp://host:port[,tcp://host:port…]");
     return rc;
 }
 
 /* From now on, only the process with this key counts as the agent. If there was no key before, there is no need
  * to connect anew. */
-static void peer_believe(struct calls *cs, struct peer *p, const uint8_t key[KEY_SIZE])
+static void peer_trust_key(struct calls *cs, struct peer *p, const uint8_t key[KEY_SIZE])
 {
     static const uint8_t nobody[KEY_SIZE];
 
@@ -146,7 +135,7 @@ static void peer_believe(struct calls *cs, struct peer *p, const uint8_t key[KEY
 int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct peer **out,
                 struct tx_error *e)
 {
-    bool secure = believed_channel(&cs->believed) != NULL;
+    bool secure = trusted_channel(&cs->trusted) != NULL;
     int rc;
 
     if (secure && key == NULL)
@@ -156,7 +145,7 @@ int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struc
     rc = peer_find_or_add(cs, address, PEER_AGENT, out, e);
     for (size_t i = 0; rc == TX_OK && secure && i < cs->n_peers; i++) {
         if (peer_agent(cs->peers[i]) == *out)
-            peer_believe(cs, cs->peers[i], key);
+            peer_trust_key(cs, cs->peers[i], key);
     }
     calls_unlock(cs);
     return rc;
@@ -169,7 +158,7 @@ const struct peer *peer_agent(const struct peer *connection)
 
 const char *peer_address(const struct peer *p)
 {
-    return p->address;
+    return p->contact.address;
 }
 
 /* its connection */
@@ -178,20 +167,14 @@ int peer_keep_ms(const struct peer *p, uint64_t now)
 {
     if (channel_state(&p->channel).open)
         return PEER_KEEP_NEVER_MS;
-    return now - p->dialled_ms < PEER_FRESH_MS ? PEER_KEEP_FRESH_MS : PEER_KEEP_MS;
+    return now - p->contact.progress_ms < PEER_FRESH_MS ? PEER_KEEP_FRESH_MS : PEER_KEEP_MS;
 }
 
 bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
 {
     struct channel_state state = channel_state(&p->channel);
-    bool opened = state.open && (!p->open || state.lost != p->lost);
+    bool opened = contact_observe(&p->contact, state);
 
-    if (state.lost != p->lost) {
-        p->line++;
-        p->version = 0; /* the peer may have been upgraded */
-    }
-    p->lost = state.lost;
-    p->open = state.open;
     if (state.open)
         p->refused_ms = 0;
     else if (state.refused && p->refused_ms == 0)
@@ -272,17 +255,14 @@ struct peer *calls_turn(struct calls *cs, uint64_t now)
  * continues the statement that it is working on. */
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
 {
-    uint64_t patience_ms = p->kind == PEER_AGENT ? PEER_REDIAL_AGENT_MS : PEER_REDIAL_MS;
+    unsigned timeout_ms = p->kind == PEER_AGENT ? PEER_REDIAL_AGENT_MS : COORDINATOR_REDIAL_MS;
     struct channel_state state = channel_state(&p->channel);
 
     if (p->unheard_ms == 0)
         p->unheard_ms = now;
-    if (state.looking_up || state.moving)
-        p->dialled_ms = now;
-    if (p->kind == PEER_FORGOTTEN || now - p->unheard_ms < patience_ms || now - p->dialled_ms < patience_ms)
+    if (p->kind == PEER_FORGOTTEN || !contact_redial_due(&p->contact, state, p->unheard_ms, timeout_ms, now))
         return;
     p->redial = true;
-    p->dialled_ms = now;
     waiter_look_again(cs);
 }
 
@@ -302,20 +282,11 @@ void calls_redial(struct calls *cs)
 
 /* the list of coordinators */
 
-static bool is_listed(const struct wire_nodes *nodes, const char *address)
-{
-    for (size_t i = 0; i < nodes->n; i++) {
-        if (strcmp(nodes->addresses[i], address) == 0)
-            return true;
-    }
-    return false;
-}
-
 /* Coordinators that are no longer trusted may still have a connection, so the client connects anew to all of
  * them. The leader sent this list, so it is trusted. */
-static void calls_believe(struct calls *cs, const struct wire_nodes *nodes)
+static void calls_learn_keys(struct calls *cs, const struct wire_nodes *nodes)
 {
-    if (!believed_learn(&cs->believed, nodes))
+    if (!trusted_learn(&cs->trusted, nodes))
         return;
     for (size_t i = 0; i < cs->n_peers; i++)
         cs->peers[i]->redial =
@@ -327,10 +298,10 @@ void calls_learn(struct calls *cs, struct wire_nodes *nodes)
 {
     struct peer *p;
 
-    calls_believe(cs, nodes);
-    for (size_t i = 0; i < cs->n_peers && nodes->n > 0; i++) {
+    calls_learn_keys(cs, nodes);
+    for (size_t i = 0; i < cs->n_peers; i++) {
         p = cs->peers[i];
-        if (p->kind != PEER_COORDINATOR || p->configured || p == cs->leader || is_listed(nodes, p->address))
+        if (p->kind != PEER_COORDINATOR || p == cs->leader || !contact_has_left(&p->contact, nodes))
             continue;
         p->kind = PEER_FORGOTTEN;
         cs->n_coordinators--;

@@ -32,7 +32,7 @@ static struct peer *open_another(struct calls *cs, const struct peer *agent)
 {
     struct peer *p;
 
-    if (cs->n_peers >= PEER_LIMIT / 2 || peer_add(cs, agent->address, PEER_AGENT, &p, NULL) != TX_OK)
+    if (cs->n_peers >= PEER_LIMIT / 2 || peer_add(cs, agent->contact.address, PEER_AGENT, &p, NULL) != TX_OK)
         return NULL;
     p->agent = agent;
     memcpy(p->key, agent->key, sizeof p->key);

@@ -7,12 +7,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "libtx/shared/util/err.h"
+#include "libtx/shared/contact/contact.h"
 
-enum {
-    COORDINATOR_LIMIT = 16, /* addresses: configured, reported by the leader, or named by a follower */
-    PEER_LIMIT = 256,       /* connections to coordinators and agents together */
-};
+enum { PEER_LIMIT = 256 /* connections to coordinators and agents together */ };
 
 struct calls;
 struct peer;

@@ -27,12 +27,10 @@ struct places {
 };
 
 struct peer {
-    char address[ADDRESS_LIMIT + 1];
+    struct contact contact;
     struct channel channel;
-    uint8_t version; /* the older protocol version that this peer asked for; 0: the same as this program's */
     int fd;
     enum peer_kind kind;
-    bool configured;     /* in the application's list, so it is never forgotten */
     unsigned n_calls;    /* calls that are queued, gathered or under way here */
     const char *why;     /* why it last gave no answer on an open connection; a string literal */
     bool answers;        /* `why` is an answer of its own */
@@ -40,12 +38,8 @@ struct peer {
     bool leaderless;     /* its last answer was that it knows of no leader */
     uint64_t silent_ms;  /* since when a request waits for its answer, and nothing came; 0: it answers */
     uint64_t unheard_ms; /* the same, but a follower's redirect to it does not reset this */
-    uint64_t dialled_ms;
     bool redial;         /* must be dialled anew before the next poll */
     uint64_t refused_ms; /* since when this client or the peer rejects the other's key; 0: neither does */
-    bool open;           /* last value of channel_state(), as is `lost` */
-    unsigned lost;
-    unsigned line; /* connection number; goes up when earlier requests will get no answer any more */
     /* Agents only: the only trusted key, and whether a process with another key has answered. */
     uint8_t key[KEY_SIZE];
     bool stranger;
@@ -76,7 +70,7 @@ struct calls {
     struct peer *leader;             /* the coordinator to ask first */
     struct peer *turn;               /* the last coordinator that got a question that any of them may answer */
     const struct security *security; /* NULL: no encryption */
-    struct believed believed;
+    struct trusted_keys trusted;
     bool admitted; /* a coordinator has accepted this program's key before */
     struct waiter *poller;
     struct waiters asleep, idle;

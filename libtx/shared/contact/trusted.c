@@ -1,4 +1,4 @@
-/* believed: see believed.h. */
+/* trusted: see trusted.h. */
 #include "libtx/shared/contact/trusted.h"
 
 #include <string.h>
@@ -12,57 +12,57 @@ static bool is_among(const uint8_t *keys, size_t n, const uint8_t key[KEY_SIZE])
     return false;
 }
 
-static bool in_file(const struct believed *b, const uint8_t key[KEY_SIZE])
+static bool in_file(const struct trusted_keys *t, const uint8_t key[KEY_SIZE])
 {
-    const struct key_entry *entry = keyring_find(&b->security->ring, key);
+    const struct key_entry *entry = keyring_find(&t->security->ring, key);
 
     return entry != NULL && (entry->roles & ROLE_COORDINATOR) != 0;
 }
 
 static bool accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
-    const struct believed *b = ctx;
+    const struct trusted_keys *t = ctx;
 
-    return b->n > 0 ? is_among(b->keys, b->n, key) : in_file(b, key);
+    return t->n > 0 ? is_among(t->keys, t->n, key) : in_file(t, key);
 }
 
-void believed_init(struct believed *b, const struct security *security)
+void trusted_init(struct trusted_keys *t, const struct security *security)
 {
-    *b = (struct believed){.security = security != NULL && !security->insecure ? security : NULL};
-    if (b->security != NULL)
-        b->channel = (struct channel_security){
-            .self = &security->self, .accept = accept, .ctx = b, .own_group = &b->group};
+    *t = (struct trusted_keys){.security = security != NULL && !security->insecure ? security : NULL};
+    if (t->security != NULL)
+        t->channel = (struct channel_security){
+            .self = &security->self, .accept = accept, .ctx = t, .own_group = &t->group};
 }
 
-const struct channel_security *believed_channel(const struct believed *b)
+const struct channel_security *trusted_channel(const struct trusted_keys *t)
 {
-    return b->security != NULL ? &b->channel : NULL;
+    return t->security != NULL ? &t->channel : NULL;
 }
 
 /* Returns true if a key that is trusted now is not on the list. */
-static bool loses(const struct believed *b, const struct wire_nodes *nodes)
+static bool drops_a_key(const struct trusted_keys *t, const struct wire_nodes *nodes)
 {
-    const struct keyring *file = &b->security->ring;
+    const struct keyring *file = &t->security->ring;
 
-    for (size_t i = 0; i < b->n; i++) {
-        if (!is_among(nodes->keys, nodes->n_keys, b->keys + i * KEY_SIZE))
+    for (size_t i = 0; i < t->n; i++) {
+        if (!is_among(nodes->keys, nodes->n_keys, t->keys + i * KEY_SIZE))
             return true;
     }
-    for (size_t i = 0; b->n == 0 && i < file->n; i++) {
-        if (in_file(b, file->entries[i].key) && !is_among(nodes->keys, nodes->n_keys, file->entries[i].key))
+    for (size_t i = 0; t->n == 0 && i < file->n; i++) {
+        if (in_file(t, file->entries[i].key) && !is_among(nodes->keys, nodes->n_keys, file->entries[i].key))
             return true;
     }
     return false;
 }
 
-bool believed_learn(struct believed *b, const struct wire_nodes *nodes)
+bool trusted_learn(struct trusted_keys *t, const struct wire_nodes *nodes)
 {
     bool lost;
 
-    if (b->security == NULL || nodes->n_keys == 0)
+    if (t->security == NULL || nodes->n_keys == 0)
         return false;
-    lost = loses(b, nodes);
-    b->n = nodes->n_keys;
-    memcpy(b->keys, nodes->keys, b->n * KEY_SIZE);
+    lost = drops_a_key(t, nodes);
+    t->n = nodes->n_keys;
+    memcpy(t->keys, nodes->keys, t->n * KEY_SIZE);
     return lost;
 }
