@@ -6,7 +6,7 @@
 
 enum {
     BUSY_PAUSE_MS = 10,
-    BUSY_MS = 1000, /* after so long a busy branch is left to its agents */
+    BUSY_MS = 1000, /* a branch that stays busy this long is left to its agents */
 };
 
 /* branches */
@@ -48,13 +48,14 @@ static void finish_settle(struct finish *f, struct txn_branch *b)
         crash_point(CRASH_CLIENT_ONE_COMMITTED);
 }
 
-/* The deadline is over. The driver may have closed the connection because of it, so its error text is no cause:
- * the timeout is. Only for a COMMIT in doubt does the driver's text stay, because it says what to do. */
+/* Ends the operation at its deadline. The driver may close the connection for this, and would then blame the
+ * connection. So the timeout replaces its error text. A COMMIT in doubt keeps that text, because it says what
+ * to do. */
 static void finish_abandon(struct finish *f, struct txn_branch *b)
 {
     bool votes = f->phase == PHASE_VOTE || f->phase == PHASE_STAGE;
     const char *setting = votes ? "transaction_timeout_ms" : "commit_timeout_ms";
-    uint32_t ms = finish_patience_ms(f, f->phase);
+    uint32_t ms = finish_timeout_ms(f, f->phase);
     enum branch_op op = b->op;
 
     b->driver->abandon(b);
@@ -132,8 +133,8 @@ static bool finish_refused(const struct finish *f)
     return false;
 }
 
-/* If a request may have been taken and no abort is logged, the request was to stage the transaction. The staged
- * record exists or is on its way, so an abort must replace it. */
+/* If a coordinator may have taken a request but no ABORT is logged, that request staged the transaction. The
+ * staged record may be in the log, so an ABORT must replace it. */
 static bool finish_step_rollback(struct finish *f)
 {
     size_t lost = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) + finish_count(f, BRANCH_DIRECT, BRANCH_UNKNOWN) +
@@ -145,7 +146,7 @@ static bool finish_step_rollback(struct finish *f)
 }
 
 /* If a server has refused a rollback, it is up, and its agents can soon report what became of the branch. So
- * waits for their report. */
+ * the client waits for their report. */
 static void finish_enter_hand_over(struct finish *f)
 {
     enum wire_wait wait = finish_refused(f) ? WAIT_COMPLETED : WAIT_DECIDED;
@@ -166,8 +167,9 @@ static bool finish_rolled_back(const struct finish *f)
     return false;
 }
 
-/* ◆ For a session from before a restore, a group restored from a backup does not presume an abort. If a branch
- * is missing, nobody commits the others. But if all may still be prepared, an operator may commit them. */
+/* ◆ A restored group does not presume ABORT for a session from before the restore; an operator decides. If one
+ * branch is rolled back, nobody commits the others. But if all may still be prepared, the operator may commit
+ * them. */
 static void finish_not_handed_over(struct finish *f, const struct tx_error *e)
 {
     if (f->code == TX_EROLLBACK && !finish_rolled_back(f))
@@ -199,7 +201,7 @@ static bool finish_step_hand_over(struct finish *f)
     return true;
 }
 
-/* the machine */
+/* the state machine */
 
 static void finish_enter_over(struct finish *f)
 {
@@ -208,12 +210,13 @@ static void finish_enter_over(struct finish *f)
     if (f->code != TX_OK && f->code != TX_EROLLBACK && f->code != TX_ETIMEOUT)
         return;
     if (f->heuristic == HEURISTIC_HAZARD)
-        f->code = err_set(&f->error, TX_EHAZARD,
-                          "decided: %s; a branch may have been finished otherwise, see txadmin show %s",
-                          commit ? "commit" : "rollback", f->txn->text);
+        f->code =
+            err_set(&f->error, TX_EHAZARD,
+                    "decided: %s; a branch may have been finished against the decision, see txadmin show %s",
+                    commit ? "commit" : "rollback", f->txn->text);
     else if (f->heuristic == (commit ? HEURISTIC_ROLLBACK : HEURISTIC_COMMIT))
         f->code = err_set(&f->error, TX_EHEURISTIC,
-                          "decided: %s; a branch was finished otherwise, see txadmin show %s",
+                          "decided: %s; a branch was finished against the decision, see txadmin show %s",
                           commit ? "commit" : "rollback", f->txn->text);
     else if (f->ended.code != TX_OK)
         f->code = err_set(&f->error, f->ended.code, "rolled back, but not all of it: %s", f->ended.msg);

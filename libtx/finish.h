@@ -11,10 +11,10 @@
 /* The phases, in the order in which a commit passes them. A phase (except the first) begins only when
  * everything that the previous phase started has ended. Each phase has one deadline. */
 enum finish_phase {
-    PHASE_LOOK,      /* ask each connection that may have lost its branch, before anything else */
+    PHASE_LOOK,      /* check that each connection still holds its branch */
     PHASE_VOTE,      /* direct branches report whether they wrote, and prepare; those that only read commit */
     PHASE_STAGE,     /* parallel commit: branches prepare while the coordinator logs "staged" */
-    PHASE_CONFIRM,   /* all prepared: if the coordinator has logged "staged", this is a commit */
+    PHASE_CONFIRM,   /* all branches are prepared: wait for "staged", which makes it a commit */
     PHASE_UNSTAGE,   /* a vote was lost: the coordinator must log an abort before any branch is rolled back */
     PHASE_SINGLE,    /* only one branch wrote: it commits in one phase, without a logged decision */
     PHASE_DECIDE,    /* ask the coordinator to log the decision */
@@ -47,9 +47,9 @@ struct finish {
     bool asked;               /* a coordinator may have taken a request to decide or to stage */
     bool completed;           /* the coordinator has reported that all branches are finished */
     bool report_at_once;      /* see struct wire_decided */
-    bool calling;
-    enum wire_wait wait; /* what the open call waits for */
-    uint64_t again_ms;   /* PHASE_AWAIT: when to ask again; 0: never */
+    bool calling;             /* `call` is open */
+    enum wire_wait wait;      /* what the open call waits for */
+    uint64_t again_ms;        /* PHASE_AWAIT: when to ask again; 0: never */
     size_t n_prepared, n_committed;
     struct call call;
     struct news news;

@@ -5,9 +5,9 @@
 #include "libtx/finish_inside.h"
 
 enum {
-    CONFIRM_MS = 250, /* a call is resent after the same time; then the client asks for the decision instead */
+    CONFIRM_MS = 250, /* the wait for "staged"; then the client asks for the decision instead of resending */
     EXPLAIN_MS = 500,
-    HAND_OVER_MS = 5000, /* if the time is over, agents find the branches by themselves, only later */
+    HAND_OVER_MS = 5000, /* the wait for the ABORT; without it, agents' scans discover the branches later */
 };
 
 /* phases */
@@ -19,7 +19,7 @@ uint32_t finish_confirm_ms(const struct finish *f)
     return ms < CONFIRM_MS ? ms : CONFIRM_MS;
 }
 
-uint32_t finish_patience_ms(const struct finish *f, enum finish_phase phase)
+uint32_t finish_timeout_ms(const struct finish *f, enum finish_phase phase)
 {
     const struct tx_client *client = f->txn->client;
 
@@ -53,7 +53,7 @@ void finish_enter(struct finish *f, enum finish_phase phase)
     if (finish_observer != NULL)
         finish_observer(phase);
     f->phase = phase;
-    f->deadline_ms = call_now_ms() + finish_patience_ms(f, phase);
+    f->deadline_ms = call_now_ms() + finish_timeout_ms(f, phase);
     f->is_entering = true;
 }
 

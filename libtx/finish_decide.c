@@ -5,7 +5,7 @@
 #include "libtx/shared/log/crash.h"
 
 enum {
-    DECIDED_MS = 1000, /* reserve for a last question about the decision, if completion takes too long */
+    DECIDED_MS = 1000, /* time kept back to ask for the decision alone, if completion takes too long */
     AWAIT_PAUSE_MS = 100,
 };
 
@@ -136,8 +136,8 @@ bool finish_unanswered(int rc)
 
 /* PHASE_DECIDE */
 
-/* With direct branches it waits only for the decision, because this client commits them. Without any, one
- * request returns both decision and completion. */
+/* With direct branches the request waits only for the decision, because this client commits them. Without any,
+ * one request returns both decision and completion. */
 void finish_enter_decide(struct finish *f)
 {
     bool direct = finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED) > 0;
@@ -157,9 +157,8 @@ void finish_enter_decide(struct finish *f)
         finish_obey(f, rc, NULL, &e);
 }
 
-/* For an expired session the coordinator answers with the abort that the session's end decided. An unknown
- * session belongs to a lost group, and nobody here can tell whether that group had committed the transaction.
- */
+/* The coordinator does not know the session. (For a session that merely expired it would have answered ABORT.)
+ * So the session belongs to a group that lost its data, and that group may have committed the transaction. */
 static void finish_session_gone(struct finish *f, const struct tx_error *e)
 {
     f->code = err_set(&f->error, TX_EINDOUBT,

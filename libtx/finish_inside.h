@@ -1,6 +1,7 @@
-/* finish_inside: what the files of the end share. finish.c (the state machine, rollback) calls the phases:
- * finish_look.c (branches that the application has ended itself), finish_vote.c (phase one), finish_stage.c
- * (parallel commit) and finish_decide.c (the decision and phase two). All of them use finish_base.c.
+/* finish_inside: declarations that the finish*.c files share. finish.c (the state machine, rollback) calls the
+ * phases: finish_look.c (branches that the application has ended itself), finish_vote.c (phase one),
+ * finish_stage.c (parallel commit) and finish_decide.c (the decision and phase two). All of them use
+ * finish_base.c.
  */
 #ifndef LIBTX_FINISH_INSIDE_H
 #define LIBTX_FINISH_INSIDE_H
@@ -13,14 +14,14 @@
  * finish_step(), which begins the phase. */
 void finish_enter(struct finish *f, enum finish_phase phase);
 /* Returns the time limit of a phase. */
-uint32_t finish_patience_ms(const struct finish *f, enum finish_phase phase);
+uint32_t finish_timeout_ms(const struct finish *f, enum finish_phase phase);
 /* Returns the time limit of PHASE_CONFIRM. */
 uint32_t finish_confirm_ms(const struct finish *f);
 
 struct txn_branch *finish_branch(const struct finish *f, size_t i);
 size_t finish_count(const struct finish *f, enum branch_kind kind, enum branch_state state);
-/* Counts the remote branches that take part. They stay ACTIVE in this process: the coordinator has them
- * prepared and finished. */
+/* Counts the remote branches that take part. They stay ACTIVE in this process: the coordinator asks their
+ * agents to prepare and finish them. */
 size_t finish_remote(const struct finish *f);
 /* Returns whether a direct branch can be prepared without asking first whether it wrote. */
 bool finish_writes(const struct finish *f, struct txn_branch *b);
@@ -33,7 +34,7 @@ void finish_note_ended(struct finish *f, const struct txn_branch *b);
 
 /* finish_look.c */
 
-/* Begins the end of the transaction: in PHASE_LOOK if a branch may have left its connection. */
+/* Chooses the first phase. That is PHASE_LOOK if a connection may no longer hold its branch. */
 void finish_begin(struct finish *f);
 void finish_enter_look(struct finish *f);
 bool finish_step_look(struct finish *f);

@@ -11,7 +11,7 @@ static bool finish_holds(struct txn_branch *b)
     return b->driver->holds == NULL || b->driver->holds(b);
 }
 
-static void finish_go_on(struct finish *f)
+static void finish_after_look(struct finish *f)
 {
     finish_enter(f, f->commits ? PHASE_VOTE : PHASE_ROLLBACK);
 }
@@ -24,7 +24,7 @@ void finish_begin(struct finish *f)
             return;
         }
     }
-    finish_go_on(f);
+    finish_after_look(f);
 }
 
 void finish_enter_look(struct finish *f)
@@ -37,6 +37,6 @@ void finish_enter_look(struct finish *f)
 
 bool finish_step_look(struct finish *f)
 {
-    finish_go_on(f);
+    finish_after_look(f);
     return true;
 }

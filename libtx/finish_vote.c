@@ -67,7 +67,7 @@ void finish_enter_vote(struct finish *f)
 }
 
 /* Returns the first branch that voted no or whose vote was lost; NULL: all voted yes. */
-static struct txn_branch *finish_no(const struct finish *f)
+static struct txn_branch *finish_failed_vote(const struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {
         struct txn_branch *b = finish_branch(f, i);
@@ -92,7 +92,7 @@ bool finish_step_vote(struct finish *f)
 {
     size_t writers = finish_count(f, BRANCH_DIRECT, BRANCH_WRITER);
     size_t prepared = finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED), remote = finish_remote(f);
-    struct txn_branch *no = finish_no(f);
+    struct txn_branch *no = finish_failed_vote(f);
 
     if (no == NULL && writers == 0)
         no = finish_mistaken(f);

@@ -1,8 +1,5 @@
-/* txn: the internals of a transaction (libtx.h has the public functions).
- *
- * txn.c begins a transaction, keeps its branches and runs its end. finish.c is the end itself, as a state
- * machine.
- */
+/* txn: the state of a transaction and its list of branches. libtx.h has the public functions, and finish.h the
+ * state machine for commit and rollback. */
 #ifndef LIBTX_TXN_H
 #define LIBTX_TXN_H
 
@@ -16,7 +13,7 @@ struct txn {
     char text[TXID_TEXT_SIZE];
     struct label label;
     bool logged;   /* after txn_id() or a lock: the ledger must have the outcome */
-    bool unlogged; /* over without a record in the ledger: nobody could look it up */
+    bool unlogged; /* it ended without a record in the ledger, so there is no outcome to look up */
     bool over;
     uint64_t begun_ms;
     struct waiter *waiter; /* set while the transaction ends */
@@ -34,8 +31,8 @@ int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
                    const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e);
 /* Removes the branch that was added last. The caller owns its link again. */
 void txn_drop_branch(struct txn *t, struct txn_branch *b);
-/* Enters the branch in the client's roster, unless it is there. It must not be dropped afterwards. `backend`:
- * see struct wire_open_branch. */
+/* Makes the branch known to deadlock detection (roster.h); a second call does nothing. It must not be dropped
+ * afterwards. `backend`: see struct wire_open_branch. */
 void txn_list_branch(struct txn_branch *b, uint64_t backend);
 /* Returns NULL if the resource has no branch. */
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);

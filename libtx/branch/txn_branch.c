@@ -19,7 +19,7 @@ static const struct {
 
     {OP_COMMIT_READ_ONLY, ANSWER_YES, BRANCH_READ_ONLY},
     {OP_COMMIT_READ_ONLY, ANSWER_NO, BRANCH_REFUSED},       /* for example, its reads cannot be serialized */
-    {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* only the vote is lost */
+    {OP_COMMIT_READ_ONLY, ANSWER_LOST, BRANCH_ROLLED_BACK}, /* it wrote nothing, so no work is in doubt */
 
     {OP_PREPARE, ANSWER_YES, BRANCH_PREPARED},
     {OP_PREPARE, ANSWER_NO, BRANCH_REFUSED},

@@ -19,27 +19,27 @@ struct txn;
 struct txn_branch;
 
 enum branch_state {
-    BRANCH_ACTIVE,      /* the application works in it; if its connection ends, the server rolls it back */
-    BRANCH_WRITER,      /* like ACTIVE, but it has written, so it must be prepared, or committed in one phase */
-    BRANCH_PREPARED,    /* voted yes: only the decision ends it; it survives the loss of its connection and its
-                           server */
-    BRANCH_UNKNOWN,     /* the connection was lost during PREPARE: it is prepared, will be, or is rolled back */
-    BRANCH_REFUSED,     /* voted no: it is rolled back, or its failed transaction block waits for ROLLBACK */
-    BRANCH_READ_ONLY,   /* wrote nothing: committed and over, whatever happens to the others */
-    BRANCH_COMMITTED,   /* over */
-    BRANCH_ROLLED_BACK, /* over */
-    BRANCH_LEFT,        /* prepared, but this client could not finish it: the agents do it */
-    BRANCH_IN_DOUBT,    /* committed in one phase, but the answer was lost */
+    BRANCH_ACTIVE,    /* the application works in it; if its connection ends, the server rolls it back */
+    BRANCH_WRITER,    /* like ACTIVE, but it has written, so it must be prepared, or committed in one phase */
+    BRANCH_PREPARED,  /* voted yes: only the decision ends it; it survives the loss of its connection and its
+                         server */
+    BRANCH_UNKNOWN,   /* the connection was lost during PREPARE: it is prepared, will be, or is rolled back */
+    BRANCH_REFUSED,   /* voted no: it is rolled back, or its failed transaction block waits for ROLLBACK */
+    BRANCH_READ_ONLY, /* wrote nothing: committed and over, whatever happens to the others */
+    BRANCH_COMMITTED,
+    BRANCH_ROLLED_BACK,
+    BRANCH_LEFT,     /* prepared, but this client could not finish it: the agents do it */
+    BRANCH_IN_DOUBT, /* a one-phase COMMIT was sent, but its answer was lost */
 };
 
 enum branch_op {
     OP_NONE,
-    OP_LOOK,             /* before all others: does the connection still hold the branch? */
-    OP_ASK,              /* has the branch written? Also fetches the proof */
+    OP_LOOK,             /* checks that the connection still holds the branch */
+    OP_ASK,              /* asks whether the branch has written, and fetches the proof */
     OP_COMMIT_READ_ONLY, /* for a branch that has written nothing */
     OP_PREPARE,
     OP_COMMIT, /* in one phase */
-    OP_STATUS, /* what became of OP_COMMIT? Asks on a new connection until the deadline */
+    OP_STATUS, /* asks for the outcome of OP_COMMIT, on a new connection, until the deadline */
     OP_ROLLBACK,
     OP_COMMIT_PREPARED,
     OP_ROLLBACK_PREPARED,
@@ -50,7 +50,7 @@ enum branch_answer {
     ANSWER_READ_ONLY, /* ASK: the branch has written nothing */
     ANSWER_NO,        /* refused, see `cause`. STATUS, COMMIT: the branch is rolled back */
     ANSWER_BUSY,      /* *_PREPARED: another session works on the branch; try again soon */
-    ANSWER_LOST,      /* connection or answer lost: done or not. STATUS: no way to find out */
+    ANSWER_LOST,      /* the operation may or may not have happened. STATUS: the outcome is unknown */
 };
 
 struct branch_driver {
@@ -90,7 +90,7 @@ struct branch_driver {
     bool (*writes)(struct txn_branch *b);
     /* The transaction is over, and other threads may use the connection from now on. NULL: nothing to do. */
     void (*let_go)(struct txn_branch *b);
-    /* See struct roster_branch. */
+    /* Cancels the statement of a deadlock's victim; see struct roster_branch. */
     void (*cancel)(void *link, uint64_t statement);
 };
 
@@ -105,22 +105,22 @@ struct txn_branch {
     bool wrote;    /* after ASK and PREPARE: the branch has written */
     bool poisoned; /* can only be rolled back; `cause` says why */
     bool untold;   /* remote: its agent has not heard of the rollback */
-    /* Code 0: none. TX_EHEURISTIC: somebody else ended the branch before txn_commit() or txn_rollback() did,
-     * and some of its work is committed. TX_EHAZARD: the same may have happened. txn_commit() and
-     * txn_rollback() return these codes whenever a driver reports them. */
+    /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
+     * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
+     * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
     struct tx_error cause;
     char proof[PROOF_LIMIT + 1];
     const char *session;     /* for parallel commit: the session, owned by the driver; NULL: not asked */
     const char *agent;       /* remote: address of the agent that has the connection; NULL: none yet */
-    enum branch_op again_op; /* operation to repeat after ANSWER_BUSY … */
-    uint64_t again_ms;       /* … and when; 0: nothing to repeat */
-    uint64_t busy_ms;        /* since when the branch is busy; 0: not busy */
+    enum branch_op again_op; /* the operation to repeat after ANSWER_BUSY */
+    uint64_t again_ms;       /* when to repeat again_op; 0: nothing to repeat */
+    uint64_t busy_ms;        /* time of the first ANSWER_BUSY; 0: not busy */
     struct roster_branch listed;
     const struct branch_driver *driver;
     void *link; /* the driver's data */
 };
 
-/* Returns the branch's next state. A driver must not produce a pair that the table lacks: this is an assertion.
+/* Returns the branch's next state. Asserts that the table has a row for this operation and answer.
  */
 enum branch_state branch_next(enum branch_op op, enum branch_answer answer);
 

@@ -44,15 +44,15 @@ void calls_free(struct calls *cs)
     free(cs);
 }
 
-unsigned calls_line(struct calls *cs, struct peer *p)
+unsigned calls_generation(struct calls *cs, struct peer *p)
 {
-    unsigned line;
+    unsigned generation;
 
     calls_lock(cs);
     calls_look(cs, p, call_now_ms());
-    line = p->contact.generation;
+    generation = p->contact.generation;
     calls_unlock(cs);
-    return line;
+    return generation;
 }
 
 /* one call */
@@ -70,7 +70,7 @@ static int call_encode(struct call *c, const struct wire_message *m, size_t limi
 }
 
 /* Returns whether other calls may wait for something that this request ends, such as a database connection.
- * Only a request that begins something may wait for a place: a first statement holds no database connection
+ * Only a request that begins something may wait for a slot: a first statement holds no database connection
  * yet. */
 static bool call_frees(const struct wire_message *m)
 {
@@ -119,9 +119,9 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     c->calls = cs;
     c->waiter = w;
     c->want = want;
-    c->fixed = agent;
+    c->agent = agent;
     c->route = agent != NULL ? ROUTE_ALONE : call_choose_route(m, w);
-    c->place = w == NULL ? PLACE_ASIDE : call_frees(m) ? PLACE_NONE : PLACE_NEEDED;
+    c->slot = w == NULL ? SLOT_ON_RESEND : call_frees(m) ? SLOT_NONE : SLOT_NEEDED;
     c->started_ms = now;
     c->deadline_ms = deadline_ms;
     call_begin_parts(c, m);
@@ -160,7 +160,8 @@ static size_t calls_answering(const struct calls *cs)
     return n;
 }
 
-/* Lists why each peer did not help. Those without any answer come first, because the text may be cut off. */
+/* Lists why the call failed at each peer. Those without any answer come first, because the text may be cut off.
+ */
 static void call_list(const struct call *c, char *list, size_t size)
 {
     const struct calls *cs = c->calls;
@@ -170,21 +171,19 @@ static void call_list(const struct call *c, char *list, size_t size)
         for (size_t i = 0; i < cs->n_peers && n < size; i++) {
             const struct peer *p = cs->peers[i];
 
-            if ((c->fixed != NULL ? p == c->fixed : p->kind == PEER_COORDINATOR) && p->answers == answers)
+            if ((c->agent != NULL ? p == c->agent : p->kind == PEER_COORDINATOR) && p->answers == answers)
                 n += (size_t)snprintf(list + n, size - n, "%s%s (%s)", n > 0 ? ", " : "", p->contact.address,
                                       peer_why(p));
         }
     }
 }
 
-/* Writes an error text like one of these:
- * - "no coordinator answered within 5000 ms: tcp://a:1 (cannot be reached), tcp://b:1 (no answer)"
- * - "no coordinator led within 5000 ms, for want of a majority: 1 of 3 answers: tcp://a:1 (cannot be reached),
- *   tcp://b:1 (no answer), tcp://c:1 (knows of no leader)" */
+/* Sets the error of a call that has reached its deadline, for example "no coordinator answered within 5000 ms:
+ * tcp://a:1 (cannot be reached), tcp://b:1 (no answer)". */
 static void call_give_up(struct call *c, uint64_t now)
 {
     const struct calls *cs = c->calls;
-    bool leaderless = c->fixed == NULL && call_leaderless(cs) != NULL;
+    bool leaderless = c->agent == NULL && call_leaderless(cs) != NULL;
     char list[sizeof c->error.msg] = "", majority[64] = "";
 
     call_list(c, list, sizeof list);
@@ -192,7 +191,7 @@ static void call_give_up(struct call *c, uint64_t now)
         snprintf(majority, sizeof majority, ", for want of a majority: %zu of %zu answers", calls_answering(cs),
                  cs->n_coordinators);
     err_set(&c->error, c->sent ? TX_ETIMEOUT : TX_EUNREACHABLE, "no %s within %llu ms%s: %s",
-            c->fixed != NULL ? "agent answered"
+            c->agent != NULL ? "agent answered"
             : leaderless     ? "coordinator led"
                              : "coordinator answered",
             (unsigned long long)(now - c->started_ms), majority, list);
@@ -205,8 +204,8 @@ static bool call_denied(const struct call *c, uint64_t now)
     const struct calls *cs = c->calls;
     bool denied = !cs->admitted || now - c->started_ms >= CALL_DENIED_MS;
 
-    if (c->fixed != NULL)
-        return now - c->started_ms >= CALL_STRANGER_MS && peer_denies(cs, c->fixed, now);
+    if (c->agent != NULL)
+        return now - c->started_ms >= CALL_DENIED_AGENT_MS && peer_denies(cs, c->agent, now);
     for (size_t i = 0; i < cs->n_peers && denied; i++)
         denied = cs->peers[i]->kind != PEER_COORDINATOR || peer_denies(cs, cs->peers[i], now);
     return denied;
@@ -218,13 +217,13 @@ static void call_deny(struct call *c)
 
     call_list(c, list, sizeof list);
     err_set(&c->error, TX_EDENIED, "no %s lets this program in, or is trusted: %s",
-            c->fixed != NULL ? "agent" : "coordinator", list);
+            c->agent != NULL ? "agent" : "coordinator", list);
 }
 
 /* Returns true if the call waits for a coordinator whose connection has broken, so that no answer can come. */
 static bool call_cut_off(struct call *c, uint64_t now)
 {
-    if (c->state != CALL_UNDER_WAY || c->fixed != NULL || now < c->look_ms)
+    if (c->state != CALL_UNDER_WAY || c->agent != NULL || now < c->look_ms)
         return false;
     c->look_ms = now + CALL_LOOK_MS;
     return !channel_ready(&c->at->channel);
@@ -266,7 +265,7 @@ uint64_t call_due_ms(const struct call *c)
 
     calls_lock(c->calls);
     due = c->state == CALL_DONE ? UINT64_MAX : c->again_ms < c->deadline_ms ? c->again_ms : c->deadline_ms;
-    if (c->state == CALL_UNDER_WAY && c->fixed == NULL && c->look_ms < due)
+    if (c->state == CALL_UNDER_WAY && c->agent == NULL && c->look_ms < due)
         due = c->look_ms;
     calls_unlock(c->calls);
     return due;

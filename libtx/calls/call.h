@@ -2,18 +2,17 @@
  *
  * A call is one encoded request. It is resent, always with the same content and number, until its answer
  * arrives or its deadline is over. It goes to the coordinator that leads. If a follower answers, it goes to the
- * leader that the follower names; while none answers, it goes to each coordinator in turn. A question for an
+ * leader that the follower names; while none answers, it goes to each coordinator in turn. A look-up of an
  * outcome goes to each coordinator in turn from the start, because any of them may know. A coordinator that
  * gave no answer recently, or whose connection broke, is skipped while there are others. The list of
- * coordinators is the configured one plus those that the leader reports. Resending, leader search and deadlines
- * are implemented only here.
+ * coordinators is the configured one plus those that the leader reports.
  *
  * Every connection begins with a handshake (channel.h), and a call waits until one is ready. While any thread
  * polls, the client keeps connections to all coordinators ready. A restarted coordinator does not know the old
  * connection any more: whatever was sent on it is resent as soon as there is a new one.
  *
- * Decisions that many threads ask for at the same time share messages (wire_many.h): while one such message is
- * under way, the others gather and go in the next one. There is no timer, so a single request waits for nobody.
+ * Decisions that many threads ask for at the same time go in batches (wire_many.h): while one batch is in
+ * flight, new requests gather for the next one. There is no timer, so a single request is not delayed.
  *
  * A large statement or reply travels in parts (wire_part.h). A connection carries one part at a time, and large
  * calls take turns. So a small call waits for one part at most.
@@ -42,11 +41,11 @@
 
 enum call_state {
     CALL_PAUSED,      /* has no peer, and is sent at `again_ms` */
-    CALL_UNREACHABLE, /* likewise, or as soon as a connection opens: no peer was reachable */
-    CALL_QUEUED,      /* waits for one of its peer's places */
-    CALL_GATHERED,    /* in its peer's `gathered`: waits for the shared message before it */
+    CALL_UNREACHABLE, /* found no reachable peer; is sent at `again_ms`, or when a connection opens */
+    CALL_QUEUED,      /* waits for one of its peer's slots */
+    CALL_GATHERED,    /* waits in its peer's next batch */
     CALL_UNDER_WAY,   /* was sent to its peer */
-    CALL_DONE,        /* the reply or an error is there */
+    CALL_DONE,        /* has its reply or an error */
 };
 
 enum call_route {
@@ -55,31 +54,33 @@ enum call_route {
     ROUTE_ANY,   /* goes to any coordinator; one that lacks the answer redirects it to the leader */
 };
 
-/* A connection has OUTSTANDING_LIMIT places for calls that are under way. */
-enum place_need {
-    PLACE_NEEDED,
-    PLACE_ASIDE, /* needs none until it is resent */
-    PLACE_NONE,  /* never needs one, because other calls may wait for something that this one ends */
+/* A connection has OUTSTANDING_LIMIT slots for calls that are under way. */
+enum slot_need {
+    SLOT_NEEDED,
+    SLOT_ON_RESEND, /* needs a slot only when it is resent */
+    SLOT_NONE,      /* never needs a slot, because the calls in the slots may be waiting for this one */
 };
 
-/* The caller provides the storage. It may read `sent`, `sent_before` and `line` of a call that is over. */
+/* The caller provides the storage. It may read `sent`, `sent_before` and `generation` of a call that is over.
+ */
 struct call {
     struct calls *calls;   /* NULL: not started, or ended */
     struct waiter *waiter; /* NULL: no thread waits for it */
     enum call_state state;
-    enum place_need place;
+    enum slot_need slot;
     enum wire_type want; /* expected type of the answer */
     uint32_t id;
-    struct peer *fixed; /* the connection to an agent; NULL: the leading coordinator */
+    struct peer *agent; /* the connection to an agent; NULL: the leading coordinator */
     enum call_route route;
-    struct peer *at;       /* its peer while it is queued, gathered or under way; otherwise NULL */
-    struct places *places; /* of `at`: it holds one of them or waits for one; NULL: it needs none */
-    bool sent;             /* has left this process at least once, so a peer may have taken it */
-    bool sent_before;      /* the same before it was last sent: another peer may have taken it too */
-    unsigned line;         /* number of the connection to `at` on which it was sent */
-    unsigned redirects;    /* redirects followed at once since the last pause */
-    unsigned pause_ms, election_ms;
-    unsigned held_ms; /* the leader may hold back its answer for so long; that is no silence */
+    struct peer *at;          /* its peer while it is queued, gathered or under way; otherwise NULL */
+    struct call_slots *slots; /* the slots of which it holds or awaits one; NULL: it needs none */
+    bool sent;                /* has left this process at least once, so a peer may have taken it */
+    bool sent_before;         /* an earlier attempt had left too, so another peer may have taken it */
+    unsigned generation;      /* the connection's generation when it was sent (contact.h) */
+    unsigned redirects;       /* redirects followed at once since the last pause */
+    unsigned pause_ms;        /* how long it waits for an answer before the next resend */
+    unsigned election_ms;     /* how long it pauses after the next "no leader" or "busy" */
+    unsigned held_ms;         /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms; /* when to check next whether the connection still exists */
     struct buf request;
@@ -99,18 +100,18 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
 /* No call may be open. `cs` may be NULL. */
 void calls_free(struct calls *cs);
 
-/* Returns the number of the present connection. It changes with every new connection: another process may then
- * answer, which does not know the earlier requests. */
-unsigned calls_line(struct calls *cs, struct peer *p);
+/* Returns the generation of the peer's connection. It changes with every new connection: another process may
+ * then answer, which does not know the earlier requests. */
+unsigned calls_generation(struct calls *cs, struct peer *p);
 
 /* Sends the request and returns at once; answers wake `w`. It goes to `agent`, or to the leader if that is
  * NULL. The message is encoded at once, so the caller keeps it. If this returns an error (TX_ENOMEM,
  * TX_ETOOBIG), nothing has started. Otherwise the caller must call call_end().
  *
  * If `w` is NULL, no thread waits for the answer, and any thread that polls takes it. The call is sent at once,
- * because it takes no place and shares no message. It still needs room in the connection: a caller that sends
- * at most one such call for each answer that it gets stays below twice the limit. When it is resent, it is
- * treated like any other call. */
+ * because it needs no slot and joins no batch. The caller must send at most one such call for each answer that
+ * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. When it is resent, it is treated
+ * like any other call. */
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
                struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
 
@@ -140,11 +141,11 @@ void call_end(struct call *c);
 int call_sync(struct call *c, struct calls *cs, const struct wire_message *m, struct peer *agent,
               enum wire_type want, uint64_t deadline_ms, const struct wire_message **reply, struct tx_error *e);
 
-/* Sleeps until a call of `w` may be over, one of the caller's fds has events (then revents are set), or
- * until_ms. */
+/* Sleeps until a call of `w` may be over, or one of the caller's fds has events (see their revents). Returns at
+ * until_ms at the latest. */
 void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms);
 
-/* Returns the time left until then, as a timeout for poll(): never negative, never infinite. */
+/* Returns the time left before until_ms, as a timeout for poll(): never negative, never infinite. */
 int calls_poll_ms(uint64_t until_ms);
 
 #endif

@@ -44,7 +44,7 @@ void call_finish(struct call *c, uint64_t now)
     waiter_wake(c->waiter);
 }
 
-/* Waits a moment. Then the request goes to the coordinator that is thought to lead by that time. */
+/* Postpones the call, with a growing pause. It then goes to whichever coordinator is presumed to lead. */
 static void call_pause(struct call *c, uint64_t now)
 {
     call_leave(c, now);
@@ -53,7 +53,7 @@ static void call_pause(struct call *c, uint64_t now)
     waiter_wake(c->waiter);
 }
 
-/* Returns true if the peer is connected and not doubtful. */
+/* Returns true if the peer is connected and has not been silent recently. */
 static bool call_may_ask(struct peer *p, uint64_t now)
 {
     return channel_ready(&p->channel) && !peer_doubtful(p, now);
@@ -78,7 +78,7 @@ static void call_redirect(struct call *c, struct peer *from, const char *leader,
     }
     from->why = "does not lead";
     if (!call_may_ask(p, now)) {
-        cs->leader = peer_next(cs, from, now); /* it has probably failed: an election is likely */
+        cs->leader = peer_next(cs, from, now); /* the named leader seems to be down; expect an election */
         call_pause(c, now);
         return;
     }
@@ -95,13 +95,13 @@ static void call_redirect(struct call *c, struct peer *from, const char *leader,
 
 /* Returns whether an error only means "not now", so that the same request may succeed later. A limit of
  * sessions does not count: it stays reached as long as other programs run. */
-static bool call_passing(const struct call *c, int code)
+static bool error_is_temporary(const struct call *c, int code)
 {
     return (code == TX_EBUSY && c->want != WIRE_SESSION) || code == TX_ETIMEOUT || code == TX_EUNREACHABLE ||
            code == TX_EUNKNOWN;
 }
 
-/* Takes over the list of coordinators, if the answer has one. */
+/* Adopts the list of coordinators, if the answer has one. */
 static void call_learn(struct calls *cs, struct wire_message *reply)
 {
     if (reply->type == WIRE_SESSION)
@@ -112,16 +112,16 @@ static void call_learn(struct calls *cs, struct wire_message *reply)
         calls_learn(cs, &reply->heartbeat_ok.nodes);
 }
 
-/* Handles an answer. Takes over the message if the call ends with it. */
+/* Handles an answer. If the answer ends the call, the call owns the message afterwards. */
 static void call_answer(struct call *c, struct peer *from, struct channel_message *m,
                         const struct wire_message *reply, uint64_t now)
 {
     const struct wire_error *err = &reply->error;
 
-    if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || call_passing(c, err->code))) {
+    if (reply->type == WIRE_ERROR && (err->code == TX_ENOTLEADER || error_is_temporary(c, err->code))) {
         if (from != c->at)
             return; /* a late answer: the call was sent to another peer since */
-        if (err->code == TX_ENOTLEADER && c->fixed == NULL) {
+        if (err->code == TX_ENOTLEADER && c->agent == NULL) {
             call_redirect(c, from, err->leader, now);
             return;
         }
@@ -135,7 +135,7 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
     else if (reply->type != c->want)
         err_set(&c->error, TX_EPROTO, "%s answered a request with «%s»; is it another version?",
                 from->contact.address, wire_type_name(reply->type));
-    if (c->fixed == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR) {
+    if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR) {
         c->calls->leader = from;
         from->leaderless = false;
     }
@@ -159,7 +159,7 @@ static struct call *calls_find(struct calls *cs, uint32_t id)
 }
 
 /* No call waits for this message: it is late or a duplicate. But the leader also repeats an answer when the
- * list of coordinators has changed, so take over that list. */
+ * list of coordinators has changed, so the client adopts that list. */
 static void calls_take_unasked(struct calls *cs, const struct peer *p, const struct channel_message *m)
 {
     struct wire_message reply;
@@ -218,7 +218,7 @@ static void calls_take_many(struct calls *cs, struct peer *p, struct channel_mes
     channel_release(m);
 }
 
-/* All parts of the reply have arrived. */
+/* Decodes a reply whose last part has arrived, and ends the call. */
 static void call_take_fetched(struct call *c, struct peer *p, uint64_t now)
 {
     if (wire_decode(&c->reply, c->fetched, c->part.key.total, &c->calls->scratch, NULL) != TX_OK ||
@@ -235,9 +235,9 @@ static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const
 {
     struct call *c = calls_find(cs, id);
 
-    if (c == NULL || c->fixed != p || !call_awaits_part(c, part))
+    if (c == NULL || c->agent != p || !call_awaits_part(c, part))
         return;
-    calls_each(cs, p, now, call_opened); /* calls that found no room behind this part go before the next one */
+    calls_each(cs, p, now, call_opened); /* Small calls that this part held up go before the next part. */
     if (!call_apply_part(c, part)) {
         err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
         call_finish(c, now);
@@ -259,7 +259,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
 
     for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
         p->silent_ms = p->unheard_ms = 0;
-        answered = answered || m.id == p->under_way;
+        answered = answered || m.id == p->batch;
         if (part_decode(&part, m.data, m.len)) {
             calls_take_part(cs, p, m.id, &part, now);
             channel_release(&m);

@@ -15,17 +15,17 @@
 #include "libtx/calls/peers/peers_inside.h"
 
 enum {
-    CALL_FIRST_PAUSE_MS = 250, /* resend after so long without an answer; doubled up to the next value */
+    CALL_FIRST_PAUSE_MS = 250, /* the wait before the first resend; it doubles up to the next value */
     CALL_LAST_PAUSE_MS = 1000,
-    CALL_LARGE = 1 << 18,       /* a request of so many bytes is not resent so soon, … */
-    CALL_LARGE_PAUSE_MS = 4000, /* … but after this: it arrives unless the connection breaks */
+    CALL_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
+    CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
     CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
-    CALL_SHORT_MS = 5,          /* no leader, or the leader is too busy: ask again after this time, … */
-    CALL_ELECTION_MS = 40,      /* … doubled up to this */
+    CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
+    CALL_ELECTION_MS = 40,      /* that pause doubles up to this value */
     CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
-    CALL_DENIED_MS = 1200,      /* a client that was accepted before gives up only after so long a rejection */
-    CALL_STRANGER_MS = 50,      /* time between two questions whether an agent has a new key */
-    CALL_GATHER_MS = 20,        /* gathered calls wait at most so long for the message under way */
+    CALL_DENIED_MS = 1200,      /* how long a call endures refusals if the key was accepted before */
+    CALL_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */
+    CALL_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
     REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
     RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
 };
@@ -34,7 +34,7 @@ enum {
 
 /* Takes the messages that have arrived from this peer, and wakes the threads that they concern. */
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
-/* Does the same for changes of its connection. */
+/* Checks whether the peer has a new connection, and sends the calls that waited for one. */
 void calls_look(struct calls *cs, struct peer *p, uint64_t now);
 /* Makes the call CALL_DONE, and wakes its thread. */
 void call_finish(struct call *c, uint64_t now);
@@ -47,14 +47,14 @@ uint32_t calls_number(struct calls *cs);
 unsigned call_first_pause_ms(const struct call *c);
 /* Sends a call that has no peer to p. If p is not connected, sends it to the first coordinator that is. */
 void call_place(struct call *c, struct peer *p, uint64_t now);
-/* Takes the call from its peer, if it has one, and sends the calls that waited for its place. */
+/* Takes the call from its peer, if it has one, and sends the calls that waited for its slot. */
 void call_leave(struct call *c, uint64_t now);
 /* No useful answer came in time: resends the request, to the next coordinator unless it is for an agent. */
 void call_again(struct call *c, uint64_t now);
 /* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
  * the previous connection, and will get no answer there, resends it. */
 void call_opened(struct call *c, struct peer *p, uint64_t now);
-/* Sends the calls that have gathered. */
+/* Sends the peer's next batch. */
 void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now);
 
 /* call_parts.c */
@@ -65,9 +65,9 @@ void call_begin_parts(struct call *c, const struct wire_message *m);
 bool call_carries_part(const struct call *c);
 /* Sends the request, or the present step of its parts. Errors are those of channel_send(), and TX_ENOMEM. */
 int call_transmit(const struct call *c, struct peer *p);
-/* Returns whether the answer takes the call to another step. */
+/* Returns whether the answer advances the transfer. A late or duplicate answer does not. */
 bool call_awaits_part(const struct call *c, const struct wire_part *answer);
-/* Goes to that step. False: out of memory. */
+/* Advances the transfer by an answer that call_awaits_part() has accepted. False: out of memory. */
 bool call_apply_part(struct call *c, const struct wire_part *answer);
 /* Lets the agent free what it holds for this call. If this message is lost, the agent does so after a while. */
 void call_drop_parts(const struct call *c);

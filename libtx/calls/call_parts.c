@@ -50,7 +50,7 @@ void call_drop_parts(const struct call *c)
     const struct wire_part drop = {.kind = PART_DROP, .key = c->part.key};
 
     if (call_carries_part(c))
-        (void)call_send_part(c, c->fixed, &drop);
+        (void)call_send_part(c, c->agent, &drop);
 }
 
 /* Returns the step that follows a PART_HAVE. */

@@ -1,4 +1,4 @@
-/* call_send: finds a call its peer and its place there, sends it, and resends it; see call_inside.h. */
+/* call_send: assigns a call to a peer, sends it when a slot is free, and resends it; see call_inside.h. */
 #include "libtx/calls/call_inside.h"
 #include "libtx/shared/wire/wire_many.h"
 
@@ -8,66 +8,66 @@ uint32_t calls_number(struct calls *cs)
     return cs->last_id;
 }
 
-/* places */
+/* slots */
 
-/* Returns the places of which the call needs one; NULL: it needs none. An agent answers a part at once, so even
- * a call that frees something may wait for that place. */
-static struct places *call_places(const struct call *c, struct peer *p)
+/* Returns the slots of which the call needs one; NULL: it needs none. An agent answers a part at once, so even
+ * a call that frees something may wait for that slot. */
+static struct call_slots *call_slots_for(const struct call *c, struct peer *p)
 {
     if (call_carries_part(c))
         return &p->parts;
-    return c->place == PLACE_NEEDED ? &p->requests : NULL;
+    return c->slot == SLOT_NEEDED ? &p->requests : NULL;
 }
 
-/* Gives a call that has no peer one, in one of the three states that have a peer. */
+/* Assigns the call to a peer. `state` is CALL_QUEUED, CALL_GATHERED or CALL_UNDER_WAY. */
 static void call_attach(struct call *c, struct peer *p, enum call_state state)
 {
-    struct places *places = call_places(c, p);
+    struct call_slots *slots = call_slots_for(c, p);
 
     c->at = p;
     c->state = state;
-    c->places = places;
+    c->slots = slots;
     p->n_calls++;
     if (state == CALL_GATHERED)
         TAILQ_INSERT_TAIL(&p->gathered, c, queue);
-    else if (places != NULL && state == CALL_QUEUED)
-        TAILQ_INSERT_TAIL(&places->queue, c, queue);
-    else if (places != NULL)
-        places->vacant--;
+    else if (slots != NULL && state == CALL_QUEUED)
+        TAILQ_INSERT_TAIL(&slots->queue, c, queue);
+    else if (slots != NULL)
+        slots->vacant--;
 }
 
 /* Undoes call_attach(). */
 static void call_detach(struct call *c, struct peer *p)
 {
-    struct places *places = c->places;
+    struct call_slots *slots = c->slots;
 
     if (c->state == CALL_GATHERED)
         TAILQ_REMOVE(&p->gathered, c, queue);
-    else if (places != NULL && c->state == CALL_QUEUED)
-        TAILQ_REMOVE(&places->queue, c, queue);
-    else if (places != NULL)
-        places->vacant++;
+    else if (slots != NULL && c->state == CALL_QUEUED)
+        TAILQ_REMOVE(&slots->queue, c, queue);
+    else if (slots != NULL)
+        slots->vacant++;
     p->n_calls--;
     c->at = NULL;
     c->state = CALL_PAUSED;
 }
 
-/* A call that is placed a second time no longer passes the others. */
-static void call_end_aside(struct call *c)
+/* A call without a waiter skips the queue only on its first attempt. */
+static void call_require_slot(struct call *c)
 {
-    if (c->place == PLACE_ASIDE)
-        c->place = PLACE_NEEDED;
+    if (c->slot == SLOT_ON_RESEND)
+        c->slot = SLOT_NEEDED;
 }
 
 void call_leave(struct call *c, uint64_t now)
 {
     struct peer *p = c->at;
-    struct places *places = c->places;
+    struct call_slots *slots = c->slots;
 
     if (p == NULL)
         return;
     call_detach(c, p);
-    while (places != NULL && places->vacant > 0 && (c = TAILQ_FIRST(&places->queue)) != NULL) {
+    while (slots != NULL && slots->vacant > 0 && (c = TAILQ_FIRST(&slots->queue)) != NULL) {
         call_detach(c, p);
         call_place(c, p, now);
         waiter_wake(c->waiter); /* its next deadline has changed */
@@ -80,37 +80,37 @@ void call_leave(struct call *c, uint64_t now)
 static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
 {
     if (c->route == ROUTE_BATCH) {
-        p->under_way = id;
-        p->under_way_ms = now;
+        p->batch = id;
+        p->batch_ms = now;
     }
     call_attach(c, p, CALL_UNDER_WAY);
     c->sent_before = c->sent;
     c->sent = true;
-    c->line = p->contact.generation;
+    c->generation = p->contact.generation;
     c->again_ms = now + c->pause_ms + c->held_ms;
     c->look_ms = now + CALL_LOOK_MS;
 }
 
-/* Keeps the call until the message under way is answered. Returns false if it can be sent now. */
+/* Adds the call to the next batch if one is in flight. Returns false if it can be sent now. */
 static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
     if (c->route != ROUTE_BATCH || c->request.len > MANY_BYTES_LIMIT / 4)
         return false;
-    if (p->under_way == 0 || now - p->under_way_ms >= CALL_GATHER_MS)
+    if (p->batch == 0 || now - p->batch_ms >= CALL_GATHER_MS)
         return false;
     call_attach(c, p, CALL_GATHERED);
-    c->again_ms = p->under_way_ms + CALL_GATHER_MS;
+    c->again_ms = p->batch_ms + CALL_GATHER_MS;
     return true;
 }
 
 /* Sends the call to this peer, or queues it there. Returns false if the peer is not connected. */
 static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
 {
-    const struct places *places = call_places(c, p);
+    const struct call_slots *slots = call_slots_for(c, p);
 
     if (wire_rewrite(&c->request, p->contact.version, p->contact.address, &c->calls->scratch, NULL) != TX_OK)
         return false;
-    if (places != NULL && places->vacant == 0) {
+    if (slots != NULL && slots->vacant == 0) {
         call_attach(c, p, CALL_QUEUED);
         c->again_ms = c->deadline_ms;
         return true;
@@ -130,24 +130,24 @@ static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
 
 void call_place(struct call *c, struct peer *p, uint64_t now)
 {
-    size_t n = c->fixed != NULL ? 1 : c->calls->n_coordinators;
+    size_t n = c->agent != NULL ? 1 : c->calls->n_coordinators;
 
     for (size_t i = 0; i < n; i++) {
         if (call_send_to(c, p, now))
             return;
-        if (c->fixed == NULL)
+        if (c->agent == NULL)
             p = peer_after(c->calls, p);
     }
     c->state = CALL_UNREACHABLE;
     c->again_ms = now + CALL_UNREACHABLE_MS;
 }
 
-/* Shared messages. This is like the log's group commit, one step earlier. The first request goes at once, and
+/* Batches work like the log's group commit, one step earlier. The first request goes at once, and
  * the others gather while its message is under way. So under load, fewer threads wake up per request, both here
  * and at the coordinator. */
 
 /* Puts as many calls as fit into cs->many, and returns their number. */
-static size_t put_together(struct calls *cs, struct peer *p)
+static size_t encode_batch(struct calls *cs, struct peer *p)
 {
     size_t n = 0;
     struct call *c;
@@ -192,8 +192,8 @@ void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
     uint32_t id = calls_number(cs);
     size_t n;
 
-    p->under_way = 0;
-    n = TAILQ_EMPTY(&p->gathered) ? 0 : put_together(cs, p);
+    p->batch = 0;
+    n = TAILQ_EMPTY(&p->gathered) ? 0 : encode_batch(cs, p);
     if (n < 2 || cs->many.failed || p->redial ||
         channel_send(&p->channel, id, cs->many.data, cs->many.len) != TX_OK) {
         send_apart(p, now);
@@ -207,13 +207,13 @@ void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
 
 void call_opened(struct call *c, struct peer *p, uint64_t now)
 {
-    if (c->state == CALL_UNREACHABLE && (c->fixed == p || (c->fixed == NULL && p->kind == PEER_COORDINATOR))) {
-        call_end_aside(c);
+    if (c->state == CALL_UNREACHABLE && (c->agent == p || (c->agent == NULL && p->kind == PEER_COORDINATOR))) {
+        call_require_slot(c);
         call_place(c, p, now);
-    } else if (c->at == p && c->state == CALL_UNDER_WAY && c->line != p->contact.generation) {
+    } else if (c->at == p && c->state == CALL_UNDER_WAY && c->generation != p->contact.generation) {
         (void)call_transmit(c, p);
         c->sent_before = true;
-        c->line = p->contact.generation;
+        c->generation = p->contact.generation;
         c->again_ms = now + c->pause_ms;
     } else {
         return;
@@ -237,7 +237,7 @@ unsigned call_first_pause_ms(const struct call *c)
  * them on the same connection. */
 static bool call_moves(const struct call *c)
 {
-    return c->fixed != NULL && c->state == CALL_UNDER_WAY && c->line == c->at->contact.generation &&
+    return c->agent != NULL && c->state == CALL_UNDER_WAY && c->generation == c->at->contact.generation &&
            channel_state(&c->at->channel).moving;
 }
 
@@ -257,7 +257,7 @@ static void call_note_silence(struct call *c, uint64_t now)
                                                          : CALL_LAST_PAUSE_MS;
 }
 
-/* Any coordinator knows at least who leads. */
+/* The next coordinator may be a follower, but then it can name the leader. */
 void call_again(struct call *c, uint64_t now)
 {
     struct peer *last = c->at;
@@ -274,9 +274,9 @@ void call_again(struct call *c, uint64_t now)
         call_note_silence(c, now);
     c->redirects = 0;
     call_leave(c, now);
-    call_end_aside(c);
-    if (c->fixed != NULL)
-        call_place(c, c->fixed, now);
+    call_require_slot(c);
+    if (c->agent != NULL)
+        call_place(c, c->agent, now);
     else
         call_place(c, last != NULL ? peer_next(c->calls, last, now) : c->calls->leader, now);
 }

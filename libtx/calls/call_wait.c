@@ -8,13 +8,13 @@
 
 /* The descriptors of one sleep: the waiter's own, the caller's, and all channels if this thread polls for all.
  */
-struct watch {
+struct poll_set {
     struct pollfd fds[1 + BRANCH_LIMIT + PEER_LIMIT];
     struct peer *peers[PEER_LIMIT];
     size_t n_own, n;
 };
 
-static void watch_channels(struct watch *watch, const struct calls *cs)
+static void watch_channels(struct poll_set *watch, const struct calls *cs)
 {
     for (size_t i = 0; i < cs->n_peers; i++) {
         watch->peers[i] = cs->peers[i];
@@ -22,7 +22,7 @@ static void watch_channels(struct watch *watch, const struct calls *cs)
     }
 }
 
-static void watch_receive(struct watch *watch, struct calls *cs)
+static void watch_receive(struct poll_set *watch, struct calls *cs)
 {
     uint64_t now = call_now_ms();
 
@@ -59,7 +59,7 @@ static int calls_keep(struct calls *cs, uint64_t now, int ms)
 
 /* Does one poll(). The caller holds the mutex; it is released during the poll. This thread polls the channels
  * too if no other thread does. Returns false when the time is over. */
-static bool wait_once(struct calls *cs, struct waiter *w, struct watch *watch, uint64_t until_ms)
+static bool wait_once(struct calls *cs, struct waiter *w, struct poll_set *watch, uint64_t until_ms)
 {
     bool polls = cs->poller == NULL;
     int ready, left_ms = calls_poll_ms(until_ms), ms = left_ms, keep_ms;
@@ -94,7 +94,7 @@ static bool wait_once(struct calls *cs, struct waiter *w, struct watch *watch, u
     return ready != 0 || ms < left_ms;
 }
 
-static bool fds_ready(const struct watch *watch)
+static bool fds_ready(const struct poll_set *watch)
 {
     for (size_t i = 1; i < watch->n_own; i++) {
         if (watch->fds[i].revents != 0)
@@ -105,7 +105,7 @@ static bool fds_ready(const struct watch *watch)
 
 void calls_wait(struct calls *cs, struct waiter *w, struct pollfd *fds, size_t n, uint64_t until_ms)
 {
-    struct watch watch;
+    struct poll_set watch;
     bool timeout = false;
 
     assert(n <= BRANCH_LIMIT);

@@ -27,7 +27,7 @@ struct client_memory {
 
 /* opening and closing */
 
-static uint32_t client_or(unsigned value, unsigned otherwise)
+static uint32_t value_or_default(unsigned value, unsigned otherwise)
 {
     return value != 0 ? value : otherwise;
 }
@@ -65,11 +65,11 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
 
     if (rc != TX_OK)
         return rc;
-    s->connect_timeout_ms = client_or(o->connect_timeout_ms, DEFAULT_CONNECT_MS);
-    s->session_timeout_ms = client_or(o->session_timeout_ms, DEFAULT_SESSION_MS);
-    s->transaction_timeout_ms = client_or(o->transaction_timeout_ms, DEFAULT_TRANSACTION_MS);
+    s->connect_timeout_ms = value_or_default(o->connect_timeout_ms, DEFAULT_CONNECT_MS);
+    s->session_timeout_ms = value_or_default(o->session_timeout_ms, DEFAULT_SESSION_MS);
+    s->transaction_timeout_ms = value_or_default(o->transaction_timeout_ms, DEFAULT_TRANSACTION_MS);
     c->transaction_timeout_ms = s->transaction_timeout_ms;
-    c->commit_timeout_ms = client_or(o->commit_timeout_ms, DEFAULT_COMMIT_MS);
+    c->commit_timeout_ms = value_or_default(o->commit_timeout_ms, DEFAULT_COMMIT_MS);
     rc = settings_parallel(o->parallel_commit, &c->parallel, e);
     if (rc == TX_OK)
         rc = settings_security(&settings, &c->security, e);
@@ -167,10 +167,10 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size)
 /* Corrects the coordinators' answer "pending" for a transaction that is over in this client: it knows the
  * outcome before they do, or knows that nothing more will come. For a transaction that is not over the answer
  * stands: the client may still ask for an abort, but others can decide otherwise. */
-static enum tx_outcome client_outcome(bool over, enum verdict owed, uint8_t told)
+static enum tx_outcome client_outcome(bool over, enum verdict owed, uint8_t reported)
 {
-    if (!over || told != TX_OUTCOME_PENDING)
-        return (enum tx_outcome)told;
+    if (!over || reported != TX_OUTCOME_PENDING)
+        return (enum tx_outcome)reported;
     return owed == VERDICT_COMMIT  ? TX_OUTCOME_COMMITTED
            : owed == VERDICT_ABORT ? TX_OUTCOME_ABORTED
                                    : TX_OUTCOME_FORGOTTEN;
@@ -189,7 +189,9 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
     if (rc != TX_OK)
         return rc;
     if (id == NULL || !txid_parse(id, &m.outcome.id))
-        return err_set(error, TX_EINVAL, "«%.100s» is no transaction id", id != NULL ? id : "");
+        return err_set(error, TX_EINVAL,
+                       "«%.100s» is not a transaction id; pass the text that txn_id() returned",
+                       id != NULL ? id : "");
     over = session_is_over(&client->session, &m.outcome.id);
     owed = owed_verdict(&client->session.owed, &m.outcome.id);
     rc = call_sync(&call, client->calls, &m, NULL, WIRE_OUTCOME_IS, deadline, &reply, error);
@@ -203,11 +205,11 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
 
 /* notes about resources */
 
-/* Returns the resource's note. NULL: there is none, and with `add`: all places are taken. The caller must hold
- * the mutex. */
-static struct note *client_note(struct tx_client *c, const char *resource, bool add)
+/* Returns the resource's note. With `add` it creates a missing one, if there is room. Otherwise it returns
+ * NULL. The caller must hold the mutex. */
+static struct resource_note *client_note(struct tx_client *c, const char *resource, bool add)
 {
-    struct note *n;
+    struct resource_note *n;
 
     for (size_t i = 0; i < c->n_notes; i++) {
         if (strcmp(c->notes[i].resource, resource) == 0)
@@ -222,7 +224,7 @@ static struct note *client_note(struct tx_client *c, const char *resource, bool 
 
 bool client_expects_write(struct tx_client *client, const char *resource)
 {
-    struct note *n;
+    struct resource_note *n;
     bool wrote;
 
     pthread_mutex_lock(&client->mutex);
@@ -234,7 +236,7 @@ bool client_expects_write(struct tx_client *client, const char *resource)
 
 void client_note_write(struct tx_client *client, const char *resource, bool wrote)
 {
-    struct note *n;
+    struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, true);
@@ -245,7 +247,7 @@ void client_note_write(struct tx_client *client, const char *resource, bool wrot
 
 static struct peer *client_noted_agent(struct tx_client *client, const char *resource)
 {
-    struct note *n;
+    struct resource_note *n;
     struct peer *p;
 
     pthread_mutex_lock(&client->mutex);
@@ -257,7 +259,7 @@ static struct peer *client_noted_agent(struct tx_client *client, const char *res
 
 static void client_note_agent(struct tx_client *client, const char *resource, struct peer *agent)
 {
-    struct note *n;
+    struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, agent != NULL);
@@ -270,27 +272,28 @@ static void client_note_agent(struct tx_client *client, const char *resource, st
 
 uint64_t client_agent_mark(struct tx_client *client, const char *resource, struct peer *agent)
 {
-    const struct note *n;
-    struct note noted = {.mark = 0};
+    const struct resource_note *n;
+    struct resource_note noted = {.mark = 0};
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, false);
     if (n != NULL && n->agent == peer_agent(agent) && call_now_ms() - n->marked_ms < MARK_FRESH_MS)
         noted = *n;
     pthread_mutex_unlock(&client->mutex);
-    return noted.mark != 0 && noted.line == calls_line(client->calls, noted.marked) ? noted.mark : 0;
+    return noted.mark != 0 && noted.generation == calls_generation(client->calls, noted.marked) ? noted.mark
+                                                                                                : 0;
 }
 
-void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned line,
+void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned generation,
                       uint64_t mark)
 {
-    struct note *n;
+    struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, true);
     if (n != NULL && n->agent == peer_agent(agent)) {
         n->marked = agent;
-        n->line = line;
+        n->generation = generation;
         n->marked_ms = call_now_ms();
         n->mark = mark;
     }
@@ -299,29 +302,30 @@ void client_note_mark(struct tx_client *client, const char *resource, struct pee
 
 bool client_agent_is_old(struct tx_client *client, const char *resource, struct peer *agent)
 {
-    const struct note *n;
+    const struct resource_note *n;
     struct peer *old = NULL;
-    unsigned line = 0;
+    unsigned generation = 0;
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, false);
     if (n != NULL && n->old_agent != NULL && peer_agent(n->old_agent) == peer_agent(agent)) {
         old = n->old_agent;
-        line = n->old_line;
+        generation = n->old_generation;
     }
     pthread_mutex_unlock(&client->mutex);
-    return old != NULL && line == calls_line(client->calls, old);
+    return old != NULL && generation == calls_generation(client->calls, old);
 }
 
-void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent, unsigned line)
+void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent,
+                           unsigned generation)
 {
-    struct note *n;
+    struct resource_note *n;
 
     pthread_mutex_lock(&client->mutex);
     n = client_note(client, resource, true);
     if (n != NULL) {
         n->old_agent = agent;
-        n->old_line = line;
+        n->old_generation = generation;
     }
     pthread_mutex_unlock(&client->mutex);
 }
@@ -353,8 +357,8 @@ int client_locate(struct tx_client *client, const char *resource, uint64_t deadl
     return rc;
 }
 
-bool client_meets_again(struct tx_client *client, const char *resource, struct peer *agent, uint64_t *since_ms,
-                        uint64_t deadline_ms)
+bool client_renew_agent_key(struct tx_client *client, const char *resource, struct peer *agent,
+                            uint64_t *since_ms, uint64_t deadline_ms)
 {
     uint64_t now = call_now_ms();
     struct peer *located;
@@ -362,7 +366,7 @@ bool client_meets_again(struct tx_client *client, const char *resource, struct p
     *since_ms = *since_ms == 0 ? now : *since_ms;
     if (deadline_ms > *since_ms + NEW_KEY_MS)
         deadline_ms = *since_ms + NEW_KEY_MS;
-    if (now >= deadline_ms || !calls_is_stranger(client->calls, agent))
+    if (now >= deadline_ms || !calls_has_other_key(client->calls, agent))
         return false;
     client_forget_agent(client, resource);
     return client_locate(client, resource, deadline_ms, &located, NULL) == TX_OK &&

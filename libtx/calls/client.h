@@ -14,17 +14,17 @@
 
 enum { NOTE_LIMIT = 64 }; /* resources that a client keeps notes about */
 
-/* What earlier transactions showed about a resource. Only speed depends on it. */
-struct note {
+/* What earlier transactions showed about a resource. A missing or outdated note only costs time. */
+struct resource_note {
     char resource[NAME_LIMIT + 1];
-    bool wrote;             /* the last branch on this resource wrote */
-    struct peer *agent;     /* the resource's agent; NULL: ask the coordinator */
-    uint64_t mark;          /* the last mark that its agent gave out (struct wire_rows); 0: none */
-    struct peer *marked;    /* the connection on which the mark came … */
-    unsigned line;          /* … and that connection's number then (calls_line()) */
-    uint64_t marked_ms;     /* when the mark came */
-    struct peer *old_agent; /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */
-    unsigned old_line;      /* that connection's number then */
+    bool wrote;              /* the last branch on this resource wrote */
+    struct peer *agent;      /* the resource's agent; NULL: ask the coordinator */
+    uint64_t mark;           /* the last mark that its agent gave out (struct wire_rows); 0: none */
+    struct peer *marked;     /* the connection on which the mark arrived */
+    unsigned generation;     /* the generation of `marked` at that time */
+    uint64_t marked_ms;      /* when the mark came */
+    struct peer *old_agent;  /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */
+    unsigned old_generation; /* the generation of `old_agent` when it refused that message */
 };
 
 struct client_memory;
@@ -39,7 +39,7 @@ struct tx_client {
     bool parallel;         /* parallel commit is allowed */
     pthread_mutex_t mutex; /* guards `stats`, `notes` and `memories` */
     struct tx_stats stats;
-    struct note notes[NOTE_LIMIT];
+    struct resource_note notes[NOTE_LIMIT];
     size_t n_notes;
     struct client_memory *memories; /* data of the database drivers */
 };
@@ -66,18 +66,19 @@ int client_locate(struct tx_client *client, const char *resource, uint64_t deadl
  * its first statement. Returns 0 if no mark came on the present connection, or none recently. An agent that was
  * restarted since then would refuse the statement, and the client may not have noticed the restart yet. */
 uint64_t client_agent_mark(struct tx_client *client, const char *resource, struct peer *agent);
-void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned line,
+void client_note_mark(struct tx_client *client, const char *resource, struct peer *agent, unsigned generation,
                       uint64_t mark);
 /* Returns whether the resource's agent is too old for WIRE_EXEC_BINARY, as far as the client knows. A new
  * connection may lead to another process, so an old note does not count there. */
 bool client_agent_is_old(struct tx_client *client, const char *resource, struct peer *agent);
-void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent, unsigned line);
+void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent,
+                           unsigned generation);
 /* The noted agent does not answer: the next transaction asks the coordinator for the agent. */
 void client_forget_agent(struct tx_client *client, const char *resource);
 /* Call this if the agent denied a call. Returns true if the agent was restarted with another key, which the
  * coordinator has reported or will report soon: then repeat the same request. `since_ms` is the time of the
  * first denial; it must be 0 before that. */
-bool client_meets_again(struct tx_client *client, const char *resource, struct peer *agent, uint64_t *since_ms,
-                        uint64_t deadline_ms);
+bool client_renew_agent_key(struct tx_client *client, const char *resource, struct peer *agent,
+                            uint64_t *since_ms, uint64_t deadline_ms);
 
 #endif

@@ -39,7 +39,7 @@ void owed_close(struct owed *o)
     pthread_mutex_destroy(&o->mutex);
 }
 
-static bool debt_is_paid(const struct debt *d)
+static bool debt_is_answered(const struct debt *d)
 {
     return call_due_ms(&d->call) == UINT64_MAX;
 }
@@ -50,7 +50,7 @@ static void owed_trim(struct owed *o)
     struct debt *d;
 
     while ((d = TAILQ_FIRST(&o->debts)) != NULL &&
-           (o->n > OWED_LIMIT || o->bytes > OWED_BYTES || debt_is_paid(d)))
+           (o->n > OWED_LIMIT || o->bytes > OWED_BYTES || debt_is_answered(d)))
         debt_remove(o, d);
 }
 

@@ -4,7 +4,7 @@
  * - the ABORT of a staged transaction that was rolled back,
  * - the COMMIT of a transaction in doubt, because perhaps no coordinator has heard of it.
  *
- * The application already has its result, and works on with the same connections. If a staged record stays in
+ * The application already has its result, and keeps using the same connections. If a staged record stays in
  * the ledger too long, the group inspects it, and agents end the database sessions that it lists, whatever
  * those do by then. So the client keeps each request until a coordinator has answered it. Usually the answer
  * comes at once, and any thread that polls takes it: no thread waits or wakes up for it. The session's keeper
@@ -18,9 +18,9 @@
 #include "libtx/calls/call.h"
 
 enum {
-    OWED_LIMIT = 1024,    /* most requests that are kept. Beyond that the oldest ones are dropped, … */
-    OWED_BYTES = 1 << 20, /* … also beyond so many bytes. They were sent at least once */
-    OWED_MS = 250,        /* resend after so long without an answer */
+    OWED_LIMIT = 1024,    /* the most requests that are kept; beyond that, the oldest are dropped */
+    OWED_BYTES = 1 << 20, /* the same limit for their total size */
+    OWED_MS = 250,        /* the time between two resends */
 };
 
 struct debt;
@@ -51,7 +51,7 @@ enum verdict owed_verdict(struct owed *o, const struct txid *id);
 uint64_t owed_due_ms(struct owed *o);
 /* Takes the answers that are there or come within a moment, and resends the other requests. */
 void owed_ask(struct owed *o);
-/* Repeats this until every request is answered, or until until_ms. */
+/* Resends and waits until every request is answered. Returns at until_ms at the latest. */
 void owed_settle(struct owed *o, uint64_t until_ms);
 
 #endif

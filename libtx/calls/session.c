@@ -13,8 +13,8 @@ enum {
     HEARTBEAT_MS = 1000, /* timeout of one heartbeat */
     HEARTBEAT_RETRY_MS = 200,
     CLOSE_MS = 2000,
-    KEEPALIVES = 4,           /* heartbeats per session timeout … */
-    HEARTBEAT_MOST_MS = 5000, /* … but at least one in this time */
+    KEEPALIVES = 4,           /* heartbeats per session timeout */
+    HEARTBEAT_MOST_MS = 5000, /* the longest time between two heartbeats */
 };
 
 /* opening */
@@ -199,10 +199,11 @@ void session_news_take(struct app_session *s, uint64_t session, struct news *out
     *wire = (struct wire_news){out->n_acknowledged, out->n_resolved, out->acknowledged, out->resolved};
 }
 
-static void news_remove(struct ranges *from, const struct range *told, size_t n)
+static void news_remove(struct ranges *from, const struct range *reported, size_t n)
 {
     for (size_t i = 0; i < n; i++)
-        (void)ranges_remove(from, told[i].from, told[i].to); /* if memory runs out, they are sent once more */
+        (void)ranges_remove(from, reported[i].from,
+                            reported[i].to); /* if memory runs out, they are sent once more */
 }
 
 void session_news_told(struct app_session *s, const struct news *n)
@@ -226,7 +227,7 @@ void session_news_missed(struct app_session *s, const struct news *n)
 /* keeping alive */
 
 /* Sends one heartbeat, or closes the session. The mutex must not be held. */
-static int session_tell(struct app_session *s, uint64_t session, uint64_t nonce, enum wire_type type,
+static int session_send(struct app_session *s, uint64_t session, uint64_t nonce, enum wire_type type,
                         uint64_t deadline_ms)
 {
     struct wire_message m = {.type = type};
@@ -289,8 +290,8 @@ static void session_doze(struct app_session *s, uint64_t now, uint64_t due)
 {
     struct timespec until = {(time_t)(due / 1000), (long)(due % 1000) * 1000000};
 
-    /* After an acknowledgement the keeper sleeps for at most NEWS_MS, once. So a busy client wakes it only
-     * every NEWS_MS. */
+    /* A short sleep ends in time for any new acknowledgement, so nobody needs to interrupt it. A busy client
+     * therefore wakes the keeper at most once in NEWS_MS. */
     s->dozing = due - now > NEWS_MS;
     if (due == UINT64_MAX)
         pthread_cond_wait(&s->changed, &s->mutex);
@@ -307,7 +308,7 @@ static void session_beat(struct app_session *s, uint64_t now)
 
     s->beat_ms = now;
     pthread_mutex_unlock(&s->mutex);
-    rc = session_tell(s, id, nonce, WIRE_HEARTBEAT, now + HEARTBEAT_MS);
+    rc = session_send(s, id, nonce, WIRE_HEARTBEAT, now + HEARTBEAT_MS);
     pthread_mutex_lock(&s->mutex);
     if (rc != TX_OK)
         s->retry_ms = call_now_ms() + HEARTBEAT_RETRY_MS;
@@ -383,14 +384,14 @@ int session_open(struct app_session *s, struct tx_error *e)
 }
 
 /* If there are more ranges than one message can carry, sends the first ones in heartbeats. */
-static void session_end(struct app_session *s, uint64_t deadline)
+static void session_send_last(struct app_session *s, uint64_t deadline)
 {
     while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT) {
-        if (session_tell(s, s->id, s->nonce, WIRE_HEARTBEAT, deadline) != TX_OK)
+        if (session_send(s, s->id, s->nonce, WIRE_HEARTBEAT, deadline) != TX_OK)
             return;
     }
     if (!s->lost)
-        (void)session_tell(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, deadline);
+        (void)session_send(s, s->id, s->nonce, s->doubt ? WIRE_HEARTBEAT : WIRE_CLOSE_SESSION, deadline);
 }
 
 void session_abandon(struct app_session *s)
@@ -402,7 +403,7 @@ void session_abandon(struct app_session *s)
     id = s->id;
     nonce = s->nonce;
     pthread_mutex_unlock(&s->mutex);
-    (void)session_tell(s, id, nonce, WIRE_CLOSE_SESSION, call_now_ms() + CLOSE_MS);
+    (void)session_send(s, id, nonce, WIRE_CLOSE_SESSION, call_now_ms() + CLOSE_MS);
     session_lost(s, id);
 }
 
@@ -418,7 +419,7 @@ void session_close(struct app_session *s)
     rc = pthread_join(s->keeper, NULL);
     assert(rc == 0);
     deadline = call_now_ms() + CLOSE_MS;
-    session_end(s, deadline);
+    session_send_last(s, deadline);
     owed_settle(&s->owed, deadline);
     session_release(s);
 }

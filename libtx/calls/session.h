@@ -47,10 +47,10 @@ struct app_session {
     uint64_t group, id, nonce, sequence;
     struct tx_error failure; /* why the last attempt to open a session failed */
     uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
-    uint64_t news_ms;  /* since when an acknowledgement waits to be sent; 0: none does */
+    uint64_t news_ms;  /* when the oldest unsent acknowledgement was added; 0: there is none */
     uint64_t retry_ms; /* no heartbeat before this time */
     struct ranges acknowledged, resolved;
-    struct ranges over; /* acknowledged numbers, or soon to be; about one range per open transaction */
+    struct ranges over; /* all transactions that have ended; needs about one range per open one */
 };
 
 /* Opens the first session and starts the keeper. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM;

@@ -22,9 +22,10 @@ int settings_security(const struct settings *s, struct security *out, struct tx_
     int rc = security_environment(&o, e);
 
     if (rc == TX_OK && o.identity == NULL && !o.insecure)
-        rc = err_set(e, TX_EINVAL,
-                     "identity: this program needs a key of its own: txadmin keygen FILE makes one, and the "
-                     "option, or ASSENT_IDENTITY, names it; on a laptop ASSENT_INSECURE=1 will do");
+        rc = err_set(
+            e, TX_EINVAL,
+            "identity: this program needs a key of its own. Create one with txadmin keygen FILE, and name the "
+            "file in this option or in ASSENT_IDENTITY. For local tests, set ASSENT_INSECURE=1 instead");
     if (rc == TX_OK)
         rc = security_open(out, &o, e);
     if (rc == TX_OK)

@@ -57,7 +57,7 @@ static int judge_lock_state(const struct wire_locked *answer, struct tx_error *e
     case LOCK_GONE:
         break;
     }
-    return err_set(e, TX_ELOCKLOST, "the group has already ended its owner");
+    return err_set(e, TX_ELOCKLOST, "the transaction or handle that asked for it has already ended");
 }
 
 /* Sends the request with this op. `token` may be NULL. */
@@ -104,8 +104,9 @@ int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t 
     return rc;
 }
 
-/* An answer proves that the session lasts for its timeout from when the request was sent. The leader keeps a
- * watch waiting, so a check follows each of them. */
+/* An answer proves that the session lasts for a whole timeout, counted from when the request was sent. The
+ * leader delays its answer to LOCK_AWAIT_LOSS, so the loop alternates it with LOCK_CHECK, which is not delayed.
+ */
 int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e)
 {
     uint32_t patience_ms = client->session.session_timeout_ms / 2;

@@ -5,9 +5,9 @@
 #include "libtx/calls/client.h"
 #include "libtx/libtx_lock.h"
 
-enum { LOCK_UNDO_MS = 1000 /* how long a failed request waits until it is undone */ };
+enum { LOCK_UNDO_MS = 1000 /* how long the caller waits for the leader to withdraw a failed request */ };
 
-/* It never changes after tx_lock_acquire(). */
+/* A handle never changes after tx_lock_acquire(), so threads can share it without a mutex. */
 struct tx_lock {
     struct tx_client *client;
     struct wire_lock granted; /* the request; it borrows `name` */
@@ -18,14 +18,15 @@ struct tx_lock {
 /* Checks the caller's arguments, and fills in all of *r but its number and handle. TX_EINVAL. */
 int lock_ask_init(struct lock_request *r, const char *name, enum tx_lock_mode mode, int wait_ms,
                   struct tx_error *e);
-/* Returns when a wait that begins now ends. */
+/* Turns the caller's wait_ms into a deadline; UINT64_MAX if it is negative. */
 uint64_t lock_ask_until(int wait_ms);
 
-/* Sends the request and waits for the grant, in the queue up to until_ms. Errors are those of libtx_lock.h, and
- * TX_ESESSION. After an error the request may still be granted, so the caller must undo it. */
+/* Sends the request and waits for the grant. The wait for other owners ends at until_ms. Errors are those of
+ * libtx_lock.h, and TX_ESESSION. After an error the request may still be granted, so the caller must undo it.
+ */
 int lock_ask_take(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, uint64_t *token,
                   struct tx_error *e);
-/* Waits up to until_ms for the loss of a granted request. Errors are those of tx_lock_watch(), and TX_ESESSION.
+/* Waits up to until_ms for the loss of the lock. Errors are those of tx_lock_watch(), and TX_ESESSION.
  */
 int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t until_ms, struct tx_error *e);
 /* Sends LOCK_WITHDRAW or LOCK_RELEASE for the request. If it is not logged within patience_ms, the session

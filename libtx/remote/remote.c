@@ -1,9 +1,9 @@
 /* remote: branches on connections that an agent holds. This file has txn_export() of libtx.h and the driver for
  * finish.c; remote_exec.c executes statements.
  *
- * The coordinator has these branches prepared and finished. The client itself does only two things: it rolls
- * back, and it commits in one phase if no other branch matters. Every request names its branch, and every
- * statement has a number, so the agent recognizes duplicates.
+ * The coordinator asks the agents to prepare and finish these branches. The client itself does only two things:
+ * it rolls back, and it commits in one phase if no other branch matters. Every request names its branch, and
+ * every statement has a number, so the agent recognizes duplicates.
  *
  * OP_COMMIT sends FINISH_PROOF, then FINISH_ONE_PHASE. If the first gets no answer, nothing is committed. If
  * the second gets no answer, for example because the agent died just after the COMMIT, OP_STATUS asks for the
@@ -19,8 +19,9 @@
 #include "libtx/shared/wire/context.h"
 
 enum {
-    REMOTE_ROLLBACK_MS = 2000, /* then the agent's timeout or the coordinator rolls it back */
-    REMOTE_STATUS_MS = 200,    /* between questions for the outcome */
+    /* the wait for a rollback; after that the agent's timeout or the coordinator does it */
+    REMOTE_ROLLBACK_MS = 2000,
+    REMOTE_STATUS_MS = 200, /* between questions for the outcome */
 };
 
 /* the branch */
@@ -48,8 +49,8 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
         return rc;
     *out = resource != NULL ? txn_find_branch(t, resource) : NULL;
     if (*out != NULL && (*out)->driver != &remote_driver)
-        return err_set(e, TX_EINVAL, "%s is enlisted with a connection; execute the statement on that",
-                       resource);
+        return err_set(e, TX_EINVAL,
+                       "%s is enlisted with a connection; execute the statement on that connection", resource);
     if (*out != NULL && (*out)->poisoned)
         return err_set(e, (*out)->cause.code, "the transaction can only be rolled back: %s", (*out)->cause.msg);
     if (*out != NULL && ((struct remote_link *)(*out)->link)->last)
@@ -116,7 +117,7 @@ int txn_export(txn *t, const char *resource, char context[TXN_CONTEXT_SIZE], str
     return TX_OK;
 }
 
-void remote_yield(struct txn_branch *b)
+void remote_abort_victim(struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
     struct wire_message m = {.type = WIRE_FINISH};
@@ -164,8 +165,8 @@ static void remote_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
 
     l->deadline_ms = op == OP_ROLLBACK && soon < deadline_ms ? soon : deadline_ms;
     l->proving = op == OP_COMMIT;
-    l->hopeless = false;
-    l->stranger_ms = 0;
+    l->is_unknowable = false;
+    l->denied_ms = 0;
     b->answer = op == OP_COMMIT ? ANSWER_NO : ANSWER_LOST;
     remote_send(b, op == OP_COMMIT ? FINISH_PROOF : op == OP_STATUS ? FINISH_STATUS : FINISH_ROLLBACK);
 }
@@ -192,7 +193,7 @@ static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
 
     if (l->proving && w->code == TX_OK)
         snprintf(b->proof, sizeof b->proof, "%s", w->proof != NULL ? w->proof : "");
-    l->hopeless = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->proof == NULL;
+    l->is_unknowable = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->proof == NULL;
     b->untold = b->untold && w->code != TX_OK;
     b->answer = w->code == TX_OK ? ANSWER_YES : w->code == TX_EROLLBACK ? ANSWER_NO : remote_lost(b);
     remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
@@ -224,13 +225,14 @@ static void remote_settle(struct txn_branch *b)
     if (rc != TX_OK)
         remote_explain(b, rc, e.msg);
     if (b->op == OP_STATUS && rc == TX_EDENIED)
-        l->hopeless =
-            !client_meets_again(b->txn->client, b->resource, l->agent, &l->stranger_ms, l->deadline_ms);
+        l->is_unknowable =
+            !client_renew_agent_key(b->txn->client, b->resource, l->agent, &l->denied_ms, l->deadline_ms);
     call_end(&l->call);
     l->calling = false;
     if (l->proving && b->answer == ANSWER_YES)
         remote_commit(b);
-    else if (b->op == OP_STATUS && b->answer == ANSWER_LOST && !l->hopeless && call_now_ms() < l->deadline_ms)
+    else if (b->op == OP_STATUS && b->answer == ANSWER_LOST && !l->is_unknowable &&
+             call_now_ms() < l->deadline_ms)
         l->again_ms = call_now_ms() + REMOTE_STATUS_MS;
 }
 

@@ -7,7 +7,7 @@
  *
  * If the agent should prepare the branch together with a statement, the statement carries a mark of that agent.
  * Suppose the agent restarts and the answer is lost. The new process then refuses the statement, because the
- * old one may have executed it and prepared the branch. A second execution could return something else than
+ * old one may have executed it and prepared the branch. A second execution could return something other than
  * what will be committed.
  */
 #include <stdlib.h>
@@ -19,8 +19,8 @@
 #include "libtx/shared/util/err.h"
 
 enum {
-    EXEC_CHECK_MS = 50,   /* a waiting statement checks so often whether it is a deadlock's victim */
-    EXEC_LOCATE_MS = 1000 /* an agent unreachable for so long may have moved: locate it */
+    EXEC_CHECK_MS = 50,   /* how often a waiting statement checks whether it is a deadlock's victim */
+    EXEC_LOCATE_MS = 1000 /* if an agent is unreachable this long, the client asks for its address again */
 };
 
 struct execution {
@@ -31,7 +31,7 @@ struct execution {
     bool last, denied;
     bool old;                      /* its agent does not know WIRE_EXEC_BINARY */
     uint64_t deadline_ms, look_ms; /* look_ms: when to look for another agent if not yet sent */
-    uint64_t stranger_ms;          /* since when its agent has a new key; 0: it has none */
+    uint64_t denied_ms;            /* when its agent first denied the call; 0: it has not */
     struct waiter *waiter;
     struct wire_message request;
     struct buf cells;
@@ -103,7 +103,7 @@ static void exec_encode(struct execution *x)
     x->rc = x->cells.failed ? err_set(&x->error, TX_ENOMEM, "out of memory") : TX_OK;
 }
 
-/* under way */
+/* sending and waiting */
 
 /* If the transaction has other branches, this one must be prepared anyway, and its agent may do that at once.
  */
@@ -176,7 +176,7 @@ static void exec_answered(struct execution *x)
 
     if (rows->mark != 0) {
         remote_marked(b, rows->mark);
-        client_note_mark(b->txn->client, b->resource, exec_link(x)->agent, x->call.line, rows->mark);
+        client_note_mark(b->txn->client, b->resource, exec_link(x)->agent, x->call.generation, rows->mark);
     }
     if (rows->code != TX_OK)
         x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
@@ -188,7 +188,7 @@ static void exec_send_plain(struct execution *x)
 {
     struct txn_branch *b = x->branch;
 
-    client_note_old_agent(b->txn->client, b->resource, exec_link(x)->agent, x->call.line);
+    client_note_old_agent(b->txn->client, b->resource, exec_link(x)->agent, x->call.generation);
     x->old = true;
     exec_send(x);
 }
@@ -220,8 +220,8 @@ static bool exec_step(struct execution *x)
     } else if (x->rc == TX_EPROTO && !x->old) {
         exec_send_plain(x);
     } else if (x->rc == TX_EDENIED &&
-               client_meets_again(x->branch->txn->client, x->branch->resource, exec_link(x)->agent,
-                                  &x->stranger_ms, x->deadline_ms)) {
+               client_renew_agent_key(x->branch->txn->client, x->branch->resource, exec_link(x)->agent,
+                                      &x->denied_ms, x->deadline_ms)) {
         exec_send(x);
     } else if (x->first && !x->call.sent && (x->rc == TX_EUNREACHABLE || x->rc == TX_EDENIED))
         exec_place_elsewhere(x);
@@ -255,7 +255,7 @@ static void exec_run(struct calls *calls, struct waiter *w, struct execution *x,
             if (exec_step(&x[i]))
                 continue;
             under_way++;
-            due = exec_due_ms(&x[i]); /* never, if another thread has just read the answer */
+            due = exec_due_ms(&x[i]); /* UINT64_MAX if another thread has just read the answer */
             until_ms = due < until_ms ? due : until_ms;
         }
         if (under_way > 0)
@@ -263,7 +263,7 @@ static void exec_run(struct calls *calls, struct waiter *w, struct execution *x,
     } while (under_way > 0);
 }
 
-/* the end */
+/* the result */
 
 /* Passes the rows to the caller: all or none. */
 static int exec_result(struct execution *x, size_t n, struct tx_error *e)
@@ -341,7 +341,7 @@ int txn_exec_all(txn *t, const struct txn_statement *statements, size_t n, int l
         x[i].statement = &statements[i];
     rc = exec_all(t, x, n, last != 0, error);
     for (size_t i = 0; rc != TX_OK && !t->over && roster_victim(&t->listed) != NULL && i < t->n_branches; i++)
-        remote_yield(t->branches[i]);
+        remote_abort_victim(t->branches[i]);
     free(x);
     return rc;
 }

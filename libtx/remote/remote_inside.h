@@ -6,18 +6,18 @@
 #include "libtx/branch/txn.h"
 
 struct remote_link {
-    struct peer *agent;  /* the connection to it that this branch uses; NULL: no statement sent yet */
+    struct peer *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
     uint32_t statements; /* number of statements and contexts */
-    uint64_t mark;       /* came with the first answer (struct wire_rows); 0: none yet */
+    uint64_t mark;       /* the agent's mark from its first answer (struct wire_rows); 0: none yet */
     bool last;           /* the branch has had its last statement */
     bool prepares; /* the agent may prepare it with its last statement, before the coordinator hears of it */
     bool exported;
-    struct call call; /* of the driver's operation */
+    struct call call; /* the request of the operation in progress */
     bool calling;
     bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
-    bool hopeless;                  /* OP_STATUS: nobody will ever know the outcome */
+    bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */
     uint64_t deadline_ms, again_ms; /* again_ms: when OP_STATUS asks again; 0: never */
-    uint64_t stranger_ms;           /* since when its agent has a new key; 0: it has none */
+    uint64_t denied_ms;             /* when its agent first denied OP_STATUS; 0: it has not */
 };
 
 /* Returns the transaction's branch on a resource for one more request, and begins it if necessary. TX_EINVAL:
@@ -29,10 +29,10 @@ uint32_t remote_count(struct txn_branch *b);
 /* An answer came with this mark. Only the first mark is kept: after a restart of the agent, later answers may
  * come from a branch that a duplicate request has begun, which has its own mark. */
 void remote_marked(struct txn_branch *b, uint64_t mark);
-/* For a deadlock's victim: has the agent roll the branch back now, so that its locks go. The transaction's end
- * repeats the request, and handles its errors. Does nothing for a direct branch, on which the application's
+/* For a deadlock's victim: has the agent roll the branch back now, which releases its locks. The transaction's
+ * end repeats the request, and handles its errors. Does nothing for a direct branch, on which the application's
  * next statement would commit by itself. */
-void remote_yield(struct txn_branch *b);
+void remote_abort_victim(struct txn_branch *b);
 /* Frees the driver's data. The caller frees the branch itself. */
 void remote_release(struct txn_branch *b);
 

@@ -50,7 +50,7 @@ bool depot_offer(struct depot *d, const char *owner, const struct part_key *key,
     return true;
 }
 
-/* Reserves room for the whole statement, so that one that has begun can be completed. NULL: there is none. */
+/* Reserves room for the whole statement, so that its later parts always fit. NULL: there is no room. */
 static struct depot_item *depot_begin(struct depot *d, const char *owner, const struct part_key *key,
                                       uint64_t now_ms)
 {

@@ -1,8 +1,8 @@
 /* depot: holds large statements while their parts arrive, and large replies while clients fetch their parts
  * (wire_part.h). Pure: no I/O and no clock.
  *
- * A message does not belong to its branch: a first statement has none yet, and a branch that only read may be
- * forgotten before its rows have arrived. Nothing waits for room. If the depot is full, a message is sent in
+ * Messages are kept apart from branches: a first statement has no branch yet, and a branch that only read may
+ * be forgotten before its rows have arrived. Nothing waits for room. If the depot is full, a message is sent in
  * one piece.
  *
  * `owner` is the client's name, "" without encryption. A client sees only its own messages.
@@ -14,8 +14,8 @@
 #include "libtx/shared/wire/wire_part.h"
 
 enum {
-    DEPOT_BYTES =
-        MEMORY_SHARED / 2, /* of all messages; each has more than PART_BYTES, which limits their number */
+    /* The total size of all messages. Each exceeds PART_BYTES, so this also limits their number. */
+    DEPOT_BYTES = MEMORY_SHARED / 2,
     DEPOT_IDLE_MS = 60000, /* a message is dropped if its client has not asked about it for so long */
 };
 

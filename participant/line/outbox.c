@@ -15,8 +15,8 @@ enum {
     REPORT_OVERHEAD = 96,               /* size of an encoded report without its texts */
 };
 
-struct held_report {
-    struct held_report *prev, *next;
+struct queued_report {
+    struct queued_report *prev, *next;
     uint64_t serial, pull; /* pull: number of the first PULL that carried it; 0: none yet */
     size_t bytes;
     struct wire_report report; /* its strings are in `text` */
@@ -29,7 +29,7 @@ void outbox_init(struct outbox *r)
     r->most = REPORT_LIMIT;
 }
 
-static void outbox_drop(struct outbox *r, struct held_report *h)
+static void outbox_drop(struct outbox *r, struct queued_report *h)
 {
     DL_DELETE(r->list, h);
     r->n--;
@@ -62,7 +62,7 @@ static const char *outbox_copy(char **to, const char *s)
 bool outbox_put(struct outbox *r, const struct wire_report *report)
 {
     size_t strings = outbox_size(report->resource) + outbox_size(report->proof) + outbox_size(report->text);
-    struct held_report *h;
+    struct queued_report *h;
     char *at;
 
     if (r->n == OUTBOX_LIMIT || r->bytes + strings > OUTBOX_BYTES)
@@ -85,7 +85,7 @@ bool outbox_put(struct outbox *r, const struct wire_report *report)
 
 size_t outbox_fill(struct outbox *r, uint64_t number, struct wire_report out[REPORT_LIMIT])
 {
-    struct held_report *h;
+    struct queued_report *h;
     size_t n = 0, bytes = 0;
 
     if (r->most == 0 && r->trial == 0)
@@ -103,7 +103,7 @@ size_t outbox_fill(struct outbox *r, uint64_t number, struct wire_report out[REP
 }
 
 /* Logs a malformed report only once, though the coordinator may ask for it again and again. */
-static void outbox_drop_refused(struct outbox *r, struct held_report *h)
+static void outbox_drop_refused(struct outbox *r, struct queued_report *h)
 {
     const struct wire_report *report = &h->report;
     char id[TXID_TEXT_SIZE];
@@ -144,7 +144,7 @@ void outbox_received(struct outbox *r, uint64_t number)
 
 bool outbox_refused(struct outbox *r, size_t n, const char *why)
 {
-    struct held_report *h;
+    struct queued_report *h;
 
     if (n == 0) {
         outbox_search(r, REPORT_LIMIT);

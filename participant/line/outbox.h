@@ -18,10 +18,10 @@
 
 #include "libtx/shared/wire/wire.h"
 
-struct held_report;
+struct queued_report;
 
 struct outbox {
-    struct held_report *list;
+    struct queued_report *list;
     size_t n, bytes;
     uint64_t last;  /* serial number of the newest report */
     size_t most;    /* how many reports a PULL may carry; fewer while the outbox searches for a malformed one */

@@ -10,13 +10,13 @@
 enum {
     PULL_TICK_MS = 50,
     PULL_RENEW_MS = 2000,    /* longest pause between two PULLs; the leader waits for 10 s at most */
-    PULL_WORKING_MS = 5000,  /* so long after its last work, somebody may be waiting for the next */
-    PULL_ASK_MS = 200,       /* after so much silence the agent asks the leader whether it still leads, */
-    PULL_ASK_IDLE_MS = 1200, /* or after this time without recent work; then the leader writes once a second */
-    PULL_DOUBT_MS = 100,     /* if the leader has not answered that, the agent asks the others who leads */
-    PULL_SILENCE_MS = 2000,  /* after so much silence the agent gives the leader up, */
-    PULL_ALONE_MS = 8000,    /* or after this time if there is no other coordinator */
-    PULL_FIRST_PAUSE_MS = 5, /* between two questions to all coordinators; it doubles up to the next value */
+    PULL_WORKING_MS = 5000,  /* the agent counts as busy for this long after its last work */
+    PULL_ASK_MS = 200,       /* a busy agent probes a leader that is silent for this long */
+    PULL_ASK_IDLE_MS = 1200, /* an idle agent waits longer; the leader writes to it once a second */
+    PULL_DOUBT_MS = 100,     /* if the probe takes this long, the agent probes the others too */
+    PULL_SILENCE_MS = 2000,  /* the agent leaves a leader that is silent for this long */
+    PULL_ALONE_MS = 8000,    /* replaces PULL_SILENCE_MS if there is no other coordinator */
+    PULL_FIRST_PAUSE_MS = 5, /* the pause between rounds of the search; it doubles up to the next value */
     PULL_PAUSE_MS = 40,
     PULL_LONG_PAUSE_MS = 500, /* the pause after nobody has led for PULL_LONG_MS */
     PULL_LONG_MS = 3000,
@@ -115,13 +115,13 @@ bool pull_is_served(const struct pull *p)
 
 /* Logs once that nobody leads, after more time than an election takes. The line says for each coordinator why
  * not. So the operator can tell an agent that is cut off from a group without a majority. */
-static void pull_tell_none(struct pull *p)
+static void pull_log_none(struct pull *p)
 {
     char list[COORDINATOR_LIMIT * (ADDRESS_LIMIT + PULL_WHY + 8)] = "";
     uint64_t now = pull_now(p);
     size_t n = 0;
 
-    if (p->none_told || now - p->heard_ms < PULL_NONE_MS)
+    if (p->none_logged || now - p->heard_ms < PULL_NONE_MS)
         return;
     for (size_t i = 0; i < p->n_lines; i++) {
         struct pull_line *l = p->lines[i];
@@ -134,7 +134,7 @@ static void pull_tell_none(struct pull *p)
                               PULL_WHY, why);
     }
     log_line(LOG_WARN, "coordinator", "state=none error=\"%s\"", list);
-    p->none_told = true;
+    p->none_logged = true;
 }
 
 static void pull_search(uv_timer_t *timer)
@@ -144,7 +144,7 @@ static void pull_search(uv_timer_t *timer)
 
     if (p->leader != NULL)
         return;
-    pull_tell_none(p);
+    pull_log_none(p);
     pull_redial_silent(p);
     pull_ask_others(p);
     uv_timer_start(&p->search, pull_search, long_ago ? PULL_LONG_PAUSE_MS : p->pause_ms, 0);
@@ -158,23 +158,23 @@ static void pull_begin_search(struct pull *p)
     uv_timer_start(&p->search, pull_search, 0, 0);
 }
 
-/* Gives the present leader up, and reconnects to it. */
+/* Stops treating this coordinator as the leader, and reconnects to it. */
 static void pull_give_up(struct pull *p, const char *why)
 {
     struct pull_line *l = p->leader;
 
-    if (!p->lost_told)
+    if (!p->lost_logged)
         log_line(LOG_WARN, "coordinator", "state=lost address=%s error=\"%s\"", l->contact.address, why);
-    p->lost_told = true;
+    p->lost_logged = true;
     snprintf(p->reason, sizeof p->reason, "%s", why);
     p->leader = NULL;
     line_redial(l);
 }
 
-static void pull_met(struct pull *p, struct pull_line *l)
+static void pull_follow(struct pull *p, struct pull_line *l)
 {
     p->leader = l;
-    p->lost_told = p->none_told = false;
+    p->lost_logged = p->none_logged = false;
     p->heard_ms = p->ready_ms = p->worked_ms = pull_now(p);
     p->sent_ms = p->asked_ms = 0;
     p->due = true;
@@ -187,15 +187,15 @@ static bool pull_doubted(const struct pull *p)
     return p->asked_ms > p->heard_ms && pull_now(p) - p->asked_ms >= PULL_DOUBT_MS;
 }
 
-/* This coordinator has answered as leaders do. If the agent has another leader that still answers, this one led
- * before and has not noticed yet that it no longer does. Then it is ignored. */
+/* This coordinator claims to lead. The agent ignores that while its present leader still answers, because a
+ * deposed leader may not have noticed the election yet. */
 static void pull_leads(struct pull *p, struct pull_line *l)
 {
     if (l == p->leader || (p->leader != NULL && !pull_doubted(p)))
         return;
     if (p->leader != NULL)
         pull_give_up(p, "no answer, and another coordinator leads");
-    pull_met(p, l);
+    pull_follow(p, l);
 }
 
 /* receiving */
@@ -214,7 +214,7 @@ static void pull_not_leader(struct pull *p, struct pull_line *l, const struct wi
 static void pull_error(struct pull *p, struct pull_line *l, const struct wire_error *error, uint32_t request)
 {
     if (error->code == TX_ENOTFOUND || error->code == TX_EUNREACHABLE) {
-        pull_leads(p, l); /* a leader answers so as long as it doesn't know this agent */
+        pull_leads(p, l); /* only a leader sends these errors, while it does not know this agent */
     } else if (error->code == TX_ENOTLEADER) {
         pull_not_leader(p, l, error);
     } else if (l == p->leader) {
@@ -276,12 +276,12 @@ static void pull_message(struct pull_line *l, const struct channel_message *in)
 }
 
 /* Logs once that the agent and this coordinator don't trust each other, until a handshake succeeds. */
-static void line_tell_refusal(struct pull_line *l, bool refused)
+static void line_log_refusal(struct pull_line *l, bool refused)
 {
-    if (refused && !l->refusal_told)
+    if (refused && !l->refusal_logged)
         log_line(LOG_WARN, "coordinator", "state=refused address=%s error=\"%s\"", l->contact.address,
                  channel_why(&l->channel));
-    l->refusal_told = refused;
+    l->refusal_logged = refused;
 }
 
 /* Uses a new connection at once. The leader gets a PULL, since it may have forgotten the last one; if there is
@@ -292,7 +292,7 @@ static void line_look(struct pull_line *l)
     bool opened = contact_observe(&l->contact, state);
 
     if (state.open || state.refused)
-        line_tell_refusal(l, !state.open);
+        line_log_refusal(l, !state.open);
     if (!opened)
         return;
     if (l == l->pull->leader)
@@ -318,7 +318,7 @@ static void line_readable(uv_poll_t *handle, int status, int events)
 
 /* keeping the connection to the leader */
 
-/* Why the present leader must be given up; NULL: it stays. While a large message is on its way nothing else can
+/* Returns why the agent must leave its leader, or NULL. While a large message is on its way nothing else can
  * arrive, so that doesn't count as silence. */
 static const char *pull_lost(struct pull *p, uint64_t now)
 {

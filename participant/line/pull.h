@@ -1,6 +1,6 @@
-/* pull: the agent's connection to the coordinator that leads. It finds the leader, again and again if
- * necessary, and keeps one PULL request open there. agent.c fills in the PULLs and handles the WORK messages
- * that answer them. One PULL may get any number of answers.
+/* pull: the agent's connection to the coordinator that leads. It finds the leader, also after a failover, and
+ * keeps one PULL request open there. agent.c fills in the PULLs and handles the WORK messages that answer them.
+ * One PULL may get any number of answers.
  *
  * The agent has a connection to every coordinator. To find the leader it asks all of them a question that only
  * a leader answers and followers refuse (WIRE_LOCATE). It does so when the leader says that it no longer leads,
@@ -47,11 +47,11 @@ struct pull_line {
     struct pull *pull;
     struct contact contact;
     struct channel channel;
-    bool has_left;     /* the coordinator has left the group, so the next tick frees this struct */
-    uint64_t heard_ms; /* when its last message arrived */
-    char said[64];     /* why it does not lead, according to its newest answer */
-    bool refusal_told; /* the log already says that the handshake was refused */
-    uv_poll_t *poll;   /* NULL: not connected */
+    bool has_left;       /* the coordinator has left the group, so the next tick frees this struct */
+    uint64_t heard_ms;   /* when its last message arrived */
+    char said[64];       /* why it does not lead, according to its newest answer */
+    bool refusal_logged; /* the log already says that the handshake was refused */
+    uv_poll_t *poll;     /* NULL: not connected */
 };
 
 struct pull {
@@ -62,22 +62,24 @@ struct pull {
     uv_poll_cb on_readable;   /* for every connection; the handle's data is its struct pull_line */
     uv_timer_t tick, search;
     uv_prepare_t turn;
-    bool due, lost_told, none_told;
-    unsigned pause_ms; /* between two questions to all coordinators */
+    bool due;                      /* a PULL must be sent as soon as possible */
+    bool lost_logged, none_logged; /* the log already has state=lost, or state=none, for this outage */
+    unsigned pause_ms;             /* the pause between two rounds of the search */
     uint64_t number;
-    uint64_t ready_ms, sent_ms, heard_ms, asked_ms; /* for the connection to the leader */
-    uint64_t worked_ms;                             /* when the leader last sent work */
-    uint32_t request, pull_request;                 /* numbers of the newest request and of the newest PULL */
-    size_t n_reports;                               /* in the newest PULL */
-    uint64_t refused_until_ms;                      /* the last refusal counts until then */
-    bool is_foreign;                                /* the newest WORK came from another group */
+    /* When the leader's connection was last ready, and the times of its last PULL, answer and probe. */
+    uint64_t ready_ms, sent_ms, heard_ms, asked_ms;
+    uint64_t worked_ms;             /* when the leader last sent work */
+    uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */
+    size_t n_reports;               /* in the newest PULL */
+    uint64_t refused_until_ms;      /* the last refusal counts until then */
+    bool is_foreign;                /* the newest WORK came from another group */
     struct trusted_keys trusted;
     struct buf out;
     struct wire_scratch *scratch;
-    char reason[TEXT_LIMIT + 1]; /* why the last leader was given up, or why it refuses the agent */
+    char reason[TEXT_LIMIT + 1]; /* why the agent left the last leader, or why it refuses the agent */
 };
 
-/* TX_EINVAL: `coordinators` is empty, too long, or contains something that is no address; TX_ENOMEM. The
+/* TX_EINVAL: `coordinators` is empty, too long, or contains something that is not an address; TX_ENOMEM. The
  * strings in `options` are borrowed until pull_release(). */
 int pull_open(struct pull *p, const struct pull_options *options, struct tx_error *e);
 /* Sends a PULL at the end of this turn of the loop. */

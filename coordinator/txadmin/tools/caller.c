@@ -15,9 +15,9 @@
 #include "libtx/shared/wire/wire.h"
 
 enum {
-    CONNECT_MS = 1000, /* waits this long for a connection before it tries the next node … */
-    AHEAD_MS = 100,    /* … or only this long if another node is already connected */
-    ANSWER_MS = 5000,  /* waits this long for an answer; agents may need 3 s of it. See also `patient` */
+    CONNECT_MS = 1000, /* the wait for a connection, before txadmin tries the next node */
+    AHEAD_MS = 100,    /* replaces CONNECT_MS if another node is already connected */
+    ANSWER_MS = 5000,  /* the wait for an answer; the leader itself may wait 3 s for agents */
     PAUSE_MS = 20,     /* between two attempts to send */
     KEEP_MS = 100,     /* between two checks of the connection while it waits for an answer */
     PROBE_MS = 1000,   /* between two probes of a node whose answer may take minutes */
@@ -43,8 +43,8 @@ struct asking {
     uint32_t id; /* number of the newest request */
     bool connected;
     bool leaderless; /* a node has reported that the group has no leader */
-    /* The question changes the group's nodes or pauses commits, which may take long. Waits for its answer until
-     * the deadline, as long as the node answers other questions. */
+    /* The question changes the group's nodes or pauses commits, which may take long. So txadmin waits for its
+     * answer until the deadline, as long as the node answers other questions. */
     bool patient;
     struct buf request, probe;
     int code; /* enum tx_err: why the question failed */
@@ -104,7 +104,7 @@ static void attempt_wait(struct asked_node *node)
     }
 }
 
-/* Whether one side has refused the other's key, as far as known by now. Notes the reason. */
+/* Returns whether either side has refused the other's key, and records the reason. */
 static bool check_refusal(struct asking *c, struct asked_node *node)
 {
     const char *why = channel_why(&node->channel);
@@ -157,8 +157,8 @@ static bool next_message(struct asked_node *node, struct channel_message *in)
 }
 
 /* Waits up to `ms` for an answer to either of two requests. */
-static bool receive(struct asking *c, struct asked_node *node, const uint32_t ids[2], uint64_t ms,
-                    struct channel_message *in)
+static bool receive_either(struct asking *c, struct asked_node *node, const uint32_t ids[2], uint64_t ms,
+                           struct channel_message *in)
 {
     uint64_t until = call_now_ms() + ms, now;
     struct pollfd p = {.fd = channel_fd(&node->channel), .events = POLLIN};
@@ -193,12 +193,12 @@ static bool receive_patiently(struct asking *c, struct asked_node *node, uint32_
         if (!attempt_send(c, node, &c->probe))
             return false;
         ids[1] = c->id;
-        if (!receive(c, node, ids, ANSWER_MS, in))
+        if (!receive_either(c, node, ids, ANSWER_MS, in))
             return false;
         if (in->id == asked)
             return true;
         channel_release(in);
-        if (receive(c, node, only, PROBE_MS, in))
+        if (receive_either(c, node, only, PROBE_MS, in))
             return true;
     }
     return false;
@@ -211,7 +211,7 @@ static bool attempt_receive(struct asking *c, struct asked_node *node, struct ch
 
     if (c->patient)
         return receive_patiently(c, node, c->id, in);
-    return receive(c, node, ids, ANSWER_MS, in);
+    return receive_either(c, node, ids, ANSWER_MS, in);
 }
 
 /* Writes, for example, "tcp://a:7401: cannot be reached; tcp://b:7401: node 2 has no leader: …". */
@@ -247,7 +247,7 @@ static bool all_nodes(const struct asking *c, bool (*is)(const struct asked_node
     return true;
 }
 
-/* Continues with the next node, unless it is in vain with every known node. Then it complains and gives up. */
+/* Continues with the next node. If every known node is useless, prints their answers and fails with `code`. */
 static enum attempt next_unless_all(struct asking *c, bool (*is_useless)(const struct asked_node *n), int code)
 {
     char attempts[4 * TEXT_LIMIT];
@@ -362,7 +362,7 @@ static enum attempt caller_attempt(struct asking *c, cJSON **answer)
 
 /* A question */
 
-static enum exit_status give_up(const struct asking *c, const struct arguments *a)
+static enum exit_status caller_give_up(const struct asking *c, const struct arguments *a)
 {
     char attempts[4 * TEXT_LIMIT];
 
@@ -393,7 +393,7 @@ static enum exit_status caller_run(struct asking *c, const struct arguments *a, 
         if (c->connected)
             poll(NULL, 0, AGAIN_MS);
     }
-    return give_up(c, a);
+    return caller_give_up(c, a);
 }
 
 static int caller_encode(cJSON *question, struct buf *request)

@@ -10,9 +10,10 @@
 
 #include "libtx/shared/wire/wire.h"
 
-/* Part of a transaction; all zero is no name. The transaction's thread may read it without a lock. */
+/* A transaction's name; all zero means that it has none. The transaction's thread may read it without a lock.
+ */
 struct label {
-    char text[NAME_LIMIT + 1]; /* it is in the list unless this is "" */
+    char text[NAME_LIMIT + 1]; /* "": no name, and the label is not in the list */
     uint64_t session, sequence;
     struct label *prev, *next;
 };

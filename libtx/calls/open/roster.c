@@ -6,7 +6,7 @@
 
 #include "libtx/shared/line/thread.h"
 
-enum { ROSTER_LEAST_MS = 50 /* between two reports, whatever the leader says */ };
+enum { ROSTER_LEAST_MS = 50 /* the shortest time between two reports, even if the leader asks for less */ };
 
 void roster_init(struct roster *r)
 {
@@ -161,7 +161,7 @@ static void *roster_run_cancel(void *arg)
     return NULL;
 }
 
-/* If this fails, the cycle stays, and the leader chooses again. */
+/* If the cancel request fails, the deadlock remains, and the leader chooses a victim again. */
 static void roster_cancel(struct roster_entry *t, const struct roster_branch *b, uint64_t statement)
 {
     roster_join_canceller(t);

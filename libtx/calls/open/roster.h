@@ -1,9 +1,9 @@
 /* roster: a client's open transactions, for deadlock detection (docs/deadlocks.md). The session's keeper
  * reports the old ones in heartbeats, and marks those that the leader names as victims.
  *
- * ◆ The leader only asks. A transaction becomes a victim here, under the same mutex under which its end begins.
- * So either txn_commit() sees the mark and rolls back, or the request is ignored. This also holds for staged
- * and one-phase commits, which an ABORT in the log would not stop.
+ * ◆ The leader only nominates a victim. A transaction becomes a victim here, under the same mutex under which
+ * its end begins. So either txn_commit() sees the mark and rolls back, or the request is ignored. This also
+ * holds for staged and one-phase commits, which an ABORT in the log would not stop.
  *
  * The client cancels the waiting statement itself, with the rights of its own connection. The transaction's end
  * waits for the cancel request, which therefore cannot hit a later transaction.
@@ -46,7 +46,7 @@ struct roster_entry {
 struct roster {
     pthread_mutex_t mutex;
     struct roster_entry *entries; /* the oldest first */
-    atomic_uint timeout_ms;       /* the leader's deadlock_timeout; 0: it detects nothing */
+    atomic_uint timeout_ms;       /* the leader's deadlock_timeout; 0: detection is off */
     uint32_t pace_ms;
     uint64_t reported_ms; /* when the last report was made; 0: it was empty */
 };
@@ -54,12 +54,12 @@ struct roster {
 void roster_init(struct roster *r);
 void roster_release(struct roster *r);
 
-/* For the transaction's thread. The roster borrows entry and branches until roster_remove(). */
+/* The transaction's thread calls these. The roster borrows entry and branches until roster_remove(). */
 
 void roster_add(struct roster *r, struct roster_entry *t, const struct txid *id, uint64_t now);
 void roster_add_branch(struct roster_entry *t, struct roster_branch *b);
 void roster_set_name(struct roster_entry *t, const char *name);
-/* Returns why the transaction is a victim; NULL: it is none. */
+/* Returns why the transaction is a victim; NULL if it is not one. */
 const char *roster_victim(const struct roster_entry *t);
 /* Returns whether the transaction may become a victim while it waits. */
 bool roster_is_watched(const struct roster_entry *t);
@@ -68,14 +68,14 @@ void roster_begin_end(struct roster_entry *t);
 /* Includes roster_begin_end(). It may be called twice. */
 void roster_remove(struct roster_entry *t);
 
-/* For the session. */
+/* The session's keeper calls these. */
 
 /* Returns when the next report is due, or when to call again; UINT64_MAX: never. A transaction that begins
  * later is never due earlier, so txn_begin() need not wake the keeper. */
 uint64_t roster_due_ms(struct roster *r, uint64_t session, uint64_t now);
 /* Writes the report into `memory`, which the result borrows. It is empty if memory runs out. */
 struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory);
-/* Takes the leader's answer. */
+/* Applies the leader's answer to a report: adopts its settings, and marks the victims that it names. */
 void roster_obey(struct roster *r, uint64_t session, const struct wire_detection *d);
 
 #endif

@@ -1,6 +1,6 @@
-/* peer: whom a client talks to; see peers_inside.h. It keeps the configured coordinators, those that the
- * leader reports, and the agents, each with its connection. It decides whom to trust, which coordinator to ask
- * next, when to connect anew, and which coordinators to forget.
+/* peer: the servers that a client calls; see peers_inside.h. It keeps the configured coordinators, those that
+ * the leader reports, and the agents, each with its connection. It decides whom to trust, which coordinator to
+ * ask next, when to reconnect, and which coordinators to forget.
  */
 #include "libtx/calls/peers/peers_inside.h"
 
@@ -8,19 +8,19 @@
 #include <string.h>
 
 enum {
-    PEER_DOUBT_MS = 750, /* no new requests for so long to a coordinator that did not answer the last one */
-    PEER_REDIAL_AGENT_MS = 5000, /* the same for an agent, which may be working on a long statement */
-    PEER_KEEP_MS = 100,          /* how often a connection that is not ready is checked … */
-    PEER_KEEP_FRESH_MS = 2,      /* … and how often at first, when it is most likely being set up */
+    PEER_DOUBT_MS = 750,         /* how long the client avoids a coordinator that did not answer */
+    PEER_REDIAL_AGENT_MS = 5000, /* longer than for a coordinator, because a statement may take a while */
+    PEER_KEEP_MS = 100,          /* how often the client checks a connection that is not ready */
+    PEER_KEEP_FRESH_MS = 2,      /* how often it does so in the first PEER_FRESH_MS */
     PEER_FRESH_MS = 100,
     /* How long a rejection must last before it counts. A coordinator that has just started may not yet know a
-     * key that the group knows, and an agent may learn of a client's key only soon. */
+     * key that the group knows, and an agent may be about to learn the client's key. */
     PEER_REFUSED_MS = 2500,
-    PEER_REFUSED_AGENT_MS = 1200, /* by then a second handshake was rejected */
+    PEER_REFUSED_AGENT_MS = 1200, /* long enough for a second handshake */
     PEER_KEEP_NEVER_MS = 3600000,
 };
 
-/* peers */
+/* adding peers */
 
 static struct peer *peer_find(struct calls *cs, const char *address, enum peer_kind kind)
 {
@@ -36,8 +36,8 @@ static bool agent_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct peer *p = ctx;
 
-    p->stranger = !key_equal(p->key, key);
-    return !p->stranger;
+    p->has_other_key = !key_equal(p->key, key);
+    return !p->has_other_key;
 }
 
 static const struct channel_security *peer_security(struct calls *cs, struct peer *p)
@@ -58,7 +58,7 @@ static int peer_dial(struct calls *cs, struct peer *p, struct tx_error *e)
     p->fd = rc == TX_OK ? channel_fd(&p->channel) : -1;
     contact_dialled(&p->contact, rc == TX_OK ? channel_state(&p->channel) : (struct channel_state){0},
                     call_now_ms());
-    p->stranger = false;
+    p->has_other_key = false;
     return rc;
 }
 
@@ -69,7 +69,8 @@ int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct 
     int rc;
 
     if (cs->n_peers == PEER_LIMIT || (coordinator && cs->n_coordinators == COORDINATOR_LIMIT))
-        return err_set(e, TX_EBUSY, "too many addresses: %s is one more than a client can talk to", address);
+        return err_set(e, TX_EBUSY, "cannot connect to %s: the client has reached its limit of connections",
+                       address);
     if (strlen(address) > ADDRESS_LIMIT)
         return err_set(e, TX_EINVAL, "an address is longer than %d bytes", ADDRESS_LIMIT);
     if (cs->security != NULL && security_check_address(cs->security, "address", address, e) != TX_OK)
@@ -119,7 +120,7 @@ int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e)
 }
 
 /* From now on, only the process with this key counts as the agent. If there was no key before, there is no need
- * to connect anew. */
+ * to reconnect. */
 static void peer_trust_key(struct calls *cs, struct peer *p, const uint8_t key[KEY_SIZE])
 {
     static const uint8_t nobody[KEY_SIZE];
@@ -161,7 +162,7 @@ const char *peer_address(const struct peer *p)
     return p->contact.address;
 }
 
-/* its connection */
+/* the state of a connection */
 
 int peer_keep_ms(const struct peer *p, uint64_t now)
 {
@@ -180,7 +181,7 @@ bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
     else if (state.refused && p->refused_ms == 0)
         p->refused_ms = now;
     if (state.refused)
-        p->unheard_ms = 0; /* the peer is there, so connecting anew would not help */
+        p->unheard_ms = 0; /* the peer is there, so reconnecting would not help */
     cs->admitted = cs->admitted || (opened && p->kind == PEER_COORDINATOR);
     return opened;
 }
@@ -190,7 +191,7 @@ bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now)
     struct channel_state state = channel_state(&p->channel);
     unsigned patience_ms = 0;
 
-    if (p->kind == PEER_AGENT && !p->stranger)
+    if (p->kind == PEER_AGENT && !p->has_other_key)
         patience_ms = PEER_REFUSED_AGENT_MS;
     else if (p->kind != PEER_AGENT && cs->admitted)
         patience_ms = PEER_REFUSED_MS;
@@ -198,14 +199,14 @@ bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now)
            now - p->refused_ms >= patience_ms;
 }
 
-bool calls_is_stranger(struct calls *cs, const struct peer *agent)
+bool calls_has_other_key(struct calls *cs, const struct peer *agent)
 {
-    bool stranger;
+    bool has_other_key;
 
     calls_lock(cs);
-    stranger = agent->stranger && !agent->redial;
+    has_other_key = agent->has_other_key && !agent->redial;
     calls_unlock(cs);
-    return stranger;
+    return has_other_key;
 }
 
 const char *peer_why(const struct peer *p)
@@ -215,7 +216,7 @@ const char *peer_why(const struct peer *p)
     return channel_state(&p->channel).open || *why == '\0' ? p->why : why;
 }
 
-/* whom to ask */
+/* choosing a coordinator */
 
 bool peer_doubtful(const struct peer *p, uint64_t now)
 {
@@ -249,7 +250,7 @@ struct peer *calls_turn(struct calls *cs, uint64_t now)
     return cs->turn;
 }
 
-/* connecting anew */
+/* reconnecting */
 
 /* Requests that were sent on the old connection are resent on the new one and answered there. An agent then
  * continues the statement that it is working on. */
@@ -266,7 +267,7 @@ void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
     waiter_look_again(cs);
 }
 
-/* If this fails, it is tried again later. */
+/* A peer that cannot be dialled keeps its mark, so the next poll tries again. */
 void calls_redial(struct calls *cs)
 {
     for (size_t i = 0; i < cs->n_peers; i++) {
@@ -282,8 +283,8 @@ void calls_redial(struct calls *cs)
 
 /* the list of coordinators */
 
-/* Coordinators that are no longer trusted may still have a connection, so the client connects anew to all of
- * them. The leader sent this list, so it is trusted. */
+/* If the leader has dropped a key, its owner may still be connected. So the client reconnects to all
+ * coordinators but the leader, which makes each prove its key again. */
 static void calls_learn_keys(struct calls *cs, const struct wire_nodes *nodes)
 {
     if (!trusted_learn(&cs->trusted, nodes))

@@ -20,22 +20,23 @@ uint64_t call_now_ms(void);
 
 /* Returns the agent at this address, and connects to it the first time. It lives as long as `cs`. Only an agent
  * that proves `key` is trusted. If the key differs from an earlier call, the agent was replaced, and the client
- * connects anew. TX_EINVAL, TX_EBUSY (PEER_LIMIT); TX_EDENIED: the agent has no key, but this client requires
+ * reconnects. TX_EINVAL, TX_EBUSY (PEER_LIMIT); TX_EDENIED: the agent has no key, but this client requires
  * encryption. */
 int calls_agent(struct calls *cs, const char *address, const uint8_t *key, struct peer **out,
                 struct tx_error *e);
 const char *peer_address(const struct peer *p);
-/* Returns the connection to this agent on which one more branch sends all its requests, so that they arrive in
- * order. The client opens enough connections for one open request of every branch. When the branch is over, the
- * caller must call calls_leave(), which also accepts NULL. */
+/* Assigns a new branch a connection to this agent. The branch sends all its requests on it, so that they arrive
+ * in order. The client opens enough connections for one open request of every branch. When the branch is over,
+ * the caller must call calls_leave(), which also accepts NULL. */
 struct peer *calls_join(struct calls *cs, struct peer *agent);
 void calls_leave(struct calls *cs, struct peer *connection);
 /* Returns the agent for which calls_join() returned this connection. */
 const struct peer *peer_agent(const struct peer *connection);
-/* Returns true if the agent at this address has another key than the one that calls_agent() got last. */
-bool calls_is_stranger(struct calls *cs, const struct peer *agent);
+/* Returns true if the agent has proved a different key from the one last passed to calls_agent(). */
+bool calls_has_other_key(struct calls *cs, const struct peer *agent);
 
-/* A waiter is what a thread, or a commit, sleeps with. They are pooled. NULL: out of descriptors or memory. */
+/* Takes a waiter from the pool. A thread needs one to sleep until its calls are answered. NULL: out of
+ * descriptors or memory. */
 struct waiter *calls_waiter_take(struct calls *cs);
 void calls_waiter_give(struct calls *cs, struct waiter *w);
 

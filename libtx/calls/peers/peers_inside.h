@@ -1,5 +1,5 @@
 /* peers_inside: the state of a client's connections and waiters. One mutex guards all of it, including the
- * fields of every open call. The lists of calls belong to the folder above.
+ * fields of every open call. Only the code in libtx/calls changes the lists of calls.
  */
 #ifndef LIBTX_PEERS_INSIDE_H
 #define LIBTX_PEERS_INSIDE_H
@@ -21,7 +21,7 @@ enum peer_kind {
 TAILQ_HEAD(call_list, call);
 
 /* Limits the calls of one kind that are under way on a connection. */
-struct places {
+struct call_slots {
     unsigned vacant;
     struct call_list queue;
 };
@@ -32,29 +32,29 @@ struct peer {
     int fd;
     enum peer_kind kind;
     unsigned n_calls;    /* calls that are queued, gathered or under way here */
-    const char *why;     /* why it last gave no answer on an open connection; a string literal */
-    bool answers;        /* `why` is an answer of its own */
+    const char *why;     /* why the last call to it failed; a string literal */
+    bool answers;        /* `why` describes an answer from the peer, not its silence */
     bool garbled;        /* has sent an answer that cannot be decoded */
     bool leaderless;     /* its last answer was that it knows of no leader */
-    uint64_t silent_ms;  /* since when a request waits for its answer, and nothing came; 0: it answers */
-    uint64_t unheard_ms; /* the same, but a follower's redirect to it does not reset this */
-    bool redial;         /* must be dialled anew before the next poll */
-    uint64_t refused_ms; /* since when this client or the peer rejects the other's key; 0: neither does */
+    uint64_t silent_ms;  /* when a request first timed out; 0: the peer has answered since */
+    uint64_t unheard_ms; /* like silent_ms, but failed sends count too and redirects do not reset it */
+    bool redial;         /* the client must reconnect before the next poll */
+    uint64_t refused_ms; /* when handshakes began to be refused, by either side; 0: they are not */
     /* Agents only: the only trusted key, and whether a process with another key has answered. */
     uint8_t key[KEY_SIZE];
-    bool stranger;
+    bool has_other_key;
     struct channel_security security;
-    const struct peer *agent; /* an additional connection to this agent; NULL: its first connection */
+    const struct peer *agent; /* the agent's first connection; NULL: this is the first one */
     unsigned branches;        /* branches that send their requests on it */
-    struct places requests, parts;
-    struct call_list gathered; /* they are sent together as soon as … */
-    uint32_t under_way;        /* … this shared message has its first answer; 0: none is under way */
-    uint64_t under_way_ms;     /* since when; this is limited, because the message may be lost */
+    struct call_slots requests, parts;
+    struct call_list gathered; /* the next batch; it is sent when `batch` gets its first answer */
+    uint32_t batch;            /* the number of the batch in flight; 0: none */
+    uint64_t batch_ms;         /* when that batch was sent; it may be lost, so the wait for it is limited */
 };
 
 struct waiter {
     struct calls *calls;
-    int fd;     /* eventfd: readable when the thread must look again */
+    int fd;     /* eventfd: other threads write to it to end this thread's poll() */
     bool woken; /* one of its calls has changed */
     bool asleep;
     bool roused;              /* was notified since it fell asleep */
@@ -68,7 +68,7 @@ struct calls {
     struct peer *peers[PEER_LIMIT];
     size_t n_peers, n_coordinators, n_forgotten;
     struct peer *leader;             /* the coordinator to ask first */
-    struct peer *turn;               /* the last coordinator that got a question that any of them may answer */
+    struct peer *turn;               /* the coordinator that got the last ROUTE_ANY call */
     const struct security *security; /* NULL: no encryption */
     struct trusted_keys trusted;
     bool admitted; /* a coordinator has accepted this program's key before */
@@ -79,14 +79,14 @@ struct calls {
     uint32_t last_id;
     LIST_HEAD(, call) pending[CALL_BUCKETS];
     struct wire_scratch scratch;
-    struct buf many; /* the shared message that is being built */
+    struct buf many; /* the batch that is being encoded */
 };
 
 /* waiter.c */
 
 void calls_lock(struct calls *cs);
-/* Also notifies the threads for which waiter_wake() was called. It does so only now, because a thread that
- * wakes up needs the mutex at once. */
+/* Unlocks, and then notifies the threads that waiter_wake() has marked. An earlier notification would only make
+ * them wait for the mutex. */
 void calls_unlock(struct calls *cs);
 
 /* waiter.c: the caller must hold the mutex */
@@ -111,11 +111,11 @@ int peer_find_or_add(struct calls *cs, const char *address, enum peer_kind kind,
                      struct tx_error *e);
 /* Returns how long poll() may sleep until the next step of the peer's handshake. */
 int peer_keep_ms(const struct peer *p, uint64_t now);
-/* Takes over the state of the peer's connection. Returns true if a new connection has just opened. */
+/* Records the state of the peer's connection. Returns true if a new connection has just opened. */
 bool peer_look(struct calls *cs, struct peer *p, uint64_t now);
 /* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
 bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
-/* Returns why the peer is of no help. Valid until the next call on its channel. */
+/* Returns why calls to the peer fail, for an error message. Valid until the next call on its channel. */
 const char *peer_why(const struct peer *p);
 /* Returns true if the peer did not answer recently, so that another one is the better choice. */
 bool peer_doubtful(const struct peer *p, uint64_t now);
@@ -130,7 +130,7 @@ struct peer *calls_turn(struct calls *cs, uint64_t now);
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
 /* Replaces the connections that are marked for it. No thread may be polling. */
 void calls_redial(struct calls *cs);
-/* Takes over the leader's list of the group's coordinators. A coordinator that is neither listed nor configured
+/* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured
  * is forgotten. Empties the list, because its content is only valid until the next message. */
 void calls_learn(struct calls *cs, struct wire_nodes *nodes);
 /* Frees the forgotten coordinators. No thread may be polling. */

@@ -46,7 +46,7 @@ void calls_unlock(struct calls *cs)
 
 /* waiters */
 
-/* The thread may wake up by itself before this notification arrives. Then it looks once for nothing. */
+/* The thread may wake up by itself before this notification arrives. That costs one needless wake-up. */
 void waiter_rouse(struct waiter *w)
 {
     struct calls *cs = w->calls;
