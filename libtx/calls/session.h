@@ -4,7 +4,7 @@
  * The code calls these news. They are the sequence numbers that the client will never ask about again
  * ("acknowledged"), and those whose direct branches it has finished itself ("resolved"). Every request carries
  * them, until a request that carried them is answered. If no request comes along, a background thread (the
- * keeper) sends them in a heartbeat. The keeper also resends unanswered verdicts (owed.h).
+ * keeper) sends them in a heartbeat. The keeper also resends unanswered verdicts (resends.h).
  */
 #ifndef LIBTX_SESSION_H
 #define LIBTX_SESSION_H
@@ -16,7 +16,7 @@
 #include "libtx/calls/call.h"
 #include "libtx/calls/monitor/labels.h"
 #include "libtx/calls/open/roster.h"
-#include "libtx/calls/owed.h"
+#include "libtx/calls/resends.h"
 #include "libtx/shared/util/txid.h"
 #include "libtx/shared/wire/ranges.h"
 #include "libtx/shared/wire/wire.h"

@@ -1,5 +1,5 @@
-/* owed: see owed.h. */
-#include "libtx/calls/owed.h"
+/* owed: see resends.h. */
+#include "libtx/calls/resends.h"
 
 #include <stdlib.h>
 

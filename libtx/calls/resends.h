@@ -26,7 +26,7 @@ enum {
 struct debt;
 TAILQ_HEAD(debts, debt);
 
-/* Only owed.c may use the fields. */
+/* Only resends.c may use the fields. */
 struct owed {
     struct calls *calls;
     pthread_mutex_t mutex;
