@@ -191,7 +191,7 @@ static bool finish_step_hand_over(struct finish *f)
         return false;
     rc = finish_answer(f, reason, &e);
     if (finish_unanswered(rc))
-        finish_owe(f, VERDICT_ABORT);
+        finish_keep_resending(f, VERDICT_ABORT);
     if (rc == TX_ESESSION)
         finish_not_handed_over(f, &e);
     if (rc == TX_OK && f->verdict == VERDICT_COMMIT)
@@ -346,7 +346,7 @@ static void finish_unlock(struct finish *f, bool resolved)
                                    .lock = {f->txn->id, {.op = resolved ? LOCK_FINISHED : LOCK_RELEASE}}};
 
     if (f->txn->lock_requests > 0)
-        owed_add(&f->txn->client->session.owed, &m);
+        resends_add(&f->txn->client->session.resends, &m);
 }
 
 /* Acknowledges every transaction whose outcome the caller knows. A commit in one phase is acknowledged even if

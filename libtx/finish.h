@@ -52,7 +52,7 @@ struct finish {
     uint64_t again_ms;        /* PHASE_AWAIT: when to ask again; 0: never */
     size_t n_prepared, n_committed;
     struct call call;
-    struct news news;
+    struct session_acks acks;
 };
 
 /* Prepares `f` to commit, or to roll back; call finish_step() next. The caller must have set t->waiter. */

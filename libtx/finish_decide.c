@@ -70,11 +70,11 @@ int finish_ask(struct finish *f, enum verdict verdict, enum wire_wait wait, bool
     finish_request(f, verdict, wait, agents_finish, refs, &m);
     f->proposed = verdict;
     f->wait = wait;
-    session_news_take(s, f->txn->id.session, &f->news, &m.decide.news);
+    session_acks_take(s, f->txn->id.session, &f->acks, &m.decide.news);
     rc = call_start(&f->call, s->calls, f->txn->waiter, &m, NULL, WIRE_DECIDED, deadline_ms, e);
     f->calling = rc == TX_OK;
     if (rc != TX_OK)
-        session_news_missed(s, &f->news);
+        session_acks_missed(s, &f->acks);
     return rc;
 }
 
@@ -93,9 +93,9 @@ void finish_asked(struct finish *f, int rc)
     f->asked |= finish_was_taken(f, rc);
     f->calling = false;
     if (rc == TX_OK)
-        session_news_told(s, &f->news);
+        session_acks_delivered(s, &f->acks);
     else
-        session_news_missed(s, &f->news);
+        session_acks_missed(s, &f->acks);
     if (rc == TX_ESESSION)
         session_lost(s, f->txn->id.session);
 }
@@ -120,13 +120,13 @@ int finish_answer(struct finish *f, char *reason, struct tx_error *e)
     return rc;
 }
 
-void finish_owe(struct finish *f, enum verdict verdict)
+void finish_keep_resending(struct finish *f, enum verdict verdict)
 {
     struct branch_ref refs[BRANCH_LIMIT];
     struct wire_message m;
 
     finish_request(f, verdict, WAIT_DECIDED, true, refs, &m);
-    owed_add(&f->txn->client->session.owed, &m);
+    resends_add(&f->txn->client->session.resends, &m);
 }
 
 bool finish_unanswered(int rc)
@@ -181,7 +181,7 @@ static void finish_undecided(struct finish *f, int rc, const struct tx_error *e)
     } else if (rc != TX_ETIMEOUT || f->wait != WAIT_COMPLETED || call_now_ms() >= f->deadline_ms ||
                finish_ask(f, VERDICT_COMMIT, WAIT_DECIDED, false, f->deadline_ms, NULL) != TX_OK) {
         if (f->proposed == VERDICT_COMMIT)
-            finish_owe(f, VERDICT_COMMIT);
+            finish_keep_resending(f, VERDICT_COMMIT);
         f->code =
             err_set(&f->error, TX_EINDOUBT, "the outcome of %s is not known yet, ask tx_client_outcome(): %s",
                     f->txn->text, e->msg);

@@ -73,7 +73,7 @@ int finish_answer(struct finish *f, char *reason, struct tx_error *e);
 void finish_asked(struct finish *f, int rc);
 /* Resends this verdict in the background until a coordinator answers it, because the application gets its
  * result now (resends.h). */
-void finish_owe(struct finish *f, enum verdict verdict);
+void finish_keep_resending(struct finish *f, enum verdict verdict);
 /* Returns whether this result of a call means that no coordinator answered. */
 bool finish_unanswered(int rc);
 void finish_enter_explain(struct finish *f);

@@ -96,7 +96,7 @@ void finish_enter_confirm(struct finish *f)
 static void finish_tell(struct finish *f)
 {
     crash_point(CRASH_CLIENT_STAGED);
-    finish_owe(f, VERDICT_COMMIT);
+    finish_keep_resending(f, VERDICT_COMMIT);
     crash_point(CRASH_CLIENT_PARALLEL_TOLD);
     f->verdict = VERDICT_COMMIT;
 }
@@ -144,7 +144,7 @@ bool finish_step_unstage(struct finish *f)
         return false;
     rc = finish_answer(f, reason, &e);
     if (finish_unanswered(rc) && f->asked)
-        finish_owe(f, VERDICT_ABORT);
+        finish_keep_resending(f, VERDICT_ABORT);
     if (rc == TX_OK && f->verdict == VERDICT_ABORT)
         finish_fail_branch(f, finish_find(f, BRANCH_UNKNOWN)); /* clearer than the logged reason */
     finish_obey(f, rc, reason, &e);

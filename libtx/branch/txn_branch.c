@@ -8,7 +8,7 @@ static const struct {
     enum branch_op op;
     enum branch_answer answer;
     enum branch_state next;
-} branch_table[] = {
+} branch_transitions[] = {
     {OP_LOOK, ANSWER_YES, BRANCH_ACTIVE},
     {OP_LOOK, ANSWER_NO, BRANCH_REFUSED}, /* somebody else has ended it, or it can only be rolled back */
 
@@ -52,11 +52,11 @@ enum branch_state branch_next(enum branch_op op, enum branch_answer answer)
 {
     size_t i = 0;
 
-    while (branch_table[i].op != op || branch_table[i].answer != answer) {
+    while (branch_transitions[i].op != op || branch_transitions[i].answer != answer) {
         i++;
-        assert(i < sizeof branch_table / sizeof branch_table[0]);
+        assert(i < sizeof branch_transitions / sizeof branch_transitions[0]);
     }
-    return branch_table[i].next;
+    return branch_transitions[i].next;
 }
 
 const char *branch_op_name(enum branch_op op)

@@ -60,7 +60,7 @@ static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct 
 static int client_configure(struct tx_client *c, const struct tx_client_options *o, struct tx_error *e)
 {
     struct app_session *s = &c->session;
-    const struct settings settings = {o->coordinators, o->identity, o->keys, o->insecure};
+    const struct client_settings settings = {o->coordinators, o->identity, o->keys, o->insecure};
     int rc = client_set_name(s->name, o->application_name, e);
 
     if (rc != TX_OK)
@@ -167,12 +167,12 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size)
 /* Corrects the coordinators' answer "pending" for a transaction that is over in this client: it knows the
  * outcome before they do, or knows that nothing more will come. For a transaction that is not over the answer
  * stands: the client may still ask for an abort, but others can decide otherwise. */
-static enum tx_outcome client_outcome(bool over, enum verdict owed, uint8_t reported)
+static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t reported)
 {
     if (!over || reported != TX_OUTCOME_PENDING)
         return (enum tx_outcome)reported;
-    return owed == VERDICT_COMMIT  ? TX_OUTCOME_COMMITTED
-           : owed == VERDICT_ABORT ? TX_OUTCOME_ABORTED
+    return kept == VERDICT_COMMIT  ? TX_OUTCOME_COMMITTED
+           : kept == VERDICT_ABORT ? TX_OUTCOME_ABORTED
                                    : TX_OUTCOME_FORGOTTEN;
 }
 
@@ -181,7 +181,7 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
     struct wire_message m = {.type = WIRE_OUTCOME};
     uint64_t deadline = call_now_ms() + client->commit_timeout_ms;
     const struct wire_message *reply;
-    enum verdict owed;
+    enum verdict kept;
     struct call call;
     bool over;
     int rc = client_check_process(client, error);
@@ -193,10 +193,10 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
                        "«%.100s» is not a transaction id; pass the text that txn_id() returned",
                        id != NULL ? id : "");
     over = session_is_over(&client->session, &m.outcome.id);
-    owed = owed_verdict(&client->session.owed, &m.outcome.id);
+    kept = resends_verdict(&client->session.resends, &m.outcome.id);
     rc = call_sync(&call, client->calls, &m, NULL, WIRE_OUTCOME_IS, deadline, &reply, error);
     if (rc == TX_OK)
-        *outcome = client_outcome(over, owed, reply->outcome_is.outcome);
+        *outcome = client_outcome(over, kept, reply->outcome_is.outcome);
     else
         err_wrap(error, rc, "outcome of %s", id);
     call_end(&call);

@@ -1,13 +1,13 @@
-/* owed: see resends.h. */
+/* resends: see resends.h. */
 #include "libtx/calls/resends.h"
 
 #include <stdlib.h>
 
-enum { OWED_MOMENT_MS = 20 };
+enum { RESENDS_MOMENT_MS = 20 };
 
 /* A kept request: a call without a waiter and without a deadline. */
-struct debt {
-    TAILQ_ENTRY(debt) link;
+struct resend {
+    TAILQ_ENTRY(resend) link;
     struct txid id;
     enum verdict verdict;
     uint64_t since_ms;
@@ -15,135 +15,135 @@ struct debt {
     struct call call;
 };
 
-void owed_open(struct owed *o, struct calls *calls)
+void resends_open(struct resends *all, struct calls *calls)
 {
-    *o = (struct owed){.calls = calls};
-    TAILQ_INIT(&o->debts);
-    pthread_mutex_init(&o->mutex, NULL);
+    *all = (struct resends){.calls = calls};
+    TAILQ_INIT(&all->requests);
+    pthread_mutex_init(&all->mutex, NULL);
 }
 
 /* The caller must hold the mutex. */
-static void debt_remove(struct owed *o, struct debt *d)
+static void resend_remove(struct resends *all, struct resend *r)
 {
-    TAILQ_REMOVE(&o->debts, d, link);
-    o->n--;
-    o->bytes -= d->bytes;
-    call_end(&d->call);
-    free(d);
+    TAILQ_REMOVE(&all->requests, r, link);
+    all->n--;
+    all->bytes -= r->bytes;
+    call_end(&r->call);
+    free(r);
 }
 
-void owed_close(struct owed *o)
+void resends_close(struct resends *all)
 {
-    while (!TAILQ_EMPTY(&o->debts))
-        debt_remove(o, TAILQ_FIRST(&o->debts));
-    pthread_mutex_destroy(&o->mutex);
+    while (!TAILQ_EMPTY(&all->requests))
+        resend_remove(all, TAILQ_FIRST(&all->requests));
+    pthread_mutex_destroy(&all->mutex);
 }
 
-static bool debt_is_answered(const struct debt *d)
+static bool resend_is_answered(const struct resend *r)
 {
-    return call_due_ms(&d->call) == UINT64_MAX;
+    return call_due_ms(&r->call) == UINT64_MAX;
 }
 
 /* Removes the oldest requests as long as they are answered or the limits are exceeded. */
-static void owed_trim(struct owed *o)
+static void resends_trim(struct resends *all)
 {
-    struct debt *d;
+    struct resend *r;
 
-    while ((d = TAILQ_FIRST(&o->debts)) != NULL &&
-           (o->n > OWED_LIMIT || o->bytes > OWED_BYTES || debt_is_answered(d)))
-        debt_remove(o, d);
+    while ((r = TAILQ_FIRST(&all->requests)) != NULL &&
+           (all->n > RESENDS_LIMIT || all->bytes > RESENDS_BYTES || resend_is_answered(r)))
+        resend_remove(all, r);
 }
 
-void owed_add(struct owed *o, const struct wire_message *m)
+void resends_add(struct resends *all, const struct wire_message *m)
 {
-    struct debt *d = calloc(1, sizeof *d);
+    struct resend *r = calloc(1, sizeof *r);
     enum wire_type want = m->type == WIRE_LOCK ? WIRE_LOCKED : WIRE_DECIDED;
 
-    if (d == NULL || call_start(&d->call, o->calls, NULL, m, NULL, want, UINT64_MAX - 1, NULL) != TX_OK) {
-        free(d);
+    if (r == NULL || call_start(&r->call, all->calls, NULL, m, NULL, want, UINT64_MAX - 1, NULL) != TX_OK) {
+        free(r);
         return;
     }
     if (m->type == WIRE_DECIDE) {
-        d->id = m->decide.id;
-        d->verdict = (enum verdict)m->decide.verdict;
+        r->id = m->decide.id;
+        r->verdict = (enum verdict)m->decide.verdict;
     }
-    d->since_ms = call_now_ms();
-    d->bytes = d->call.request.len;
-    pthread_mutex_lock(&o->mutex);
-    TAILQ_INSERT_TAIL(&o->debts, d, link);
-    o->n++;
-    o->bytes += d->bytes;
-    owed_trim(o);
-    pthread_mutex_unlock(&o->mutex);
+    r->since_ms = call_now_ms();
+    r->bytes = r->call.request.len;
+    pthread_mutex_lock(&all->mutex);
+    TAILQ_INSERT_TAIL(&all->requests, r, link);
+    all->n++;
+    all->bytes += r->bytes;
+    resends_trim(all);
+    pthread_mutex_unlock(&all->mutex);
 }
 
-enum verdict owed_verdict(struct owed *o, const struct txid *id)
+enum verdict resends_verdict(struct resends *all, const struct txid *id)
 {
     enum verdict verdict = VERDICT_NONE;
-    struct debt *d;
+    struct resend *r;
 
-    pthread_mutex_lock(&o->mutex);
-    TAILQ_FOREACH(d, &o->debts, link)
+    pthread_mutex_lock(&all->mutex);
+    TAILQ_FOREACH(r, &all->requests, link)
     {
-        if (txid_equal(&d->id, id))
-            verdict = d->verdict;
+        if (txid_equal(&r->id, id))
+            verdict = r->verdict;
     }
-    pthread_mutex_unlock(&o->mutex);
+    pthread_mutex_unlock(&all->mutex);
     return verdict;
 }
 
-uint64_t owed_due_ms(struct owed *o)
+uint64_t resends_due_ms(struct resends *all)
 {
-    uint64_t from = UINT64_MAX - OWED_MS;
+    uint64_t from = UINT64_MAX - RESENDS_MS;
 
-    pthread_mutex_lock(&o->mutex);
-    if (!TAILQ_EMPTY(&o->debts))
-        from = TAILQ_FIRST(&o->debts)->since_ms;
-    if (from < o->asked_ms)
-        from = o->asked_ms;
-    pthread_mutex_unlock(&o->mutex);
-    return from + OWED_MS;
+    pthread_mutex_lock(&all->mutex);
+    if (!TAILQ_EMPTY(&all->requests))
+        from = TAILQ_FIRST(&all->requests)->since_ms;
+    if (from < all->asked_ms)
+        from = all->asked_ms;
+    pthread_mutex_unlock(&all->mutex);
+    return from + RESENDS_MS;
 }
 
-static void owed_listen(struct owed *o)
+static void resends_listen(struct resends *all)
 {
-    uint64_t until_ms = call_now_ms() + OWED_MOMENT_MS;
-    struct waiter *w = calls_waiter_take(o->calls);
+    uint64_t until_ms = call_now_ms() + RESENDS_MOMENT_MS;
+    struct waiter *w = calls_waiter_take(all->calls);
 
     if (w != NULL)
-        calls_wait(o->calls, w, NULL, 0, until_ms);
+        calls_wait(all->calls, w, NULL, 0, until_ms);
     else
-        (void)poll(NULL, 0, OWED_MOMENT_MS);
-    calls_waiter_give(o->calls, w);
+        (void)poll(NULL, 0, RESENDS_MOMENT_MS);
+    calls_waiter_give(all->calls, w);
 }
 
 /* Returns true if all requests are answered. */
-static bool owed_step(struct owed *o)
+static bool resends_step(struct resends *all)
 {
-    struct debt *d, *next;
+    struct resend *r, *next;
     bool none;
 
-    pthread_mutex_lock(&o->mutex);
-    for (d = TAILQ_FIRST(&o->debts); d != NULL; d = next) {
-        next = TAILQ_NEXT(d, link);
-        if (call_step(&d->call))
-            debt_remove(o, d);
+    pthread_mutex_lock(&all->mutex);
+    for (r = TAILQ_FIRST(&all->requests); r != NULL; r = next) {
+        next = TAILQ_NEXT(r, link);
+        if (call_step(&r->call))
+            resend_remove(all, r);
     }
-    o->asked_ms = call_now_ms();
-    none = TAILQ_EMPTY(&o->debts);
-    pthread_mutex_unlock(&o->mutex);
+    all->asked_ms = call_now_ms();
+    none = TAILQ_EMPTY(&all->requests);
+    pthread_mutex_unlock(&all->mutex);
     return none;
 }
 
 /* Reads first, because an unread answer may already be there. Only then resends. */
-void owed_ask(struct owed *o)
+void resends_ask(struct resends *all)
 {
-    owed_listen(o);
-    (void)owed_step(o);
+    resends_listen(all);
+    (void)resends_step(all);
 }
 
-void owed_settle(struct owed *o, uint64_t until_ms)
+void resends_settle(struct resends *all, uint64_t until_ms)
 {
-    while (!owed_step(o) && call_now_ms() < until_ms)
-        owed_listen(o);
+    while (!resends_step(all) && call_now_ms() < until_ms)
+        resends_listen(all);
 }

@@ -9,7 +9,7 @@
 #include "libtx/shared/line/thread.h"
 
 enum {
-    NEWS_MS = 200,       /* how long an acknowledgement may wait for a request that carries it */
+    ACK_DELAY_MS = 200,  /* how long an acknowledgement may wait for a request that carries it */
     HEARTBEAT_MS = 1000, /* timeout of one heartbeat */
     HEARTBEAT_RETRY_MS = 200,
     CLOSE_MS = 2000,
@@ -53,7 +53,7 @@ static void session_adopt(struct app_session *s, const struct wire_session *w, u
     s->nonce = nonce;
     s->sequence = 0;
     s->beat_ms = call_now_ms();
-    s->news_ms = 0;
+    s->acks_ms = 0;
     s->lost = false;
     s->doubt = false;
     ranges_release(&s->acknowledged);
@@ -141,11 +141,11 @@ void session_lost(struct app_session *s, uint64_t session)
 /* acknowledgements */
 
 /* There is an acknowledgement to send. Wakes the keeper only from a long sleep: while transactions come and go,
- * it wakes up by itself every NEWS_MS. */
-static void session_has_news(struct app_session *s)
+ * it wakes up by itself every ACK_DELAY_MS. */
+static void session_has_acks(struct app_session *s)
 {
-    if (s->news_ms == 0)
-        s->news_ms = call_now_ms();
+    if (s->acks_ms == 0)
+        s->acks_ms = call_now_ms();
     session_wake(s);
 }
 
@@ -159,7 +159,7 @@ void session_over(struct app_session *s, const struct txid *id, bool resolved)
         (void)ranges_add(&s->over, id->sequence, id->sequence);
         if (resolved)
             (void)ranges_add(&s->resolved, id->sequence, id->sequence);
-        session_has_news(s);
+        session_has_acks(s);
     }
     session_wake(s); /* there may be an unanswered verdict, even if the session is lost */
     pthread_mutex_unlock(&s->mutex);
@@ -175,7 +175,7 @@ bool session_is_over(struct app_session *s, const struct txid *id)
     return over;
 }
 
-static size_t news_copy(struct range *to, const struct ranges *from)
+static size_t acks_copy(struct range *to, const struct ranges *from)
 {
     size_t n = from->n < RANGE_LIMIT ? from->n : RANGE_LIMIT;
 
@@ -184,43 +184,44 @@ static size_t news_copy(struct range *to, const struct ranges *from)
     return n;
 }
 
-void session_news_take(struct app_session *s, uint64_t session, struct news *out, struct wire_news *wire)
+void session_acks_take(struct app_session *s, uint64_t session, struct session_acks *out,
+                       struct wire_news *wire)
 {
     out->n_acknowledged = out->n_resolved = 0;
     out->session = session;
     pthread_mutex_lock(&s->mutex);
     if (session == s->id && !s->lost) {
-        out->n_acknowledged = news_copy(out->acknowledged, &s->acknowledged);
-        out->n_resolved = news_copy(out->resolved, &s->resolved);
+        out->n_acknowledged = acks_copy(out->acknowledged, &s->acknowledged);
+        out->n_resolved = acks_copy(out->resolved, &s->resolved);
         if (s->acknowledged.n <= RANGE_LIMIT && s->resolved.n <= RANGE_LIMIT)
-            s->news_ms = 0;
+            s->acks_ms = 0;
     }
     pthread_mutex_unlock(&s->mutex);
     *wire = (struct wire_news){out->n_acknowledged, out->n_resolved, out->acknowledged, out->resolved};
 }
 
-static void news_remove(struct ranges *from, const struct range *reported, size_t n)
+static void acks_remove(struct ranges *from, const struct range *reported, size_t n)
 {
     for (size_t i = 0; i < n; i++)
         (void)ranges_remove(from, reported[i].from,
                             reported[i].to); /* if memory runs out, they are sent once more */
 }
 
-void session_news_told(struct app_session *s, const struct news *n)
+void session_acks_delivered(struct app_session *s, const struct session_acks *n)
 {
     pthread_mutex_lock(&s->mutex);
     if (n->session == s->id && !s->lost) {
-        news_remove(&s->acknowledged, n->acknowledged, n->n_acknowledged);
-        news_remove(&s->resolved, n->resolved, n->n_resolved);
+        acks_remove(&s->acknowledged, n->acknowledged, n->n_acknowledged);
+        acks_remove(&s->resolved, n->resolved, n->n_resolved);
     }
     pthread_mutex_unlock(&s->mutex);
 }
 
-void session_news_missed(struct app_session *s, const struct news *n)
+void session_acks_missed(struct app_session *s, const struct session_acks *n)
 {
     pthread_mutex_lock(&s->mutex);
     if (n->session == s->id && n->n_acknowledged + n->n_resolved > 0)
-        session_has_news(s);
+        session_has_acks(s);
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -234,7 +235,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     enum wire_type want = type == WIRE_HEARTBEAT ? WIRE_HEARTBEAT_OK : WIRE_CLOSED;
     const struct wire_message *reply;
     struct wire_label labels[LABEL_LIMIT];
-    struct news news;
+    struct session_acks acks;
     struct call call;
     struct buf report;
     int rc;
@@ -245,16 +246,16 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;
     m.heartbeat.n_labels = labels_copy(&s->labels, session, labels);
-    session_news_take(s, session, &news, &m.heartbeat.news);
+    session_acks_take(s, session, &acks, &m.heartbeat.news);
     rc = call_sync(&call, s->calls, &m, NULL, want, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
         roster_obey(&s->roster, session, &reply->heartbeat_ok.detection);
     buf_release(&report);
     call_end(&call);
     if (rc == TX_OK)
-        session_news_told(s, &news);
+        session_acks_delivered(s, &acks);
     else
-        session_news_missed(s, &news);
+        session_acks_missed(s, &acks);
     /* A client whose key is no longer accepted has no session. The next transaction tries to open one, and its
      * error says why that fails. */
     if (rc == TX_ESESSION || rc == TX_EDENIED)
@@ -271,8 +272,8 @@ static uint64_t session_beat_due(struct app_session *s, uint64_t now)
 
     if (s->lost)
         return UINT64_MAX;
-    if (s->news_ms != 0 && s->news_ms + NEWS_MS < due)
-        due = s->news_ms + NEWS_MS;
+    if (s->acks_ms != 0 && s->acks_ms + ACK_DELAY_MS < due)
+        due = s->acks_ms + ACK_DELAY_MS;
     if (report < due)
         due = report;
     return due > s->retry_ms ? due : s->retry_ms;
@@ -281,7 +282,7 @@ static uint64_t session_beat_due(struct app_session *s, uint64_t now)
 /* Returns when the keeper must do something next. */
 static uint64_t session_due(struct app_session *s, uint64_t now)
 {
-    uint64_t beat = session_beat_due(s, now), ask = owed_due_ms(&s->owed);
+    uint64_t beat = session_beat_due(s, now), ask = resends_due_ms(&s->resends);
 
     return beat < ask ? beat : ask;
 }
@@ -291,8 +292,8 @@ static void session_doze(struct app_session *s, uint64_t now, uint64_t due)
     struct timespec until = {(time_t)(due / 1000), (long)(due % 1000) * 1000000};
 
     /* A short sleep ends in time for any new acknowledgement, so nobody needs to interrupt it. A busy client
-     * therefore wakes the keeper at most once in NEWS_MS. */
-    s->dozing = due - now > NEWS_MS;
+     * therefore wakes the keeper at most once in ACK_DELAY_MS. */
+    s->dozing = due - now > ACK_DELAY_MS;
     if (due == UINT64_MAX)
         pthread_cond_wait(&s->changed, &s->mutex);
     else
@@ -330,8 +331,8 @@ static void *session_keep(void *arg)
         if (now >= session_beat_due(s, now))
             session_beat(s, now);
         pthread_mutex_unlock(&s->mutex);
-        if (call_now_ms() >= owed_due_ms(&s->owed))
-            owed_ask(&s->owed);
+        if (call_now_ms() >= resends_due_ms(&s->resends))
+            resends_ask(&s->resends);
         pthread_mutex_lock(&s->mutex);
     }
     pthread_mutex_unlock(&s->mutex);
@@ -351,7 +352,7 @@ static void session_init(struct app_session *s)
     ranges_init(&s->resolved);
     ranges_init(&s->over);
     labels_init(&s->labels);
-    owed_open(&s->owed, s->calls);
+    resends_open(&s->resends, s->calls);
     roster_init(&s->roster);
     s->lost = true;
 }
@@ -359,7 +360,7 @@ static void session_init(struct app_session *s)
 static void session_release(struct app_session *s)
 {
     labels_release(&s->labels);
-    owed_close(&s->owed);
+    resends_close(&s->resends);
     roster_release(&s->roster);
     ranges_release(&s->acknowledged);
     ranges_release(&s->resolved);
@@ -420,6 +421,6 @@ void session_close(struct app_session *s)
     assert(rc == 0);
     deadline = call_now_ms() + CLOSE_MS;
     session_send_last(s, deadline);
-    owed_settle(&s->owed, deadline);
+    resends_settle(&s->resends, deadline);
     session_release(s);
 }

@@ -1,7 +1,7 @@
 /* session: the application's session with the coordinator group. It opens the session, keeps it alive, opens a
  * new one if it is lost, and closes it. It also delivers the client's acknowledgements to the group.
  *
- * The code calls these news. They are the sequence numbers that the client will never ask about again
+ * Acknowledgements (acks) are the sequence numbers that the client will never ask about again
  * ("acknowledged"), and those whose direct branches it has finished itself ("resolved"). Every request carries
  * them, until a request that carried them is answered. If no request comes along, a background thread (the
  * keeper) sends them in a heartbeat. The keeper also resends unanswered verdicts (resends.h).
@@ -22,7 +22,7 @@
 #include "libtx/shared/wire/wire.h"
 
 /* The acknowledgements that one request carries. */
-struct news {
+struct session_acks {
     uint64_t session;
     size_t n_acknowledged, n_resolved;
     struct range acknowledged[RANGE_LIMIT], resolved[RANGE_LIMIT];
@@ -32,7 +32,7 @@ struct news {
  * same. */
 struct app_session {
     struct calls *calls;
-    struct owed owed;
+    struct resends resends;
     struct roster roster;
     struct labels labels;
     char name[NAME_LIMIT + 1];
@@ -47,7 +47,7 @@ struct app_session {
     uint64_t group, id, nonce, sequence;
     struct tx_error failure; /* why the last attempt to open a session failed */
     uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
-    uint64_t news_ms;  /* when the oldest unsent acknowledgement was added; 0: there is none */
+    uint64_t acks_ms;  /* when the oldest unsent acknowledgement was added; 0: there is none */
     uint64_t retry_ms; /* no heartbeat before this time */
     struct ranges acknowledged, resolved;
     struct ranges over; /* all transactions that have ended; needs about one range per open one */
@@ -76,9 +76,10 @@ bool session_is_over(struct app_session *s, const struct txid *id);
 /* Fills in the acknowledgements for a request of this session, and lets `wire` borrow them. There are none if
  * `session` is not the present one. When the request is over, the caller must call exactly one of the next two
  * functions: */
-void session_news_take(struct app_session *s, uint64_t session, struct news *out, struct wire_news *wire);
-void session_news_told(struct app_session *s, const struct news *n);
-void session_news_missed(struct app_session *s, const struct news *n);
+void session_acks_take(struct app_session *s, uint64_t session, struct session_acks *out,
+                       struct wire_news *wire);
+void session_acks_delivered(struct app_session *s, const struct session_acks *n);
+void session_acks_missed(struct app_session *s, const struct session_acks *n);
 
 /* A transaction of this session has ended in doubt. So the client does not close the session, but lets it
  * expire: the group keeps its records of an expired session's transactions, and somebody will ask for them. */

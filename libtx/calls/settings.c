@@ -15,7 +15,7 @@ const char *settings_coordinators(const char *option)
     return known != NULL && *known != '\0' ? known : DEFAULT_COORDINATORS;
 }
 
-int settings_security(const struct settings *s, struct security *out, struct tx_error *e)
+int settings_security(const struct client_settings *s, struct security *out, struct tx_error *e)
 {
     struct security_options o = {
         .identity = s->identity, .keys = s->keys, .insecure = s->insecure != 0, .purpose = "this program"};

@@ -10,7 +10,7 @@
 #include "libtx/shared/util/err.h"
 
 /* The fields have the same meaning as in struct tx_client_options and struct tx_participant_options. */
-struct settings {
+struct client_settings {
     const char *coordinators, *identity, *keys;
     int insecure;
 };
@@ -20,7 +20,7 @@ const char *settings_coordinators(const char *option);
 /* Loads the program's own key and the trusted ones. TX_EINVAL: neither an identity nor `insecure` is set; the
  * text says what to do. TX_EREFUSED: `insecure` with a coordinator on another machine, or other users may read
  * the key file. TX_EIO. *out must be all zero before; the caller must release it in any case. */
-int settings_security(const struct settings *s, struct security *out, struct tx_error *e);
+int settings_security(const struct client_settings *s, struct security *out, struct tx_error *e);
 /* Returns whether parallel commit is allowed: from the option, else ASSENT_PARALLEL_COMMIT, else the default.
  * TX_EINVAL: any other value. */
 int settings_parallel(int option, bool *out, struct tx_error *e);

@@ -129,12 +129,12 @@ int lock_ask_watch(struct tx_client *client, const struct wire_lock *m, uint64_t
 int lock_ask_undo(struct tx_client *client, const struct wire_lock *m, enum lock_op op, uint32_t patience_ms,
                   struct tx_error *e)
 {
-    struct wire_message owed = {.type = WIRE_LOCK, .lock = *m};
+    struct wire_message undo = {.type = WIRE_LOCK, .lock = *m};
     int rc = lock_exchange(client, m, op, call_now_ms() + patience_ms, NULL, e);
 
-    owed.lock.request.op = (uint8_t)op;
+    undo.lock.request.op = (uint8_t)op;
     if (is_silence(rc) || rc == TX_ENOMEM)
-        owed_add(&client->session.owed, &owed);
+        resends_add(&client->session.resends, &undo);
     return rc == TX_ESESSION ? TX_OK : rc;
 }
 

@@ -227,12 +227,13 @@ int tx_participant_open(tx_participant **out, const struct tx_participant_option
 {
     int rc = participant_check(options, callbacks, error);
     struct tx_error e = {0};
-    struct settings settings;
+    struct client_settings settings;
     tx_participant *p;
 
     if (rc != TX_OK)
         return rc;
-    settings = (struct settings){options->coordinators, options->identity, options->keys, options->insecure};
+    settings =
+        (struct client_settings){options->coordinators, options->identity, options->keys, options->insecure};
     p = participant_new();
     if (p == NULL)
         return err_set(error, TX_ENOMEM, "out of memory");

@@ -231,7 +231,7 @@ static bool leads(size_t coordinator)
 {
     const struct pull_line *leader = world.agent->pull.leader;
 
-    return leader != NULL && strcmp(leader->address, coordinators[coordinator]) == 0;
+    return leader != NULL && strcmp(leader->contact.address, coordinators[coordinator]) == 0;
 }
 
 /* Type and body, as fuzz_wire.h has them; encoded again where they are understood and brought near. */

@@ -15,7 +15,7 @@ enum { THREADS = 16, DEADLINE_MS = 60000, PULL_MS = 500 };
 
 struct slot {
     struct call call;
-    struct news news;
+    struct session_acks news;
     struct txid id;
     double started;
     bool open;
@@ -90,13 +90,13 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
     m.decide.wait = WAIT_DECIDED;
     m.decide.n_branches = 2;
     m.decide.branches = branches;
-    session_news_take(session, s->id.session, &s->news, &m.decide.news);
+    session_acks_take(session, s->id.session, &s->news, &m.decide.news);
     s->started = now();
     rc = call_start(&s->call, w->client->calls, w->waiter, &m, NULL, WIRE_DECIDED, call_now_ms() + DEADLINE_MS,
                     e);
     s->open = rc == TX_OK;
     if (!s->open)
-        session_news_missed(session, &s->news);
+        session_acks_missed(session, &s->news);
     return rc;
 }
 
@@ -115,10 +115,10 @@ static int take_answer(struct worker *w, struct slot *s, struct tx_error *e)
     call_end(&s->call);
     s->open = false;
     if (rc != TX_OK) {
-        session_news_missed(session, &s->news);
+        session_acks_missed(session, &s->news);
         return rc;
     }
-    session_news_told(session, &s->news);
+    session_acks_delivered(session, &s->news);
     session_over(session, &s->id, !o->unfinished);
     pthread_mutex_lock(&w->run->lock);
     w->run->done++;
@@ -191,7 +191,7 @@ int decisions_report(const struct world *w, const struct wire_resource resources
         .pull = {
             .instance = 1, .number = number, .name = "decisions", .n_resources = 2, .resources = resources}};
     char identity[WORLD_PATH_SIZE];
-    const struct settings settings = {.identity = world_identity(w, "agent", identity)};
+    const struct client_settings settings = {.identity = world_identity(w, "agent", identity)};
     const struct wire_message *reply;
     struct security security = {0};
     struct calls *calls = NULL;

@@ -100,7 +100,7 @@ bool __wrap_finish_step_confirm(struct finish *f)
     if (sim_options.sabotage != SABOTAGE_TELL_UNSTAGED)
         return __real_finish_step_confirm(f);
     finish_asked(f, TX_ETIMEOUT);
-    finish_owe(f, VERDICT_COMMIT);
+    finish_keep_resending(f, VERDICT_COMMIT);
     f->verdict = VERDICT_COMMIT;
     __real_finish_obey(f, TX_OK, NULL, NULL);
     return true;

@@ -600,11 +600,12 @@ static void who_is_in_doubt_is_asked_for_until_answered(void **state)
     play.n = play.n_direct = 2;
     t = begin_play(client);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EINDOUBT);
-    assert_int_equal(owed_verdict(&client->session.owed, &t->id), VERDICT_COMMIT);
+    assert_int_equal(resends_verdict(&client->session.resends, &t->id), VERDICT_COMMIT);
     pthread_mutex_lock(&k->mutex);
     play.decision = DECIDE_COMMIT;
     pthread_mutex_unlock(&k->mutex);
-    while (owed_verdict(&client->session.owed, &t->id) != VERDICT_NONE) /* the program's time is bounded */
+    while (resends_verdict(&client->session.resends, &t->id) !=
+           VERDICT_NONE) /* the program's time is bounded */
         poll(NULL, 0, 10);
     assert_int_equal(stands, VERDICT_COMMIT);
     txn_free(t);

@@ -602,9 +602,9 @@ static enum tx_outcome outcome_of(struct tx_client *client, const struct txid *i
 
 static bool comes_to_be_owed_nothing(struct tx_client *client, const struct txid *id)
 {
-    for (int i = 0; i < SOON_MS && owed_verdict(&client->session.owed, id) != VERDICT_NONE; i++)
+    for (int i = 0; i < SOON_MS && resends_verdict(&client->session.resends, id) != VERDICT_NONE; i++)
         usleep(1000);
-    return owed_verdict(&client->session.owed, id) == VERDICT_NONE;
+    return resends_verdict(&client->session.resends, id) == VERDICT_NONE;
 }
 
 struct debt_row {
@@ -640,10 +640,10 @@ static void is_owed(void **state)
     struct tx_client *client = ends(&r->unanswered, &id);
     unsigned asked;
 
-    assert_int_equal(owed_verdict(&client->session.owed, &id), r->owed);
+    assert_int_equal(resends_verdict(&client->session.resends, &id), r->owed);
     assert_int_equal(outcome_of(client, &id), r->outcome);
     usleep(400000);
-    assert_int_equal(owed_verdict(&client->session.owed, &id), r->owed);
+    assert_int_equal(resends_verdict(&client->session.resends, &id), r->owed);
     now_plays(&r->answered);
     assert_true(comes_to_be_owed_nothing(client, &id));
     asked = decides_asked();
@@ -689,25 +689,25 @@ static void owes_so_much_and_no_more(void **state)
     static const struct row mute = {.votes = "yy", .says = "---"};
     struct wire_message m = {.type = WIRE_DECIDE,
                              .decide = {.verdict = VERDICT_ABORT, .wait = WAIT_DECIDED, .agents_finish = 1}};
-    struct owed *owed;
+    struct resends *owed;
     struct tx_client *client;
 
     (void)state;
     begin(&mute);
     client = open_client(1);
-    owed = &client->session.owed;
+    owed = &client->session.resends;
     m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, 0, 5};
-    for (unsigned i = 0; i < OWED_LIMIT + 50; i++) {
+    for (unsigned i = 0; i < RESENDS_LIMIT + 50; i++) {
         m.decide.id.sequence++;
-        owed_add(owed, &m);
+        resends_add(owed, &m);
     }
     pthread_mutex_lock(&owed->mutex);
-    assert_int_equal(owed->n, OWED_LIMIT);
-    assert_true(owed->bytes <= OWED_BYTES);
+    assert_int_equal(owed->n, RESENDS_LIMIT);
+    assert_true(owed->bytes <= RESENDS_BYTES);
     pthread_mutex_unlock(&owed->mutex);
-    assert_int_equal(owed_verdict(owed, &m.decide.id), VERDICT_ABORT);
+    assert_int_equal(resends_verdict(owed, &m.decide.id), VERDICT_ABORT);
     m.decide.id.sequence = 50;
-    assert_int_equal(owed_verdict(owed, &m.decide.id), VERDICT_NONE);
+    assert_int_equal(resends_verdict(owed, &m.decide.id), VERDICT_NONE);
     tx_client_close(client);
 }
 

@@ -125,8 +125,7 @@ struct peer *peer_after(struct calls *cs, const struct peer *p);
 struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
 /* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
 struct peer *calls_turn(struct calls *cs, uint64_t now);
-/* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client connects to it
- * anew. */
+/* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
 /* Replaces the connections that are marked for it. No thread may be polling. */
 void calls_redial(struct calls *cs);
