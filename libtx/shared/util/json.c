@@ -98,3 +98,25 @@ uint64_t json_number(const cJSON *item, uint64_t missing)
         return missing;
     return item->valuedouble < 0x1p64 ? (uint64_t)item->valuedouble : UINT64_MAX;
 }
+
+cJSON *json_member(const cJSON *object, const char *name)
+{
+    return cJSON_GetObjectItemCaseSensitive(object, name);
+}
+
+const char *json_string(const cJSON *object, const char *name)
+{
+    return cJSON_GetStringValue(json_member(object, name));
+}
+
+const char *json_text(const cJSON *object, const char *name)
+{
+    const char *text = json_string(object, name);
+
+    return text != NULL ? text : "";
+}
+
+bool json_is_true(const cJSON *object, const char *name)
+{
+    return cJSON_IsTrue(json_member(object, name));
+}

@@ -19,4 +19,11 @@ bool json_is_number(const cJSON *item);
  * not a number. */
 uint64_t json_number(const cJSON *item, uint64_t missing);
 
+/* These read a member of `object`, which may be NULL. The result is borrowed from the object. If the member is
+ * missing or has another type, they return NULL or false, except that json_text() returns "". */
+cJSON *json_member(const cJSON *object, const char *name);
+const char *json_string(const cJSON *object, const char *name);
+const char *json_text(const cJSON *object, const char *name);
+bool json_is_true(const cJSON *object, const char *name);
+
 #endif
