@@ -133,13 +133,12 @@ static struct arguments arguments = {
     .lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
 static bool wants_help, wants_version;
 
-/* The format is that of a daemon's settings, except that a CONF_BOOL option takes no value. The general options
- * must come first. */
+/* The first GENERAL_OPTIONS rows apply to every verb. */
 static const struct conf_key options[] = {
     {"coordinators", CONF_STRING, &arguments.coordinators, NULL, "LIST",
      "addresses of coordinators, separated by commas", 0, 0, NULL},
     {"json", CONF_BOOL, &arguments.json, NULL, NULL, "print JSON", 0, 0, NULL},
-    {"timeout", CONF_DURATION, &arguments.timeout_ms, "10s", "TIME",
+    {"timeout", CONF_DURATION, &arguments.timeout_ms, NULL, "TIME",
      "give up after this time [10s; 2min for node changes and --wait]", 1, 3600000, NULL},
     {"identity", CONF_STRING, &arguments.identity, NULL, "FILE", "your key file", 0, 0, NULL},
     {"keys", CONF_STRING, &arguments.keys, NULL, "FILE", "the coordinators' keys [" SECURITY_KEYS_FILE "]", 0,
@@ -196,9 +195,10 @@ static const struct conf_key options[] = {
      "the coordinator's address [tcp://127.0.0.1:7401]", 0, 0, NULL},
     {"agent-listen", CONF_STRING, &arguments.setup.agent_listen, NULL, "URL",
      "the agent's address [tcp://127.0.0.1:7501]", 0, 0, NULL},
+    {0},
 };
 
-enum { TIMEOUT_MS = 10000, OPTION_COUNT = sizeof options / sizeof *options, GENERAL_OPTIONS = 8 };
+enum { TIMEOUT_MS = 10000, OPTION_COUNT = sizeof options / sizeof *options - 1, GENERAL_OPTIONS = 8 };
 
 /* Help */
 
@@ -278,156 +278,99 @@ static const struct verb *verb_find(const char *name)
     return NULL;
 }
 
-static const struct conf_key *option_find(const char *name, size_t len, const struct verb *v)
+/* Accepts the general options and those of the verb. `v` is NULL until the verb has been read. */
+static int option_read(int argc, char **argv, int *at, const struct verb *v, struct tx_error *e)
 {
-    for (int i = 0; i < OPTION_COUNT; i++) {
-        if (strlen(options[i].name) == len && strncmp(options[i].name, name, len) == 0 &&
-            (i < GENERAL_OPTIONS || (v != NULL && verb_takes(v, &options[i]))))
-            return &options[i];
+    struct conf_key accepted[OPTION_COUNT + 1] = {0};
+    char command[64];
+
+    for (int i = 0, n = 0; i < OPTION_COUNT; i++) {
+        if (i < GENERAL_OPTIONS || (v != NULL && verb_takes(v, &options[i])))
+            accepted[n++] = options[i];
     }
-    return NULL;
+    snprintf(command, sizeof command, "txadmin%s%s", v != NULL ? " " : "", v != NULL ? v->name : "");
+    return conf_read_option(accepted, command, argc, argv, at, e);
 }
 
-static int option_set(const struct conf_key *k, const char *value)
-{
-    char seconds[32];
-    struct tx_error e;
-
-    /* A number without a unit means seconds. */
-    if (k->type == CONF_DURATION && *value != '\0' && strspn(value, "0123456789") == strlen(value) &&
-        strlen(value) < sizeof seconds - 1) {
-        snprintf(seconds, sizeof seconds, "%ss", value);
-        value = seconds;
-    }
-    if (conf_value_set(k, NULL, value, &e) == TX_OK)
-        return 0;
-    complain("--%s: %s", k->name, e.msg);
-    return -1;
-}
-
-/* Reads the option at argv[*i] and its value. Advances *i if the value is the next argument. */
-static int option_read(int argc, char **argv, int *i, const struct verb *v)
-{
-    const char *name = argv[*i] + 2, *value = strchr(name, '=');
-    const struct conf_key *k = option_find(name, value != NULL ? (size_t)(value - name) : strlen(name), v);
-
-    if (k == NULL) {
-        complain("unknown option %s%s%s; see txadmin help%s%s", argv[*i], v != NULL ? " for " : "",
-                 v != NULL ? v->name : "", v != NULL ? " " : "", v != NULL ? v->name : "");
-        return -1;
-    }
-    if (k->type == CONF_BOOL && value != NULL) {
-        complain("--%s takes no value", k->name);
-        return -1;
-    }
-    if (k->type == CONF_BOOL)
-        return option_set(k, "on");
-    if (value == NULL && *i + 1 == argc) {
-        complain("--%s needs a value", k->name);
-        return -1;
-    }
-    return option_set(k, value != NULL ? value + 1 : argv[++*i]);
-}
-
-/* Needed because a public key may begin with "-", as an option does. */
-static bool is_key(const char *word)
+/* A public key is an operand even if it begins with "-". */
+static bool is_option(const char *word)
 {
     uint8_t key[KEY_SIZE];
 
-    return key_parse(word, key);
+    return word[0] == '-' && word[1] != '\0' && !key_parse(word, key);
 }
 
-/* Options may stand anywhere. The first other word is the verb. */
-static int arguments_read(int argc, char **argv, const struct verb **verb, bool *help)
+/* The first word that is not an option is the verb. General options may appear before or after it. */
+static int arguments_read(int argc, char **argv, const struct verb **verb, struct tx_error *e)
 {
-    for (int i = 1; i < argc; i++) {
+    int rc = TX_OK;
+
+    for (int i = 1; i < argc && rc == TX_OK && arguments.command == NULL; i++) {
         if (strcmp(argv[i], "--") == 0 && *verb != NULL && strstr((*verb)->operands, "-- COMMAND") != NULL) {
             arguments.command = argv + i + 1;
-            break;
-        }
-        if (argv[i][0] == '-' && argv[i][1] == '-' && !is_key(argv[i])) {
-            if (option_read(argc, argv, &i, *verb) < 0)
-                return -1;
-        } else if (argv[i][0] == '-' && argv[i][1] != '\0' && !is_key(argv[i])) {
-            complain("unknown option %s; see txadmin --help", argv[i]);
-            return -1;
-        } else if (*verb == NULL && !*help && strcmp(argv[i], "help") == 0) {
-            *help = true;
+        } else if (is_option(argv[i])) {
+            rc = option_read(argc, argv, &i, *verb, e);
+        } else if (*verb == NULL && strcmp(argv[i], "help") == 0) {
+            wants_help = true;
         } else if (*verb == NULL) {
             *verb = verb_find(argv[i]);
-            if (*verb == NULL) {
-                complain("unknown verb «%s»; txadmin --help lists them", argv[i]);
-                return -1;
-            }
+            if (*verb == NULL)
+                rc = err_set(e, TX_EINVAL, "unknown verb «%s»; txadmin --help lists them", argv[i]);
         } else if (arguments.n_operands < OPERAND_LIMIT) {
             arguments.operands[arguments.n_operands++] = argv[i];
         }
     }
-    return 0;
+    return rc;
 }
 
-static int arguments_check(const struct verb *v)
-{
-    struct txid id;
-
-    if (v == NULL) {
-        complain("what to do? txadmin --help lists the verbs");
-        return -1;
-    }
-    if (arguments.n_operands < v->min_operands || arguments.n_operands > v->max_operands) {
-        complain("usage: txadmin [OPTION...] %s%s%s", v->name, *v->operands != '\0' ? " " : "", v->operands);
-        return -1;
-    }
-    if (strncmp(v->operands, "ID", 2) == 0 && arguments.n_operands > 0 &&
-        !txid_parse(arguments.operands[0], &id)) {
-        complain("«%s» is not a transaction's id; txadmin transactions lists them", arguments.operands[0]);
-        return -1;
-    }
-    return 0;
-}
-
-static void arguments_default(void)
+/* Fills in the general options that the command line has left out. */
+static int arguments_complete(struct tx_error *e)
 {
     const char *list = getenv("ASSENT_COORDINATORS");
 
-    option_set(&options[0], list != NULL && *list != '\0' ? list : "tcp://127.0.0.1:7401");
-    arguments.timeout_ms = 0;
+    arguments.timeout_given = arguments.timeout_ms != 0;
+    if (!arguments.timeout_given)
+        arguments.timeout_ms = TIMEOUT_MS;
+    if (arguments.coordinators != NULL)
+        return TX_OK;
+    return conf_value_set(&options[0], NULL, list != NULL && *list != '\0' ? list : "tcp://127.0.0.1:7401", e);
 }
 
-static void arguments_release(void)
+static enum exit_status verb_run(const struct verb *v)
 {
-    for (int i = 0; i < OPTION_COUNT; i++) {
-        if (options[i].type == CONF_STRING)
-            free(*(char **)options[i].target);
-    }
+    struct txid id;
+
+    if (v == NULL)
+        complain("a verb is missing; txadmin --help lists the verbs");
+    else if (arguments.n_operands < v->min_operands || arguments.n_operands > v->max_operands)
+        complain("usage: txadmin [OPTION...] %s%s%s", v->name, *v->operands != '\0' ? " " : "", v->operands);
+    else if (strncmp(v->operands, "ID", 2) == 0 && arguments.n_operands > 0 &&
+             !txid_parse(arguments.operands[0], &id))
+        complain("«%s» is not a transaction's id; txadmin transactions lists them", arguments.operands[0]);
+    else
+        return v->run(&arguments);
+    return EXIT_USAGE;
 }
 
 int main(int argc, char **argv)
 {
     const struct verb *verb = NULL;
-    int status = EXIT_USAGE;
-    bool help = false;
+    enum exit_status status = EXIT_DONE;
+    struct tx_error e;
 
-    arguments_default();
-    if (arguments_read(argc, argv, &verb, &help) < 0)
-        goto out;
-    arguments.timeout_given = arguments.timeout_ms != 0;
-    if (!arguments.timeout_given)
-        arguments.timeout_ms = TIMEOUT_MS;
-    status = EXIT_DONE;
-    if (wants_version)
-        printf("txadmin %s\n", TX_VERSION);
-    else if ((help || wants_help) && verb != NULL)
-        print_verb_help(verb);
-    else if (help || wants_help)
-        print_help();
-    else if (arguments_check(verb) < 0)
+    if (arguments_read(argc, argv, &verb, &e) != TX_OK || arguments_complete(&e) != TX_OK) {
+        complain("%s", e.msg);
         status = EXIT_USAGE;
-    else
-        status = (int)verb->run(&arguments);
-
-out:
+    } else if (wants_version) {
+        printf("txadmin %s\n", TX_VERSION);
+    } else if (wants_help && verb != NULL) {
+        print_verb_help(verb);
+    } else if (wants_help) {
+        print_help();
+    } else {
+        status = verb_run(verb);
+    }
     credentials_close();
-    arguments_release();
-    return status;
+    conf_release(options);
+    return (int)status;
 }

@@ -336,6 +336,42 @@ static void malformed_flags_are_refused(void **state)
     assert_flags_say("--=3", "«--=3» is not a flag; txtest --help lists them");
 }
 
+/* Returns how many of the two words conf_read_option() takes, or its error. */
+static int read_option(char *flag, char *next)
+{
+    char *argv[] = {flag, next};
+    int at = 0, rc = conf_read_option(keys, "txtest run", next != NULL ? 2 : 1, argv, &at, &error);
+
+    return rc == 0 ? at + 1 : rc;
+}
+
+static void options_are_read_one_by_one(void **state)
+{
+    (void)state;
+    assert_int_equal(load("--fsync off"), 0);
+    assert_int_equal(read_option("--fsync", "operand"), 1);
+    assert_true(set.fsync);
+    assert_int_equal(read_option("--quick=5", "operand"), 1);
+    assert_int_equal(set.quick, 5000);
+    assert_int_equal(read_option("--quick", "5ms"), 2);
+    assert_int_equal(set.quick, 5);
+    assert_int_equal(read_option("--note", "--dashes"), 2);
+    assert_string_equal(set.note, "--dashes");
+}
+
+static void malformed_options_are_refused(void **state)
+{
+    (void)state;
+    assert_int_equal(read_option("--fsync=on", NULL), TX_EINVAL);
+    assert_says("--fsync takes no value");
+    assert_int_equal(read_option("--note", NULL), TX_EINVAL);
+    assert_says("--note needs a value");
+    assert_int_equal(read_option("--config", "file"), TX_EINVAL);
+    assert_says("unknown flag «--config»; txtest run --help lists them");
+    assert_int_equal(read_option("--nodes", "9"), TX_EINVAL);
+    assert_non_null(strstr(error.msg, "--nodes: "));
+}
+
 static void unreadable_files_are_named(void **state)
 {
     (void)state;
@@ -494,6 +530,8 @@ int main(void)
         cmocka_unit_test(unknown_names_are_refused),
         cmocka_unit_test(malformed_lines_are_refused),
         cmocka_unit_test(malformed_flags_are_refused),
+        cmocka_unit_test(options_are_read_one_by_one),
+        cmocka_unit_test(malformed_options_are_refused),
         cmocka_unit_test(unreadable_files_are_named),
         cmocka_unit_test(malformed_values_are_refused),
         cmocka_unit_test(values_out_of_range_are_refused),

@@ -31,6 +31,7 @@ struct conf_entries {
 struct conf_run {
     const struct conf_key *keys;
     const char *program, *summary, *default_file;
+    bool is_option;   /* the rules of conf_read_option() apply */
     const char *file; /* from --config; else NULL */
     struct conf_entries flags;
     struct conf_entries lines; /* of the file, to find duplicates */
@@ -46,11 +47,17 @@ static bool same_letter(char want, char have, bool is_flag)
     return want == have || (is_flag && want == '_' && have == '-');
 }
 
+/* Whether the key is only the beginning of a name, such as "resource.". */
+static bool is_prefix_key(const struct conf_key *k)
+{
+    return k->name[strlen(k->name) - 1] == '.';
+}
+
 static bool name_matches(const struct conf_key *k, const char *name, size_t n, bool is_flag)
 {
     size_t want = strlen(k->name);
 
-    if (k->type == CONF_EACH ? n <= want : n != want)
+    if (is_prefix_key(k) ? n <= want : n != want)
         return false;
     for (size_t i = 0; i < want; i++) {
         if (!same_letter(k->name[i], name[i], is_flag))
@@ -100,7 +107,7 @@ static const struct conf_key *closest_key(const struct conf_run *c, const char *
     const char *dot = memchr(name, '.', n);
 
     for (const struct conf_key *k = c->keys; k->name != NULL; k++) {
-        size_t compared = k->type == CONF_EACH && dot != NULL ? (size_t)(dot - name) + 1 : n;
+        size_t compared = is_prefix_key(k) && dot != NULL ? (size_t)(dot - name) + 1 : n;
         size_t distance = edit_distance(name, compared, k->name, strlen(k->name));
 
         if (distance <= best_distance && (best == NULL || distance < best_distance)) {
@@ -121,7 +128,7 @@ static int unknown_key(const struct conf_run *c, const char *name, size_t n, boo
         return err_set(c->e, TX_EINVAL, "unknown %s «%s%.*s»; %s --help lists them", what, dashes, shown, name,
                        c->program);
     return err_set(c->e, TX_EINVAL, "unknown %s «%s%.*s»; did you mean «%s%s%s»?", what, dashes, shown, name,
-                   dashes, meant->name, meant->type == CONF_EACH ? "NAME" : "");
+                   dashes, meant->name, is_prefix_key(meant) ? "NAME" : "");
 }
 
 /* Finds the key for the n bytes at `name`. The caller must free entry->rest. */
@@ -135,7 +142,7 @@ static int find_key(const struct conf_run *c, const char *name, size_t n, bool i
     if (k->name == NULL)
         return unknown_key(c, name, n, is_flag);
     entry->key = k;
-    if (k->type != CONF_EACH)
+    if (!is_prefix_key(k))
         return 0;
     entry->rest = strndup(name + strlen(k->name), n - strlen(k->name));
     return entry->rest != NULL ? 0 : err_set(c->e, TX_ENOMEM, "out of memory");
@@ -192,27 +199,66 @@ static int flag_value(const struct conf_run *c, int argc, char **argv, int *at, 
         *value = equals + 1;
         return 0;
     }
-    if (*at + 1 >= argc || strncmp(argv[*at + 1], "--", 2) == 0)
+    if (*at + 1 >= argc || (!c->is_option && strncmp(argv[*at + 1], "--", 2) == 0))
         return err_set(c->e, TX_EINVAL, "%s needs a value", argv[*at]);
     *value = argv[++*at];
     return 0;
 }
 
+/* Finds the key and the value of the flag at argv[*at]. The caller must free entry->rest, also after an error.
+ */
+static int parse_flag(const struct conf_run *c, int argc, char **argv, int *at, struct conf_entry *entry)
+{
+    const char *word = argv[*at];
+    size_t n = strcspn(word, "=");
+    int rc;
+
+    if (strncmp(word, "--", 2) != 0 || n == 2)
+        return err_set(c->e, TX_EINVAL, "«%.60s» is not a flag; %s --help lists them", word, c->program);
+    rc = find_key(c, word + 2, n - 2, true, entry);
+    if (rc != 0)
+        return rc;
+    if (!c->is_option || entry->key->type != CONF_BOOL)
+        return flag_value(c, argc, argv, at, &entry->value);
+    entry->value = "on";
+    return word[n] == '=' ? err_set(c->e, TX_EINVAL, "--%s takes no value", entry->key->name) : 0;
+}
+
+static int apply_option(const struct conf_entry *option, struct tx_error *e)
+{
+    const char *value = option->value;
+    size_t digits = strspn(value, "0123456789");
+    char seconds[32];
+    int rc;
+
+    if (option->key->type == CONF_DURATION && digits > 0 && value[digits] == '\0' &&
+        snprintf(seconds, sizeof seconds, "%ss", value) < (int)sizeof seconds)
+        value = seconds;
+    rc = conf_value_set(option->key, option->rest, value, e);
+    return rc == 0 ? 0 : err_wrap(e, rc, "--%s", option->key->name);
+}
+
+int conf_read_option(const struct conf_key *keys, const char *command, int argc, char **argv, int *at,
+                     struct tx_error *e)
+{
+    const struct conf_run c = {.keys = keys, .program = command, .is_option = true, .e = e};
+    struct conf_entry entry = {0};
+    int rc = parse_flag(&c, argc, argv, at, &entry);
+
+    if (rc == 0)
+        rc = apply_option(&entry, e);
+    free(entry.rest);
+    return rc;
+}
+
 static int read_flag(struct conf_run *c, int argc, char **argv, int *at)
 {
     struct conf_entry entry = {0};
-    const char *name = argv[*at] + 2;
-    size_t n = strcspn(name, "=");
-    bool is_config = n == strlen("config") && strncmp(name, "config", n) == 0;
     int rc;
 
-    if (strncmp(argv[*at], "--", 2) != 0 || n == 0)
-        return err_set(c->e, TX_EINVAL, "«%.60s» is not a flag; %s --help lists them", argv[*at], c->program);
-    if (is_config)
+    if (strcmp(argv[*at], "--config") == 0 || strncmp(argv[*at], "--config=", strlen("--config=")) == 0)
         return flag_value(c, argc, argv, at, &c->file);
-    rc = find_key(c, name, n, true, &entry);
-    if (rc == 0)
-        rc = flag_value(c, argc, argv, at, &entry.value);
+    rc = parse_flag(c, argc, argv, at, &entry);
     if (rc != 0) {
         free(entry.rest);
         return rc;

@@ -14,8 +14,8 @@ enum conf_type {
     CONF_DURATION, /* unsigned, milliseconds; written as 250ms, 30s, 5min, 24h, 2d */
     CONF_SIZE,     /* size_t, bytes; written as 64k, 16M, 1G */
     CONF_BOOL,     /* bool: true, false, on, off, yes, no */
-    /* A family of keys such as resource.bank_a. `name` ends with the dot, and `each` gets the rest of the
-     * key. */
+    /* Calls `each` with the value. If the key ends with ".", as in --resource.bank_a=…, `each` also gets the
+     * rest of the name. */
     CONF_EACH,
 };
 
@@ -39,6 +39,14 @@ struct conf_key {
  * value that contains a password is refused as a flag, and in a file that other users may read (secret.h). */
 int conf_load(const struct conf_key *keys, const char *program, const char *summary, const char *default_file,
               int argc, char **argv, struct tx_error *e);
+
+/* Reads and stores the single flag at argv[*at], for a program that also has verbs and operands. Advances *at
+ * if the value is the next argument. Errors refer the user to "`command` --help".
+ *
+ * Unlike in conf_load(), a CONF_BOOL flag takes no value, a value may begin with "--" or contain a password,
+ * and a duration without a unit means seconds. */
+int conf_read_option(const struct conf_key *keys, const char *command, int argc, char **argv, int *at,
+                     struct tx_error *e);
 
 /* Frees the values of CONF_STRING keys. */
 void conf_release(const struct conf_key *keys);
