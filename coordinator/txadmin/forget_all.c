@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "coordinator/txadmin/tools/batch.h"
+#include "libtx/shared/util/json.h"
 
 /* Whether an operator has decided the transaction, and every branch ended that way. Then there is no data to
  * repair. */
@@ -13,7 +14,7 @@ static bool ended_as_decided(const cJSON *t)
 
     if (strcmp(text_of(t, "origin"), "operator") != 0 || strcmp(text_of(t, "state"), "heuristic") != 0)
         return false;
-    cJSON_ArrayForEach(branch, cJSON_GetObjectItemCaseSensitive(t, "branches"))
+    cJSON_ArrayForEach(branch, json_member(t, "branches"))
     {
         if (strcmp(text_of(branch, "state"), as) != 0)
             return false;
@@ -27,7 +28,7 @@ static enum exit_status all_have_answered(const cJSON *fetched)
 {
     const cJSON *r;
 
-    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(fetched, "resources"))
+    cJSON_ArrayForEach(r, json_member(fetched, "resources"))
     {
         if (*text_of(r, "unanswered") == '\0')
             continue;
@@ -38,7 +39,7 @@ static enum exit_status all_have_answered(const cJSON *fetched)
     return EXIT_DONE;
 }
 
-static enum exit_status forget(const struct arguments *a, const char *id)
+static enum exit_status forget_transaction(const struct arguments *a, const char *id)
 {
     cJSON *question = caller_question("forget"), *answer;
     enum exit_status status;
@@ -50,7 +51,7 @@ static enum exit_status forget(const struct arguments *a, const char *id)
     return status;
 }
 
-static enum exit_status ask_once(const struct arguments *a, size_t n)
+static enum exit_status confirm_forgetting(const struct arguments *a, size_t n)
 {
     char question[256];
     enum exit_status status;
@@ -79,24 +80,24 @@ static enum exit_status print_forgotten(const struct arguments *a, size_t n)
     return caller_print_answer(answer);
 }
 
-static enum exit_status forget_them(const struct arguments *a, const cJSON *transactions)
+static enum exit_status forget_transactions(const struct arguments *a, const cJSON *transactions)
 {
     struct arguments quiet = batch_arguments(a);
     enum exit_status status = EXIT_DONE;
-    size_t n = 0, of = 0;
+    size_t n = 0, total = 0;
     const cJSON *t;
 
     cJSON_ArrayForEach(t, transactions)
     {
-        of += ended_as_decided(t);
+        total += ended_as_decided(t);
     }
-    status = ask_once(a, of);
+    status = confirm_forgetting(a, total);
     cJSON_ArrayForEach(t, transactions)
     {
         if (status != EXIT_DONE || !ended_as_decided(t))
             continue;
-        batch_progress("Forgetting", n + 1, of);
-        status = forget(&quiet, text_of(t, "id"));
+        batch_progress("Forgetting", n + 1, total);
+        status = forget_transaction(&quiet, text_of(t, "id"));
         n += status == EXIT_DONE;
     }
     batch_progress("", 0, 0);
@@ -112,7 +113,7 @@ enum exit_status forget_all(const struct arguments *a)
         return batch_end(a, status);
     status = all_have_answered(fetched);
     if (status == EXIT_DONE)
-        status = forget_them(a, cJSON_GetObjectItemCaseSensitive(fetched, "transactions"));
+        status = forget_transactions(a, json_member(fetched, "transactions"));
     cJSON_Delete(fetched);
     return batch_end(a, status);
 }

@@ -1,37 +1,29 @@
 /* nodes_wait: the action node list --wait. It asks for the list of nodes until all of them are up and have
  * caught up. See txadmin.h.
  *
- * The coordinator still shows a node as up for some seconds after it has died. So each node must have been
- * heard after the first question.
- */
+ * The coordinator still shows a node as up for some seconds after it has died. So a node counts only if it has
+ * sent a message since the wait began. */
 #include <poll.h>
 #include <stdint.h>
 #include <string.h>
-#include <time.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/calls/peers/peers.h"
+#include "libtx/shared/util/json.h"
 
 enum {
-    WAIT_MS = 120000,
-    LOOK_MS = 100,   /* between two questions */
-    LEAST_MS = 2000, /* the last question may take this long, even if less time is left */
-    FRESH_MS = 100,  /* a message that arrives this long after the first question was sent after it */
+    NODES_WAIT_MS = 120000,
+    NODES_POLL_MS = 100,     /* pause between two requests for the list */
+    NODES_REQUEST_MS = 2000, /* each request may take this long, even if the wait is almost over */
+    NODES_TRANSIT_MS = 100,  /* messages that arrive this early in the wait may have been sent before it */
 };
-
-static uint64_t now_ms(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 static uint64_t max_index(const cJSON *answer)
 {
     const cJSON *n;
     uint64_t max = 0;
 
-    cJSON_ArrayForEach(n, cJSON_GetObjectItemCaseSensitive(answer, "nodes"))
+    cJSON_ArrayForEach(n, json_member(answer, "nodes"))
     {
         if (number_of(n, "last_index") > max)
             max = number_of(n, "last_index");
@@ -39,27 +31,27 @@ static uint64_t max_index(const cJSON *answer)
     return max;
 }
 
-/* Whether there is a leader, and every node is caught up: it has at least the log entries that any node had at
- * the first question. */
-static bool all_there(const cJSON *answer, uint64_t index, uint64_t waited_ms)
+/* Whether there is a leader, and every node is caught up: it has at least the log entries that any node had
+ * when the wait began. */
+static bool all_caught_up(const cJSON *answer, uint64_t index, uint64_t waited_ms)
 {
-    bool led = false;
+    bool has_leader = false;
     const cJSON *n;
 
-    cJSON_ArrayForEach(n, cJSON_GetObjectItemCaseSensitive(answer, "nodes"))
+    cJSON_ArrayForEach(n, json_member(answer, "nodes"))
     {
         const char *role = text_of(n, "role");
 
-        if (cJSON_HasObjectItem(n, "heard_ms") && number_of(n, "heard_ms") + FRESH_MS > waited_ms)
+        if (cJSON_HasObjectItem(n, "heard_ms") && number_of(n, "heard_ms") + NODES_TRANSIT_MS > waited_ms)
             return false;
         if (number_of(n, "last_index") < index || strcmp(role, "catching up") == 0)
             return false;
-        led = led || strcmp(role, "leader") == 0;
+        has_leader = has_leader || strcmp(role, "leader") == 0;
     }
-    return led;
+    return has_leader;
 }
 
-static void print(const struct arguments *a, cJSON *answer)
+static void print_node_list(const struct arguments *a, cJSON *answer)
 {
     if (a->json) {
         (void)caller_print_answer(answer);
@@ -72,31 +64,31 @@ static void print(const struct arguments *a, cJSON *answer)
 enum exit_status nodes_wait(const struct arguments *a)
 {
     struct arguments patient = *a;
-    unsigned timeout_ms = a->timeout_given ? a->timeout_ms : WAIT_MS;
-    uint64_t first = 0, end = now_ms() + timeout_ms;
+    unsigned timeout_ms = a->timeout_given ? a->timeout_ms : NODES_WAIT_MS;
+    uint64_t first = 0, end = call_now_ms() + timeout_ms;
     uint64_t index = 0;
 
     for (;;) {
         enum exit_status status;
-        uint64_t now = now_ms();
+        uint64_t now = call_now_ms();
         cJSON *answer;
-        bool there;
+        bool is_ready;
 
-        patient.timeout_ms = now + LEAST_MS < end ? (unsigned)(end - now) : LEAST_MS;
+        patient.timeout_ms = now + NODES_REQUEST_MS < end ? (unsigned)(end - now) : NODES_REQUEST_MS;
         status = caller_ask(&patient, caller_question("nodes"), &answer);
         if (status != EXIT_DONE)
             return status;
-        now = now_ms();
+        now = call_now_ms();
         first = first == 0 ? now : first;
         index = index > 0 ? index : max_index(answer);
-        there = all_there(answer, index, now - first);
-        if (there || now >= end) {
-            print(a, answer);
-            if (!there)
+        is_ready = all_caught_up(answer, index, now - first);
+        if (is_ready || now >= end) {
+            print_node_list(a, answer);
+            if (!is_ready)
                 complain("not all nodes are up and caught up within %s", age_text(timeout_ms));
-            return there ? EXIT_DONE : EXIT_REFUSED;
+            return is_ready ? EXIT_DONE : EXIT_REFUSED;
         }
         cJSON_Delete(answer);
-        poll(NULL, 0, LOOK_MS);
+        poll(NULL, 0, NODES_POLL_MS);
     }
 }

@@ -11,16 +11,16 @@
 #include "coordinator/txadmin/tools/table.h"
 #include "libtx/shared/util/json.h"
 
-enum { FINISH_LOOK_MS = 200 };
+enum { FINISH_POLL_MS = 200 };
 
 struct batch {
-    struct arguments a; /* without --json */
+    struct arguments a; /* a copy without --json, for the individual requests */
     cJSON *fetched;     /* the answer of batch_fetch() */
-    cJSON *items;       /* [{id, age_ms, application, action, reason, risk, done, problem}] */
-    size_t n, n_acts, n_done;
+    cJSON *items;       /* the plan: [{id, age_ms, application, action, reason, risk, done}] */
+    size_t n, n_resolvable, n_done;
 };
 
-static bool is_act(const cJSON *item)
+static bool is_resolvable(const cJSON *item)
 {
     const char *action = text_of(item, "action");
 
@@ -33,7 +33,7 @@ static void replace_text(cJSON *o, const char *name, const char *text)
     cJSON_AddStringToObject(o, name, text);
 }
 
-/* The plan */
+/* Making the plan */
 
 /* Asks the coordinator what to do with the transaction, and notes its advice in `item`. */
 static enum exit_status take_advice(const struct arguments *a, cJSON *item)
@@ -51,8 +51,7 @@ static enum exit_status take_advice(const struct arguments *a, cJSON *item)
         replace_text(item, "reason", complaint());
         return status;
     }
-    advice =
-        cJSON_GetObjectItemCaseSensitive(cJSON_GetObjectItemCaseSensitive(answer, "transaction"), "advice");
+    advice = json_member(json_member(answer, "transaction"), "advice");
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         replace_text(item, names[i], text_of(advice, names[i]));
     if (truth_of(advice, "over"))
@@ -63,8 +62,8 @@ static enum exit_status take_advice(const struct arguments *a, cJSON *item)
 
 static enum exit_status make_plan(struct batch *b)
 {
-    const cJSON *transactions = cJSON_GetObjectItemCaseSensitive(b->fetched, "transactions"), *t;
-    size_t of = (size_t)cJSON_GetArraySize(transactions);
+    const cJSON *transactions = json_member(b->fetched, "transactions"), *t;
+    size_t total = (size_t)cJSON_GetArraySize(transactions);
     enum exit_status status = EXIT_DONE;
 
     cJSON_ArrayForEach(t, transactions)
@@ -75,15 +74,15 @@ static enum exit_status make_plan(struct batch *b)
         json_add_number(item, "age_ms", number_of(t, "age_ms"));
         cJSON_AddStringToObject(item, "application", text_of(t, "application"));
         cJSON_AddItemToArray(b->items, item);
-        batch_progress("Looking at its databases", ++b->n, of);
+        batch_progress("Inspecting transactions", ++b->n, total);
         status = take_advice(&b->a, item);
         if (status != EXIT_DONE && status != EXIT_REFUSED)
             break;
-        b->n_acts += is_act(item);
+        b->n_resolvable += is_resolvable(item);
         if (truth_of(item, "over")) {
             cJSON_Delete(cJSON_DetachItemViaPointer(b->items, item));
             b->n--;
-            of--;
+            total--;
         }
     }
     batch_progress("", 0, 0);
@@ -107,9 +106,9 @@ static void print_plan(const struct batch *b)
     table_print(&table);
 }
 
-/* Changes */
+/* Carrying out the plan */
 
-static enum exit_status act(const struct arguments *a, const cJSON *item)
+static enum exit_status follow_advice(const struct arguments *a, const cJSON *item)
 {
     bool forget = strcmp(text_of(item, "action"), "forget") == 0;
     cJSON *question = caller_question(forget ? "forget" : "resolve"), *answer;
@@ -124,8 +123,8 @@ static enum exit_status act(const struct arguments *a, const cJSON *item)
     return status;
 }
 
-/* Returns false if no coordinator answers any more. */
-static bool do_item(struct batch *b, cJSON *item)
+/* Resolves one transaction if its advice is unchanged. Returns false if no coordinator answers any more. */
+static bool resolve_item(struct batch *b, cJSON *item)
 {
     char planned[16];
     enum exit_status status;
@@ -136,7 +135,7 @@ static bool do_item(struct batch *b, cJSON *item)
         return status == EXIT_REFUSED;
     if (strcmp(planned, text_of(item, "action")) != 0)
         return true; /* the advice has changed; its new reason is printed at the end */
-    status = act(&b->a, item);
+    status = follow_advice(&b->a, item);
     if (status == EXIT_DONE) {
         cJSON_ReplaceItemInObjectCaseSensitive(item, "done", cJSON_CreateTrue());
         b->n_done++;
@@ -146,7 +145,7 @@ static bool do_item(struct batch *b, cJSON *item)
     return status == EXIT_DONE || status == EXIT_REFUSED;
 }
 
-static void do_plan(struct batch *b)
+static void run_plan(struct batch *b)
 {
     bool answers = true;
     size_t n = 0;
@@ -155,23 +154,23 @@ static void do_plan(struct batch *b)
     cJSON_ArrayForEach(item, b->items)
     {
         cJSON_AddFalseToObject(item, "done");
-        if (!answers || !is_act(item))
+        if (!answers || !is_resolvable(item))
             continue;
-        batch_progress("Resolving", ++n, b->n_acts);
-        answers = do_item(b, item);
+        batch_progress("Resolving", ++n, b->n_resolvable);
+        answers = resolve_item(b, item);
     }
     batch_progress("", 0, 0);
 }
 
-/* What is left */
+/* Reporting the result */
 
-static bool is_unfinished(const cJSON *transaction)
+static bool awaits_agents(const cJSON *transaction)
 {
     const cJSON *branch;
 
     if (strcmp(text_of(transaction, "origin"), "operator") != 0)
         return false;
-    cJSON_ArrayForEach(branch, cJSON_GetObjectItemCaseSensitive(transaction, "branches"))
+    cJSON_ArrayForEach(branch, json_member(transaction, "branches"))
     {
         const char *state = text_of(branch, "state");
 
@@ -182,17 +181,17 @@ static bool is_unfinished(const cJSON *transaction)
 }
 
 /* Returns the transactions that an operator has decided and agents have not finished yet: [{id, next}]. */
-static cJSON *unfinished(const struct arguments *a)
+static cJSON *fetch_unfinished(const struct arguments *a)
 {
     cJSON *question = caller_question("transactions"), *list, *out = cJSON_CreateArray();
     const cJSON *t;
 
     if (list_fetch(a, question, "transactions", &list) == EXIT_DONE) {
-        cJSON_ArrayForEach(t, cJSON_GetObjectItemCaseSensitive(list, "transactions"))
+        cJSON_ArrayForEach(t, json_member(list, "transactions"))
         {
             cJSON *item;
 
-            if (!is_unfinished(t))
+            if (!awaits_agents(t))
                 continue;
             item = cJSON_CreateObject();
             cJSON_AddStringToObject(item, "id", text_of(t, "id"));
@@ -209,15 +208,15 @@ static cJSON *unfinished(const struct arguments *a)
  * Returns those that are left. */
 static cJSON *await_finished(const struct arguments *a)
 {
-    const struct timespec pause = {.tv_nsec = FINISH_LOOK_MS * 1000000};
-    cJSON *left = unfinished(a);
+    const struct timespec pause = {.tv_nsec = FINISH_POLL_MS * 1000000};
+    cJSON *left = fetch_unfinished(a);
     int n = cJSON_GetArraySize(left), before = n;
 
-    for (unsigned waited_ms = 0; n > 0 && waited_ms < a->timeout_ms; waited_ms += FINISH_LOOK_MS) {
-        batch_progress("Agents finish the branches of", (size_t)n, (size_t)before);
+    for (unsigned waited_ms = 0; n > 0 && waited_ms < a->timeout_ms; waited_ms += FINISH_POLL_MS) {
+        batch_progress("Transactions that agents are still finishing", (size_t)n, (size_t)before);
         nanosleep(&pause, NULL);
         cJSON_Delete(left);
-        left = unfinished(a);
+        left = fetch_unfinished(a);
         waited_ms = cJSON_GetArraySize(left) < n ? 0 : waited_ms;
         n = cJSON_GetArraySize(left);
     }
@@ -226,12 +225,12 @@ static cJSON *await_finished(const struct arguments *a)
 }
 
 /* Returns the resources that could not be asked: [{resource, unanswered}]. */
-static cJSON *unanswered(const struct batch *b)
+static cJSON *list_unanswered(const struct batch *b)
 {
     cJSON *out = cJSON_CreateArray();
     const cJSON *r;
 
-    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(b->fetched, "resources"))
+    cJSON_ArrayForEach(r, json_member(b->fetched, "resources"))
     {
         if (*text_of(r, "unanswered") != '\0')
             cJSON_AddItemToArray(out, cJSON_Duplicate(r, true));
@@ -256,15 +255,15 @@ static void print_left(const struct batch *b, const cJSON *answer)
         if (!truth_of(item, "done"))
             add_left(&table, text_of(item, "id"), text_of(item, "reason"));
     }
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(answer, "unfinished"))
+    cJSON_ArrayForEach(item, json_member(answer, "unfinished"))
     {
         add_left(&table, text_of(item, "id"), text_of(item, "next"));
     }
-    cJSON_ArrayForEach(item, cJSON_GetObjectItemCaseSensitive(answer, "unanswered"))
+    cJSON_ArrayForEach(item, json_member(answer, "unanswered"))
     {
         char why[512];
 
-        snprintf(why, sizeof why, "what is prepared there cannot be seen: %s", text_of(item, "unanswered"));
+        snprintf(why, sizeof why, "its prepared branches cannot be listed: %s", text_of(item, "unanswered"));
         add_left(&table, text_of(item, "resource"), why);
     }
     if (b->n_done > 0)
@@ -276,9 +275,9 @@ static void print_left(const struct batch *b, const cJSON *answer)
 }
 
 /* Prints what was done and what is left. */
-static enum exit_status report(const struct arguments *a, struct batch *b)
+static enum exit_status report_resolved(const struct arguments *a, struct batch *b)
 {
-    cJSON *answer = cJSON_CreateObject(), *still, *silent = unanswered(b);
+    cJSON *answer = cJSON_CreateObject(), *still, *silent = list_unanswered(b);
     size_t left;
 
     still = b->n_done > 0 ? await_finished(&b->a) : cJSON_CreateArray();
@@ -297,22 +296,23 @@ static enum exit_status report(const struct arguments *a, struct batch *b)
     return left == 0 ? EXIT_DONE : EXIT_FINDINGS;
 }
 
-/* Shows the plan, and asks for a confirmation if one is needed. EXIT_DONE: go on. */
-static enum exit_status ask_once(const struct arguments *a, const struct batch *b)
+/* Shows the plan, and asks for a confirmation if one is needed. Returns EXIT_DONE if the plan may be carried
+ * out. */
+static enum exit_status confirm_plan(const struct arguments *a, const struct batch *b)
 {
     char question[256];
     enum exit_status status;
 
-    if (a->json || b->n_acts == 0)
+    if (a->json || b->n_resolvable == 0)
         return EXIT_DONE;
     print_plan(b);
     if (a->yes)
         return EXIT_DONE;
     status = confirm_possible();
     snprintf(question, sizeof question,
-             "This resolves %s as the table says. It cannot be taken back.\nTransactions marked "
+             "This resolves %s as the table says. It cannot be undone.\nTransactions marked "
              "wait or look stay as they are.",
-             count_text(b->n_acts, "transaction"));
+             count_text(b->n_resolvable, "transaction"));
     return status == EXIT_DONE ? confirm(question) : status;
 }
 
@@ -324,12 +324,12 @@ enum exit_status resolve_all(const struct arguments *a)
     if (status == EXIT_DONE) {
         status = make_plan(&b);
         if (status == EXIT_DONE)
-            status = ask_once(a, &b);
+            status = confirm_plan(a, &b);
         /* With --json but without --yes, only report what would be done. */
         if (status == EXIT_DONE && (a->yes || !a->json))
-            do_plan(&b);
+            run_plan(&b);
         if (status == EXIT_DONE)
-            status = report(a, &b);
+            status = report_resolved(a, &b);
         cJSON_Delete(b.fetched);
     }
     cJSON_Delete(b.items);

@@ -13,7 +13,7 @@
 #include "libtx/shared/util/txid.h"
 
 struct verb {
-    const char *name, *operands; /* as the usage text shows them */
+    const char *name, *operands; /* printed in the usage text */
     int min_operands, max_operands;
     const char *options; /* names of the options that this verb takes besides the general ones, each followed by
                             a blank */
@@ -93,7 +93,7 @@ static const struct verb verbs[] = {
      "restore-point show NAME   show what a restore needs, for a target or the newest point of a name\n"
      "\n"
      "You can use a name again: each point gets its own target, which is NAME with a random suffix.\n"
-     "The manual's restore-points.md leads through the restore."},
+     "The manual's restore-points.md describes the restore."},
     {"snapshot", "[-- COMMAND...]", 0, 0, "without max-pause ",
      "read or dump all PostgreSQL databases as of one moment", verb_snapshot,
      "Prints a snapshot for each database, and keeps them open until you press Ctrl-C. Or it runs COMMAND\n"
@@ -129,71 +129,69 @@ static const struct verb verbs[] = {
 
 enum { VERB_COUNT = sizeof verbs / sizeof *verbs };
 
-static struct arguments arguments = {
-    .lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
+static struct arguments parsed = {.lock = {.wait_ms = LOCK_OPTION_UNSET, .conflict_status = LOCK_OPTION_UNSET}};
 static bool wants_help, wants_version;
 
 /* The first GENERAL_OPTIONS rows apply to every verb. */
 static const struct conf_key options[] = {
-    {"coordinators", CONF_STRING, &arguments.coordinators, NULL, "LIST",
+    {"coordinators", CONF_STRING, &parsed.coordinators, NULL, "LIST",
      "addresses of coordinators, separated by commas", 0, 0, NULL},
-    {"json", CONF_BOOL, &arguments.json, NULL, NULL, "print JSON", 0, 0, NULL},
-    {"timeout", CONF_DURATION, &arguments.timeout_ms, NULL, "TIME",
+    {"json", CONF_BOOL, &parsed.json, NULL, NULL, "print JSON", 0, 0, NULL},
+    {"timeout", CONF_DURATION, &parsed.timeout_ms, NULL, "TIME",
      "give up after this time [10s; 2min for node changes and --wait]", 1, 3600000, NULL},
-    {"identity", CONF_STRING, &arguments.identity, NULL, "FILE", "your key file", 0, 0, NULL},
-    {"keys", CONF_STRING, &arguments.keys, NULL, "FILE", "the coordinators' keys [" SECURITY_KEYS_FILE "]", 0,
-     0, NULL},
-    {"insecure", CONF_BOOL, &arguments.insecure, NULL, NULL,
+    {"identity", CONF_STRING, &parsed.identity, NULL, "FILE", "your key file", 0, 0, NULL},
+    {"keys", CONF_STRING, &parsed.keys, NULL, "FILE", "the coordinators' keys [" SECURITY_KEYS_FILE "]", 0, 0,
+     NULL},
+    {"insecure", CONF_BOOL, &parsed.insecure, NULL, NULL,
      "use no encryption; for coordinators on this machine only", 0, 0, NULL},
     {"help", CONF_BOOL, &wants_help, NULL, NULL, "print this, or a verb's help", 0, 0, NULL},
     {"version", CONF_BOOL, &wants_version, NULL, NULL, "print the version", 0, 0, NULL},
-    {"in-doubt", CONF_BOOL, &arguments.in_doubt, NULL, NULL,
+    {"in-doubt", CONF_BOOL, &parsed.in_doubt, NULL, NULL,
      "only transactions with a prepared or unfinished branch", 0, 0, NULL},
-    {"older", CONF_DURATION, &arguments.older_ms, NULL, "TIME", "only transactions of at least this age", 0, 0,
+    {"older", CONF_DURATION, &parsed.older_ms, NULL, "TIME", "only transactions of at least this age", 0, 0,
      NULL},
-    {"resource", CONF_STRING, &arguments.resource, NULL, "NAME",
+    {"resource", CONF_STRING, &parsed.resource, NULL, "NAME",
      "only transactions with a branch in this resource", 0, 0, NULL},
-    {"all", CONF_BOOL, &arguments.all, NULL, NULL, "all transactions, as described above", 0, 0, NULL},
-    {"limit", CONF_UINT, &arguments.limit, NULL, "N", "print at most N rows [all]", 1, 1000000, NULL},
-    {"yes", CONF_BOOL, &arguments.yes, NULL, NULL, "act without asking", 0, 0, NULL},
-    {"force", CONF_BOOL, &arguments.force, NULL, NULL,
+    {"all", CONF_BOOL, &parsed.all, NULL, NULL, "all transactions, as described above", 0, 0, NULL},
+    {"limit", CONF_UINT, &parsed.limit, NULL, "N", "print at most N rows [all]", 1, 1000000, NULL},
+    {"yes", CONF_BOOL, &parsed.yes, NULL, NULL, "act without asking", 0, 0, NULL},
+    {"force", CONF_BOOL, &parsed.force, NULL, NULL,
      "revoke even your own key, the last operator key, or one that a node uses", 0, 0, NULL},
-    {"name", CONF_STRING, &arguments.name, NULL, "NAME", "name of the key's owner", 0, 0, NULL},
-    {"role", CONF_STRING, &arguments.role, NULL, "ROLE", "client, agent, operator, observer or coordinator", 0,
-     0, NULL},
-    {"resources", CONF_STRING, &arguments.resources, NULL, "LIST", "resources that an agent may serve, or *", 0,
-     0, NULL},
-    {"dir", CONF_STRING, &arguments.dir, NULL, "DIR",
-     "where restore points are stored [~/assent-restore-points]", 0, 0, NULL},
-    {"without", CONF_STRING, &arguments.without, NULL, "LIST", "leave out these resources, separated by commas",
+    {"name", CONF_STRING, &parsed.name, NULL, "NAME", "name of the key's owner", 0, 0, NULL},
+    {"role", CONF_STRING, &parsed.role, NULL, "ROLE", "client, agent, operator, observer or coordinator", 0, 0,
+     NULL},
+    {"resources", CONF_STRING, &parsed.resources, NULL, "LIST", "resources that an agent may serve, or *", 0, 0,
+     NULL},
+    {"dir", CONF_STRING, &parsed.dir, NULL, "DIR", "where restore points are stored [~/assent-restore-points]",
      0, 0, NULL},
-    {"max-pause", CONF_DURATION, &arguments.max_pause_ms, NULL, "TIME",
+    {"without", CONF_STRING, &parsed.without, NULL, "LIST", "leave out these resources, separated by commas", 0,
+     0, NULL},
+    {"max-pause", CONF_DURATION, &parsed.max_pause_ms, NULL, "TIME",
      "give up rather than hold commits for longer [1s]", 10, 5000, NULL},
-    {"wait", CONF_BOOL, &arguments.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0,
+    {"wait", CONF_BOOL, &parsed.wait, NULL, NULL, "wait until all nodes are up and have caught up", 0, 0, NULL},
+    {"shared", CONF_BOOL, &parsed.lock.shared, NULL, NULL, "share the lock with other shared owners", 0, 0,
      NULL},
-    {"shared", CONF_BOOL, &arguments.lock.shared, NULL, NULL, "share the lock with other shared owners", 0, 0,
-     NULL},
-    {"wait", CONF_DURATION, &arguments.lock.wait_ms, NULL, "TIME",
-     "wait at most so long for the lock [forever]", 0, 24 * 86400000, NULL},
-    {"nonblock", CONF_BOOL, &arguments.lock.nonblock, NULL, NULL, "do not wait for the lock", 0, 0, NULL},
-    {"conflict-exit-code", CONF_UINT, &arguments.lock.conflict_status, NULL, "N",
+    {"wait", CONF_DURATION, &parsed.lock.wait_ms, NULL, "TIME", "wait at most this long for the lock [forever]",
+     0, 24 * 86400000, NULL},
+    {"nonblock", CONF_BOOL, &parsed.lock.nonblock, NULL, NULL, "do not wait for the lock", 0, 0, NULL},
+    {"conflict-exit-code", CONF_UINT, &parsed.lock.conflict_status, NULL, "N",
      "exit status if others hold the lock [1]", 0, 255, NULL},
-    {"lease", CONF_DURATION, &arguments.lock.lease_ms, NULL, "TIME",
-     "others get the lock after so long a silence of this process [30s]", 1000, 3600000, NULL},
-    {"database", CONF_EACH, &arguments.setup, NULL, "TEXT",
+    {"lease", CONF_DURATION, &parsed.lock.lease_ms, NULL, "TIME",
+     "release the lock if this process is silent for this long [30s]", 1000, 3600000, NULL},
+    {"database", CONF_EACH, &parsed.setup, NULL, "TEXT",
      "'NAME KIND SETTINGS'; KIND is postgresql or mariadb; repeat for each database", 0, 0,
      setup_collect_database},
-    {"applications", CONF_STRING, &arguments.setup.applications, NULL, "LIST",
+    {"applications", CONF_STRING, &parsed.setup.applications, NULL, "LIST",
      "database users of your applications, separated by commas", 0, 0, NULL},
-    {"admin", CONF_STRING, &arguments.setup.admin, NULL, "USER",
+    {"admin", CONF_STRING, &parsed.setup.admin, NULL, "USER",
      "database user that runs the SQL [postgres; root for MariaDB]", 0, 0, NULL},
-    {"print-sql", CONF_BOOL, &arguments.setup.print_sql, NULL, NULL,
+    {"print-sql", CONF_BOOL, &parsed.setup.print_sql, NULL, NULL,
      "print the SQL instead of running it, and start nothing", 0, 0, NULL},
-    {"directory", CONF_STRING, &arguments.setup.directory, NULL, "DIR",
+    {"directory", CONF_STRING, &parsed.setup.directory, NULL, "DIR",
      "keep the node here, without root and systemd", 0, 0, NULL},
-    {"listen", CONF_STRING, &arguments.setup.listen, NULL, "URL",
+    {"listen", CONF_STRING, &parsed.setup.listen, NULL, "URL",
      "the coordinator's address [tcp://127.0.0.1:7401]", 0, 0, NULL},
-    {"agent-listen", CONF_STRING, &arguments.setup.agent_listen, NULL, "URL",
+    {"agent-listen", CONF_STRING, &parsed.setup.agent_listen, NULL, "URL",
      "the agent's address [tcp://127.0.0.1:7501]", 0, 0, NULL},
     {0},
 };
@@ -203,7 +201,7 @@ enum { TIMEOUT_MS = 10000, OPTION_COUNT = sizeof options / sizeof *options - 1, 
 /* Help */
 
 /* Whether `list` contains the whole word `name`. */
-static bool listed(const char *list, const char *name)
+static bool contains_word(const char *list, const char *name)
 {
     size_t n = strlen(name);
 
@@ -214,10 +212,10 @@ static bool listed(const char *list, const char *name)
     return false;
 }
 
-/* Two options are named "wait": that of the verb lock has a value. */
+/* Two options are named --wait: `lock` takes the one with a duration, and `node` the one without a value. */
 static bool verb_takes(const struct verb *v, const struct conf_key *k)
 {
-    return listed(v->options, k->name) &&
+    return contains_word(v->options, k->name) &&
            (strcmp(k->name, "wait") != 0 || (k->type == CONF_DURATION) == (v->run == verb_lock));
 }
 
@@ -305,9 +303,9 @@ static int arguments_read(int argc, char **argv, const struct verb **verb, struc
 {
     int rc = TX_OK;
 
-    for (int i = 1; i < argc && rc == TX_OK && arguments.command == NULL; i++) {
+    for (int i = 1; i < argc && rc == TX_OK && parsed.command == NULL; i++) {
         if (strcmp(argv[i], "--") == 0 && *verb != NULL && strstr((*verb)->operands, "-- COMMAND") != NULL) {
-            arguments.command = argv + i + 1;
+            parsed.command = argv + i + 1;
         } else if (is_option(argv[i])) {
             rc = option_read(argc, argv, &i, *verb, e);
         } else if (*verb == NULL && strcmp(argv[i], "help") == 0) {
@@ -316,8 +314,8 @@ static int arguments_read(int argc, char **argv, const struct verb **verb, struc
             *verb = verb_find(argv[i]);
             if (*verb == NULL)
                 rc = err_set(e, TX_EINVAL, "unknown verb «%s»; txadmin --help lists them", argv[i]);
-        } else if (arguments.n_operands < OPERAND_LIMIT) {
-            arguments.operands[arguments.n_operands++] = argv[i];
+        } else if (parsed.n_operands < OPERAND_LIMIT) {
+            parsed.operands[parsed.n_operands++] = argv[i];
         }
     }
     return rc;
@@ -328,12 +326,13 @@ static int arguments_complete(struct tx_error *e)
 {
     const char *list = getenv("ASSENT_COORDINATORS");
 
-    arguments.timeout_given = arguments.timeout_ms != 0;
-    if (!arguments.timeout_given)
-        arguments.timeout_ms = TIMEOUT_MS;
-    if (arguments.coordinators != NULL)
+    parsed.timeout_given = parsed.timeout_ms != 0;
+    if (!parsed.timeout_given)
+        parsed.timeout_ms = TIMEOUT_MS;
+    if (parsed.coordinators != NULL)
         return TX_OK;
-    return conf_value_set(&options[0], NULL, list != NULL && *list != '\0' ? list : "tcp://127.0.0.1:7401", e);
+    return conf_value_set(&options[0], NULL, list != NULL && *list != '\0' ? list : TXADMIN_DEFAULT_COORDINATOR,
+                          e);
 }
 
 static enum exit_status verb_run(const struct verb *v)
@@ -342,13 +341,13 @@ static enum exit_status verb_run(const struct verb *v)
 
     if (v == NULL)
         complain("a verb is missing; txadmin --help lists the verbs");
-    else if (arguments.n_operands < v->min_operands || arguments.n_operands > v->max_operands)
+    else if (parsed.n_operands < v->min_operands || parsed.n_operands > v->max_operands)
         complain("usage: txadmin [OPTION...] %s%s%s", v->name, *v->operands != '\0' ? " " : "", v->operands);
-    else if (strncmp(v->operands, "ID", 2) == 0 && arguments.n_operands > 0 &&
-             !txid_parse(arguments.operands[0], &id))
-        complain("«%s» is not a transaction's id; txadmin transactions lists them", arguments.operands[0]);
+    else if (strncmp(v->operands, "ID", 2) == 0 && parsed.n_operands > 0 &&
+             !txid_parse(parsed.operands[0], &id))
+        complain("«%s» is not a transaction's id; txadmin transactions lists them", parsed.operands[0]);
     else
-        return v->run(&arguments);
+        return v->run(&parsed);
     return EXIT_USAGE;
 }
 

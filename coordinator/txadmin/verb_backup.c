@@ -1,4 +1,4 @@
-/* verb_backup: the verb backup. See txadmin.h. */
+/* verb_backup: saves a coordinator's ledger to a file. */
 #include <inttypes.h>
 
 #include "coordinator/txadmin/tools/save.h"

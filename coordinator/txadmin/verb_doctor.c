@@ -1,8 +1,9 @@
-/* verb_doctor: see txadmin.h. */
+/* verb_doctor: prints the findings of the coordinator and the agents, each with its remedy. */
 #include <stdio.h>
 #include <string.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/json.h"
 
 static void print_finding(const cJSON *f)
 {
@@ -17,7 +18,7 @@ static void print_subject(const cJSON *subject, bool first)
     const cJSON *f;
 
     printf("%s%s\n", first ? "" : "\n", text_of(subject, "subject"));
-    cJSON_ArrayForEach(f, cJSON_GetObjectItemCaseSensitive(subject, "findings"))
+    cJSON_ArrayForEach(f, json_member(subject, "findings"))
     {
         print_finding(f);
     }
@@ -44,7 +45,7 @@ static void prefer_leader(const struct arguments *a, cJSON **answer)
     struct arguments leader = *a;
     cJSON *better;
 
-    leader.coordinators = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(*answer, "follows"));
+    leader.coordinators = cJSON_GetStringValue(json_member(*answer, "follows"));
     leader.json = false; /* a failure must not print a second JSON document */
     if (leader.coordinators == NULL || strchr(a->coordinators, ',') == NULL || number_of(*answer, "errors") > 0)
         return;
@@ -66,7 +67,7 @@ enum exit_status verb_doctor(const struct arguments *a)
     prefer_leader(a, &answer);
     if (a->json)
         return caller_print_answer(answer);
-    cJSON_ArrayForEach(subject, cJSON_GetObjectItemCaseSensitive(answer, "subjects"))
+    cJSON_ArrayForEach(subject, json_member(answer, "subjects"))
     {
         print_subject(subject, first);
         first = false;

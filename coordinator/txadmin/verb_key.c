@@ -8,12 +8,13 @@
 #include "coordinator/txadmin/tools/list.h"
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/secure/keys.h"
+#include "libtx/shared/util/json.h"
 
 enum { KEY_LINE_SIZE = 1024 };
 
 /* Actions that need no coordinator */
 
-static enum exit_status fail(const struct arguments *a, enum exit_status status, const struct tx_error *e)
+static enum exit_status key_failed(const struct arguments *a, enum exit_status status, const struct tx_error *e)
 {
     complain("%s", e->msg);
     if (a->json)
@@ -65,9 +66,10 @@ enum exit_status verb_keygen(const struct arguments *a)
     int rc = TX_OK;
 
     if (sodium_init() < 0)
-        return fail(a, EXIT_REFUSED, &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+        return key_failed(a, EXIT_REFUSED,
+                          &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
     if (!whole && (a->name != NULL || a->role != NULL || a->resources != NULL))
-        return fail(
+        return key_failed(
             a, EXIT_USAGE,
             &(struct tx_error){TX_EINVAL, "give --name and --role together to get a line for the keys file"});
     identity_generate(&identity);
@@ -75,10 +77,10 @@ enum exit_status verb_keygen(const struct arguments *a)
     if (whole)
         rc = make_line((const char *const[]){a->name, a->role, key, a->resources}, line, &e);
     if (rc != TX_OK)
-        return fail(a, EXIT_USAGE, &e);
+        return key_failed(a, EXIT_USAGE, &e);
     rc = identity_write(&identity, a->operands[0], &e);
     identity_wipe(&identity);
-    return rc == TX_OK ? print_key(a, key, whole ? line : NULL) : fail(a, EXIT_REFUSED, &e);
+    return rc == TX_OK ? print_key(a, key, whole ? line : NULL) : key_failed(a, EXIT_REFUSED, &e);
 }
 
 static enum exit_status key_show(const struct arguments *a)
@@ -89,18 +91,19 @@ static enum exit_status key_show(const struct arguments *a)
     int rc;
 
     if (sodium_init() < 0)
-        return fail(a, EXIT_REFUSED, &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
+        return key_failed(a, EXIT_REFUSED,
+                          &(struct tx_error){TX_EIO, "libsodium cannot be used on this machine"});
     rc = identity_load(&identity, a->operands[1], &e);
     if (rc != TX_OK)
-        return fail(a, EXIT_REFUSED, &e);
+        return key_failed(a, EXIT_REFUSED, &e);
     key_format(identity.public_key, key);
     identity_wipe(&identity);
     return print_key(a, key, NULL);
 }
 
-/* list */
+/* txadmin key list */
 
-static void add_row(struct table *table, const cJSON *k)
+static void add_key_row(struct table *table, const cJSON *k)
 {
     bool revoked = truth_of(k, "revoked");
 
@@ -116,13 +119,13 @@ static void add_row(struct table *table, const cJSON *k)
 static enum exit_status key_list(const struct arguments *a)
 {
     static const struct list list = {
-        "keys", "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES", add_row,
+        "keys", "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES", add_key_row,
         "No key is known: the coordinators are insecure, or their keys files are empty."};
 
     return list_print(a, caller_question("keys"), &list);
 }
 
-/* add */
+/* txadmin key add */
 
 static enum exit_status key_add(const struct arguments *a)
 {
@@ -134,7 +137,7 @@ static enum exit_status key_add(const struct arguments *a)
 
     if (make_line((const char *const[]){a->operands[1], a->operands[2], a->operands[3], resources}, line, &e) !=
         TX_OK)
-        return fail(a, EXIT_USAGE, &e);
+        return key_failed(a, EXIT_USAGE, &e);
     question = caller_question("key_add");
     cJSON_AddStringToObject(question, "name", a->operands[1]);
     cJSON_AddStringToObject(question, "roles", a->operands[2]);
@@ -144,13 +147,13 @@ static enum exit_status key_add(const struct arguments *a)
     if (status != EXIT_DONE)
         return status;
     resources = text_of(answer, "resources");
-    snprintf(done, sizeof done, "%s may do what %s may%s%s.", a->operands[1], a->operands[2],
-             *resources != '\0' ? ", and serve " : "", resources);
+    snprintf(done, sizeof done, "%s now has the role %s%s%s.", a->operands[1], a->operands[2],
+             *resources != '\0' ? ", and may serve " : "", resources);
     key_await_told(a, answer);
     return caller_print_act(a, answer, done);
 }
 
-/* revoke */
+/* txadmin key revoke */
 
 /* Keeps only the keys to revoke: the given key, or all active keys with the given name. */
 static void keep_named(cJSON *keys, const char *named, bool is_key)
@@ -192,7 +195,7 @@ static enum exit_status revoke_all(const struct arguments *a, const cJSON *keys)
 }
 
 /* Without --yes, shows the keys to revoke and asks for a confirmation. */
-static enum exit_status ask_first(const struct arguments *a, const cJSON *keys)
+static enum exit_status confirm_revocation(const struct arguments *a, const cJSON *keys)
 {
     struct table table;
     const cJSON *k;
@@ -202,15 +205,15 @@ static enum exit_status ask_first(const struct arguments *a, const cJSON *keys)
     table_init(&table, "NAME|ROLES|KEY|STATE|>ADDED|>REVOKED|RESOURCES");
     cJSON_ArrayForEach(k, keys)
     {
-        add_row(&table, k);
+        add_key_row(&table, k);
     }
     table_print(&table);
-    return confirm("Programs with these keys are refused from now on, for good. What a client's sessions have "
-                   "not\ndecided is rolled back.");
+    return confirm("This permanently refuses all programs with these keys.\nTheir undecided transactions are "
+                   "rolled back.");
 }
 
-/* A key that the ledger does not know can be revoked, too. Afterwards no keys file can bring it in. */
-static void add_unheard(cJSON *keys, const char *key)
+/* A key that the ledger does not know can be revoked, too. Afterwards no keys file can add it. */
+static void add_unknown_key(cJSON *keys, const char *key)
 {
     cJSON *k = cJSON_CreateObject();
 
@@ -242,15 +245,16 @@ static enum exit_status key_revoke(const struct arguments *a)
         status = fetch_all(a, &answer);
     if (status != EXIT_DONE)
         return status;
-    keys = cJSON_GetObjectItemCaseSensitive(answer, "keys");
+    keys = json_member(answer, "keys");
     keep_named(keys, named, is_key);
     if (cJSON_GetArraySize(keys) == 0 && is_key)
-        add_unheard(keys, named);
+        add_unknown_key(keys, named);
     if (cJSON_GetArraySize(keys) == 0)
-        status = fail(a, EXIT_REFUSED,
-                      &(struct tx_error){TX_ENOTFOUND, "no active key has this name; see txadmin key list"});
+        status =
+            key_failed(a, EXIT_REFUSED,
+                       &(struct tx_error){TX_ENOTFOUND, "no active key has this name; see txadmin key list"});
     else
-        status = ask_first(a, keys);
+        status = confirm_revocation(a, keys);
     if (status == EXIT_DONE)
         status = revoke_all(a, keys);
     cJSON_Delete(answer);

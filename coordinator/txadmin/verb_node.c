@@ -10,20 +10,20 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/util/json.h"
 
-enum { CHANGE_MS = 120000 /* a new node must catch up before it becomes a member */ };
+enum { CHANGE_MS = 120000 /* long enough for a new node to catch up */ };
 
-/* list */
+/* txadmin node list */
 
-static void add_row(struct table *table, const cJSON *n)
+static void add_node_row(struct table *table, const cJSON *n)
 {
-    bool told = cJSON_HasObjectItem(n, "last_index");
+    bool has_index = cJSON_HasObjectItem(n, "last_index");
 
     table_add_number(table, number_of(n, "node"));
     table_add(table, text_of(n, "role"));
     table_add(table, text_of(n, "state"));
     table_add(table, or_dash(text_of(n, "address")));
     table_add(table, or_dash(text_of(n, "peer_address")));
-    if (told) {
+    if (has_index) {
         table_add_number(table, number_of(n, "last_index"));
         table_add_number(table, number_of(n, "lag"));
     } else {
@@ -38,16 +38,16 @@ void nodes_print(const cJSON *answer)
     const cJSON *n;
 
     table_init(&table, ">NODE|ROLE|STATE|ADDRESS|PEER ADDRESS|>LAST INDEX|>LAG");
-    cJSON_ArrayForEach(n, cJSON_GetObjectItemCaseSensitive(answer, "nodes"))
+    cJSON_ArrayForEach(n, json_member(answer, "nodes"))
     {
-        add_row(&table, n);
+        add_node_row(&table, n);
     }
     table_print(&table);
     if (*text_of(answer, "warning") != '\0')
         printf("Warning: %s.\n", text_of(answer, "warning"));
 }
 
-static enum exit_status list(const struct arguments *a)
+static enum exit_status run_node_list(const struct arguments *a)
 {
     cJSON *answer;
     enum exit_status status;
@@ -64,9 +64,9 @@ static enum exit_status list(const struct arguments *a)
     return EXIT_DONE;
 }
 
-/* Changes */
+/* Actions that change the group */
 
-/* Returns false after it has complained. */
+/* Prints an error and returns false if the text is not a node number. */
 static bool parse_id(const char *text, uint64_t *id)
 {
     char *end;
@@ -81,8 +81,8 @@ static bool parse_id(const char *text, uint64_t *id)
 
 /* Sends a change of the group's nodes. `address` and `replaced` belong to a new node, and are NULL for other
  * changes. */
-static enum exit_status change(const struct arguments *a, const char *verb, const char *node,
-                               const char *address, const char *replaced)
+static enum exit_status request_node_change(const struct arguments *a, const char *verb, const char *node,
+                                            const char *address, const char *replaced)
 {
     struct arguments patient = *a;
     cJSON *question, *answer;
@@ -110,36 +110,36 @@ static enum exit_status change(const struct arguments *a, const char *verb, cons
     return EXIT_DONE;
 }
 
-static enum exit_status add(const struct arguments *a)
+static enum exit_status run_node_add(const struct arguments *a)
 {
-    enum exit_status status = change(a, "node_add", a->operands[1], a->operands[2], NULL);
+    enum exit_status status = request_node_change(a, "node_add", a->operands[1], a->operands[2], NULL);
 
     if (status == EXIT_DONE && !a->json)
         printf("Node %s is a member.\n", a->operands[1]);
     return status;
 }
 
-static enum exit_status remove_node(const struct arguments *a)
+static enum exit_status run_node_remove(const struct arguments *a)
 {
-    enum exit_status status = change(a, "node_remove", a->operands[1], NULL, NULL);
+    enum exit_status status = request_node_change(a, "node_remove", a->operands[1], NULL, NULL);
 
     if (status == EXIT_DONE && !a->json)
-        printf("Node %s is no member any more. Stop it, and remove its data directory.\n", a->operands[1]);
+        printf("Node %s is no longer a member. Stop it, and remove its data directory.\n", a->operands[1]);
     return status;
 }
 
-static enum exit_status transfer(const struct arguments *a)
+static enum exit_status run_node_transfer(const struct arguments *a)
 {
     const char *to = a->n_operands > 1 ? a->operands[1] : NULL;
-    enum exit_status status = change(a, "node_transfer", to, NULL, NULL);
+    enum exit_status status = request_node_change(a, "node_transfer", to, NULL, NULL);
 
     if (status == EXIT_DONE && !a->json)
-        printf("The lead is handed over.\n");
+        printf("Leadership is transferred.\n");
     return status;
 }
 
-/* Checks that this coordinator runs and waits to join a group. Complains if not. */
-static enum exit_status check_waits(const struct arguments *a, char *address)
+/* Checks that this coordinator runs and waits to join a group. Prints an error if not. */
+static enum exit_status check_has_no_group(const struct arguments *a, char *address)
 {
     struct arguments one = *a;
     enum exit_status status;
@@ -149,10 +149,10 @@ static enum exit_status check_waits(const struct arguments *a, char *address)
     one.coordinators = address;
     status = caller_ask(&one, caller_question("nodes"), &answer);
     if (status != EXIT_DONE) {
-        complain("to begin a group, every coordinator that you name must be running and in no group yet");
+        complain("to create a group, every coordinator that you name must be running and in no group yet");
         return status;
     }
-    waits = cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(answer, "nodes")) == 0;
+    waits = cJSON_GetArraySize(json_member(answer, "nodes")) == 0;
     cJSON_Delete(answer);
     if (waits)
         return EXIT_DONE;
@@ -160,7 +160,7 @@ static enum exit_status check_waits(const struct arguments *a, char *address)
     return EXIT_REFUSED;
 }
 
-static enum exit_status begin_at(const struct arguments *a, char *address)
+static enum exit_status create_group_at(const struct arguments *a, char *address)
 {
     struct arguments one = *a;
     enum exit_status status;
@@ -172,15 +172,15 @@ static enum exit_status begin_at(const struct arguments *a, char *address)
     status = caller_ask(&one, caller_question("node_init"), &answer);
     if (status != EXIT_DONE)
         return status;
-    printf("Group %s is begun; node %" PRIu64 " is its first member.\n", text_of(answer, "group"),
+    printf("Group %s is created; node %" PRIu64 " is its first member.\n", text_of(answer, "group"),
            number_of(answer, "node"));
     cJSON_Delete(answer);
     return EXIT_DONE;
 }
 
-/* Begins a group with the first coordinator of the list. Checks first that none of them belongs to a group: two
- * groups where one is meant would decide transactions independently. */
-static enum exit_status init(const struct arguments *a)
+/* Creates a group on the first coordinator of the list. Checks first that none of them belongs to a group,
+ * because an accidental second group would decide transactions independently of the first. */
+static enum exit_status run_node_init(const struct arguments *a)
 {
     char *copy = strdup(a->coordinators), *rest = copy, *first = NULL, *address;
     enum exit_status status = EXIT_DONE;
@@ -189,14 +189,14 @@ static enum exit_status init(const struct arguments *a)
         if (*address == '\0')
             continue;
         first = first == NULL ? address : first;
-        status = check_waits(a, address);
+        status = check_has_no_group(a, address);
     }
     if (status == EXIT_DONE && first == NULL) {
         complain("no coordinator is named in «%s»", a->coordinators);
         status = EXIT_USAGE;
     }
     if (status == EXIT_DONE)
-        status = begin_at(a, first);
+        status = create_group_at(a, first);
     free(copy);
     return status;
 }
@@ -204,37 +204,36 @@ static enum exit_status init(const struct arguments *a)
 /* Adds the new node and removes the old one in one change. The new node first catches up without a vote; then
  * the old one is removed, and the new one gets its vote. So the dead node and the new one never both count for
  * the majority, and the old node stays a member if the new one fails to join. */
-static enum exit_status replace(const struct arguments *a)
+static enum exit_status run_node_replace(const struct arguments *a)
 {
     enum exit_status status;
 
     if (strcmp(a->operands[1], a->operands[2]) == 0) {
-        complain(
-            "a node that has lost its data comes back in three steps: node remove %s; start it, with an empty "
-            "data directory; node add %s %s",
-            a->operands[1], a->operands[1], a->operands[3]);
+        complain("to bring back a node that has lost its data, take three steps: node remove %s; start it with "
+                 "an empty data directory; node add %s %s",
+                 a->operands[1], a->operands[1], a->operands[3]);
         return EXIT_USAGE;
     }
-    status = change(a, "node_add", a->operands[2], a->operands[3], a->operands[1]);
+    status = request_node_change(a, "node_add", a->operands[2], a->operands[3], a->operands[1]);
     if (status == EXIT_DONE && !a->json)
-        printf("Node %s is a member in the place of node %s.\n", a->operands[2], a->operands[1]);
+        printf("Node %s has replaced node %s.\n", a->operands[2], a->operands[1]);
     return status;
 }
 
 enum exit_status verb_node(const struct arguments *a)
 {
     static const struct act acts[] = {
-        {"list", "", 1, 1, list},
-        {"init", "", 1, 1, init},
-        {"add", " ID PEER_ADDRESS", 3, 3, add},
-        {"remove", " ID", 2, 2, remove_node},
-        {"transfer", " [ID]", 1, 2, transfer},
-        {"replace", " OLD_ID NEW_ID PEER_ADDRESS", 4, 4, replace},
+        {"list", "", 1, 1, run_node_list},
+        {"init", "", 1, 1, run_node_init},
+        {"add", " ID PEER_ADDRESS", 3, 3, run_node_add},
+        {"remove", " ID", 2, 2, run_node_remove},
+        {"transfer", " [ID]", 1, 2, run_node_transfer},
+        {"replace", " OLD_ID NEW_ID PEER_ADDRESS", 4, 4, run_node_replace},
         {NULL, NULL, 0, 0, NULL},
     };
 
     if (a->wait && strcmp(a->operands[0], "list") != 0) {
-        complain("--wait goes with node list");
+        complain("--wait applies only to node list");
         return EXIT_USAGE;
     }
     return act_run(a, "node", acts);

@@ -6,9 +6,10 @@
 #include "coordinator/txadmin/tools/batch.h"
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/util/err.h"
+#include "libtx/shared/util/json.h"
 
 /* Makes a question about the transaction that the operator has named. */
-static cJSON *question_on(const char *verb, const struct arguments *a)
+static cJSON *transaction_question(const char *verb, const struct arguments *a)
 {
     cJSON *question = caller_question(verb);
 
@@ -22,9 +23,9 @@ static enum exit_status show_first(const struct arguments *a, cJSON **answer)
     enum exit_status status = a->yes ? EXIT_DONE : confirm_possible();
 
     if (status == EXIT_DONE)
-        status = caller_ask(a, question_on("show", a), answer);
+        status = caller_ask(a, transaction_question("show", a), answer);
     if (status == EXIT_DONE && !a->yes)
-        show_print(cJSON_GetObjectItemCaseSensitive(*answer, "transaction"));
+        show_print(json_member(*answer, "transaction"));
     return status;
 }
 
@@ -35,7 +36,7 @@ static bool is_verdict(const char *word)
 
 /* Returns the verdict that the coordinator recommends. Returns NULL if it recommends none, after it has printed
  * the reason. */
-static const char *advised(const struct arguments *a, const cJSON *advice)
+static const char *advised_verdict(const struct arguments *a, const cJSON *advice)
 {
     const char *action = text_of(advice, "action");
 
@@ -56,19 +57,19 @@ static enum exit_status confirm_verdict(const char *verdict, const cJSON *advice
     char question[640];
 
     if (*risk != '\0' && strcmp(verdict, text_of(advice, "action")) != 0) {
-        snprintf(question, sizeof question, "Careful: %s. It cannot be taken back.", risk);
+        snprintf(question, sizeof question, "Careful: %s. It cannot be undone.", risk);
         return confirm_word(question, verdict);
     }
     return confirm(
         strcmp(verdict, "commit") == 0
             ? "This commits every branch that is prepared. A branch that was never prepared is lost:\n"
-              "its changes are not there, whatever the others have. It cannot be taken back."
-            : "This rolls every branch back. What the transaction changed is lost, in all of them.\n"
-              "It cannot be taken back.");
+              "its changes will be missing, although the others commit. It cannot be undone."
+            : "This rolls every branch back. The transaction's changes are lost in all resources.\n"
+              "It cannot be undone.");
 }
 
 /* Takes the recommended verdict if the operator has given none, and asks for a confirmation. */
-static enum exit_status choose(const struct arguments *a, const char **verdict)
+static enum exit_status choose_verdict(const struct arguments *a, const char **verdict)
 {
     const cJSON *advice;
     cJSON *answer;
@@ -76,10 +77,9 @@ static enum exit_status choose(const struct arguments *a, const char **verdict)
 
     if (status != EXIT_DONE)
         return status;
-    advice =
-        cJSON_GetObjectItemCaseSensitive(cJSON_GetObjectItemCaseSensitive(answer, "transaction"), "advice");
+    advice = json_member(json_member(answer, "transaction"), "advice");
     if (*verdict == NULL)
-        *verdict = advised(a, advice);
+        *verdict = advised_verdict(a, advice);
     if (*verdict == NULL)
         status = EXIT_REFUSED;
     else if (!a->yes)
@@ -88,14 +88,14 @@ static enum exit_status choose(const struct arguments *a, const char **verdict)
     return status;
 }
 
-static enum exit_status resolve(const struct arguments *a, const char *verdict)
+static enum exit_status resolve_transaction(const struct arguments *a, const char *verdict)
 {
-    enum exit_status status = verdict != NULL && a->yes ? EXIT_DONE : choose(a, &verdict);
+    enum exit_status status = verdict != NULL && a->yes ? EXIT_DONE : choose_verdict(a, &verdict);
     cJSON *question;
 
     if (status != EXIT_DONE)
         return status;
-    question = question_on("resolve", a);
+    question = transaction_question("resolve", a);
     cJSON_AddStringToObject(question, "verdict", verdict);
     return caller_act(a, question,
                       strcmp(verdict, "commit") == 0
@@ -103,7 +103,7 @@ static enum exit_status resolve(const struct arguments *a, const char *verdict)
                           : "Decided: abort. Agents finish the branches; see txadmin show.");
 }
 
-/* Returns false, after a complaint, unless the operator has named either one transaction or --all. */
+/* Prints the usage and returns false, unless the operator has named either one transaction or --all. */
 static bool names_subject(const struct arguments *a, const char *usage)
 {
     if ((a->n_operands == 0) == a->all)
@@ -121,7 +121,7 @@ enum exit_status verb_resolve(const struct arguments *a)
     if (a->all)
         return resolve_all(a);
     if (verdict == NULL || is_verdict(verdict))
-        return resolve(a, verdict);
+        return resolve_transaction(a, verdict);
     complain("a transaction is resolved as commit or abort, not «%s»", verdict);
     return EXIT_USAGE;
 }
@@ -143,5 +143,5 @@ enum exit_status verb_forget(const struct arguments *a)
         status = confirm("This drops the heuristic outcome from the list. Repair the data first: nothing "
                          "will\nremind you of it afterwards.");
     }
-    return status == EXIT_DONE ? caller_act(a, question_on("forget", a), "Forgotten.") : status;
+    return status == EXIT_DONE ? caller_act(a, transaction_question("forget", a), "Forgotten.") : status;
 }

@@ -6,6 +6,7 @@
 #include "coordinator/txadmin/tools/act.h"
 #include "coordinator/txadmin/tools/list.h"
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/json.h"
 #include "libtx/shared/util/words.h"
 
 static const char *state_text(const cJSON *r)
@@ -19,7 +20,7 @@ static const char *state_text(const cJSON *r)
 static const char *recovery_text(const cJSON *r)
 {
     static char text[96];
-    const cJSON *v = cJSON_GetObjectItemCaseSensitive(r, "recovery");
+    const cJSON *v = json_member(r, "recovery");
 
     if (!cJSON_IsObject(v))
         return "-";
@@ -46,16 +47,16 @@ static const char *agent_text(const cJSON *r)
     return or_dash(text);
 }
 
-static void add_row(struct table *table, const cJSON *r)
+static void add_resource_row(struct table *table, const cJSON *r)
 {
-    bool told = *text_of(r, "agent") != '\0';
+    bool has_agent = *text_of(r, "agent") != '\0';
 
     table_add(table, text_of(r, "resource"));
     table_add(table, or_dash(text_of(r, "kind")));
     table_add(table, origin_text(r));
     table_add(table, state_text(r));
     table_add(table, agent_text(r));
-    table_add(table, told ? age_text(number_of(r, "heard_ms")) : "-");
+    table_add(table, has_agent ? age_text(number_of(r, "heard_ms")) : "-");
     table_add_number(table, number_of(r, "in_doubt"));
     table_add(table, number_of(r, "in_doubt") > 0 ? age_text(number_of(r, "oldest_ms")) : "-");
     table_add(table, recovery_text(r));
@@ -68,9 +69,8 @@ enum exit_status verb_resources(const struct arguments *a)
 {
     static const struct list list = {
         "resources",
-        "RESOURCE|KIND|FROM|STATE|AGENT|>HEARD|>IN "
-        "DOUBT|>OLDEST|>RECOVERED|>UNFINISHED|PROBLEM|SETTINGS",
-        add_row,
+        "RESOURCE|KIND|FROM|STATE|AGENT|>HEARD|>IN DOUBT|>OLDEST|>RECOVERED|>UNFINISHED|PROBLEM|SETTINGS",
+        add_resource_row,
         "No resource is registered: txadmin resource add NAME KIND SETTINGS, or start an agent (txagentd) that "
         "serves one."};
     cJSON *question = caller_question("resources");
@@ -78,10 +78,10 @@ enum exit_status verb_resources(const struct arguments *a)
     return list_print(a, question, &list);
 }
 
-/* The registry */
+/* Actions that change a resource's definition */
 
 /* Makes a question about the resource that the operator has named. */
-static cJSON *question_on(const char *verb, const struct arguments *a)
+static cJSON *resource_question(const char *verb, const struct arguments *a)
 {
     cJSON *question = caller_question(verb);
 
@@ -90,7 +90,7 @@ static cJSON *question_on(const char *verb, const struct arguments *a)
 }
 
 /* Sends a change. Prints "Resource NAME is", followed by `done`. */
-static enum exit_status act(const struct arguments *a, cJSON *question, const char *done)
+static enum exit_status request_resource_change(const struct arguments *a, cJSON *question, const char *done)
 {
     char text[NAME_LIMIT + 160];
 
@@ -98,37 +98,33 @@ static enum exit_status act(const struct arguments *a, cJSON *question, const ch
     return caller_act(a, question, text);
 }
 
-static enum exit_status resource_list(const struct arguments *a)
+static enum exit_status run_resource_add(const struct arguments *a)
 {
-    return verb_resources(a);
-}
-
-static enum exit_status resource_add(const struct arguments *a)
-{
-    cJSON *question = question_on("add_resource", a);
+    cJSON *question = resource_question("add_resource", a);
 
     cJSON_AddStringToObject(question, "kind", a->operands[2]);
     cJSON_AddStringToObject(question, "settings", a->n_operands > 3 ? a->operands[3] : "");
-    return act(a, question,
-               strcmp(a->operands[2], KIND_SERVICE) == 0
-                   ? "added; the service that opens a participant of this name serves it"
-                   : "added; agents that are started with --serve open it");
+    return request_resource_change(a, question,
+                                   strcmp(a->operands[2], KIND_SERVICE) == 0
+                                       ? "added; the service that opens a participant of this name serves it"
+                                       : "added; agents that are started with --serve open it");
 }
 
-static enum exit_status resource_alter(const struct arguments *a)
+static enum exit_status run_resource_alter(const struct arguments *a)
 {
-    cJSON *question = question_on("alter_resource", a);
+    cJSON *question = resource_question("alter_resource", a);
 
     cJSON_AddStringToObject(question, "settings", a->operands[2]);
-    return act(a, question, "altered; agents that serve it open it anew (txadmin resource test tries it)");
+    return request_resource_change(
+        a, question, "altered; agents that serve it reopen it (check it with txadmin resource test)");
 }
 
-static enum exit_status resource_remove(const struct arguments *a)
+static enum exit_status run_resource_remove(const struct arguments *a)
 {
-    return act(a, question_on("remove_resource", a), "removed");
+    return request_resource_change(a, resource_question("remove_resource", a), "removed");
 }
 
-/* test */
+/* txadmin resource test */
 
 static void add_check(struct table *table, const cJSON *agent, const cJSON *check)
 {
@@ -147,11 +143,11 @@ static void print_checks(const cJSON *answer)
     struct table table;
 
     table_init(&table, "AGENT|CHECK|RESULT|FOUND|WHAT TO DO");
-    cJSON_ArrayForEach(agent, cJSON_GetObjectItemCaseSensitive(answer, "agents"))
+    cJSON_ArrayForEach(agent, json_member(answer, "agents"))
     {
-        const cJSON *tested = cJSON_GetObjectItemCaseSensitive(agent, "tested");
+        const cJSON *tested = json_member(agent, "tested");
 
-        cJSON_ArrayForEach(check, cJSON_GetObjectItemCaseSensitive(tested, "checks"))
+        cJSON_ArrayForEach(check, json_member(tested, "checks"))
         {
             add_check(&table, agent, check);
         }
@@ -166,7 +162,7 @@ static void print_checks(const cJSON *answer)
     table_print(&table);
 }
 
-static enum exit_status resource_test(const struct arguments *a)
+static enum exit_status run_resource_test(const struct arguments *a)
 {
     enum { WAIT_FOR_TEST_MS = 15000 }; /* the agent may have to wait for a server that does not answer */
     struct arguments patient = *a;
@@ -176,7 +172,7 @@ static enum exit_status resource_test(const struct arguments *a)
 
     if (!a->timeout_given)
         patient.timeout_ms = WAIT_FOR_TEST_MS;
-    status = caller_ask(&patient, question_on("test_resource", a), &answer);
+    status = caller_ask(&patient, resource_question("test_resource", a), &answer);
     if (status != EXIT_DONE)
         return status;
     failed = number_of(answer, "failed");
@@ -192,11 +188,11 @@ static enum exit_status resource_test(const struct arguments *a)
 enum exit_status verb_resource(const struct arguments *a)
 {
     static const struct act acts[] = {
-        {"list", "", 1, 1, resource_list},
-        {"add", " NAME KIND [\"SETTINGS\"]", 3, 4, resource_add},
-        {"alter", " NAME \"SETTINGS\"", 3, 3, resource_alter},
-        {"remove", " NAME", 2, 2, resource_remove},
-        {"test", " NAME", 2, 2, resource_test},
+        {"list", "", 1, 1, verb_resources},
+        {"add", " NAME KIND [\"SETTINGS\"]", 3, 4, run_resource_add},
+        {"alter", " NAME \"SETTINGS\"", 3, 3, run_resource_alter},
+        {"remove", " NAME", 2, 2, run_resource_remove},
+        {"test", " NAME", 2, 2, run_resource_test},
         {NULL, NULL, 0, 0, NULL},
     };
 

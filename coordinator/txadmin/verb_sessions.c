@@ -1,10 +1,10 @@
-/* verb_sessions: see txadmin.h. */
+/* verb_sessions: lists the applications' sessions. */
 #include <string.h>
 
 #include "coordinator/txadmin/tools/list.h"
 #include "coordinator/txadmin/tools/txadmin.h"
 
-static void add_row(struct table *table, const cJSON *s)
+static void add_session_row(struct table *table, const cJSON *s)
 {
     bool open = strcmp(text_of(s, "state"), "open") == 0;
 
@@ -22,7 +22,7 @@ enum exit_status verb_sessions(const struct arguments *a)
 {
     static const struct list list = {"sessions",
                                      ">SESSION|APPLICATION|STATE|>AGE|>SILENT|>TIMEOUT|>ENDED|>DECISIONS",
-                                     add_row, "No session is open, and none is kept."};
+                                     add_session_row, "There are no sessions."};
     cJSON *question = caller_question("sessions");
 
     return list_print(a, question, &list);

@@ -5,8 +5,7 @@
 
 #include "coordinator/txadmin/setup/setup.h"
 #include "coordinator/txadmin/tools/list.h"
-
-#define USUAL_ADDRESS "tcp://127.0.0.1:7401"
+#include "libtx/shared/util/json.h"
 
 enum { START_TIMEOUT_MS = 60000, LIST_POLL_MS = 100 };
 
@@ -18,7 +17,7 @@ static enum exit_status setup_failed(const struct arguments *a, const struct tx_
     return e->code == TX_EINVAL ? EXIT_USAGE : EXIT_REFUSED;
 }
 
-/* The databases come before the settings, so a mistyped database never reaches the agent. */
+/* Prepares the databases before it writes the settings, so a mistyped database never reaches the agent. */
 static int create_node(struct setup *s, struct tx_error *e)
 {
     int rc = sodium_init() < 0 ? err_set(e, TX_EIO, "libsodium cannot be used on this machine")
@@ -35,7 +34,8 @@ static int create_node(struct setup *s, struct tx_error *e)
 
 typedef bool list_condition(const cJSON *answer, const char *wanted, unsigned waited_ms);
 
-/* Fetches a list until it is complete, or the timeout is over. After EXIT_DONE the caller frees *answer. */
+/* Fetches a list repeatedly until `is_complete` accepts it or the timeout expires. After EXIT_DONE the caller
+ * frees *answer. */
 static enum exit_status await_list(const struct arguments *a, const char *name, list_condition *is_complete,
                                    const char *wanted, cJSON **answer)
 {
@@ -56,7 +56,7 @@ static const cJSON *listed_key(const cJSON *answer, const char *key)
 {
     const cJSON *k;
 
-    cJSON_ArrayForEach(k, cJSON_GetObjectItemCaseSensitive(answer, "keys"))
+    cJSON_ArrayForEach(k, json_member(answer, "keys"))
     {
         if (strcmp(text_of(k, "key"), key) == 0)
             return k;
@@ -117,8 +117,8 @@ static enum exit_status grant_resources(const struct setup *s, const struct argu
     return status;
 }
 
-/* Returns whether the agent has connected to each of its databases, or failed to. Only a report from during the
- * wait counts: before that, the leader may show the state from before the agent's restart. */
+/* Returns whether the agent has connected to each of its databases, or failed to. Only reports that arrived
+ * during the wait count, because older ones may predate the agent's restart. */
 static bool has_tried_all(const cJSON *answer, const char *resources, unsigned waited_ms)
 {
     size_t untried = *resources != '\0';
@@ -126,7 +126,7 @@ static bool has_tried_all(const cJSON *answer, const char *resources, unsigned w
 
     for (const char *p = resources; *p != '\0'; p++)
         untried += *p == ',';
-    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(answer, "resources"))
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
     {
         if (untried > 0 && grant_has(resources, text_of(r, "resource")) && truth_of(r, "alive") &&
             number_of(r, "heard_ms") < waited_ms && truth_of(r, "listed") &&
@@ -140,7 +140,7 @@ static void explain_failed_logins(const struct setup *s, const cJSON *answer)
 {
     const cJSON *r;
 
-    cJSON_ArrayForEach(r, cJSON_GetObjectItemCaseSensitive(answer, "resources"))
+    cJSON_ArrayForEach(r, json_member(answer, "resources"))
     {
         const char *error = text_of(r, "error");
 
@@ -151,7 +151,7 @@ static void explain_failed_logins(const struct setup *s, const cJSON *answer)
     }
 }
 
-/* Prints a line that ends in a word for the shell. */
+/* Prints a shell command, with `word` quoted for the shell. */
 static void print_command(const char *before, const char *word, const char *after)
 {
     printf("  %s'", before);
@@ -171,7 +171,7 @@ static void print_next_steps(const struct setup *s, const struct arguments *a)
     print_command("export ASSENT_IDENTITY=", a->identity, "");
     if (!s->is_system)
         print_command("export ASSENT_KEYS=", a->keys, "");
-    if (strcmp(a->coordinators, USUAL_ADDRESS) != 0)
+    if (strcmp(a->coordinators, TXADMIN_DEFAULT_COORDINATOR) != 0)
         print_command("export ASSENT_COORDINATORS=", a->coordinators, "");
     printf("Your application uses this key instead, which must belong to its user:\n");
     print_command("ASSENT_IDENTITY=", setup_path(s, "app.key", path), "");
@@ -205,10 +205,10 @@ static enum exit_status start_agent_and_examine(const struct setup *s, const str
     return status;
 }
 
-/* Talks to the new node only, whichever group the environment names. */
+/* Starts both daemons and checks them. Ignores ASSENT_COORDINATORS, which may name another group. */
 static enum exit_status bring_up_node(struct setup *s, const struct arguments *a)
 {
-    char address[SETUP_TEXT_SIZE] = USUAL_ADDRESS, identity[PATH_MAX], keys[PATH_MAX];
+    char address[SETUP_TEXT_SIZE] = TXADMIN_DEFAULT_COORDINATOR, identity[PATH_MAX], keys[PATH_MAX];
     const struct arguments node = {.coordinators = address,
                                    .identity = a->identity != NULL ? a->identity : identity,
                                    .keys = keys,
@@ -232,7 +232,7 @@ enum exit_status verb_setup(const struct arguments *a)
                       .start_timeout_ms = a->timeout_given ? a->timeout_ms : START_TIMEOUT_MS};
     struct tx_error e;
 
-    setlinebuf(stdout); /* other programs write between our lines */
+    setlinebuf(stdout); /* keeps our output in order with that of the programs that setup runs */
     if (a->insecure || a->keys != NULL)
         return setup_failed(
             a, &(struct tx_error){TX_EINVAL, "setup creates its own keys; leave out --insecure and --keys"});

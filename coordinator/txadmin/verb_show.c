@@ -1,16 +1,12 @@
-/* verb_show: see txadmin.h. */
+/* verb_show: prints one transaction with its branches, their locks, and the sessions that they block. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "coordinator/txadmin/tools/table.h"
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
-
-static const cJSON *member(const cJSON *o, const char *name)
-{
-    return cJSON_GetObjectItemCaseSensitive(o, name);
-}
 
 static bool is_none(const char *text)
 {
@@ -37,11 +33,11 @@ static void print_head(const cJSON *t)
            *text_of(t, "application") != '\0' ? ", application " : "", text_of(t, "application"));
 }
 
-/* Returns how long the branch has been prepared. If the agent has just inspected the branch, that is newer than
- * its last scan. */
+/* Returns how long the branch has been prepared. The agent's inspection takes precedence, because it is newer
+ * than the last scan. */
 static const char *prepared_text(const cJSON *branch)
 {
-    const cJSON *inspection = member(branch, "inspection");
+    const cJSON *inspection = json_member(branch, "inspection");
     uint64_t ms = number_of(branch, "prepared_ms");
 
     if (inspection != NULL && !truth_of(inspection, "prepared"))
@@ -84,7 +80,7 @@ static void print_branches(const cJSON *branches)
         table_add(&table, text_of(b, "kind"));
         table_add(&table, is_none(text_of(b, "heuristic")) ? text_of(b, "state") : text_of(b, "heuristic"));
         table_add(&table, prepared_text(b));
-        table_add(&table, or_dash(text_of(member(b, "inspection"), "owner")));
+        table_add(&table, or_dash(text_of(json_member(b, "inspection"), "owner")));
         add_problem(&table, b);
     }
     print_section(&table);
@@ -98,7 +94,7 @@ static void print_locks(const cJSON *branches)
     table_init(&table, "LOCKED IN|TYPE|OBJECT|MODE");
     cJSON_ArrayForEach(b, branches)
     {
-        cJSON_ArrayForEach(lock, member(member(b, "inspection"), "locks"))
+        cJSON_ArrayForEach(lock, json_member(json_member(b, "inspection"), "locks"))
         {
             table_add(&table, text_of(b, "resource"));
             table_add(&table, or_dash(text_of(lock, "type")));
@@ -117,7 +113,7 @@ static void print_blocked(const cJSON *branches)
     table_init(&table, "BLOCKED IN|>PID|USER|APPLICATION|>WAITING|QUERY");
     cJSON_ArrayForEach(b, branches)
     {
-        cJSON_ArrayForEach(s, member(member(b, "inspection"), "blocked"))
+        cJSON_ArrayForEach(s, json_member(json_member(b, "inspection"), "blocked"))
         {
             table_add(&table, text_of(b, "resource"));
             table_add_number(&table, number_of(s, "pid"));
@@ -136,10 +132,10 @@ static void print_uncertain_blocking(const cJSON *branches)
 
     cJSON_ArrayForEach(b, branches)
     {
-        const cJSON *inspection = member(b, "inspection");
+        const cJSON *inspection = json_member(b, "inspection");
 
-        if (cJSON_IsFalse(member(inspection, "connected")) &&
-            cJSON_GetArraySize(member(inspection, "blocked")) > 0)
+        if (cJSON_IsFalse(json_member(inspection, "connected")) &&
+            cJSON_GetArraySize(json_member(inspection, "blocked")) > 0)
             printf("\nThe sessions in %s may wait for another branch: MariaDB does not distinguish branches "
                    "whose session has ended.\n",
                    text_of(b, "resource"));
@@ -170,12 +166,12 @@ static void print_witnesses(const cJSON *witnesses)
     table_init(&table, "KNOWN IN|BEGUN BY ITS AGENT|PREPARED|COMMITTED|ITS AGENT WAS TOLD|PROBLEM");
     cJSON_ArrayForEach(w, witnesses)
     {
-        const cJSON *trace = member(w, "trace");
+        const cJSON *trace = json_member(w, "trace");
 
         table_add(&table, text_of(w, "resource"));
-        add_numbers(&table, member(trace, "begun"));
-        add_numbers(&table, member(trace, "prepared"));
-        add_numbers(&table, member(trace, "committed"));
+        add_numbers(&table, json_member(trace, "begun"));
+        add_numbers(&table, json_member(trace, "prepared"));
+        add_numbers(&table, json_member(trace, "committed"));
         table_add(&table, or_dash(text_of(trace, "told")));
         table_add(&table, or_dash(text_of(w, "unanswered")));
     }
@@ -193,18 +189,18 @@ static void print_advice(const cJSON *advice)
 
 void show_print(const cJSON *transaction)
 {
-    const cJSON *branches = member(transaction, "branches");
+    const cJSON *branches = json_member(transaction, "branches");
 
     print_head(transaction);
     print_branches(branches);
     print_locks(branches);
     print_blocked(branches);
     print_uncertain_blocking(branches);
-    print_witnesses(member(transaction, "witnesses"));
+    print_witnesses(json_member(transaction, "witnesses"));
     if (*text_of(transaction, "next") != '\0')
         printf("\nNext: %s\n", text_of(transaction, "next"));
     if (truth_of(transaction, "left_to_operator"))
-        print_advice(member(transaction, "advice"));
+        print_advice(json_member(transaction, "advice"));
 }
 
 enum exit_status verb_show(const struct arguments *a)
@@ -218,7 +214,7 @@ enum exit_status verb_show(const struct arguments *a)
     status = caller_ask(a, question, &answer);
     if (status != EXIT_DONE)
         return status;
-    show_print(member(answer, "transaction"));
+    show_print(json_member(answer, "transaction"));
     cJSON_Delete(answer);
     return EXIT_DONE;
 }

@@ -1,13 +1,9 @@
-/* verb_status: see txadmin.h. */
+/* verb_status: prints the state of one coordinator and of its group. */
 #include <inttypes.h>
 #include <stdio.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
-
-static const cJSON *member(const cJSON *o, const char *name)
-{
-    return cJSON_GetObjectItemCaseSensitive(o, name);
-}
+#include "libtx/shared/util/json.h"
 
 static void print_node(const cJSON *s)
 {
@@ -70,9 +66,9 @@ static void print_resources(const cJSON *resources, const cJSON *ledger)
                number_of(resources, "in_doubt"), age_text(number_of(resources, "oldest_ms")));
     else
         printf("In doubt      no branch\n");
-    print_recovery(member(resources, "recovery"));
+    print_recovery(json_member(resources, "recovery"));
     if (number_of(ledger, "heuristic") > 0)
-        printf("Heuristic     %s to be dealt with: see txadmin transactions\n",
+        printf("Heuristic     %s to review: see txadmin transactions\n",
                count_text(number_of(ledger, "heuristic"), "outcome"));
 }
 
@@ -87,10 +83,10 @@ enum exit_status verb_status(const struct arguments *a)
     if (status != EXIT_DONE)
         return status;
     print_node(s);
-    print_log(member(s, "log"));
-    print_ledger(member(s, "ledger"), member(s, "counters"));
-    print_resources(member(s, "resources"), member(s, "ledger"));
-    if (cJSON_GetArraySize(member(s, "nodes")) > 1) {
+    print_log(json_member(s, "log"));
+    print_ledger(json_member(s, "ledger"), json_member(s, "counters"));
+    print_resources(json_member(s, "resources"), json_member(s, "ledger"));
+    if (cJSON_GetArraySize(json_member(s, "nodes")) > 1) {
         printf("\n");
         nodes_print(s);
     } else if (*text_of(s, "warning") != '\0') {

@@ -6,7 +6,7 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/util/json.h"
 
-static cJSON *question(const struct arguments *a)
+static cJSON *filter_question(const struct arguments *a)
 {
     cJSON *q = caller_question("transactions");
 
@@ -21,14 +21,14 @@ static cJSON *question(const struct arguments *a)
     return q;
 }
 
-/* Writes "bank_a, bank_b"; the text is cut if there are many branches. */
+/* Lists the branches' resources, as in "bank_a, bank_b". The text is cut if there are many branches. */
 static void branches_text(const cJSON *t, char *out, size_t size)
 {
     const cJSON *branch;
     size_t n = 0;
 
     out[0] = '\0';
-    cJSON_ArrayForEach(branch, cJSON_GetObjectItemCaseSensitive(t, "branches"))
+    cJSON_ArrayForEach(branch, json_member(t, "branches"))
     {
         n += (size_t)snprintf(out + n, size - n, "%s%s", n > 0 ? ", " : "", text_of(branch, "resource"));
         if (n >= size)
@@ -36,7 +36,7 @@ static void branches_text(const cJSON *t, char *out, size_t size)
     }
 }
 
-static void add_row(struct table *table, const cJSON *t)
+static void add_transaction_row(struct table *table, const cJSON *t)
 {
     char branches[256];
 
@@ -52,16 +52,16 @@ static void add_row(struct table *table, const cJSON *t)
 enum exit_status verb_transactions(const struct arguments *a)
 {
     bool filtered = a->in_doubt || a->older_ms > 0 || a->resource != NULL;
-    struct list list = {"transactions", "ID|STATE|>AGE|APPLICATION|BRANCHES|NAME", add_row,
+    struct list list = {"transactions", "ID|STATE|>AGE|APPLICATION|BRANCHES|NAME", add_transaction_row,
                         filtered ? "No such transaction."
                                  : "No transaction is in flight, in doubt or unfinished."};
 
-    return list_print(a, question(a), &list);
+    return list_print(a, filter_question(a), &list);
 }
 
 static void add_deadlock_rows(struct table *table, const cJSON *deadlock)
 {
-    const cJSON *waits = cJSON_GetObjectItemCaseSensitive(deadlock, "waits"), *w;
+    const cJSON *waits = json_member(deadlock, "waits"), *w;
 
     cJSON_ArrayForEach(w, waits)
     {

@@ -10,8 +10,8 @@
 
 #include "libtx/shared/util/buf.h"
 
-/* Returns 0 if the process has ended. The file begins with "pid (name) state parent", and the name may contain
- * any character. */
+/* Returns the parent's pid, or 0 if the process has ended. /proc/PID/stat begins with "pid (name) state
+ * parent", and the name may contain any character. */
 static pid_t parent_process(pid_t pid)
 {
     char path[32], text[128];
@@ -51,8 +51,9 @@ static void list_descendants(pid_t root, struct buf *pids)
     closedir(proc);
 }
 
-/* Lists them all first, because a parent that dies cuts its children off from the root. The target gets the
- * signal before them: a shell must not start its next command when it sees the last one die. */
+/* Lists all descendants before it signals any, because a parent that dies cuts its children off from the root.
+ * The target gets the signal before them: a shell must not start its next command when it sees the last one
+ * die. */
 size_t descendants_signal(pid_t root, pid_t target, int number)
 {
     struct buf pids;

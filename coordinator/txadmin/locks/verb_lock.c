@@ -1,8 +1,7 @@
 /* verb_lock: runs a command under a lock; see txadmin.h. Here txadmin is a client with a session of its own.
  *
- * A second thread makes the calls that block, and reports with a signal. So the main thread waits for signals
- * only: the thread's, the command's end, and those that it passes on.
- */
+ * A second thread makes the calls that block, and reports with a signal. So the main thread only waits for
+ * signals: SIGRTMIN from that thread, SIGCHLD, and those that it forwards to the command. */
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -19,7 +18,7 @@
 #include "libtx/locks/lock_ask.h"
 #include "libtx/shared/line/thread.h"
 
-enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127, STATUS_SIGNAL = 128, STOP_LOOK_MS = 10 };
+enum { STATUS_NOT_EXECUTABLE = 126, STATUS_NOT_FOUND = 127, STATUS_SIGNAL = 128, STOP_POLL_MS = 10 };
 
 struct locked_run {
     const struct arguments *a;
@@ -28,8 +27,8 @@ struct locked_run {
     struct tx_error error; /* belongs to the thread until it is joined */
     pthread_t thread;
     sigset_t awaited, inherited;
-    pid_t child, target; /* target, for kill(): the child or its process group; 0: neither is left */
-    pid_t root;          /* all its descendants belong to the command */
+    pid_t child, target; /* kill() gets `target`: the child, its negated process group, or 0 if gone */
+    pid_t root;          /* every descendant of this process belongs to the command */
 };
 
 static int fail_run(const struct arguments *a, const struct tx_error *e)
@@ -46,7 +45,8 @@ static int fail_run(const struct arguments *a, const struct tx_error *e)
 
 /* Signals */
 
-/* A signal that the caller ignores, as nohup does, stays ignored. */
+/* Blocks the signals for next_signal(). A signal that txadmin inherited as ignored, as under nohup, stays
+ * ignored. */
 static void block_awaited(struct locked_run *r)
 {
     static const int passed[] = {SIGHUP, SIGINT, SIGQUIT, SIGTERM, SIGUSR1, SIGUSR2, SIGALRM};
@@ -71,7 +71,7 @@ static siginfo_t next_signal(const struct locked_run *r)
     return info;
 }
 
-/* The thread's two jobs */
+/* The second thread, which first acquires the lock and later watches it */
 
 static void *acquire_in_thread(void *arg)
 {
@@ -142,7 +142,7 @@ static bool start_command(struct locked_run *r)
     return r->child > 0;
 }
 
-/* Returns the command's status if it was among them, and otherwise -1. */
+/* Reaps all children that have exited. Returns the command's exit status, or -1 if it is not among them. */
 static int reap_children(struct locked_run *r)
 {
     int status, result = -1;
@@ -157,7 +157,8 @@ static int reap_children(struct locked_run *r)
     return result;
 }
 
-/* Returns the command's status, or -1 if the watch has ended first. A terminal signals the command itself. */
+/* Forwards signals until the command exits. Returns its exit status, or -1 if the lock is lost first. Signals
+ * from the keyboard are not forwarded, because the terminal also sends them to the command. */
 static int await_command(struct locked_run *r)
 {
     int status;
@@ -172,22 +173,23 @@ static int await_command(struct locked_run *r)
 }
 
 /* Repeats the signal for a quarter of the lease, or until no process is left. */
-static void outwait_command(struct locked_run *r, int number)
+static void signal_until_gone(struct locked_run *r, int number)
 {
     uint64_t until_ms = call_now_ms() + r->client->session.session_timeout_ms / 4;
 
     while (descendants_signal(r->root, r->target, number) > 0 && call_now_ms() < until_ms) {
-        (void)poll(NULL, 0, STOP_LOOK_MS);
+        (void)poll(NULL, 0, STOP_POLL_MS);
         (void)reap_children(r);
     }
 }
 
-/* The watch gives up after half of the lease, so the command is dead after three quarters. */
+/* Sends SIGTERM, and SIGKILL a quarter of the lease later. tx_lock_watch() reports silence after half of the
+ * lease, so the command is dead before the lease expires. */
 static void stop_command(struct locked_run *r)
 {
     (void)descendants_signal(r->root, r->target, SIGTERM);
-    outwait_command(r, 0);
-    outwait_command(r, SIGKILL);
+    signal_until_gone(r, 0);
+    signal_until_gone(r, SIGKILL);
     (void)waitpid(r->child, NULL, 0);
 }
 
@@ -219,7 +221,8 @@ static int run_under_lock(struct locked_run *r)
     return STATUS_NOT_EXECUTABLE;
 }
 
-/* An interrupted wait leaves the queue. Otherwise the lock would go to a dead process for a whole lease. */
+/* Waits for the lock. If a signal interrupts the wait, ends the session to leave the lock's queue. Otherwise
+ * the lock would go to a dead process for a whole lease. */
 static int await_lock(struct locked_run *r)
 {
     int number;
@@ -268,7 +271,7 @@ enum exit_status verb_lock(const struct arguments *a)
         return (enum exit_status)fail_run(a, &r.error);
     block_awaited(&r);
     status = await_lock(&r) == TX_OK ? run_under_lock(&r) : fail_run(a, &r.error);
-    free(r.lock); /* the end of the session releases it */
+    free(r.lock); /* the end of the session releases the lock */
     tx_client_close(r.client);
     return (enum exit_status)status;
 }

@@ -23,7 +23,7 @@ static void add_claim_row(struct table *table, const cJSON *claim)
 static const struct list claims = {"locks", "LOCK|MODE|STATE|>FOR|>TOKEN|>SESSION|APPLICATION|TRANSACTION",
                                    add_claim_row, "No lock is held."};
 
-static cJSON *lock_question(const struct arguments *a, const char *verb)
+static cJSON *named_lock_question(const struct arguments *a, const char *verb)
 {
     cJSON *question = caller_question(verb);
 
@@ -44,16 +44,16 @@ bool lock_operand_valid(const struct arguments *a)
 
 enum exit_status verb_locks(const struct arguments *a)
 {
-    return lock_operand_valid(a) ? list_print(a, lock_question(a, "locks"), &claims) : EXIT_USAGE;
+    return lock_operand_valid(a) ? list_print(a, named_lock_question(a, "locks"), &claims) : EXIT_USAGE;
 }
 
-/* Returns the newest token among the owners. If `shows`, prints each of them. */
+/* Returns the newest token among the owners. Also prints the owners if `shows` is set. */
 static uint64_t review_owners(const cJSON *answer, bool shows)
 {
     const cJSON *claim;
     uint64_t newest = 0;
 
-    cJSON_ArrayForEach(claim, cJSON_GetObjectItemCaseSensitive(answer, "locks"))
+    cJSON_ArrayForEach(claim, json_member(answer, "locks"))
     {
         uint64_t token = number_of(claim, "token");
 
@@ -65,7 +65,7 @@ static uint64_t review_owners(const cJSON *answer, bool shows)
     return newest;
 }
 
-/* The question names a token, so it breaks only the owners that the operator has seen. */
+/* The request carries the newest fencing token that the operator has seen, so a later owner keeps the lock. */
 static enum exit_status break_owners(const struct arguments *a, uint64_t token)
 {
     enum exit_status status = EXIT_DONE;
@@ -76,7 +76,7 @@ static enum exit_status break_owners(const struct arguments *a, uint64_t token)
                          "but their work outside of Assent may go on. Break the lock?");
     if (status != EXIT_DONE)
         return status;
-    question = lock_question(a, "unlock");
+    question = named_lock_question(a, "unlock");
     json_add_number(question, "token", token);
     return caller_act(a, question, "The lock is broken.");
 }
@@ -84,7 +84,7 @@ static enum exit_status break_owners(const struct arguments *a, uint64_t token)
 enum exit_status verb_unlock(const struct arguments *a)
 {
     enum exit_status status = !lock_operand_valid(a) ? EXIT_USAGE : a->yes ? EXIT_DONE : confirm_possible();
-    cJSON *question = lock_question(a, "locks"), *answer = NULL;
+    cJSON *question = named_lock_question(a, "locks"), *answer = NULL;
 
     if (status == EXIT_DONE)
         status = list_fetch(a, question, "locks", &answer);

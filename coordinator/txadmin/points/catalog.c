@@ -98,7 +98,7 @@ static int is_description(const struct dirent *entry)
     return type != NULL && strcmp(type, ".json") == 0;
 }
 
-/* NULL: it cannot be used. */
+/* Reads one description. Prints an error and returns NULL if the file is unusable. */
 static cJSON *catalog_load(const char *dir, const char *name)
 {
     char path[PATH_MAX + NAME_MAX];

@@ -12,7 +12,8 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/words.h"
 
-/* Only values that are plain names have a placeholder, because the word may be a script for a shell. */
+/* The values that the command receives. Only validated names get a placeholder, because an argument may be a
+ * shell script, where other text could inject commands. */
 static const struct {
     const char *field, *variable, *placeholder;
 } command_values[] = {
@@ -23,7 +24,7 @@ static const struct {
     {"database", "PGDATABASE", NULL},
 };
 
-/* Returns 0 or an errno, as the functions below do. */
+/* Exports the resource's values as environment variables. Returns 0 or an errno value. */
 static int command_set_environment(const cJSON *resource)
 {
     for (size_t i = 0; i < sizeof command_values / sizeof *command_values; i++) {
@@ -63,8 +64,8 @@ static void word_put(struct buf *out, const char *word, const cJSON *resource)
     buf_put_u8(out, 0);
 }
 
-/* Writes the words one after the other, and returns their number. pg_dump reads no snapshot from its
- * environment, and would silently take its own. */
+/* Writes the expanded arguments, each ending in NUL, and returns their number. Adds --snapshot for pg_dump,
+ * which would otherwise silently take a snapshot of its own. */
 static size_t command_expand(struct buf *out, char *const *words, const cJSON *resource)
 {
     size_t n = 1, added = strcmp(basename(words[0]), "pg_dump") == 0;

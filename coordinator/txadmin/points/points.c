@@ -8,9 +8,9 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/words.h"
 
-enum { POINTS_TIMEOUT_MS = 30000 /* the check, the wait for another hold, and the longest pause */ };
+enum { POINTS_TIMEOUT_MS = 30000 /* covers the checks, waiting for another hold, and the pause */ };
 
-/* False: the list contains something that is not a name. */
+/* Adds the comma-separated resource names as the array "without". Returns false if a name is invalid. */
 static bool add_without(cJSON *to, const char *names)
 {
     cJSON *list = cJSON_AddArrayToObject(to, "without");

@@ -1,13 +1,14 @@
-/* points: what the verbs restore-point and snapshot share. */
+/* points: functions that the verbs restore-point and snapshot share. */
 #ifndef ASSENT_TXADMIN_POINTS_H
 #define ASSENT_TXADMIN_POINTS_H
 
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/databases/point_step.h"
 
-/* Like caller_ask(), with --without and --max-pause. The answer gets the list "without". */
+/* Like caller_ask(), but adds --without and --max-pause to the question. Copies the list "without" into the
+ * answer. */
 enum exit_status points_ask(const struct arguments *a, const char *verb, const char *name, cJSON **answer);
-/* Returns `status` for the last complaint, which it also prints as JSON if --json is set. */
+/* With --json, prints the last error of complain() as JSON. Returns `status`. */
 enum exit_status points_fail(const struct arguments *a, enum exit_status status);
 
 #endif

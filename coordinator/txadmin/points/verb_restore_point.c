@@ -10,7 +10,7 @@
 #include "libtx/shared/util/utf8.h"
 #include "libtx/shared/util/words.h"
 
-/* These two return a text that is valid until their next call. */
+/* The results of created_text() and without_text() stay valid until the function is called again. */
 static const char *created_text(const cJSON *point)
 {
     static char text[64];
@@ -36,7 +36,8 @@ static const char *without_text(const cJSON *point)
     return or_dash(text);
 }
 
-/* Not a table, because a narrow terminal must not cut what the operator copies. */
+/* Prints the position to which one database must be restored. A table could cut it on a narrow terminal, and
+ * the operator has to copy it. */
 static void position_print(const cJSON *point, const cJSON *r)
 {
     if (cJSON_HasObjectItem(r, "gtid"))
@@ -49,7 +50,7 @@ static void position_print(const cJSON *point, const cJSON *r)
                text_of(r, "timeline"));
 }
 
-/* Frees the point. */
+/* Prints a restore point and frees it. */
 static enum exit_status point_print(const struct arguments *a, cJSON *point)
 {
     const cJSON *r;

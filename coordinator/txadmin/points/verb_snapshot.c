@@ -1,5 +1,5 @@
-/* verb_snapshot: has the agents export snapshots of one moment, and renews their leases until it ends. See
- * txadmin.h. */
+/* verb_snapshot: makes the agents export snapshots as of one moment, and renews their leases until txadmin
+ * exits. See txadmin.h. */
 #include <signal.h>
 #include <stdio.h>
 #include <sys/wait.h>
@@ -11,13 +11,13 @@
 
 enum {
     RENEW_S = 5,
-    RENEW_ATTEMPTS = 4, /* failures in a row; a change of the leader causes fewer */
+    RENEW_ATTEMPTS = 4, /* give up after this many failed renewals in a row; a failover causes fewer */
 };
 
 struct open_snapshot {
     struct arguments arguments; /* without --json, so that later failures go to standard error */
     cJSON *answer;
-    sigset_t signals; /* blocked, and taken by snapshot_wait() */
+    sigset_t signals; /* the blocked signals that snapshot_wait() waits for */
     unsigned failures;
 };
 
@@ -112,7 +112,7 @@ static enum exit_status snapshot_offer(struct open_snapshot *s, bool json)
     return EXIT_REFUSED;
 }
 
-/* Under nohup, SIGHUP stays ignored. */
+/* Blocks the signals for snapshot_wait() and starts the renewal timer. Under nohup, SIGHUP stays ignored. */
 static void snapshot_take_signals(sigset_t *signals)
 {
     static const int numbers[] = {SIGINT, SIGTERM, SIGPIPE, SIGCHLD, SIGALRM};

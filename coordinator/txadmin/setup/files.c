@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "coordinator/txadmin/setup/setup.h"
+#include "coordinator/txadmin/tools/save.h"
 #include "libtx/shared/conf/conf_line.h"
 #include "libtx/shared/conf/textfile.h"
 #include "libtx/shared/util/utf8.h"
@@ -49,16 +50,6 @@ bool setup_has_file(const struct setup *s, const char *name)
     return access(setup_path(s, name, path), F_OK) == 0;
 }
 
-static bool force_node_directory(const struct setup *s)
-{
-    int fd = open(s->directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-    bool is_forced = fd >= 0 && fsync(fd) == 0;
-
-    if (fd >= 0)
-        close(fd);
-    return is_forced;
-}
-
 int setup_write_file(const struct setup *s, const char *name, const char *text, mode_t mode,
                      struct setup_owner owner, struct tx_error *e)
 {
@@ -74,7 +65,7 @@ int setup_write_file(const struct setup *s, const char *name, const char *text, 
         return err_set(e, TX_EIO, "cannot write in %s: %s", s->directory, strerror(errno));
     if (dprintf(fd, "%s", text) < 0 || fchown(fd, st.st_uid, st.st_gid) != 0 ||
         fchmod(fd, st.st_mode & 0777) != 0 || fsync(fd) != 0 || rename(draft, path) != 0 ||
-        !force_node_directory(s)) {
+        !save_sync_directory(path)) {
         rc = err_set(e, TX_EIO, "cannot write %s: %s", path, strerror(errno));
         unlink(draft);
     }

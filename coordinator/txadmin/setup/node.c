@@ -11,7 +11,7 @@
 
 /* The first line of the keys file. The Debian packages look for it too, when they are purged. */
 #define KEYS_MARK "# Created by txadmin setup."
-#define ANY_SERVER "*:*:*:*:" /* in libpq's password file */
+#define ANY_SERVER "*:*:*:*:" /* matches every connection in libpq's password file */
 
 /* Leaves `out` empty if the file cannot be read. */
 static void read_first_line(const struct setup *s, const char *name, char out[SETUP_TEXT_SIZE])
@@ -156,7 +156,7 @@ int setup_load_password(const struct setup *s, const struct setup_database *d, c
 
 /* Keys */
 
-/* Keeps a key file that an interrupted run has left. */
+/* Creates a key file, or reuses the one from an interrupted run. Writes the public key to `out`. */
 static int provide_key(const struct setup *s, const char *name, struct setup_owner owner,
                        char out[KEY_TEXT_SIZE], struct tx_error *e)
 {

@@ -1,4 +1,4 @@
-/* plan: reads and checks what the operator wants, from options and questions. See setup.h. */
+/* plan: reads the databases and applications from the options or the terminal, and checks them. See setup.h. */
 #include <string.h>
 #include <unistd.h>
 
@@ -75,22 +75,23 @@ static int add_database(struct setup *s, const char *text, struct tx_error *e)
     return TX_OK;
 }
 
-/* An empty answer means `usual`. */
-static int ask_operator(const char *question, const char *usual, char out[SETUP_TEXT_SIZE], struct tx_error *e)
+/* Asks a question on the terminal. An empty answer selects `fallback`. */
+static int ask_operator(const char *question, const char *fallback, char out[SETUP_TEXT_SIZE],
+                        struct tx_error *e)
 {
     char line[SETUP_TEXT_SIZE];
     const char *answer;
 
-    fprintf(stderr, *usual != '\0' ? "%s [%s]: " : "%s%s: ", question, usual);
+    fprintf(stderr, *fallback != '\0' ? "%s [%s]: " : "%s%s: ", question, fallback);
     if (fgets(line, sizeof line, stdin) == NULL || strchr(line, '\n') == NULL)
         return err_set(e, TX_EINVAL, "the answer is missing or too long; nothing was done");
     line[strcspn(line, "\r\n")] = '\0';
     answer = textfile_trim(line);
-    snprintf(out, SETUP_TEXT_SIZE, "%s", *answer != '\0' ? answer : usual);
+    snprintf(out, SETUP_TEXT_SIZE, "%s", *answer != '\0' ? answer : fallback);
     return TX_OK;
 }
 
-/* A mistake in the answers is only reported, so that the operator can try again. */
+/* Prints an error for an invalid answer but still succeeds, so that the operator can try again. */
 static int ask_for_database(struct setup *s, const char *name, struct tx_error *e)
 {
     char kind[SETUP_TEXT_SIZE], settings[SETUP_TEXT_SIZE], text[3 * SETUP_TEXT_SIZE];

@@ -64,7 +64,7 @@ int setup_run_program(const struct setup *s, const char *const *argv, FILE *inpu
     return TX_OK;
 }
 
-/* Under systemd. The units have no time limit for their start, so this sets one. */
+/* Starts a daemon under systemd. The units have no start timeout, so systemctl runs under timeout(1). */
 static int start_unit(const struct setup *s, const char *daemon, bool restart, struct tx_error *e)
 {
     char seconds[16];
@@ -80,8 +80,8 @@ static int start_unit(const struct setup *s, const char *daemon, bool restart, s
     return TX_OK;
 }
 
-/* In the background. The daemon holds a lock on its pid file, so a stale file never leads to another process.
- */
+/* Without systemd, a daemon runs as a background process. It holds a lock on its pid file, so a stale file
+ * never makes setup signal an unrelated process. */
 
 struct background {
     char program[PATH_MAX], config[PATH_MAX], log[PATH_MAX];
@@ -121,7 +121,7 @@ static bool announce_socket(int fd)
     return setenv("NOTIFY_SOCKET", address.sun_path, 1) == 0;
 }
 
-/* Runs after fork(), where the threads of the parent allow only plain system calls. */
+/* Runs in the child after fork(). The parent has threads, so only async-signal-safe calls are allowed here. */
 static _Noreturn void become_daemon(const struct background *b)
 {
     int log = open(b->log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0600);

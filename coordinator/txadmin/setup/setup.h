@@ -15,9 +15,9 @@
 #include "libtx/shared/secure/keys.h"
 
 enum {
-    SETUP_DIRECTORY_LIMIT = 255, /* bytes of its path */
+    SETUP_DIRECTORY_LIMIT = 255, /* longest path of the node's directory, in bytes */
     SETUP_PASSWORD_SIZE = 65,
-    SETUP_TEXT_SIZE = PAIR_VALUE_SIZE, /* an option, an answer or a setting */
+    SETUP_TEXT_SIZE = PAIR_VALUE_SIZE, /* buffer size for an option, a typed answer or a setting */
 };
 
 #define SETUP_SYSTEM_DIRECTORY "/etc/assent"
@@ -27,7 +27,7 @@ struct setup_database {
     char name[NAME_LIMIT + 1];
     char kind[16];
     bool is_mariadb;
-    char settings[SETUP_TEXT_SIZE]; /* as the operator gave them */
+    char settings[SETUP_TEXT_SIZE]; /* connection settings, as the operator typed them */
 };
 
 struct setup_owner {
@@ -35,23 +35,23 @@ struct setup_owner {
     gid_t gid;
 };
 
-/* The user who runs setup. */
+/* With this owner, a file stays with the user who runs setup. */
 #define SETUP_CALLER ((struct setup_owner){(uid_t)-1, (gid_t)-1})
 
 struct setup {
     const struct setup_options *options;
-    bool is_system;                            /* in /etc/assent and under systemd, not in --directory */
-    char directory[SETUP_DIRECTORY_LIMIT + 1]; /* absolute */
+    bool is_system;                            /* the node uses /etc/assent and systemd */
+    char directory[SETUP_DIRECTORY_LIMIT + 1]; /* an absolute path */
     struct setup_owner coordinator, agent, person;
     struct setup_database databases[SETUP_DATABASE_LIMIT];
     size_t n_databases;
     char resources[KEY_GRANT_LIMIT + 1]; /* the databases' names, separated by commas */
     char applications[SETUP_TEXT_SIZE];
-    FILE *progress; /* standard error if standard output carries JSON or SQL */
+    FILE *progress; /* for progress messages: stdout, or stderr if stdout carries JSON or SQL */
     unsigned start_timeout_ms;
 };
 
-/* plan.c: what the operator wants */
+/* plan.c: the databases and applications to set up */
 
 /* Fills in the databases and applications from the options, and asks on a terminal for what is missing. */
 int setup_read_plan(struct setup *s, struct tx_error *e);
@@ -100,9 +100,11 @@ int setup_prepare_database(const struct setup *s, const struct setup_database *d
  * txadmin, one for the build tree. */
 int setup_find_file(const char *installed, const char *built, const char *name, char out[PATH_MAX],
                     struct tx_error *e);
-/* Runs a program from PATH, with `input` (NULL: ours) as its standard input. Fails unless it exits with 0. */
+/* Runs a program from PATH, with `input` as its standard input, or txadmin's own if that is NULL. Fails unless
+ * it exits with 0. */
 int setup_run_program(const struct setup *s, const char *const *argv, FILE *input, struct tx_error *e);
-/* Returns when the daemon is ready. One that already runs is left alone, unless `restart` is set. */
+/* Starts the daemon and waits until it is ready. A daemon that already runs is left alone, unless `restart` is
+ * set. */
 int setup_start_daemon(const struct setup *s, const char *daemon, bool restart, struct tx_error *e);
 
 #endif

@@ -28,7 +28,7 @@ static bool is_on_this_machine(const struct setup_database *d)
            strcmp(host, POSTGRESQL_SOCKETS) == 0;
 }
 
-/* A stock server's superuser has no password, and logs in only through the socket. */
+/* In a default installation the superuser has no password, and logs in only through the socket. */
 static bool uses_socket_login(const struct setup *s, const struct setup_database *d, const char *socket_path)
 {
     return s->is_system && s->options->admin == NULL && is_on_this_machine(d) && access(socket_path, F_OK) == 0;
@@ -50,7 +50,7 @@ static void put_base64(FILE *f, const uint8_t *bytes, size_t n, const char *afte
     fprintf(f, "%s%s", sodium_bin2base64(text, sizeof text, bytes, n, sodium_base64_VARIANT_ORIGINAL), after);
 }
 
-/* Hi() of RFC 5802, section 2.2. */
+/* Computes SCRAM's salted password: the function Hi() of RFC 5802, section 2.2. */
 static void salt_password(const char *password, const uint8_t salt[SCRAM_SALT_SIZE],
                           uint8_t out[SCRAM_KEY_SIZE])
 {
@@ -185,10 +185,10 @@ static bool pass_setting(struct client_command *c, const char *flag, const struc
     return value != NULL;
 }
 
-static bool is_switched_on(const struct setup_database *d, const char *keyword, bool usual)
+static bool is_switched_on(const struct setup_database *d, const char *keyword, bool fallback)
 {
     char value[SETUP_TEXT_SIZE];
-    bool is_on = usual;
+    bool is_on = fallback;
 
     if (setup_database_value(d, keyword, NULL, value) != NULL)
         conf_value_set(&(struct conf_key){.name = keyword, .type = CONF_BOOL, .target = &is_on}, NULL, value,
@@ -196,7 +196,7 @@ static bool is_switched_on(const struct setup_database *d, const char *keyword, 
     return is_on;
 }
 
-/* The client protects the connection as the agent will. */
+/* Passes the address and TLS settings to the mariadb client, so that it connects as securely as the agent. */
 static void pass_network_settings(struct client_command *c, const struct setup_database *d)
 {
     bool has_authority = pass_setting(c, "--ssl-ca", d, "ssl-ca", NULL);
@@ -232,7 +232,7 @@ static int run_mariadb(const struct setup *s, const struct setup_database *d, FI
     return setup_run_program(s, c.argv, script, e);
 }
 
-/* Both */
+/* Running the script */
 
 static int put_script(FILE *f, const struct setup *s, const struct setup_database *d, struct tx_error *e)
 {

@@ -52,19 +52,19 @@ enum exit_status batch_fetch(const struct arguments *a, bool left_to_operator, c
     return status;
 }
 
-void batch_progress(const char *what, size_t n, size_t of)
+void batch_progress(const char *what, size_t n, size_t total)
 {
     static time_t last;
     bool terminal = isatty(STDERR_FILENO);
     time_t now = time(NULL);
 
-    if (of == 0) {
+    if (total == 0) {
         fputs(terminal ? "\r\033[K" : "", stderr);
         last = now;
     } else if (terminal) {
-        fprintf(stderr, "\r%s: %zu of %zu", what, n, of);
+        fprintf(stderr, "\r%s: %zu of %zu", what, n, total);
     } else if (last != 0 && now - last >= PROGRESS_S) {
-        fprintf(stderr, "%s: %zu of %zu\n", what, n, of);
+        fprintf(stderr, "%s: %zu of %zu\n", what, n, total);
         last = now;
     }
     if (last == 0)

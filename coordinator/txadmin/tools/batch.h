@@ -10,22 +10,23 @@
  * Returns `status`. */
 enum exit_status batch_end(const struct arguments *a, enum exit_status status);
 
-/* Has agents look for prepared branches, then fetches the transactions: all of them, or only those that are
- * left to an operator. After EXIT_DONE the caller frees *answer: {resources: as in the answer to the question
- * look, transactions}. */
+/* Makes the agents scan for prepared branches, then fetches all transactions, or only those that an operator
+ * must decide. After EXIT_DONE the caller frees *answer. It has the lists "transactions" and "resources"; the
+ * latter shows which agents did not answer. */
 enum exit_status batch_fetch(const struct arguments *a, bool left_to_operator, cJSON **answer);
-/* Returns a copy of `a` without --json, for the single questions: the verb prints one JSON answer at its end.
- */
+/* Returns a copy of `a` without --json and --limit. The verb uses it for its individual requests, because it
+ * must print only one JSON document, at the end. */
 struct arguments batch_arguments(const struct arguments *a);
 
 /* Prints "12 of 50" on standard error: on a terminal after each step, otherwise every ten seconds. Call it with
- * `of` 0 at the end. */
-void batch_progress(const char *what, size_t n, size_t of);
+ * a `total` of 0 at the end. */
+void batch_progress(const char *what, size_t n, size_t total);
 
-/* resolve --all: resolves each transaction that is left to an operator, if the databases show how. */
+/* Runs resolve --all, which follows the coordinator's advice for each transaction that a restore left
+ * undecided. */
 enum exit_status resolve_all(const struct arguments *a);
-/* forget --all: drops the records of transactions that an operator has decided, if every branch ended as
- * decided. */
+/* Runs forget --all, which drops the records of transactions that an operator has decided, if every branch
+ * ended as decided. */
 enum exit_status forget_all(const struct arguments *a);
 
 #endif

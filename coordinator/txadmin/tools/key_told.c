@@ -8,34 +8,26 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/calls/peers/peers.h"
 #include "libtx/shared/util/json.h"
 
 enum {
     KEY_WAIT_MS = 15000, /* a running application receives the key within 5 s, an agent at once */
-    KEY_LOOK_MS = 100,   /* between two questions */
-    PROGRESS_MS = 2000,  /* between two lines that name who is still missing */
+    KEY_POLL_MS = 100,   /* pause between two requests to the leader */
+    PROGRESS_MS = 2000,  /* pause between two progress messages */
     NAMES_SIZE = 768,
 };
 
-static uint64_t now_ms(void)
-{
-    struct timespec t;
-
-    clock_gettime(CLOCK_MONOTONIC, &t);
-    return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
-/* Writes, for example, "session 5 (shop), agent agent_a, …". */
+/* Lists the programs that lack the key, as in "session 5 (shop), agent agent_a, …". */
 static void list_names(const cJSON *untold, char out[NAMES_SIZE])
 {
     const cJSON *u;
     size_t at = 0, named = 0;
 
     *out = '\0';
-    cJSON_ArrayForEach(u, cJSON_GetObjectItemCaseSensitive(untold, "some"))
+    cJSON_ArrayForEach(u, json_member(untold, "some"))
     {
         const char *comma = named++ > 0 ? ", " : "";
 
@@ -61,9 +53,9 @@ static cJSON *ask_untold(const struct arguments *a, uint64_t version)
     return caller_ask(&quiet, question, &answer) == EXIT_DONE ? answer : NULL;
 }
 
-/* Returns how many have not received the key. Names them in a complaint, every two seconds and when `last` is
- * set. */
-static uint64_t look(const struct arguments *a, uint64_t version, bool last, uint64_t *said_ms)
+/* Returns how many programs have not received the key. Prints their names every two seconds, and on the `last`
+ * attempt. */
+static uint64_t count_untold(const struct arguments *a, uint64_t version, bool last, uint64_t *printed_ms)
 {
     cJSON *untold = ask_untold(a, version);
     char names[NAMES_SIZE];
@@ -73,10 +65,10 @@ static uint64_t look(const struct arguments *a, uint64_t version, bool last, uin
     if (n > 0 && last)
         complain("the key is added, but some programs have not received it yet: %s. They will not trust a node "
                  "that restarts with it until they are restarted themselves",
-                 untold != NULL ? names : "nobody knows who");
-    else if (untold != NULL && n > 0 && now_ms() - *said_ms >= PROGRESS_MS) {
+                 untold != NULL ? names : "the coordinator did not name them");
+    else if (untold != NULL && n > 0 && call_now_ms() - *printed_ms >= PROGRESS_MS) {
         complain("waiting until all programs have received the key; missing: %s", names);
-        *said_ms = now_ms();
+        *printed_ms = call_now_ms();
     }
     cJSON_Delete(untold);
     return n;
@@ -84,16 +76,16 @@ static uint64_t look(const struct arguments *a, uint64_t version, bool last, uin
 
 void key_await_told(const struct arguments *a, cJSON *answer)
 {
-    uint64_t version = number_of(answer, "keys_version"), now = now_ms(), said = now, n = 1;
+    uint64_t version = number_of(answer, "keys_version"), now = call_now_ms(), printed_ms = now, n = 1;
     uint64_t end = now + (a->timeout_given ? a->timeout_ms : KEY_WAIT_MS);
 
     if (version == 0)
         return;
     while (n > 0 && now < end) {
-        now = now_ms();
-        n = look(a, version, now >= end, &said);
+        now = call_now_ms();
+        n = count_untold(a, version, now >= end, &printed_ms);
         if (n > 0 && now < end)
-            poll(NULL, 0, KEY_LOOK_MS);
+            poll(NULL, 0, KEY_POLL_MS);
     }
     json_add_number(answer, "untold", n);
 }

@@ -37,7 +37,7 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
 
     if (status != EXIT_DONE)
         return status;
-    items = cJSON_GetObjectItemCaseSensitive(*answer, name);
+    items = json_member(*answer, name);
     n = (uint64_t)cJSON_GetArraySize(items);
     next = cJSON_DetachItemFromObjectCaseSensitive(*answer, "next");
     while (next != NULL && (a->limit == 0 || n < a->limit)) {
@@ -47,8 +47,8 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
             cJSON_Delete(*answer);
             return status;
         }
-        n += (uint64_t)cJSON_GetArraySize(cJSON_GetObjectItemCaseSensitive(page, name));
-        move_items(cJSON_GetObjectItemCaseSensitive(page, name), items);
+        n += (uint64_t)cJSON_GetArraySize(json_member(page, name));
+        move_items(json_member(page, name), items);
         next = cJSON_DetachItemFromObjectCaseSensitive(page, "next");
         cJSON_Delete(page);
     }
@@ -70,7 +70,7 @@ enum exit_status list_print(const struct arguments *a, cJSON *question, const st
         return status;
     if (a->json)
         return caller_print_answer(answer);
-    items = cJSON_GetObjectItemCaseSensitive(answer, l->name);
+    items = json_member(answer, l->name);
     table_init(&table, l->columns);
     cJSON_ArrayForEach(item, items)
     {

@@ -6,8 +6,8 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 
 struct list {
-    const char *name;    /* of the array in the answer */
-    const char *columns; /* in the format of table_init() */
+    const char *name;    /* name of the JSON array in the answer */
+    const char *columns; /* headings, in the format of table_init() */
     void (*add_row)(struct table *table, const cJSON *item);
     const char *none; /* printed if the list is empty */
 };

@@ -12,7 +12,7 @@
 
 #include "libtx/shared/util/json.h"
 
-enum { ROUNDS = 1 << 16 /* largest number of pieces */ };
+enum { PIECE_COUNT_LIMIT = 1 << 16 /* most pieces that one backup may have */ };
 
 static int digit(char c)
 {
@@ -49,7 +49,7 @@ enum exit_status save_ledger(void *arg, FILE *f)
     struct ledger_fetch *fetch = arg;
     uint64_t at = 0, size = 1;
 
-    for (int i = 0; i < ROUNDS && at < size; i++) {
+    for (int i = 0; i < PIECE_COUNT_LIMIT && at < size; i++) {
         enum exit_status status = at == 0 && fetch->answer != NULL ? EXIT_DONE : piece_fetch(fetch, at);
         size_t n;
 
@@ -72,8 +72,7 @@ enum exit_status save_ledger(void *arg, FILE *f)
     return EXIT_REFUSED;
 }
 
-/* Whether the path is free or a regular file. The backup replaces what is there, which would destroy a device.
- */
+/* Refuses an existing path that is not a regular file, because the rename would replace a device or a pipe. */
 static bool may_replace(const char *path)
 {
     struct stat st;
@@ -84,7 +83,7 @@ static bool may_replace(const char *path)
     return false;
 }
 
-/* Opens a file that only its owner can read: the backup contains what is needed to act in a client's session.
+/* Opens a file that only its owner can read: the backup contains enough data to act in a client's session.
  * Returns NULL with errno set if that fails. */
 static FILE *open_private(const char *path)
 {
@@ -96,8 +95,7 @@ static FILE *open_private(const char *path)
     return f;
 }
 
-/* Forces the directory to the disk, so that the file keeps its new name after a power failure. */
-static bool sync_directory(const char *path)
+bool save_sync_directory(const char *path)
 {
     const char *slash = strrchr(path, '/');
     char *dir = slash == NULL ? strdup(".") : strndup(path, slash == path ? 1 : (size_t)(slash - path));
@@ -136,7 +134,7 @@ enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg,
         status = EXIT_REFUSED;
     }
     fclose(f);
-    if (status == EXIT_DONE && (rename(part, path) != 0 || !sync_directory(path)))
+    if (status == EXIT_DONE && (rename(part, path) != 0 || !save_sync_directory(path)))
         status = EXIT_REFUSED;
     if (status == EXIT_REFUSED)
         complain("%s: no backup was made", path);

@@ -7,16 +7,19 @@
 #include "coordinator/txadmin/tools/txadmin.h"
 
 /* Lets `fill` write a temporary file, forces it to disk and renames it, so that a file with the given name is
- * always complete. Only its owner can read it. Complains about failures. */
+ * always complete. Only its owner can read it. Prints an error if it fails. */
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg);
+/* Forces the directory that contains `path` to disk, so that a renamed file survives a power failure. */
+bool save_sync_directory(const char *path);
 
 struct ledger_fetch {
     const struct arguments *arguments;
-    const char *verb; /* asks for a piece */
-    cJSON *answer;    /* before: the first piece, or NULL; after: the last one, which the caller frees */
+    const char *verb; /* the request that fetches one piece */
+    cJSON *answer;    /* the latest piece, which the caller frees; starts as NULL or the first piece */
 };
 
-/* For save_file(), with a struct ledger_fetch: fetches a backup piece by piece. */
+/* Fetches a backup piece by piece and writes it to `f`. This is a callback for save_file(); `arg` is a struct
+ * ledger_fetch. */
 enum exit_status save_ledger(void *arg, FILE *f);
 
 #endif

@@ -11,7 +11,7 @@ enum { TABLE_COLUMNS = 12 };
 
 struct table {
     size_t columns, cells, cap;
-    char **text;               /* row by row, starting with the headings */
+    char **text;               /* the cells, row by row, starting with the headings */
     bool right[TABLE_COLUMNS]; /* whether the column is aligned right */
 };
 

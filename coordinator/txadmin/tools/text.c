@@ -1,4 +1,4 @@
-/* text: how txadmin talks to its user: complaints, formatted values, confirmations. See txadmin.h. */
+/* text: prints errors, formats values and asks for confirmations. See txadmin.h. */
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -43,19 +43,19 @@ void clean_texts(cJSON *answer)
 
 const char *text_of(const cJSON *o, const char *name)
 {
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(o, name));
+    const char *text = cJSON_GetStringValue(json_member(o, name));
 
     return text != NULL ? text : "";
 }
 
 uint64_t number_of(const cJSON *o, const char *name)
 {
-    return json_number(cJSON_GetObjectItemCaseSensitive(o, name), 0);
+    return json_number(json_member(o, name), 0);
 }
 
 bool truth_of(const cJSON *o, const char *name)
 {
-    return cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(o, name));
+    return cJSON_IsTrue(json_member(o, name));
 }
 
 const char *or_dash(const char *text)

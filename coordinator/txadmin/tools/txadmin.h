@@ -1,8 +1,7 @@
-/* txadmin: the operator's command line. This header has what its files share.
+/* txadmin: the operator's command line. This header declares the types and functions that its files share.
  *
  * txadmin.c reads the arguments and runs a verb from its table. A verb (verb_*.c) asks the coordinator
- * (caller.c) and prints the answer (table.c, text.c).
- */
+ * (caller.c) and prints the answer (table.c, text.c). */
 #ifndef ASSENT_TXADMIN_H
 #define ASSENT_TXADMIN_H
 
@@ -10,20 +9,23 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#define TXADMIN_DEFAULT_COORDINATOR "tcp://127.0.0.1:7401"
+
 enum exit_status {
     EXIT_DONE = 0,
     EXIT_REFUSED = 1,   /* the coordinator refused, or the operation failed */
     EXIT_USAGE = 2,     /* wrong arguments; nothing was sent */
-    EXIT_FINDINGS = 3,  /* doctor has found errors, or resolve --all has left transactions */
+    EXIT_FINDINGS = 3,  /* doctor has found errors, or resolve --all could not resolve everything */
     EXIT_SILENCE = 4,   /* no coordinator answered in time */
     EXIT_DENIED = 5,    /* the operator's key is unknown or lacks the role, or the keys file lists none of the
                            coordinators */
-    EXIT_LOCK_LOST = 6, /* lock: the command has lost its lock, or may have */
+    EXIT_LOCK_LOST = 6, /* the command of `txadmin lock` has lost its lock, or may have */
 };
 
 enum { OPERAND_LIMIT = 6 /* one more than any verb takes, to detect too many */ };
 
-enum { SETUP_DATABASE_LIMIT = 8 /* in one run of setup; so many names always fit into an agent's key */ };
+/* The most databases in one run of setup. This many names always fit into the grant of an agent's key. */
+enum { SETUP_DATABASE_LIMIT = 8 };
 
 struct setup_options {
     const char *databases[SETUP_DATABASE_LIMIT]; /* borrowed from the command line */
@@ -36,19 +38,19 @@ enum { LOCK_OPTION_UNSET = INT32_MAX };
 
 struct lock_options {
     bool shared, nonblock;
-    unsigned wait_ms, conflict_status; /* may be LOCK_OPTION_UNSET */
-    unsigned lease_ms;                 /* 0: the default */
+    unsigned wait_ms, conflict_status; /* LOCK_OPTION_UNSET if the option was not given */
+    unsigned lease_ms;                 /* 0 selects the default session timeout */
 };
 
 struct arguments {
-    /* for all verbs */
+    /* Options that every verb accepts. */
     char *coordinators;
     unsigned timeout_ms;
     bool timeout_given; /* false: timeout_ms is the default */
     bool json;
     char *identity, *keys; /* NULL: the defaults in security.h */
     bool insecure;
-    /* for some verbs */
+    /* Options of individual verbs. */
     bool all, in_doubt, yes, force, wait;
     unsigned older_ms, limit;
     char *resource, *resources, *name, *role;
@@ -57,7 +59,7 @@ struct arguments {
     char *dir, *without;
     unsigned max_pause_ms;
     char *const *command; /* the words after "--"; NULL: there is no "--" */
-    /* the words that follow the verb */
+    /* The words after the verb that are not options. */
     int n_operands;
     const char *operands[OPERAND_LIMIT];
 };
@@ -83,9 +85,9 @@ enum exit_status verb_key(const struct arguments *a);
 enum exit_status verb_setup(const struct arguments *a);
 enum exit_status verb_locks(const struct arguments *a);
 enum exit_status verb_unlock(const struct arguments *a);
-/* Returns the command's status, which may be any number. */
+/* Returns the exit status of the command that it ran, which may be any number. */
 enum exit_status verb_lock(const struct arguments *a);
-/* Complains and returns false if the first operand is no name for a lock. */
+/* Prints an error and returns false if the first operand is not a valid lock name. */
 bool lock_operand_valid(const struct arguments *a);
 
 struct tx_error;
@@ -102,16 +104,16 @@ enum exit_status nodes_wait(const struct arguments *a);
 
 /* Call this with the answer to `key add` for a coordinator's key. Waits until all sessions and agents have
  * received the key, at most for a->timeout_ms, or 15 s if no timeout was given. Adds "untold" to the answer,
- * the number of those that have not received it, and complains about them. */
+ * the number of those that have not received it, and prints their names. */
 void key_await_told(const struct arguments *a, cJSON *answer);
 
 /* credentials.c */
 
 struct channel_security;
 /* Reads this program's key and the keys of the coordinators that it trusts. Sets *out to NULL for clear text.
- * Returns EXIT_USAGE after it has complained about an error. */
+ * On failure it prints the error and returns EXIT_USAGE. */
 enum exit_status credentials_open(const struct arguments *a, const struct channel_security **out);
-/* Call this once, at the end of the program. */
+/* Wipes and frees the keys. Call it at the end of the program. */
 void credentials_close(void);
 
 /* caller.c */
@@ -143,24 +145,25 @@ const char *complaint(void);
 
 /* Replaces characters that could control the terminal, or break a table, in all texts of an answer. */
 void clean_texts(cJSON *answer);
-/* Members of an answer. One that is missing or has another type is returned as "", 0 or false. */
+/* These read a member of an answer. They return "", 0 or false if it is missing or has another type. */
 const char *text_of(const cJSON *o, const char *name);
 uint64_t number_of(const cJSON *o, const char *name);
 bool truth_of(const cJSON *o, const char *name);
 
-/* "3m12s", "250ms", "2d4h". The result stays valid for the next seven calls of this function and count_text().
- */
+/* Formats a duration, such as "250ms", "3m12s" or "2d4h". The result stays valid for the next seven calls of
+ * this function and count_text(). */
 const char *age_text(uint64_t ms);
 /* Returns "-" for an empty text. */
 const char *or_dash(const char *text);
-/* "1 session", "2 sessions". Valid as long as the result of age_text(). */
+/* Formats a count, such as "1 session" or "2 sessions". The result stays valid as long as that of
+ * age_text(). */
 const char *count_text(uint64_t n, const char *what);
 
 /* Returns EXIT_DONE if there is a terminal to ask on. Otherwise tells the user to pass --yes. */
 enum exit_status confirm_possible(void);
-/* Asks the question on the terminal. EXIT_DONE: the operator has typed "yes". */
+/* Asks the question on the terminal. Returns EXIT_DONE if the operator types "yes". */
 enum exit_status confirm(const char *question);
-/* The same with another word instead of "yes". */
+/* Like confirm(), but the operator must type `word` instead of "yes". */
 enum exit_status confirm_word(const char *question, const char *word);
 
 #endif
