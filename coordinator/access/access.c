@@ -9,7 +9,7 @@
 static const struct access_rule {
     unsigned roles;
     const char *act;
-} rules[] = {
+} access_rules[] = {
     [WIRE_OPEN_SESSION] = {ROLE_CLIENT, "open a session"},
     [WIRE_DECIDE] = {ROLE_CLIENT, "commit"},
     [WIRE_HEARTBEAT] = {ROLE_CLIENT, "keep a session open"},
@@ -21,7 +21,7 @@ static const struct access_rule {
     [WIRE_LOCK] = {ROLE_CLIENT, "use a lock"},
     [WIRE_RESOLVED] = {ROLE_CLIENT, "report finished branches"},
     [WIRE_PULL] = {ROLE_AGENT, "pull work"},
-    [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "ask what operators ask"},
+    [WIRE_ADMIN] = {ROLE_OPERATOR | ROLE_OBSERVER, "use txadmin"},
 };
 
 bool access_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
@@ -51,8 +51,8 @@ static const char *with_article(const char *role)
     return strchr("aeiou", *role) != NULL ? "an" : "a";
 }
 
-/* Writes, for example, "an operator's or an observer's". */
-static void say_roles(unsigned roles, char *out, size_t size)
+/* Lists the roles for an error message, as in "an operator's or an observer's". */
+static void describe_roles(unsigned roles, char *out, size_t size)
 {
     size_t at = 0;
 
@@ -75,7 +75,7 @@ int access_check_verb(const struct caller *c, const char *act, unsigned roles, s
     if (c->key == NULL || (c->roles & roles) != 0)
         return TX_OK;
     roles_format(c->roles, has);
-    say_roles(roles, needed, sizeof needed);
+    describe_roles(roles, needed, sizeof needed);
     return err_set(e, TX_EDENIED, "%s \"%s\" may not %s; %s key is needed", has, c->name, act, needed);
 }
 
@@ -112,13 +112,14 @@ int access_check(const struct ledger *l, const struct caller *c, const struct wi
                  struct tx_error *e)
 {
     static const struct access_rule none = {0, NULL};
-    const struct access_rule *rule = (size_t)m->type < sizeof rules / sizeof *rules ? &rules[m->type] : &none;
+    const struct access_rule *rule =
+        (size_t)m->type < sizeof access_rules / sizeof *access_rules ? &access_rules[m->type] : &none;
     int rc;
 
     if (c->key == NULL)
         return TX_OK;
     if (rule->act == NULL)
-        return err_set(e, TX_EDENIED, "a coordinator takes no %s from anybody", wire_type_name(m->type));
+        return err_set(e, TX_EDENIED, "a coordinator does not accept %s messages", wire_type_name(m->type));
     rc = access_check_verb(c, rule->act, rule->roles, e);
     if (rc != TX_OK)
         return rc;

@@ -1,8 +1,7 @@
 /* access: which roles may send which request, and which sessions a client may use.
  *
- * It has no state and does no I/O. server determines the caller of every message and checks it here before it
- * passes the message on; admin checks its verbs here. docs/security.md has the same table for users.
- */
+ * It has no state and does no I/O. The coordinator checks every request here before it acts on it.
+ * docs/security.md has the same table for users. */
 #ifndef ASSENT_ACCESS_H
 #define ASSENT_ACCESS_H
 
@@ -28,16 +27,16 @@ struct caller {
 bool access_caller(const struct ledger *l, const struct keyring *file, const uint8_t key[KEY_SIZE],
                    struct caller *out);
 
-/* The key's name in the ledger, also if the key is revoked. NULL: the ledger does not know the key. */
+/* Returns the key's name, even if the key is revoked. Returns NULL if the ledger does not know the key. */
 const char *access_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 
-/* Checks whether the caller may send this request. TX_EDENIED: no; the message names the key that is needed.
- * Two requests need a second check: each verb of a WIRE_ADMIN with access_check_verb(), and each resource of a
- * WIRE_PULL with access_serves(). */
+/* Checks whether the caller may send this request. If not, returns TX_EDENIED with a message that names the
+ * role that is needed. Two requests need a second check: each verb of a WIRE_ADMIN with access_check_verb(),
+ * and each resource of a WIRE_PULL with access_serves(). */
 int access_check(const struct ledger *l, const struct caller *c, const struct wire_message *m,
                  struct tx_error *e);
-/* Checks whether the caller has one of `roles`, which the action `act` needs ("resolve"). Returns TX_EDENIED if
- * not. */
+/* Returns TX_EDENIED unless the caller has one of `roles`. `act` describes the request in the error message, as
+ * in "add a node". */
 int access_check_verb(const struct caller *c, const char *act, unsigned roles, struct tx_error *e);
 
 /* Whether the caller may serve this resource and report on its branches. */

@@ -23,7 +23,7 @@ static const char splits[] = "the wrong decision leaves one part committed and a
 /* The first rule whose signs are all present counts. A reason, with a resource's name and an agent's error in
  * it, fits into ADVICE_TEXT. */
 struct advice_rule {
-    unsigned signs; /* all of them must be present */
+    unsigned signs; /* the rule applies if all of these signs are present */
     enum advice_action action;
     enum sign by; /* the reason names the first resource with this sign, between `before` and `after`; 0: it
                      names none */
@@ -31,7 +31,7 @@ struct advice_rule {
     const char *risk;
 };
 
-static const struct advice_rule rules[] = {
+static const struct advice_rule advice_rules[] = {
     {PREPARED | COMMITTED | TOLD_ABORT, ADVICE_LOOK, COMMITTED, "it is committed in ",
      ", but an agent was told to roll it back: compare the data", splits},
     {PREPARED | TOLD_COMMIT | TOLD_ABORT, ADVICE_LOOK, TOLD_ABORT, "the agent of ",
@@ -43,7 +43,7 @@ static const struct advice_rule rules[] = {
     {PREPARED | TOLD_ABORT, ADVICE_ABORT, TOLD_ABORT, "the agent of ",
      " was told to roll it back, so no application was told that it is committed", splits_abort},
     {PREPARED | YOUNG, ADVICE_WAIT, PREPARED, "it was prepared in ",
-     " a moment ago, and its application may still be at work with it", NULL},
+     " a moment ago, and its application may still be working on it", NULL},
     {UNSEEN, ADVICE_WAIT, UNSEEN, "", " may have a branch of it, and cannot be asked", NULL},
     {PREPARED | MISSING, ADVICE_LOOK, PREPARED, "it is prepared in ",
      ", and nothing proves what became of its other branches: look for what it changed elsewhere. If that is "
@@ -67,10 +67,10 @@ static unsigned signs_of_witness(const struct advice_witness *w)
 /* Whether the transaction may have had a branch that no resource reports.
  *
  * Without a staged record nobody knows how many branches there were. Branches are numbered from 1. If two or
- * more are known and their numbers have no gap, they count as all of them, unless an agent remembers to have
- * begun another one: a remote branch is prepared only when the application asks for the commit. A single known
- * branch does not count as all: a transaction with one branch needs no decision, unless its application has
- * asked for its id. */
+ * more are known and their numbers have no gap, they count as all of them, unless an agent remembers starting
+ * another one: a remote branch is prepared only when the application asks for the commit. A single known branch
+ * does not count as all: a transaction with one branch needs no decision, unless its application has asked for
+ * its id. */
 static bool is_missing(uint64_t staged, uint64_t begun, uint64_t known)
 {
     if ((begun & ~known) != 0)
@@ -115,7 +115,7 @@ static void write_reason(struct advice *out, const struct advice_rule *rule, con
 
 void advise(const struct advice_case *c, struct advice *out)
 {
-    const struct advice_rule *rule = rules;
+    const struct advice_rule *rule = advice_rules;
     unsigned signs = signs_of(c);
 
     while ((rule->signs & signs) != rule->signs)

@@ -16,7 +16,8 @@
 #include "libtx/shared/util/words.h"
 
 enum {
-    ADVICE_YOUNG_MS = 5000, /* by then the application has finished its branches or given up */
+    ADVICE_YOUNG_MS =
+        5000, /* wait this long after a prepare, since the application may still finish the branch */
     ADVICE_TEXT = 768,
 };
 
@@ -34,7 +35,7 @@ struct advice_witness {
     const char *resource;
     const char *unanswered; /* why it cannot be asked now; NULL: it has answered */
     uint64_t prepared, committed;
-    uint64_t begun;    /* branches that its agent remembers to have begun */
+    uint64_t begun;    /* branches that its agent remembers starting */
     enum verdict told; /* the decision that its agent got from the lost group; NONE: the agent remembers none */
 };
 
@@ -42,7 +43,7 @@ struct advice_case {
     const struct advice_witness *witnesses;
     size_t n;
     uint64_t staged; /* all branches in its staged record in the backup; 0: there is no such record */
-    uint64_t age_ms; /* since the last branch was prepared */
+    uint64_t age_ms; /* time since the last branch was prepared */
 };
 
 struct advice {
@@ -53,7 +54,7 @@ struct advice {
 
 void advise(const struct advice_case *c, struct advice *out);
 
-/* "commit", "abort", "forget", "look", "wait". */
+/* Returns "commit", "abort", "forget", "look" or "wait". */
 const char *advice_action_name(enum advice_action action);
 
 #endif

@@ -15,7 +15,7 @@
 #include "libtx/shared/util/utf8.h"
 
 enum {
-    VALUE_LIMIT_BYTES = 512, /* of a value as written; a longer one is cut and ends in an ellipsis */
+    VALUE_LIMIT_BYTES = 512, /* a longer value is cut, and ends in an ellipsis */
     KEY_PREFIX = 8,          /* characters of a key that a line shows */
     UNKNOWN_REPEATS =
         AUDIT_REPEATS / 2, /* counters that unknown keys may use, so that some remain for known ones */
@@ -28,7 +28,7 @@ struct audit_line {
     size_t len;
 };
 
-static void put(struct audit_line *l, const char *text, size_t n)
+static void audit_line_put(struct audit_line *l, const char *text, size_t n)
 {
     if (n > AUDIT_LINE - 1 - l->len)
         n = AUDIT_LINE - 1 - l->len;
@@ -52,12 +52,12 @@ static size_t put_character(struct audit_line *l, const char *p)
 
     if (n == 0) {
         snprintf(hex, sizeof hex, "\\x%02x", (unsigned)(unsigned char)*p);
-        put(l, hex, strlen(hex));
+        audit_line_put(l, hex, strlen(hex));
         return 1;
     }
     if (*p == '"' || *p == '\\')
-        put(l, "\\", 1);
-    put(l, p, n);
+        audit_line_put(l, "\\", 1);
+    audit_line_put(l, p, n);
     return n;
 }
 
@@ -66,15 +66,15 @@ static void put_value(struct audit_line *l, const char *value)
     size_t limit = l->len + VALUE_LIMIT_BYTES;
 
     if (is_plain(value)) {
-        put(l, value, strlen(value));
+        audit_line_put(l, value, strlen(value));
         return;
     }
-    put(l, "\"", 1);
+    audit_line_put(l, "\"", 1);
     while (*value != '\0' && l->len < limit)
         value += put_character(l, value);
     if (*value != '\0')
-        put(l, "…", strlen("…"));
-    put(l, "\"", 1);
+        audit_line_put(l, "…", strlen("…"));
+    audit_line_put(l, "\"", 1);
 }
 
 /* Writes nothing if `value` is NULL. */
@@ -83,9 +83,9 @@ static void put_pair(struct audit_line *l, const char *name, const char *value)
     if (value == NULL)
         return;
     if (l->len > 0)
-        put(l, " ", 1);
-    put(l, name, strlen(name));
-    put(l, "=", 1);
+        audit_line_put(l, " ", 1);
+    audit_line_put(l, name, strlen(name));
+    audit_line_put(l, "=", 1);
     put_value(l, value);
 }
 
@@ -127,7 +127,7 @@ struct audit {
     bool torn;                        /* the last line was written only in part */
     struct repeat firsts[AUDIT_KEYS]; /* for each known key, the first act that it was denied */
     struct repeat repeats[AUDIT_REPEATS];
-    struct repeat others; /* all denials for which there is no room above */
+    struct repeat others; /* counts the denials that got no counter of their own */
     struct lockouts lockouts;
 };
 
@@ -196,7 +196,7 @@ static size_t put_time(char *out, size_t size)
     return n + (size_t)snprintf(out + n, size - n, ".%03ldZ ", now.tv_nsec / 1000000);
 }
 
-/* After a line that was written only in part, a newline comes first, so that the two can be distinguished. */
+/* If the previous write was cut short, starts with a newline, so that the two lines stay apart. */
 static bool write_line(struct audit *a, const char *text)
 {
     char line[AUDIT_LINE + 64];
@@ -231,25 +231,25 @@ static void emit(struct audit *a, const struct audit_entry *entry)
     log_line(LOG_AUDIT, "audit", "%s", text);
 }
 
-/* Repeats */
+/* Counting repeated denials */
 
-static bool is_same(const struct repeat *r, const struct audit_entry *entry)
+static bool repeat_matches(const struct repeat *r, const struct audit_entry *entry)
 {
     return r->used && r->has_key == (entry->key != NULL) &&
            (entry->key == NULL || key_equal(r->key, entry->key)) &&
            strncmp(r->act, entry->act, sizeof r->act - 1) == 0;
 }
 
-static struct repeat *same_in(struct repeat *repeats, size_t n, const struct audit_entry *entry)
+static struct repeat *repeat_search(struct repeat *repeats, size_t n, const struct audit_entry *entry)
 {
     for (size_t i = 0; i < n; i++) {
-        if (is_same(&repeats[i], entry))
+        if (repeat_matches(&repeats[i], entry))
             return &repeats[i];
     }
     return NULL;
 }
 
-static struct repeat *room_in(struct repeat *repeats, size_t n)
+static struct repeat *repeat_free_slot(struct repeat *repeats, size_t n)
 {
     for (size_t i = 0; i < n; i++) {
         if (!repeats[i].used)
@@ -259,7 +259,7 @@ static struct repeat *room_in(struct repeat *repeats, size_t n)
 }
 
 /* Returns a free place in `firsts` if the key is known and has none there yet. */
-static struct repeat *first_room(struct audit *a, const struct audit_entry *entry)
+static struct repeat *repeat_reserved_slot(struct audit *a, const struct audit_entry *entry)
 {
     if (entry->name == NULL || entry->key == NULL)
         return NULL;
@@ -267,10 +267,10 @@ static struct repeat *first_room(struct audit *a, const struct audit_entry *entr
         if (a->firsts[i].used && key_equal(a->firsts[i].key, entry->key))
             return NULL;
     }
-    return room_in(a->firsts, AUDIT_KEYS);
+    return repeat_free_slot(a->firsts, AUDIT_KEYS);
 }
 
-static bool leaves_room(const struct audit *a, const struct audit_entry *entry)
+static bool may_take_shared_slot(const struct audit *a, const struct audit_entry *entry)
 {
     size_t unknown = 0;
 
@@ -279,17 +279,17 @@ static bool leaves_room(const struct audit *a, const struct audit_entry *entry)
     return entry->name != NULL || unknown < UNKNOWN_REPEATS;
 }
 
-/* Returns the counter for this denial. NULL: count it among the others. */
+/* Returns the counter for this denial, or NULL if none is free. */
 static struct repeat *repeat_find(struct audit *a, const struct audit_entry *entry)
 {
-    struct repeat *r = same_in(a->firsts, AUDIT_KEYS, entry);
+    struct repeat *r = repeat_search(a->firsts, AUDIT_KEYS, entry);
 
     if (r == NULL)
-        r = same_in(a->repeats, AUDIT_REPEATS, entry);
+        r = repeat_search(a->repeats, AUDIT_REPEATS, entry);
     if (r == NULL)
-        r = first_room(a, entry);
-    if (r == NULL && leaves_room(a, entry))
-        r = room_in(a->repeats, AUDIT_REPEATS);
+        r = repeat_reserved_slot(a, entry);
+    if (r == NULL && may_take_shared_slot(a, entry))
+        r = repeat_free_slot(a->repeats, AUDIT_REPEATS);
     return r;
 }
 
@@ -310,7 +310,7 @@ static void repeat_count(struct repeat *r, const struct audit_entry *entry)
 }
 
 /* Reports the denials counted since the last line. If there were none, frees the counter. */
-static void repeat_tell(struct audit *a, struct repeat *r, uint64_t now)
+static void repeat_report(struct audit *a, struct repeat *r, uint64_t now)
 {
     struct audit_entry entry = {.act = r->act, .outcome = AUDIT_DENIED, .count = r->count};
 
@@ -326,7 +326,7 @@ static void repeat_tell(struct audit *a, struct repeat *r, uint64_t now)
     r->since = now;
 }
 
-static void denied(struct audit *a, uint64_t now, const struct audit_entry *entry)
+static void record_denial(struct audit *a, uint64_t now, const struct audit_entry *entry)
 {
     static const struct audit_entry others = {.act = "others"};
     struct repeat *r = repeat_find(a, entry);
@@ -353,24 +353,24 @@ void audit_write(struct audit *a, uint64_t now, const struct audit_entry *entry)
     if (entry->locked_out && entry->key != NULL)
         lockouts_note(&a->lockouts, now, entry->key, entry->name, entry->error);
     if (entry->outcome == AUDIT_DENIED)
-        denied(a, now, entry);
+        record_denial(a, now, entry);
     else
         emit(a, entry);
 }
 
-static void tick(struct audit *a, struct repeat *repeats, size_t n, uint64_t now)
+static void repeats_report_due(struct audit *a, struct repeat *repeats, size_t n, uint64_t now)
 {
     for (size_t i = 0; i < n; i++) {
         if (repeats[i].used && now - repeats[i].since >= AUDIT_WINDOW_MS)
-            repeat_tell(a, &repeats[i], now);
+            repeat_report(a, &repeats[i], now);
     }
 }
 
 void audit_tick(struct audit *a, uint64_t now)
 {
-    tick(a, a->firsts, AUDIT_KEYS, now);
-    tick(a, a->repeats, AUDIT_REPEATS, now);
-    tick(a, &a->others, 1, now);
+    repeats_report_due(a, a->firsts, AUDIT_KEYS, now);
+    repeats_report_due(a, a->repeats, AUDIT_REPEATS, now);
+    repeats_report_due(a, &a->others, 1, now);
 }
 
 void audit_close(struct audit *a)

@@ -13,12 +13,12 @@ enum { ADMIN_TASK_LIMIT = 64 /* questions in progress at once */ };
 
 enum { READING = ROLE_OPERATOR | ROLE_OBSERVER, ACTING = ROLE_OPERATOR };
 
-static const struct admin_verb verbs[] = {
+static const struct admin_verb admin_verbs[] = {
     {"status", admin_status, false, READING, "see the status", NULL},
     {"transactions", admin_transactions, true, READING, "list transactions", NULL},
     {"show", admin_show, true, READING, "see a transaction", NULL},
     {"deadlocks", admin_deadlocks, true, READING, "list deadlocks", NULL},
-    {"look", admin_look, true, READING, "have agents look for prepared branches", NULL},
+    {"look", admin_look, true, READING, "request a scan for prepared branches", NULL},
     {"resources", admin_resources, true, READING, "list resources", NULL},
     {"add_resource", admin_add_resource, true, ACTING, "add a resource", "name"},
     {"alter_resource", admin_alter_resource, true, ACTING, "alter a resource", "name"},
@@ -29,7 +29,7 @@ static const struct admin_verb verbs[] = {
     {"forget", admin_forget, true, ACTING, "forget a heuristic outcome", "id"},
     {"locks", admin_locks, true, READING, "list locks", NULL},
     {"unlock", admin_unlock, true, ACTING, "break a lock", "name"},
-    {"doctor", admin_doctor, false, READING, "ask the doctor", NULL},
+    {"doctor", admin_doctor, false, READING, "run doctor", NULL},
     {"backup", admin_backup, false, ACTING, "make a backup", NULL},
     {"point_create", admin_point_create, true, ACTING, "create a restore point", "name"},
     {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL},
@@ -37,13 +37,13 @@ static const struct admin_verb verbs[] = {
     {"snapshot_keep", admin_snapshot_keep, true, ACTING, "keep a snapshot open", "target"},
     {"snapshot_close", admin_snapshot_close, true, ACTING, "close a snapshot", "target"},
     {"nodes", admin_nodes, false, READING, "list nodes", NULL},
-    {"node_init", admin_node_init, false, ACTING, "begin a group", NULL},
+    {"node_init", admin_node_init, false, ACTING, "create a group", NULL},
     {"node_add", admin_node_add, true, ACTING, "add a node", "node"},
     {"node_remove", admin_node_remove, true, ACTING, "remove a node", "node"},
-    {"node_transfer", admin_node_transfer, true, ACTING, "hand over the lead", "node"},
+    {"node_transfer", admin_node_transfer, true, ACTING, "transfer leadership", "node"},
     {"keys", admin_keys, true, READING, "list keys", NULL},
     {"key_add", admin_key_add, true, ACTING, "add a key", "name"},
-    {"key_untold", admin_key_untold, true, READING, "ask who has heard of a key", NULL},
+    {"key_untold", admin_key_untold, true, READING, "ask who has received a key", NULL},
     {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key"},
 };
 
@@ -81,14 +81,14 @@ static int run_unknown(struct admin_task *t, struct tx_error *e)
 }
 
 /* Returns a verb that answers with an error if the name is unknown, never NULL. */
-static const struct admin_verb *verb_find(const cJSON *question)
+static const struct admin_verb *admin_verb_find(const cJSON *question)
 {
     static const struct admin_verb unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL};
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(question, "verb"));
+    const char *name = json_string(question, "verb");
 
-    for (size_t i = 0; name != NULL && i < sizeof verbs / sizeof *verbs; i++) {
-        if (strcmp(verbs[i].name, name) == 0)
-            return &verbs[i];
+    for (size_t i = 0; name != NULL && i < sizeof admin_verbs / sizeof *admin_verbs; i++) {
+        if (strcmp(admin_verbs[i].name, name) == 0)
+            return &admin_verbs[i];
     }
     return &unknown;
 }
@@ -122,9 +122,9 @@ static void task_run(struct admin_task *t)
 
     if (rc != TX_OK)
         t->error.code = rc;
-    /* The verb still waits for something. Its end gets an audit line of its own. */
+    /* The change is still in progress. A second audit line will report how it ends. */
     if (admin_task_is_act(t) && !t->quiet && t->holds > 1)
-        admin_act_audit(t, AUDIT_BEGUN);
+        admin_audit_write(t, AUDIT_BEGUN);
     t->question = NULL;
     admin_task_release(t);
 }
@@ -136,7 +136,7 @@ static void task_begin(struct admin_task *t, const struct caller *caller)
     int rc = access_check_verb(caller, t->verb->act, t->verb->roles, &t->error);
 
     if (rc != TX_OK) {
-        admin_act_audit(t, AUDIT_DENIED);
+        admin_audit_write(t, AUDIT_DENIED);
         admin_reply_error(a, &t->from, rc, t->error.msg, NULL);
         admin_task_free(t);
     } else if (t->verb->by_leader && !leader_is_active(a->with.leader)) {
@@ -160,17 +160,16 @@ static void note_asker(struct admin_asker *asker, const struct caller *caller)
 /* Notes for the audit what the verb acts on: a name, or a node's number. */
 static void note_subject(struct admin_task *t)
 {
-    const cJSON *subject =
-        t->verb->subject != NULL ? cJSON_GetObjectItemCaseSensitive(t->question, t->verb->subject) : NULL;
+    const cJSON *subject = t->verb->subject != NULL ? json_member(t->question, t->verb->subject) : NULL;
     const char *name = cJSON_GetStringValue(subject);
     char number[32];
 
-    t->noted = cJSON_CreateObject();
+    t->audit_pairs = cJSON_CreateObject();
     snprintf(number, sizeof number, "%" PRIu64, json_number(subject, 0));
     if (name != NULL)
-        admin_act_tell(t, "what", name);
+        admin_audit_add(t, "what", name);
     else if (json_is_number(subject))
-        admin_act_tell(t, "what", number);
+        admin_audit_add(t, "what", number);
 }
 
 void admin_request(struct admin *a, uint64_t now, uint64_t wall, const struct caller *caller,
@@ -180,7 +179,7 @@ void admin_request(struct admin *a, uint64_t now, uint64_t wall, const struct ca
     struct admin_task *t;
 
     if (a->n_tasks >= ADMIN_TASK_LIMIT) {
-        admin_reply_error(a, from, TX_EBUSY, "too many operator's questions at once", NULL);
+        admin_reply_error(a, from, TX_EBUSY, "too many txadmin requests are in progress; try again", NULL);
         return;
     }
     t = admin_task_new(a, from);
@@ -190,7 +189,7 @@ void admin_request(struct admin *a, uint64_t now, uint64_t wall, const struct ca
     }
     question = json_parse(m->json);
     t->question = question;
-    t->verb = verb_find(question);
+    t->verb = admin_verb_find(question);
     t->now = now;
     t->wall = wall;
     note_asker(&t->asker, caller);

@@ -5,16 +5,15 @@
  * code is an enum tx_err. The table in admin.c lists the verbs; a comment at each verb's function says what it
  * takes and returns.
  *
- * admin reads the state of leader, ledger and replog, and has leader carry out what the operator decides. Some
- * verbs (show, doctor) also ask agents, so their answers come later.
+ * The verbs read the state of the leader, the ledger and the log, and pass the operator's changes to the
+ * leader. Some verbs (show, doctor) also ask agents, so their answers come later.
  *
  * Each verb needs a role: an observer may only read, an operator may also change things. A caller without the
- * role gets WIRE_ERROR TX_EDENIED. admin audits denials and changes itself, so server audits nothing of
- * WIRE_ADMIN.
+ * role gets WIRE_ERROR TX_EDENIED. This module writes the audit lines for denials and changes, so its caller
+ * need not.
  *
  * If only the leader can answer a verb, the other nodes refuse it with WIRE_ERROR TX_ENOTLEADER and the
- * leader's address.
- */
+ * leader's address. */
 #ifndef ASSENT_ADMIN_H
 #define ASSENT_ADMIN_H
 
@@ -36,17 +35,18 @@ struct admin_options {
     struct replog *replog;
     struct group *group;
     const char *listen, *data_dir; /* shown by the verb status */
-    uint64_t started;              /* monotonic, in milliseconds */
+    uint64_t started;              /* when the node started, in monotonic milliseconds */
     struct audit *audit;
     const char *keys; /* this node's keys file, for the verb doctor; NULL: the node runs with `insecure` */
-    /* When this node last refused a connection for lack of room; 0: never. May be NULL. */
+    /* Returns when this node last refused a connection because too many were open, or 0 if it never has. The
+     * pointer may be NULL. */
     uint64_t (*refused_ms)(void);
-    /* Sends an answer without waiting; drops it if there is no room. */
+    /* Sends an answer without waiting; drops it if the send queue is full. */
     void (*reply)(void *ctx, const struct reply_to *to, const struct wire_message *m);
     void *ctx;
 };
 
-/* TX_ENOMEM. */
+/* Returns TX_OK or TX_ENOMEM. The caller frees *out with admin_free(). */
 int admin_new(struct admin **out, const struct admin_options *options, struct tx_error *e);
 /* Drops the answers that are not sent yet. Free the leader first, since it may call admin until then. */
 void admin_free(struct admin *a);

@@ -7,19 +7,7 @@
 #include "coordinator/access/advice.h"
 #include "coordinator/admin/admin_task.h"
 
-enum { WITNESS_LIMIT = 200 /* resources asked; leaves room for other inquiries below leader's limit */ };
-
-static const cJSON *member(const cJSON *o, const char *name)
-{
-    return cJSON_GetObjectItemCaseSensitive(o, name);
-}
-
-static const char *text_of(const cJSON *o, const char *name)
-{
-    const char *text = cJSON_GetStringValue(member(o, name));
-
-    return text != NULL ? text : "";
-}
+enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's ASK_LIMIT */ };
 
 static cJSON *add_advice(cJSON *transaction, const char *action, const char *reason, const char *risk)
 {
@@ -31,7 +19,7 @@ static cJSON *add_advice(cJSON *transaction, const char *action, const char *rea
     return advice;
 }
 
-/* Conclusions */
+/* Turning the agents' answers into advice */
 
 static uint64_t bit_of(const cJSON *number)
 {
@@ -54,14 +42,14 @@ static uint64_t set_of(const cJSON *numbers)
 
 static struct advice_witness witness_of(const cJSON *item)
 {
-    const cJSON *trace = member(item, "trace");
-    const char *told = text_of(trace, "told");
+    const cJSON *trace = json_member(item, "trace");
+    const char *told = json_text(trace, "told");
 
-    return (struct advice_witness){.resource = text_of(item, "resource"),
-                                   .unanswered = trace == NULL ? text_of(item, "unanswered") : NULL,
-                                   .prepared = set_of(member(trace, "prepared")),
-                                   .committed = set_of(member(trace, "committed")),
-                                   .begun = set_of(member(trace, "begun")),
+    return (struct advice_witness){.resource = json_text(item, "resource"),
+                                   .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
+                                   .prepared = set_of(json_member(trace, "prepared")),
+                                   .committed = set_of(json_member(trace, "committed")),
+                                   .begun = set_of(json_member(trace, "begun")),
                                    .told = strcmp(told, "commit") == 0  ? VERDICT_COMMIT
                                            : strcmp(told, "abort") == 0 ? VERDICT_ABORT
                                                                         : VERDICT_NONE};
@@ -71,15 +59,15 @@ static struct advice_witness witness_of(const cJSON *item)
  * prepared. */
 static void read_branches(const cJSON *transaction, struct advice_case *c)
 {
-    bool staged = strcmp(text_of(transaction, "state"), "staged") == 0;
+    bool staged = strcmp(json_text(transaction, "state"), "staged") == 0;
     const cJSON *branch;
 
-    cJSON_ArrayForEach(branch, member(transaction, "branches"))
+    cJSON_ArrayForEach(branch, json_member(transaction, "branches"))
     {
-        uint64_t age_ms = json_number(member(branch, "prepared_ms"), 0);
+        uint64_t age_ms = json_number(json_member(branch, "prepared_ms"), 0);
 
         if (staged)
-            c->staged |= bit_of(member(branch, "branch"));
+            c->staged |= bit_of(json_member(branch, "branch"));
         if (age_ms > 0 && (c->age_ms == 0 || age_ms < c->age_ms))
             c->age_ms = age_ms;
     }
@@ -87,13 +75,13 @@ static void read_branches(const cJSON *transaction, struct advice_case *c)
 
 static void conclude(struct admin_task *t)
 {
-    cJSON *transaction = cJSON_GetObjectItemCaseSensitive(t->answer, "transaction");
+    cJSON *transaction = json_member(t->answer, "transaction");
     struct advice_witness witnesses[WITNESS_LIMIT];
     struct advice_case c = {.witnesses = witnesses};
     struct advice advice;
     const cJSON *item;
 
-    cJSON_ArrayForEach(item, member(transaction, "witnesses"))
+    cJSON_ArrayForEach(item, json_member(transaction, "witnesses"))
     {
         witnesses[c.n++] = witness_of(item);
     }
@@ -107,7 +95,7 @@ static void conclude(struct admin_task *t)
         add_advice(transaction, advice_action_name(advice.action), advice.reason, advice.risk);
 }
 
-/* Questions */
+/* Asking the agents */
 
 /* Skips a resource that is not in the registry and whose only agent may not serve it: it can't have any
  * branches. */
@@ -123,7 +111,8 @@ static bool add_witness(void *arg, const struct leader_resource *r)
     return cJSON_GetArraySize(witnesses) < WITNESS_LIMIT;
 }
 
-/* Asks an agent of every resource. `about` NULL: the question is about the resource itself. */
+/* Asks an agent of every resource about the transaction `about`, or about the resource itself if that is
+ * NULL. */
 static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *question, const char *about,
                          struct tx_error *e)
 {
@@ -133,7 +122,7 @@ static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *que
     leader_each_resource(t->with->leader, t->now, add_witness, witnesses);
     cJSON_ArrayForEach(witness, witnesses)
     {
-        const char *resource = text_of(witness, "resource");
+        const char *resource = json_text(witness, "resource");
         struct admin_inquiry q = {
             .resource = resource, .name = question, .question = cJSON_CreateObject(), .into = witness};
 
@@ -150,19 +139,19 @@ static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *que
  * The advice also has over: true if the transaction has ended since a scan saw it. */
 int admin_advise(struct admin_task *t, cJSON *transaction, struct tx_error *e)
 {
-    bool decided = strcmp(text_of(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
+    bool decided = strcmp(json_text(transaction, "verdict"), verdict_name(VERDICT_NONE)) != 0;
 
-    if (!cJSON_IsTrue(member(transaction, "left_to_operator"))) {
-        add_advice(transaction, decided ? "none" : "wait", text_of(transaction, "next"), NULL);
+    if (!json_is_true(transaction, "left_to_operator")) {
+        add_advice(transaction, decided ? "none" : "wait", json_text(transaction, "next"), NULL);
         return TX_OK;
     }
     t->finish = conclude;
     return ask_witnesses(t, cJSON_AddArrayToObject(transaction, "witnesses"), "trace",
-                         text_of(transaction, "id"), e);
+                         json_text(transaction, "id"), e);
 }
 
-/* look: {} -> resources: [{resource, scan | unanswered}]. Has agents look for prepared branches now. When the
- * answer arrives, the lists of transactions contain what they found. */
+/* look: {} -> resources: [{resource, scan | unanswered}]. Makes the agents scan for prepared branches now. When
+ * the answer arrives, the lists of transactions contain what they found. */
 int admin_look(struct admin_task *t, struct tx_error *e)
 {
     return ask_witnesses(t, cJSON_AddArrayToObject(t->answer, "resources"), "scan", NULL, e);

@@ -1,11 +1,10 @@
 /* admin_backup: the verb backup, which sends the ledger as a file, in pieces. The node keeps one backup until
- * the next one begins. Also the verbs for restore points and snapshots. */
+ * the next one begins. The verbs for restore points and snapshots are here too. */
 #include <inttypes.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/ledger/backup.h"
@@ -13,43 +12,41 @@
 
 enum {
     BACKUP_PIECE = 192 << 10, /* in bytes; the answer has them in hexadecimal, twice as long */
-    POINT_PIECE =
-        64 << 10,       /* the first piece of a restore point's ledger shares its answer with the resources */
-    LAG_ENTRIES = 1000, /* a follower may be this far behind under load without a warning */
+    POINT_PIECE = 64 << 10,   /* smaller, because the same answer also lists the resources */
+    LAG_ENTRIES = 1000,       /* a follower may be this far behind under load without a warning */
 };
 
+/* 48 bits fit exactly into a JSON number, which is a double. */
+static uint64_t random_48_bits(void)
+{
+    uint8_t bytes[6];
+
+    randombytes_buf(bytes, sizeof bytes);
+    return le_get(bytes, sizeof bytes);
+}
+
 /* Makes a backup of the state that this node has applied. */
-static int begin(struct admin_task *t, struct admin_backup *b, struct tx_error *e)
+static int make_node_backup(struct admin_task *t, struct kept_backup *b, struct tx_error *e)
 {
     struct replog_status log;
-    uint64_t number;
 
-    if (getrandom(&number, sizeof number, 0) != (ssize_t)sizeof number)
-        return err_set(e, TX_EIO, "getrandom gives no random bytes");
     replog_status(t->with->replog, &log);
     buf_release(&b->file);
     buf_init(&b->file);
-    b->number =
-        number >>
-        12; /* fits exactly into a JSON number (a double); random, so that no other node's backup has it */
+    b->number = random_48_bits(); /* so that it matches no backup of another node */
     b->index = log.applied_index;
     backup_make(leader_ledger(t->with->leader), b->index, &b->file);
     return b->file.failed ? err_set(e, TX_ENOMEM, "no memory for a backup") : TX_OK;
 }
 
-static int add_piece(cJSON *to, const struct admin_backup *b, size_t at, size_t most, struct tx_error *e)
+static int add_piece(cJSON *to, const struct kept_backup *b, size_t at, size_t most, struct tx_error *e)
 {
-    static const char digits[] = "0123456789abcdef";
     size_t n = b->file.len - at < most ? b->file.len - at : most;
     char *text = malloc(2 * n + 1);
 
     if (text == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
-    for (size_t i = 0; i < n; i++) {
-        text[2 * i] = digits[b->file.data[at + i] >> 4];
-        text[2 * i + 1] = digits[b->file.data[at + i] & 15];
-    }
-    text[2 * n] = '\0';
+    sodium_bin2hex(text, 2 * n + 1, b->file.data + at, n);
     cJSON_AddStringToObject(to, "data", text);
     json_add_number(to, "number", b->number);
     json_add_number(to, "size", b->file.len);
@@ -60,14 +57,14 @@ static int add_piece(cJSON *to, const struct admin_backup *b, size_t at, size_t 
 static void warn_of_lag(struct admin_task *t)
 {
     const struct group_node *leader = group_find(t->with->group, leader_node_id(t->with->leader));
-    uint64_t index = admin_task_backup(t)->index;
+    uint64_t index = t->admin->backup.index;
     char text[TEXT_LIMIT + 1];
 
     if (leader == NULL || leader->last_index <= index + LAG_ENTRIES)
         return;
     snprintf(text, sizeof text,
-             "this node is behind: what was decided after index %" PRIu64
-             " is not in it, and the leader's log goes on to %" PRIu64 "; ask the leader",
+             "this node is behind: decisions after index %" PRIu64
+             " are not in the backup, and the leader's log reaches index %" PRIu64 "; ask the leader",
              index, leader->last_index);
     cJSON_AddStringToObject(t->answer, "warning", text);
 }
@@ -85,9 +82,9 @@ static void add_warning(struct admin_task *t)
     }
     replog_status(t->with->replog, &log);
     snprintf(text, sizeof text,
-             "node %" PRIu64 " has no leader: what was decided after index %" PRIu64
-             " is not in it, and its log goes on to %" PRIu64 " at least",
-             log.node_id, admin_task_backup(t)->index, log.last_index);
+             "node %" PRIu64 " has no leader: decisions after index %" PRIu64
+             " are not in the backup, and the node's log reaches index %" PRIu64 " at least",
+             log.node_id, t->admin->backup.index, log.last_index);
     cJSON_AddStringToObject(t->answer, "warning", text);
 }
 
@@ -95,7 +92,7 @@ static void add_warning(struct admin_task *t)
  * answer has the `number` that fetches the other pieces. */
 int admin_backup(struct admin_task *t, struct tx_error *e)
 {
-    struct admin_backup *b = admin_task_backup(t);
+    struct kept_backup *b = &t->admin->backup;
     uint64_t at = admin_task_number(t, "at", 0);
     const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
     int rc = TX_OK;
@@ -104,10 +101,11 @@ int admin_backup(struct admin_task *t, struct tx_error *e)
     if (outside != NULL)
         return err_set(e, TX_EREFUSED, "%s: %s", outside, remedy);
     if (at == 0)
-        rc = begin(t, b, e);
+        rc = make_node_backup(t, b, e);
     else if (admin_task_number(t, "number", 0) != b->number || at >= b->file.len)
-        rc = err_set(e, TX_EREFUSED,
-                     "another backup was begun at this node meanwhile, or the node lost the lead; begin again");
+        rc =
+            err_set(e, TX_EREFUSED,
+                    "another backup has started on this node, or the leader has changed; run the backup again");
     if (rc == TX_OK)
         rc = add_piece(t->answer, b, (size_t)at, BACKUP_PIECE, e);
     if (rc != TX_OK)
@@ -119,19 +117,11 @@ int admin_backup(struct admin_task *t, struct tx_error *e)
 
 /* Restore points and snapshots */
 
-static uint64_t random_48_bits(void)
-{
-    uint8_t bytes[6];
-
-    randombytes_buf(bytes, sizeof bytes);
-    return le_get(bytes, sizeof bytes);
-}
-
 /* Adds the first piece to the answer, and keeps the file if there are more. */
 static void add_point_backup(struct admin_task *t, struct buf *file)
 {
-    const struct admin_backup b = {.file = *file, .number = random_48_bits()};
-    struct admin_backup *kept;
+    const struct kept_backup b = {.file = *file, .number = random_48_bits()};
+    struct kept_backup *kept;
 
     if (add_piece(cJSON_AddObjectToObject(t->answer, "backup"), &b, 0, POINT_PIECE, &t->error) != TX_OK ||
         file->len <= POINT_PIECE)
@@ -154,8 +144,8 @@ static void on_point_done(void *arg, const struct tx_error *e, struct buf *backu
     admin_task_release(t);
 }
 
-/* ◆ Each attempt gets its own target. A failed one leaves its marks in some databases, and PostgreSQL's
- * recovery stops at the first mark of a name. */
+/* ◆ Each attempt gets a unique name, its target. A failed one leaves its marks in some databases, and
+ * PostgreSQL's recovery stops at the first mark of a name. */
 static int run_point(struct admin_task *t, enum point_step step, struct tx_error *e)
 {
     bool is_new = step == POINT_CHECK || step == POINT_RESERVE;
@@ -169,7 +159,7 @@ static int run_point(struct admin_task *t, enum point_step step, struct tx_error
         return err_set(e, TX_EINVAL, "the name is too long, or has characters that are not allowed");
     if (is_new) {
         snprintf(target, sizeof target, "%s-%012" PRIx64, name, random_48_bits());
-        admin_act_tell(t, "target", target);
+        admin_audit_add(t, "target", target);
     }
     admin_task_hold(t);
     point_begin(&t->admin->points, t->with->leader, t->now,
@@ -195,7 +185,7 @@ int admin_point_ledger(struct admin_task *t, struct tx_error *e)
 
     t->quiet = true;
     for (size_t i = 0; i < ADMIN_POINT_BACKUPS; i++) {
-        const struct admin_backup *b = &t->admin->point_backups[i];
+        const struct kept_backup *b = &t->admin->point_backups[i];
 
         if (b->number == admin_task_number(t, "number", 0) && at < b->file.len)
             return add_piece(t->answer, b, (size_t)at, BACKUP_PIECE, e);

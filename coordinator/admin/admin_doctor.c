@@ -17,22 +17,20 @@
 
 enum {
     STALE_MS = 60000,        /* reports unfinished transactions that are older than this */
-    DISK_FREE_PERCENT = 5,   /* warns if less than this is free … */
-    DISK_FREE_LOGS = 2,      /* … or less than this many times the size of the log */
-    DOCTOR_RESOURCES = 1000, /* examined at most */
+    DISK_FREE_PERCENT = 5,   /* warns if a smaller share of the disk is free */
+    DISK_FREE_LOGS = 2,      /* warns if the free space is below this multiple of the log's size */
+    DOCTOR_RESOURCES = 1000, /* most resources that one run examines */
     LIMIT_RECENT_MS = 600000,
 };
 
 /* Findings */
 
-struct finding {
-    const char *level, *check, *remedy; /* remedy may be NULL */
-};
+/* `remedy` may be NULL. */
+static void add_finding(cJSON *findings, const char *level, const char *check, const char *remedy,
+                        const char *format, ...) __attribute__((format(printf, 5, 6)));
 
-static void add_finding(cJSON *findings, struct finding f, const char *format, ...)
-    __attribute__((format(printf, 3, 4)));
-
-static void add_finding(cJSON *findings, struct finding f, const char *format, ...)
+static void add_finding(cJSON *findings, const char *level, const char *check, const char *remedy,
+                        const char *format, ...)
 {
     cJSON *o = cJSON_CreateObject();
     char text[512];
@@ -41,10 +39,10 @@ static void add_finding(cJSON *findings, struct finding f, const char *format, .
     va_start(args, format);
     utf8_vformat(text, sizeof text, format, args);
     va_end(args);
-    cJSON_AddStringToObject(o, "level", f.level);
-    cJSON_AddStringToObject(o, "check", f.check);
+    cJSON_AddStringToObject(o, "level", level);
+    cJSON_AddStringToObject(o, "check", check);
     cJSON_AddStringToObject(o, "text", text);
-    admin_add_text(o, "remedy", f.remedy);
+    admin_add_text(o, "remedy", remedy);
     cJSON_AddItemToArray(findings, o);
 }
 
@@ -68,55 +66,44 @@ static void check_leader(struct admin_task *t, cJSON *findings)
     const char *remedy, *outside = admin_outside(t->with->replog, &remedy);
 
     if (outside != NULL)
-        add_finding(findings, (struct finding){"error", "leader", remedy}, "%s", outside);
+        add_finding(findings, "error", "leader", remedy, "%s", outside);
     else if (leader_is_active(t->with->leader))
-        add_finding(findings, (struct finding){"ok", "leader", NULL}, "this node leads its group");
+        add_finding(findings, "ok", "leader", NULL, "this node leads its group");
     else if (*leader != '\0')
-        add_finding(findings, (struct finding){"ok", "leader", "ask the leader for its findings on resources"},
+        add_finding(findings, "ok", "leader", "ask the leader for its findings on resources",
                     "this node follows %s", leader);
     else
-        add_finding(findings, (struct finding){"error", "leader", group_remedy(t->with->group)},
+        add_finding(findings, "error", "leader", group_remedy(t->with->group),
                     "this group has no leader: nothing can be decided");
-}
-
-static size_t count_voters_up(const struct group *g)
-{
-    size_t n, up = 0;
-    const struct group_node *nodes = group_nodes(g, &n);
-
-    for (size_t i = 0; i < n; i++)
-        up += nodes[i].voter && group_alive(g, &nodes[i]);
-    return up;
 }
 
 static void check_group(struct admin_task *t, cJSON *findings)
 {
     const char *warning = admin_group_warning(t->with->group);
-    size_t voters = group_voters(t->with->group), up = count_voters_up(t->with->group);
+    size_t voters = group_voters(t->with->group), up = group_voters_alive(t->with->group);
 
     if (warning != NULL)
-        add_finding(findings, (struct finding){"warning", "group", "see txadmin node list"}, "%s", warning);
+        add_finding(findings, "warning", "group", "see txadmin node list", "%s", warning);
     else if (voters == 1)
-        add_finding(findings, (struct finding){"ok", "group", NULL},
+        add_finding(findings, "ok", "group", NULL,
                     "one node: commits wait while it is down; a group of three goes on without one");
     else if (up < voters)
-        add_finding(findings, (struct finding){"warning", "group", "see txadmin node list"},
-                    "%zu of %zu nodes are up", up, voters);
+        add_finding(findings, "warning", "group", "see txadmin node list", "%zu of %zu nodes are up", up,
+                    voters);
     else
-        add_finding(findings, (struct finding){"ok", "group", NULL}, "%zu nodes, all of them up", voters);
+        add_finding(findings, "ok", "group", NULL, "%zu nodes, all of them up", voters);
 }
 
-static void check_strangers(struct admin_task *t, cJSON *findings)
+static void check_other_groups(struct admin_task *t, cJSON *findings)
 {
     struct leader_counters n;
 
     leader_count(t->with->leader, &n);
     if (n.foreign_messages > 0)
-        add_finding(findings,
-                    (struct finding){"error", "other group",
-                                     "was the data directory of this coordinator lost, or is its disk not "
-                                     "mounted? Then stop it, and bring the data back. Else give those programs "
-                                     "the addresses of their own coordinators, and restart their agents"},
+        add_finding(findings, "error", "other group",
+                    "was the data directory of this coordinator lost, or is its disk not mounted? Then stop "
+                    "it, and bring the data back. Otherwise give those programs the addresses of their own "
+                    "coordinators, and restart their agents",
                     "agents or applications have named transactions of another group (%016" PRIx64 ") since "
                     "this node started: %" PRIu64 " times; this group decides none of them",
                     n.foreign_group, n.foreign_messages);
@@ -128,31 +115,26 @@ static void check_ledger(struct admin_task *t, cJSON *findings)
 
     ledger_count(leader_ledger(t->with->leader), &n);
     if (n.resources == 0)
-        add_finding(findings,
-                    (struct finding){"warning", "resources",
-                                     "start txagentd with a resource.NAME for each database; without an agent, "
-                                     "nobody finishes what an application leaves prepared"},
+        add_finding(findings, "warning", "resources",
+                    "start txagentd with a resource.NAME for each database; without an agent, "
+                    "nobody finishes what an application leaves prepared",
                     "no resource is registered");
     else
-        add_finding(findings, (struct finding){"ok", "resources", NULL}, "%zu registered", n.resources);
+        add_finding(findings, "ok", "resources", NULL, "%zu registered", n.resources);
     if (n.heuristic > 0)
-        add_finding(
-            findings,
-            (struct finding){
-                "error", "heuristic",
-                "see txadmin transactions and show ID, repair the data by hand where they need it, "
-                "then txadmin forget ID; or forget --all for those that ended as operators have decided"},
-            "transactions that an operator decided by force, or with a branch that was, or may have "
-            "been, finished "
-            "against the decision: %zu",
-            n.heuristic);
+        add_finding(findings, "error", "heuristic",
+                    "see txadmin transactions and show ID, repair the data by hand where they need it, "
+                    "then txadmin forget ID; or forget --all for those that ended as operators have decided",
+                    "transactions that an operator decided by force, or with a branch that was, or may have "
+                    "been, finished against the decision: %zu",
+                    n.heuristic);
     else
-        add_finding(findings, (struct finding){"ok", "heuristic", NULL}, "no heuristic outcome");
+        add_finding(findings, "ok", "heuristic", NULL, "no heuristic outcome");
 }
 
 struct stale {
     uint64_t decided, in_doubt, oldest_ms;
-    uint64_t left; /* only an operator can decide them; counted at any age */
+    uint64_t left; /* transactions that only an operator can decide, of any age */
 };
 
 static bool count_stale(void *arg, const struct leader_transaction *t)
@@ -174,30 +156,28 @@ static bool count_stale(void *arg, const struct leader_transaction *t)
 
 static void check_transactions(struct admin_task *t, cJSON *findings)
 {
-    const struct finding warning = {"warning", "transactions",
-                                    "see txadmin transactions --older 1min, and txadmin show ID for what each "
-                                    "waits for"};
+    const char *remedy = "see txadmin transactions --older 1min, and txadmin show ID for what each "
+                         "waits for";
     struct stale s = {0};
 
     leader_each_transaction(t->with->leader, t->now, t->wall, NULL, count_stale, &s);
     if (s.left > 0)
         add_finding(
-            findings,
-            (struct finding){"error", "left by a restore",
-                             "txadmin resolve --all says what follows from their databases, and does it"},
+            findings, "error", "left by a restore",
+            "txadmin resolve --all inspects their databases and proposes a decision for each",
             "transactions whose decision is not in the backup, and which wait for an operator: %" PRIu64,
             s.left);
     if (s.decided > 0)
-        add_finding(findings, warning,
+        add_finding(findings, "warning", "transactions", remedy,
                     "%" PRIu64 " decided transactions have been unfinished for over a minute (oldest %" PRIu64
                     " s)",
                     s.decided, s.oldest_ms / 1000);
     if (s.in_doubt > 0)
-        add_finding(findings, warning, "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s",
-                    s.in_doubt, s.oldest_ms / 1000);
+        add_finding(findings, "warning", "transactions", remedy,
+                    "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s", s.in_doubt,
+                    s.oldest_ms / 1000);
     if (s.decided + s.in_doubt == 0)
-        add_finding(findings, (struct finding){"ok", "transactions", NULL},
-                    "none has been unfinished for over a minute");
+        add_finding(findings, "ok", "transactions", NULL, "none has been unfinished for over a minute");
 }
 
 static void check_disk(struct admin_task *t, cJSON *findings)
@@ -209,15 +189,14 @@ static void check_disk(struct admin_task *t, cJSON *findings)
 
     replog_status(t->with->replog, &log);
     if (statvfs(t->with->data_dir, &fs) < 0) {
-        add_finding(findings, (struct finding){"error", "disk", "see that data_dir can be read"}, "%s: %s",
-                    t->with->data_dir, strerror(errno));
+        add_finding(findings, "error", "disk", "make data_dir readable", "%s: %s", t->with->data_dir,
+                    strerror(errno));
         return;
     }
     available = (uint64_t)fs.f_bavail * fs.f_frsize;
     low = fs.f_bavail < fs.f_blocks / 100 * DISK_FREE_PERCENT || available < DISK_FREE_LOGS * log.log_bytes;
-    add_finding(findings,
-                (struct finding){low ? "warning" : "ok", "disk",
-                                 low ? "free space in data_dir: a coordinator that cannot write stops" : NULL},
+    add_finding(findings, low ? "warning" : "ok", "disk",
+                low ? "free space in data_dir: a coordinator that cannot write stops" : NULL,
                 "the log takes %" PRIu64 " MiB, %" PRIu64 " MiB are free", log.log_bytes >> 20,
                 available >> 20);
 }
@@ -246,12 +225,11 @@ static void check_sessions(struct admin_task *t, cJSON *findings)
     if (leader_is_active(t->with->leader))
         ledger_each_session(leader_ledger(t->with->leader), count_silent, &s);
     if (s.n > 0)
-        add_finding(findings,
-                    (struct finding){"warning", "sessions",
-                                     "see txadmin sessions: their applications have died, hang or are cut off"},
+        add_finding(findings, "warning", "sessions",
+                    "see txadmin sessions: their applications have died, hang or are cut off",
                     "about to expire: %" PRIu64, s.n);
     else
-        add_finding(findings, (struct finding){"ok", "sessions", NULL}, "none is about to expire");
+        add_finding(findings, "ok", "sessions", NULL, "none is about to expire");
 }
 
 static void check_limits(struct admin_task *t, cJSON *findings)
@@ -260,15 +238,12 @@ static void check_limits(struct admin_task *t, cJSON *findings)
     uint64_t refused_ms = t->with->refused_ms != NULL ? t->with->refused_ms() : 0;
 
     if (refused_ms != 0 && t->now < refused_ms + LIMIT_RECENT_MS)
-        add_finding(
-            findings,
-            (struct finding){"warning", "connections",
-                             "raise max_connections, and the limit of open files (LimitNOFILE) with it"},
-            "connections were refused in the last 10 minutes, because too many were open");
+        add_finding(findings, "warning", "connections",
+                    "raise max_connections, and the limit of open files (LimitNOFILE) with it",
+                    "connections were refused in the last 10 minutes, because too many were open");
     if (limit != NULL)
-        add_finding(findings,
-                    (struct finding){"warning", "limits",
-                                     "txadmin sessions shows who has many; txcoordd --help has the settings"},
+        add_finding(findings, "warning", "limits",
+                    "txadmin sessions shows who has many; txcoordd --help has the settings",
                     "requests were refused in the last 10 minutes: %s", limit);
 }
 
@@ -282,12 +257,10 @@ static void check_keys_file(const char *path, cJSON *findings)
     struct tx_error e;
 
     if (keyring_load(&ring, path, &e) != TX_OK)
-        add_finding(
-            findings,
-            (struct finding){"error", "keys file", "correct it: this node will not start again without it"},
-            "%s", e.msg);
+        add_finding(findings, "error", "keys file", "correct it: this node will not start again without it",
+                    "%s", e.msg);
     else
-        add_finding(findings, (struct finding){"ok", "keys file", NULL}, "%s: %zu keys", path, ring.n);
+        add_finding(findings, "ok", "keys file", NULL, "%s: %zu keys", path, ring.n);
     keyring_release(&ring);
 }
 
@@ -295,7 +268,7 @@ struct key_counts {
     size_t active, operators, coordinators;
 };
 
-static bool count_key(void *arg, const struct ledger_key *k)
+static bool count_active_key(void *arg, const struct ledger_key *k)
 {
     struct key_counts *n = arg;
 
@@ -314,29 +287,25 @@ static void check_keys(struct admin_task *t, cJSON *findings)
 
     if (t->with->keys == NULL) {
         add_finding(
-            findings,
-            (struct finding){"warning", "keys",
-                             "give every program a key (txadmin keygen) and leave insecure out"},
+            findings, "warning", "keys", "give every program a key (txadmin keygen) and leave insecure out",
             "insecure: anybody who can connect to this machine's sockets can read and change everything");
         return;
     }
     check_keys_file(t->with->keys, findings);
-    ledger_each_key(leader_ledger(t->with->leader), count_key, &n);
+    ledger_each_key(leader_ledger(t->with->leader), count_active_key, &n);
     if (n.operators < 2)
-        add_finding(
-            findings,
-            (struct finding){"warning", "keys",
-                             "make another one, keep it elsewhere, and txadmin key add NAME operator KEY"},
-            "operator keys: %zu. If the last one is lost, nobody can change anything any more", n.operators);
+        add_finding(findings, "warning", "keys",
+                    "make another one, keep it elsewhere, and txadmin key add NAME operator KEY",
+                    "operator keys: %zu. If the last one is lost, nobody can change anything any more",
+                    n.operators);
     if (n.coordinators < voters)
         add_finding(
-            findings,
-            (struct finding){"warning", "keys", "run txadmin key add NAME coordinator KEY for each node"},
+            findings, "warning", "keys", "run txadmin key add NAME coordinator KEY for each node",
             "coordinators have %zu keys, and the group has %zu nodes: programs trust only the nodes whose keys "
             "are there",
             n.coordinators, voters);
     if (n.operators >= 2 && n.coordinators >= voters)
-        add_finding(findings, (struct finding){"ok", "keys", NULL}, "%zu are active", n.active);
+        add_finding(findings, "ok", "keys", NULL, "%zu are active", n.active);
 }
 
 /* Reports each program that was refused within the last minutes. */
@@ -347,11 +316,9 @@ static void check_lockouts(struct admin_task *t, cJSON *findings)
 
     for (size_t i = 0; (o = lockouts_get(audit_lockouts(t->with->audit), t->now, i)) != NULL; i++) {
         key_format(o->key, key);
-        add_finding(findings,
-                    (struct finding){
-                        "warning", "locked out",
-                        "check the key with txadmin key list. To admit the program, run txadmin key add. If "
-                        "its key was revoked, make a new one (txadmin keygen) and restart it"},
+        add_finding(findings, "warning", "locked out",
+                    "check the key with txadmin key list. To admit the program, run txadmin key add. If "
+                    "its key was revoked, make a new one (txadmin keygen) and restart it",
                     "%s with the key %s was refused %llu s ago: %s", *o->name != '\0' ? o->name : "a program",
                     key, (unsigned long long)((t->now - o->seen_ms) / 1000), o->why);
     }
@@ -374,60 +341,54 @@ static void check_agent(const struct leader_resource *r, cJSON *findings)
     snprintf(start, sizeof start, "start %s; if the resource is gone for good: txadmin resource remove NAME",
              leader_server_of(r->kind));
     if (r->denied != NULL)
-        add_finding(findings,
-                    (struct finding){
-                        r->up ? "warning" : "error", "key",
-                        "add it to the agent's key (txadmin key add NAME agent KEY RESOURCE, with NAME and "
-                        "KEY as txadmin key list has them); or take it out of the agent's settings"},
+        add_finding(findings, r->up ? "warning" : "error", "key",
+                    "add it to the agent's key (txadmin key add NAME agent KEY RESOURCE, with NAME and "
+                    "KEY as txadmin key list has them); or take it out of the agent's settings",
                     "%s", r->denied);
     if (r->denied != NULL && r->agent == NULL)
         return;
     if (!r->listed)
-        add_finding(findings, (struct finding){"error", "registry", "txadmin resource add NAME KIND SETTINGS"},
+        add_finding(findings, "error", "registry", "txadmin resource add NAME KIND SETTINGS",
                     "agent %s should serve it, but nobody has declared it", r->agent);
     else if (r->agent == NULL)
-        add_finding(findings, (struct finding){"error", "agent", start},
+        add_finding(findings, "error", "agent", start,
                     "no agent has reported it since this node became the leader");
     else if (!r->alive)
-        add_finding(findings, (struct finding){"error", "agent", start},
-                    "its agent %s has been silent for %" PRIu64 " s", r->agent, r->heard_ms / 1000);
+        add_finding(findings, "error", "agent", start, "its agent %s has been silent for %" PRIu64 " s",
+                    r->agent, r->heard_ms / 1000);
     else if (!r->up)
-        add_finding(findings,
-                    (struct finding){
-                        "error", "agent",
-                        "txadmin resource test NAME says what to do. Check that the server runs and admits "
-                        "the agent, and check address, user, password file (passfile) and TLS certificates. "
-                        "The agent keeps retrying"},
+        add_finding(findings, "error", "agent",
+                    "txadmin resource test NAME says what to do. Check that the server runs and admits "
+                    "the agent, and check address, user, password file (passfile) and TLS certificates. "
+                    "The agent keeps retrying",
                     "its agent %s cannot reach it: %s", r->agent,
-                    r->error != NULL ? r->error : "no reason told");
+                    r->error != NULL ? r->error : "no reason given");
     else
-        add_finding(findings, (struct finding){"ok", "agent", NULL}, "served by %s", r->agent);
+        add_finding(findings, "ok", "agent", NULL, "served by %s", r->agent);
 }
 
 /* Reports the progress of a recovery after an outage. */
 static void check_recovery(const struct leader_resource *r, cJSON *findings)
 {
-    const struct finding ok = {"ok", "recovery", NULL};
     struct admin_recovery v = {0};
 
     admin_sum_recovery(&v, r);
     if (v.remaining == 0)
         return;
-    if (v.left_ms == NO_END)
-        add_finding(findings, ok,
-                    "%" PRIu64 " of %" PRIu64
-                    " branches in doubt are resolved, and none was in the last seconds: "
-                    "txadmin transactions and show ID tell what each waits for",
+    if (v.left_ms == UNKNOWN_TIME_LEFT)
+        add_finding(findings, "ok", "recovery", NULL,
+                    "%" PRIu64 " of %" PRIu64 " branches in doubt are resolved, with no recent progress: "
+                    "txadmin transactions and show ID explain what each waits for",
                     v.resolved, v.found);
     else
-        add_finding(findings, ok,
+        add_finding(findings, "ok", "recovery", NULL,
                     "%" PRIu64 " of %" PRIu64 " branches in doubt are resolved, %" PRIu64
-                    " in a second; the remaining ones take about %" PRIu64 " s",
+                    " per second; the remaining ones take about %" PRIu64 " s",
                     v.resolved, v.found, v.rate, v.left_ms / 1000 + 1);
 }
 
 /* If several agents serve the resource, only one of them is asked. */
-static bool check_resource(void *arg, const struct leader_resource *r)
+static bool examine_resource(void *arg, const struct leader_resource *r)
 {
     struct doctor_walk *w = arg;
     struct admin_inquiry q = {.resource = r->name, .name = "answer"};
@@ -451,27 +412,26 @@ static void check_names(struct admin_task *t, cJSON *findings)
     const char *name = leader_clashing_name(t->with->leader, t->now);
 
     if (name != NULL)
-        add_finding(findings,
-                    (struct finding){"error", "agents",
-                                     "give each a name of its own (txagentd --name NAME, name in struct "
-                                     "tx_participant_options) and restart them"},
+        add_finding(findings, "error", "agents",
+                    "give each a name of its own (txagentd --name NAME, name in struct "
+                    "tx_participant_options) and restart them",
                     "two agents use the name %s; the one that was started first gets no work", name);
 }
 
 /* The answer */
 
-/* Moves the agent's findings into the list of the coordinator's own. */
+/* Appends the agent's findings about a resource to those of the coordinator. */
 static void take_answer(cJSON *subject)
 {
-    cJSON *findings = cJSON_GetObjectItemCaseSensitive(subject, "findings");
+    cJSON *findings = json_member(subject, "findings");
     cJSON *answer = cJSON_DetachItemFromObjectCaseSensitive(subject, "answer");
     cJSON *silent = cJSON_DetachItemFromObjectCaseSensitive(subject, "unanswered");
-    cJSON *theirs = cJSON_GetObjectItemCaseSensitive(answer, "findings"), *f;
+    cJSON *theirs = json_member(answer, "findings"), *f;
 
     while (cJSON_IsArray(theirs) && (f = cJSON_DetachItemFromArray(theirs, 0)) != NULL)
         cJSON_AddItemToArray(findings, f);
     if (cJSON_GetStringValue(silent) != NULL)
-        add_finding(findings, (struct finding){"error", "agent", "look at the agent's log"}, "not examined: %s",
+        add_finding(findings, "error", "agent", "look at the agent's log", "not examined: %s",
                     cJSON_GetStringValue(silent));
     cJSON_Delete(answer);
     cJSON_Delete(silent);
@@ -481,12 +441,12 @@ static void count_levels(const cJSON *subject, uint64_t *errors, uint64_t *warni
 {
     const cJSON *f;
 
-    cJSON_ArrayForEach(f, cJSON_GetObjectItemCaseSensitive(subject, "findings"))
+    cJSON_ArrayForEach(f, json_member(subject, "findings"))
     {
-        const char *level = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(f, "level"));
+        const char *level = json_text(f, "level");
 
-        *errors += level != NULL && strcmp(level, "error") == 0;
-        *warnings += level != NULL && strcmp(level, "warning") == 0;
+        *errors += strcmp(level, "error") == 0;
+        *warnings += strcmp(level, "warning") == 0;
     }
 }
 
@@ -495,7 +455,7 @@ static void doctor_finish(struct admin_task *t)
     cJSON *subject;
     uint64_t errors = 0, warnings = 0;
 
-    cJSON_ArrayForEach(subject, cJSON_GetObjectItemCaseSensitive(t->answer, "subjects"))
+    cJSON_ArrayForEach(subject, json_member(t->answer, "subjects"))
     {
         take_answer(subject);
         count_levels(subject, &errors, &warnings);
@@ -514,7 +474,7 @@ int admin_doctor(struct admin_task *t, struct tx_error *e)
     findings = add_subject(walk.subjects, "coordinator", NULL);
     check_leader(t, findings);
     check_group(t, findings);
-    check_strangers(t, findings);
+    check_other_groups(t, findings);
     check_ledger(t, findings);
     check_transactions(t, findings);
     check_sessions(t, findings);
@@ -525,7 +485,7 @@ int admin_doctor(struct admin_task *t, struct tx_error *e)
     /* Agents report only to the leader. */
     if (leader_is_active(t->with->leader)) {
         check_names(t, findings);
-        leader_each_resource(t->with->leader, t->now, check_resource, &walk);
+        leader_each_resource(t->with->leader, t->now, examine_resource, &walk);
     } else if (*leader_address(t->with->leader) != '\0') {
         cJSON_AddStringToObject(t->answer, "follows", leader_address(t->with->leader));
     }

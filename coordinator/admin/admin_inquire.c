@@ -20,8 +20,7 @@ static struct admin_awaited *awaited_new(struct admin_task *t, const struct admi
 }
 
 /* Returns the agent's answer. Returns NULL, and the reason in `problem`, if there is none, if it is malformed
- * or an error, or if all agents' answers together are too long for ours.
- */
+ * or an error, or if all agents' answers together exceed ADMIN_LIST_BYTES. */
 static cJSON *agent_answer(struct admin_task *t, const char *json, char *problem, size_t size)
 {
     cJSON *answer = NULL;
@@ -37,7 +36,7 @@ static cJSON *agent_answer(struct admin_task *t, const char *json, char *problem
         return NULL;
     }
     answer = json_parse(json);
-    error = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(answer, "error"));
+    error = json_string(answer, "error");
     if (cJSON_IsObject(answer) && error == NULL)
         return answer;
     utf8_format(problem, size, "%s", error != NULL ? error : "the agent's answer is malformed");
@@ -45,7 +44,7 @@ static cJSON *agent_answer(struct admin_task *t, const char *json, char *problem
     return NULL;
 }
 
-static void on_answer(void *arg, const char *json)
+static void on_inquiry_answered(void *arg, const char *json)
 {
     struct admin_awaited *w = arg;
     char problem[TEXT_LIMIT + 1];
@@ -71,8 +70,8 @@ int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx
         return err_set(e, TX_ENOMEM, "no memory for an inquiry");
     }
     rc = leader_inquire(t->with->leader, t->now,
-                        &(struct leader_inquiry){q->resource, text, q->agent, q->timeout_ms}, on_answer, w,
-                        &why);
+                        &(struct leader_inquiry){q->resource, text, q->agent, q->timeout_ms},
+                        on_inquiry_answered, w, &why);
     cJSON_free(text);
     if (rc == TX_OK)
         admin_task_hold(t);

@@ -1,4 +1,4 @@
-/* admin_key: the verbs on keys: list, add and revoke. The coordinator has only the public half of a key. */
+/* admin_key: the verbs that list, add and revoke keys. The coordinator has only the public half of a key. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -56,8 +56,7 @@ static bool add_key(void *arg, const struct ledger_key *k)
 
 int admin_keys(struct admin_task *t, struct tx_error *e)
 {
-    struct key_walk w = {.after = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after")),
-                         .wall = t->wall};
+    struct key_walk w = {.after = json_string(t->question, "after"), .wall = t->wall};
 
     admin_list_init(&w.list, t);
     ledger_each_key(leader_ledger(t->with->leader), add_key, &w);
@@ -67,8 +66,7 @@ int admin_keys(struct admin_task *t, struct tx_error *e)
 /* key_add: {name, roles, key, resources} -> the same, with all resources that the key now has. For a
  * coordinator's key also "keys_version", which the verb key_untold takes. */
 
-/* Adds a text to the answer. */
-static int note(struct admin_task *t, const char *name, const char *value, struct tx_error *e)
+static int add_answer_text(struct admin_task *t, const char *name, const char *value, struct tx_error *e)
 {
     if (cJSON_AddStringToObject(t->answer, name, value) == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
@@ -78,8 +76,7 @@ static int note(struct admin_task *t, const char *name, const char *value, struc
 /* Writes the question as a line of a keys file and parses that, so that the same rules apply. */
 static int read_entry(const struct admin_task *t, struct key_entry *entry, struct tx_error *e)
 {
-    const cJSON *resources = cJSON_GetObjectItemCaseSensitive(t->question, "resources");
-    const char *name, *roles, *key, *grant = cJSON_IsString(resources) ? resources->valuestring : "";
+    const char *name, *roles, *key, *grant = json_text(t->question, "resources");
     char line[NAME_LIMIT + ROLES_TEXT_SIZE + KEY_TEXT_SIZE + KEY_GRANT_LIMIT + 8];
     int rc = admin_task_string(t, "name", &name, e), n;
 
@@ -98,7 +95,7 @@ static int read_entry(const struct admin_task *t, struct key_entry *entry, struc
     return key_entry_parse(line, entry, e);
 }
 
-static void tell_added(struct admin_task *t, const struct ledger_key *k)
+static void describe_added_key(struct admin_task *t, const struct ledger_key *k)
 {
     cJSON_ReplaceItemInObjectCaseSensitive(t->answer, "resources", cJSON_CreateString(k->grant));
     if ((k->roles & ROLE_COORDINATOR) != 0)
@@ -106,21 +103,21 @@ static void tell_added(struct admin_task *t, const struct ledger_key *k)
 }
 
 /* Checks in the ledger whether this operator's change took effect, or somebody else was faster. */
-static void on_added(void *arg, int rc, enum verdict stands)
+static void on_key_added(void *arg, int rc, enum verdict decision)
 {
     struct admin_task *t = arg;
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "key"));
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "name"));
+    const char *text = json_string(t->answer, "key");
+    const char *name = json_string(t->answer, "name");
     const struct ledger_key *k = NULL;
     uint8_t key[KEY_SIZE];
 
-    (void)stands;
+    (void)decision;
     if (key_parse(text, key))
         k = ledger_get_key(leader_ledger(t->with->leader), key);
     if (rc == TX_OK && (k == NULL || k->revoked || strcmp(k->name, name) != 0))
         err_set(&t->error, TX_EREFUSED, "somebody else changed the keys meanwhile; see txadmin key list");
     else if (rc == TX_OK)
-        tell_added(t, k);
+        describe_added_key(t, k);
     admin_act_end(t, rc);
 }
 
@@ -134,24 +131,24 @@ int admin_key_add(struct admin_task *t, struct tx_error *e)
         return rc;
     key_format(entry.key, text);
     roles_format(entry.roles, roles);
-    admin_act_tell(t, "public", text);
-    admin_act_tell(t, "roles", roles);
+    admin_audit_add(t, "public", text);
+    admin_audit_add(t, "roles", roles);
     if (*entry.grant != '\0')
-        admin_act_tell(t, "resources", entry.grant);
-    rc = admin_act_note(t, "key_add", "name", entry.name, e);
+        admin_audit_add(t, "resources", entry.grant);
+    rc = admin_act_describe(t, "key_add", "name", entry.name, e);
     if (rc == TX_OK)
-        rc = note(t, "roles", roles, e);
+        rc = add_answer_text(t, "roles", roles, e);
     if (rc == TX_OK)
-        rc = note(t, "key", text, e);
+        rc = add_answer_text(t, "key", text, e);
     if (rc == TX_OK)
-        rc = note(t, "resources", entry.grant, e);
+        rc = add_answer_text(t, "resources", entry.grant, e);
     if (rc == TX_OK)
-        rc = leader_add_key(t->with->leader, t->now, t->wall, &entry, on_added, t, e);
+        rc = leader_add_key(t->with->leader, t->now, t->wall, &entry, on_key_added, t, e);
     return admin_act_begin(t, rc);
 }
 
-/* key_untold: {version} -> untold: how many sessions and agents have not received the keys of this version;
- * some: a few of them, as {session, name} or {agent} */
+/* key_untold: {version} -> untold, some. "untold" counts the sessions and agents that have not received this
+ * version of the keys. "some" names the first few, as {session, name} or {agent}. */
 
 enum { UNTOLD_NAMED = 10 };
 
@@ -187,12 +184,6 @@ int admin_key_untold(struct admin_task *t, struct tx_error *e)
 
 /* key_revoke: {key, name (if the key was never added), force} -> key, name */
 
-static void on_revoked(void *arg, int rc, enum verdict stands)
-{
-    (void)stands;
-    admin_act_end(arg, rc);
-}
-
 static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
                            struct leader_revocation *revocation, struct tx_error *e)
 {
@@ -203,16 +194,14 @@ static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
     if (rc != TX_OK)
         return rc;
     if (!key_parse(text, key))
-        return err_set(e, TX_EINVAL, "«%.80s» is no public key", text);
+        return err_set(e, TX_EINVAL, "«%.80s» is not a public key", text);
     known = ledger_get_key(leader_ledger(t->with->leader), key);
     revocation->key = key;
-    revocation->name = known != NULL
-                           ? known->name
-                           : cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "name"));
-    revocation->force = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "force"));
+    revocation->name = known != NULL ? known->name : json_string(t->question, "name");
+    revocation->force = json_is_true(t->question, "force");
     if (revocation->name != NULL && !wire_name_valid(revocation->name))
-        return err_set(e, TX_EINVAL, "«%.80s» is no name; 1 to %d of a-z A-Z 0-9 _ . -", revocation->name,
-                       NAME_LIMIT);
+        return err_set(e, TX_EINVAL, "«%.80s» is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -",
+                       revocation->name, NAME_LIMIT);
     return TX_OK;
 }
 
@@ -230,13 +219,13 @@ int admin_key_revoke(struct admin_task *t, struct tx_error *e)
         return rc;
     key_format(key, text);
     if (revocation.name != NULL)
-        admin_act_tell(t, "of", revocation.name);
+        admin_audit_add(t, "of", revocation.name);
     if (revocation.force)
-        admin_act_tell(t, "force", "yes");
-    rc = admin_act_note(t, "key_revoke", "key", text, e);
+        admin_audit_add(t, "force", "yes");
+    rc = admin_act_describe(t, "key_revoke", "key", text, e);
     if (rc == TX_OK)
-        rc = note(t, "name", revocation.name != NULL ? revocation.name : "", e);
+        rc = add_answer_text(t, "name", revocation.name != NULL ? revocation.name : "", e);
     if (rc == TX_OK)
-        rc = leader_revoke_key(t->with->leader, t->now, t->wall, &revocation, on_revoked, t, e);
+        rc = leader_revoke_key(t->with->leader, t->now, t->wall, &revocation, admin_act_done, t, e);
     return admin_act_begin(t, rc);
 }

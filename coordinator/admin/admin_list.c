@@ -17,7 +17,7 @@ void admin_list_init(struct admin_list *list, const struct admin_task *t)
     memset(list, 0, sizeof *list);
     buf_init(&list->text);
     list->limit = admin_task_number(t, "limit", UINT64_MAX);
-    list->first = cJSON_GetObjectItemCaseSensitive(t->question, "after") == NULL;
+    list->first = json_member(t->question, "after") == NULL;
 }
 
 bool admin_list_full(const struct admin_list *list)

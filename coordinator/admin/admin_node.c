@@ -1,5 +1,6 @@
-/* admin_node: the verbs on the group's nodes: nodes, node_init, node_add, node_remove, node_transfer. A change
- * that would leave a group without a working majority is refused, and the refusal says what to do instead. */
+/* admin_node: the verbs that manage the group's nodes: nodes, node_init, node_add, node_remove, node_transfer.
+ * A change that would leave a group without a working majority is refused, and the refusal says what to do
+ * instead. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -79,7 +80,7 @@ int admin_node_init(struct admin_task *t, struct tx_error *e)
     snprintf(group, sizeof group, "%016" PRIx64, replog_group(t->with->replog));
     json_add_number(t->answer, "node", log.node_id);
     cJSON_AddStringToObject(t->answer, "group", group);
-    admin_act_tell(t, "group", group);
+    admin_audit_add(t, "group", group);
     return TX_OK;
 }
 
@@ -112,26 +113,26 @@ static int get_id(const struct admin_task *t, uint64_t *id, struct tx_error *e)
     return TX_OK;
 }
 
-/* The remaining nodes must still have a majority that is up. (replog checks this more closely.) */
-static int may_remove(const struct admin_task *t, uint64_t id, struct tx_error *e)
+/* Refuses a removal unless a majority of the remaining nodes is up. replog_remove() makes a stricter check
+ * later. */
+static int check_node_removal(const struct admin_task *t, uint64_t id, struct tx_error *e)
 {
     const struct group *g = t->with->group;
     const struct group_node *n = group_find(g, id);
-    size_t count, alive = 0, voters = group_voters(g);
-    const struct group_node *nodes = group_nodes(g, &count);
+    size_t alive = group_voters_alive(g), voters = group_voters(g);
 
     if (n == NULL)
-        return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is no member of this group", id);
+        return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is not a member of this group", id);
     if (n->voter && voters == 1)
-        return err_set(e, TX_EREFUSED, "node %" PRIu64 " is the group's last", id);
+        return err_set(e, TX_EREFUSED, "node %" PRIu64 " is the group's last member", id);
     if (id == leader_node_id(t->with->leader))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " leads the group; first: txadmin node transfer", id);
-    for (size_t i = 0; i < count; i++)
-        alive += nodes[i].voter && nodes[i].id != id && group_alive(g, &nodes[i]);
+    if (n->voter && group_alive(g, n))
+        alive--;
     if (n->voter && alive <= (voters - 1) / 2)
         return err_set(
             e, TX_EREFUSED,
-            "of the %zu nodes left only %zu would be up, and that is no majority; bring one back first",
+            "of the %zu nodes left only %zu would be up, which leaves no majority; bring one back first",
             voters - 1, alive);
     return TX_OK;
 }
@@ -139,7 +140,7 @@ static int may_remove(const struct admin_task *t, uint64_t id, struct tx_error *
 /* node_add: {node, address, replaces: a member whose place it takes} -> node, warning */
 
 /* Whether an earlier request has already made this change. txadmin repeats a request whose answer was lost. */
-static bool is_done(const struct group *g, const struct replog_newcomer *new)
+static bool is_node_added(const struct group *g, const struct replog_newcomer *new)
 {
     const struct group_node *n = group_find(g, new->id);
 
@@ -147,12 +148,12 @@ static bool is_done(const struct group *g, const struct replog_newcomer *new)
            (new->replaces == 0 || group_find(g, new->replaces) == NULL);
 }
 
-/* The log only sees that the new node stays silent. If the cause is an unknown key, only the failed handshake
- * shows it. */
-static void on_added(void *arg, int rc, const char *why)
+/* The log reports only a timeout if the new node stays silent. If a handshake with that node has failed, this
+ * reports the failure instead, since it shows the cause. */
+static void on_node_added(void *arg, int rc, const char *why)
 {
     struct admin_task *t = arg;
-    uint64_t id = json_number(cJSON_GetObjectItemCaseSensitive(t->answer, "node"), 0);
+    uint64_t id = json_number(json_member(t->answer, "node"), 0);
     const char *refusal = rc == TX_ETIMEOUT ? group_refusal(t->with->group, id) : "";
     struct tx_error e;
 
@@ -170,8 +171,8 @@ static void on_added(void *arg, int rc, const char *why)
 static int check_address(const struct admin_task *t, const char *address, struct tx_error *e)
 {
     if (strlen(address) > ADDRESS_LIMIT || strstr(address, "://") == NULL)
-        return err_set(e, TX_EINVAL, "«%s» is no address; write the new node's peer address, tcp://host:port",
-                       address);
+        return err_set(e, TX_EINVAL,
+                       "«%s» is not an address; give the new node's peer address, tcp://host:port", address);
     if (t->with->keys == NULL && !security_is_local(address))
         return err_set(e, TX_EREFUSED,
                        "insecure is for this machine alone, and «%s» is not a loopback address: give keys "
@@ -180,7 +181,8 @@ static int check_address(const struct admin_task *t, const char *address, struct
     return TX_OK;
 }
 
-static int may_add(const struct admin_task *t, const struct replog_newcomer *new, struct tx_error *e)
+static int check_node_addition(const struct admin_task *t, const struct replog_newcomer *new,
+                               struct tx_error *e)
 {
     const struct group *g = t->with->group;
     const struct group_node *n = group_find(g, new->id);
@@ -190,9 +192,9 @@ static int may_add(const struct admin_task *t, const struct replog_newcomer *new
     (void)group_nodes(g, &count);
     if (rc != TX_OK)
         return rc;
-    if (is_done(g, new))
+    if (is_node_added(g, new))
         return TX_OK;
-    /* A member without a vote is added again: its first addition was interrupted. */
+    /* A member that has no vote may be added again, because its first addition was interrupted. */
     if (n != NULL && n->voter)
         return err_set(e, TX_EREFUSED,
                        "node %" PRIu64 " is a member already, at %s; if it has lost its data, remove it first",
@@ -201,7 +203,7 @@ static int may_add(const struct admin_task *t, const struct replog_newcomer *new
         return err_set(e, TX_EREFUSED,
                        "this node has no peer_listen, so no other can reach it; set it, and restart txcoordd");
     if (new->replaces != 0)
-        return may_remove(t, new->replaces, e);
+        return check_node_removal(t, new->replaces, e);
     if (n == NULL && count >= REPLOG_VOTERS)
         return err_set(e, TX_EREFUSED,
                        "a group has %d nodes at most: more make every commit slower and no safer",
@@ -218,21 +220,21 @@ int admin_node_add(struct admin_task *t, struct tx_error *e)
     if (rc == TX_OK)
         rc = admin_task_string(t, "address", &new.address, e);
     if (rc == TX_OK) {
-        admin_act_tell(t, "address", new.address);
+        admin_audit_add(t, "address", new.address);
         if (new.replaces != 0) {
             snprintf(replaced, sizeof replaced, "%" PRIu64, new.replaces);
-            admin_act_tell(t, "replaces", replaced);
+            admin_audit_add(t, "replaces", replaced);
         }
-        rc = may_add(t, &new, e);
+        rc = check_node_addition(t, &new, e);
     }
     if (rc != TX_OK)
         return rc;
     change_begin(t, "node_add", new.id);
-    if (is_done(t->with->group, &new)) {
+    if (is_node_added(t->with->group, &new)) {
         on_changed(t, TX_OK, NULL);
         return TX_OK;
     }
-    replog_add(t->with->replog, &new, on_added, t);
+    replog_add(t->with->replog, &new, on_node_added, t);
     return TX_OK;
 }
 
@@ -244,7 +246,7 @@ int admin_node_remove(struct admin_task *t, struct tx_error *e)
     int rc = get_id(t, &id, e);
 
     if (rc == TX_OK)
-        rc = may_remove(t, id, e);
+        rc = check_node_removal(t, id, e);
     if (rc != TX_OK)
         return rc;
     change_begin(t, "node_remove", id);
@@ -254,7 +256,7 @@ int admin_node_remove(struct admin_task *t, struct tx_error *e)
 
 /* node_transfer: {node: a number, or 0 for the most up-to-date node} -> node */
 
-static int may_transfer(const struct admin_task *t, uint64_t id, struct tx_error *e)
+static int check_node_transfer(const struct admin_task *t, uint64_t id, struct tx_error *e)
 {
     const struct group *g = t->with->group;
     const struct group_node *n = group_find(g, id);
@@ -264,7 +266,7 @@ static int may_transfer(const struct admin_task *t, uint64_t id, struct tx_error
     if (id == 0)
         return TX_OK;
     if (n == NULL)
-        return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is no member of this group", id);
+        return err_set(e, TX_ENOTFOUND, "node %" PRIu64 " is not a member of this group", id);
     if (id == leader_node_id(t->with->leader))
         return err_set(e, TX_EREFUSED, "node %" PRIu64 " leads the group already", id);
     if (!n->voter || !group_alive(g, n))
@@ -275,7 +277,7 @@ static int may_transfer(const struct admin_task *t, uint64_t id, struct tx_error
 int admin_node_transfer(struct admin_task *t, struct tx_error *e)
 {
     uint64_t id = admin_task_number(t, "node", 0);
-    int rc = may_transfer(t, id, e);
+    int rc = check_node_transfer(t, id, e);
 
     if (rc != TX_OK)
         return rc;

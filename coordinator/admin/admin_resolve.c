@@ -8,27 +8,23 @@
 #include "coordinator/admin/admin_task.h"
 #include "coordinator/ledger/locks/lock_table.h"
 
-static const char *asked_string(const struct admin_task *t, const char *name)
-{
-    return cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, name));
-}
-
 static void audit_label(void *arg, const struct leader_transaction *transaction)
 {
     if (transaction->label != NULL)
-        admin_act_tell(arg, "transaction_name", transaction->label);
+        admin_audit_add(arg, "transaction_name", transaction->label);
 }
 
-/* resolve: {id, verdict: "commit" | "abort"} -> id, asked, verdict (the decision that stands now) */
+/* resolve: {id, verdict: "commit" | "abort"} -> id, asked, verdict (the decision in the log) */
 
-static void on_resolved(void *arg, int rc, enum verdict stands)
+static void on_resolved(void *arg, int rc, enum verdict decision)
 {
     struct admin_task *t = arg;
 
     if (rc == TX_OK) {
-        cJSON_AddStringToObject(t->answer, "verdict", verdict_name(stands));
-        if (strcmp(asked_string(t, "asked"), verdict_name(stands)) != 0)
-            err_set(&t->error, TX_EREFUSED, "it was decided meanwhile, and %s stands", verdict_name(stands));
+        cJSON_AddStringToObject(t->answer, "verdict", verdict_name(decision));
+        if (strcmp(json_text(t->answer, "asked"), verdict_name(decision)) != 0)
+            err_set(&t->error, TX_EREFUSED, "it was decided meanwhile, and the decision is %s",
+                    verdict_name(decision));
     }
     admin_act_end(t, rc);
 }
@@ -55,13 +51,13 @@ int admin_resolve(struct admin_task *t, struct tx_error *e)
     if (rc == TX_OK)
         rc = admin_task_string(t, "verdict", &text, e);
     if (rc == TX_OK) {
-        admin_act_tell(t, "verdict", text);
+        admin_audit_add(t, "verdict", text);
         rc = parse_verdict(text, &verdict, e);
     }
     if (rc != TX_OK)
         return rc;
     txid_format(&id, id_text);
-    rc = admin_act_note(t, "resolve", "id", id_text, e);
+    rc = admin_act_describe(t, "resolve", "id", id_text, e);
     if (rc != TX_OK || cJSON_AddStringToObject(t->answer, "asked", text) == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
     (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
@@ -70,12 +66,6 @@ int admin_resolve(struct admin_task *t, struct tx_error *e)
 }
 
 /* forget: {id} -> id */
-
-static void on_done(void *arg, int rc, enum verdict stands)
-{
-    (void)stands;
-    admin_act_end(arg, rc);
-}
 
 int admin_forget(struct admin_task *t, struct tx_error *e)
 {
@@ -86,14 +76,14 @@ int admin_forget(struct admin_task *t, struct tx_error *e)
     if (rc != TX_OK)
         return rc;
     txid_format(&id, id_text);
-    rc = admin_act_note(t, "forget", "id", id_text, e);
+    rc = admin_act_describe(t, "forget", "id", id_text, e);
     if (rc != TX_OK)
         return rc;
     (void)leader_show(t->with->leader, t->now, t->wall, &id, audit_label, t);
-    return admin_act_begin(t, leader_forget(t->with->leader, t->now, t->wall, &id, on_done, t, e));
+    return admin_act_begin(t, leader_forget(t->with->leader, t->now, t->wall, &id, admin_act_done, t, e));
 }
 
-/* locks: {name, limit, after} -> locks: owners and waiters, by lock. A row's key is its position. */
+/* locks: {name, limit, after} -> locks: owners and waiters, by lock. Pages continue by row number. */
 
 static void add_locker(cJSON *o, const struct ledger *l, const struct locker *k)
 {
@@ -140,8 +130,8 @@ static void add_claims(const struct admin_task *t, struct claim_rows *rows, cons
 
 int admin_locks(struct admin_task *t, struct tx_error *e)
 {
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "name"));
-    const char *after = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"));
+    const char *name = json_string(t->question, "name");
+    const char *after = json_string(t->question, "after");
     const struct lock_table *table = ledger_locks(leader_ledger(t->with->leader));
     const struct named_lock *lock = name != NULL ? lock_table_find(table, name) : table->locks;
     struct claim_rows rows = {.after = after != NULL ? strtoull(after, NULL, 10) : 0};
@@ -164,10 +154,11 @@ int admin_unlock(struct admin_task *t, struct tx_error *e)
     int rc = admin_task_string(t, "name", &name, e);
 
     if (rc == TX_OK)
-        rc = admin_act_note(t, "unlock", "name", name, e);
+        rc = admin_act_describe(t, "unlock", "name", name, e);
     if (rc != TX_OK)
         return rc;
     snprintf(text, sizeof text, "%" PRIu64, token);
-    admin_act_tell(t, "token", text);
-    return admin_act_begin(t, leader_break_lock(t->with->leader, t->now, t->wall, name, token, on_done, t, e));
+    admin_audit_add(t, "token", text);
+    return admin_act_begin(
+        t, leader_break_lock(t->with->leader, t->now, t->wall, name, token, admin_act_done, t, e));
 }

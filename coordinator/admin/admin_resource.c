@@ -1,4 +1,4 @@
-/* admin_resource: the verbs on resources: the list, and the registry (add, alter, remove, test). */
+/* admin_resource: the verbs that list, add, alter, remove and test resources. */
 #include <ctype.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -54,7 +54,7 @@ static cJSON *resource_json(const struct leader_resource *r, uint64_t wall)
     return o;
 }
 
-static bool add_resource(void *arg, const struct leader_resource *r)
+static bool collect_resource_item(void *arg, const struct leader_resource *r)
 {
     struct resource_items *all = arg;
     cJSON **more;
@@ -73,31 +73,23 @@ static bool add_resource(void *arg, const struct leader_resource *r)
     return true;
 }
 
-static const char *resource_name(const cJSON *item)
-{
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(item, "resource"));
-
-    return name == NULL ? "" : name;
-}
-
 static int compare_resources(const void *a, const void *b)
 {
-    return strcmp(resource_name(*(cJSON *const *)a), resource_name(*(cJSON *const *)b));
+    return strcmp(json_text(*(cJSON *const *)a, "resource"), json_text(*(cJSON *const *)b, "resource"));
 }
 
 int admin_resources(struct admin_task *t, struct tx_error *e)
 {
-    struct resource_items all = {
-        .wall = t->wall, .after = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"))};
+    struct resource_items all = {.wall = t->wall, .after = json_string(t->question, "after")};
     struct admin_list list;
     char key[NAME_LIMIT + 1];
 
-    leader_each_resource(t->with->leader, t->now, add_resource, &all);
+    leader_each_resource(t->with->leader, t->now, collect_resource_item, &all);
     if (all.n > 0)
         qsort(all.items, all.n, sizeof *all.items, compare_resources);
     admin_list_init(&list, t);
     for (size_t i = 0; i < all.n; i++) {
-        snprintf(key, sizeof key, "%s", resource_name(all.items[i]));
+        snprintf(key, sizeof key, "%s", json_text(all.items[i], "resource"));
         (void)admin_list_add(&list, all.items[i], key);
     }
     free(all.items);
@@ -110,9 +102,10 @@ int admin_resources(struct admin_task *t, struct tx_error *e)
 
 static int check_name(const char *name, const char *what, struct tx_error *e)
 {
-    return wire_name_valid(name) ? TX_OK
-                                 : err_set(e, TX_EINVAL, "«%.80s» is no %s; 1 to %d of a-z A-Z 0-9 _ . -", name,
-                                           what, NAME_LIMIT);
+    return wire_name_valid(name)
+               ? TX_OK
+               : err_set(e, TX_EINVAL, "«%.80s» is not a valid %s; use 1 to %d of a-z A-Z 0-9 _ . -", name,
+                         what, NAME_LIMIT);
 }
 
 static int check_settings(const char *settings, struct tx_error *e)
@@ -133,16 +126,15 @@ static int check_settings(const char *settings, struct tx_error *e)
 }
 
 /* Checks in the ledger whether this operator's change took effect, or another operator was faster. */
-static void on_declared(void *arg, int rc, enum verdict stands)
+static void on_declared(void *arg, int rc, enum verdict decision)
 {
     struct admin_task *t = arg;
-    const char *name = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "resource"));
-    const char *settings = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "settings"));
-    const char *kind =
-        cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->answer, "kind")); /* to add only */
+    const char *name = json_string(t->answer, "resource");
+    const char *settings = json_string(t->answer, "settings");
+    const char *kind = json_string(t->answer, "kind"); /* NULL for alter_resource */
     const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), name);
 
-    (void)stands;
+    (void)decision;
     if (rc == TX_OK &&
         (r == NULL || strcmp(r->settings, settings) != 0 || (kind != NULL && strcmp(r->kind, kind) != 0)))
         err_set(&t->error, TX_EREFUSED, "somebody else changed it meanwhile; see txadmin resource list");
@@ -160,32 +152,30 @@ static void warn_local(struct admin_task *t, const char *name)
 
     if (agent == NULL)
         return;
-    snprintf(
-        text, sizeof text,
-        "agent %s serves it by its own configuration, which counts until the agent is started with --serve %s "
-        "in the place of --resource.%s",
-        agent, name, name);
+    snprintf(text, sizeof text,
+             "agent %s serves it by its own configuration, which applies until the agent is started with "
+             "--serve %s instead of --resource.%s",
+             agent, name, name);
     cJSON_AddStringToObject(t->answer, "note", text);
 }
 
 static int declare(struct admin_task *t, const char *verb, struct leader_declaration *d, struct tx_error *e)
 {
-    const cJSON *settings = cJSON_GetObjectItemCaseSensitive(t->question, "settings");
     int rc = admin_task_string(t, "name", &d->name, e);
 
-    d->settings = cJSON_IsString(settings) ? settings->valuestring : "";
+    d->settings = json_text(t->question, "settings");
     if (rc == TX_OK)
         rc = check_name(d->name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_note(t, verb, "resource", d->name, e);
+        rc = admin_act_describe(t, verb, "resource", d->name, e);
     if (rc != TX_OK)
         return rc;
     rc = check_settings(d->settings, e);
     if (rc != TX_OK)
         return rc;
     if (d->kind != NULL)
-        admin_act_tell(t, "kind", d->kind);
-    admin_act_tell(t, "settings", d->settings);
+        admin_audit_add(t, "kind", d->kind);
+    admin_audit_add(t, "settings", d->settings);
     return cJSON_AddStringToObject(t->answer, "settings", d->settings) != NULL
                ? TX_OK
                : err_set(e, TX_ENOMEM, "no memory for the answer");
@@ -241,7 +231,7 @@ int admin_add_resource(struct admin_task *t, struct tx_error *e)
     int rc = admin_task_string(t, "kind", &d.kind, e);
 
     if (rc == TX_OK)
-        rc = check_name(d.kind, "kind of resources", e);
+        rc = check_name(d.kind, "kind of resource", e);
     if (rc == TX_OK)
         rc = declare(t, "add_resource", &d, e);
     if (rc == TX_OK && is_service(d.kind) && *d.settings != '\0')
@@ -275,12 +265,6 @@ int admin_alter_resource(struct admin_task *t, struct tx_error *e)
 
 /* remove_resource: {name} -> resource */
 
-static void on_removed(void *arg, int rc, enum verdict stands)
-{
-    (void)stands;
-    admin_act_end(arg, rc);
-}
-
 int admin_remove_resource(struct admin_task *t, struct tx_error *e)
 {
     const char *name;
@@ -289,10 +273,11 @@ int admin_remove_resource(struct admin_task *t, struct tx_error *e)
     if (rc == TX_OK)
         rc = check_name(name, "name for a resource", e);
     if (rc == TX_OK)
-        rc = admin_act_note(t, "remove_resource", "resource", name, e);
+        rc = admin_act_describe(t, "remove_resource", "resource", name, e);
     if (rc != TX_OK)
         return rc;
-    return admin_act_begin(t, leader_remove_resource(t->with->leader, t->now, t->wall, name, on_removed, t, e));
+    return admin_act_begin(
+        t, leader_remove_resource(t->with->leader, t->now, t->wall, name, admin_act_done, t, e));
 }
 
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |
@@ -328,21 +313,21 @@ static void test_finish(struct admin_task *t)
     const cJSON *agent, *check;
     uint64_t failed = 0;
 
-    cJSON_ArrayForEach(agent, cJSON_GetObjectItemCaseSensitive(t->answer, "agents"))
+    cJSON_ArrayForEach(agent, json_member(t->answer, "agents"))
     {
-        const cJSON *tested = cJSON_GetObjectItemCaseSensitive(agent, "tested");
-        const cJSON *checks = cJSON_GetObjectItemCaseSensitive(tested, "checks");
+        const cJSON *tested = json_member(agent, "tested");
+        const cJSON *checks = json_member(tested, "checks");
 
         failed += cJSON_GetArraySize(checks) == 0;
         cJSON_ArrayForEach(check, checks)
         {
-            failed += !cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(check, "ok"));
+            failed += !json_is_true(check, "ok");
         }
     }
     json_add_number(t->answer, "failed", failed);
 }
 
-static int test_nobody(const struct admin_task *t, const char *name, struct tx_error *e)
+static int explain_missing_agent(const struct admin_task *t, const char *name, struct tx_error *e)
 {
     const struct ledger_resource *r = ledger_get_resource(leader_ledger(t->with->leader), name);
 
@@ -368,7 +353,7 @@ int admin_test_resource(struct admin_task *t, struct tx_error *e)
     w.agents = cJSON_AddArrayToObject(t->answer, "agents");
     leader_each_agent(t->with->leader, t->now, w.name, test_agent, &w);
     if (w.rc == TX_OK && cJSON_GetArraySize(w.agents) == 0)
-        return test_nobody(t, w.name, e);
+        return explain_missing_agent(t, w.name, e);
     t->finish = test_finish;
     return w.rc;
 }

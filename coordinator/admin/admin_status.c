@@ -40,7 +40,6 @@ static void add_log(cJSON *answer, const struct replog_status *log)
     json_add_number(o, "bytes", log->log_bytes);
 }
 
-/* Traffic between the nodes. */
 static void add_traffic(struct admin_task *t)
 {
     cJSON *o = cJSON_AddObjectToObject(t->answer, "peers");
@@ -111,7 +110,7 @@ static bool sum_resource(void *arg, const struct leader_resource *r)
 void admin_sum_recovery(struct admin_recovery *sum, const struct leader_resource *r)
 {
     uint64_t remaining = r->found > r->resolved ? r->found - r->resolved : 0;
-    uint64_t left_ms = remaining == 0 ? 0 : r->rate == 0 ? NO_END : remaining * 1000 / r->rate;
+    uint64_t left_ms = remaining == 0 ? 0 : r->rate == 0 ? UNKNOWN_TIME_LEFT : remaining * 1000 / r->rate;
 
     sum->found += r->found;
     sum->resolved += r->resolved;
@@ -133,7 +132,7 @@ void admin_add_recovery(cJSON *to, const struct admin_recovery *r)
     json_add_number(o, "resolved", r->resolved);
     json_add_number(o, "remaining", r->remaining);
     json_add_number(o, "rate", r->rate);
-    if (r->left_ms != NO_END)
+    if (r->left_ms != UNKNOWN_TIME_LEFT)
         json_add_number(o, "left_ms", r->left_ms);
 }
 
@@ -209,7 +208,7 @@ static bool add_session(void *arg, const struct session *s)
 int admin_sessions(struct admin_task *t, struct tx_error *e)
 {
     struct session_walk walk = {.task = t};
-    const char *after = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"));
+    const char *after = json_string(t->question, "after");
 
     walk.after = after == NULL ? 0 : strtoull(after, NULL, 10);
     admin_list_init(&walk.list, t);

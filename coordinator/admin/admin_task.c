@@ -1,4 +1,4 @@
-/* admin_task: see admin_task.h. From the arrival of a question to its answer. */
+/* admin_task: creates tasks, reads their questions, audits them and sends their answers. See admin_task.h. */
 #include "coordinator/admin/admin_task.h"
 
 #include <stdio.h>
@@ -95,7 +95,7 @@ void admin_task_free(struct admin_task *t)
     a->n_tasks--;
     awaited_free(t->awaited);
     cJSON_Delete(t->answer);
-    cJSON_Delete(t->noted);
+    cJSON_Delete(t->audit_pairs);
     free(t);
 }
 
@@ -121,19 +121,19 @@ void admin_task_release(struct admin_task *t)
     if (t->finish != NULL)
         t->finish(t);
     if (admin_task_is_act(t) && (!t->quiet || t->error.code != TX_OK))
-        admin_act_audit(t, outcome_of(t->error.code));
+        admin_audit_write(t, outcome_of(t->error.code));
     task_answer(t);
     admin_task_free(t);
 }
 
 /* The audit */
 
-void admin_act_tell(struct admin_task *t, const char *name, const char *value)
+void admin_audit_add(struct admin_task *t, const char *name, const char *value)
 {
-    cJSON_AddStringToObject(t->noted, name, value);
+    cJSON_AddStringToObject(t->audit_pairs, name, value);
 }
 
-void admin_act_audit(const struct admin_task *t, enum audit_outcome outcome)
+void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome)
 {
     struct audit_entry entry = {.name = t->asker.known ? t->asker.name : NULL,
                                 .key = t->asker.known ? t->asker.key : NULL,
@@ -143,7 +143,7 @@ void admin_act_audit(const struct admin_task *t, enum audit_outcome outcome)
     const cJSON *note;
     size_t n = 0;
 
-    cJSON_ArrayForEach(note, t->noted)
+    cJSON_ArrayForEach(note, t->audit_pairs)
     {
         if (strcmp(note->string, "what") == 0)
             entry.what = note->valuestring;
@@ -155,20 +155,15 @@ void admin_act_audit(const struct admin_task *t, enum audit_outcome outcome)
 
 /* The question */
 
-struct admin_backup *admin_task_backup(const struct admin_task *t)
-{
-    return &t->admin->backup;
-}
-
 int admin_task_string(const struct admin_task *t, const char *name, const char **out, struct tx_error *e)
 {
-    *out = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, name));
+    *out = json_string(t->question, name);
     return *out != NULL ? TX_OK : err_set(e, TX_EINVAL, "the question lacks «%s»", name);
 }
 
 uint64_t admin_task_number(const struct admin_task *t, const char *name, uint64_t missing)
 {
-    return json_number(cJSON_GetObjectItemCaseSensitive(t->question, name), missing);
+    return json_number(json_member(t->question, name), missing);
 }
 
 int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *e)
@@ -183,8 +178,8 @@ int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *
 
 /* Changes */
 
-int admin_act_note(struct admin_task *t, const char *verb, const char *name, const char *value,
-                   struct tx_error *e)
+int admin_act_describe(struct admin_task *t, const char *verb, const char *name, const char *value,
+                       struct tx_error *e)
 {
     return cJSON_AddStringToObject(t->answer, "verb", verb) != NULL &&
                    cJSON_AddStringToObject(t->answer, name, value) != NULL
@@ -202,8 +197,16 @@ int admin_act_begin(struct admin_task *t, int rc)
 void admin_act_end(struct admin_task *t, int rc)
 {
     if (rc != TX_OK && t->error.code == TX_OK)
-        err_set(&t->error, rc, "%s: leadership changed meanwhile; look, and ask again", tx_strerror(rc));
+        err_set(&t->error, rc,
+                "%s: leadership changed meanwhile; check whether the change took effect before you repeat it",
+                tx_strerror(rc));
     admin_task_release(t);
+}
+
+void admin_act_done(void *task, int rc, enum verdict decision)
+{
+    (void)decision;
+    admin_act_end(task, rc);
 }
 
 /* The group */
@@ -214,21 +217,18 @@ const char *admin_outside(const struct replog *r, const char **remedy)
 
     replog_status(r, &log);
     if (replog_group(r) == 0) {
-        *remedy = "begin a group with it (txadmin node init), or add it to an existing group (txadmin "
-                  "node add)";
+        *remedy =
+            "create a group with it (txadmin node init), or add it to an existing group (txadmin node add)";
         return "this node belongs to no group yet";
     }
     *remedy = "stop it; ask the other nodes";
-    return log.removed ? "this node is no member of its group any more" : NULL;
+    return log.removed ? "this node is no longer a member of its group" : NULL;
 }
 
 const char *admin_group_warning(const struct group *g)
 {
-    size_t n, alive = 0, voters = group_voters(g);
-    const struct group_node *nodes = group_nodes(g, &n);
+    size_t alive = group_voters_alive(g), voters = group_voters(g);
 
-    for (size_t i = 0; i < n; i++)
-        alive += nodes[i].voter && group_alive(g, &nodes[i]);
     if (alive <= voters / 2 && voters > 0)
         return "no majority: nothing can be committed until more of its nodes are up";
     if (voters > 1 && alive == voters / 2 + 1 && alive < voters)

@@ -14,8 +14,8 @@
 #include "coordinator/admin/admin.h"
 #include "libtx/shared/util/json.h"
 
-/* An answer has room for MESSAGE_LIMIT / 2 bytes. A list, or the answers of agents, may take this much of it.
- */
+/* The most bytes that a list, or all agents' answers together, may take. A whole answer must fit into
+ * MESSAGE_LIMIT / 2 bytes. */
 enum { ADMIN_LIST_BYTES = MESSAGE_LIMIT / 2 - 32768 };
 
 struct admin_task;
@@ -34,14 +34,13 @@ typedef int (*admin_run)(struct admin_task *t, struct tx_error *e);
 struct admin_verb {
     const char *name;
     admin_run run;
-    bool by_leader;  /* only the leader can answer */
-    unsigned roles;  /* the caller needs one of them; a verb that an observer may not use is a change, and is
-                        audited */
-    const char *act; /* completes the sentence "may not …" */
+    bool by_leader;      /* only the leader can answer */
+    unsigned roles;      /* the caller needs one of these roles; see also admin_task_is_act() */
+    const char *act;     /* follows "may not" in a denial, as in "may not add a node" */
     const char *subject; /* field of the question that names what a change acts on; NULL: none */
 };
 
-/* The caller as of the question. It is a copy, because the key may be revoked before the answer is sent. */
+/* The identity of the caller. It is a copy, because the key may be revoked before the answer is sent. */
 struct admin_asker {
     bool known; /* false: the node runs with `insecure` and authenticates nobody */
     bool is_operator;
@@ -54,12 +53,12 @@ struct admin_task {
     const struct admin_options *with; /* the parts that verbs read and control */
     const struct admin_verb *verb;
     struct admin_asker asker;
-    cJSON *noted; /* pairs for the audit: "what", and whatever the verb adds */
-    bool quiet;   /* continues a change that is audited already; only an error gets another audit line */
+    cJSON *audit_pairs; /* key=value pairs for this task's audit lines */
+    bool quiet;         /* audit only a failure, because the task continues a change that is already audited */
     struct reply_to from;
     uint64_t now, wall;
     const cJSON *question; /* valid only while the verb runs, then NULL */
-    cJSON *answer;         /* an object that contains "ok" */
+    cJSON *answer;         /* the JSON object to send; it starts as {"ok": true} */
     struct tx_error error; /* if the code is not TX_OK, the answer is this error */
     unsigned holds;
     void (*finish)(struct admin_task *t); /* called just before the answer is sent; may be NULL */
@@ -69,7 +68,7 @@ struct admin_task {
 };
 
 /* A backup that txadmin fetches in pieces. It belongs to struct admin. */
-struct admin_backup {
+struct kept_backup {
     struct buf file;
     uint64_t number, index;
 };
@@ -80,20 +79,19 @@ struct admin {
     struct admin_options with;
     struct admin_task *tasks;
     size_t n_tasks;
-    struct admin_backup backup;
+    struct kept_backup backup;
     struct point *points; /* restore points and snapshots in progress */
     /* Ledgers of restore points that did not fit into their answer. A new one replaces the oldest. */
-    struct admin_backup point_backups[ADMIN_POINT_BACKUPS];
+    struct kept_backup point_backups[ADMIN_POINT_BACKUPS];
     size_t n_point_backups;
 };
 
-struct admin_backup *admin_task_backup(const struct admin_task *t);
-
-/* Adds a question to admin's list, with one hold on it. NULL: out of memory. */
+/* Creates a task with one hold on it. Returns NULL if memory runs out. */
 struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from);
 /* Frees the task without an answer. */
 void admin_task_free(struct admin_task *t);
-/* Whether the verb changes something, so that it must be audited. */
+/* Whether the verb changes something, and must be audited. That applies to every verb that observers may not
+ * use. */
 bool admin_task_is_act(const struct admin_task *t);
 /* Sends an error without a task. `leader` may be NULL. */
 void admin_reply_error(struct admin *a, const struct reply_to *to, int code, const char *text,
@@ -102,13 +100,14 @@ void admin_task_hold(struct admin_task *t);
 /* Removes one hold. The last release sends the answer and frees the task. */
 void admin_task_release(struct admin_task *t);
 
-/* Reads a string of the question, borrowed while the verb runs. TX_EINVAL if it is missing or not a string. */
+/* Reads a string of the question, borrowed while the verb runs. Returns TX_EINVAL if it is missing or not a
+ * string. */
 int admin_task_string(const struct admin_task *t, const char *name, const char **out, struct tx_error *e);
 /* Reads a non-negative number of the question. Returns UINT64_MAX if it is too large, and `missing` if there is
  * none.
  */
 uint64_t admin_task_number(const struct admin_task *t, const char *name, uint64_t missing);
-/* Reads the transaction's id under "id". TX_EINVAL. */
+/* Reads the transaction id in the question's "id". Returns TX_EINVAL if it is missing or malformed. */
 int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *e);
 
 /* A list in an answer, or one page of it. Each item is printed when it is added, so the size of the answer is
@@ -129,7 +128,7 @@ bool admin_list_full(const struct admin_list *list);
  * NULL (out of memory, or the list is full). Returns false if the caller can stop: no further item is needed,
  * not even for the total. */
 bool admin_list_add(struct admin_list *list, cJSON *item, const char *key);
-/* Puts the list into the answer under `name` and releases it. TX_ENOMEM. */
+/* Puts the list into the answer under `name` and releases it. May return TX_ENOMEM. */
 int admin_list_end(struct admin_list *list, cJSON *answer, const char *name, struct tx_error *e);
 
 /* Adds a string, or null if `text` is NULL. */
@@ -137,16 +136,16 @@ void admin_add_text(cJSON *object, const char *name, const char *text);
 
 /* Asks an agent of the resource, and holds the task until it answers. The agent's answer, an object, is added
  * to `into` under `name`; if none comes, the reason is added under "unanswered". `into` must live as long as
- * the task. Always frees `question`. TX_ENOMEM. */
+ * the task. Always frees `question`. May return TX_ENOMEM. */
 struct admin_inquiry {
     const char *resource, *name;
     const char *agent;   /* NULL: the first agent of the resource */
-    unsigned timeout_ms; /* 0: 3 s */
+    unsigned timeout_ms; /* 0 selects the default of 3 seconds */
     cJSON *question, *into;
 };
 int admin_inquire(struct admin_task *t, const struct admin_inquiry *q, struct tx_error *e);
 
-/* The verbs, by file */
+/* The verbs. Each function's definition documents its question and its answer. */
 
 int admin_status(struct admin_task *t, struct tx_error *e);
 const char *admin_session_state(enum session_state s);
@@ -155,13 +154,12 @@ int admin_sessions(struct admin_task *t, struct tx_error *e);
 struct admin_recovery {
     uint64_t found, resolved, remaining;
     uint64_t rate;    /* branches per second, measured recently */
-    uint64_t left_ms; /* until the slowest resource is done; NO_END: a resource makes no progress, or has just
-                         begun */
+    uint64_t left_ms; /* estimate for the slowest resource; UNKNOWN_TIME_LEFT if one has made no progress */
 };
-#define NO_END UINT64_MAX
+#define UNKNOWN_TIME_LEFT UINT64_MAX
 /* Adds the figures of one resource to `sum`, which starts zeroed. */
 void admin_sum_recovery(struct admin_recovery *sum, const struct leader_resource *r);
-/* Adds "recovery"; null if no recovery is running. */
+/* Adds the progress as the member "recovery", which is null if no recovery is running. */
 void admin_add_recovery(cJSON *to, const struct admin_recovery *r);
 
 int admin_transactions(struct admin_task *t, struct tx_error *e);
@@ -176,17 +174,20 @@ int admin_resolve(struct admin_task *t, struct tx_error *e);
 int admin_forget(struct admin_task *t, struct tx_error *e);
 int admin_locks(struct admin_task *t, struct tx_error *e);
 int admin_unlock(struct admin_task *t, struct tx_error *e);
-/* Begins the answer to a change: its verb, and what it acts on. TX_ENOMEM. */
-int admin_act_note(struct admin_task *t, const char *verb, const char *name, const char *value,
-                   struct tx_error *e);
-/* Holds the task if `rc` says that leader has accepted the change. Returns `rc`. */
+/* Starts the answer to a change with the verb and its subject, such as "id". May return TX_ENOMEM. */
+int admin_act_describe(struct admin_task *t, const char *verb, const char *name, const char *value,
+                       struct tx_error *e);
+/* Takes the result of submitting a change to the leader. If it is TX_OK, holds the task until admin_act_end().
+ * Returns `rc`. */
 int admin_act_begin(struct admin_task *t, int rc);
 /* Records how the change ended, and releases the task. */
 void admin_act_end(struct admin_task *t, int rc);
+/* Calls admin_act_end(). It is the leader's callback for a change whose result needs no further check. */
+void admin_act_done(void *task, int rc, enum verdict decision);
 /* Adds a pair to the audit lines of this change. Never pass a secret. */
-void admin_act_tell(struct admin_task *t, const char *name, const char *value);
+void admin_audit_add(struct admin_task *t, const char *name, const char *value);
 /* Writes an audit line about this change. */
-void admin_act_audit(const struct admin_task *t, enum audit_outcome outcome);
+void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome);
 
 int admin_resources(struct admin_task *t, struct tx_error *e);
 int admin_add_resource(struct admin_task *t, struct tx_error *e);
@@ -215,9 +216,10 @@ int admin_node_transfer(struct admin_task *t, struct tx_error *e);
 /* Adds the group's members to the answer, and a warning if something is wrong with the group. */
 void admin_add_nodes(struct admin_task *t);
 
-/* Why this node is not part of any group, and in `remedy` what to do about it. NULL: it is a member. */
+/* Returns why this node belongs to no group, and sets *remedy. Returns NULL if it is a member. */
 const char *admin_outside(const struct replog *r, const char **remedy);
-/* A warning about the group as a whole. NULL: all is well. */
+/* Returns a warning if the group has no majority, is about to lose it, or has an even size. Otherwise returns
+ * NULL. */
 const char *admin_group_warning(const struct group *g);
 
 #endif

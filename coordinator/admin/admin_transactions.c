@@ -51,7 +51,7 @@ static cJSON *transaction_json(const struct leader_transaction *t)
 
 struct walk {
     struct admin_list list;
-    bool all; /* also those that are finished and kept until their client acknowledges the outcome */
+    bool all; /* include finished transactions that their client has not acknowledged */
     bool in_doubt;
     bool left_to_operator;
     uint64_t older_ms;
@@ -99,14 +99,14 @@ static bool add_transaction(void *arg, const struct leader_transaction *t)
 int admin_transactions(struct admin_task *t, struct tx_error *e)
 {
     struct walk w = {
-        .all = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "all")),
-        .in_doubt = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "in_doubt")),
-        .left_to_operator = cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "left_to_operator")),
+        .all = json_is_true(t->question, "all"),
+        .in_doubt = json_is_true(t->question, "in_doubt"),
+        .left_to_operator = json_is_true(t->question, "left_to_operator"),
         .older_ms = admin_task_number(t, "older_ms", 0),
-        .resource = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "resource")),
+        .resource = json_string(t->question, "resource"),
     };
 
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"));
+    const char *text = json_string(t->question, "after");
     struct txid after;
 
     if (text != NULL && !txid_parse(text, &after))
@@ -154,7 +154,7 @@ static cJSON *deadlock_json(const struct admin_task *t, const struct deadlock *k
 
 int admin_deadlocks(struct admin_task *t, struct tx_error *e)
 {
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(t->question, "after"));
+    const char *text = json_string(t->question, "after");
     uint64_t after = text != NULL ? strtoull(text, NULL, 10) : UINT64_MAX;
     struct admin_list list;
     char key[24];
@@ -184,7 +184,7 @@ static int nothing_known(enum ledger_status status, struct tx_error *e)
     switch (status) {
     case STATUS_ABORT:
         return err_set(e, TX_ENOTFOUND,
-                       "it was not committed: no decision stands and its session is over, so any branch that "
+                       "it was not committed: it has no decision and its session has ended, so any branch that "
                        "still turns up is rolled back");
     case STATUS_OPEN:
         return err_set(e, TX_ENOTFOUND,
@@ -206,7 +206,7 @@ static int inspect(struct admin_task *t, const struct txid *id, cJSON *branch, s
 {
     char text[TXID_TEXT_SIZE];
     struct admin_inquiry q = {
-        .resource = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(branch, "resource")),
+        .resource = json_string(branch, "resource"),
         .name = "inspection",
         .question = cJSON_CreateObject(),
         .into = branch,
@@ -214,7 +214,7 @@ static int inspect(struct admin_task *t, const struct txid *id, cJSON *branch, s
 
     txid_format(id, text);
     cJSON_AddStringToObject(q.question, "inspect", text);
-    json_add_number(q.question, "branch", json_number(cJSON_GetObjectItemCaseSensitive(branch, "branch"), 0));
+    json_add_number(q.question, "branch", json_number(json_member(branch, "branch"), 0));
     admin_add_text(q.question, "resource", q.resource);
     return admin_inquire(t, &q, e);
 }
@@ -232,9 +232,9 @@ int admin_show(struct admin_task *t, struct tx_error *e)
         return nothing_known(ledger_outcome(leader_ledger(leader), &id), e);
     cJSON_AddItemToObject(t->answer, "transaction", transaction);
     rc = admin_advise(t, transaction, e);
-    if (cJSON_IsTrue(cJSON_GetObjectItemCaseSensitive(t->question, "brief")))
+    if (json_is_true(t->question, "brief"))
         return rc;
-    cJSON_ArrayForEach(branch, cJSON_GetObjectItemCaseSensitive(transaction, "branches"))
+    cJSON_ArrayForEach(branch, json_member(transaction, "branches"))
     {
         if (rc == TX_OK)
             rc = inspect(t, &id, branch, e);

@@ -70,4 +70,14 @@ const char *group_remedy(const struct group *g);
  * needed". */
 void group_describe(const struct group *g, char *text, size_t size);
 
+static inline size_t group_voters_alive(const struct group *g)
+{
+    size_t n, alive = 0;
+    const struct group_node *nodes = group_nodes(g, &n);
+
+    for (size_t i = 0; i < n; i++)
+        alive += nodes[i].voter && group_alive(g, &nodes[i]);
+    return alive;
+}
+
 #endif

@@ -18,7 +18,7 @@ struct disk_watch {
     const struct replog *replog;
     uv_timer_t timer;
     uv_work_t work;
-    bool is_measuring; /* a thread owns the fields below */
+    bool is_measuring; /* while this is true, a worker thread owns the fields below */
     uint64_t snapshot_index;
     struct disk_usage measured;
 };

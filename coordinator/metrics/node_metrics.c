@@ -32,17 +32,7 @@ void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t le
 
 /* Readiness */
 
-static bool hears_majority(const struct group *g)
-{
-    size_t n, alive = 0;
-    const struct group_node *nodes = group_nodes(g, &n);
-
-    for (size_t i = 0; i < n; i++)
-        alive += nodes[i].voter && group_alive(g, &nodes[i]);
-    return alive > group_voters(g) / 2;
-}
-
-/* NULL: the node is ready. */
+/* Returns the reason that /readyz reports, or NULL if the node is ready. */
 static const char *node_why_unready(const struct node_metrics_options *with)
 {
     struct replog_status log;
@@ -52,7 +42,7 @@ static const char *node_why_unready(const struct node_metrics_options *with)
         return with->hindrance();
     if (log.removed || group_find(with->group, log.node_id) == NULL)
         return "This node is not a member of a group. See txadmin help node.\n";
-    if (!hears_majority(with->group))
+    if (group_voters_alive(with->group) <= group_voters(with->group) / 2)
         return "This node does not hear a majority of its group. Run txadmin doctor.\n";
     return leader_node_id(with->leader) == 0 ? "This node knows no leader. Run txadmin doctor.\n" : NULL;
 }
@@ -166,7 +156,8 @@ static void scrape_ledger(struct scrape *s, const struct ledger *l)
                   "Transactions that wait for txadmin forget.");
 }
 
-/* Resources. The format requires all samples of a metric in a row, so each metric walks through them anew. */
+/* Prometheus requires all samples of a metric to be adjacent, so each metric makes its own pass over the
+ * resources. */
 
 struct resource_column {
     struct scrape *scrape;
@@ -174,7 +165,7 @@ struct resource_column {
     bool has_more; /* there is a metric after this one */
 };
 
-/* The last scan of a resource that is down says nothing about the present. */
+/* Returns NAN for a resource that is down, because its last scan is out of date. */
 static double if_up(const struct leader_resource *r, double value)
 {
     return r->up ? value : NAN;

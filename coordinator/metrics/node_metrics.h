@@ -10,18 +10,18 @@
 
 enum { METRICS_PROPOSAL_LIMIT = 4096 /* log entries that are timed at once */ };
 
-/* Borrowed as long as the endpoint is open. */
+/* All pointers are borrowed while the HTTP endpoint is open. */
 struct node_metrics_options {
     uv_loop_t *loop;
     struct leader *leader;
     const struct replog *replog;
     const struct group *group;
     const char *data_dir;
-    /* Why the process itself takes no requests, as a line of text; NULL: it takes them. */
+    /* Returns why the process accepts no requests, as a line of text, or NULL if it accepts them. */
     const char *(*hindrance)(void);
 };
 
-/* All zero at first. It must exist until the loop has ended. */
+/* The caller zeroes this struct, and keeps it until the event loop has ended. */
 struct node_metrics {
     struct node_metrics_options with;
     int64_t started_s;
@@ -34,7 +34,8 @@ struct node_metrics {
 void node_metrics_start(struct node_metrics *m, struct http *http, const struct node_metrics_options *options);
 void node_metrics_stop(struct node_metrics *m);
 
-/* Events of the log. They need no node_metrics_start(). Tickets are the leader's, which rise by one. */
+/* These record events of the log, and also work without node_metrics_start(). A ticket is the leader's
+ * consecutive number for a proposal. */
 void node_metrics_note_proposal(struct node_metrics *m, uint64_t ticket);
 void node_metrics_note_commit(struct node_metrics *m, uint64_t ticket);
 void node_metrics_note_leader(struct node_metrics *m, uint64_t term, uint64_t leader_id);

@@ -5,7 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-/* Beyond the last bucket there is no bound but the sum of all durations. */
+/* Returns the 99th percentile between two readings. If it lies above the last bucket, returns the sum of all
+ * durations, which is the only known upper bound. */
 static uint64_t history_p99_us(const struct histogram *before, const struct histogram *after)
 {
     uint64_t seen = 0;

@@ -1,5 +1,5 @@
 /* history: throughput and latency of the last ten minutes. The node keeps them, so that the status page also
- * shows what happened before somebody opened it. Pure. */
+ * shows what happened before somebody opened it. This module does no I/O. */
 #ifndef ASSENT_HISTORY_H
 #define ASSENT_HISTORY_H
 
@@ -22,13 +22,14 @@ struct history_reading {
 /* The difference between two readings. */
 struct history_step {
     uint64_t at_ms, span_ms, commits, aborts;
-    uint64_t mean_us, p99_us; /* of appends; 0: there was none. p99_us is rounded up to a bucket's bound */
+    uint64_t mean_us,
+        p99_us; /* latency of log appends, or 0 without any; p99_us is a histogram bucket's bound */
 };
 
-/* All zero is an empty one. */
+/* A ring of the latest steps. A zeroed struct is an empty history. */
 struct history {
     struct history_reading last;
-    uint64_t n; /* steps ever added */
+    uint64_t n; /* number of steps added so far, including overwritten ones */
     struct history_step steps[HISTORY_LIMIT];
 };
 

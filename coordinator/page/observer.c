@@ -9,8 +9,8 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
-/* A list of 100,000 transactions is expensive. So an answer is shared for a multiple of the time that it took
- * on the loop, within these bounds. */
+/* A list of 100,000 transactions is expensive. So an answer is cached for SHARE_FACTOR times as long as it kept
+ * the event loop busy, within these bounds. */
 enum { SHARE_FACTOR = 100, SHARE_MIN_MS = 1000, SHARE_MAX_MS = 20000 };
 
 static void observer_send(const struct observer *o, uint64_t ticket, const char *json)
@@ -71,8 +71,8 @@ void observer_release(struct observer *o)
         free(o->answers[i].json);
 }
 
-/* Returns the question's place. A new question replaces the answer that expires first. NULL: all are awaited.
- */
+/* Returns the question's cache slot. A new question replaces the answer that expires first. Returns NULL if
+ * every slot has requests waiting. */
 static struct observer_answer *observer_place(struct observer *o, const char *question)
 {
     struct observer_answer *spare = NULL;

@@ -36,9 +36,10 @@ struct page {
     uint64_t leader_index; /* the end of the leader's log at the last reading; 0: not known */
 };
 
-/* The file */
+/* Serving the page */
 
-/* Allows the page's own script, by its hash, and forbids that script to turn any text into HTML. */
+/* Builds the Content-Security-Policy. It allows the page's own script, by its hash, and forbids that script to
+ * turn any text into HTML. */
 static void page_make_policy(struct page *p)
 {
     const char *script = strstr(page_text, SCRIPT_BEGIN) + strlen(SCRIPT_BEGIN);
@@ -68,7 +69,8 @@ static void page_serve_file(void *arg, const struct http_request *request)
 
 /* The history */
 
-/* A follower is current if it has applied what the leader had one step ago. */
+/* Adds the node's counters to the history. A follower counts as up to date if it has applied all entries that
+ * the leader had at the previous reading. */
 static void page_take_reading(uv_timer_t *timer)
 {
     struct page *p = timer->data;
@@ -108,9 +110,10 @@ static void page_serve_history(const struct page *p, const struct http_request *
     buf_release(&json);
 }
 
-/* Questions to admin. No text of a request gets into one, except a valid transaction id. */
+/* Serving /api/. The questions are fixed texts; only a validated transaction id is copied from the HTTP
+ * request. */
 
-/* Healthy commits end within a second, and would only make the list jump. */
+/* Leaves out transactions younger than a second, because healthy commits would make the list flicker. */
 #define LIST_TRANSACTIONS "\"verb\":\"transactions\",\"older_ms\":1000,\"limit\":100"
 
 static const char *page_question(const char *path)

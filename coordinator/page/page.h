@@ -16,13 +16,13 @@ struct page_options {
     struct admin_options admin;
     const struct histogram *appends; /* how long log entries took to commit */
     uint64_t (*wall_ms)(void);
-    /* Why the node takes no requests, as a line of text; NULL: it takes them. */
+    /* Returns why the node accepts no requests, as a line of text, or NULL if it accepts them. */
     const char *(*hindrance)(void);
 };
 
-/* Adds the routes and begins the history. TX_ENOMEM. */
+/* Adds the HTTP routes and starts recording the history. May return TX_ENOMEM. */
 int page_open(struct page **out, const struct page_options *options, struct tx_error *e);
-/* Call it together with http_close(). Accepts NULL. */
+/* Stops recording and answering. Call it together with http_close(). Accepts NULL. */
 void page_stop(struct page *p);
 /* Call it after the loop has ended and the leader is freed. Accepts NULL. */
 void page_free(struct page *p);

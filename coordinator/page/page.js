@@ -4,17 +4,17 @@
 const REFRESH_MS = 2000;
 const PATIENCE_MS = 5000; // longer than the node waits for an agent
 const PLOT_MS = 600000;
-const INSPECTIONS = 10; // per refresh; each costs a query in every database of the transaction
-const REINSPECT_MS = 10000; // for a transaction whose detail is closed
-const LOCK_LIMIT = 100; // an agent lists no more for a branch
+const INSPECTIONS = 10; // most transactions to inspect per refresh; each costs a query in every database of the transaction
+const REINSPECT_MS = 10000; // pause between two inspections of a collapsed transaction
+const LOCK_LIMIT = 100; // most locks that an agent lists for one branch
 const BLOCKED_LIMIT = 50;
 
 const state = {
   data: null, // the last complete answers
-  heard: null, // when they came
+  heard: null, // when the last answers arrived
   failure: null, // why the last refresh failed
   inspections: new Map(), // by transaction id: {at, transaction}
-  expanded: new Set(), // ids; a transaction leaves the list for a second when it is decided
+  expanded: new Set(), // ids of expanded rows; kept here because a row vanishes briefly when it is decided
   copied: null, // the command that was copied a moment ago
   isPaused: false,
   isInspecting: false,
@@ -80,7 +80,7 @@ function patchChildren(parent, wanted) {
 
 const fill = (id, content) => patchChildren(document.getElementById(id), element('div', {}, content));
 
-// Words
+// Formatting
 
 const figure = (n) => n.toLocaleString('en', { maximumSignificantDigits: 3 });
 const count = (n, one, many = `${one}s`) => `${n.toLocaleString('en')} ${n === 1 ? one : many}`;
@@ -96,7 +96,7 @@ function age(ms) {
 
 // Transactions
 
-// What the agents found in all branches. An agent's answer is passed on unchecked, so a bad one must not stop the page.
+// Collects the locks or blocked sessions of all branches. Agents' answers arrive unchecked, and may be malformed.
 // For a branch whose session has ended, MariaDB reports the locks and waiters of all such branches.
 const findings = (branches, kind) => branches.flatMap(({ resource, inspection }) =>
   Array.isArray(inspection?.[kind]) ? inspection[kind].map((item) => ({ ...item, resource, isCertain: inspection.connected !== false })) : []);
@@ -296,7 +296,7 @@ function renderPlots({ status, history }) {
 
 // The whole page
 
-// Returns a tone and a text. The text has no running time, because screen readers announce every change.
+// Returns a tone and a text. The text contains no ticking clock, because screen readers announce every change.
 function summary(transactions) {
   const asOf = state.heard ? ` What you see is from ${state.heard.toLocaleTimeString()}.` : '';
   if (state.isPaused) return ['warn', `Paused.${asOf}`];
@@ -376,7 +376,7 @@ function dueInspections() {
     .sort((a, b) => dueAt(a) - dueAt(b)).slice(0, INSPECTIONS);
 }
 
-// Runs beside the refresh, because an agent may take seconds. After a failure the harm shows as not known.
+// Runs beside the refresh, because an agent may take seconds. If it fails, the locks show as not known.
 async function inspect() {
   state.isInspecting = true;
   for (const id of state.inspections.keys()) {

@@ -14,16 +14,16 @@
 
 enum {
     POINT_RESOURCE_LIMIT = 128,
-    POINT_ANSWER_LIMIT = 2048, /* bytes from one agent */
-    POINT_STEP_MS = 3000,      /* for a step outside of the hold */
+    POINT_ANSWER_LIMIT = 2048, /* longest answer of one agent, in bytes */
+    POINT_STEP_MS = 3000,      /* timeout of a step during which commits are not held */
 };
 
-/* A resource that takes part. */
+/* A resource that takes part in the attempt. */
 struct point_member {
     struct point *point;
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
-    char problem[TEXT_LIMIT + 1]; /* "": none */
-    bool is_asked;                /* its answer is outstanding */
+    char problem[TEXT_LIMIT + 1]; /* why this resource has failed; empty if it has not */
+    bool is_asked;                /* the agent has been asked and has not answered yet */
     cJSON *answer;
 };
 
@@ -35,7 +35,7 @@ struct point {
     enum point_step step;
     bool is_partial; /* a resource is left out */
     unsigned limit_ms;
-    uint64_t hold; /* 0: none */
+    uint64_t hold; /* id of the hold that pauses commits; 0 if there is none */
     uint64_t begun_ms, pause_ms, index;
     struct buf ledger;
     struct tx_error error;
@@ -45,16 +45,10 @@ struct point {
 
 static void point_advance(struct point *p);
 
-static const char *member_text(const cJSON *o, const char *name)
-{
-    const char *text = cJSON_GetStringValue(cJSON_GetObjectItemCaseSensitive(o, name));
-
-    return text != NULL ? text : "";
-}
-
 /* Failures */
 
-/* Commits go on at once. The attempt ends when no answer is outstanding. */
+/* Records the first error and lets commits resume at once. The attempt ends when no agent's answer is
+ * outstanding. */
 static void point_fail(struct point *p, int code, const char *why)
 {
     if (p->error.code == TX_OK)
@@ -95,7 +89,8 @@ static void member_late(struct point_member *m)
 
 /* One step in all resources */
 
-/* ◆ Each leader counts its questions from 1, so only the target shows that an answer is not an older one. */
+/* ◆ Each leader numbers its questions from 1, so a late answer to an earlier leader can match this question's
+ * number. Comparing the target rejects such an answer. */
 static void member_answered(void *arg, const char *json)
 {
     struct point_member *m = arg;
@@ -104,14 +99,14 @@ static void member_answered(void *arg, const char *json)
     m->is_asked = false;
     cJSON_Delete(m->answer);
     m->answer = json != NULL && strlen(json) <= POINT_ANSWER_LIMIT ? json_parse(json) : NULL;
-    error = member_text(m->answer, "error");
+    error = json_text(m->answer, "error");
     if (json == NULL)
         member_late(m);
     else if (strcmp(error, "the agent does not understand the question") == 0)
         member_fail(m, TX_EREFUSED, "its agent is too old; upgrade it");
     else if (*error != '\0')
         member_fail(m, TX_EREFUSED, error);
-    else if (strcmp(member_text(m->answer, "target"), m->point->target) != 0)
+    else if (strcmp(json_text(m->answer, "target"), m->point->target) != 0)
         member_fail(m, TX_EPROTO, "the agent's answer is too long, or belongs to another question");
     point_advance(m->point);
 }
@@ -144,7 +139,7 @@ static void point_ask_all(struct point *p, enum point_step step)
     }
 }
 
-/* The end */
+/* Ending an attempt */
 
 static void point_free(struct point **list, struct point *p)
 {
@@ -190,7 +185,7 @@ static void point_add_results(const struct point *p)
         cJSON_AddStringToObject(o, "agent", m->agent);
         for (size_t i = 0; i < sizeof fields / sizeof *fields; i++) {
             if (cJSON_HasObjectItem(m->answer, fields[i]))
-                cJSON_AddStringToObject(o, fields[i], member_text(m->answer, fields[i]));
+                cJSON_AddStringToObject(o, fields[i], json_text(m->answer, fields[i]));
         }
     }
 }
@@ -215,8 +210,8 @@ static void point_give_up(struct point *p)
     }
 }
 
-/* ◆ The sessions are counted now, after all marks: one that opened during the hold may have prepared a branch
- * before them. */
+/* ◆ Reads the next session number only now, after all databases are marked. A session that opened during the
+ * hold may have prepared a branch before the marks. */
 static void point_make_backup(struct point *p, struct buf *file)
 {
     const struct ledger *l = leader_ledger(p->leader);
@@ -251,7 +246,7 @@ static void point_end(struct point *p)
     point_free(p->list, p);
 }
 
-/* The hold */
+/* Holding commits back */
 
 static void point_held(struct point *p)
 {
@@ -314,7 +309,7 @@ static void point_advance(struct point *p)
     }
 }
 
-/* Who takes part */
+/* Choosing the resources */
 
 static struct point_member *member_add(struct point *p, const char *resource, const char *agent)
 {
@@ -361,7 +356,7 @@ static void point_gather(struct point *p, uint64_t now)
     } else {
         cJSON_ArrayForEach(r, cJSON_GetObjectItem(p->request.question, "resources"))
         {
-            (void)member_add(p, member_text(r, "resource"), member_text(r, "agent"));
+            (void)member_add(p, json_text(r, "resource"), json_text(r, "agent"));
         }
     }
     if (p->n == 0)

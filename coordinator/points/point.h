@@ -16,12 +16,13 @@ struct point;
 
 struct point_request {
     /* POINT_CHECK begins a restore point and POINT_RESERVE a snapshot, in all resources except those in the
-     * question's "without". POINT_KEEP and POINT_CLOSE go to the question's "resources", as an answer has them.
-     */
+     * question's "without". POINT_KEEP and POINT_CLOSE go to the question's "resources", which txadmin copies
+     * from an earlier answer. */
     enum point_step step;
-    const char *target;    /* a valid name; borrowed for the call, like the question */
+    const char *target;    /* the attempt's unique name; borrowed during point_begin(), like `question` */
     const cJSON *question; /* "max_pause_ms" limits the hold */
-    /* Gets "target", "pause_ms" and "resources"; after a failure, "problems" with "resource" and "problem". */
+    /* Receives "target", "pause_ms" and "resources". After a failure it receives "problems" instead, a list of
+     * {resource, problem}. */
     cJSON *answer;
     /* Called once, perhaps from inside point_begin(). `backup` is a restore point's ledger; the callee may take
      * its memory. */
@@ -29,9 +30,9 @@ struct point_request {
     void *arg;
 };
 
-/* Adds an attempt to `list` until it is done. */
+/* Starts an attempt. It stays in `list` until it calls request->done. */
 void point_begin(struct point **list, struct leader *d, uint64_t now, const struct point_request *request);
-/* Frees all attempts without calling them back. The leader must be gone. */
+/* Frees all attempts without calling them back. Free the leader first. */
 void point_free_all(struct point **list);
 
 #endif

@@ -148,7 +148,7 @@ static void test_waiting_for_all(void **state)
     world_process_start(kit.node[dead], NULL);
     kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait"), 0, "leader");
     assert_int_not_equal(world_group_leader(kit.world, NODES), 0);
-    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "--wait"), 2, "goes with node list");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "--wait"), 2, "applies only to node list");
 }
 
 static void test_transfer(void **state)
@@ -161,7 +161,7 @@ static void test_transfer(void **state)
     }
     kit_load_end(&kit);
     kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "3"), 1, "leads the group already");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "9"), 1, "no member");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "9"), 1, "not a member");
 }
 
 /* Makes it lead until that is its end. It may come to its crash point as soon as it leads. */
@@ -332,7 +332,7 @@ static void test_dead_node_is_replaced(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("node", "replace", old, old, world_node_peer(kit.world, id)), 2,
                      "three steps");
     kit_assert_admin(&kit, WORLD_ARGS("node", "replace", old, new, world_node_peer(kit.world, SPARE)), 0,
-                     "in the place of");
+                     "has replaced");
     (void)kit_await_group(&kit);
     kit_make_leader(&kit, SPARE);
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
@@ -374,16 +374,16 @@ static void test_removed_node_says_so(void **state)
 
     (void)state;
     snprintf(number, sizeof number, "%u", id);
-    kit_assert_admin(&kit, WORLD_ARGS("node", "remove", number), 0, "no member any more");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "remove", number), 0, "no longer a member");
     world_process_await(kit.node[id], "event=removed", KIT_SETTLE_MS);
     world_process_kill(kit.node[id]);
     world_process_start(kit.node[id], NULL);
     world_process_await(kit.node[id], "event=removed", KIT_SETTLE_MS);
-    assert_admin_at(id, WORLD_ARGS("sessions"), 1, "no member of its group any more");
-    assert_admin_at(id, WORLD_ARGS("node", "list"), 0, "no member of its group any more");
-    assert_admin_at(id, WORLD_ARGS("doctor"), 3, "no member of its group any more");
-    assert_admin_at(id, WORLD_ARGS("backup", "removed.backup"), 1, "no member of its group any more");
-    assert_not_believed(id, "no member of its group any more");
+    assert_admin_at(id, WORLD_ARGS("sessions"), 1, "no longer a member of its group");
+    assert_admin_at(id, WORLD_ARGS("node", "list"), 0, "no longer a member of its group");
+    assert_admin_at(id, WORLD_ARGS("doctor"), 3, "no longer a member of its group");
+    assert_admin_at(id, WORLD_ARGS("backup", "removed.backup"), 1, "no longer a member of its group");
+    assert_not_believed(id, "no longer a member of its group");
     world_process_kill(kit.node[id]);
     world_node_wipe(kit.world, id);
     kit_add_node(&kit, id);
@@ -402,7 +402,7 @@ static void refused_replacements(unsigned id, unsigned other)
                      "member at this address");
     kit_assert_admin(&kit, WORLD_ARGS("node", "replace", old, "eight", "tcp://127.0.0.1:1"), 2, "number");
     kit_assert_admin(&kit, WORLD_ARGS("node", "replace", old, "70000", "tcp://127.0.0.1:1"), 1, "number");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "replace", old, "8", "nowhere"), 1, "no address");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "replace", old, "8", "nowhere"), 1, "not an address");
     kit_assert_admin(&kit, WORLD_ARGS("node", "replace", old, "8", "tcp://127.0.0.1:1"), 1, "did not catch up");
     (void)kit_await_group(&kit);
 }
@@ -415,10 +415,10 @@ static void test_refused_changes(void **state)
     (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("node", "add", "2", "tcp://127.0.0.1:1"), 1, "member already");
     kit_assert_admin(&kit, WORLD_ARGS("node", "add", "0", "tcp://127.0.0.1:1"), 2, "number");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "add", "7", "nowhere"), 1, "no address");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "remove", "7"), 1, "no member");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "add", "7", "nowhere"), 1, "not an address");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "remove", "7"), 1, "not a member");
     kit_assert_admin(&kit, WORLD_ARGS("node", "dance"), 2, "dance");
-    kit_assert_admin(&kit, WORLD_ARGS("node", "replace", "7", "8", "tcp://127.0.0.1:1"), 1, "no member");
+    kit_assert_admin(&kit, WORLD_ARGS("node", "replace", "7", "8", "tcp://127.0.0.1:1"), 1, "not a member");
     refused_replacements(dead, other);
     snprintf(number, sizeof number, "%u", other);
     world_process_kill(kit.node[dead]);
@@ -440,7 +440,7 @@ static void test_change_past_frozen_node(void **state)
     (void)state;
     kit_make_leader(&kit, 2);
     world_process_signal(kit.node[1], SIGSTOP);
-    kit_assert_admin(&kit, WORLD_ARGS("--timeout", "30s", "node", "transfer", "3"), 0, "handed over");
+    kit_assert_admin(&kit, WORLD_ARGS("--timeout", "30s", "node", "transfer", "3"), 0, "transferred");
     /* Where nobody can lead, no longer than it was told to. */
     world_process_signal(kit.node[2], SIGSTOP);
     kit_assert_admin(&kit, WORLD_ARGS("--timeout", "3s", "node", "transfer"), 4, "within 3s");

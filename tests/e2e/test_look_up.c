@@ -162,7 +162,7 @@ static void test_coordinators(void **state)
     while (names_asked() == asked)
         kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     kit_assert_admin(&kit, WORLD_ARGS("--coordinators", leader, "node", "remove", "3"), 0,
-                     "no member any more");
+                     "no longer a member");
     kit_load_progress(&kit, 5 * KIT_LOAD_PROGRESS);
     assert_true(leaders_term(leader) == term);
     names_set(known);

@@ -41,7 +41,7 @@ static void test_the_slowest_resource_sets_the_remaining_time(void **state)
     assert_shown("status", "2000 of 14000 resolved, 12000 remaining, 2100/s, about 40s to go");
     assert_shown(
         "doctor",
-        "1000 of 9000 branches in doubt are resolved, 2000 in a second; the remaining ones take about 5 s");
+        "1000 of 9000 branches in doubt are resolved, 2000 per second; the remaining ones take about 5 s");
 }
 
 static void test_a_stuck_resource_leaves_the_time_open(void **state)
@@ -49,7 +49,7 @@ static void test_a_stuck_resource_leaves_the_time_open(void **state)
     (void)state;
     banks[1].rate = 0;
     assert_shown("status", "12000 remaining, 2000/s\n");
-    assert_shown("doctor", "1000 of 5000 branches in doubt are resolved, and none was in the last seconds");
+    assert_shown("doctor", "1000 of 5000 branches in doubt are resolved, with no recent progress");
 }
 
 int main(void)

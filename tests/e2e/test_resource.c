@@ -139,7 +139,7 @@ static void test_what_add_refuses(void **state)
     (void)state;
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_a", "postgresql", "host=x"), REFUSED,
                      "txadmin resource alter bank_a");
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank a", "postgresql"), REFUSED, "no name");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank a", "postgresql"), REFUSED, "not a valid name");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_x", "postgresql", "host=x password = hunter2"),
                      REFUSED, "passfile=");
     kit_assert_admin(&kit,

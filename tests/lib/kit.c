@@ -178,7 +178,7 @@ void kit_remove_node(struct kit *k, unsigned id)
     char number[16];
 
     snprintf(number, sizeof number, "%u", id);
-    kit_assert_admin(k, WORLD_ARGS("node", "remove", number), 0, "no member any more");
+    kit_assert_admin(k, WORLD_ARGS("node", "remove", number), 0, "remove its data directory");
     world_process_kill(k->node[id]);
     world_node_wipe(k->world, id);
 }

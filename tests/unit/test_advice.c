@@ -116,7 +116,7 @@ static const struct row rows[] = {
      0,
      ADVICE_YOUNG_MS - 1,
      ADVICE_WAIT,
-     "application may still be at work",
+     "application may still be working",
      NULL},
     {"prepared everywhere",
      {.prepared = FIRST},
