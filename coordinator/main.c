@@ -32,7 +32,7 @@
 
 enum {
     TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */
-    FAREWELL_MS = 50,   /* how long it keeps answering after that, to redirect clients */
+    REDIRECT_MS = 50,   /* how long it keeps answering after that, to redirect clients */
     IN_LOOP_US = 500,   /* see wal_options.in_loop_us; an SSD is faster than this, a hard disk slower */
 };
 
@@ -44,8 +44,8 @@ static const struct node_settings *settings;
 static struct this_node {
     uv_loop_t loop;
     uv_signal_t terminate, interrupt, hangup;
-    uv_prepare_t look;   /* checks after each loop turn whether a key was revoked */
-    uv_timer_t farewell; /* limits how long a stopping leader still runs */
+    uv_prepare_t check_keys; /* checks after each loop turn whether a key was revoked */
+    uv_timer_t stop_timer;   /* limits how long a stopping leader still runs */
     bool stopping, closing, ready;
     struct audit *audit;
     struct gate gate;
@@ -82,7 +82,7 @@ static void drop_key(const uint8_t key[KEY_SIZE])
 
 /* Runs at the end of the loop turn that applied a revocation, before the next request is read. So an operator
  * who revokes their own key still gets the answer. */
-static void on_look(uv_prepare_t *prepare)
+static void on_check_keys(uv_prepare_t *prepare)
 {
     (void)prepare;
     gate_caught_up(&node.gate, node.replog);
@@ -132,7 +132,7 @@ static void log_ready(uint64_t leader_id)
 }
 
 /* Sets the text that `systemctl status` shows. */
-static void tell_status(bool leading, uint64_t leader_id)
+static void notify_role(bool leading, uint64_t leader_id)
 {
     if (leading)
         notify("STATUS=Leads its group");
@@ -148,14 +148,20 @@ static void node_serve(void)
     server_start(node.server, node.leader, node.admin);
 }
 
+/* Exits without an orderly stop: after an error of the log the node must not answer anything, not even from
+ * what is already in memory. */
+static void on_fatal(void *ctx, const struct tx_error *e)
+{
+    (void)ctx;
+    log_line(LOG_ERROR, "fatal", "error=\"%s\" data_dir=%s", e->msg, settings->data_dir);
+    _exit(EXIT_FAILURE);
+}
+
 /* The node serves requests only after the whole backup is applied. */
 static void on_restored(void *arg, int rc, const struct tx_error *e)
 {
-    (void)arg;
-    if (rc != TX_OK) {
-        log_line(LOG_ERROR, "fatal", "error=\"%s\" data_dir=%s", e->msg, settings->data_dir);
-        _exit(EXIT_FAILURE);
-    }
+    if (rc != TX_OK)
+        on_fatal(arg, e);
     log_line(LOG_INFO, "restored", "file=%s group=%016" PRIx64, settings->restore, replog_group(node.replog));
     node_serve();
     log_ready(settings->node_id);
@@ -172,25 +178,16 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     if (!leading && leader_id == 0)
         gate_look_ahead(&node.gate, node.replog);
     leader_set_role(node.leader, uv_now(&node.loop), server_wall_ms(), leading, leader_id);
-    tell_status(leading, leader_id);
+    notify_role(leading, leader_id);
     if (node.restore != NULL && leading)
         restore_run(node.restore, node.replog, server_wall_ms(), on_restored, NULL);
     else if (leader_id != 0 && (leading || leader_id != settings->node_id))
         log_ready(leader_id);
 }
 
-/* Exits without an orderly stop: after an error of the log the node must not answer anything, not even from
- * what is already in memory. */
-static void on_fatal(void *ctx, const struct tx_error *e)
-{
-    (void)ctx;
-    log_line(LOG_ERROR, "fatal", "error=\"%s\" data_dir=%s", e->msg, settings->data_dir);
-    _exit(EXIT_FAILURE);
-}
-
 /* What the leader calls */
 
-static void on_proposed(void *arg, enum replog_result result, uint64_t index)
+static void on_entry_proposed(void *arg, enum replog_result result, uint64_t index)
 {
     (void)index;
     if (result == REPLOG_COMMITTED)
@@ -202,7 +199,7 @@ static void on_propose(void *ctx, uint8_t *entry, size_t len, uint64_t ticket)
 {
     (void)ctx;
     node_metrics_note_proposal(&node.metrics, ticket);
-    replog_propose(node.replog, entry, len, on_proposed, (void *)(uintptr_t)ticket);
+    replog_propose(node.replog, entry, len, on_entry_proposed, (void *)(uintptr_t)ticket);
 }
 
 static void on_reply(void *ctx, const struct reply_to *to, const struct wire_message *m)
@@ -235,18 +232,18 @@ static void node_close(void)
     node.closing = true;
     server_stop(node.server);
     group_stop(node.group);
-    uv_close((uv_handle_t *)&node.farewell, NULL);
+    uv_close((uv_handle_t *)&node.stop_timer, NULL);
     uv_close((uv_handle_t *)&node.terminate, NULL);
     uv_close((uv_handle_t *)&node.interrupt, NULL);
     uv_close((uv_handle_t *)&node.hangup, NULL);
-    uv_close((uv_handle_t *)&node.look, NULL);
+    uv_close((uv_handle_t *)&node.check_keys, NULL);
     connections_unwatch();
     if (node.http != NULL)
         node_metrics_stop(&node.metrics);
     replog_close(node.replog, on_log_closed, NULL);
 }
 
-static void on_farewell(uv_timer_t *timer)
+static void on_stop_timer(uv_timer_t *timer)
 {
     (void)timer;
     node_close();
@@ -260,7 +257,7 @@ static void on_transferred(void *arg, int rc, const char *why)
         return;
     if (rc != TX_OK)
         log_line(LOG_WARN, "transfer", "error=\"%s\"", why != NULL ? why : tx_strerror(rc));
-    uv_timer_start(&node.farewell, on_farewell, rc == TX_OK ? FAREWELL_MS : 0, 0);
+    uv_timer_start(&node.stop_timer, on_stop_timer, rc == TX_OK ? REDIRECT_MS : 0, 0);
 }
 
 /* A leader hands over its leadership before it stops, so that clients need not wait for an election. */
@@ -276,7 +273,7 @@ static void on_signal(uv_signal_t *handle, int number)
         node_close();
         return;
     }
-    uv_timer_start(&node.farewell, on_farewell, TRANSFER_MS, 0);
+    uv_timer_start(&node.stop_timer, on_stop_timer, TRANSFER_MS, 0);
     replog_transfer(node.replog, 0, on_transferred, NULL);
 }
 
@@ -432,18 +429,18 @@ static int admin_open(struct tx_error *e)
 static void signals_open(void)
 {
     connections_watch(&node.loop);
-    uv_timer_init(&node.loop, &node.farewell);
+    uv_timer_init(&node.loop, &node.stop_timer);
     uv_signal_init(&node.loop, &node.terminate);
     uv_signal_init(&node.loop, &node.interrupt);
     uv_signal_start(&node.terminate, on_signal, SIGTERM);
     uv_signal_start(&node.interrupt, on_signal, SIGINT);
     uv_signal_init(&node.loop, &node.hangup);
     uv_signal_start(&node.hangup, on_hangup, SIGHUP);
-    uv_prepare_init(&node.loop, &node.look);
-    uv_prepare_start(&node.look, on_look);
+    uv_prepare_init(&node.loop, &node.check_keys);
+    uv_prepare_start(&node.check_keys, on_check_keys);
 }
 
-static int line_open(struct tx_error *e)
+static int node_open_group(struct tx_error *e)
 {
     struct group_options options = {.node_id = settings->node_id,
                                     .peer_listen = settings->peer_listen,
@@ -537,7 +534,7 @@ static int node_start(struct tx_error *e)
         rc = server_open(e);
     if (rc != TX_OK)
         return rc;
-    rc = line_open(e);
+    rc = node_open_group(e);
     if (rc == TX_OK)
         rc = http_open(&node.http, &node.loop, &settings->http, e);
     if (rc == TX_OK)

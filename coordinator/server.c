@@ -227,7 +227,7 @@ static size_t server_parts(struct server *s, const struct channel_message *in)
     return many.n;
 }
 
-static void on_readable(uv_poll_t *poll, int status, int events)
+static void on_server_readable(uv_poll_t *poll, int status, int events)
 {
     struct server *s = poll->data;
     struct channel_message in;
@@ -263,7 +263,7 @@ static void server_audit_denials(struct server *s)
     }
 }
 
-static void on_tick(uv_timer_t *timer)
+static void on_server_tick(uv_timer_t *timer)
 {
     struct server *s = timer->data;
 
@@ -330,8 +330,8 @@ void server_start(struct server *s, struct leader *leader, struct admin *admin)
 {
     s->leader = leader;
     s->admin = admin;
-    uv_poll_start(&s->poll, UV_READABLE, on_readable);
-    uv_timer_start(&s->timer, on_tick, SERVER_TICK_MS, SERVER_TICK_MS);
+    uv_poll_start(&s->poll, UV_READABLE, on_server_readable);
+    uv_timer_start(&s->timer, on_server_tick, SERVER_TICK_MS, SERVER_TICK_MS);
     uv_prepare_start(&s->prepare, on_prepare);
     uv_check_start(&s->check, on_check);
 }
@@ -344,7 +344,7 @@ void server_stop(struct server *s)
     uv_check_stop(&s->check);
 }
 
-static void on_closed(uv_handle_t *handle)
+static void on_server_closed(uv_handle_t *handle)
 {
     struct server *s = handle->data;
 
@@ -359,8 +359,8 @@ static void on_closed(uv_handle_t *handle)
 void server_close(struct server *s)
 {
     server_stop(s);
-    uv_close((uv_handle_t *)&s->poll, on_closed);
-    uv_close((uv_handle_t *)&s->timer, on_closed);
-    uv_close((uv_handle_t *)&s->prepare, on_closed);
-    uv_close((uv_handle_t *)&s->check, on_closed);
+    uv_close((uv_handle_t *)&s->poll, on_server_closed);
+    uv_close((uv_handle_t *)&s->timer, on_server_closed);
+    uv_close((uv_handle_t *)&s->prepare, on_server_closed);
+    uv_close((uv_handle_t *)&s->check, on_server_closed);
 }

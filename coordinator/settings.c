@@ -9,123 +9,125 @@
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/util/words.h"
 
-static struct node_settings settings;
+static struct node_settings configured;
 
-static const struct conf_key keys[] = {
-    {"data_dir", CONF_STRING, &settings.data_dir, "/var/lib/assent", "DIR",
+static const struct conf_key node_conf_keys[] = {
+    {"data_dir", CONF_STRING, &configured.data_dir, "/var/lib/assent", "DIR",
      "directory for the log of decisions; created if it is missing", 0, 0, NULL},
-    {"listen", CONF_STRING, &settings.listen, "tcp://127.0.0.1:7401", "URL",
+    {"listen", CONF_STRING, &configured.listen, "tcp://127.0.0.1:7401", "URL",
      "address to listen on for applications, agents and txadmin", 0, 0, NULL},
-    {"advertise", CONF_STRING, &settings.advertise, NULL, "URL",
+    {"advertise", CONF_STRING, &configured.advertise, NULL, "URL",
      "address that applications and agents use to reach this node [same as listen]", 0, 0, NULL},
-    {"node_id", CONF_UINT, &settings.node_id, "1", "N", "this node's number in its group", 1, 65535, NULL},
-    {"peer_listen", CONF_STRING, &settings.peer_listen, NULL, "URL",
+    {"node_id", CONF_UINT, &configured.node_id, "1", "N", "this node's number in its group", 1, 65535, NULL},
+    {"peer_listen", CONF_STRING, &configured.peer_listen, NULL, "URL",
      "address to listen on for the other nodes; without it this node runs alone", 0, 0, NULL},
-    {"peer_advertise", CONF_STRING, &settings.peer_advertise, NULL, "URL",
+    {"peer_advertise", CONF_STRING, &configured.peer_advertise, NULL, "URL",
      "address that the other nodes use to reach this node [same as peer_listen]", 0, 0, NULL},
-    {"identity", CONF_STRING, &settings.identity, NULL, "FILE",
+    {"identity", CONF_STRING, &configured.identity, NULL, "FILE",
      "this node's key file, from txadmin keygen; required unless insecure is set", 0, 0, NULL},
-    {"keys", CONF_STRING, &settings.keys, SECURITY_KEYS_FILE, "FILE",
+    {"keys", CONF_STRING, &configured.keys, SECURITY_KEYS_FILE, "FILE",
      "file of public keys that the group starts with; add more with txadmin key add", 0, 0, NULL},
-    {"insecure", CONF_BOOL, &settings.insecure, "false", "BOOL",
+    {"insecure", CONF_BOOL, &configured.insecure, "false", "BOOL",
      "turn off encryption and access control; for loopback and ipc:// addresses only", 0, 0, NULL},
-    {"snapshot_clients", CONF_STRING, &settings.snapshot_clients, NULL, "NAMES",
+    {"snapshot_clients", CONF_STRING, &configured.snapshot_clients, NULL, "NAMES",
      "clients that may pause commits with tx_snapshot_open(): key names with commas, or * [none]", 0, 0, NULL},
-    {"audit_log", CONF_STRING, &settings.audit_log, NULL, "FILE",
+    {"audit_log", CONF_STRING, &configured.audit_log, NULL, "FILE",
      "file that records operators' actions and denied requests [standard error]", 0, 0, NULL},
-    {"restore", CONF_STRING, &settings.restore, NULL, "FILE",
+    {"restore", CONF_STRING, &configured.restore, NULL, "FILE",
      "rebuild the group from this file of txadmin backup; data_dir must be empty", 0, 0, NULL},
-    {"restore_point", CONF_STRING, &settings.restore_point, NULL, "TARGET",
+    {"restore_point", CONF_STRING, &configured.restore_point, NULL, "TARGET",
      "with restore: all databases were restored to this target of txadmin restore-point", 0, 0, NULL},
-    {"restore_partial", CONF_BOOL, &settings.restore_partial, "false", "BOOL",
+    {"restore_partial", CONF_BOOL, &configured.restore_partial, "false", "BOOL",
      "with restore_point: also roll back undecided branches in resources that the point left out", 0, 0, NULL},
-    {"heartbeat", CONF_DURATION, &settings.heartbeat_ms, "50ms", "TIME", "time between the leader's heartbeats",
-     5, 5000, NULL},
-    {"election", CONF_DURATION, &settings.election_ms, "300ms", "TIME",
+    {"heartbeat", CONF_DURATION, &configured.heartbeat_ms, "50ms", "TIME",
+     "time between the leader's heartbeats", 5, 5000, NULL},
+    {"election", CONF_DURATION, &configured.election_ms, "300ms", "TIME",
      "nodes elect a new leader after one to two times this silence; at least 4 heartbeats", 50, 60000, NULL},
-    {"segment_size", CONF_SIZE, &settings.segment_size, "8M", "SIZE", "size of one log file", 2 << 20,
+    {"segment_size", CONF_SIZE, &configured.segment_size, "8M", "SIZE", "size of one log file", 2 << 20,
      1UL << 30, NULL},
-    {"snapshot_size", CONF_SIZE, &settings.snapshot_size, "16M", "SIZE",
+    {"snapshot_size", CONF_SIZE, &configured.snapshot_size, "16M", "SIZE",
      "take a snapshot and drop the older log after writing this much log", 64 << 10, 1UL << 30, NULL},
-    {"vote_timeout", CONF_DURATION, &settings.vote_timeout_ms, "10s", "TIME",
+    {"vote_timeout", CONF_DURATION, &configured.vote_timeout_ms, "10s", "TIME",
      "roll a transaction back if an agent takes longer than this to prepare its branch", 100, 600000, NULL},
-    {"deadlock_timeout", CONF_DURATION, &settings.deadlock_timeout_ms, "1s", "TIME",
+    {"deadlock_timeout", CONF_DURATION, &configured.deadlock_timeout_ms, "1s", "TIME",
      "look for deadlocks across databases among transactions of this age; 0s: never", 0, 3600000, NULL},
-    {"retention", CONF_DURATION, &settings.retention_ms, "1d", "TIME",
+    {"retention", CONF_DURATION, &configured.retention_ms, "1d", "TIME",
      "how long to remember a commit that its application never acknowledged", 1000, 30 * 86400000UL, NULL},
-    {"max_sessions", CONF_UINT, &settings.max_sessions, "10000", "N",
+    {"max_sessions", CONF_UINT, &configured.max_sessions, "10000", "N",
      "limit on open sessions; each libtx client has one", 1, 1000000, NULL},
-    {"max_sessions_per_key", CONF_UINT, &settings.max_sessions_per_key, "1000", "N",
+    {"max_sessions_per_key", CONF_UINT, &configured.max_sessions_per_key, "1000", "N",
      "limit on open sessions for all keys of one name", 1, 1000000, NULL},
-    {"max_transactions", CONF_UINT, &settings.max_transactions, "100000", "N",
+    {"max_transactions", CONF_UINT, &configured.max_transactions, "100000", "N",
      "limit on transactions that are preparing, or decided but unfinished", 1, 10000000, NULL},
-    {"max_agents", CONF_UINT, &settings.max_agents, "1000", "N", "limit on connected agents", 1, 100000, NULL},
-    {"max_connections", CONF_UINT, &settings.max_connections, "10000", "N",
+    {"max_agents", CONF_UINT, &configured.max_agents, "1000", "N", "limit on connected agents", 1, 100000,
+     NULL},
+    {"max_connections", CONF_UINT, &configured.max_connections, "10000", "N",
      "limit on incoming connections; the limit on open files may lower it", 16, 1000000, NULL},
-    {"max_lines", CONF_UINT, &settings.max_lines, "20000", "N",
+    {"max_lines", CONF_UINT, &configured.max_lines, "20000", "N",
      "limit on encrypted channels; a new one replaces the one that was idle longest", 1, 1000000, NULL},
-    {"max_lines_per_key", CONF_UINT, &settings.max_lines_per_key, "1000", "N",
+    {"max_lines_per_key", CONF_UINT, &configured.max_lines_per_key, "1000", "N",
      "limit on encrypted channels for one key", 1, 1000000, NULL},
-    {"handshake_rate", CONF_UINT, &settings.handshake_rate, "1000", "N",
+    {"handshake_rate", CONF_UINT, &configured.handshake_rate, "1000", "N",
      "limit on new handshakes per second; further ones get no answer", 1, 100000, NULL},
-    HTTP_CONF_KEYS(settings.http),
-    {"log_level", CONF_STRING, &settings.log_level, "info", "LEVEL",
+    HTTP_CONF_KEYS(configured.http),
+    {"log_level", CONF_STRING, &configured.log_level, "info", "LEVEL",
      "detail of the log: error, warn, info or debug; audit lines are always written", 0, 0, NULL},
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
 
 static int make_addresses(struct tx_error *e)
 {
-    const struct address client = {"listen", settings.listen, "advertise", settings.advertise};
-    const struct address peer = {"peer_listen", settings.peer_listen, "peer_advertise",
-                                 settings.peer_advertise};
+    const struct address client = {"listen", configured.listen, "advertise", configured.advertise};
+    const struct address peer = {"peer_listen", configured.peer_listen, "peer_advertise",
+                                 configured.peer_advertise};
     int rc = address_check(&client, e);
 
     if (rc == TX_OK)
         rc = address_check(&peer, e);
-    settings.client_address = address_told(&client);
-    settings.peer_address = address_told(&peer);
+    configured.client_address = address_told(&client);
+    configured.peer_address = address_told(&peer);
     return rc;
 }
 
-static int settings_check(struct tx_error *e)
+static int check_node_settings(struct tx_error *e)
 {
-    if (settings.restore_point != NULL && settings.restore == NULL)
+    if (configured.restore_point != NULL && configured.restore == NULL)
         return err_set(
             e, TX_EINVAL,
             "restore_point: set restore to the point's ledger file too, or remove both after the restore");
-    if (settings.snapshot_clients != NULL && grant_check(settings.snapshot_clients, NULL) != TX_OK)
+    if (configured.snapshot_clients != NULL && grant_check(configured.snapshot_clients, NULL) != TX_OK)
         return err_set(e, TX_EINVAL,
                        "snapshot_clients: write *, or key names with commas and no blanks, in up to %d bytes",
                        KEY_GRANT_LIMIT);
-    if (settings.heartbeat_ms * 4 > settings.election_ms)
+    if (configured.heartbeat_ms * 4 > configured.election_ms)
         return err_set(e, TX_EINVAL, "election: must be at least four times heartbeat (%u ms)",
-                       settings.heartbeat_ms);
+                       configured.heartbeat_ms);
     return make_addresses(e);
 }
 
-static int load(int argc, char **argv, struct tx_error *e)
+static int read_node_settings(int argc, char **argv, struct tx_error *e)
 {
-    int rc =
-        conf_load(keys, "txcoordd", "Decides distributed transactions and logs the decisions. See txcoordd(8).",
-                  "/etc/assent/txcoordd.conf", argc, argv, e);
+    int rc = conf_load(node_conf_keys, "txcoordd",
+                       "Decides distributed transactions and logs the decisions. See txcoordd(8).",
+                       "/etc/assent/txcoordd.conf", argc, argv, e);
     int level;
 
     if (rc != TX_OK)
         return rc;
-    level = log_level_parse(settings.log_level);
+    level = log_level_parse(configured.log_level);
     if (level < 0)
-        return err_set(e, TX_EINVAL, "log_level: «%s» is none of error, warn, info, debug", settings.log_level);
+        return err_set(e, TX_EINVAL, "log_level: «%s» is none of error, warn, info, debug",
+                       configured.log_level);
     log_init("txcoordd", (enum log_level)level);
-    return settings_check(e);
+    return check_node_settings(e);
 }
 
 const struct node_settings *settings_load(int argc, char **argv, struct tx_error *e)
 {
-    return load(argc, argv, e) == TX_OK ? &settings : NULL;
+    return read_node_settings(argc, argv, e) == TX_OK ? &configured : NULL;
 }
 
 void settings_release(void)
 {
-    conf_release(keys);
+    conf_release(node_conf_keys);
 }

@@ -24,7 +24,7 @@ enum {
 
 /* Proposals */
 
-static void refuse(struct replog_proposal *p)
+static void refuse_proposal(struct replog_proposal *p)
 {
     free(p->data);
     p->cb(p->arg, REPLOG_REFUSED, 0);
@@ -55,11 +55,9 @@ static void submit_gathered(struct replog *r)
 {
     struct raft_event event = {.type = RAFT_SUBMIT};
     size_t n = r->gathered.n;
-    struct tx_error e;
 
     if (prepare_batch(r) != 0) {
-        err_set(&e, TX_ENOMEM, "out of memory");
-        replog_die(r, &e);
+        replog_die_no_memory(r);
         return;
     }
     event.submit.entries = r->batch;
@@ -70,7 +68,7 @@ static void submit_gathered(struct replog *r)
         return;
     r->submitted.n = 0;
     for (size_t i = 0; i < n; i++)
-        refuse(&r->submitted.items[i]);
+        refuse_proposal(&r->submitted.items[i]);
 }
 
 /* Runs after the callbacks of a loop turn, before the loop waits for new events. */
@@ -85,7 +83,7 @@ static void on_turn(uv_idle_t *turn)
         submit_gathered(r);
 }
 
-static int grow(struct replog_proposals *g)
+static int grow_proposals(struct replog_proposals *g)
 {
     size_t cap = g->cap == 0 ? 64 : g->cap * 2;
     struct replog_proposal *grown;
@@ -103,17 +101,15 @@ static int grow(struct replog_proposals *g)
 void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_cb cb, void *arg)
 {
     struct replog_proposals *g = &r->gathered;
-    struct tx_error e;
 
     assert(data != NULL && len <= r->max_entry);
     if (r->fatal || r->closing) {
         free(data);
         return;
     }
-    if (grow(g) != 0) {
+    if (grow_proposals(g) != 0) {
         free(data);
-        err_set(&e, TX_ENOMEM, "out of memory");
-        replog_die(r, &e);
+        replog_die_no_memory(r);
         return;
     }
     g->items[g->n++] = (struct replog_proposal){.data = data, .len = len, .cb = cb, .arg = arg};
@@ -176,7 +172,7 @@ static int begin_group(struct replog *r, struct tx_error *e)
 }
 
 /* Warns that the node has created a group without being asked to, since this may be a mistake. */
-static void tell_founded(const struct replog *r, const char *data_dir)
+static void warn_new_group(const struct replog *r, const char *data_dir)
 {
     log_line(
         LOG_WARN, "founded",
@@ -194,7 +190,7 @@ int replog_found(struct replog *r, struct tx_error *e)
         return err_set(e, TX_EREFUSED, "this node belongs to group %016" PRIx64, r->identity.group);
     if (r->fatal || r->closing)
         return err_set(e, TX_EREFUSED, "this node is being stopped");
-    rc = replog_admit_founding(r, e);
+    rc = replog_admit_bootstrap(r, e);
     if (rc != 0)
         return rc;
     rc = begin_group(r, e);
@@ -205,7 +201,7 @@ int replog_found(struct replog *r, struct tx_error *e)
     return rc;
 }
 
-static int restore(struct replog *r, struct wal_state *state, struct tx_error *e)
+static int restore_recovered(struct replog *r, struct wal_state *state, struct tx_error *e)
 {
     struct snapshot *s = &r->recovered;
     int rc;
@@ -253,12 +249,12 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
     r->guest = state.guest;
     r->term = state.term;
     r->vote = state.vote;
-    rc = restore(r, &state, e);
+    rc = restore_recovered(r, &state, e);
     if (rc == 0 && r->identity.group == 0 && options->found) {
         r->identity.group = options->group;
         rc = begin_group(r, e);
         if (rc == 0 && options->group == 0)
-            tell_founded(r, options->data_dir);
+            warn_new_group(r, options->data_dir);
     } else if (rc == 0 && r->identity.group != 0 && !r->guest && r->log.n == 0 && r->snapshot_index == 0) {
         /* The last run died after it had created the directory's files and before it had written the first
          * entry. */
@@ -291,7 +287,7 @@ static int open_raft(struct replog *r, const struct replog_options *options, str
     return 0;
 }
 
-static void release(struct replog *r)
+static void replog_free(struct replog *r)
 {
     for (size_t i = 0; i < r->gathered.n; i++)
         free(r->gathered.items[i].data);
@@ -337,7 +333,7 @@ int replog_open(struct replog **out, uv_loop_t *loop, const struct replog_option
         r->fatal = true;
         if (r->wal != NULL)
             wal_close(r->wal, ignore_closed, NULL);
-        release(r);
+        replog_free(r);
         return rc;
     }
     uv_timer_init(loop, &r->timer);
@@ -365,7 +361,7 @@ void replog_status(const struct replog *r, struct replog_status *out)
 {
     struct wal_counters c;
 
-    wal_counters(r->wal, &c);
+    wal_get_counters(r->wal, &c);
     *out = (struct replog_status){.role = r->role,
                                   .removed = r->removed,
                                   .term = raft_current_term(&r->raft),
@@ -412,10 +408,10 @@ static void on_wal_closed(void *arg)
         replog_change_abandon(r);
         replog_give_up(r);
         for (size_t i = 0; i < r->gathered.n; i++)
-            refuse(&r->gathered.items[i]);
+            refuse_proposal(&r->gathered.items[i]);
         r->gathered.n = 0;
     }
-    release(r);
+    replog_free(r);
     closed(closed_arg);
 }
 

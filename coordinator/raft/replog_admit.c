@@ -21,7 +21,7 @@ static void die_emptied(struct replog *r, const struct replog_message *m)
     replog_die(r, &e);
 }
 
-int replog_admit_founding(const struct replog *r, struct tx_error *e)
+int replog_admit_bootstrap(const struct replog *r, struct tx_error *e)
 {
     const struct replog_claim *c = &r->claim;
 
@@ -63,7 +63,7 @@ static bool admit_to_empty(struct replog *r, const struct replog_message *m)
 }
 
 /* Reports the ids of both conflicting logs. Only an operator can know which one to keep. */
-static void complain(const struct replog *r, const struct replog_message *m)
+static void report_foreign_log(const struct replog *r, const struct replog_message *m)
 {
     bool restored = m->group == r->identity.group;
 
@@ -78,14 +78,14 @@ static void complain(const struct replog *r, const struct replog_message *m)
                    "or the wrong data directory");
 }
 
-void replog_admit_stranger(struct replog *r, const struct replog_message *m)
+void replog_admit_foreign(struct replog *r, const struct replog_message *m)
 {
     struct replog_message answer = {.type = REPLOG_MESSAGE_STRANGER, .to = m->from};
 
     r->strangers++;
-    if (replog_may_complain(r, m->from))
-        complain(r, m);
-    replog_change_stranger(r, m->from);
+    if (replog_may_warn(r, m->from))
+        report_foreign_log(r, m);
+    replog_change_foreign(r, m->from);
     if (m->type != REPLOG_MESSAGE_STRANGER)
         replog_send(r, &answer, m->address);
 }

@@ -21,12 +21,12 @@ struct replog;
 
 /* Checks whether a node without data may create a group. Returns TX_EREFUSED if another node counts it as a
  * member. */
-int replog_admit_founding(const struct replog *r, struct tx_error *e);
+int replog_admit_bootstrap(const struct replog *r, struct tx_error *e);
 
 /* Returns whether the message belongs to this node's log. Always true if this node has no log yet. */
 bool replog_admit_same_log(const struct replog *r, const struct replog_message *m);
 /* Handles a message that belongs to another log: reports it, and notifies the sender. */
-void replog_admit_stranger(struct replog *r, const struct replog_message *m);
+void replog_admit_foreign(struct replog *r, const struct replog_message *m);
 /* Returns whether this node may act on the message. Call it only after replog_admit_same_log(). A node without
  * data may join the sender's group here, or stop with a fatal error. */
 bool replog_admit(struct replog *r, const struct replog_message *m);

@@ -16,7 +16,7 @@ void replog_arrival_forget(struct replog *r)
     r->arrival.from = 0;
 }
 
-static void answer(struct replog *r, const struct replog_message *m, uint64_t received)
+static void arrival_acknowledge(struct replog *r, const struct replog_message *m, uint64_t received)
 {
     struct replog_message a = {.type = REPLOG_MESSAGE_PIECE_ACK, .to = m->from};
 
@@ -30,7 +30,7 @@ static bool same_arrival(const struct replog_arrival *a, const struct replog_mes
 }
 
 /* Passes the complete snapshot to libraft, as if it had come in one message. */
-static void deliver(struct replog *r, const struct replog_message *m)
+static void arrival_deliver(struct replog *r, const struct replog_message *m)
 {
     struct snapshot *s = &r->arrival.snapshot;
     struct raft_message message = {
@@ -59,7 +59,7 @@ static bool is_usable(const struct replog *r, const struct replog_message *m)
            replog_message_check_config(s->config.data, s->config.len);
 }
 
-static void complete(struct replog *r, const struct replog_message *m)
+static void arrival_complete(struct replog *r, const struct replog_message *m)
 {
     struct replog_arrival *a = &r->arrival;
     int rc = snapshot_decode(a->file.data, a->file.len, r->identity.group, &a->snapshot);
@@ -68,14 +68,14 @@ static void complete(struct replog *r, const struct replog_message *m)
         log_line(LOG_WARN, "snapshot_unusable", "node=%" PRIu64 " index=%" PRIu64 " damaged=%d", m->from,
                  m->piece.index, rc != 0);
     else
-        deliver(r, m);
+        arrival_deliver(r, m);
     if (!r->installing)
         replog_arrival_forget(r);
 }
 
-static void complain_of_size(struct replog *r, const struct replog_message *m)
+static void report_too_large(struct replog *r, const struct replog_message *m)
 {
-    if (replog_may_complain(r, m->from))
+    if (replog_may_warn(r, m->from))
         log_line(LOG_ERROR, "snapshot_too_large",
                  "node=%" PRIu64 " bytes=%" PRIu64 " limit=%d text=\"this node cannot catch up: the ledger "
                  "exceeds the size limit for sending a snapshot\"",
@@ -84,12 +84,12 @@ static void complain_of_size(struct replog *r, const struct replog_message *m)
 
 /* Starts to receive a snapshot, with the first piece of its file. It replaces an unfinished one if that is from
  * the same node, or from a node with an older term. Returns false if the piece cannot start one. */
-static bool begin(struct replog *r, const struct replog_message *m)
+static bool arrival_begin(struct replog *r, const struct replog_message *m)
 {
     struct replog_arrival *a = &r->arrival;
 
     if (m->piece.total > FILE_LIMIT)
-        complain_of_size(r, m);
+        report_too_large(r, m);
     if (m->piece.offset != 0 || m->piece.total > FILE_LIMIT)
         return false;
     if (a->from != 0 && a->from != m->from && a->term >= m->piece.term)
@@ -110,11 +110,11 @@ void replog_arrival_take(struct replog *r, const struct replog_message *m)
     if (p->term < raft_current_term(&r->raft) || r->installing || r->leading_term != 0)
         return;
     if (p->index <= r->applied) {
-        answer(r, m, p->total); /* this node is past the snapshot, so end the transfer */
+        arrival_acknowledge(r, m, p->total); /* this node is past the snapshot, so end the transfer */
         return;
     }
-    if (!same_arrival(a, m) && !begin(r, m)) {
-        answer(r, m, 0);
+    if (!same_arrival(a, m) && !arrival_begin(r, m)) {
+        arrival_acknowledge(r, m, 0);
         return;
     }
     if (p->offset == a->file.len)
@@ -124,7 +124,7 @@ void replog_arrival_take(struct replog *r, const struct replog_message *m)
         replog_arrival_forget(r);
         return;
     }
-    answer(r, m, a->file.len);
+    arrival_acknowledge(r, m, a->file.len);
     if (a->file.len == p->total)
-        complete(r, m);
+        arrival_complete(r, m);
 }

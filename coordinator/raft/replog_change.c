@@ -11,17 +11,18 @@
 #include "libtx/shared/log/log.h"
 
 enum {
-    SILENCE = 20,            /* number of election timeouts that a node may stay silent while it catches up */
+    SILENCE_ELECTIONS = 20,  /* number of election timeouts that a node may stay silent while it catches up */
     ROUND_MS = 3600000,      /* longest round of catching up, while the node still answers */
     MIN_SILENCE_MS = 2000,   /* shortest allowed silence: the node may be restoring a large snapshot */
     CHANGE_ANSWER_MS = 2000, /* time for the remaining nodes to answer */
     PROBE_BYTES = 8,
+    NOT_A_MEMBER = -1, /* used in place of a role, it removes the node from the configuration */
     /* The minimum time between two changes of a node's address, so that two processes with the same id cannot
      * fill the log. */
     MOVE_MS = 5000,
 };
 
-static void finish(struct replog *r, int rc, const char *why)
+static void end_change(struct replog *r, int rc, const char *why)
 {
     replog_change_cb done = r->change.done;
     void *arg = r->change.arg;
@@ -45,12 +46,11 @@ static unsigned count_voters(const struct raft_configuration *c)
 
 /* Configurations */
 
-/* Copies the current configuration, but gives node `id` this role and the address r->change.address. Role -1
- * leaves the node out. */
+/* Copies the current configuration, but gives node `id` this role and the address r->change.address. */
 static int make_configuration(struct replog *r, uint64_t id, int role, struct raft_configuration *out)
 {
     const struct raft_configuration *c = &r->raft.configuration;
-    bool placed = role < 0;
+    bool placed = role == NOT_A_MEMBER;
     int rv = 0;
 
     raft_configuration_init(out);
@@ -69,7 +69,7 @@ static int make_configuration(struct replog *r, uint64_t id, int role, struct ra
 
 /* Appends the new configuration to the log. replog_change_committed() continues when it is committed. Returns a
  * raft error code. */
-static int propose(struct replog *r, int role, enum replog_change_stage stage)
+static int propose_configuration(struct replog *r, int role, enum replog_change_stage stage)
 {
     uint64_t id = stage == REPLOG_CHANGE_REMOVING ? r->change.leaving : r->change.id;
     struct raft_configuration c;
@@ -88,10 +88,10 @@ static int propose(struct replog *r, int role, enum replog_change_stage stage)
 
 static void propose_or_finish(struct replog *r, int role, enum replog_change_stage stage)
 {
-    int rv = propose(r, role, stage);
+    int rv = propose_configuration(r, role, stage);
 
     if (rv != 0)
-        finish(r, rv == RAFT_NOTLEADER ? TX_ENOTLEADER : TX_EREFUSED, raft_strerror(rv));
+        end_change(r, rv == RAFT_NOTLEADER ? TX_ENOTLEADER : TX_EREFUSED, raft_strerror(rv));
 }
 
 static void catch_up(struct replog *r)
@@ -106,7 +106,7 @@ static void catch_up(struct replog *r)
 
 /* Steps of a change */
 
-static void tell_removed(struct replog *r)
+static void notify_removed(struct replog *r)
 {
     struct replog_message m = {.type = REPLOG_MESSAGE_REMOVED, .to = r->change.leaving};
 
@@ -121,7 +121,7 @@ static void withdraw(struct replog *r, int rc, const char *why)
 {
     r->change.rc = rc;
     r->change.why = why;
-    propose_or_finish(r, -1, REPLOG_CHANGE_WITHDRAWING);
+    propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_WITHDRAWING);
 }
 
 void replog_change_committed(struct replog *r, uint64_t index)
@@ -139,17 +139,17 @@ void replog_change_committed(struct replog *r, uint64_t index)
         break;
     case REPLOG_CHANGE_PROMOTING:
     case REPLOG_CHANGE_MOVING:
-        finish(r, TX_OK, NULL);
+        end_change(r, TX_OK, NULL);
         break;
     case REPLOG_CHANGE_REMOVING:
-        tell_removed(r);
+        notify_removed(r);
         if (r->change.id == r->change.leaving)
-            finish(r, TX_OK, NULL);
+            end_change(r, TX_OK, NULL);
         else
             propose_or_finish(r, RAFT_VOTER, REPLOG_CHANGE_PROMOTING);
         break;
     case REPLOG_CHANGE_WITHDRAWING:
-        finish(r, r->change.rc, r->change.why);
+        end_change(r, r->change.rc, r->change.why);
         break;
     default:
         break;
@@ -159,21 +159,21 @@ void replog_change_committed(struct replog *r, uint64_t index)
 /* Notes the address that a node gives in its messages. At first this may only be another spelling of the
  * address in the configuration, which an operator has written. So the configuration is changed only if the node
  * later gives a different one. */
-static void note_place(struct replog *r, uint64_t id, const char *address)
+static void note_advertised(struct replog *r, uint64_t id, const char *address)
 {
-    struct replog_place *p = &r->places[id % REPLOG_MESSAGE_NODES];
+    struct replog_address *p = &r->addresses[id % REPLOG_MESSAGE_NODES];
 
     if (p->id == id && strcmp(p->address, address) == 0)
         return;
     p->moved = p->id == id;
     if (p->id != id)
-        *p = (struct replog_place){.id = id};
+        *p = (struct replog_address){.id = id};
     snprintf(p->address, sizeof p->address, "%s", address);
 }
 
 void replog_change_heard(struct replog *r, uint64_t from, const char *address)
 {
-    note_place(r, from, address);
+    note_advertised(r, from, address);
     if (r->change.stage == REPLOG_CHANGE_CATCHING_UP && from == r->change.id)
         r->change.heard_ms = uv_now(r->loop);
 }
@@ -184,7 +184,7 @@ static void stop_catching_up(struct replog *r)
     raft_set_max_catch_up_round_duration(&r->raft, 0);
 }
 
-void replog_change_stranger(struct replog *r, uint64_t from)
+void replog_change_foreign(struct replog *r, uint64_t from)
 {
     if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id)
         return;
@@ -205,25 +205,24 @@ void replog_change_emptied(struct replog *r, uint64_t from)
 }
 
 /* Appends an empty entry as a probe: the nodes that store it are up. */
-static void ask_rest(struct replog *r)
+static void probe_remaining(struct replog *r)
 {
     void *data = calloc(1, PROBE_BYTES);
 
     if (data == NULL) {
-        finish(r, TX_ENOMEM, "out of memory");
+        end_change(r, TX_ENOMEM, "out of memory");
         return;
     }
-    r->change.stage = REPLOG_CHANGE_ASKING;
+    r->change.stage = REPLOG_CHANGE_PROBING;
     r->change.heard_ms = uv_now(r->loop);
     r->change.index = raft_last_index(&r->raft) + 1;
-    (void)replog_core_submit(
-        r, RAFT_BARRIER, data,
-        PROBE_BYTES); /* fails only if this node stops leading, which replog_change_settle() notices */
+    /* This fails only if this node stops leading, which replog_change_settle() notices. */
+    (void)replog_core_submit(r, RAFT_BARRIER, data, PROBE_BYTES);
 }
 
 /* Returns whether a majority of the remaining nodes has stored the entry r->change.index. It was written after
  * the request, so these nodes are up now. */
-static bool rest_answers(struct replog *r)
+static bool remaining_have_quorum(struct replog *r)
 {
     const struct raft_configuration *c = &r->raft.configuration;
     unsigned voters = 0, answer = 0;
@@ -242,17 +241,17 @@ static bool rest_answers(struct replog *r)
     return answer > voters / 2;
 }
 
-static void settle_asking(struct replog *r)
+static void settle_probing(struct replog *r)
 {
     static const char nobody_answers[] =
         "no majority of the nodes that would be left answers; nothing was changed: bring one back first";
 
-    if (rest_answers(r))
-        propose_or_finish(r, -1, REPLOG_CHANGE_REMOVING);
+    if (remaining_have_quorum(r))
+        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_REMOVING);
     else if (uv_now(r->loop) - r->change.heard_ms <= CHANGE_ANSWER_MS)
         return;
     else if (r->change.id == r->change.leaving)
-        finish(r, TX_EREFUSED, nobody_answers);
+        end_change(r, TX_EREFUSED, nobody_answers);
     else
         withdraw(r, TX_EREFUSED, nobody_answers);
 }
@@ -265,7 +264,7 @@ static void begin_again_or_withdraw(struct replog *r)
                  "empty its data directory, start it, and add it again");
     } else if (r->change.emptied) {
         r->change.emptied = false;
-        propose_or_finish(r, -1, REPLOG_CHANGE_CLEARING);
+        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_CLEARING);
     } else {
         withdraw(r, TX_ETIMEOUT, "the new node did not catch up; it is not a member");
     }
@@ -273,13 +272,13 @@ static void begin_again_or_withdraw(struct replog *r)
 
 static void settle_catch_up(struct replog *r)
 {
-    uint64_t silence = (uint64_t)r->election_ms * SILENCE;
+    uint64_t silence = (uint64_t)r->election_ms * SILENCE_ELECTIONS;
     int status;
 
     if (raft_catch_up(&r->raft, r->change.id, &status) != 0)
         return;
     if (status == RAFT_CATCH_UP_FINISHED && r->change.leaving != 0)
-        ask_rest(r);
+        probe_remaining(r);
     else if (status == RAFT_CATCH_UP_FINISHED)
         propose_or_finish(r, RAFT_VOTER, REPLOG_CHANGE_PROMOTING);
     else if (status == RAFT_CATCH_UP_ABORTED)
@@ -295,18 +294,18 @@ static void settle_catch_up(struct replog *r)
 /* Waits until the other node has the whole log, then starts the transfer. libraft asks that node to take over
  * when it next acknowledges anything, and asks only once; but a node that lacks an entry ignores the request.
  */
-static void settle_levelling(struct replog *r)
+static void settle_syncing(struct replog *r)
 {
     struct raft_event event = {.type = RAFT_TRANSFER, .transfer = {.server_id = r->change.id}};
     raft_index match = 0;
 
     if (r->leading_term != r->change.term) {
-        finish(r, TX_EUNKNOWN, "this node does not lead any more");
+        end_change(r, TX_EUNKNOWN, "this node does not lead any more");
     } else if (raft_match_index(&r->raft, r->change.id, &match) == 0 && match == raft_last_index(&r->raft)) {
         r->change.stage = REPLOG_CHANGE_TRANSFERRING;
         replog_core_step(r, &event);
     } else if (uv_now(r->loop) - r->change.heard_ms > 2 * (uint64_t)r->election_ms) {
-        finish(r, TX_ETIMEOUT, "the other node is too far behind; this node still leads");
+        end_change(r, TX_ETIMEOUT, "the other node is too far behind; this node still leads");
     }
 }
 
@@ -318,21 +317,21 @@ static void settle_transfer(struct replog *r)
 
     if (r->leading_term == r->change.term) {
         if (raft_transferee(&r->raft) == 0)
-            finish(r, TX_ETIMEOUT, "the other node did not take over in time; this node still leads");
+            end_change(r, TX_ETIMEOUT, "the other node did not take over in time; this node still leads");
         return;
     }
     raft_leader(&r->raft, &leader, &address);
     if (leader == 0)
         return;
     if (leader == r->change.id)
-        finish(r, TX_OK, NULL);
+        end_change(r, TX_OK, NULL);
     else if (leader == r->raft.id)
-        finish(r, TX_EREFUSED, "the other node was not elected; this node leads again");
+        end_change(r, TX_EREFUSED, "the other node was not elected; this node leads again");
     else
-        finish(r, TX_EREFUSED, "another node took over");
+        end_change(r, TX_EREFUSED, "another node took over");
 }
 
-static bool is_free(const struct replog *r)
+static bool may_change(const struct replog *r)
 {
     return r->change.stage == REPLOG_CHANGE_NONE && r->raft.configuration_uncommitted_index == 0 &&
            raft_transferee(&r->raft) == 0;
@@ -340,7 +339,7 @@ static bool is_free(const struct replog *r)
 
 /* Writes a member's new address into the configuration. No caller waits for the result. If it fails, the old
  * address stays. */
-static void move(struct replog *r, struct replog_place *p)
+static void update_address(struct replog *r, struct replog_address *p)
 {
     const struct raft_server *server = replog_find_server(r, p->id);
     int rv;
@@ -352,22 +351,22 @@ static void move(struct replog *r, struct replog_place *p)
     r->change = (struct replog_change){.id = p->id, .term = raft_current_term(&r->raft)};
     snprintf(r->change.address, sizeof r->change.address, "%s", p->address);
     p->written_ms = uv_now(r->loop);
-    rv = propose(r, server->role, REPLOG_CHANGE_MOVING);
+    rv = propose_configuration(r, server->role, REPLOG_CHANGE_MOVING);
     if (rv == 0)
         return;
     p->moved = false;
-    finish(r, TX_EREFUSED, raft_strerror(rv));
+    end_change(r, TX_EREFUSED, raft_strerror(rv));
 }
 
 static void settle_moves(struct replog *r)
 {
     uint64_t now = uv_now(r->loop);
 
-    for (size_t i = 0; i < REPLOG_MESSAGE_NODES && is_free(r); i++) {
-        struct replog_place *p = &r->places[i];
+    for (size_t i = 0; i < REPLOG_MESSAGE_NODES && may_change(r); i++) {
+        struct replog_address *p = &r->addresses[i];
 
         if (p->moved && (p->written_ms == 0 || now - p->written_ms >= MOVE_MS))
-            move(r, p);
+            update_address(r, p);
     }
 }
 
@@ -379,17 +378,18 @@ void replog_change_settle(struct replog *r)
         settle_moves(r);
     if (r->change.stage == REPLOG_CHANGE_NONE)
         return;
-    if (r->change.stage == REPLOG_CHANGE_LEVELLING)
-        settle_levelling(r);
+    if (r->change.stage == REPLOG_CHANGE_SYNCING)
+        settle_syncing(r);
     else if (r->change.stage == REPLOG_CHANGE_TRANSFERRING)
         settle_transfer(r);
-    else if (r->leading_term != r->change.term && r->change.stage == REPLOG_CHANGE_ASKING &&
+    else if (r->leading_term != r->change.term && r->change.stage == REPLOG_CHANGE_PROBING &&
              r->change.id == r->change.leaving)
-        finish(r, TX_ENOTLEADER, "this node does not lead any more; nothing was changed");
+        end_change(r, TX_ENOTLEADER, "this node does not lead any more; nothing was changed");
     else if (r->leading_term != r->change.term)
-        finish(r, TX_EUNKNOWN, "this node does not lead any more; check the members with txadmin node list");
-    else if (r->change.stage == REPLOG_CHANGE_ASKING)
-        settle_asking(r);
+        end_change(r, TX_EUNKNOWN,
+                   "this node does not lead any more; check the members with txadmin node list");
+    else if (r->change.stage == REPLOG_CHANGE_PROBING)
+        settle_probing(r);
     else if (r->change.stage == REPLOG_CHANGE_CATCHING_UP)
         settle_catch_up(r);
 }
@@ -397,19 +397,19 @@ void replog_change_settle(struct replog *r)
 void replog_change_abandon(struct replog *r)
 {
     if (r->change.stage != REPLOG_CHANGE_NONE)
-        finish(r, TX_EUNKNOWN, "this node is being stopped");
+        end_change(r, TX_EUNKNOWN, "this node is being stopped");
 }
 
 /* Requests */
 
 /* Starts a change. Returns 0 if it may go on; otherwise it has called `done` with the error. */
-static int begin(struct replog *r, uint64_t id, replog_change_cb done, void *arg)
+static int start_change(struct replog *r, uint64_t id, replog_change_cb done, void *arg)
 {
     if (r->fatal || r->closing || r->role != REPLOG_LEADER) {
         done(arg, TX_ENOTLEADER, "this node does not lead its group");
         return TX_ENOTLEADER;
     }
-    if (!is_free(r)) {
+    if (!may_change(r)) {
         done(arg, TX_EBUSY, "another change of the group is under way");
         return TX_EBUSY;
     }
@@ -419,7 +419,7 @@ static int begin(struct replog *r, uint64_t id, replog_change_cb done, void *arg
 }
 
 /* Returns why the member cannot be replaced, or NULL if it can. */
-static const char *judge_replaced(const struct replog *r, uint64_t id)
+static const char *why_not_replace(const struct replog *r, uint64_t id)
 {
     const struct raft_server *server = replog_find_server(r, id);
 
@@ -431,7 +431,7 @@ static const char *judge_replaced(const struct replog *r, uint64_t id)
 }
 
 /* Returns why the new node cannot be added, or NULL if it can. */
-static const char *judge_newcomer(const struct replog *r, const struct replog_newcomer *n)
+static const char *why_not_add(const struct replog *r, const struct replog_newcomer *n)
 {
     const struct raft_configuration *c = &r->raft.configuration;
 
@@ -446,7 +446,7 @@ static const char *judge_newcomer(const struct replog *r, const struct replog_ne
             return "there is a member at this address";
     }
     if (n->replaces != 0)
-        return judge_replaced(r, n->replaces);
+        return why_not_replace(r, n->replaces);
     return count_voters(c) >= REPLOG_VOTERS ? "a group has five nodes at most" : NULL;
 }
 
@@ -462,17 +462,17 @@ void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change
 {
     const char *why;
 
-    if (begin(r, n->id, done, arg) != 0)
+    if (start_change(r, n->id, done, arg) != 0)
         return;
-    why = judge_newcomer(r, n);
+    why = why_not_add(r, n);
     if (why != NULL) {
-        finish(r, TX_EREFUSED, why);
+        end_change(r, TX_EREFUSED, why);
         return;
     }
     snprintf(r->change.address, sizeof r->change.address, "%s", n->address);
     set_leaving(r, replog_find_server(r, n->replaces));
     if (replog_find_server(r, n->id) != NULL)
-        propose_or_finish(r, -1, REPLOG_CHANGE_CLEARING);
+        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_CLEARING);
     else
         propose_or_finish(r, RAFT_SPARE, REPLOG_CHANGE_JOINING);
 }
@@ -481,7 +481,7 @@ void replog_add(struct replog *r, const struct replog_newcomer *n, replog_change
  *
  * In a group of two, the leader may not remove itself. libraft would let the remaining voter lead in the same
  * term, and two leaders of one term may write different entries at the same index. */
-static const char *judge_leaving(const struct replog *r, const struct raft_server *server)
+static const char *why_not_remove(const struct replog *r, const struct raft_server *server)
 {
     unsigned voters = count_voters(&r->raft.configuration);
 
@@ -499,19 +499,19 @@ void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *a
     const struct raft_server *server;
     const char *why;
 
-    if (begin(r, id, done, arg) != 0)
+    if (start_change(r, id, done, arg) != 0)
         return;
     server = replog_find_server(r, id);
-    why = judge_leaving(r, server);
+    why = why_not_remove(r, server);
     if (why != NULL) {
-        finish(r, TX_EREFUSED, why);
+        end_change(r, TX_EREFUSED, why);
         return;
     }
     set_leaving(r, server);
     if (server->role == RAFT_VOTER)
-        ask_rest(r);
+        probe_remaining(r);
     else
-        propose_or_finish(r, -1, REPLOG_CHANGE_REMOVING);
+        propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_REMOVING);
 }
 
 /* Returns the voter with the longest log; libraft would choose any. */
@@ -537,24 +537,24 @@ void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void 
 {
     const struct raft_server *server;
 
-    if (begin(r, id, done, arg) != 0)
+    if (start_change(r, id, done, arg) != 0)
         return;
     if (id == 0)
         r->change.id = id = best_follower(r);
     if (id == 0) {
-        finish(r, TX_EREFUSED, "there is no other voting member");
+        end_change(r, TX_EREFUSED, "there is no other voting member");
         return;
     }
     server = replog_find_server(r, id);
     if (server == NULL || server->role != RAFT_VOTER || id == r->raft.id) {
-        finish(r, TX_EREFUSED, "not another voting member of the group");
+        end_change(r, TX_EREFUSED, "not another voting member of the group");
         return;
     }
-    r->change.stage = REPLOG_CHANGE_LEVELLING;
+    r->change.stage = REPLOG_CHANGE_SYNCING;
     replog_core_settle(r);
 }
 
 bool replog_change_refuses(const struct replog *r)
 {
-    return r->change.stage == REPLOG_CHANGE_LEVELLING || r->change.stage == REPLOG_CHANGE_TRANSFERRING;
+    return r->change.stage == REPLOG_CHANGE_SYNCING || r->change.stage == REPLOG_CHANGE_TRANSFERRING;
 }

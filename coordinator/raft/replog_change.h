@@ -7,14 +7,14 @@
  *             If it has lost data that it had acknowledged: ─▶ CLEARING (until it is committed as removed)
  *             ─▶ JOINING. An addition also begins with CLEARING if an earlier one has left the node as a
  *             member without a vote.
- *   replace:  like add, but CATCHING_UP ─▶ ASKING ─▶ REMOVING (of the old node) ─▶ PROMOTING. If the
- *             remaining nodes do not answer: ASKING ─▶ WITHDRAWING.
- *   remove:   none ─▶ ASKING (until a majority of the remaining nodes has stored a new entry)
- *             ─▶ REMOVING ─▶ none. A member without a vote is removed without ASKING.
+ *   replace:  like add, but CATCHING_UP ─▶ PROBING ─▶ REMOVING (of the old node) ─▶ PROMOTING. If the
+ *             remaining nodes do not answer: PROBING ─▶ WITHDRAWING.
+ *   remove:   none ─▶ PROBING (until a majority of the remaining nodes has stored a new entry)
+ *             ─▶ REMOVING ─▶ none. A member without a vote is removed without PROBING.
  *   move:     none ─▶ MOVING (until a member's new address is committed) ─▶ none.
  *             Happens by itself when a member was restarted with another address. Afterwards every node has
  *             the address in its log, and finds that member after a restart of its own.
- *   transfer: none ─▶ LEVELLING (until the other node has the whole log; new entries are refused)
+ *   transfer: none ─▶ SYNCING (until the other node has the whole log; new entries are refused)
  *             ─▶ TRANSFERRING ─▶ none.
  *
  * Only one voter is added or removed at a time, so that any two majorities have a node in common (Raft
@@ -33,7 +33,7 @@ void replog_change_settle(struct replog *r);
 /* Notes that a message from node `from` has arrived, with the address that it advertises. */
 void replog_change_heard(struct replog *r, uint64_t from, const char *address);
 /* Notes that node `from` has the data of another log. If it is being added, that fails. */
-void replog_change_stranger(struct replog *r, uint64_t from);
+void replog_change_foreign(struct replog *r, uint64_t from);
 /* Notes that node `from` has lost acknowledged entries. If it is being added, it starts over. */
 void replog_change_emptied(struct replog *r, uint64_t from);
 /* Continues the change that waited for the configuration at `index` to be committed. */

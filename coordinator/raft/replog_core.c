@@ -34,7 +34,7 @@ static uint64_t known_leader(struct replog *r)
     return leader == r->raft.id ? 0 : leader;
 }
 
-static void tell_role(struct replog *r, enum replog_role role)
+static void announce_role(struct replog *r, enum replog_role role)
 {
     uint64_t leader;
 
@@ -45,16 +45,16 @@ static void tell_role(struct replog *r, enum replog_role role)
     r->cb.role(r->cb.ctx, role, raft_current_term(&r->raft), leader);
 }
 
-static void tell_members(struct replog *r)
+static void announce_members(struct replog *r)
 {
     const struct raft *raft = &r->raft;
     struct replog_member members[REPLOG_MESSAGE_NODES];
 
-    if (r->cb.members == NULL || (r->told_committed == raft->configuration_committed_index &&
-                                  r->told_uncommitted == raft->configuration_uncommitted_index))
+    if (r->cb.members == NULL || (r->announced_committed == raft->configuration_committed_index &&
+                                  r->announced_uncommitted == raft->configuration_uncommitted_index))
         return;
-    r->told_committed = raft->configuration_committed_index;
-    r->told_uncommitted = raft->configuration_uncommitted_index;
+    r->announced_committed = raft->configuration_committed_index;
+    r->announced_uncommitted = raft->configuration_uncommitted_index;
     r->cb.members(r->cb.ctx, members, replog_list_members(r, members, REPLOG_MESSAGE_NODES));
 }
 
@@ -78,11 +78,9 @@ int replog_core_submit(struct replog *r, enum raft_entry_type type, void *data, 
 static void submit_noop(struct replog *r)
 {
     void *data = calloc(1, NOOP_BYTES);
-    struct tx_error e;
 
     if (data == NULL) {
-        err_set(&e, TX_ENOMEM, "out of memory");
-        replog_die(r, &e);
+        replog_die_no_memory(r);
         return;
     }
     r->noop_index = raft_last_index(&r->raft) + 1;
@@ -108,14 +106,14 @@ static void end_leading(struct replog *r)
 }
 
 /* If this node has lost its leadership, ends its proposals and reports the new role. */
-static void leave_lead(struct replog *r)
+static void check_step_down(struct replog *r)
 {
     bool leads = raft_state(&r->raft) == RAFT_LEADER;
 
     if (r->leading_term != 0 && (!leads || r->leading_term != raft_current_term(&r->raft)))
         end_leading(r);
     if (r->leading_term == 0 && r->role == REPLOG_LEADER)
-        tell_role(r, REPLOG_FOLLOWER);
+        announce_role(r, REPLOG_FOLLOWER);
 }
 
 static void handle_state(struct replog *r, const struct raft_update *u)
@@ -169,7 +167,7 @@ static void apply_one(struct replog *r, uint64_t index)
     if (entry.cb != NULL)
         entry.cb(entry.arg, REPLOG_COMMITTED, index);
     if (index == r->noop_index && r->leading_term != 0)
-        tell_role(r, REPLOG_LEADER);
+        announce_role(r, REPLOG_LEADER);
 }
 
 /* Applying an entry may call libraft again, which may commit more entries. The loop below handles them, so an
@@ -285,7 +283,7 @@ static void handle_update(struct replog *r, const struct raft_update *u)
     }
     /* The message that has ended this node's leadership may also replace entries of waiting proposals, and
      * bring decisions of the next leader. So the program must learn first that this node no longer leads. */
-    leave_lead(r);
+    check_step_down(r);
     if (u->flags & RAFT_UPDATE_ENTRIES)
         handle_entries(r, u->entries.index, u->entries.batch, u->entries.n);
     if ((u->flags & RAFT_UPDATE_SNAPSHOT) && !r->fatal)
@@ -308,8 +306,8 @@ void replog_core_settle(struct replog *r)
     if (r->fatal)
         return;
     if (r->leading_term == 0 && r->leader_id != known_leader(r))
-        tell_role(r, REPLOG_FOLLOWER);
-    tell_members(r);
+        announce_role(r, REPLOG_FOLLOWER);
+    announce_members(r);
     arm_timer(r);
     if (r->settling)
         return;
@@ -328,7 +326,7 @@ static bool is_refusal(const struct raft_event *event, int rv)
 /* Returns how many entries may be in flight to one node. libraft counts entries, but their sizes differ up to a
  * hundredfold with the load. Messages that do not fit into the connection's buffer are lost, and libraft
  * repeats everything from the first lost one on. */
-static unsigned window(const struct replog *r)
+static unsigned inflight_limit(const struct replog *r)
 {
     size_t each = r->log.n > 0 ? r->log.bytes / r->log.n + 1 : 1, n = WINDOW_BYTES / each;
 
@@ -362,7 +360,7 @@ static bool leader_is_silent(const struct replog *r, uint64_t candidate)
  * This is safe even if this node has voted before and has lost that vote with its data. That vote was for a
  * term before the entry that added the node again, and no candidate of that term has a log as new as this
  * node's. */
-static int step(struct replog *r, struct raft_event *event, struct raft_update *update)
+static int step_libraft(struct replog *r, struct raft_event *event, struct raft_update *update)
 {
     bool asked = event->type == RAFT_RECEIVE && event->receive.message->type == RAFT_REQUEST_VOTE;
     struct raft_server *self = asked ? self_without_vote(r) : NULL;
@@ -386,8 +384,8 @@ int replog_core_step(struct replog *r, struct raft_event *event)
         return 0;
     event->time = uv_now(r->loop);
     event->capacity = UINT16_MAX;
-    raft_set_max_inflight_entries(&r->raft, window(r));
-    rv = step(r, event, &update);
+    raft_set_max_inflight_entries(&r->raft, inflight_limit(r));
+    rv = step_libraft(r, event, &update);
     if (rv == 0) {
         handle_update(r, &update);
         replog_core_settle(r);
@@ -397,7 +395,7 @@ int replog_core_step(struct replog *r, struct raft_event *event)
     return rv;
 }
 
-static void on_timer(uv_timer_t *timer)
+static void on_raft_timeout(uv_timer_t *timer)
 {
     struct raft_event event = {.type = RAFT_TIMEOUT};
     struct replog *r = timer->data;
@@ -412,5 +410,5 @@ static void arm_timer(struct replog *r)
     uint64_t now = uv_now(r->loop), due = raft_timeout(&r->raft);
 
     if (!r->fatal && !r->closing)
-        uv_timer_start(&r->timer, on_timer, due > now ? due - now : 1, 0);
+        uv_timer_start(&r->timer, on_raft_timeout, due > now ? due - now : 1, 0);
 }

@@ -9,7 +9,7 @@
 #include "coordinator/raft/replog_core.h"
 #include "libtx/shared/log/log.h"
 
-enum { NOBODY = 0 /* stands for an unknown sender; node ids start at 1 */ };
+enum { UNKNOWN_SENDER = 0 /* stands for an unknown sender; node ids start at 1 */ };
 
 /* A term has only one leader. If this node leads the term, no other node can. */
 static bool from_possible_leader(const struct replog *r, uint64_t term)
@@ -138,7 +138,7 @@ static void receive_entries(struct replog *r, const struct raft_message *whole)
 
 /* Tells a removed node that it is no longer a member. It cannot learn this from the log, because libraft stops
  * sending to it at once. */
-static void answer_stranger(struct replog *r, const struct replog_message *m)
+static void answer_removed_node(struct replog *r, const struct replog_message *m)
 {
     struct replog_message answer = {.type = REPLOG_MESSAGE_REMOVED, .to = m->from};
 
@@ -189,7 +189,7 @@ static void receive_raft(struct replog *r, struct replog_message *m)
         return;
     }
     if (m->type == RAFT_REQUEST_VOTE)
-        answer_stranger(r, m);
+        answer_removed_node(r, m);
     replog_core_step(r, &event);
 }
 
@@ -213,14 +213,14 @@ static void dispatch(struct replog *r, struct replog_message *m)
     }
 }
 
-static bool receive(struct replog *r, struct replog_message *m)
+static bool receive_decoded(struct replog *r, struct replog_message *m)
 {
     if (!replog_admit_same_log(r, m)) {
-        replog_admit_stranger(r, m);
+        replog_admit_foreign(r, m);
         return false;
     }
     if (m->to != r->raft.id || m->from == r->raft.id) {
-        if (replog_may_complain(r, m->from))
+        if (replog_may_warn(r, m->from))
             log_line(LOG_WARN, "message_misdirected", "node=%" PRIu64 " address=%s to=%" PRIu64, m->from,
                      m->address, m->to);
         return false;
@@ -242,11 +242,11 @@ bool replog_receive(struct replog *r, const void *data, size_t len)
     if (r->fatal || r->closing || (!r->started && r->identity.group != 0))
         return false;
     if (!replog_message_decode(data, len, &m)) {
-        if (replog_may_complain(r, NOBODY))
+        if (replog_may_warn(r, UNKNOWN_SENDER))
             log_line(LOG_WARN, "message_malformed", "bytes=%zu", len);
         return false;
     }
-    taken = receive(r, &m);
+    taken = receive_decoded(r, &m);
     replog_message_release(&m);
     return taken;
 }

@@ -163,7 +163,8 @@ static void settle_write(struct wal *w)
     if (w->log.first_index == 0)
         w->log.first_index = job->first_index;
     w->log.parts[w->log.n - 1].last_index = w->log.last_index;
-    w->pace_ns = w->pace_ns == 0 ? job->took_ns : (7 * w->pace_ns + job->took_ns) / 8;
+    w->average_write_ns =
+        w->average_write_ns == 0 ? job->took_ns : (7 * w->average_write_ns + job->took_ns) / 8;
     w->forced_writes += job->forced;
     w->forced_ns += job->took_ns;
 }
@@ -189,28 +190,28 @@ static void write_done(uv_work_t *req, int status)
     wal_work_ended(w);
 }
 
-static void write_here(uv_idle_t *here)
+static void write_in_loop(uv_idle_t *in_loop)
 {
-    struct wal *w = here->data;
+    struct wal *w = in_loop->data;
 
-    uv_idle_stop(here);
+    uv_idle_stop(in_loop);
     write_work(&w->write.req);
     write_done(&w->write.req, 0);
 }
 
-static void start_here(struct wal *w)
+static void start_in_loop(struct wal *w)
 {
-    if (w->here.data == NULL)
-        uv_idle_init(w->loop, &w->here);
-    w->here.data = w;
-    uv_idle_start(&w->here, write_here);
+    if (w->in_loop.data == NULL)
+        uv_idle_init(w->loop, &w->in_loop);
+    w->in_loop.data = w;
+    uv_idle_start(&w->in_loop, write_in_loop);
 }
 
 /* Returns whether the disk is fast enough for the event loop to do the next write itself. Otherwise a worker
  * thread does it. A disk that turns slow blocks the loop once before the average shows it. */
-static bool may_write_here(const struct wal *w)
+static bool may_write_in_loop(const struct wal *w)
 {
-    return w->pace_ns != 0 && w->pace_ns <= w->in_loop_ns && w->write.ended.fd < 0;
+    return w->average_write_ns != 0 && w->average_write_ns <= w->in_loop_ns && w->write.ended.fd < 0;
 }
 
 /* Returns how many entries of the queue fit into one frame in the current segment. */
@@ -293,8 +294,8 @@ static void start_write(struct wal *w)
     }
     w->write.running = true;
     w->write.req.data = w;
-    if (may_write_here(w))
-        start_here(w);
+    if (may_write_in_loop(w))
+        start_in_loop(w);
     else
         uv_queue_work(w->loop, &w->write.req, write_work, write_done);
 }
@@ -375,7 +376,7 @@ int wal_bootstrap(struct wal *w, const struct wal_entry *entry, struct tx_error 
     return 0;
 }
 
-void wal_counters(const struct wal *w, struct wal_counters *out)
+void wal_get_counters(const struct wal *w, struct wal_counters *out)
 {
     out->forced_writes = w->forced_writes;
     out->forced_ns = w->forced_ns;
@@ -386,7 +387,7 @@ void wal_counters(const struct wal *w, struct wal_counters *out)
 
 /* The log must begin where the snapshot ends, or earlier. It must also reach as far as the snapshot, which
  * was made from it. */
-static int check_join(struct wal *w, const struct snapshot *s, struct tx_error *e)
+static int check_snapshot_meets_log(struct wal *w, const struct snapshot *s, struct tx_error *e)
 {
     char name[WAL_DIR_NAME_SIZE];
 
@@ -412,7 +413,7 @@ static int open_files(struct wal *w, struct wal_state *state, struct tx_error *e
     if (rc == 0)
         rc = wal_recover(&store->dir, &store->meta, w->callbacks.recovered, w->callbacks.ctx, &w->log, e);
     if (rc == 0)
-        rc = check_join(w, &state->snapshot, e);
+        rc = check_snapshot_meets_log(w, &state->snapshot, e);
     if (rc == 0)
         rc = wal_store_begin(store, &w->log, e);
     state->identity = store->identity;
@@ -440,7 +441,7 @@ int wal_create(struct wal *w, struct wal_identity *identity, bool guest, struct 
     return rc;
 }
 
-static void release(struct wal *w)
+static void wal_free(struct wal *w)
 {
     wal_log_release(&w->log);
     wal_segment_close(&w->write.ended);
@@ -476,7 +477,7 @@ int wal_open(struct wal **out, uv_loop_t *loop, const struct wal_options *option
     rc = open_files(w, state, e);
     if (rc != 0) {
         snapshot_release(&state->snapshot);
-        release(w);
+        wal_free(w);
         return rc;
     }
     *out = w;
@@ -488,13 +489,13 @@ static void finish_close(struct wal *w)
     void (*closed)(void *) = w->closed;
     void *arg = w->closed_arg;
 
-    release(w);
+    wal_free(w);
     closed(arg);
 }
 
-static void on_here_closed(uv_handle_t *here)
+static void on_in_loop_closed(uv_handle_t *in_loop)
 {
-    finish_close(here->data);
+    finish_close(in_loop->data);
 }
 
 static void maybe_finish_close(struct wal *w)
@@ -508,8 +509,8 @@ static void maybe_finish_close(struct wal *w)
     if (!w->failed && w->store.identity.group != 0 && wal_store_seal(&w->store, &w->log, &e) != 0)
         wal_fail(w, &e);
     w->gone = true;
-    if (w->here.data != NULL)
-        uv_close((uv_handle_t *)&w->here, on_here_closed);
+    if (w->in_loop.data != NULL)
+        uv_close((uv_handle_t *)&w->in_loop, on_in_loop_closed);
     else
         finish_close(w);
 }

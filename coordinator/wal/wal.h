@@ -108,7 +108,7 @@ struct wal_counters {
     uint64_t forced_ns;  /* total time of the forced writes, including their syncs */
     uint64_t disk_bytes; /* size of all segments, including spares */
 };
-void wal_counters(const struct wal *w, struct wal_counters *out);
+void wal_get_counters(const struct wal *w, struct wal_counters *out);
 
 /* Finishes what is in flight, marks the log as cleanly ended unless it has failed, and frees everything. Queued
  * entries whose write has not begun are dropped. `closed` may be called before this function returns; it is the

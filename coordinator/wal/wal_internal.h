@@ -82,10 +82,10 @@ struct wal {
     uint64_t snapshot_index; /* the newest snapshot that is durable */
 
     struct write_job write;
-    uv_idle_t here; /* runs a write on the event loop instead of in the thread pool */
-    /* pace_ns is the moving average of the write time, or 0 if unknown. While it is at most in_loop_ns, writes
-     * run on the event loop. */
-    uint64_t pace_ns, in_loop_ns;
+    uv_idle_t in_loop; /* runs a write on the event loop instead of in the thread pool */
+    /* average_write_ns is the moving average of the write time, or 0 if unknown. While it is at most
+     * in_loop_ns, writes run on the event loop. */
+    uint64_t average_write_ns, in_loop_ns;
     struct ready_job ready;
     struct snapshot_job snap;
     struct install_job install;

@@ -19,12 +19,12 @@ struct wal_recovery {
     struct wal_log *log;
     struct tx_error *e;
 
-    struct wal_image at_hand;
+    struct wal_image image;
 };
 
 static int damaged(const struct wal_recovery *r, const char *what)
 {
-    return wal_dir_damaged(r->d, r->at_hand.name, what, r->e);
+    return wal_dir_damaged(r->d, r->image.name, what, r->e);
 }
 
 static int damaged_at(const struct wal_recovery *r, uint64_t offset, const char *what)
@@ -37,7 +37,7 @@ static int damaged_at(const struct wal_recovery *r, uint64_t offset, const char 
 
 static int check_header(struct wal_recovery *r, uint64_t sequence)
 {
-    struct wal_image *i = &r->at_hand;
+    struct wal_image *i = &r->image;
 
     if (i->size < WAL_FORMAT_START)
         return damaged(r, "shorter than it was made, cut by another program");
@@ -50,16 +50,16 @@ static int check_header(struct wal_recovery *r, uint64_t sequence)
     return i->size == i->header.size ? 0 : damaged(r, "longer than it was made");
 }
 
-static int load(struct wal_recovery *r, uint64_t sequence)
+static int load_segment(struct wal_recovery *r, uint64_t sequence)
 {
-    int rc = wal_image_open(&r->at_hand, r->d, sequence, r->e);
+    int rc = wal_image_open(&r->image, r->d, sequence, r->e);
 
     if (rc != 0)
         return rc;
-    return r->at_hand.data == NULL ? damaged(r, "this log file is missing") : check_header(r, sequence);
+    return r->image.data == NULL ? damaged(r, "this log file is missing") : check_header(r, sequence);
 }
 
-static int deliver(struct wal_recovery *r, struct wal_frame *f, uint64_t offset)
+static int deliver_frame(struct wal_recovery *r, struct wal_frame *f, uint64_t offset)
 {
     struct wal_log *log = r->log;
     struct wal_entry entry;
@@ -85,10 +85,10 @@ static int read_frames(struct wal_recovery *r, enum wal_frame_kind *kind)
     int rc;
 
     for (*offset = WAL_FORMAT_FIRST;; *offset += f.size) {
-        rc = wal_image_frame(&r->at_hand, *offset, kind, &f, r->e);
+        rc = wal_image_frame(&r->image, *offset, kind, &f, r->e);
         if (rc != 0 || *kind != WAL_FRAME_ENTRIES)
             return rc;
-        rc = deliver(r, &f, *offset);
+        rc = deliver_frame(r, &f, *offset);
         if (rc != 0)
             return rc;
     }
@@ -98,9 +98,8 @@ static bool is_as_sealed(const struct wal_recovery *r, enum wal_frame_kind kind)
 {
     const struct wal_log *log = r->log;
 
-    return r->meta->sealed && kind == WAL_FRAME_BLANK &&
-           r->at_hand.header.sequence == r->meta->sealed_segment && log->offset == r->meta->sealed_offset &&
-           log->last_index == r->meta->sealed_index;
+    return r->meta->sealed && kind == WAL_FRAME_BLANK && r->image.header.sequence == r->meta->sealed_segment &&
+           log->offset == r->meta->sealed_offset && log->last_index == r->meta->sealed_index;
 }
 
 /* Checks the segment that has no end frame. No valid frame may follow the place where reading stopped. */
@@ -111,7 +110,7 @@ static int check_tail(struct wal_recovery *r, enum wal_frame_kind kind)
 
     if (is_as_sealed(r, kind))
         return 0;
-    rc = wal_image_has_frames(&r->at_hand, r->log->offset + 8, &more, r->e);
+    rc = wal_image_has_frames(&r->image, r->log->offset + 8, &more, r->e);
     if (rc != 0)
         return rc;
     if (more)
@@ -126,13 +125,13 @@ static int write_again(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     uint64_t end = r->log->offset + (kind == WAL_FRAME_END ? WAL_FORMAT_FRAME : 0);
     struct wal_segment s;
-    int rc = wal_segment_open(r->d, &r->at_hand.header, &s, r->e);
+    int rc = wal_segment_open(r->d, &r->image.header, &s, r->e);
 
     if (rc != 0)
         return rc;
-    errno = wal_dir_pwrite(s.fd, r->at_hand.data + WAL_FORMAT_FIRST, end - WAL_FORMAT_FIRST, WAL_FORMAT_FIRST);
+    errno = wal_dir_pwrite(s.fd, r->image.data + WAL_FORMAT_FIRST, end - WAL_FORMAT_FIRST, WAL_FORMAT_FIRST);
     if (errno != 0 || fdatasync(s.fd) != 0)
-        rc = wal_dir_error(r->d, r->at_hand.name, r->e);
+        rc = wal_dir_error(r->d, r->image.name, r->e);
     wal_segment_close(&s);
     return rc;
 }
@@ -141,11 +140,11 @@ static int write_again(struct wal_recovery *r, enum wal_frame_kind kind)
 static int open_current(struct wal_recovery *r, enum wal_frame_kind kind)
 {
     struct wal_log *log = r->log;
-    int rc = wal_segment_open(r->d, &r->at_hand.header, &log->current, r->e);
+    int rc = wal_segment_open(r->d, &r->image.header, &log->current, r->e);
 
     if (rc != 0 || kind == WAL_FRAME_BLANK)
         return rc;
-    log_line(LOG_WARN, "log_tail_cut", "file=%s offset=%" PRIu64 " last_index=%" PRIu64, r->at_hand.name,
+    log_line(LOG_WARN, "log_tail_cut", "file=%s offset=%" PRIu64 " last_index=%" PRIu64, r->image.name,
              log->offset, log->last_index);
     return wal_segment_clear(r->d, &log->current, log->offset, r->e);
 }
@@ -154,7 +153,7 @@ static int open_current(struct wal_recovery *r, enum wal_frame_kind kind)
  * frame before it is durable. */
 static int open_next(struct wal_recovery *r, uint64_t sequence)
 {
-    struct wal_image next = {0}, current = r->at_hand;
+    struct wal_image next = {0}, current = r->image;
     enum wal_frame_kind kind = WAL_FRAME_BAD;
     struct wal_frame f;
     bool more = false;
@@ -162,10 +161,10 @@ static int open_next(struct wal_recovery *r, uint64_t sequence)
 
     if (sequence > r->meta->last_segment)
         return 0;
-    r->at_hand = next;
-    rc = load(r, sequence);
-    next = r->at_hand;
-    r->at_hand = current;
+    r->image = next;
+    rc = load_segment(r, sequence);
+    next = r->image;
+    r->image = current;
     if (rc == 0 && !r->meta->sealed)
         rc = wal_image_has_frames(&next, WAL_FORMAT_FIRST, &more, r->e);
     if (rc == 0)
@@ -200,7 +199,7 @@ static int read_segments(struct wal_recovery *r)
     int rc;
 
     for (uint64_t s = r->meta->first_segment; s <= r->meta->last_segment; s++) {
-        rc = load(r, s);
+        rc = load_segment(r, s);
         if (rc == 0)
             rc = read_frames(r, &kind);
         /* The last write went to one of the last three segments: to the next one, to the current one, or as
@@ -208,7 +207,7 @@ static int read_segments(struct wal_recovery *r)
         if (rc == 0 && !r->meta->sealed && s + 2 >= r->meta->last_segment)
             rc = write_again(r, kind);
         if (rc == 0)
-            rc = add_part(r->log, s, r->at_hand.header.size, r->e);
+            rc = add_part(r->log, s, r->image.header.size, r->e);
         if (rc != 0)
             return rc;
         if (kind == WAL_FRAME_END)
@@ -229,10 +228,10 @@ static int remove_leftover(struct wal_recovery *r, uint64_t sequence)
     int rc;
 
     if (sequence > r->meta->last_segment) {
-        rc = load(r, sequence);
+        rc = load_segment(r, sequence);
         if (rc != 0)
             return rc;
-        rc = wal_image_has_frames(&r->at_hand, WAL_FORMAT_FIRST, &written, r->e);
+        rc = wal_image_has_frames(&r->image, WAL_FORMAT_FIRST, &written, r->e);
         if (rc != 0)
             return rc;
         if (written)
@@ -272,7 +271,7 @@ int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recove
         rc = wal_dir_sync(d, e);
     if (rc != 0)
         wal_log_release(log);
-    wal_image_close(&r.at_hand);
+    wal_image_close(&r.image);
     return rc;
 }
 

@@ -97,7 +97,8 @@ static bool caller_accepts(void *ctx, const uint8_t key[KEY_SIZE])
 /* Made when it is needed first. */
 static struct secure_server *server_at(unsigned i)
 {
-    const struct secure_limits limits = {.handshakes = 1000000, .of_one = 1000000, .sessions = 4, .per_key = 3};
+    const struct secure_limits limits = {
+        .handshakes = 1000000, .per_connection = 1000000, .sessions = 4, .per_key = 3};
 
     if (w->server[i] == NULL)
         w->server[i] = secure_server_new(&w->servers[i], &limits, server_accepts, server_refuses, NULL);

@@ -169,7 +169,7 @@ static void replacement_asks_after_catching_up(void **state)
     (void)state;
     begin_catching_up(3);
     store_all(4);
-    assert_int_equal(node()->change.stage, REPLOG_CHANGE_ASKING);
+    assert_int_equal(node()->change.stage, REPLOG_CHANGE_PROBING);
     result_after(2001);
     assert_refused(result_soon(), "no majority");
     assert_null(replog_find_server(node(), 4));
@@ -241,7 +241,7 @@ static void address_changes_once_in_five_seconds(void **state)
     jump(1);
     assert_string_equal(move_to("b"), "b");
     result_after(5000);
-    assert_false(node()->places[3].moved);
+    assert_false(node()->addresses[3].moved);
     (void)move_to(net.nodes[2].address);
     assert_true(was_logged("group_change"));
     result_after(5000);

@@ -12,7 +12,7 @@ static void test_sessions_are_bounded(void **state)
     struct both b;
 
     (void)state;
-    both_limited(&b, &(struct secure_limits){.sessions = 3, .handshakes = 1000000, .of_one = 1000000});
+    both_limited(&b, &(struct secure_limits){.sessions = 3, .handshakes = 1000000, .per_connection = 1000000});
     meet(&b);
     first = b.caller;
     for (int i = 0; i < 500; i++) {
@@ -31,7 +31,7 @@ static void test_sessions_of_a_key_are_bounded(void **state)
     struct both b;
 
     (void)state;
-    both_limited(&b, &(struct secure_limits){.per_key = 2, .handshakes = 1000000, .of_one = 1000000});
+    both_limited(&b, &(struct secure_limits){.per_key = 2, .handshakes = 1000000, .per_connection = 1000000});
     for (int i = 0; i < 200; i++)
         meet_anew(&b);
     assert_int_equal(sessions_of(&b), 2);
@@ -48,7 +48,7 @@ static void test_handshakes_are_bounded(void **state)
     int answered = 0;
 
     (void)state;
-    both_limited(&b, &(struct secure_limits){.of_one = 5, .handshakes = 12});
+    both_limited(&b, &(struct secure_limits){.per_connection = 5, .handshakes = 12});
     for (uint32_t i = 0; i < 100; i++) {
         m.len = secure_caller_hello(&b.caller, m.bytes);
         answered += to_server(&b, &m, &r) == SECURE_ANSWER;
@@ -76,7 +76,7 @@ static void test_a_flood_leaves_room(void **state)
     int answered = 0;
 
     (void)state;
-    both_limited(&b, &(struct secure_limits){.of_one = 20, .handshakes = 100});
+    both_limited(&b, &(struct secure_limits){.per_connection = 20, .handshakes = 100});
     for (uint32_t i = 0; i < 1000; i++) {
         m.len = secure_caller_hello(&b.caller, m.bytes);
         answered +=
@@ -95,7 +95,7 @@ static void test_greetings_alone_cost_no_memory(void **state)
     struct both b;
 
     (void)state;
-    both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .of_one = 1000000});
+    both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .per_connection = 1000000});
     for (int i = 0; i < 5000; i++) {
         m.len = secure_caller_hello(&b.caller, m.bytes);
         assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
@@ -157,7 +157,7 @@ static void test_no_memory_for_a_session(void **state)
         for (long n = 1; n < 8; n++) {
             struct both b;
 
-            both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .of_one = 1000000});
+            both_limited(&b, &(struct secure_limits){.handshakes = 1000000, .per_connection = 1000000});
             for (size_t k = 0; k < there[i]; k++)
                 meet_anew(&b);
             session_without_memory(&b, there[i], n);

@@ -130,7 +130,7 @@ static void many_segments(void **state)
         assert_int_equal(k.first, 1);
         assert_int_equal(k.last, 79 + (uint64_t)i * 30);
         kit_append(&k, 30);
-        wal_counters(k.w, &c);
+        wal_get_counters(k.w, &c);
         assert_true(c.forced_writes > 0 && c.forced_writes < 30);
         assert_true(c.forced_ns > 0);
         kit_close(&k);
@@ -278,7 +278,7 @@ static void recycling(void **state)
         kit_snapshot(&k, k.appended - 2, k.appended - 6);
         assert_int_equal(k.snapshotted, 1);
         kit_append(&k, round % 5 + 1);
-        wal_counters(k.w, &c);
+        wal_get_counters(k.w, &c);
         assert_true(c.disk_bytes <= 14 * KIT_SEGMENT);
         assert_int_equal(c.disk_bytes, (kit_count(k.dir, "log-") + kit_count(k.dir, "spare-")) * KIT_SEGMENT);
         assert_int_equal(kit_count(k.dir, "snapshot-"), 1);

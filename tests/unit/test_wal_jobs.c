@@ -188,7 +188,7 @@ static void assert_counters(void)
 {
     struct wal_counters c = {0};
 
-    wal_counters(k.w, &c);
+    wal_get_counters(k.w, &c);
     assert_int_equal(c.forced_writes, x.syncs);
     assert_int_equal(c.forced_ns, x.syncs * x.sync_ns);
     assert_int_equal(c.disk_bytes, (kit_count(k.dir, "log-") + kit_count(k.dir, "spare-")) * KIT_SEGMENT);

@@ -11,8 +11,8 @@
 enum {
     WINDOW = 4 * REPLOG_MESSAGE_CHUNK, /* bytes in flight to a node */
     TICK_MS = 50,
-    SHIP_AGAIN_MS = 200, /* resend after this time without an acknowledgement */
-    GIVE_UP_MS = 10000,  /* abandon a stalled transfer; libraft restarts it when the node is back */
+    SHIP_RESEND_MS = 200, /* resend after this time without an acknowledgement */
+    GIVE_UP_MS = 10000,   /* abandon a stalled transfer; libraft restarts it when the node is back */
 };
 
 struct replog_cargo {
@@ -48,7 +48,7 @@ static struct replog_ship *find_ship(struct replog *r, uint64_t to)
 }
 
 /* Sends pieces until `window` bytes are unacknowledged. */
-static void pump(struct replog *r, struct replog_ship *s, size_t window)
+static void send_pieces(struct replog *r, struct replog_ship *s, size_t window)
 {
     struct replog_message m = {.type = REPLOG_MESSAGE_PIECE, .to = s->to};
     const struct replog_cargo *c = s->cargo;
@@ -68,7 +68,7 @@ static void pump(struct replog *r, struct replog_ship *s, size_t window)
     s->sent_ms = uv_now(r->loop);
 }
 
-static void on_tick(uv_timer_t *timer)
+static void on_ship_tick(uv_timer_t *timer)
 {
     struct replog *r = timer->data;
     uint64_t now = uv_now(r->loop);
@@ -81,9 +81,9 @@ static void on_tick(uv_timer_t *timer)
             drop_ship(r, s);
         } else if (s->cargo == NULL) {
             wal_read_snapshot(r->wal);
-        } else if (now - s->sent_ms >= SHIP_AGAIN_MS) {
+        } else if (now - s->sent_ms >= SHIP_RESEND_MS) {
             s->next = s->acked;
-            pump(r, s, REPLOG_MESSAGE_CHUNK);
+            send_pieces(r, s, REPLOG_MESSAGE_CHUNK);
         }
     }
 }
@@ -100,10 +100,10 @@ void replog_ship_send(struct replog *r, uint64_t to, const char *address)
     s = &r->ships.items[r->ships.n++];
     *s = (struct replog_ship){.to = to, .progress_ms = uv_now(r->loop)};
     snprintf(s->address, sizeof s->address, "%s", address);
-    /* The wal refuses this if it is already reading a snapshot. Then on_tick() asks again. */
+    /* The wal refuses this if it is already reading a snapshot. Then on_ship_tick() asks again. */
     wal_read_snapshot(r->wal);
     if (r->ships.n == 1)
-        uv_timer_start(&r->ships.timer, on_tick, TICK_MS, TICK_MS);
+        uv_timer_start(&r->ships.timer, on_ship_tick, TICK_MS, TICK_MS);
 }
 
 void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
@@ -111,7 +111,7 @@ void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
     struct replog_cargo *c = data == NULL ? NULL : calloc(1, sizeof *c);
     struct replog *r = ctx;
 
-    /* The file could not be read, or memory has run out. on_tick() tries again. */
+    /* The file could not be read, or memory has run out. on_ship_tick() tries again. */
     if (c == NULL) {
         free(data);
         return;
@@ -125,7 +125,7 @@ void replog_ship_read(void *ctx, uint64_t index, uint8_t *data, size_t len)
         s->cargo = c;
         c->refs++;
         log_line(LOG_INFO, "snapshot_send", "node=%" PRIu64 " index=%" PRIu64 " bytes=%zu", s->to, index, len);
-        pump(r, s, WINDOW);
+        send_pieces(r, s, WINDOW);
     }
     drop_cargo(c);
 }
@@ -144,7 +144,7 @@ void replog_ship_acked(struct replog *r, const struct replog_message *m)
         if (s->acked == s->cargo->len)
             drop_ship(r, s);
         else
-            pump(r, s, WINDOW);
+            send_pieces(r, s, WINDOW);
     } else if (m->ack.received == 0 && s->acked > 0) {
         /* The follower has restarted and lost what it had received. */
         s->acked = s->next = 0;

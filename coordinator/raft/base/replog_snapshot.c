@@ -64,16 +64,13 @@ void replog_snapshot_if_due(struct replog *r)
 
 void replog_snapshot_install(struct replog *r, const struct raft_update *u)
 {
-    struct tx_error e;
-
     r->installing = true;
     r->installing_metadata = u->snapshot.metadata;
     raft_free(u->snapshot.chunk.base);
     log_line(LOG_INFO, "snapshot_install", "index=%llu bytes=%zu", u->snapshot.metadata.index,
              r->arrival.file.len);
     if (replog_log_restart(&r->log, u->snapshot.metadata.index + 1) != 0) {
-        err_set(&e, TX_ENOMEM, "out of memory");
-        replog_die(r, &e);
+        replog_die_no_memory(r);
         return;
     }
     wal_install(r->wal, u->snapshot.metadata.index, &r->arrival.file);

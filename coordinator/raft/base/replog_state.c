@@ -15,6 +15,14 @@ void replog_die(struct replog *r, const struct tx_error *e)
     r->cb.fatal(r->cb.ctx, e);
 }
 
+void replog_die_no_memory(struct replog *r)
+{
+    struct tx_error e;
+
+    err_set(&e, TX_ENOMEM, "out of memory");
+    replog_die(r, &e);
+}
+
 void replog_die_raft(struct replog *r, int rv, const char *what)
 {
     struct tx_error e;
@@ -96,7 +104,7 @@ size_t replog_list_members(const struct replog *r, struct replog_member *out, si
     return n;
 }
 
-bool replog_may_complain(struct replog *r, uint64_t from)
+bool replog_may_warn(struct replog *r, uint64_t from)
 {
     uint64_t now = uv_now(r->loop), *last = &r->warned_ms[from % REPLOG_MESSAGE_NODES];
 

@@ -28,7 +28,7 @@ struct replog_sent {
 };
 
 /* The address that a node advertises in its messages. */
-struct replog_place {
+struct replog_address {
     uint64_t id;
     char address[REPLOG_MESSAGE_ADDRESS + 1];
     bool moved;          /* the address has changed, so the configuration may be out of date */
@@ -37,7 +37,7 @@ struct replog_place {
 
 /* Records that another node considers this one a voter, although this one has no data. */
 struct replog_claim {
-    uint64_t by, group, heard_ms; /* heard_ms 0: never */
+    uint64_t by, group, heard_ms; /* heard_ms is 0 if no node has done so */
 };
 
 /* The snapshot that a follower is receiving. */
@@ -55,10 +55,10 @@ enum replog_change_stage {
     REPLOG_CHANGE_PROMOTING,
     REPLOG_CHANGE_WITHDRAWING,
     REPLOG_CHANGE_CLEARING,
-    REPLOG_CHANGE_ASKING,
+    REPLOG_CHANGE_PROBING,
     REPLOG_CHANGE_REMOVING,
     REPLOG_CHANGE_MOVING,
-    REPLOG_CHANGE_LEVELLING,
+    REPLOG_CHANGE_SYNCING,
     REPLOG_CHANGE_TRANSFERRING,
 };
 
@@ -100,10 +100,11 @@ struct replog {
     size_t batch_cap;                  /* capacity of `batch` and `wal_batch` */
 
     enum replog_role role;
-    uint64_t leader_id;                        /* as last reported to the `role` callback */
-    uint64_t leading_term;                     /* the term in which this node leads; 0: it does not lead */
-    uint64_t noop_index;                       /* first entry of this term if this node leads; 0: none */
-    uint64_t told_committed, told_uncommitted; /* the configurations' indexes when `members` was last called */
+    uint64_t leader_id;    /* as last reported to the `role` callback */
+    uint64_t leading_term; /* the term in which this node leads; 0: it does not lead */
+    uint64_t noop_index;   /* first entry of this term if this node leads; 0: none */
+    uint64_t announced_committed,
+        announced_uncommitted; /* the configurations' indexes when `members` was last called */
     uint64_t commit, applied, snapshot_index;
     size_t snapshot_bytes, bytes_since_snapshot;
     size_t max_entry;
@@ -115,7 +116,7 @@ struct replog {
     struct raft_snapshot_metadata installing_metadata;
 
     struct replog_sent sent[REPLOG_MESSAGE_NODES];
-    struct replog_place places[REPLOG_MESSAGE_NODES]; /* indexed by node id modulo the size */
+    struct replog_address addresses[REPLOG_MESSAGE_NODES]; /* indexed by node id modulo the size */
     struct replog_ships ships;
     struct replog_change change;
     uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged, per sender */
@@ -131,6 +132,7 @@ struct replog {
 /* Stops the log after a fatal error. Only the first error is reported. After it, nothing is stepped, applied or
  * answered. */
 void replog_die(struct replog *r, const struct tx_error *e);
+void replog_die_no_memory(struct replog *r);
 void replog_die_raft(struct replog *r, int rv, const char *what);
 
 /* Index of the first log entry that is not applied. While a snapshot is being installed, the log begins after
@@ -152,6 +154,6 @@ const struct raft_server *replog_find_server(const struct replog *r, uint64_t id
 size_t replog_list_members(const struct replog *r, struct replog_member *out, size_t cap);
 
 /* Limits log lines about refused messages: returns true at most once a minute for each sender. */
-bool replog_may_complain(struct replog *r, uint64_t from);
+bool replog_may_warn(struct replog *r, uint64_t from);
 
 #endif

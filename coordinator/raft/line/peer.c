@@ -132,28 +132,28 @@ static bool take_greeting(struct peers *p, struct cur *c, const struct head *h)
     return true;
 }
 
-static bool is_believed(const struct peers *p, const uint8_t *key)
+static bool is_trusted_node_key(const struct peers *p, const uint8_t *key)
 {
     return p->options.security->accept(p->options.security->ctx, key);
 }
 
-static bool is_of_node(const struct peers *p, const struct peer_node *n, const uint8_t *key)
+static bool key_belongs_to(const struct peers *p, const struct peer_node *n, const uint8_t *key)
 {
-    if (!n->has_key || key_equal(n->key, key) || !is_believed(p, n->key))
+    if (!n->has_key || key_equal(n->key, key) || !is_trusted_node_key(p, n->key))
         return true;
     return p->options.one_node != NULL && p->options.one_node(p->options.ctx, n->key, key);
 }
 
 /* Returns whether the key may send messages as node `from`. Without encryption, any id is accepted. */
-static bool is_by(struct peers *p, const uint8_t *key, uint64_t from)
+static bool may_send_as(struct peers *p, const uint8_t *key, uint64_t from)
 {
     const struct peer_node *n = peer_node_find(p, from);
 
     if (p->options.security == NULL)
         return true;
-    if (!is_believed(p, key))
+    if (!is_trusted_node_key(p, key))
         return false;
-    if (n == NULL || is_of_node(p, n, key))
+    if (n == NULL || key_belongs_to(p, n, key))
         return true;
     if (p->options.impersonated != NULL)
         p->options.impersonated(p->options.ctx, from, key);
@@ -214,7 +214,7 @@ static void message_take(struct peers *p, const struct channel_message *m)
     bool taken = false;
 
     cur_init(&c, m->data, m->len);
-    if (!take_head(&c, &h) || h.from == p->options.node_id || !is_by(p, m->key, h.from))
+    if (!take_head(&c, &h) || h.from == p->options.node_id || !may_send_as(p, m->key, h.from))
         return;
     if (h.version < PEER_OLDEST || h.version > PEER_NEWEST) {
         refuse_version(p, &h);
@@ -231,7 +231,7 @@ static void message_take(struct peers *p, const struct channel_message *m)
         node_heard(p, &h, m->key);
 }
 
-static void on_readable(uv_poll_t *poll, int status, int events)
+static void on_peers_readable(uv_poll_t *poll, int status, int events)
 {
     struct peers *p = poll->data;
     struct channel_message m;
@@ -275,11 +275,11 @@ static int listen_at(struct peers *p, struct tx_error *e)
     if (uv_poll_init(p->loop, &p->poll, channel_fd(&p->listener)) != 0)
         return err_set(e, TX_EIO, "cannot watch the message socket of %s", p->options.listen);
     p->poll.data = p;
-    uv_poll_start(&p->poll, UV_READABLE, on_readable);
+    uv_poll_start(&p->poll, UV_READABLE, on_peers_readable);
     return TX_OK;
 }
 
-static void release(struct peers *p)
+static void peers_free(struct peers *p)
 {
     for (size_t i = 0; i < PEER_NODES; i++)
         peer_node_close(&p->nodes[i]);
@@ -304,7 +304,7 @@ int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *o
     if (options->listen != NULL)
         rc = listen_at(p, e);
     if (rc != TX_OK) {
-        release(p);
+        peers_free(p);
         return rc;
     }
     uv_timer_init(loop, &p->retry);
@@ -321,12 +321,12 @@ void peers_stop(struct peers *p)
         uv_poll_stop(&p->poll);
 }
 
-static void on_closed(uv_handle_t *handle)
+static void on_peers_closed(uv_handle_t *handle)
 {
     struct peers *p = handle->data;
 
     if (--p->handles == 0)
-        release(p);
+        peers_free(p);
 }
 
 void peers_close(struct peers *p)
@@ -334,8 +334,8 @@ void peers_close(struct peers *p)
     p->handles = 2 + (p->listener.socket >= 0);
     for (size_t i = 0; i < PEER_NODES; i++)
         peer_node_close(&p->nodes[i]);
-    uv_close((uv_handle_t *)&p->retry, on_closed);
-    uv_close((uv_handle_t *)&p->keep, on_closed);
+    uv_close((uv_handle_t *)&p->retry, on_peers_closed);
+    uv_close((uv_handle_t *)&p->keep, on_peers_closed);
     if (p->listener.socket >= 0)
-        uv_close((uv_handle_t *)&p->poll, on_closed);
+        uv_close((uv_handle_t *)&p->poll, on_peers_closed);
 }

@@ -96,7 +96,7 @@ struct peer_node *peer_node_at(struct peers *p, uint64_t id, const char *address
 }
 
 /* Nodes never answer a message. Only the handshake uses this direction, and channel handles that itself. */
-static void on_answer(uv_poll_t *poll, int status, int events)
+static void on_handshake_reply(uv_poll_t *poll, int status, int events)
 {
     struct peer_node *n = poll->data;
     struct channel_message m;
@@ -125,7 +125,7 @@ static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
         return;
     }
     n->poll->data = n;
-    uv_poll_start(n->poll, UV_READABLE, on_answer);
+    uv_poll_start(n->poll, UV_READABLE, on_handshake_reply);
 }
 
 void peer_node_refused(struct peers *p, uint64_t id, const char *why)

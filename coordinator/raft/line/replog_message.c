@@ -271,7 +271,7 @@ static void get_piece(struct cur *c, struct replog_piece *p)
         c->bad = true;
 }
 
-static void get_body(struct cur *c, struct replog_message *m)
+static void get_message_body(struct cur *c, struct replog_message *m)
 {
     switch (m->type) {
     case REPLOG_MESSAGE_PIECE:
@@ -310,7 +310,7 @@ bool replog_message_decode(const void *data, size_t len, struct replog_message *
     m->address = cur_str_required(&c, REPLOG_MESSAGE_ADDRESS);
     if (c.bad || !known || m->from == 0 || m->group == 0 || m->log == 0)
         return false;
-    get_body(&c, m);
+    get_message_body(&c, m);
     if (cur_done(&c))
         return true;
     replog_message_release(m);

@@ -27,7 +27,7 @@ void snapshot_release(struct snapshot *s)
     s->index = 0;
 }
 
-static void encode(struct buf *b, uint64_t group, const struct snapshot *s)
+static void encode_snapshot_file(struct buf *b, uint64_t group, const struct snapshot *s)
 {
     buf_put_u64(b, SNAPSHOT_MAGIC);
     buf_put_u64(b, SNAPSHOT_VERSION);
@@ -50,7 +50,7 @@ int snapshot_write(const struct wal_dir *d, uint64_t group, const struct snapsho
     int rc;
 
     buf_init(&b);
-    encode(&b, group, s);
+    encode_snapshot_file(&b, group, s);
     wal_dir_name(name, SNAPSHOT_PREFIX, s->index);
     rc = b.failed ? err_set(e, TX_ENOMEM, "no memory for a snapshot")
                   : wal_dir_write(d, SNAPSHOT_TMP, b.data, b.len, e);
@@ -75,7 +75,7 @@ static bool take_bytes(struct cur *c, struct buf *out)
     return !out->failed;
 }
 
-static bool decode(const uint8_t *data, size_t len, uint64_t group, struct snapshot *s)
+static bool decode_snapshot_file(const uint8_t *data, size_t len, uint64_t group, struct snapshot *s)
 {
     struct cur c;
     bool known;
@@ -100,7 +100,7 @@ int snapshot_decode(const uint8_t *data, size_t len, uint64_t group, struct snap
     int rc = 0;
 
     snapshot_init(s);
-    if (!decode(data, len, group, s))
+    if (!decode_snapshot_file(data, len, group, s))
         rc = s->config.failed || s->data.failed ? TX_ENOMEM : TX_ECORRUPT;
     if (rc != 0)
         snapshot_release(s);
@@ -153,7 +153,8 @@ static int settle_incoming(const struct wal_dir *d, uint64_t needed, struct tx_e
     return rc;
 }
 
-static int load(const struct wal_dir *d, uint64_t group, uint64_t index, struct snapshot *s, struct tx_error *e)
+static int load_snapshot_file(const struct wal_dir *d, uint64_t group, uint64_t index, struct snapshot *s,
+                              struct tx_error *e)
 {
     char name[WAL_DIR_NAME_SIZE];
     uint8_t *data;
@@ -197,7 +198,7 @@ int snapshot_open(const struct wal_dir *d, uint64_t group, uint64_t needed, stru
         return wal_dir_damaged(d, name, "this snapshot is missing", e);
     }
     if (newest != 0)
-        rc = load(d, group, newest, s, e);
+        rc = load_snapshot_file(d, group, newest, s, e);
     if (rc == 0)
         rc = wal_dir_remove(d, SNAPSHOT_TMP, e);
     if (rc == 0)

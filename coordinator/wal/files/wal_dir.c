@@ -180,19 +180,19 @@ int wal_dir_list(const struct wal_dir *d, const char *prefix, uint64_t **numbers
     return rc;
 }
 
-static int read_all(int fd, uint8_t *data, size_t len)
+int wal_dir_pread(int fd, uint8_t *data, size_t len, uint64_t offset)
 {
     size_t done = 0;
     ssize_t n;
 
     while (done < len) {
-        n = pread(fd, data + done, len - done, (off_t)done);
+        n = pread(fd, data + done, len - done, (off_t)(offset + done));
         if (n < 0 && errno == EINTR)
             continue;
         if (n == 0)
-            errno = EIO; /* the file has become shorter; no other program may write here */
+            errno = EIO; /* another program has truncated the file */
         if (n <= 0)
-            return -1;
+            return errno;
         done += (size_t)n;
     }
     return 0;
@@ -216,7 +216,7 @@ int wal_dir_read(const struct wal_dir *d, const char *name, uint8_t **data, size
     *data = malloc(*len + 1);
     if (*data == NULL)
         rc = err_set(e, TX_ENOMEM, "%s/%s: no memory for %zu bytes", d->path, name, *len);
-    else if (read_all(fd, *data, *len) != 0)
+    else if (wal_dir_pread(fd, *data, *len, 0) != 0)
         rc = wal_dir_error(d, name, e);
     if (rc != 0) {
         free(*data);

@@ -49,6 +49,8 @@ int wal_dir_rename(const struct wal_dir *d, const char *from, const char *to, st
 int wal_dir_remove(const struct wal_dir *d, const char *name, struct tx_error *e);
 int wal_dir_sync(const struct wal_dir *d, struct tx_error *e);
 
+/* Reads exactly `len` bytes. Returns 0, or sets and returns errno, which is EIO if the file is too short. */
+int wal_dir_pread(int fd, uint8_t *data, size_t len, uint64_t offset);
 /* Writes all bytes. Returns 0, or the errno of the failure. Does not sync. */
 int wal_dir_pwrite(int fd, const void *data, size_t len, uint64_t offset);
 

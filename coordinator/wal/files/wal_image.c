@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -24,25 +25,10 @@ void wal_image_close(struct wal_image *i)
     *i = (struct wal_image){0};
 }
 
-static uint64_t smaller(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
 static int read_piece(const struct wal_image *i, uint64_t from, uint64_t to, struct tx_error *e)
 {
-    ssize_t n;
-
-    while (from < to) {
-        n = pread(i->fd, i->data + from, to - from, (off_t)from);
-        if (n < 0 && errno == EINTR)
-            continue;
-        if (n == 0)
-            errno = EIO; /* the file has become shorter; no other program may write here */
-        if (n <= 0)
-            return wal_dir_error(i->d, i->name, e);
-        from += (uint64_t)n;
-    }
+    if (wal_dir_pread(i->fd, i->data + from, to - from, from) != 0)
+        return wal_dir_error(i->d, i->name, e);
     return 0;
 }
 
@@ -53,7 +39,7 @@ static int read_to(struct wal_image *i, uint64_t to, struct tx_error *e)
 
     if (to <= i->read)
         return 0;
-    to = smaller(i->size, to > i->read + READ_AHEAD ? to : i->read + READ_AHEAD);
+    to = MIN(i->size, MAX(to, i->read + READ_AHEAD));
     rc = read_piece(i, i->read, to, e);
     if (rc == 0)
         i->read = to;
@@ -82,13 +68,13 @@ int wal_image_open(struct wal_image *i, const struct wal_dir *d, uint64_t sequen
         return err_set(e, TX_ENOMEM, "%s/%s: no memory for %llu bytes", d->path, i->name,
                        (unsigned long long)i->size);
     }
-    return read_to(i, smaller(i->size, WAL_FORMAT_START), e);
+    return read_to(i, MIN(i->size, WAL_FORMAT_START), e);
 }
 
 int wal_image_frame(struct wal_image *i, uint64_t offset, enum wal_frame_kind *kind, struct wal_frame *f,
                     struct tx_error *e)
 {
-    int rc = read_to(i, smaller(i->size, offset + WAL_FORMAT_FRAME), e);
+    int rc = read_to(i, MIN(i->size, offset + WAL_FORMAT_FRAME), e);
 
     if (rc == 0)
         rc = read_to(i, wal_format_frame_end(i->data, i->size, offset), e);
@@ -99,12 +85,12 @@ int wal_image_frame(struct wal_image *i, uint64_t offset, enum wal_frame_kind *k
 
 int wal_image_has_frames(struct wal_image *i, uint64_t offset, bool *has, struct tx_error *e)
 {
-    uint64_t end = smaller(i->size, offset + NEAR);
+    uint64_t end = MIN(i->size, offset + NEAR);
     int rc = read_to(i, end, e);
 
     *has = rc == 0 && wal_format_find(i->data, end, offset, i->header.salt) != 0;
     for (uint64_t at = end; rc == 0 && !*has && at < i->size; at += SAMPLE_EVERY) {
-        end = smaller(i->size, at + SAMPLE);
+        end = MIN(i->size, at + SAMPLE);
         rc = read_piece(i, at, end, e);
         *has = rc == 0 && wal_format_find(i->data, end, at, i->header.salt) != 0;
     }

@@ -17,7 +17,7 @@ static int hex_digit(char c)
 
 /* Returns the letter at *text, in lower case, and advances *text past it. A URI may encode the letter as
  * %70. */
-static int letter(const char **text)
+static int next_letter(const char **text)
 {
     const char *p = *text;
     bool coded = p[0] == '%' && hex_digit(p[1]) >= 0 && hex_digit(p[2]) >= 0;
@@ -27,10 +27,10 @@ static int letter(const char **text)
 }
 
 /* Returns the text after `word`; NULL if `text` does not begin with it. */
-static const char *behind_word(const char *text, const char *word)
+static const char *skip_keyword(const char *text, const char *word)
 {
     for (; *word != '\0'; word++) {
-        if (*text == '\0' || letter(&text) != *word)
+        if (*text == '\0' || next_letter(&text) != *word)
             return NULL;
     }
     return text;
@@ -41,9 +41,9 @@ static const char *behind_word(const char *text, const char *word)
 static bool has_keyword(const char *settings, const char *keyword)
 {
     for (const char *p = settings; *p != '\0'; p++) {
-        const char *behind = behind_word(p, keyword);
+        const char *after = skip_keyword(p, keyword);
 
-        if (behind != NULL && behind[strspn(behind, " \t\n\v\f\r")] == '=')
+        if (after != NULL && after[strspn(after, " \t\n\v\f\r")] == '=')
             return true;
     }
     return false;

@@ -27,7 +27,7 @@ static int read_more(struct content *c, size_t size, FILE *f, const char *path, 
     return ferror(f) ? err_set(e, TX_EIO, "%s: %s", path, strerror(errno)) : TX_OK;
 }
 
-static int read_all(struct content *c, FILE *f, const char *path, struct tx_error *e)
+static int textfile_read(struct content *c, FILE *f, const char *path, struct tx_error *e)
 {
     int rc = TX_OK;
 
@@ -83,7 +83,7 @@ static int each_line(const struct content *c, const char *path, textfile_line_cb
 int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *arg, struct tx_error *e)
 {
     struct content c = {0};
-    int rc = read_all(&c, f, path, e);
+    int rc = textfile_read(&c, f, path, e);
 
     if (rc == TX_OK && is_utf16(c.text, c.len))
         rc = err_set(e, TX_EINVAL, "%s: the text is in UTF-16; save it in UTF-8", path);

@@ -37,21 +37,21 @@ enum {
     /* At the limit, a connection is closed after this much silence. The first time applies if the caller has
      * sent only the greeting, the second otherwise. Agents, nodes and clients with a session send more often
      * than that. */
-    STRANGER_MS = 2000,
+    GREETING_ONLY_MS = 2000,
     SILENT_MS = 60000,
 };
 
-static unsigned most;        /* the connection limit; 0: not set yet */
-static int bound;            /* connections must have lower descriptors, so that some remain for files */
-static _Atomic ino_t *taken; /* for each descriptor, the inode of its last accepted connection; 0: none */
-static atomic_uint n_taken;  /* entries in `taken`; some may have been closed since */
+static unsigned connection_limit; /* the connection limit; 0: not set yet */
+static int descriptor_limit;      /* connections must have lower descriptors, so that some remain for files */
+static _Atomic ino_t *taken;      /* for each descriptor, the inode of its last accepted connection; 0: none */
+static atomic_uint n_taken;       /* entries in `taken`; some may have been closed since */
 static atomic_uint_fast64_t counted_ms;
 static atomic_uint_fast64_t refused;   /* connections refused since the start */
 static atomic_uint_fast64_t ended;     /* silent connections closed since the last log line */
 static atomic_uint_fast64_t looked_ms; /* last search for silent connections */
 static uint64_t refused_ms;            /* when a refusal was last logged; 0: never */
 static atomic_int exempt = -1;
-static uv_timer_t watch;
+static uv_timer_t report_timer;
 static bool watching;
 
 int connections_limit(unsigned max, struct tx_error *e)
@@ -71,13 +71,13 @@ int connections_limit(unsigned max, struct tx_error *e)
                        (unsigned long)files.rlim_max, strerror(errno));
     if (files.rlim_max - FILES_OWN < max)
         max = (unsigned)files.rlim_max - FILES_OWN;
-    bound = (int)max + FILES_MOST;
-    if (files.rlim_max - FILES_OWN / 2 < (rlim_t)bound)
-        bound = (int)files.rlim_max - FILES_OWN / 2;
-    taken = calloc((size_t)bound, sizeof *taken);
+    descriptor_limit = (int)max + FILES_MOST;
+    if (files.rlim_max - FILES_OWN / 2 < (rlim_t)descriptor_limit)
+        descriptor_limit = (int)files.rlim_max - FILES_OWN / 2;
+    taken = calloc((size_t)descriptor_limit, sizeof *taken);
     if (taken == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    most = max;
+    connection_limit = max;
     return TX_OK;
 }
 
@@ -88,25 +88,25 @@ void connections_exempt(int listener)
 
 static void on_watch(uv_timer_t *timer)
 {
-    static uint_fast64_t told;
+    static uint_fast64_t reported;
     uint_fast64_t now = refused;
 
-    if (now == told)
+    if (now == reported)
         return;
     refused_ms = uv_now(timer->loop);
     log_line(LOG_WARN, "connections",
              "refused=%" PRIuFAST64 " ended=%" PRIuFAST64
              " text=\"%u are open, which is what max_connections, or the limit of open files, "
              "allows; silent ones make room\"",
-             now - told, atomic_exchange(&ended, 0), most);
-    told = now;
+             now - reported, atomic_exchange(&ended, 0), connection_limit);
+    reported = now;
 }
 
 void connections_watch(uv_loop_t *loop)
 {
-    uv_timer_init(loop, &watch);
-    uv_timer_start(&watch, on_watch, WATCH_MS, WATCH_MS);
-    uv_unref((uv_handle_t *)&watch);
+    uv_timer_init(loop, &report_timer);
+    uv_timer_start(&report_timer, on_watch, WATCH_MS, WATCH_MS);
+    uv_unref((uv_handle_t *)&report_timer);
     watching = true;
 }
 
@@ -118,11 +118,11 @@ uint64_t connections_refused_ms(void)
 void connections_unwatch(void)
 {
     if (watching)
-        uv_close((uv_handle_t *)&watch, NULL);
+        uv_close((uv_handle_t *)&report_timer, NULL);
     watching = false;
 }
 
-static ino_t socket_number(int fd)
+static ino_t socket_inode(int fd)
 {
     struct stat st;
 
@@ -139,22 +139,21 @@ static bool is_time(atomic_uint_fast64_t *last, uint_fast64_t pause_ms)
 
 /* Counting */
 
-static void forget_gone(void)
+static void recount_connections(void)
 {
-    for (int fd = 0; fd < bound; fd++) {
+    for (int fd = 0; fd < descriptor_limit; fd++) {
         ino_t number = taken[fd];
 
-        if (number != 0 && number != socket_number(fd) &&
-            atomic_compare_exchange_strong(&taken[fd], &number, 0))
+        if (number != 0 && number != socket_inode(fd) && atomic_compare_exchange_strong(&taken[fd], &number, 0))
             n_taken--;
     }
 }
 
-static bool has_room(void)
+static bool may_accept(void)
 {
-    if (n_taken >= most && is_time(&counted_ms, COUNT_MS))
-        forget_gone();
-    return n_taken < most;
+    if (n_taken >= connection_limit && is_time(&counted_ms, COUNT_MS))
+        recount_connections();
+    return n_taken < connection_limit;
 }
 
 /* Making room */
@@ -165,15 +164,15 @@ static bool may_be_ended(int fd)
 {
     struct silence s;
 
-    return taken[fd] != 0 && taken[fd] == socket_number(fd) && silence_of(fd, &s) &&
-           s.ms >= (s.bytes > GREETING ? SILENT_MS : STRANGER_MS);
+    return taken[fd] != 0 && taken[fd] == socket_inode(fd) && silence_of(fd, &s) &&
+           s.ms >= (s.bytes > GREETING ? SILENT_MS : GREETING_ONLY_MS);
 }
 
-static void make_room(void)
+static void close_silent_connections(void)
 {
     if (!is_time(&looked_ms, ROOM_MS))
         return;
-    for (int fd = 0; fd < bound; fd++) {
+    for (int fd = 0; fd < descriptor_limit; fd++) {
         if (may_be_ended(fd) && shutdown(fd, SHUT_RDWR) == 0)
             ended++;
     }
@@ -186,8 +185,8 @@ static void send_at_once(int fd)
 {
     const int on = 1;
 
-    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on,
-                     sizeof on); /* fails on a Unix socket, which does not need it */
+    /* This fails on a Unix socket, which does not need it. */
+    (void)setsockopt(fd, IPPROTO_TCP, TCP_NODELAY, &on, sizeof on);
 }
 
 __attribute__((visibility("default"))) int accept4(int listener, struct sockaddr *address, socklen_t *size,
@@ -195,21 +194,21 @@ __attribute__((visibility("default"))) int accept4(int listener, struct sockaddr
 {
     int fd = (int)syscall(SYS_accept4, listener, address, size, flags);
 
-    if (fd < 0 || most == 0)
+    if (fd < 0 || connection_limit == 0)
         return fd;
-    if (fd < bound && atomic_exchange(&taken[fd], 0) != 0)
+    if (fd < descriptor_limit && atomic_exchange(&taken[fd], 0) != 0)
         n_taken--; /* that connection is gone, because its descriptor was reused */
-    if (fd < bound && listener == exempt)
+    if (fd < descriptor_limit && listener == exempt)
         return fd;
-    if (fd < bound && has_room()) {
-        taken[fd] = socket_number(fd);
+    if (fd < descriptor_limit && may_accept()) {
+        taken[fd] = socket_inode(fd);
         n_taken++;
         send_at_once(fd);
         return fd;
     }
     close(fd);
     refused++;
-    make_room();
+    close_silent_connections();
     errno = ECONNABORTED;
     return -1;
 }

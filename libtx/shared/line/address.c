@@ -13,7 +13,7 @@ const char *address_told(const struct address *a)
 }
 
 /* Detects wildcard addresses. A process can listen on them, but others cannot connect to them. */
-static bool address_is_everywhere(const char *address)
+static bool address_is_wildcard(const char *address)
 {
     struct endpoint p;
 
@@ -28,13 +28,14 @@ static bool address_is_everywhere(const char *address)
 
 int address_check(const struct address *a, struct tx_error *e)
 {
-    const char *told = address_told(a);
+    const char *advertised = address_told(a);
 
     if (a->listen != NULL && *a->listen == '\0')
         return err_set(e, TX_EINVAL, "%s: is empty; write tcp://host:port or ipc:///path", a->listen_key);
-    if (told == NULL || (*told != '\0' && strlen(told) <= ADDRESS_LIMIT && !address_is_everywhere(told)))
+    if (advertised == NULL ||
+        (*advertised != '\0' && strlen(advertised) <= ADDRESS_LIMIT && !address_is_wildcard(advertised)))
         return TX_OK;
     return err_set(e, TX_EINVAL, "%s: others cannot reach «%s»; write tcp://host:port as they see it%s%s",
-                   a->advertise != NULL ? a->advertise_key : a->listen_key, told,
+                   a->advertise != NULL ? a->advertise_key : a->listen_key, advertised,
                    a->advertise != NULL ? "" : ", into ", a->advertise != NULL ? "" : a->advertise_key);
 }

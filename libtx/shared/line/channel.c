@@ -23,21 +23,21 @@ enum {
 
 struct channel_caller {
     struct secure_caller secure;
-    uint64_t begun_ms;    /* start of the last handshake, or of its second half; 0: begin one at once */
-    unsigned patience_ms; /* timeout of the current handshake */
-    uint64_t opened_ms;   /* when the current session was opened */
-    unsigned connection;  /* the value of stream_connections() at that time */
-    bool refused;         /* the last handshake ended with a refusal */
-    unsigned lost;        /* number of sessions lost through a reset or a reconnect */
+    uint64_t begun_ms;   /* start of the last handshake, or of its second half; 0: begin one at once */
+    unsigned timeout_ms; /* timeout of the current handshake */
+    uint64_t opened_ms;  /* when the current session was opened */
+    unsigned connection; /* the value of stream_connections() at that time */
+    bool refused;        /* the last handshake ended with a refusal */
+    unsigned lost;       /* number of sessions lost through a reset or a reconnect */
 };
 
-static int caller_new(struct channel *c, const struct channel_security *security, struct tx_error *e)
+static int channel_secure_caller(struct channel *c, const struct channel_security *security, struct tx_error *e)
 {
     c->security = security;
     c->caller = calloc(1, sizeof *c->caller);
     if (c->caller == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    c->caller->patience_ms = CHANNEL_HANDSHAKE_MS;
+    c->caller->timeout_ms = CHANNEL_HANDSHAKE_MS;
     secure_caller_init(&c->caller->secure, security->self, security->accept, security->ctx);
     c->caller->secure.group = security->own_group;
     return TX_OK;
@@ -54,13 +54,13 @@ int channel_dial(struct channel *c, const char *address, size_t max_bytes,
         return rc;
     c->socket = stream_fd(c->stream);
     if (security != NULL)
-        rc = caller_new(c, security, e);
+        rc = channel_secure_caller(c, security, e);
     if (rc != TX_OK)
         channel_close(c);
     return rc;
 }
 
-static int server_new(struct channel *c, const struct channel_security *security, struct tx_error *e)
+static int channel_secure_server(struct channel *c, const struct channel_security *security, struct tx_error *e)
 {
     c->security = security;
     c->server = secure_server_new(security->self, &security->limits, security->accept, security->refused,
@@ -79,7 +79,7 @@ int channel_listen(struct channel *c, const char *address, size_t max_bytes,
     *c = (struct channel){.socket = -1, .pid = getpid()};
     rc = listener_open(&c->socket, address, max_bytes + CHANNEL_HEADERS, e);
     if (rc == TX_OK && security != NULL)
-        rc = server_new(c, security, e);
+        rc = channel_secure_server(c, security, e);
     if (rc != TX_OK)
         channel_close(c);
     return rc;
@@ -218,7 +218,7 @@ static bool handshake_due(const struct channel_caller *k, uint64_t now)
 {
     if (k->secure.open && now - k->opened_ms < CHANNEL_REKEY_MS)
         return false;
-    return k->begun_ms == 0 || now - k->begun_ms >= (k->refused ? CHANNEL_REFUSED_MS : k->patience_ms);
+    return k->begun_ms == 0 || now - k->begun_ms >= (k->refused ? CHANNEL_REFUSED_MS : k->timeout_ms);
 }
 
 const char *channel_why(const struct channel *c)
@@ -290,7 +290,7 @@ static bool caller_take(struct channel *c, struct channel_message *m)
     case SECURE_OPENED:
         k->opened_ms = stream_now_ms();
         k->connection = stream_connections(c->stream);
-        k->patience_ms = CHANNEL_HANDSHAKE_MS;
+        k->timeout_ms = CHANNEL_HANDSHAKE_MS;
         k->refused = c->mismatch = false;
         break;
     case SECURE_REFUSED:
@@ -309,7 +309,7 @@ static bool caller_take(struct channel *c, struct channel_message *m)
 
 /* One end uses encryption and the other does not. Reports this to the other end in four bytes, which are not
  * authenticated. */
-static void tell_mismatch(struct channel *c, const struct reply_to *to)
+static void report_mismatch(struct channel *c, const struct reply_to *to)
 {
     uint8_t message[HEAD];
 
@@ -335,7 +335,7 @@ static bool server_take(struct channel *c, struct channel_message *m)
         return false;
     default:
         if (secure_kind_of(m->data, m->len) == 0)
-            tell_mismatch(c, &m->origin);
+            report_mismatch(c, &m->origin);
         return false;
     }
 }
@@ -343,7 +343,7 @@ static bool server_take(struct channel *c, struct channel_message *m)
 static bool clear_take(struct channel *c, struct channel_message *m)
 {
     if (c->stream == NULL && secure_kind_of(m->data, m->len) == SECURE_KIND_HELLO) {
-        tell_mismatch(c, &m->origin);
+        report_mismatch(c, &m->origin);
         return false;
     }
     c->mismatch = is_mismatch(m->data, m->len);
@@ -421,8 +421,8 @@ static void take_handshake(struct channel *c)
 /* After each failed handshake, the next one gets twice the time. */
 static void handshake_begun(struct channel_caller *k, uint64_t now)
 {
-    if (k->begun_ms != 0 && !k->refused && k->patience_ms < CHANNEL_HANDSHAKE_MAX_MS)
-        k->patience_ms *= 2;
+    if (k->begun_ms != 0 && !k->refused && k->timeout_ms < CHANNEL_HANDSHAKE_MAX_MS)
+        k->timeout_ms *= 2;
     k->begun_ms = now;
 }
 

@@ -21,7 +21,7 @@ socklen_t socket_address_size(const union socket_address *a)
 }
 
 /* Copies n bytes as a string. Returns false if they do not fit, or if there are none. */
-static bool copy_text(char *out, size_t size, const char *text, size_t n)
+static bool copy_substring(char *out, size_t size, const char *text, size_t n)
 {
     if (n == 0 || n >= size)
         return false;
@@ -41,7 +41,7 @@ static bool parse_port(const char *text, uint16_t *port)
 }
 
 /* Parses a numeric address. An IPv6 address may be in brackets. */
-static bool parse_digits(union socket_address *out, const char *host)
+static bool parse_numeric_host(union socket_address *out, const char *host)
 {
     char inner[INET6_ADDRSTRLEN];
     size_t n = strlen(host);
@@ -51,7 +51,7 @@ static bool parse_digits(union socket_address *out, const char *host)
         return true;
     out->any.sa_family = AF_INET6;
     if (host[0] == '[' && host[n - 1] == ']')
-        return copy_text(inner, sizeof inner, host + 1, n - 2) &&
+        return copy_substring(inner, sizeof inner, host + 1, n - 2) &&
                inet_pton(AF_INET6, inner, &out->in6.sin6_addr) == 1;
     return inet_pton(AF_INET6, host, &out->in6.sin6_addr) == 1;
 }
@@ -84,15 +84,15 @@ static bool parse_tcp(struct endpoint *out, const char *text)
 {
     const char *end = strchr(text, ';'), *colon = strrchr(text, ':');
 
-    if (end != NULL && !copy_text(out->interface, sizeof out->interface, text, (size_t)(end - text)))
+    if (end != NULL && !copy_substring(out->interface, sizeof out->interface, text, (size_t)(end - text)))
         return false;
     text = end != NULL ? end + 1 : text;
     if (colon == NULL || colon < text || !parse_port(colon + 1, &out->port) ||
-        !copy_text(out->host, sizeof out->host, text, (size_t)(colon - text)))
+        !copy_substring(out->host, sizeof out->host, text, (size_t)(colon - text)))
         return false;
     if (strcmp(out->host, "localhost") == 0)
         set_localhost(out);
-    else if (parse_digits(&out->found[0], out->host))
+    else if (parse_numeric_host(&out->found[0], out->host))
         out->n = 1;
     else
         return is_host_name(out->host);
@@ -108,7 +108,7 @@ static bool parse_ipc(struct endpoint *out, const char *path)
 
     un->sun_family = AF_UNIX;
     out->n = 1;
-    return copy_text(un->sun_path, sizeof un->sun_path, path, strlen(path));
+    return copy_substring(un->sun_path, sizeof un->sun_path, path, strlen(path));
 }
 
 bool endpoint_parse(struct endpoint *out, const char *address)
@@ -220,7 +220,7 @@ bool endpoint_bind(const struct endpoint *p, int socket, sa_family_t family)
 
     if (p->interface[0] == '\0' || strcmp(p->interface, "*") == 0)
         return true;
-    if (!find_interface(p->interface, family, &local) && !parse_digits(&local, p->interface))
+    if (!find_interface(p->interface, family, &local) && !parse_numeric_host(&local, p->interface))
         return false;
     return bind(socket, &local.any, socket_address_size(&local)) == 0;
 }

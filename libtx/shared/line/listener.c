@@ -26,7 +26,7 @@ union control {
 };
 
 /* nanomsg's threads do not exist in a forked child, so its first call there would never return. */
-static bool nanomsg_is_whole(void)
+static bool nanomsg_is_usable(void)
 {
     static pid_t first;
     pid_t here = getpid(), none = 0;
@@ -141,7 +141,7 @@ int listener_open(int *out, const char *address, size_t max_bytes, struct tx_err
 {
     int s, rc;
 
-    if (!nanomsg_is_whole())
+    if (!nanomsg_is_usable())
         return err_set(
             e, TX_EIO,
             "cannot listen on %s: this process was forked from one that listens. Fork first, or leave "

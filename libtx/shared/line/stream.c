@@ -52,10 +52,10 @@ struct stream {
     int epoll, timer, socket;
     uint64_t due_ms; /* when the current state times out; UINT64_MAX: never */
     uint64_t connected_ms;
-    unsigned connections;       /* number of connections so far */
-    uint64_t left_ms;           /* when bytes were last sent */
-    uint64_t came_ms, begun_ms; /* when bytes were last received, and when the message began */
-    int unsent;                 /* bytes of a large message that were still in the kernel at the last count */
+    unsigned connections;           /* number of connections so far */
+    uint64_t sent_ms;               /* when bytes were last sent */
+    uint64_t received_ms, begun_ms; /* when bytes were last received, and when the message began */
+    int unsent; /* bytes of a large message that were still in the kernel at the last count */
     unsigned pause_ms;
     size_t max_bytes;
     /* The received part of the next message: first its frame, then its content. */
@@ -235,9 +235,9 @@ static ssize_t stream_read(struct stream *s, uint8_t *to, size_t want)
         return 0;
     if (n <= 0)
         return -1;
-    s->came_ms = stream_now_ms();
+    s->received_ms = stream_now_ms();
     if (s->received == 0)
-        s->begun_ms = s->came_ms;
+        s->begun_ms = s->received_ms;
     s->received += (size_t)n;
     return n;
 }
@@ -271,7 +271,7 @@ static void stream_flush(struct stream *s)
         return;
     }
     s->rest_at += (size_t)n;
-    s->left_ms = stream_now_ms();
+    s->sent_ms = stream_now_ms();
     if (s->rest_at < s->rest.len)
         return;
     buf_release(&s->rest);
@@ -385,7 +385,7 @@ static void stream_count_unsent(struct stream *s)
     if (s->unsent == 0)
         return;
     if (ioctl(s->socket, SIOCOUTQ, &unsent) == 0 && unsent < s->unsent)
-        s->left_ms = stream_now_ms(); /* other messages add to the count */
+        s->sent_ms = stream_now_ms(); /* other messages add to the count */
     s->unsent = unsent;
 }
 
@@ -397,8 +397,8 @@ bool stream_is_moving(struct stream *s)
         return false;
     stream_count_unsent(s);
     now = stream_now_ms();
-    return ((s->rest.len > 0 || s->unsent > 0) && now - s->left_ms < STREAM_MOVING_MS) ||
-           (s->received > 0 && now - s->came_ms < STREAM_MOVING_MS &&
+    return ((s->rest.len > 0 || s->unsent > 0) && now - s->sent_ms < STREAM_MOVING_MS) ||
+           (s->received > 0 && now - s->received_ms < STREAM_MOVING_MS &&
             now - s->begun_ms < STREAM_MOVING_MS + s->received / STREAM_SLOWEST);
 }
 
@@ -472,7 +472,7 @@ int stream_send(struct stream *s, const uint8_t header[STREAM_HEADER], const voi
             stream_lost(s);
         return TX_EBUSY;
     }
-    s->left_ms = stream_now_ms();
+    s->sent_ms = stream_now_ms();
     if (len >= STREAM_LARGE)
         s->unsent = 1;
     if ((size_t)n < parts[0].iov_len + len)

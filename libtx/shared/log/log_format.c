@@ -13,7 +13,7 @@
 
 /* The line */
 
-static const char the_end[] = "…\""; /* marks a value that did not fit */
+static const char ellipsis[] = "…\""; /* marks a value that did not fit */
 
 struct line {
     char *out;
@@ -22,7 +22,7 @@ struct line {
     bool full;        /* something did not fit, so nothing more is added */
 };
 
-static void put(struct line *l, const char *p, size_t n)
+static void put_raw(struct line *l, const char *p, size_t n)
 {
     l->full = l->full || n > l->room - l->len;
     if (l->full)
@@ -33,7 +33,7 @@ static void put(struct line *l, const char *p, size_t n)
 
 static void put_quotation_mark(struct line *l)
 {
-    put(l, "\"", 1);
+    put_raw(l, "\"", 1);
     l->quoted = l->quoted != !l->full;
 }
 
@@ -43,16 +43,16 @@ static void put_escaped(struct line *l, const char *text)
     for (size_t n; *text != '\0'; text += n) {
         n = utf8_length(text);
         if (*text == '"')
-            put(l, "'", 1);
+            put_raw(l, "'", 1);
         else if (*text == '\\')
-            put(l, "\\\\", 2);
+            put_raw(l, "\\\\", 2);
         else
-            put(l, text, n);
+            put_raw(l, text, n);
     }
 }
 
 /* Writes an argument. If it follows a `=` (is_value), adds quotation marks when it needs them. */
-static void put_text(struct line *l, const char *text, bool is_value)
+static void put_argument(struct line *l, const char *text, bool is_value)
 {
     bool quotes = !l->quoted && is_value && strpbrk(text, " \"\\") != NULL;
 
@@ -61,7 +61,7 @@ static void put_text(struct line *l, const char *text, bool is_value)
     if (l->quoted)
         put_escaped(l, text);
     else
-        put(l, text, strlen(text));
+        put_raw(l, text, strlen(text));
     if (quotes)
         put_quotation_mark(l);
 }
@@ -69,8 +69,8 @@ static void put_text(struct line *l, const char *text, bool is_value)
 static void end_line(struct line *l)
 {
     if (l->full) {
-        memcpy(l->out + l->len, the_end, sizeof the_end);
-        l->len += sizeof the_end - 1 - !l->quoted;
+        memcpy(l->out + l->len, ellipsis, sizeof ellipsis);
+        l->len += sizeof ellipsis - 1 - !l->quoted;
     }
     l->out[l->len] = '\0';
 }
@@ -159,12 +159,12 @@ static void put_conversion(struct line *l, const struct conversion *c, bool is_v
         snprintf(text, sizeof text, "%0*llx", c->width, take_unsigned(c->length, args));
     else
         assert(c->type == '%');
-    put_text(l, text, is_value);
+    put_argument(l, text, is_value);
 }
 
 void log_vformat(char *out, size_t size, const char *format, va_list args)
 {
-    struct line l = {.out = out, .room = size - sizeof the_end};
+    struct line l = {.out = out, .room = size - sizeof ellipsis};
     struct conversion c;
     va_list rest;
 
@@ -180,7 +180,7 @@ void log_vformat(char *out, size_t size, const char *format, va_list args)
             put_quotation_mark(&l);
             p++;
         } else {
-            put(&l, p++, 1);
+            put_raw(&l, p++, 1);
         }
     }
     va_end(rest);

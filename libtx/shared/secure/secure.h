@@ -114,10 +114,10 @@ struct secure_server;
 
 /* Zero means the default, given in [brackets]. */
 struct secure_limits {
-    unsigned handshakes; /* handshakes begun per second, in total [1000] */
-    unsigned of_one;     /* handshakes begun per second on one connection [20] */
-    unsigned sessions;   /* open sessions; beyond that, the one that was silent longest is closed [20000] */
-    unsigned per_key;    /* the same limit for the sessions of one key [1000] */
+    unsigned handshakes;     /* handshakes begun per second, in total [1000] */
+    unsigned per_connection; /* handshakes begun per second on one connection [20] */
+    unsigned sessions;       /* open sessions; beyond that, the one that was silent longest is closed [20000] */
+    unsigned per_key;        /* the same limit for the sessions of one key [1000] */
 };
 
 struct secure_counts {

@@ -30,12 +30,17 @@ size_t secure_caller_seal(struct secure_caller *c, uint32_t request, const void 
     return c->open ? secure_link_seal(&c->link, request, data, len, out) : 0;
 }
 
-static enum secure_event give_up(struct secure_caller *c, const char *why)
+static void wipe_handshake(struct secure_caller *c)
 {
-    c->greeting = c->authenticating = false;
     sodium_memzero(c->secret_key, sizeof c->secret_key);
     sodium_memzero(c->rx, sizeof c->rx);
     sodium_memzero(c->tx, sizeof c->tx);
+}
+
+static enum secure_event fail_handshake(struct secure_caller *c, const char *why)
+{
+    c->greeting = c->authenticating = false;
+    wipe_handshake(c);
     snprintf(c->why, sizeof c->why, "%s", why);
     return SECURE_REFUSED;
 }
@@ -77,14 +82,14 @@ static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *me
         !secure_unwrap(message, WELCOME_CLEAR, secret, WELCOME_SECRET, c->rx))
         return SECURE_NOTHING;
     if (!secure_verify(secret + KEY_SIZE, &parties))
-        return give_up(c, "its signature is wrong: somebody may be intercepting the connection");
+        return fail_handshake(c, "its signature is wrong: somebody may be intercepting the connection");
     memcpy(c->peer, secret, KEY_SIZE);
     if (!c->accept(c->ctx, c->peer)) {
         char text[KEY_TEXT_SIZE], why[sizeof c->why];
 
         key_format(c->peer, text);
         snprintf(why, sizeof why, "its key %s is not in the keys file, or not with the role needed", text);
-        return give_up(c, why);
+        return fail_handshake(c, why);
     }
     authenticate(c, message, r);
     return SECURE_ANSWER;
@@ -111,7 +116,7 @@ static enum secure_event take_ready(struct secure_caller *c, const uint8_t *mess
     if (!c->authenticating || len != READY_BYTES || !secure_unwrap(message, HEAD, secret, READY_SECRET, c->rx))
         return SECURE_NOTHING;
     if (secret[0] != READY_OPEN)
-        return give_up(c, why_refused(c, secret));
+        return fail_handshake(c, why_refused(c, secret));
     if (c->open) {
         c->old = c->link;
         c->has_old = true;
@@ -120,14 +125,12 @@ static enum secure_event take_ready(struct secure_caller *c, const uint8_t *mess
     c->open = true;
     c->authenticating = false;
     c->why[0] = '\0';
-    sodium_memzero(c->secret_key, sizeof c->secret_key);
-    sodium_memzero(c->rx, sizeof c->rx);
-    sodium_memzero(c->tx, sizeof c->tx);
+    wipe_handshake(c);
     return SECURE_OPENED;
 }
 
-static enum secure_event take_data(struct secure_caller *c, uint32_t request, uint8_t *message, size_t len,
-                                   struct secure_result *r)
+static enum secure_event caller_take_data(struct secure_caller *c, uint32_t request, uint8_t *message,
+                                          size_t len, struct secure_result *r)
 {
     uint64_t id = len < DATA_CLEAR ? 0 : secure_get_u64(message + HEAD);
     struct secure_link *l = c->open && c->link.id == id ? &c->link : &c->old;
@@ -162,7 +165,7 @@ enum secure_event secure_caller_take(struct secure_caller *c, uint32_t request, 
     case SECURE_KIND_READY:
         return take_ready(c, message, len);
     case SECURE_KIND_DATA:
-        return take_data(c, request, message, len, r);
+        return caller_take_data(c, request, message, len, r);
     case SECURE_KIND_RESET:
         return take_reset(c, message, len);
     default:

@@ -73,7 +73,7 @@ void secure_link_begin(struct secure_link *l, uint64_t id, const uint8_t rx[32],
 size_t secure_link_seal(struct secure_link *l, uint32_t request, const void *data, size_t len, uint8_t *out);
 
 /* The result of checking a DATA message. */
-enum secure_opened { SECURE_GENUINE, SECURE_DOUBLE, SECURE_FORGED };
+enum secure_opened { SECURE_GENUINE, SECURE_DUPLICATE, SECURE_FORGED };
 /* Decrypts in place. The content is then at message + DATA_CLEAR and has *n bytes. */
 enum secure_opened secure_link_open(struct secure_link *l, uint32_t request, uint8_t *message, size_t len,
                                     size_t *n);

@@ -33,11 +33,11 @@ unsigned secure_kind_of(const uint8_t *message, size_t len)
 
 /* Signatures */
 
-enum { SWORN_MAX = 16 + 4 * KEY_SIZE };
+enum { SIGNED_BYTES_MAX = 16 + 4 * KEY_SIZE };
 
 /* Writes the bytes that a signature covers. All fields have a fixed length, and the signer's role comes first.
  * So no signature is valid for another purpose. */
-static size_t sworn(uint8_t out[SWORN_MAX], const struct secure_parties *p)
+static size_t write_signed_bytes(uint8_t out[SIGNED_BYTES_MAX], const struct secure_parties *p)
 {
     size_t n = 16;
 
@@ -57,8 +57,8 @@ static size_t sworn(uint8_t out[SWORN_MAX], const struct secure_parties *p)
 
 void secure_sign(uint8_t out[SIGNATURE], const struct secure_parties *p, const struct identity *self)
 {
-    uint8_t text[SWORN_MAX];
-    size_t n = sworn(text, p);
+    uint8_t text[SIGNED_BYTES_MAX];
+    size_t n = write_signed_bytes(text, p);
 
     crypto_sign_detached(out, NULL, text, n, self->secret_key);
 }
@@ -66,8 +66,8 @@ void secure_sign(uint8_t out[SIGNATURE], const struct secure_parties *p, const s
 bool secure_verify(const uint8_t signature[SIGNATURE], const struct secure_parties *p)
 {
     const uint8_t *signer = p->caller_key == NULL ? p->server_key : p->caller_key;
-    uint8_t text[SWORN_MAX];
-    size_t n = sworn(text, p);
+    uint8_t text[SIGNED_BYTES_MAX];
+    size_t n = write_signed_bytes(text, p);
 
     return crypto_sign_verify_detached(signature, text, n, signer) == 0;
 }
@@ -113,7 +113,7 @@ void secure_link_begin(struct secure_link *l, uint64_t id, const uint8_t rx[32],
 
 /* Writes the data that is authenticated together with the content: the message's clear part and the number of
  * its request. */
-static void bind(uint8_t out[DATA_CLEAR + 4], const uint8_t *clear, uint32_t request)
+static void write_associated_data(uint8_t out[DATA_CLEAR + 4], const uint8_t *clear, uint32_t request)
 {
     memcpy(out, clear, DATA_CLEAR);
     le_put(out + DATA_CLEAR, request, 4);
@@ -121,23 +121,23 @@ static void bind(uint8_t out[DATA_CLEAR + 4], const uint8_t *clear, uint32_t req
 
 size_t secure_link_seal(struct secure_link *l, uint32_t request, const void *data, size_t len, uint8_t *out)
 {
-    uint8_t nonce[NONCE], bound[DATA_CLEAR + 4];
+    uint8_t nonce[NONCE], associated[DATA_CLEAR + 4];
 
     l->sent++;
     secure_head(out, SECURE_KIND_DATA);
     secure_put_u64(out + HEAD, l->id);
     secure_put_u64(out + HEAD + 8, l->sent);
-    bind(bound, out, request);
+    write_associated_data(associated, out, request);
     nonce_make(nonce, SECURE_KIND_DATA, l->sent);
-    crypto_aead_xchacha20poly1305_ietf_encrypt(out + DATA_CLEAR, NULL, data, len, bound, sizeof bound, NULL,
-                                               nonce, l->tx);
+    crypto_aead_xchacha20poly1305_ietf_encrypt(out + DATA_CLEAR, NULL, data, len, associated, sizeof associated,
+                                               NULL, nonce, l->tx);
     return len + SECURE_OVERHEAD;
 }
 
 enum { WORDS = sizeof((struct secure_window *)0)->bits / sizeof(uint64_t) };
 
 /* Returns whether the number was not received yet and is not older than the window. Numbers count from 1. */
-static bool is_new(const struct secure_window *w, uint64_t number)
+static bool window_accepts(const struct secure_window *w, uint64_t number)
 {
     if (number == 0 || number + SECURE_WINDOW <= w->top)
         return false;
@@ -146,7 +146,7 @@ static bool is_new(const struct secure_window *w, uint64_t number)
 
 /* Marks a number as received. The bitmap is a ring that is one word longer than the window, so advancing can
  * clear whole words (RFC 6479). */
-static void note(struct secure_window *w, uint64_t number)
+static void window_mark(struct secure_window *w, uint64_t number)
 {
     if (number > w->top) {
         uint64_t from = w->top / 64, to = number / 64;
@@ -161,20 +161,20 @@ static void note(struct secure_window *w, uint64_t number)
 enum secure_opened secure_link_open(struct secure_link *l, uint32_t request, uint8_t *message, size_t len,
                                     size_t *n)
 {
-    uint8_t nonce[NONCE], bound[DATA_CLEAR + 4], *content = message + DATA_CLEAR;
+    uint8_t nonce[NONCE], associated[DATA_CLEAR + 4], *content = message + DATA_CLEAR;
     uint64_t number;
 
     if (len < SECURE_OVERHEAD)
         return SECURE_FORGED;
     number = secure_get_u64(message + HEAD + 8);
-    if (!is_new(&l->seen, number))
-        return SECURE_DOUBLE;
-    bind(bound, message, request);
+    if (!window_accepts(&l->seen, number))
+        return SECURE_DUPLICATE;
+    write_associated_data(associated, message, request);
     nonce_make(nonce, SECURE_KIND_DATA, number);
-    if (crypto_aead_xchacha20poly1305_ietf_decrypt(content, NULL, NULL, content, len - DATA_CLEAR, bound,
-                                                   sizeof bound, nonce, l->rx) != 0)
+    if (crypto_aead_xchacha20poly1305_ietf_decrypt(content, NULL, NULL, content, len - DATA_CLEAR, associated,
+                                                   sizeof associated, nonce, l->rx) != 0)
         return SECURE_FORGED;
-    note(&l->seen, number);
+    window_mark(&l->seen, number);
     *n = len - SECURE_OVERHEAD;
     return SECURE_GENUINE;
 }

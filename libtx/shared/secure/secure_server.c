@@ -18,7 +18,7 @@ enum {
     CONNECTIONS = 1024,    /* per-connection handshake counters; connections may share one */
     FIRST_SESSIONS = 64,
     DEFAULT_HANDSHAKES = 1000,
-    DEFAULT_OF_ONE = 20,
+    DEFAULT_PER_CONNECTION = 20,
     DEFAULT_SESSIONS = 20000,
     DEFAULT_PER_KEY = 1000,
 };
@@ -30,7 +30,7 @@ struct pending {
 };
 
 /* A trusted key with its sessions. */
-struct holder {
+struct key_owner {
     uint8_t key[KEY_SIZE];
     struct secure_session *sessions; /* least recently used first */
     size_t n;
@@ -39,10 +39,10 @@ struct holder {
 
 struct secure_session {
     struct secure_link link;
-    struct holder *holder;
+    struct key_owner *key_owner;
     uint64_t heard_ms;
-    struct secure_session *prev, *next;           /* in server.sessions */
-    struct secure_session *mate_prev, *mate_next; /* in holder.sessions */
+    struct secure_session *prev, *next;                   /* in server.sessions */
+    struct secure_session *same_key_prev, *same_key_next; /* in key_owner.sessions */
 };
 
 struct counter {
@@ -59,12 +59,12 @@ struct secure_server {
     void *ctx;
     struct pending pending[PENDING];
     size_t next_pending;
-    struct counter all, of_one[CONNECTIONS];
+    struct counter all, per_connection[CONNECTIONS];
     struct secure_session **slots;
     size_t n_slots, free_hint;
     struct secure_session *sessions; /* least recently used first */
     size_t n_sessions;
-    struct holder *holders;
+    struct key_owner *owners;
     struct secure_counts counts;
 };
 
@@ -82,10 +82,11 @@ struct secure_server *secure_server_new(const struct identity *self, const struc
     if (s == NULL)
         return NULL;
     s->self = self;
-    s->limits = (struct secure_limits){.handshakes = limit_or(limits->handshakes, DEFAULT_HANDSHAKES),
-                                       .of_one = limit_or(limits->of_one, DEFAULT_OF_ONE),
-                                       .sessions = limit_or(limits->sessions, DEFAULT_SESSIONS),
-                                       .per_key = limit_or(limits->per_key, DEFAULT_PER_KEY)};
+    s->limits =
+        (struct secure_limits){.handshakes = limit_or(limits->handshakes, DEFAULT_HANDSHAKES),
+                               .per_connection = limit_or(limits->per_connection, DEFAULT_PER_CONNECTION),
+                               .sessions = limit_or(limits->sessions, DEFAULT_SESSIONS),
+                               .per_key = limit_or(limits->per_key, DEFAULT_PER_KEY)};
     s->accept = accept;
     s->refused = refused;
     s->ctx = ctx;
@@ -95,12 +96,12 @@ struct secure_server *secure_server_new(const struct identity *self, const struc
 /* Sessions. An id has the slot's number in its low half. Its high half is random, so that an old id matches no
  * new session after a restart. */
 
-static void session_end(struct secure_server *s, struct secure_session *n)
+static void secure_session_end(struct secure_server *s, struct secure_session *n)
 {
-    struct holder *h = n->holder;
+    struct key_owner *h = n->key_owner;
 
     DL_DELETE(s->sessions, n);
-    DL_DELETE2(h->sessions, n, mate_prev, mate_next);
+    DL_DELETE2(h->sessions, n, same_key_prev, same_key_next);
     s->n_sessions--;
     s->free_hint = (uint32_t)n->link.id - 1;
     s->slots[s->free_hint] = NULL;
@@ -108,7 +109,7 @@ static void session_end(struct secure_server *s, struct secure_session *n)
     free(n);
     if (--h->n > 0)
         return;
-    HASH_DEL(s->holders, h);
+    HASH_DEL(s->owners, h);
     free(h);
 }
 
@@ -122,10 +123,10 @@ static struct secure_session *session_find(const struct secure_server *s, uint64
 
 /* Ends sessions that were silent for too long, because recorded messages can be decrypted as long as their keys
  * exist. */
-static void sessions_age(struct secure_server *s, uint64_t now_ms)
+static void expire_idle_sessions(struct secure_server *s, uint64_t now_ms)
 {
     while (s->sessions != NULL && now_ms - s->sessions->heard_ms >= IDLE_MS)
-        session_end(s, s->sessions);
+        secure_session_end(s, s->sessions);
 }
 
 static void session_touch(struct secure_server *s, struct secure_session *n, uint64_t now_ms)
@@ -135,9 +136,9 @@ static void session_touch(struct secure_server *s, struct secure_session *n, uin
         DL_DELETE(s->sessions, n);
         DL_APPEND(s->sessions, n);
     }
-    if (n->mate_next != NULL) {
-        DL_DELETE2(n->holder->sessions, n, mate_prev, mate_next);
-        DL_APPEND2(n->holder->sessions, n, mate_prev, mate_next);
+    if (n->same_key_next != NULL) {
+        DL_DELETE2(n->key_owner->sessions, n, same_key_prev, same_key_next);
+        DL_APPEND2(n->key_owner->sessions, n, same_key_prev, same_key_next);
     }
 }
 
@@ -163,18 +164,18 @@ static size_t slot_find(struct secure_server *s)
     return s->free_hint;
 }
 
-static struct holder *holder_get(struct secure_server *s, const uint8_t key[KEY_SIZE])
+static struct key_owner *key_owner_get(struct secure_server *s, const uint8_t key[KEY_SIZE])
 {
-    struct holder *h;
+    struct key_owner *h;
 
-    HASH_FIND(hh, s->holders, key, KEY_SIZE, h);
+    HASH_FIND(hh, s->owners, key, KEY_SIZE, h);
     if (h != NULL)
         return h;
     h = calloc(1, sizeof *h);
     if (h == NULL)
         return NULL;
     memcpy(h->key, key, KEY_SIZE);
-    HASH_ADD(hh, s->holders, key, KEY_SIZE, h);
+    HASH_ADD(hh, s->owners, key, KEY_SIZE, h);
     if (h->hh.tbl == NULL) {
         free(h);
         return NULL;
@@ -182,7 +183,7 @@ static struct holder *holder_get(struct secure_server *s, const uint8_t key[KEY_
     return h;
 }
 
-static struct secure_session *session_add(struct secure_server *s, struct holder *h)
+static struct secure_session *session_add(struct secure_server *s, struct key_owner *h)
 {
     struct secure_session *n = calloc(1, sizeof *n);
     size_t slot = slot_find(s);
@@ -191,32 +192,32 @@ static struct secure_session *session_add(struct secure_server *s, struct holder
         free(n);
         return NULL;
     }
-    n->holder = h;
+    n->key_owner = h;
     n->link.id = (uint64_t)randombytes_random() << 32 | (slot + 1);
     s->slots[slot] = n;
     s->n_sessions++;
     h->n++;
     DL_APPEND(s->sessions, n);
-    DL_APPEND2(h->sessions, n, mate_prev, mate_next);
+    DL_APPEND2(h->sessions, n, same_key_prev, same_key_next);
     return n;
 }
 
 /* Opens a session. If a limit is reached, for the key or in total, closes the one that was silent longest.
  * NULL: out of memory. */
-static struct secure_session *session_new(struct secure_server *s, const uint8_t key[KEY_SIZE])
+static struct secure_session *secure_session_new(struct secure_server *s, const uint8_t key[KEY_SIZE])
 {
-    struct holder *h;
+    struct key_owner *h;
     struct secure_session *n;
 
-    HASH_FIND(hh, s->holders, key, KEY_SIZE, h);
+    HASH_FIND(hh, s->owners, key, KEY_SIZE, h);
     if (h != NULL && h->n >= s->limits.per_key)
-        session_end(s, h->sessions);
+        secure_session_end(s, h->sessions);
     else if (s->n_sessions >= s->limits.sessions)
-        session_end(s, s->sessions);
-    h = holder_get(s, key);
+        secure_session_end(s, s->sessions);
+    h = key_owner_get(s, key);
     n = h != NULL ? session_add(s, h) : NULL;
     if (n == NULL && h != NULL && h->n == 0) {
-        HASH_DEL(s->holders, h);
+        HASH_DEL(s->owners, h);
         free(h);
     }
     return n;
@@ -224,11 +225,11 @@ static struct secure_session *session_new(struct secure_server *s, const uint8_t
 
 void secure_server_drop(struct secure_server *s, const uint8_t key[KEY_SIZE])
 {
-    struct holder *h;
+    struct key_owner *h;
 
-    HASH_FIND(hh, s->holders, key, KEY_SIZE, h);
+    HASH_FIND(hh, s->owners, key, KEY_SIZE, h);
     for (size_t n = h != NULL ? h->n : 0; n > 0; n--)
-        session_end(s, h->sessions);
+        secure_session_end(s, h->sessions);
 }
 
 void secure_server_set_group(struct secure_server *s, struct secure_group (*group)(void *ctx))
@@ -241,7 +242,7 @@ void secure_server_free(struct secure_server *s)
     if (s == NULL)
         return;
     while (s->sessions != NULL)
-        session_end(s, s->sessions);
+        secure_session_end(s, s->sessions);
     free(s->slots);
     sodium_memzero(s, sizeof *s);
     free(s);
@@ -270,9 +271,9 @@ static bool count_one(struct counter *c, uint64_t second, unsigned limit)
 static bool may_begin(struct secure_server *s, uint64_t now_ms, uint32_t connection)
 {
     uint64_t second = now_ms / 1000 + 1;
-    struct counter *one = &s->of_one[connection * 2654435761U >> 16 & (CONNECTIONS - 1)];
+    struct counter *one = &s->per_connection[connection * 2654435761U >> 16 & (CONNECTIONS - 1)];
 
-    if (count_one(one, second, s->limits.of_one) &&
+    if (count_one(one, second, s->limits.per_connection) &&
         count_one(&s->all, second, one->n == 1 ? s->limits.handshakes : s->limits.handshakes / 2))
         return true;
     s->counts.limited++;
@@ -329,11 +330,12 @@ static void session_replace(struct secure_server *s, const uint8_t key[KEY_SIZE]
 {
     struct secure_session *n = session_find(s, id);
 
-    if (n != NULL && key_equal(n->holder->key, key))
-        session_end(s, n);
+    if (n != NULL && key_equal(n->key_owner->key, key))
+        secure_session_end(s, n);
 }
 
-static void ready(struct secure_result *r, enum secure_ready answer, uint64_t number, const uint8_t tx[32])
+static void write_ready(struct secure_result *r, enum secure_ready answer, uint64_t number,
+                        const uint8_t tx[32])
 {
     uint8_t secret[READY_SECRET];
 
@@ -344,16 +346,17 @@ static void ready(struct secure_result *r, enum secure_ready answer, uint64_t nu
     r->out_len = READY_BYTES;
 }
 
-static void refuse(const struct secure_server *s, struct secure_result *r, const uint8_t tx[32])
+static void write_refusal(const struct secure_server *s, struct secure_result *r, const uint8_t tx[32])
 {
     struct secure_group group = s->group != NULL ? s->group(s->ctx) : (struct secure_group){0};
 
-    ready(r, group.young ? READY_REFUSED_YOUNG : READY_REFUSED, group.number, tx);
+    write_ready(r, group.young ? READY_REFUSED_YOUNG : READY_REFUSED, group.number, tx);
 }
 
 /* Opens a session for an authenticated caller, or refuses it if its key is not trusted. */
-static enum secure_event admit(struct secure_server *s, uint64_t now_ms, const uint8_t secret[AUTH_SECRET],
-                               const uint8_t rx[32], const uint8_t tx[32], struct secure_result *r)
+static enum secure_event admit_caller(struct secure_server *s, uint64_t now_ms,
+                                      const uint8_t secret[AUTH_SECRET], const uint8_t rx[32],
+                                      const uint8_t tx[32], struct secure_result *r)
 {
     struct secure_session *n;
 
@@ -361,17 +364,17 @@ static enum secure_event admit(struct secure_server *s, uint64_t now_ms, const u
         s->counts.refused++;
         if (s->refused != NULL && !s->refused(s->ctx, secret))
             return SECURE_NOTHING;
-        refuse(s, r, tx);
+        write_refusal(s, r, tx);
         return SECURE_ANSWER;
     }
     session_replace(s, secret, secure_get_u64(secret + KEY_SIZE + SIGNATURE));
-    n = session_new(s, secret);
+    n = secure_session_new(s, secret);
     if (n == NULL)
         return SECURE_NOTHING;
     s->counts.opened++;
     n->heard_ms = now_ms;
     secure_link_begin(&n->link, n->link.id, rx, tx);
-    ready(r, READY_OPEN, n->link.id, tx);
+    write_ready(r, READY_OPEN, n->link.id, tx);
     return SECURE_ANSWER;
 }
 
@@ -393,7 +396,7 @@ static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, con
     if (secure_unwrap(message, AUTH_CLEAR, secret, AUTH_SECRET, was.rx)) {
         sodium_memzero(p, sizeof *p);
         if (secure_verify(secret + KEY_SIZE, &parties))
-            event = admit(s, now_ms, secret, was.rx, was.tx, r);
+            event = admit_caller(s, now_ms, secret, was.rx, was.tx, r);
     }
     if (event == SECURE_NOTHING)
         s->counts.forged++;
@@ -403,7 +406,7 @@ static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, con
 
 /* Data */
 
-static enum secure_event reset(uint64_t id, struct secure_result *r)
+static enum secure_event write_reset(uint64_t id, struct secure_result *r)
 {
     secure_head(r->out, SECURE_KIND_RESET);
     secure_put_u64(r->out + HEAD, id);
@@ -411,16 +414,16 @@ static enum secure_event reset(uint64_t id, struct secure_result *r)
     return SECURE_ANSWER;
 }
 
-static enum secure_event take_data(struct secure_server *s, uint64_t now_ms, uint32_t request, uint8_t *message,
-                                   size_t len, struct secure_result *r)
+static enum secure_event server_take_data(struct secure_server *s, uint64_t now_ms, uint32_t request,
+                                          uint8_t *message, size_t len, struct secure_result *r)
 {
     uint64_t id = secure_get_u64(message + HEAD);
     struct secure_session *n = session_find(s, id);
 
     if (n == NULL)
-        return reset(id, r);
+        return write_reset(id, r);
     switch (secure_link_open(&n->link, request, message, len, &r->len)) {
-    case SECURE_DOUBLE:
+    case SECURE_DUPLICATE:
         s->counts.replayed++;
         return SECURE_NOTHING;
     case SECURE_FORGED:
@@ -432,14 +435,14 @@ static enum secure_event take_data(struct secure_server *s, uint64_t now_ms, uin
     session_touch(s, n, now_ms);
     r->data = message + DATA_CLEAR;
     r->session = id;
-    r->key = n->holder->key;
+    r->key = n->key_owner->key;
     return SECURE_DATA;
 }
 
 enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, uint32_t connection,
                                      uint32_t request, uint8_t *message, size_t len, struct secure_result *r)
 {
-    sessions_age(s, now_ms);
+    expire_idle_sessions(s, now_ms);
     switch (secure_kind_of(message, len)) {
     case SECURE_KIND_HELLO:
         if (len != HELLO_BYTES || !may_begin(s, now_ms, connection))
@@ -448,7 +451,7 @@ enum secure_event secure_server_take(struct secure_server *s, uint64_t now_ms, u
     case SECURE_KIND_AUTH:
         return len == AUTH_BYTES ? take_auth(s, now_ms, message, r) : SECURE_NOTHING;
     case SECURE_KIND_DATA:
-        return len >= SECURE_OVERHEAD ? take_data(s, now_ms, request, message, len, r) : SECURE_NOTHING;
+        return len >= SECURE_OVERHEAD ? server_take_data(s, now_ms, request, message, len, r) : SECURE_NOTHING;
     default:
         return SECURE_NOTHING;
     }

@@ -26,7 +26,7 @@ struct security {
 };
 
 /* Fills in missing options from the environment: ASSENT_IDENTITY, ASSENT_KEYS, and ASSENT_INSECURE (1, true,
- * yes or on). ASSENT_INSECURE has no effect if an identity is given. The strings are borrowed from the
+ * yes or on). ASSENT_INSECURE has no effect if `options` names an identity. The strings are borrowed from the
  * environment. TX_EINVAL: ASSENT_INSECURE has another value. */
 int security_environment(struct security_options *options, struct tx_error *e);
 /* Loads the identity and the keys file. Returns TX_EINVAL if neither an identity nor `insecure` is set. Other

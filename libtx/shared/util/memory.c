@@ -9,16 +9,16 @@
 enum {
     BLOCK_REUSED = 32 << 20, /* smaller blocks come from the heap; the most that glibc accepts */
     FREE_MOST = 128 << 20,   /* malloc() returns the free end of the heap at once above this size */
-    REST_MS = 1000,          /* time from the last large row to the first malloc_trim() */
+    TRIM_MS = 1000,          /* time from the last large row to the first malloc_trim() */
     /* Trimming repeats, because answers that were still being sent free their memory later. The interval
      * doubles up to this. */
-    REST_MAX_MS = 600000,
+    TRIM_MAX_MS = 600000,
 };
 
 /* Only a daemon's main thread writes these variables. A program that embeds a participant does not call
  * memory_reuse(), and so only reads them. */
-static bool reuses, noted;
-static uint64_t since_ms, rest_ms = REST_MS;
+static bool reuses, saw_large_rows;
+static uint64_t since_ms, trim_ms = TRIM_MS;
 
 size_t memory_large_blocks(void)
 {
@@ -35,22 +35,22 @@ void memory_reuse(void)
 void memory_note_large(void)
 {
     if (reuses)
-        noted = true;
+        saw_large_rows = true;
 }
 
 void memory_rest(uint64_t now_ms)
 {
     if (!reuses)
         return;
-    if (noted) {
+    if (saw_large_rows) {
         since_ms = now_ms;
-        rest_ms = REST_MS;
+        trim_ms = TRIM_MS;
     }
-    noted = false;
-    if (now_ms - since_ms < rest_ms)
+    saw_large_rows = false;
+    if (now_ms - since_ms < trim_ms)
         return;
     since_ms = now_ms;
-    rest_ms = 2 * rest_ms < REST_MAX_MS ? 2 * rest_ms : REST_MAX_MS;
+    trim_ms = 2 * trim_ms < TRIM_MAX_MS ? 2 * trim_ms : TRIM_MAX_MS;
     malloc_trim(0);
 }
 

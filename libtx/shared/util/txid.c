@@ -22,7 +22,7 @@ void gid_format(const struct txid *id, unsigned branch, char out[GID_SIZE])
 
 /* Reads the fields without strict checks. The callers format the result again and compare it, so each name has
  * only one valid spelling. */
-static bool scan(const char *text, struct txid *id)
+static bool txid_scan(const char *text, struct txid *id)
 {
     char *end;
 
@@ -44,7 +44,7 @@ bool txid_parse(const char *text, struct txid *id)
 {
     char again[TXID_TEXT_SIZE];
 
-    if (!scan(text, id))
+    if (!txid_scan(text, id))
         return false;
     txid_format(id, again);
     return strcmp(again, text) == 0;
@@ -59,7 +59,7 @@ bool gid_parse(const char *gid, struct txid *id, unsigned *branch)
     if (strncmp(gid, GID_PREFIX, sizeof GID_PREFIX - 1) != 0 || last < gid + sizeof GID_PREFIX)
         return false;
     number = strtoul(last + 1, NULL, 10);
-    if (number == 0 || number > UINT16_MAX || !scan(gid + sizeof GID_PREFIX - 1, id))
+    if (number == 0 || number > UINT16_MAX || !txid_scan(gid + sizeof GID_PREFIX - 1, id))
         return false;
     *branch = (unsigned)number;
     gid_format(id, *branch, again);

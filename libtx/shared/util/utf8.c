@@ -19,7 +19,7 @@ static bool is_continuation(char c)
 
 /* Returns the character's length, and its code point in *code. Returns 0 if it is invalid, and never reads past
  * a NUL. */
-static size_t decode(const char *p, unsigned *code)
+static size_t utf8_decode(const char *p, unsigned *code)
 {
     size_t n = announced_length((unsigned char)*p);
 
@@ -38,7 +38,7 @@ size_t utf8_length(const char *p)
 {
     unsigned code;
 
-    return decode(p, &code);
+    return utf8_decode(p, &code);
 }
 
 static bool is_invisible(unsigned code)
@@ -50,7 +50,7 @@ static bool is_invisible(unsigned code)
 size_t utf8_visible_length(const char *p)
 {
     unsigned code;
-    size_t n = decode(p, &code);
+    size_t n = utf8_decode(p, &code);
 
     return n > 0 && is_invisible(code) ? 0 : n;
 }

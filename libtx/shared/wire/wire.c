@@ -101,6 +101,15 @@ static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m
     wire_put_labels(w, m->heartbeat.labels, m->heartbeat.n_labels);
 }
 
+static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
+{
+    m->heartbeat.session = wire_get_u64(r, "session");
+    m->heartbeat.nonce = wire_get_u64(r, "nonce");
+    wire_get_news(r, &m->heartbeat.news);
+    wire_get_list(r, "open transactions", &m->heartbeat.open);
+    m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
+}
+
 static void encode_heartbeat_ok(struct wire_writer *w, const struct wire_message *m)
 {
     wire_put_nodes(w, &m->heartbeat_ok.nodes);
@@ -111,15 +120,6 @@ static void decode_heartbeat_ok(struct wire_reader *r, struct wire_message *m)
 {
     wire_get_nodes(r, &m->heartbeat_ok.nodes);
     wire_get_detection(r, &m->heartbeat_ok.detection);
-}
-
-static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
-{
-    m->heartbeat.session = wire_get_u64(r, "session");
-    m->heartbeat.nonce = wire_get_u64(r, "nonce");
-    wire_get_news(r, &m->heartbeat.news);
-    wire_get_list(r, "open transactions", &m->heartbeat.open);
-    m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
 }
 
 static void encode_outcome(struct wire_writer *w, const struct wire_message *m)
@@ -223,7 +223,7 @@ static void decode_lock(struct wire_reader *r, struct wire_message *m)
     rest = r->from;
     lock_request_get(&rest, &m->lock.request);
     if (rest.bad || !lock_request_valid(&m->lock.request))
-        wire_spoil(r, "request");
+        wire_reject_field(r, "request");
     else
         r->from = rest;
 }
@@ -266,7 +266,7 @@ static void decode_resource(struct wire_reader *r, struct wire_resource *p)
     p->by_registry = wire_get_enum(r, "by registry", 0, 1);
     p->definition = wire_get_u64(r, "definition");
     if (p->kind == NULL ? p->by_registry == 0 : !wire_name_valid(p->kind))
-        wire_spoil(r, "resource kind");
+        wire_reject_field(r, "resource kind");
     p->up = wire_get_enum(r, "up", 0, 1);
     p->in_doubt = wire_get_u32(r, "in doubt");
     p->oldest_ms = wire_get_u64(r, "oldest");
@@ -296,7 +296,7 @@ static void decode_report(struct wire_reader *r, struct wire_report *p)
     p->id = wire_get_txid(r);
     p->branch = wire_get_u16(r, "branch");
     if (p->branch == 0 && p->kind != REPORT_ANSWER)
-        wire_spoil(r, "branch");
+        wire_reject_field(r, "branch");
     p->resource = wire_get_name(r, "resource");
     p->age_ms = wire_get_u64(r, "age");
     p->proof = wire_get_optional(r, "proof", PROOF_LIMIT);
@@ -361,7 +361,7 @@ static void decode_item(struct wire_reader *r, struct wire_work_item *p)
     p->id = wire_get_txid(r);
     p->branch = wire_get_u16(r, "branch");
     if (p->branch == 0 && p->kind != WORK_INQUIRE)
-        wire_spoil(r, "branch");
+        wire_reject_field(r, "branch");
     p->branch_kind = wire_get_enum(r, "branch kind", BRANCH_DIRECT, BRANCH_REMOTE);
     p->resource = wire_get_name(r, "resource");
     p->proof = wire_get_optional(r, "proof", PROOF_LIMIT);
@@ -371,7 +371,7 @@ static void decode_item(struct wire_reader *r, struct wire_work_item *p)
     else
         p->text = wire_get_optional(r, "text", JSON_LIMIT);
     if ((p->text != NULL) != (p->kind == WORK_INQUIRE) || (p->owner != NULL && !wire_name_valid(p->owner)))
-        wire_spoil(r, "text");
+        wire_reject_field(r, "text");
     p->label = wire_get_label(r);
 }
 
@@ -388,11 +388,11 @@ static void decode_definition(struct wire_reader *r, struct wire_definition *p)
     p->name = wire_get_name(r, "definition");
     p->mark = wire_get_u64(r, "mark");
     if (p->mark == 0)
-        wire_spoil(r, "mark");
+        wire_reject_field(r, "mark");
     p->kind = wire_get_optional(r, "definition's kind", NAME_LIMIT);
     p->settings = wire_get_optional(r, "settings", SETTINGS_LIMIT);
     if ((p->kind == NULL) != (p->settings == NULL) || (p->kind != NULL && !wire_name_valid(p->kind)))
-        wire_spoil(r, "definition's kind");
+        wire_reject_field(r, "definition's kind");
 }
 
 static void encode_work(struct wire_writer *w, const struct wire_message *m)
@@ -430,7 +430,7 @@ static void decode_work(struct wire_reader *r, struct wire_message *m)
     m->work.keys_version = wire_get_u64(r, "keys' version");
     m->work.clients = wire_get_clients(r, &m->work.n_clients);
     if (m->work.keys_version == 0 && m->work.n_clients > 0)
-        wire_spoil(r, "keys' version");
+        wire_reject_field(r, "keys' version");
 }
 
 /* operator */
@@ -470,10 +470,10 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     x->id = wire_get_txid(r);
     x->branch = wire_get_u16(r, "branch");
     if (x->branch == 0)
-        wire_spoil(r, "branch");
+        wire_reject_field(r, "branch");
     x->number = wire_get_u32(r, "number");
     if (x->number == 0)
-        wire_spoil(r, "number");
+        wire_reject_field(r, "number");
     x->timeout_ms = wire_get_u32(r, "timeout");
     x->mark = wire_get_u64(r, "mark");
     x->resource = wire_get_name(r, "resource");
@@ -524,7 +524,7 @@ static void decode_finish(struct wire_reader *r, struct wire_message *m)
     m->finish.id = wire_get_txid(r);
     m->finish.branch = wire_get_u16(r, "branch");
     if (m->finish.branch == 0)
-        wire_spoil(r, "branch");
+        wire_reject_field(r, "branch");
     m->finish.resource = wire_get_name(r, "resource");
     m->finish.proof = wire_get_optional(r, "proof", PROOF_LIMIT);
 }
@@ -556,7 +556,7 @@ static void decode_error(struct wire_reader *r, struct wire_message *m)
 {
     m->error.code = wire_get_code(r);
     if (m->error.code == TX_OK)
-        wire_spoil(r, "code");
+        wire_reject_field(r, "code");
     m->error.text = wire_get_text(r, m->error.code);
     m->error.leader = wire_get_optional(r, "leader", ADDRESS_LIMIT);
 }
@@ -630,7 +630,7 @@ int wire_encode(const struct wire_message *m, struct buf *out)
 int wire_encode_in(uint8_t version, const struct wire_message *m, struct buf *out)
 {
     const struct wire_codec *codec = wire_codec(m->type);
-    struct wire_writer w = {.to = out, .version = version != 0 ? version : wire_versions().newest};
+    struct wire_writer w = {.to = out, .version = version != 0 ? version : wire_supported_versions().newest};
     size_t start = out->len;
 
     assert(codec != NULL);

@@ -59,7 +59,7 @@ void wire_put_txid(struct wire_writer *w, const struct txid *id)
     buf_put_u64(w->to, id->nonce);
 }
 
-static void put_ranges(struct wire_writer *w, const struct range *ranges, size_t n)
+static void wire_put_ranges(struct wire_writer *w, const struct range *ranges, size_t n)
 {
     n = wire_put_count(w, n, RANGE_LIMIT);
     for (size_t i = 0; i < n; i++) {
@@ -70,8 +70,8 @@ static void put_ranges(struct wire_writer *w, const struct range *ranges, size_t
 
 void wire_put_news(struct wire_writer *w, const struct wire_news *news)
 {
-    put_ranges(w, news->acknowledged, news->n_acknowledged);
-    put_ranges(w, news->resolved, news->n_resolved);
+    wire_put_ranges(w, news->acknowledged, news->n_acknowledged);
+    wire_put_ranges(w, news->resolved, news->n_resolved);
 }
 
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n)
@@ -125,16 +125,16 @@ void wire_put_block(struct wire_writer *w, const uint8_t *p, size_t n)
 /* reading */
 
 /* Stores the first field that failed. */
-static void note(struct wire_reader *r, const char *field)
+static void note_failed_field(struct wire_reader *r, const char *field)
 {
     if (r->from.bad && r->field == NULL)
         r->field = field;
 }
 
-void wire_spoil(struct wire_reader *r, const char *field)
+void wire_reject_field(struct wire_reader *r, const char *field)
 {
     r->from.bad = true;
-    note(r, field);
+    note_failed_field(r, field);
 }
 
 uint8_t wire_get_enum(struct wire_reader *r, const char *field, uint8_t min, uint8_t max)
@@ -143,7 +143,7 @@ uint8_t wire_get_enum(struct wire_reader *r, const char *field, uint8_t min, uin
 
     if (v < min || v > max)
         r->from.bad = true;
-    note(r, field);
+    note_failed_field(r, field);
     return v;
 }
 
@@ -151,7 +151,7 @@ uint16_t wire_get_u16(struct wire_reader *r, const char *field)
 {
     uint16_t v = cur_u16(&r->from);
 
-    note(r, field);
+    note_failed_field(r, field);
     return v;
 }
 
@@ -159,7 +159,7 @@ uint32_t wire_get_u32(struct wire_reader *r, const char *field)
 {
     uint32_t v = cur_u32(&r->from);
 
-    note(r, field);
+    note_failed_field(r, field);
     return v;
 }
 
@@ -167,7 +167,7 @@ uint64_t wire_get_u64(struct wire_reader *r, const char *field)
 {
     uint64_t v = cur_u64(&r->from);
 
-    note(r, field);
+    note_failed_field(r, field);
     return v;
 }
 
@@ -181,7 +181,7 @@ int32_t wire_get_code(struct wire_reader *r)
 #undef WIRE_CODE_CASE
         return v;
     default:
-        wire_spoil(r, "code");
+        wire_reject_field(r, "code");
         return 0;
     }
 }
@@ -190,7 +190,7 @@ const char *wire_get_str(struct wire_reader *r, const char *field, size_t limit)
 {
     const char *s = cur_str_required(&r->from, limit);
 
-    note(r, field);
+    note_failed_field(r, field);
     return s;
 }
 
@@ -198,7 +198,7 @@ const char *wire_get_optional(struct wire_reader *r, const char *field, size_t l
 {
     const char *s = cur_str(&r->from, limit);
 
-    note(r, field);
+    note_failed_field(r, field);
     return s;
 }
 
@@ -207,7 +207,7 @@ const char *wire_get_name(struct wire_reader *r, const char *field)
     const char *s = wire_get_str(r, field, NAME_LIMIT);
 
     if (s != NULL && !wire_name_valid(s))
-        wire_spoil(r, field);
+        wire_reject_field(r, field);
     return s;
 }
 
@@ -224,7 +224,7 @@ size_t wire_get_count(struct wire_reader *r, const char *field, size_t limit)
 
     if (n > limit)
         r->from.bad = true;
-    note(r, field);
+    note_failed_field(r, field);
     return r->from.bad ? 0 : n;
 }
 
@@ -239,7 +239,7 @@ struct txid wire_get_txid(struct wire_reader *r)
     return id;
 }
 
-static size_t get_ranges(struct wire_reader *r, const char *field, struct range *ranges)
+static size_t wire_get_ranges(struct wire_reader *r, const char *field, struct range *ranges)
 {
     size_t n = wire_get_count(r, field, RANGE_LIMIT);
 
@@ -247,7 +247,7 @@ static size_t get_ranges(struct wire_reader *r, const char *field, struct range 
         ranges[i].from = wire_get_u64(r, field);
         ranges[i].to = wire_get_u64(r, field);
         if (ranges[i].from == 0 || ranges[i].from > ranges[i].to)
-            wire_spoil(r, field);
+            wire_reject_field(r, field);
     }
     return n;
 }
@@ -255,9 +255,9 @@ static size_t get_ranges(struct wire_reader *r, const char *field, struct range 
 void wire_get_news(struct wire_reader *r, struct wire_news *news)
 {
     news->acknowledged = r->scratch->acknowledged;
-    news->n_acknowledged = get_ranges(r, "acknowledged", r->scratch->acknowledged);
+    news->n_acknowledged = wire_get_ranges(r, "acknowledged", r->scratch->acknowledged);
     news->resolved = r->scratch->resolved;
-    news->n_resolved = get_ranges(r, "resolved", r->scratch->resolved);
+    news->n_resolved = wire_get_ranges(r, "resolved", r->scratch->resolved);
 }
 
 const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
@@ -268,7 +268,7 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
     for (size_t i = 0; i < *n; i++) {
         branches[i].number = wire_get_u16(r, "branch");
         if (branches[i].number == 0)
-            wire_spoil(r, "branch");
+            wire_reject_field(r, "branch");
         branches[i].kind = wire_get_enum(r, "branch kind", BRANCH_DIRECT, BRANCH_REMOTE);
         branches[i].resource = wire_get_name(r, "resource");
         branches[i].proof = wire_get_optional(r, "proof", PROOF_LIMIT);
@@ -278,15 +278,15 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
 }
 
 /* Reads n keys. Rejects an all-zero key, because elsewhere that means that no key is required. */
-static const uint8_t *get_keys(struct wire_reader *r, const char *field, size_t n)
+static const uint8_t *wire_get_keys(struct wire_reader *r, const char *field, size_t n)
 {
-    static const uint8_t nobody[KEY_SIZE];
+    static const uint8_t zero_key[KEY_SIZE];
     const uint8_t *keys = cur_bytes(&r->from, n * KEY_SIZE);
 
-    note(r, field);
+    note_failed_field(r, field);
     for (size_t i = 0; keys != NULL && i < n; i++)
-        if (memcmp(keys + i * KEY_SIZE, nobody, KEY_SIZE) == 0)
-            wire_spoil(r, field);
+        if (memcmp(keys + i * KEY_SIZE, zero_key, KEY_SIZE) == 0)
+            wire_reject_field(r, field);
     return keys;
 }
 
@@ -297,12 +297,12 @@ void wire_get_nodes(struct wire_reader *r, struct wire_nodes *nodes)
     for (size_t i = 0; i < nodes->n; i++)
         r->scratch->nodes[i] = wire_get_str(r, "node", ADDRESS_LIMIT);
     nodes->n_keys = wire_get_count(r, "nodes' keys", NODE_KEY_LIMIT);
-    nodes->keys = get_keys(r, "nodes' keys", nodes->n_keys);
+    nodes->keys = wire_get_keys(r, "nodes' keys", nodes->n_keys);
 }
 
 const uint8_t *wire_get_key(struct wire_reader *r, const char *field)
 {
-    return wire_get_enum(r, field, 0, 1) == 1 ? get_keys(r, field, 1) : NULL;
+    return wire_get_enum(r, field, 0, 1) == 1 ? wire_get_keys(r, field, 1) : NULL;
 }
 
 const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n)
@@ -311,7 +311,7 @@ const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n)
 
     *n = wire_get_count(r, "clients", KEY_LIMIT);
     for (size_t i = 0; i < *n; i++) {
-        clients[i].key = get_keys(r, "client's key", 1);
+        clients[i].key = wire_get_keys(r, "client's key", 1);
         clients[i].name = wire_get_name(r, "client");
     }
     return clients;
@@ -336,7 +336,7 @@ static const uint8_t *get_block(struct wire_reader *r, const char *field, uint64
     const uint8_t *block = cur_bytes(&r->from, n);
     struct cur inner;
 
-    note(r, field);
+    note_failed_field(r, field);
     if (block == NULL)
         return NULL;
     /* Each string takes at least four bytes, so the input's length limits both loops, whatever counts the
@@ -347,7 +347,7 @@ static const uint8_t *get_block(struct wire_reader *r, const char *field, uint64
     for (uint64_t i = 0; i < optional && !inner.bad; i++)
         skip(&inner);
     if (!cur_done(&inner))
-        wire_spoil(r, field);
+        wire_reject_field(r, field);
     *len = n;
     return block;
 }
@@ -383,7 +383,7 @@ void wire_get_list(struct wire_reader *r, const char *field, struct wire_list *l
     list->len = wire_get_u32(r, field);
     list->data = cur_bytes(&r->from, list->len);
     if (r->from.bad)
-        wire_spoil(r, field);
+        wire_reject_field(r, field);
 }
 
 void wire_put_detection(struct wire_writer *w, const struct wire_detection *d)

@@ -46,7 +46,7 @@ void wire_put_block(struct wire_writer *w, const uint8_t *p, size_t n);
 
 /* Reading. After an error, every function returns 0 or NULL. */
 
-void wire_spoil(struct wire_reader *r, const char *field);
+void wire_reject_field(struct wire_reader *r, const char *field);
 /* Reads a number from min to max. */
 uint8_t wire_get_enum(struct wire_reader *r, const char *field, uint8_t min, uint8_t max);
 uint16_t wire_get_u16(struct wire_reader *r, const char *field);

@@ -29,7 +29,7 @@ const char *wire_get_label(struct wire_reader *r)
 
     if (label == NULL || label_valid(label))
         return label;
-    wire_spoil(r, "label");
+    wire_reject_field(r, "label");
     return NULL;
 }
 
@@ -53,7 +53,7 @@ const struct wire_label *wire_get_labels(struct wire_reader *r, size_t *n)
         labels[i] = (struct wire_label){.sequence = wire_get_u64(r, "label's transaction")};
         text = wire_get_label(r);
         if (text == NULL)
-            wire_spoil(r, "label");
+            wire_reject_field(r, "label");
         else
             memcpy(labels[i].text, text, strlen(text));
     }

@@ -30,7 +30,7 @@ struct wire_versions {
 
 /* Returns the versions that this program speaks. In a build with crash points, ASSENT_WIRE=8-9 makes it claim
  * other versions without changing the messages. */
-struct wire_versions wire_versions(void);
+struct wire_versions wire_supported_versions(void);
 /* Returns TX_EPROTO if this program does not support the version. The error says which side to upgrade. */
 int wire_check_version(uint8_t version, struct tx_error *e);
 
