@@ -236,7 +236,7 @@ static bool line_is_older(struct pull_line *l, const struct channel_message *in)
 
     if (version == 0)
         return false;
-    if (version < wire_versions().oldest)
+    if (version < wire_supported_versions().oldest)
         snprintf(l->said, sizeof l->said, "its protocol version %d is too old: upgrade it first", version);
     else
         l->contact.version = version;
