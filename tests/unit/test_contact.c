@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "libtx/calls/peers/peers_inside.h"
 #include "libtx/shared/contact/contact.h"
 
 static const struct channel_state closed = {.open = false}, ready = {.open = true};
@@ -99,6 +100,18 @@ static void an_outdated_clock_reading_causes_no_redial(void **state)
     assert_false(contact_redial_due(&c, ready, 0, 100, 2000));
 }
 
+static void an_outdated_clock_reading_ends_no_waiting_period(void **state)
+{
+    static const struct calls cs = {.admitted = true};
+    const struct peer p = {.channel.mismatch = true, .refused_ms = 1001, .silent_ms = 1001};
+
+    (void)state;
+    assert_false(peer_denies(&cs, &p, 1000));
+    assert_true(peer_denies(&cs, &p, 60000));
+    assert_true(peer_doubtful(&p, 1000));
+    assert_false(peer_doubtful(&p, 60000));
+}
+
 static void only_an_unlisted_and_unconfigured_coordinator_is_forgotten(void **state)
 {
     const char *const addresses[] = {"tcp://a:1", "tcp://b:1"};
@@ -121,6 +134,7 @@ int main(void)
         cmocka_unit_test(silence_leads_to_one_redial_per_timeout),
         cmocka_unit_test(progress_postpones_a_redial),
         cmocka_unit_test(an_outdated_clock_reading_causes_no_redial),
+        cmocka_unit_test(an_outdated_clock_reading_ends_no_waiting_period),
         cmocka_unit_test(only_an_unlisted_and_unconfigured_coordinator_is_forgotten),
     };
 

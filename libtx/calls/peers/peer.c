@@ -1,6 +1,9 @@
 /* peer: the servers that a client calls; see peers_inside.h. It keeps the configured coordinators, those that
  * the leader reports, and the agents, each with its connection. It decides whom to trust, which coordinator to
  * ask next, when to reconnect, and which coordinators to forget.
+ *
+ * Callers read the clock before they get the mutex, so `now` may be earlier than a time that another thread has
+ * stored. The difference of the two would wrap around.
  */
 #include "libtx/calls/peers/peers_inside.h"
 
@@ -196,7 +199,7 @@ bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now)
     else if (p->kind != PEER_AGENT && cs->admitted)
         patience_ms = PEER_REFUSED_MS;
     return !p->redial && state.refused && !state.open && p->refused_ms != 0 &&
-           now - p->refused_ms >= patience_ms;
+           now >= p->refused_ms + patience_ms;
 }
 
 bool calls_has_other_key(struct calls *cs, const struct peer *agent)
@@ -220,7 +223,7 @@ const char *peer_why(const struct peer *p)
 
 bool peer_doubtful(const struct peer *p, uint64_t now)
 {
-    return p->silent_ms != 0 && now - p->silent_ms < PEER_DOUBT_MS;
+    return p->silent_ms != 0 && now < p->silent_ms + PEER_DOUBT_MS;
 }
 
 struct peer *peer_after(struct calls *cs, const struct peer *p)

@@ -71,7 +71,7 @@ bool contact_redial_due(struct contact *c, struct channel_state state, uint64_t 
 {
     if (state.looking_up || state.moving)
         c->progress_ms = now_ms;
-    if (now_ms - silent_since_ms < timeout_ms || now_ms - c->progress_ms < timeout_ms)
+    if (now_ms < silent_since_ms + timeout_ms || now_ms < c->progress_ms + timeout_ms)
         return false;
     c->progress_ms = now_ms;
     return true;
