@@ -70,7 +70,7 @@ int finish_ask(struct finish *f, enum verdict verdict, enum wire_wait wait, bool
     finish_request(f, verdict, wait, agents_finish, refs, &m);
     f->proposed = verdict;
     f->wait = wait;
-    session_acks_take(s, f->txn->id.session, &f->acks, &m.decide.news);
+    session_acks_take(s, f->txn->id.session, &f->acks, &m.decide.acks);
     rc = call_start(&f->call, s->calls, f->txn->waiter, &m, NULL, WIRE_DECIDED, deadline_ms, e);
     f->calling = rc == TX_OK;
     if (rc != TX_OK)

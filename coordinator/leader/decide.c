@@ -211,7 +211,7 @@ void decide_request(struct leader *ld, const struct reply_to *from, const struct
         return;
     }
     if (lease != NULL)
-        (void)sessions_take_acks(ld, lease, &m->news);
+        (void)sessions_take_acks(ld, lease, &m->acks);
     f = flights_find(ld, m->id.session, m->id.sequence);
     if (f != NULL && txid_equal(&f->id, &m->id))
         decide_join(ld, f, from, m);

@@ -84,14 +84,14 @@ static void log_acks(struct leader *ld, struct lease *lease)
     unqueue_acks(ld, lease);
 }
 
-bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_news *news)
+bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_acks *acks)
 {
     const struct session *s = ledger_session(ld->ledger, lease->id);
 
-    for (size_t i = 0; i < news->n_resolved; i++)
-        flights_resolved(ld, lease, &news->resolved[i]);
-    for (size_t i = 0; i < news->n_acknowledged; i++) {
-        const struct range *r = &news->acknowledged[i];
+    for (size_t i = 0; i < acks->n_resolved; i++)
+        flights_resolved(ld, lease, &acks->resolved[i]);
+    for (size_t i = 0; i < acks->n_acknowledged; i++) {
+        const struct range *r = &acks->acknowledged[i];
 
         if (r->from > r->to || (s != NULL && covered(s->acknowledged, r)))
             continue;
@@ -305,7 +305,7 @@ void sessions_heartbeat(struct leader *ld, const struct reply_to *from, const st
     }
     naming_heard(lease, m);
     open_txns_report(ld, lease, &m->open);
-    if (!sessions_take_acks(ld, lease, &m->news)) {
+    if (!sessions_take_acks(ld, lease, &m->acks)) {
         reply_heartbeat(ld, from, lease);
         return;
     }
@@ -330,7 +330,7 @@ void sessions_close(struct leader *ld, const struct reply_to *from, const struct
             leader_reply(ld, from, &closed);
         return;
     }
-    if (sessions_take_acks(ld, lease, &m->news))
+    if (sessions_take_acks(ld, lease, &m->acks))
         log_acks(ld, lease);
     lease->closer = *from;
     if (lease->closing)

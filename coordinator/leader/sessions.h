@@ -20,7 +20,7 @@ void sessions_not_open(struct leader *ld, const struct reply_to *to, uint64_t se
 struct lease *sessions_touch(struct leader *ld, uint64_t session, uint64_t nonce);
 /* Handles the acknowledgements in a request. Returns true if acknowledgements of this session wait for the
  * log. */
-bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_news *news);
+bool sessions_take_acks(struct leader *ld, struct lease *lease, const struct wire_acks *acks);
 
 /* Gives every open session of the ledger a lease. */
 void sessions_begin(struct leader *ld);

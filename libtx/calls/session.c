@@ -185,7 +185,7 @@ static size_t acks_copy(struct range *to, const struct ranges *from)
 }
 
 void session_acks_take(struct app_session *s, uint64_t session, struct session_acks *out,
-                       struct wire_news *wire)
+                       struct wire_acks *wire)
 {
     out->n_acknowledged = out->n_resolved = 0;
     out->session = session;
@@ -197,7 +197,7 @@ void session_acks_take(struct app_session *s, uint64_t session, struct session_a
             s->acks_ms = 0;
     }
     pthread_mutex_unlock(&s->mutex);
-    *wire = (struct wire_news){out->n_acknowledged, out->n_resolved, out->acknowledged, out->resolved};
+    *wire = (struct wire_acks){out->n_acknowledged, out->n_resolved, out->acknowledged, out->resolved};
 }
 
 static void acks_remove(struct ranges *from, const struct range *reported, size_t n)
@@ -246,7 +246,7 @@ static int session_send(struct app_session *s, uint64_t session, uint64_t nonce,
     m.heartbeat.nonce = nonce;
     m.heartbeat.labels = labels;
     m.heartbeat.n_labels = labels_copy(&s->labels, session, labels);
-    session_acks_take(s, session, &acks, &m.heartbeat.news);
+    session_acks_take(s, session, &acks, &m.heartbeat.acks);
     rc = call_sync(&call, s->calls, &m, NULL, want, deadline_ms, &reply, NULL);
     if (rc == TX_OK && type == WIRE_HEARTBEAT)
         roster_obey(&s->roster, session, &reply->heartbeat_ok.detection);

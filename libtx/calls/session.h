@@ -77,7 +77,7 @@ bool session_is_over(struct app_session *s, const struct txid *id);
  * `session` is not the present one. When the request is over, the caller must call exactly one of the next two
  * functions: */
 void session_acks_take(struct app_session *s, uint64_t session, struct session_acks *out,
-                       struct wire_news *wire);
+                       struct wire_acks *wire);
 void session_acks_delivered(struct app_session *s, const struct session_acks *n);
 void session_acks_missed(struct app_session *s, const struct session_acks *n);
 

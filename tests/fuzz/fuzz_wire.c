@@ -122,7 +122,7 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     static const char *const addresses[] = {"tcp://10.0.0.1:7401", "ipc:///run/assent"};
     static const uint8_t cells[] = {2, 0, 0, 0, 'n', 0, 2, 0, 0, 0, '7', 0, 0, 0, 0, 0};
     static const struct wire_nodes nodes = {2, addresses, 2, key};
-    static const struct wire_news news = {1, 1, &range, &range};
+    static const struct wire_acks acks = {1, 1, &range, &range};
     static const struct branch_ref branches[] = {{1, BRANCH_DIRECT, "a", "xid=7", NULL},
                                                  {2, BRANCH_REMOTE, "b", NULL, "tcp://h:1"}};
     static const struct wire_resource resources[] = {
@@ -140,11 +140,11 @@ void fuzz_wire_seed(struct fuzz_sink *to)
     const struct wire_message samples[] = {
         {WIRE_OPEN_SESSION, .open_session = {5, 30000, 60000, "shop"}},
         {WIRE_SESSION, .session = {7, 1, nodes, {1000, 200, {NULL, 0}}}},
-        {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, news, "order 1"}},
+        {WIRE_DECIDE, .decide = {id, VERDICT_COMMIT, WAIT_COMPLETED, 1, 2, branches, acks, "order 1"}},
         {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "refused", 1}},
-        {WIRE_HEARTBEAT, .heartbeat = {1, 5, news, 1, &label, {NULL, 0}}},
+        {WIRE_HEARTBEAT, .heartbeat = {1, 5, acks, 1, &label, {NULL, 0}}},
         {WIRE_HEARTBEAT_OK, .heartbeat_ok = {nodes, {1000, 200, {NULL, 0}}}},
-        {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, news, 1, &label, {NULL, 0}}},
+        {WIRE_CLOSE_SESSION, .heartbeat = {1, 5, acks, 1, &label, {NULL, 0}}},
         {.type = WIRE_CLOSED},
         {WIRE_OUTCOME, .outcome = {id}},
         {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_COMMITTED}},

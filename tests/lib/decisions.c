@@ -15,7 +15,7 @@ enum { THREADS = 16, DEADLINE_MS = 60000, PULL_MS = 500 };
 
 struct slot {
     struct call call;
-    struct session_acks news;
+    struct session_acks acks;
     struct txid id;
     double started;
     bool open;
@@ -90,13 +90,13 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
     m.decide.wait = WAIT_DECIDED;
     m.decide.n_branches = 2;
     m.decide.branches = branches;
-    session_acks_take(session, s->id.session, &s->news, &m.decide.news);
+    session_acks_take(session, s->id.session, &s->acks, &m.decide.acks);
     s->started = now();
     rc = call_start(&s->call, w->client->calls, w->waiter, &m, NULL, WIRE_DECIDED, call_now_ms() + DEADLINE_MS,
                     e);
     s->open = rc == TX_OK;
     if (!s->open)
-        session_acks_missed(session, &s->news);
+        session_acks_missed(session, &s->acks);
     return rc;
 }
 
@@ -115,10 +115,10 @@ static int take_answer(struct worker *w, struct slot *s, struct tx_error *e)
     call_end(&s->call);
     s->open = false;
     if (rc != TX_OK) {
-        session_acks_missed(session, &s->news);
+        session_acks_missed(session, &s->acks);
         return rc;
     }
-    session_acks_delivered(session, &s->news);
+    session_acks_delivered(session, &s->acks);
     session_over(session, &s->id, !o->unfinished);
     pthread_mutex_lock(&w->run->lock);
     w->run->done++;

@@ -61,7 +61,7 @@ static inline int kit_error(struct wire_message *out, int code, const char *lead
     return 1;
 }
 
-static inline void kit_note_news(struct kit *k, const struct wire_news *n)
+static inline void kit_note_acks(struct kit *k, const struct wire_acks *n)
 {
     for (size_t i = 0; i < n->n_acknowledged; i++)
         ranges_add(&k->acknowledged, n->acknowledged[i].from, n->acknowledged[i].to);
@@ -84,7 +84,7 @@ static inline void kit_serve_one(struct kit *k, struct channel_message *m, const
     if (in.type == WIRE_DECIDE)
         k->decide = in.decide;
     if (in.type == WIRE_DECIDE || in.type == WIRE_HEARTBEAT || in.type == WIRE_CLOSE_SESSION)
-        kit_note_news(k, in.type == WIRE_DECIDE ? &in.decide.news : &in.heartbeat.news);
+        kit_note_acks(k, in.type == WIRE_DECIDE ? &in.decide.acks : &in.heartbeat.acks);
     times = k->answer != NULL ? k->answer(k, &in, &out) : kit_answer_well(&in, &out);
     pthread_mutex_unlock(&k->mutex);
     buf_init(&b);

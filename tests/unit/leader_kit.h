@@ -281,7 +281,7 @@ static inline uint32_t kit_beat(struct kit *k, enum wire_type type, const struct
     struct wire_message m = {.type = type};
 
     m.heartbeat = (struct wire_heartbeat){.session = k->session, .nonce = k->nonce};
-    m.heartbeat.news = (struct wire_news){.n_acknowledged = acknowledged != NULL,
+    m.heartbeat.acks = (struct wire_acks){.n_acknowledged = acknowledged != NULL,
                                           .n_resolved = resolved != NULL,
                                           .acknowledged = acknowledged,
                                           .resolved = resolved};

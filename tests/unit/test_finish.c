@@ -337,7 +337,7 @@ static bool check_looks(const struct txn *t, int rc)
 /* Every number is acknowledged when its outcome is known, or was never the coordinator's to know; resolved is
  * what was finished here.
  */
-static void check_news(struct kit *k, struct tx_client *client, const struct txn *t, int rc)
+static void check_acks(struct kit *k, struct tx_client *client, const struct txn *t, int rc)
 {
     struct app_session *s = &client->session;
     bool acknowledged, resolved, open = false;
@@ -436,7 +436,7 @@ static void run_play(struct kit *k, struct tx_client *client)
     add_branches(t);
     rc = txn_commit(t, play.when, &e);
     check_play(t, rc);
-    check_news(k, client, t, rc);
+    check_acks(k, client, t, rc);
     assert_int_equal(txn_commit(t, play.when, &e), TX_EINVAL);
     txn_free(t);
 }

@@ -23,18 +23,18 @@ static struct {
     bool tells_outcomes;
     uint64_t hurried;       /* the transaction whose finished branches must be reported at once */
     char asked[8];          /* requests for decisions: what they wait for */
-    unsigned news[COMMITS]; /* how many transactions each of them acknowledged */
+    unsigned acks[COMMITS]; /* how many transactions each of them acknowledged */
     unsigned n;
 } play;
 
 /* the coordinator */
 
-static unsigned count_acknowledged(const struct wire_news *news)
+static unsigned count_acknowledged(const struct wire_acks *acks)
 {
     unsigned n = 0;
 
-    for (size_t i = 0; i < news->n_acknowledged; i++)
-        n += (unsigned)(news->acknowledged[i].to - news->acknowledged[i].from + 1);
+    for (size_t i = 0; i < acks->n_acknowledged; i++)
+        n += (unsigned)(acks->acknowledged[i].to - acks->acknowledged[i].from + 1);
     return n;
 }
 
@@ -62,7 +62,7 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     out->decided.report_at_once = in->decide.id.sequence == play.hurried;
     note_request(in->decide.wait == WAIT_COMPLETED ? 'c' : 'd');
     if (play.n < COMMITS)
-        play.news[play.n++] = count_acknowledged(&in->decide.news);
+        play.acks[play.n++] = count_acknowledged(&in->decide.acks);
     if (in->decide.verdict == VERDICT_ABORT && play.abort_code != 0)
         return kit_error(out, play.abort_code, NULL);
     return !play.silent && !(play.silent_once && in->decide.wait == WAIT_COMPLETED);
@@ -184,9 +184,9 @@ static void test_each_transaction_is_acknowledged_once(void **state)
     for (int i = 0; i < COMMITS; i++)
         assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
     pthread_mutex_lock(&kit->mutex);
-    assert_int_equal(play.news[0], 0);
-    assert_int_equal(play.news[1], 1);
-    assert_int_equal(play.news[2], 1);
+    assert_int_equal(play.acks[0], 0);
+    assert_int_equal(play.acks[1], 1);
+    assert_int_equal(play.acks[2], 1);
     pthread_mutex_unlock(&kit->mutex);
     tx_client_close(client);
 }

@@ -303,7 +303,7 @@ static struct tx_client *open_client(int parallel)
 }
 
 /* Acknowledged is whatever was told for certain; and nothing was finished here. */
-static void check_news(struct tx_client *client, const struct txn *t, int rc)
+static void check_acks(struct tx_client *client, const struct txn *t, int rc)
 {
     struct app_session *s = &client->session;
     bool acknowledged, resolved, rolled_back = rc == TX_EROLLBACK || rc == TX_EHEURISTIC;
@@ -343,8 +343,8 @@ static void plays_a_row(void **state)
         assert_int_equal(links[i].started[OP_PREPARE], 1);
         assert_int_equal(links[i].started[OP_ASK], 0);
     }
-    if (r->says[0] != 'g') /* a session that is gone is told no news */
-        check_news(client, t, r->rc);
+    if (r->says[0] != 'g') /* a session that is gone gets no acknowledgements */
+        check_acks(client, t, r->rc);
     txn_free(t);
     tx_client_close(client);
 }
@@ -546,7 +546,7 @@ static void what_may_be_staged_is_in_doubt(void **state)
     pthread_join(thread, NULL);
     assert_int_equal(t->branches[0]->state, BRANCH_PREPARED);
     assert_int_equal(t->branches[1]->state, BRANCH_PREPARED);
-    check_news(client, t, TX_EINDOUBT);
+    check_acks(client, t, TX_EINDOUBT);
     txn_free(t);
     kit_listen(kit);
     tx_client_close(client);

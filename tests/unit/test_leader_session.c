@@ -108,7 +108,7 @@ static void test_heartbeats(void **state)
 }
 
 /* News is answered when it is logged, and told once. */
-static void test_news(void **state)
+static void test_acks(void **state)
 {
     struct kit *k = kit_new(NULL);
     const struct range first = {1, 10}, second = {5, 12};
@@ -339,7 +339,7 @@ int main(void)
         cmocka_unit_test(test_close),
         cmocka_unit_test(test_close_in_flight),
         cmocka_unit_test(test_heartbeats),
-        cmocka_unit_test(test_news),
+        cmocka_unit_test(test_acks),
         cmocka_unit_test(test_expiry_fence),
         cmocka_unit_test(test_expiry_hands_over),
         cmocka_unit_test(test_retention),

@@ -149,7 +149,7 @@ static void same_ranges(const struct range *a, size_t n_a, const struct range *b
     }
 }
 
-static void same_news(const struct wire_news *a, const struct wire_news *b)
+static void same_acks(const struct wire_acks *a, const struct wire_acks *b)
 {
     same_ranges(a->acknowledged, a->n_acknowledged, b->acknowledged, b->n_acknowledged);
     same_ranges(a->resolved, a->n_resolved, b->resolved, b->n_resolved);
@@ -180,7 +180,7 @@ static void same_decide(const struct wire_decide *a, const struct wire_decide *b
         same_text(a->branches[i].proof, b->branches[i].proof);
         same_text(a->branches[i].agent, b->branches[i].agent);
     }
-    same_news(&a->news, &b->news);
+    same_acks(&a->acks, &b->acks);
 }
 
 static void same_resource(const struct wire_resource *a, const struct wire_resource *b)
@@ -376,7 +376,7 @@ static void same_message(const struct wire_message *a, const struct wire_message
     case WIRE_CLOSE_SESSION:
         assert_int_equal(a->heartbeat.session, b->heartbeat.session);
         assert_int_equal(a->heartbeat.nonce, b->heartbeat.nonce);
-        same_news(&a->heartbeat.news, &b->heartbeat.news);
+        same_acks(&a->heartbeat.acks, &b->heartbeat.acks);
         break;
     case WIRE_HEARTBEAT_OK:
         same_nodes(&a->heartbeat_ok.nodes, &b->heartbeat_ok.nodes);

@@ -55,7 +55,7 @@ static void encode_decide(struct wire_writer *w, const struct wire_message *m)
     buf_put_u8(w->to, d->wait);
     buf_put_u8(w->to, d->agents_finish);
     wire_put_branches(w, d->branches, d->n_branches);
-    wire_put_news(w, &d->news);
+    wire_put_acks(w, &d->acks);
     wire_put_label(w, d->label);
 }
 
@@ -68,7 +68,7 @@ static void decode_decide(struct wire_reader *r, struct wire_message *m)
     d->wait = wire_get_enum(r, "wait", WAIT_DECIDED, WAIT_COMPLETED);
     d->agents_finish = wire_get_enum(r, "agents finish", 0, 1);
     d->branches = wire_get_branches(r, &d->n_branches);
-    wire_get_news(r, &d->news);
+    wire_get_acks(r, &d->acks);
     d->label = wire_get_label(r);
 }
 
@@ -96,7 +96,7 @@ static void encode_heartbeat(struct wire_writer *w, const struct wire_message *m
 {
     buf_put_u64(w->to, m->heartbeat.session);
     buf_put_u64(w->to, m->heartbeat.nonce);
-    wire_put_news(w, &m->heartbeat.news);
+    wire_put_acks(w, &m->heartbeat.acks);
     wire_put_list(w, &m->heartbeat.open);
     wire_put_labels(w, m->heartbeat.labels, m->heartbeat.n_labels);
 }
@@ -105,7 +105,7 @@ static void decode_heartbeat(struct wire_reader *r, struct wire_message *m)
 {
     m->heartbeat.session = wire_get_u64(r, "session");
     m->heartbeat.nonce = wire_get_u64(r, "nonce");
-    wire_get_news(r, &m->heartbeat.news);
+    wire_get_acks(r, &m->heartbeat.acks);
     wire_get_list(r, "open transactions", &m->heartbeat.open);
     m->heartbeat.labels = wire_get_labels(r, &m->heartbeat.n_labels);
 }

@@ -72,7 +72,7 @@ enum wire_type {
 /* Acknowledgements that a client attaches to its requests. `acknowledged` lists the transactions that it will
  * never ask about again, and `resolved` those whose direct branches it has finished. The client repeats them
  * until a request that carried them is answered. */
-struct wire_news {
+struct wire_acks {
     size_t n_acknowledged, n_resolved; /* at most RANGE_LIMIT each */
     const struct range *acknowledged, *resolved;
 };
@@ -143,7 +143,7 @@ struct wire_decide {
     /* Direct branches are prepared already. Remote ones are not, and their `proof` has the format of a
      * FINISH_PROOF request. */
     const struct branch_ref *branches;
-    struct wire_news news;
+    struct wire_acks acks;
     const char *label; /* see struct wire_label */
 };
 
@@ -160,7 +160,7 @@ struct wire_decided {
  * WIRE_CLOSE_SESSION. */
 struct wire_heartbeat {
     uint64_t session, nonce;
-    struct wire_news news;
+    struct wire_acks acks;
     size_t n_labels; /* number of labels of open transactions; at most LABEL_LIMIT */
     const struct wire_label *labels;
     /* The client's long-running transactions. It replaces the previous list, and is empty before version 8. */

@@ -68,10 +68,10 @@ static void wire_put_ranges(struct wire_writer *w, const struct range *ranges, s
     }
 }
 
-void wire_put_news(struct wire_writer *w, const struct wire_news *news)
+void wire_put_acks(struct wire_writer *w, const struct wire_acks *acks)
 {
-    wire_put_ranges(w, news->acknowledged, news->n_acknowledged);
-    wire_put_ranges(w, news->resolved, news->n_resolved);
+    wire_put_ranges(w, acks->acknowledged, acks->n_acknowledged);
+    wire_put_ranges(w, acks->resolved, acks->n_resolved);
 }
 
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n)
@@ -252,12 +252,12 @@ static size_t wire_get_ranges(struct wire_reader *r, const char *field, struct r
     return n;
 }
 
-void wire_get_news(struct wire_reader *r, struct wire_news *news)
+void wire_get_acks(struct wire_reader *r, struct wire_acks *acks)
 {
-    news->acknowledged = r->scratch->acknowledged;
-    news->n_acknowledged = wire_get_ranges(r, "acknowledged", r->scratch->acknowledged);
-    news->resolved = r->scratch->resolved;
-    news->n_resolved = wire_get_ranges(r, "resolved", r->scratch->resolved);
+    acks->acknowledged = r->scratch->acknowledged;
+    acks->n_acknowledged = wire_get_ranges(r, "acknowledged", r->scratch->acknowledged);
+    acks->resolved = r->scratch->resolved;
+    acks->n_resolved = wire_get_ranges(r, "resolved", r->scratch->resolved);
 }
 
 const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)

@@ -35,7 +35,7 @@ void wire_put_json(struct wire_writer *w, const char *s);
 /* Writes the element count `n`, and returns it. If it exceeds the limit, uses 0 and sets too_big. */
 size_t wire_put_count(struct wire_writer *w, size_t n, size_t limit);
 void wire_put_txid(struct wire_writer *w, const struct txid *id);
-void wire_put_news(struct wire_writer *w, const struct wire_news *news);
+void wire_put_acks(struct wire_writer *w, const struct wire_acks *acks);
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n);
 void wire_put_nodes(struct wire_writer *w, const struct wire_nodes *nodes);
 /* `key` may be NULL. */
@@ -62,7 +62,7 @@ const char *wire_get_name(struct wire_reader *r, const char *field);
 const char *wire_get_text(struct wire_reader *r, int32_t code);
 size_t wire_get_count(struct wire_reader *r, const char *field, size_t limit);
 struct txid wire_get_txid(struct wire_reader *r);
-void wire_get_news(struct wire_reader *r, struct wire_news *news);
+void wire_get_acks(struct wire_reader *r, struct wire_acks *acks);
 const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n);
 void wire_get_nodes(struct wire_reader *r, struct wire_nodes *nodes);
 const uint8_t *wire_get_key(struct wire_reader *r, const char *field);
