@@ -5,18 +5,9 @@
 
 #include "libtx/shared/util/err.h"
 
-/* The client library's own errors, and those with which the server ends a session: shutdown, aborted, killed,
- * idle for too long. */
 bool mariadb_is_lost(unsigned error)
 {
-    return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 ||
-           error == 4031 || error == MARIADB_LATE;
-}
-
-bool mariadb_is_rolled_back(unsigned error)
-{
-    return error == 0 || error == MARIADB_RB_ROLLBACK || error == MARIADB_RB_TIMEOUT ||
-           error == MARIADB_RB_DEADLOCK;
+    return mariadb_ends_session(error) || error == MARIADB_LATE;
 }
 
 enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *r)

@@ -7,18 +7,12 @@
 #include <stdbool.h>
 
 #include "libtx/branch/txn_branch.h"
+#include "libtx/shared/databases/mariadb_errors.h"
 
 enum { MARIADB_COLUMNS = 11, MARIADB_COLUMN_SIZE = 128 };
 
-/* Error codes that have a special meaning here. Those from MARIADB_READ_ONLY on are libtx's own. */
+/* libtx's own error codes, beside those of the server. */
 enum {
-    MARIADB_CONNECTION_LOST = 2013,
-    MARIADB_NOTA = 1397,        /* XAER_NOTA */
-    MARIADB_RMFAIL = 1399,      /* XAER_RMFAIL: not allowed in this state of the branch */
-    MARIADB_OUTSIDE = 1400,     /* XAER_OUTSIDE: the session is in another transaction */
-    MARIADB_RB_ROLLBACK = 1402, /* XA_RBROLLBACK */
-    MARIADB_RB_TIMEOUT = 1613,
-    MARIADB_RB_DEADLOCK = 1614,
     MARIADB_READ_ONLY = 30001, /* the branch wrote nothing */
     MARIADB_FAILED = 30002,    /* a statement in the branch failed */
     MARIADB_ENDED = 30003,     /* the connection is not in the branch */
@@ -35,8 +29,6 @@ struct mariadb_reply {
 
 /* Returns true if this error means that the session is gone, and the answer with it. */
 bool mariadb_is_lost(unsigned error);
-/* Returns true if this answer to XA ROLLBACK means that nothing of the branch is left. */
-bool mariadb_is_rolled_back(unsigned error);
 
 /* Returns what the reply to the last statement of an operation means. XAER_NOTA is never success: the server
  * gives it for a finished branch, for one that never existed, and for one that another session holds. */

@@ -3,11 +3,11 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "libtx/calls/call.h"
 #include "libtx/postgresql/connection/pg_query.h"
 #include "libtx/shared/databases/pg_proof.h"
+#include "libtx/shared/databases/pg_xact.h"
 
 enum {
     STATUS_CONNECT_MS = 3000, /* for one attempt */
@@ -86,19 +86,19 @@ static void status_go_on(struct pg_status *s, uint64_t now)
     }
 }
 
-/* Returns true if the answer settles the question. 22023 means that this server, which is not a standby, has
- * never issued the xid. So nothing that was done under this xid exists there. */
+/* Returns true if the answer settles the question. */
 static bool status_judge(const struct pg_status *s, enum branch_answer *answer)
 {
     const struct pg_response *r = &s->query.reply;
+    enum pg_xact status = pg_xact_read(r->sqlstate, r->rows ? r->column[0] : NULL);
+    enum pg_xact outcome = pg_xact_one_phase_outcome(status, s->incarnation, r->column[1]);
 
-    if (strcmp(r->sqlstate, "22023") == 0 || strcmp(r->column[0], "aborted") == 0)
+    if (outcome == PG_XACT_COMMITTED)
+        *answer = ANSWER_YES;
+    else if (outcome == PG_XACT_ABORTED)
         *answer = ANSWER_NO;
-    else if (strcmp(r->column[0], "committed") == 0)
-        *answer =
-            *s->incarnation != '\0' && strcmp(r->column[1], s->incarnation) == 0 ? ANSWER_YES : ANSWER_LOST;
-    else if (r->rows && *r->column[0] == '\0')
-        *answer = ANSWER_LOST; /* too old: its status was deleted */
+    else if (outcome == PG_XACT_AMBIGUOUS || outcome == PG_XACT_FORGOTTEN)
+        *answer = ANSWER_LOST;
     else
         return false; /* in progress, a standby, or the connection was lost again: try later */
     return true;

@@ -1,10 +1,5 @@
 /* pg_status: finds out what became of a COMMIT whose answer was lost. It asks on its own connection, and
- * repeats this until it has an answer.
- *
- * pg_xact_status(xid) returns the outcome. But after a crash or a failover the server may issue an xid again if
- * it had not reached the disk. "committed" may then refer to another transaction. So libtx stores the xid
- * together with the server's incarnation (pg_proof.h), and trusts "committed" only if the incarnation is the
- * same. "aborted" is always right.
+ * repeats this until it has an answer. pg_xact.h explains which answers it can trust.
  */
 #ifndef LIBTX_PG_STATUS_H
 #define LIBTX_PG_STATUS_H

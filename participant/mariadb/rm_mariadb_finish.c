@@ -167,8 +167,7 @@ static void finish_own_done(struct maria_finish *f, const struct maria_reply *re
         return;
     }
     rm_mariadb_error_text(failed, f->text, sizeof f->text);
-    if (failed->error == MARIA_NOTA || failed->error == MARIA_RB_ROLLBACK ||
-        failed->error == MARIA_RB_TIMEOUT || failed->error == MARIA_RB_DEADLOCK) {
+    if (failed->error == MARIADB_NOTA || mariadb_is_rolled_back(failed->error)) {
         f->conn->base.broken = true;
         finish_end(f, RM_UNKNOWN, f->text);
         return;
@@ -255,7 +254,7 @@ static void finish_is_listed(struct maria_finish *f, const struct maria_evidence
                    "it is prepared without a receipt, so nothing would prove its commit; XA COMMIT it by hand");
     else if (!f->tried)
         finish_send_do(f, MARIA_IN_DO, v->written ? MARIA_PAUSE_SQL : LONG_PAUSE_SQL);
-    else if (f->error != 0 && f->error != MARIA_NOTA)
+    else if (f->error != 0 && f->error != MARIADB_NOTA)
         finish_end(f, RM_FAILED, f->text);
     else
         finish_end(f, RM_UNKNOWN, "the session that prepared it is not quite gone");

@@ -5,7 +5,6 @@
  * transaction is attached, or 0 if that session is gone. So for a branch without a session, the answer has
  * everybody who waits for any such branch. INNODB_LOCKS has locks only while somebody waits for them.
  */
-#include <cjson/cJSON.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,8 +14,9 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/rm/rm_report.h"
 
-enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_OLD_MS = 3600000 };
+enum { INSPECT_BRANCHES = 256, INSPECT_NAMED = 10, INSPECT_LIST_SIZE = 2048, INSPECT_OLD_MS = 3600000 };
 
 struct maria_inspect {
     struct maria_job job; /* must be first, because it is cast to this struct */
@@ -190,81 +190,55 @@ void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *a
 
 /* the resource */
 
-static void finding(struct maria_inspect *i, const char *level, const char *check, const char *text,
-                    const char *remedy)
+/* Lists the first few branches of other groups if `foreign` is set, and otherwise this group's old ones. */
+static const char *format_branches(const struct rm_list *list, const char *prefix, bool foreign,
+                                   char text[INSPECT_LIST_SIZE])
 {
-    cJSON *list = cJSON_GetObjectItem(i->answer, "findings"), *f = cJSON_CreateObject();
-
-    if (list == NULL)
-        list = cJSON_AddArrayToObject(i->answer, "findings");
-    cJSON_AddStringToObject(f, "level", level);
-    cJSON_AddStringToObject(f, "check", check);
-    cJSON_AddStringToObject(f, "text", text);
-    cJSON_AddItemToObject(f, "remedy", remedy == NULL ? cJSON_CreateNull() : cJSON_CreateString(remedy));
-    cJSON_AddItemToArray(list, f);
-}
-
-/* Appends the first few branches that are old, or of another group, to `text`. That has 2048 bytes, and already
- * contains the beginning of the line. Returns how many such branches there are. */
-static unsigned find_named(const struct rm_list *list, const char *prefix, bool foreign, char *text)
-{
-    const struct rm_found *found = list->found;
-    unsigned many = 0;
-
-    for (int k = 0; k < list->n; k++) {
-        bool ours = strncmp(found[k].gid, prefix, strlen(prefix)) == 0;
+    text[0] = '\0';
+    for (int k = 0, named = 0; k < list->n && named < INSPECT_NAMED; k++) {
+        const struct rm_found *found = &list->found[k];
+        bool ours = strncmp(found->gid, prefix, strlen(prefix)) == 0;
         size_t at = strlen(text);
 
-        if (foreign ? ours : !ours || found[k].age_ms < INSPECT_OLD_MS)
+        if (foreign ? ours : !ours || found->age_ms < INSPECT_OLD_MS)
             continue;
-        if (many++ < INSPECT_NAMED)
-            snprintf(text + at, 2048 - at, "%s %s (%" PRIu64 " s)", many > 1 ? "," : "", found[k].gid,
-                     found[k].age_ms / 1000);
+        snprintf(text + at, INSPECT_LIST_SIZE - at, "%s%s (%" PRIu64 " s)", named > 0 ? ", " : "", found->gid,
+                 found->age_ms / 1000);
+        named++;
     }
-    return many;
+    return text;
 }
 
 static void find_branches(void *arg, const struct rm_list *list)
 {
     struct maria_inspect *i = arg;
-    char old[2048] = "prepared for more than an hour:",
-         foreign[2048] = "prepared by another coordinator group:";
+    char gids[INSPECT_LIST_SIZE];
 
-    if (list->n < 0)
-        finding(i, "error", "in doubt", "XA RECOVER cannot be read", "see the agent's log");
-    else if (find_named(list, i->name, false, old) > 0)
-        finding(i, "warning", "in doubt", old,
-                "they hold locks and hold up purge; txadmin show <transaction> tells what they wait for");
-    else
-        finding(i, "ok", "in doubt", "nothing has been prepared for more than an hour", NULL);
-    if (find_named(list, i->name, true, foreign) > 0)
-        finding(i, "warning", "orphans", foreign,
-                "nobody here finishes them; was the coordinator's data directory lost? Then bring it back. "
-                "If that group is gone for good, see sql/in-doubt-mariadb.sql");
-    else if (list->n >= 0)
-        finding(i, "ok", "orphans", "no branches of other coordinator groups", NULL);
+    if (list->n < 0) {
+        rm_report_finding(i->answer, "error", "in doubt", "XA RECOVER cannot be read", "see the agent's log");
+    } else {
+        rm_report_old_branches(i->answer, format_branches(list, i->name, false, gids), "purge");
+        rm_report_orphans(i->answer, format_branches(list, i->name, true, gids), "sql/in-doubt-mariadb.sql");
+    }
     inspect_end(i, NULL);
-}
-
-static bool find_is_true(const struct maria_reply *reply, unsigned column)
-{
-    return strcmp(branch_text(rm_mariadb_value(reply, 0, column)), "1") == 0;
 }
 
 static void find_forced_logs(struct maria_inspect *i, const struct maria_reply *reply)
 {
-    if (find_is_true(reply, 3))
-        finding(i, "ok", "innodb_flush_log_at_trx_commit", "every commit is forced to the disk", NULL);
+    if (rm_mariadb_is_true(reply, 0, 3))
+        rm_report_finding(i->answer, "ok", "innodb_flush_log_at_trx_commit",
+                          "every commit is forced to the disk", NULL);
     else
-        finding(i, "error", "innodb_flush_log_at_trx_commit", "prepared branches can be lost in a crash",
-                "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and in the server's configuration");
-    if (!find_is_true(reply, 4))
-        finding(i, "error", "sync_binlog", "the binary log is on and not forced to the disk",
-                "SET GLOBAL sync_binlog = 1, and in the server's configuration");
-    else if (find_is_true(reply, 5))
-        finding(i, "ok", "sync_binlog", "the binary log is on, and forced to the disk", NULL);
+        rm_report_finding(i->answer, "error", "innodb_flush_log_at_trx_commit",
+                          "prepared branches can be lost in a crash",
+                          "SET GLOBAL innodb_flush_log_at_trx_commit = 1, and in the server's configuration");
+    if (!rm_mariadb_is_true(reply, 0, 4))
+        rm_report_finding(i->answer, "error", "sync_binlog", "the binary log is on and not forced to the disk",
+                          "SET GLOBAL sync_binlog = 1, and in the server's configuration");
+    else if (rm_mariadb_is_true(reply, 0, 5))
+        rm_report_finding(i->answer, "ok", "sync_binlog", "the binary log is on, and forced to the disk", NULL);
     else
-        finding(i, "ok", "sync_binlog", "the binary log is off", NULL);
+        rm_report_finding(i->answer, "ok", "sync_binlog", "the binary log is off", NULL);
 }
 
 /* The server writes an XA statement into the binary log before its engine executes it. If it crashes in
@@ -272,11 +246,11 @@ static void find_forced_logs(struct maria_inspect *i, const struct maria_reply *
  * replica, or the statement arrives there a second time (MDEV-21469, MDEV-33168). */
 static void find_replicas(struct maria_inspect *i, const struct maria_reply *reply)
 {
-    const char *n = branch_text(rm_mariadb_value(reply, 0, 6));
+    const char *n = rm_mariadb_text(reply, 0, 6);
     char text[256];
 
     if (strcmp(n, "0") == 0) {
-        finding(i, "ok", "replicas", "none is connected", NULL);
+        rm_report_finding(i->answer, "ok", "replicas", "none is connected", NULL);
         return;
     }
     snprintf(
@@ -284,26 +258,27 @@ static void find_replicas(struct maria_inspect *i, const struct maria_reply *rep
         "%.20s connected: after a crash of this server a replica can stop with error 1397, or keep a branch "
         "prepared that is finished here",
         n);
-    finding(i, "warning", "replicas", text,
-            "after a crash, check SHOW REPLICA STATUS and XA RECOVER on each replica, and rebuild "
-            "any that differs");
+    rm_report_finding(i->answer, "warning", "replicas", text,
+                      "after a crash, check SHOW REPLICA STATUS and XA RECOVER on each replica, and rebuild "
+                      "any that differs");
 }
 
 static void find_server(struct maria_inspect *i, const struct maria_reply *reply)
 {
     char text[256];
 
-    snprintf(text, sizeof text, "MariaDB %.60s, database %.60s, as %.100s",
-             branch_text(rm_mariadb_value(reply, 0, 0)), branch_text(rm_mariadb_value(reply, 0, 1)),
-             branch_text(rm_mariadb_value(reply, 0, 2)));
-    finding(i, "ok", "connection", text, NULL);
+    snprintf(text, sizeof text, "MariaDB %.60s, database %.60s, as %.100s", rm_mariadb_text(reply, 0, 0),
+             rm_mariadb_text(reply, 0, 1), rm_mariadb_text(reply, 0, 2));
+    rm_report_finding(i->answer, "ok", "connection", text, NULL);
     find_forced_logs(i, reply);
     find_replicas(i, reply);
     snprintf(text, sizeof text, "receipts reach back to %.40s",
              rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
-    finding(i, "ok", "receipts", text, NULL);
-    finding(i, "ok", "restore points",
-            find_is_true(reply, 5) ? "can be created" : "not possible, because the binary log is off", NULL);
+    rm_report_finding(i->answer, "ok", "receipts", text, NULL);
+    rm_report_finding(i->answer, "ok", "restore points",
+                      rm_mariadb_is_true(reply, 0, 5) ? "can be created"
+                                                      : "not possible, because the binary log is off",
+                      NULL);
 }
 
 /* Looks only at tables in the database that the settings name. */
@@ -314,19 +289,19 @@ static const char engines_sql[] =
 
 static void find_engines(struct maria_inspect *i, const struct maria_reply *reply)
 {
-    const char *n = branch_text(rm_mariadb_value(reply, 2, 0));
+    const char *n = rm_mariadb_text(reply, 2, 0);
     char text[512];
 
     if (strcmp(n, "0") == 0) {
-        finding(i, "ok", "engines", "all tables here are transactional", NULL);
+        rm_report_finding(i->answer, "ok", "engines", "all tables here are transactional", NULL);
         return;
     }
     snprintf(text, sizeof text,
              "%.20s tables without transactions, which keep what a branch wrote when it is rolled"
              " back: %.400s",
-             n, branch_text(rm_mariadb_value(reply, 2, 1)));
-    finding(i, "warning", "engines", text,
-            "ALTER TABLE ... ENGINE = InnoDB, or leave them alone in transactions");
+             n, rm_mariadb_text(reply, 2, 1));
+    rm_report_finding(i->answer, "warning", "engines", text,
+                      "ALTER TABLE ... ENGINE = InnoDB, or leave them alone in transactions");
 }
 
 static void resource_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
@@ -365,8 +340,7 @@ static void resource_dropped(struct rm_job *job, int code, const char *text)
 
     (void)code;
     i->conn = NULL;
-    finding(i, "error", "connection", text,
-            "start the server, or correct its settings (txadmin resource alter, or the agent's --resource)");
+    rm_report_unreachable(i->answer, text);
     inspect_end(i, NULL);
 }
 

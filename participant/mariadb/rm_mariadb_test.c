@@ -5,14 +5,13 @@
  * a branch with nothing but its receipt can be prepared and rolled back. If the pool has no connection, its
  * reason is the result.
  */
-#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "libtx/shared/databases/mariadb_server.h"
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
+#include "participant/rm/rm_report.h"
 
 enum test_statement {
     MARIA_TEST_IN_SERVER,
@@ -30,65 +29,36 @@ struct maria_test {
     struct maria_job job; /* must be first, because it is cast to this struct */
     rm_json_cb done;
     void *arg;
-    cJSON *answer, *checks;
+    cJSON *answer;
     char gid[GID_SIZE];
 };
 
-/* `remedy` NULL: the check has passed. */
-static void test_add(struct maria_test *t, const char *check, const char *text, const char *remedy)
-{
-    cJSON *o = cJSON_CreateObject();
-
-    cJSON_AddStringToObject(o, "check", check);
-    cJSON_AddBoolToObject(o, "ok", remedy == NULL);
-    cJSON_AddStringToObject(o, "text", text);
-    cJSON_AddItemToObject(o, "remedy", remedy == NULL ? cJSON_CreateNull() : cJSON_CreateString(remedy));
-    cJSON_AddItemToArray(t->checks, o);
-}
-
 static void test_end(struct maria_test *t)
 {
-    char *json = cJSON_PrintUnformatted(t->answer);
-
-    t->done(t->arg, json, json == NULL ? "out of memory" : NULL);
-    free(json);
-    cJSON_Delete(t->answer);
+    rm_report_send(t->answer, "out of memory", t->done, t->arg);
     free(t);
 }
 
-/* What to do about a failed connection, according to the words of the client library and of the session's
- * check. For other words the advice is general. */
-static const char *connect_remedy(const char *why)
-{
-    static const struct {
-        const char *part, *remedy;
-    } known[] = {
-        {"does not support",
-         "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
-        {"does not offer TLS",
-         "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
-        {"SSL", "set ssl-ca to the CA that signed the server's certificate, and host to the name in "
-                "that certificate (txadmin resource alter); if neither changed, somebody may be "
-                "intercepting the connection"},
-        {"Galera", "let the settings name a server that is in no Galera cluster"},
-        {"Access denied",
-         "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "
-         "in from the agent's host; REQUIRE SSL wants ssl-ca=FILE"},
-    };
-
-    for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
-        if (strstr(why, known[i].part) != NULL)
-            return known[i].remedy;
-    }
-    return "start the server, or correct what is named (txadmin resource alter)";
-}
+/* What to do about a failed connection. A translated or unknown message gets the general advice at the end. */
+static const struct rm_remedy mariadb_connect_remedies[] = {
+    {"does not support", "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
+    {"does not offer TLS", "switch TLS on in the server (ssl-cert, ssl-key), because the settings require it"},
+    {"SSL", "set ssl-ca to the CA that signed the server's certificate, and host to the name in "
+            "that certificate (txadmin resource alter); if neither changed, somebody may be "
+            "intercepting the connection"},
+    {"Galera", "let the settings name a server that is in no Galera cluster"},
+    {"Access denied",
+     "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "
+     "in from the agent's host; REQUIRE SSL wants ssl-ca=FILE"},
+    {"", "start the server, or correct what is named (txadmin resource alter)"},
+};
 
 static void test_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_test *t = (struct maria_test *)job;
 
     (void)code;
-    test_add(t, "connection", text, connect_remedy(text));
+    rm_report_no_connection(t->answer, text, mariadb_connect_remedies);
     test_end(t);
 }
 
@@ -125,26 +95,20 @@ static void test_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, sql, TEST_STATEMENTS, true);
 }
 
-static const char *test_value(const struct maria_reply *reply, unsigned column)
-{
-    const char *value = rm_mariadb_value(reply, MARIA_TEST_IN_SERVER, column);
-
-    return value == NULL ? "" : value;
-}
-
 static void check_server(struct maria_test *t, const struct maria_reply *reply)
 {
     char text[256];
 
-    snprintf(text, sizeof text, "MariaDB %.60s, database %.60s, as %.100s", test_value(reply, 0),
-             test_value(reply, 1), test_value(reply, 2));
-    test_add(t, "connection", text, NULL);
-    if (strcmp(test_value(reply, 3), "1") == 0)
-        test_add(t, "forced log", "what is prepared is on the disk", NULL);
+    snprintf(text, sizeof text, "MariaDB %.60s, database %.60s, as %.100s",
+             rm_mariadb_text(reply, MARIA_TEST_IN_SERVER, 0), rm_mariadb_text(reply, MARIA_TEST_IN_SERVER, 1),
+             rm_mariadb_text(reply, MARIA_TEST_IN_SERVER, 2));
+    rm_report_check(t->answer, "connection", text, NULL);
+    if (rm_mariadb_is_true(reply, MARIA_TEST_IN_SERVER, 3))
+        rm_report_check(t->answer, "forced log", "what is prepared is on the disk", NULL);
     else
-        test_add(t, "forced log", "prepared branches can be lost in a crash",
-                 "SET GLOBAL innodb_flush_log_at_trx_commit = 1, sync_binlog = 1, and in the server's "
-                 "configuration");
+        rm_report_check(t->answer, "forced log", "prepared branches can be lost in a crash",
+                        "SET GLOBAL innodb_flush_log_at_trx_commit = 1, sync_binlog = 1, and in the server's "
+                        "configuration");
 }
 
 /* Finds the first of these statements that failed, and writes why to `text`. False: none has failed. */
@@ -165,13 +129,11 @@ static bool find_failure(const struct maria_reply *reply, const enum test_statem
 /* If a receipt seems older than it is, it is deleted too early, and with it the proof of a commit. */
 static void check_clock(struct maria_test *t, const struct maria_reply *reply)
 {
-    const char *own = rm_mariadb_value(reply, MARIA_TEST_IN_CLOCK, 0);
-
-    if (own != NULL && strcmp(own, "1") == 0)
-        test_add(t, "receipts", "can be written", NULL);
+    if (rm_mariadb_is_true(reply, MARIA_TEST_IN_CLOCK, 0))
+        rm_report_check(t->answer, "receipts", "can be written", NULL);
     else
-        test_add(t, "receipts", "their age is whatever an application says with SET timestamp",
-                 "take sysdate-is-now out of the server's options, and restart it");
+        rm_report_check(t->answer, "receipts", "their age is whatever an application says with SET timestamp",
+                        "take sysdate-is-now out of the server's options, and restart it");
 }
 
 static void check_branch(struct maria_test *t, const struct maria_reply *reply)
@@ -182,13 +144,15 @@ static void check_branch(struct maria_test *t, const struct maria_reply *reply)
     char text[TEXT_LIMIT + 1];
 
     if (find_failure(reply, receipt, 1, text))
-        test_add(t, "receipts", text, "run sql/setup-mariadb.sql for the user that the settings name");
+        rm_report_check(t->answer, "receipts", text,
+                        "run sql/setup-mariadb.sql for the user that the settings name");
     else
         check_clock(t, reply);
     if (find_failure(reply, branch, sizeof branch / sizeof *branch, text))
-        test_add(t, "prepare and roll back", text, "see the server's log; recovery rolls back what is left");
+        rm_report_check(t->answer, "prepare and roll back", text,
+                        "see the server's log; recovery rolls back what is left");
     else
-        test_add(t, "prepare and roll back", "done with an empty branch", NULL);
+        rm_report_check(t->answer, "prepare and roll back", "done with an empty branch", NULL);
 }
 
 static void test_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
@@ -210,7 +174,6 @@ void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
     t->done = done;
     t->arg = arg;
     t->answer = cJSON_CreateObject();
-    t->checks = cJSON_AddArrayToObject(t->answer, "checks");
     snprintf(t->gid, sizeof t->gid, "%s", gid);
     t->job.base.first = true;
     t->job.start = test_start;

@@ -12,7 +12,7 @@ void rm_mariadb_work_over(struct rm_work *w)
 {
     struct maria_conn *c = w->conn;
 
-    w->phase = MARIA_IN_OVER;
+    w->phase = RM_WORK_OVER;
     w->conn = NULL;
     if (c != NULL)
         rm_mariadb_conn_release(c, false);
@@ -21,7 +21,7 @@ void rm_mariadb_work_over(struct rm_work *w)
 /* sending: all commands that name the xid */
 
 /* Sends XA END and the command that ends the branch. */
-static void work_send_end(struct rm_work *w, enum maria_work_phase phase, bool commit)
+static void work_send_end(struct rm_work *w, enum rm_work_phase phase, bool commit)
 {
     char end[XA_XID_SQL_SIZE + 16], sql[XA_XID_SQL_SIZE + 32];
     const char *const batch[] = {end, sql};
@@ -34,13 +34,13 @@ static void work_send_end(struct rm_work *w, enum maria_work_phase phase, bool c
 
 /* XA END fails if it was sent before, or if the server has rolled the branch back. The answer to XA ROLLBACK
  * shows what happened. */
-void rm_mariadb_work_rollback(struct rm_work *w, enum maria_work_phase phase)
+void rm_mariadb_work_rollback(struct rm_work *w, enum rm_work_phase phase)
 {
     w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
     work_send_end(w, phase, false);
 }
 
-static void work_commit(struct rm_work *w, enum maria_work_phase phase)
+static void work_commit(struct rm_work *w, enum rm_work_phase phase)
 {
     w->sent = true;
     work_send_end(w, phase, true);
@@ -68,11 +68,11 @@ static void work_commit_prepared(struct rm_work *w)
     snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s; XA END %s; XA PREPARE %s; XA COMMIT %s; END", receipt,
              w->xid, w->xid, w->xid);
     w->sent = true;
-    w->phase = MARIA_IN_ONE_COMMIT;
+    w->phase = RM_WORK_COMMITTING;
     rm_mariadb_send(w->conn, batch, 1, false);
 }
 
-void rm_mariadb_work_count(struct rm_work *w, enum maria_work_phase phase)
+void rm_mariadb_work_count(struct rm_work *w, enum rm_work_phase phase)
 {
     const char *const sql[] = {MARIA_COUNTERS_SQL};
 
@@ -87,7 +87,7 @@ static void work_refuse(struct rm_work *w, const struct maria_result *r, const c
         rm_mariadb_error_text(r, w->text, sizeof w->text);
     else
         snprintf(w->text, sizeof w->text, "%s", text);
-    rm_mariadb_work_rollback(w, MARIA_IN_REFUSING);
+    rm_mariadb_work_rollback(w, RM_WORK_REFUSING);
 }
 
 /* Whether the branch is rolled back, now or by the server before. */
@@ -95,8 +95,7 @@ static bool work_is_rolled_back(const struct maria_reply *reply)
 {
     unsigned error = reply->n == 2 ? reply->results[1].error : 1;
 
-    return error == 0 || error == MARIA_NOTA || error == MARIA_RB_ROLLBACK || error == MARIA_RB_TIMEOUT ||
-           error == MARIA_RB_DEADLOCK;
+    return mariadb_is_rolled_back(error) || error == MARIADB_NOTA;
 }
 
 /* If the server doesn't roll a branch back when told to, it does so when the session ends, unless the branch is
@@ -105,7 +104,7 @@ static bool work_is_rolled_back(const struct maria_reply *reply)
 static void work_refused(struct rm_work *w, const struct maria_reply *reply)
 {
     bool ended = work_is_rolled_back(reply),
-         sure = !w->sent || (ended && reply->results[1].error != MARIA_NOTA);
+         sure = !w->sent || (ended && reply->results[1].error != MARIADB_NOTA);
 
     w->conn->base.broken = w->conn->base.broken || !ended || !sure;
     rm_mariadb_work_over(w);
@@ -124,13 +123,13 @@ static void work_abandoned(struct rm_work *w, const struct maria_reply *reply)
 
 void rm_mariadb_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == MARIA_IN_READY && strcmp(gid, w->gid) == 0);
+    assert(w->phase == RM_WORK_READY && strcmp(gid, w->gid) == 0);
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->failed)
         work_refuse(w, NULL, w->failure);
     else
-        rm_mariadb_work_count(w, MARIA_IN_COUNTING);
+        rm_mariadb_work_count(w, RM_WORK_ASKING);
 }
 
 static void work_send_prepare(struct rm_work *w)
@@ -141,7 +140,7 @@ static void work_send_prepare(struct rm_work *w)
     work_receipt(w, receipt);
     snprintf(end, sizeof end, "XA END %s", w->xid);
     snprintf(prepare, sizeof prepare, "XA PREPARE %s", w->xid);
-    w->phase = MARIA_IN_PREPARE;
+    w->phase = RM_WORK_PREPARING;
     w->sent = true;
     rm_mariadb_send(w->conn, sql, 3, false);
 }
@@ -153,7 +152,7 @@ static void work_counted(struct rm_work *w, const struct maria_reply *reply)
     if (!rm_mariadb_counters(reply, 0, &now))
         work_refuse(w, rm_mariadb_failure(reply), NULL);
     else if (now.writes == w->conn->before.writes)
-        work_commit(w, MARIA_IN_READ_COMMIT);
+        work_commit(w, RM_WORK_COMMITTING_READS);
     else
         work_send_prepare(w);
 }
@@ -189,10 +188,10 @@ static void work_read_committed(struct rm_work *w, const struct maria_reply *rep
 
 void rm_mariadb_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == MARIA_IN_READY);
+    assert(w->phase == RM_WORK_READY);
     w->caller.proved_done = done;
     w->caller.proved_arg = arg;
-    rm_mariadb_work_count(w, MARIA_IN_PROVE_COUNTING);
+    rm_mariadb_work_count(w, RM_WORK_COUNTING);
 }
 
 static void work_send_receipt(struct rm_work *w)
@@ -201,7 +200,7 @@ static void work_send_receipt(struct rm_work *w)
     const char *const batch[] = {sql};
 
     rm_mariadb_receipt_one_phase(w->key, sql, sizeof sql);
-    w->phase = MARIA_IN_PROVING;
+    w->phase = RM_WORK_PROVING;
     rm_mariadb_send(w->conn, batch, 1, false);
 }
 
@@ -213,7 +212,7 @@ static void work_not_proved(struct rm_work *w, const struct maria_result *r)
     else
         rm_mariadb_error_text(r, w->text, sizeof w->text);
     w->failed = true;
-    w->phase = MARIA_IN_READY;
+    w->phase = RM_WORK_READY;
     rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
 }
 
@@ -222,7 +221,7 @@ static bool work_abandons(struct rm_work *w)
     if (!w->caller.abandoned)
         return false;
     rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
-    rm_mariadb_work_rollback(w, MARIA_IN_ABANDONING);
+    rm_mariadb_work_rollback(w, RM_WORK_ABANDONING);
     return true;
 }
 
@@ -240,7 +239,7 @@ static void work_prove_counted(struct rm_work *w, const struct maria_reply *repl
         work_send_receipt(w);
         return;
     }
-    w->phase = MARIA_IN_READY;
+    w->phase = RM_WORK_READY;
     w->prepares = false;
     w->caller.proof[0] = '\0';
     rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
@@ -256,7 +255,7 @@ static void work_receipt_written(struct rm_work *w, const struct maria_reply *re
         work_not_proved(w, rm_mariadb_failure(reply));
         return;
     }
-    w->phase = MARIA_IN_READY;
+    w->phase = RM_WORK_READY;
     w->prepares = strcmp(forced, "1") != 0;
     snprintf(w->caller.proof, sizeof w->caller.proof, "receipt=%.*s at=%.10s", (int)strlen(w->key) - 3,
              w->key + 2, at);
@@ -265,13 +264,13 @@ static void work_receipt_written(struct rm_work *w, const struct maria_reply *re
 
 void rm_mariadb_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == MARIA_IN_READY && w->caller.proved);
+    assert(w->phase == RM_WORK_READY && w->caller.proved);
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->prepares)
         work_commit_prepared(w);
     else
-        work_commit(w, MARIA_IN_ONE_COMMIT);
+        work_commit(w, RM_WORK_COMMITTING);
 }
 
 static void work_one_committed(struct rm_work *w, const struct maria_reply *reply)
@@ -295,19 +294,19 @@ void rm_mariadb_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
     w->caller.arg = arg;
     w->caller.abandoned = true;
     switch (w->phase) {
-    case MARIA_IN_READY:
-        rm_mariadb_work_rollback(w, MARIA_IN_ABANDONING);
+    case RM_WORK_READY:
+        rm_mariadb_work_rollback(w, RM_WORK_ABANDONING);
         return;
-    case MARIA_IN_WAITING:
+    case RM_WORK_WAITING:
         rm_pool_withdraw(&w->rm->pool, &w->job.base);
         return;
-    case MARIA_IN_EXECUTING:
+    case RM_WORK_EXECUTING:
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_mariadb_conn_cancel(w->conn);
         return;
-    case MARIA_IN_CHECKING: /* the server answers soon, or is gone */
-    case MARIA_IN_PROVE_COUNTING:
-    case MARIA_IN_PROVING:
+    case RM_WORK_CHECKING: /* the server answers soon, or is gone */
+    case RM_WORK_COUNTING:
+    case RM_WORK_PROVING:
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
@@ -318,15 +317,15 @@ void rm_mariadb_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
 void rm_mariadb_vote_replied(struct rm_work *w, const struct maria_reply *reply)
 {
     static void (*const replied[])(struct rm_work *, const struct maria_reply *) = {
-        [MARIA_IN_COUNTING] = work_counted,
-        [MARIA_IN_PREPARE] = work_prepared,
-        [MARIA_IN_READ_COMMIT] = work_read_committed,
-        [MARIA_IN_PROVE_COUNTING] = work_prove_counted,
-        [MARIA_IN_PROVING] = work_receipt_written,
-        [MARIA_IN_ONE_COMMIT] = work_one_committed,
-        [MARIA_IN_REFUSING] = work_refused,
-        [MARIA_IN_ABANDONING] = work_abandoned,
-        [MARIA_IN_OVER] = NULL,
+        [RM_WORK_ASKING] = work_counted,
+        [RM_WORK_PREPARING] = work_prepared,
+        [RM_WORK_COMMITTING_READS] = work_read_committed,
+        [RM_WORK_COUNTING] = work_prove_counted,
+        [RM_WORK_PROVING] = work_receipt_written,
+        [RM_WORK_COMMITTING] = work_one_committed,
+        [RM_WORK_REFUSING] = work_refused,
+        [RM_WORK_ABANDONING] = work_abandoned,
+        [RM_WORK_OVER] = NULL,
     };
 
     assert(replied[w->phase] != NULL);

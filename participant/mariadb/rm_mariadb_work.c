@@ -35,7 +35,7 @@ static void work_row(struct maria_job *job, const char *const *values, const uns
         buf_put_value(&caller->cells, values[i], lengths[i]);
     rm_caller_count_row(caller);
     if (caller->cells.cap > room && rm_mariadb_flood_fills_memory(w->conn, caller->cells.cap))
-        rm_caller_refuse_rows(caller, MARIA_MEMORY_TEXT);
+        rm_caller_refuse_rows(caller, RM_MEMORY_TEXT);
     if (caller->refused != NULL)
         rm_mariadb_conn_cancel(w->conn);
 }
@@ -85,10 +85,10 @@ static void work_statement_over(struct rm_work *w)
     if (w->caller.abandoned) {
         rm_caller_answer_error(&w->caller, TX_EROLLBACK, "the branch was rolled back while the statement ran",
                                false);
-        rm_mariadb_work_rollback(w, MARIA_IN_ABANDONING);
+        rm_mariadb_work_rollback(w, RM_WORK_ABANDONING);
         return;
     }
-    w->phase = MARIA_IN_READY;
+    w->phase = RM_WORK_READY;
     work_rows_result(w, &w->result);
 }
 
@@ -106,7 +106,7 @@ static void work_executed(struct rm_work *w, const struct maria_reply *reply)
     w->result = *last;
     if (rm_mariadb_executes_others(w->caller.statement.text) ||
         (last->error == 0 && !rm_mariadb_io_in_transaction(w->conn)))
-        rm_mariadb_work_count(w, MARIA_IN_CHECKING);
+        rm_mariadb_work_count(w, RM_WORK_CHECKING);
     else
         work_statement_over(w);
 }
@@ -122,8 +122,9 @@ static void work_checked(struct rm_work *w, const struct maria_reply *reply)
     const struct maria_result *failed = rm_mariadb_failure(reply);
     struct maria_counters now;
 
-    if (failed != NULL && failed->error == MARIA_INTERRUPTED) { /* the KILL QUERY was meant for the statement */
-        rm_mariadb_work_count(w, MARIA_IN_CHECKING);
+    if (failed != NULL &&
+        failed->error == MARIADB_INTERRUPTED) { /* the KILL QUERY was meant for the statement */
+        rm_mariadb_work_count(w, RM_WORK_CHECKING);
     } else if (!rm_mariadb_counters(reply, 0, &now) || now.xa_ends != w->conn->before.xa_ends) {
         w->conn->base.broken = true; /* later statements would not belong to this branch */
         work_gone(w, TX_EHEURISTIC, RM_ENDED_TEXT);
@@ -141,7 +142,7 @@ static void work_start(struct maria_job *job, struct maria_conn *c)
     char sql[XA_XID_SQL_SIZE + 16];
 
     w->conn = c;
-    w->phase = MARIA_IN_EXECUTING;
+    w->phase = RM_WORK_EXECUTING;
     snprintf(sql, sizeof sql, "XA START %s", w->xid);
     rm_mariadb_send_statement(c, sql, &w->caller.statement);
 }
@@ -149,7 +150,7 @@ static void work_start(struct maria_job *job, struct maria_conn *c)
 int rm_mariadb_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
                          struct tx_error *e)
 {
-    assert(w->phase == MARIA_IN_NEW || w->phase == MARIA_IN_READY);
+    assert(w->phase == RM_WORK_NEW || w->phase == RM_WORK_READY);
     if (rm_mariadb_ends_transaction(s->text))
         return err_set(
             e, TX_EREFUSED,
@@ -160,12 +161,12 @@ int rm_mariadb_work_exec(struct rm_work *w, const struct rm_statement *s, rm_row
     if (rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
         return TX_ENOMEM;
     rm_caller_expect_rows(&w->caller, done, arg);
-    if (w->phase == MARIA_IN_NEW) {
-        w->phase = MARIA_IN_WAITING;
+    if (w->phase == RM_WORK_NEW) {
+        w->phase = RM_WORK_WAITING;
         rm_pool_submit(&w->rm->pool, &w->job.base);
         return TX_OK;
     }
-    w->phase = MARIA_IN_EXECUTING;
+    w->phase = RM_WORK_EXECUTING;
     rm_mariadb_send_statement(w->conn, NULL, &w->caller.statement);
     return TX_OK;
 }
@@ -175,39 +176,18 @@ int rm_mariadb_work_exec(struct rm_work *w, const struct rm_statement *s, rm_row
 static void work_dropped(struct rm_job *job, int code, const char *text)
 {
     struct rm_work *w = (struct rm_work *)job;
-    enum maria_work_phase phase = w->phase;
+    enum rm_work_phase phase = w->phase;
 
     w->conn = NULL;
-    w->phase = MARIA_IN_OVER;
-    switch (phase) {
-    case MARIA_IN_READY:
-        w->caller.lost(w->caller.lost_arg, text);
-        return;
-    case MARIA_IN_WAITING:
-    case MARIA_IN_EXECUTING:
-    case MARIA_IN_CHECKING:
-        rm_caller_end_statement(&w->caller, code, text);
-        return;
-    case MARIA_IN_PROVE_COUNTING:
-    case MARIA_IN_PROVING:
-        rm_caller_end_proving(&w->caller, text);
-        return;
-    case MARIA_IN_ABANDONING:
-        rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
-        return;
-    case MARIA_IN_PREPARE:
-        rm_caller_answer(&w->caller, RM_UNKNOWN, text, NULL);
-        return;
-    case MARIA_IN_ONE_COMMIT:
-    case MARIA_IN_REFUSING:
+    w->phase = RM_WORK_OVER;
+    /* XA PREPARE or XA COMMIT can take effect despite an error. Only the lost rollback would have shown that.
+     */
+    if (phase == RM_WORK_REFUSING)
         rm_caller_answer(&w->caller,
                          w->sent && (w->caller.proof[0] != '\0' || !w->caller.proved) ? RM_UNKNOWN : RM_REFUSED,
                          text, rm_caller_proof(&w->caller));
-        return;
-    default: /* nothing was sent that could have kept the work, or it wrote nothing */
-        rm_caller_answer(&w->caller, RM_REFUSED, text, NULL);
-        return;
-    }
+    else
+        rm_caller_answer_dropped(&w->caller, phase, code, text);
 }
 
 static void work_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
@@ -215,9 +195,9 @@ static void work_replied(struct maria_job *job, struct maria_conn *c, const stru
     struct rm_work *w = work_of(job);
 
     (void)c;
-    if (w->phase == MARIA_IN_EXECUTING)
+    if (w->phase == RM_WORK_EXECUTING)
         work_executed(w, reply);
-    else if (w->phase == MARIA_IN_CHECKING)
+    else if (w->phase == RM_WORK_CHECKING)
         work_checked(w, reply);
     else
         rm_mariadb_vote_replied(w, reply);
@@ -248,7 +228,7 @@ struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*los
 
 void rm_mariadb_work_end(struct rm_work *w)
 {
-    assert(w->phase == MARIA_IN_OVER || w->phase == MARIA_IN_NEW);
+    assert(w->phase == RM_WORK_OVER || w->phase == RM_WORK_NEW);
     rm_caller_release(&w->caller);
     free(w);
 }

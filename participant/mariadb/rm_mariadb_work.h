@@ -19,28 +19,11 @@
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/rm/rm_caller.h"
 
-enum maria_work_phase {
-    MARIA_IN_NEW,
-    MARIA_IN_WAITING,     /* for a connection */
-    MARIA_IN_READY,       /* between statements */
-    MARIA_IN_EXECUTING,   /* executing a statement */
-    MARIA_IN_CHECKING,    /* after a statement that executes others: asks whether they have ended the branch */
-    MARIA_IN_COUNTING,    /* prepare: asks whether the branch has written */
-    MARIA_IN_PREPARE,     /* receipt, XA END and XA PREPARE are sent */
-    MARIA_IN_READ_COMMIT, /* the branch wrote nothing: its end is sent */
-    MARIA_IN_PROVE_COUNTING, /* one phase: asks whether the branch has written */
-    MARIA_IN_PROVING,        /* one phase: the receipt is sent */
-    MARIA_IN_ONE_COMMIT,     /* one phase: XA COMMIT is sent */
-    MARIA_IN_REFUSING,       /* prepare or commit in one phase has failed: XA ROLLBACK is sent */
-    MARIA_IN_ABANDONING,     /* XA ROLLBACK is sent */
-    MARIA_IN_OVER,           /* has no connection any more */
-};
-
 struct rm_work {
     struct maria_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     struct maria_conn *conn; /* NULL: it has none */
-    enum maria_work_phase phase;
+    enum rm_work_phase phase;
     bool failed;   /* a statement has failed */
     bool sent;     /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares; /* one phase: the branch must be prepared first, or a crash could undo its commit */
@@ -57,11 +40,11 @@ struct rm_work {
 
 /* Ends the work, and gives its connection back. */
 void rm_mariadb_work_over(struct rm_work *w);
-/* Sends the rollback, with a time limit. `phase`: MARIA_IN_REFUSING or MARIA_IN_ABANDONING. */
-void rm_mariadb_work_rollback(struct rm_work *w, enum maria_work_phase phase);
+/* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
+void rm_mariadb_work_rollback(struct rm_work *w, enum rm_work_phase phase);
 /* Enters `phase`, and asks for the session's counters. */
-void rm_mariadb_work_count(struct rm_work *w, enum maria_work_phase phase);
-/* Takes the reply in any phase except MARIA_IN_EXECUTING and MARIA_IN_CHECKING. */
+void rm_mariadb_work_count(struct rm_work *w, enum rm_work_phase phase);
+/* Takes the reply in any phase except RM_WORK_EXECUTING and RM_WORK_CHECKING. */
 void rm_mariadb_vote_replied(struct rm_work *w, const struct maria_reply *reply);
 
 #endif

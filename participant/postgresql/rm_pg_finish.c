@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "libtx/shared/databases/pg_xact.h"
 #include "libtx/shared/util/memory.h"
 
 static struct pg_finish *finish_of(struct pg_job *job)
@@ -195,28 +196,10 @@ static void finish_done(struct pg_finish *f, const struct pg_reply *reply)
     }
 }
 
-enum xid_fate {
-    XID_COMMITTED,
-    XID_ABORTED,
-    XID_OPEN,
-    XID_FORGOTTEN, /* the xid is too old */
-    XID_UNISSUED,  /* never given out: the data directory was replaced or restored since the proof */
-    XID_ERROR,
-};
-
-static enum xid_fate finish_fate(const PGresult *r)
+static enum pg_xact finish_read_status(const PGresult *r)
 {
-    const char *status = rm_pg_value(r, 0);
-
-    if (rm_pg_is_sqlstate(r, "22023"))
-        return XID_UNISSUED;
-    if (PQresultStatus(r) != PGRES_TUPLES_OK)
-        return XID_ERROR;
-    if (status == NULL)
-        return XID_FORGOTTEN;
-    if (strcmp(status, "committed") == 0)
-        return XID_COMMITTED;
-    return strcmp(status, "aborted") == 0 ? XID_ABORTED : XID_OPEN;
+    return pg_xact_read(PQresultErrorField(r, PG_DIAG_SQLSTATE),
+                        PQresultStatus(r) == PGRES_TUPLES_OK ? rm_pg_text(r, 0) : NULL);
 }
 
 /* Whether the log is shorter than it was at the vote. That happens only if the server was put back to an older
@@ -234,15 +217,15 @@ static void finish_proved(struct pg_finish *f, const PGresult *r)
         finish_unproved(f, "not prepared, and the server was put back to a state before the vote");
         return;
     }
-    switch (finish_fate(r)) {
-    case XID_COMMITTED:
+    switch (finish_read_status(r)) {
+    case PG_XACT_COMMITTED:
         if (f->commit)
             finish_ask_standby(f);
         else
             rm_pg_finish_end(f, RM_HEURISTIC_COMMIT,
                              "somebody committed it by hand (pg_xact_status: committed)");
         return;
-    case XID_ABORTED:
+    case PG_XACT_ABORTED:
         if (f->commit && f->vote.timeline != 0 && f->vote.timeline != f->conn->timeline)
             rm_pg_finish_end(
                 f, RM_HAZARD,
@@ -253,14 +236,14 @@ static void finish_proved(struct pg_finish *f, const PGresult *r)
         else
             rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
         return;
-    case XID_OPEN: /* about to be prepared, or another session is just finishing it */
+    case PG_XACT_OPEN: /* about to be prepared, or another session is just finishing it */
         if (f->commit)
             rm_pg_finish_end(f, RM_UNKNOWN, "its PREPARE is still under way");
         else
             rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
         return;
-    case XID_FORGOTTEN:
-    case XID_UNISSUED:
+    case PG_XACT_FORGOTTEN:
+    case PG_XACT_UNISSUED:
         finish_unproved(f, "not prepared, and the server no longer knows its xid");
         return;
     default:
@@ -269,33 +252,26 @@ static void finish_proved(struct pg_finish *f, const PGresult *r)
     }
 }
 
-/* If the epoch is another one, "committed" may refer to a different transaction with the same xid, see
- * pg_proof.h. If the server never gave out the xid, the transaction has left nothing there, since this is no
- * standby. */
 static void finish_status_known(struct pg_finish *f, const PGresult *r)
 {
-    const char *epoch = rm_pg_value(r, 1);
-
-    switch (finish_fate(r)) {
-    case XID_COMMITTED:
-        if (epoch != NULL && f->epoch[0] != '\0' && strcmp(epoch, f->epoch) == 0) {
-            finish_ask_standby(f);
-            return;
-        }
+    switch (pg_xact_one_phase_outcome(finish_read_status(r), f->epoch, rm_pg_text(r, 1))) {
+    case PG_XACT_COMMITTED:
+        finish_ask_standby(f);
+        return;
+    case PG_XACT_AMBIGUOUS:
         snprintf(f->text, sizeof f->text,
                  "the server crashed or was replaced during COMMIT: its xid %s proves nothing any "
                  "more; compare the data to find out whether it committed",
                  f->xid);
         rm_pg_finish_end(f, RM_HAZARD, f->text);
         return;
-    case XID_ABORTED:
-    case XID_UNISSUED:
+    case PG_XACT_ABORTED:
         rm_pg_finish_end(f, RM_REFUSED, "the agent or its connection was lost before COMMIT was done");
         return;
-    case XID_OPEN:
+    case PG_XACT_OPEN:
         rm_pg_finish_end(f, RM_UNKNOWN, "its transaction is still open");
         return;
-    case XID_FORGOTTEN:
+    case PG_XACT_FORGOTTEN:
         rm_pg_finish_end(f, RM_HAZARD, "the server no longer knows its xid");
         return;
     default:

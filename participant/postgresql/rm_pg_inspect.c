@@ -5,7 +5,6 @@
  * finds them through its transactionid lock. (The '-1/xid' in the manual is true only after a restart of the
  * server.)
  */
-#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,6 +12,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
 #include "participant/postgresql/points/rm_pg_point.h"
+#include "participant/rm/rm_report.h"
 
 enum inspect_what { INSPECT_BRANCH, INSPECT_RESOURCE };
 
@@ -88,178 +88,125 @@ static const char resource_query[] =
 
 /* findings */
 
-static void finding(cJSON *list, const char *level, const char *check, const char *text, const char *remedy)
+static void find_slots(cJSON *answer, const PGresult *r)
 {
-    cJSON *f = cJSON_CreateObject();
-
-    cJSON_AddStringToObject(f, "level", level);
-    cJSON_AddStringToObject(f, "check", check);
-    cJSON_AddStringToObject(f, "text", text);
-    cJSON_AddItemToObject(f, "remedy", remedy == NULL ? cJSON_CreateNull() : cJSON_CreateString(remedy));
-    cJSON_AddItemToArray(list, f);
-}
-
-static const char *fact(const PGresult *r, enum fact f)
-{
-    const char *v = rm_pg_value(r, f);
-
-    return v == NULL ? "" : v;
-}
-
-static bool fact_true(const PGresult *r, enum fact f)
-{
-    return strcmp(fact(r, f), "t") == 0 || strcmp(fact(r, f), "on") == 0;
-}
-
-static void find_slots(cJSON *list, const PGresult *r)
-{
-    long max = atol(fact(r, FACT_MAX_PREPARED)), used = atol(fact(r, FACT_PREPARED));
+    long max = atol(rm_pg_text(r, FACT_MAX_PREPARED)), used = atol(rm_pg_text(r, FACT_PREPARED));
     char text[128];
 
     snprintf(text, sizeof text, "%ld of %ld slots are in use", used, max);
     if (max == 0)
-        finding(
-            list, "error", "max_prepared_transactions",
+        rm_report_finding(
+            answer, "error", "max_prepared_transactions",
             "max_prepared_transactions = 0: nothing can be prepared",
             "set it to at least the number of connections that commit at once (on a managed server where its "
             "parameters are set), and restart the server");
     else if (used * 10 >= max * 8)
-        finding(list, "warning", "max_prepared_transactions", text,
-                "raise max_prepared_transactions (on standbys first), restart the server; look for branches in "
-                "doubt");
+        rm_report_finding(
+            answer, "warning", "max_prepared_transactions", text,
+            "raise max_prepared_transactions (on standbys first), restart the server; look for branches in "
+            "doubt");
     else
-        finding(list, "ok", "max_prepared_transactions", text, NULL);
+        rm_report_finding(answer, "ok", "max_prepared_transactions", text, NULL);
 }
 
-static void find_superusers(cJSON *list, const PGresult *r)
+static void find_superusers(cJSON *answer, const PGresult *r)
 {
     char text[512];
 
-    if (*fact(r, FACT_SUPERUSERS) == '\0')
+    if (*rm_pg_text(r, FACT_SUPERUSERS) == '\0')
         return;
     snprintf(text, sizeof text, "branches of %s, a superuser, cannot be finished by %s",
-             fact(r, FACT_SUPERUSERS), fact(r, FACT_USER));
-    finding(list, "error", "role", text, PG_SUPERUSERS_REMEDY);
+             rm_pg_text(r, FACT_SUPERUSERS), rm_pg_text(r, FACT_USER));
+    rm_report_finding(answer, "error", "role", text, PG_SUPERUSERS_REMEDY);
 }
 
-static void find_rights(cJSON *list, const PGresult *r)
+static void find_rights(cJSON *answer, const PGresult *r)
 {
     char text[512], remedy[512];
 
-    if (fact_true(r, FACT_SUPERUSER)) {
-        finding(list, "warning", "role", "the agent's role is a superuser; it needs less",
-                "sql/setup-postgresql.sql makes a role with just the rights it needs");
-    } else if (*fact(r, FACT_FOREIGN_OWNERS) != '\0') {
-        snprintf(text, sizeof text, "branches of %s cannot be finished by %s", fact(r, FACT_FOREIGN_OWNERS),
-                 fact(r, FACT_USER));
-        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, fact(r, FACT_FOREIGN_OWNERS), fact(r, FACT_USER));
-        finding(list, "error", "role", text, remedy);
-    } else if (!fact_true(r, FACT_MEMBER)) {
+    if (rm_pg_is_true(r, FACT_SUPERUSER)) {
+        rm_report_finding(answer, "warning", "role", "the agent's role is a superuser; it needs less",
+                          "sql/setup-postgresql.sql makes a role with just the rights it needs");
+    } else if (*rm_pg_text(r, FACT_FOREIGN_OWNERS) != '\0') {
+        snprintf(text, sizeof text, "branches of %s cannot be finished by %s",
+                 rm_pg_text(r, FACT_FOREIGN_OWNERS), rm_pg_text(r, FACT_USER));
+        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, rm_pg_text(r, FACT_FOREIGN_OWNERS),
+                 rm_pg_text(r, FACT_USER));
+        rm_report_finding(answer, "error", "role", text, remedy);
+    } else if (!rm_pg_is_true(r, FACT_MEMBER)) {
         snprintf(text, sizeof text,
                  "%s is a member of no application's role, so branches that applications leave "
                  "prepared stay in doubt",
-                 fact(r, FACT_USER));
+                 rm_pg_text(r, FACT_USER));
         snprintf(remedy, sizeof remedy, "GRANT the applications' roles TO %s, as sql/setup-postgresql.sql does",
-                 fact(r, FACT_USER));
-        finding(list, "warning", "role", text, remedy);
-    } else if (*fact(r, FACT_SUPERUSERS) == '\0') {
-        finding(list, "ok", "role", "every branch that is prepared now can be finished", NULL);
+                 rm_pg_text(r, FACT_USER));
+        rm_report_finding(answer, "warning", "role", text, remedy);
+    } else if (*rm_pg_text(r, FACT_SUPERUSERS) == '\0') {
+        rm_report_finding(answer, "ok", "role", "every branch that is prepared now can be finished", NULL);
     }
-    snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, "pg_read_all_stats", fact(r, FACT_USER));
-    if (fact_true(r, FACT_READ_STATS))
-        finding(list, "ok", "pg_read_all_stats", "sessions of all roles can be seen", NULL);
+    snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, "pg_read_all_stats", rm_pg_text(r, FACT_USER));
+    if (rm_pg_is_true(r, FACT_READ_STATS))
+        rm_report_finding(answer, "ok", "pg_read_all_stats", "sessions of all roles can be seen", NULL);
     else
-        finding(list, "warning", "pg_read_all_stats",
-                "queries of sessions that wait for a branch cannot be shown", remedy);
+        rm_report_finding(answer, "warning", "pg_read_all_stats",
+                          "queries of sessions that wait for a branch cannot be shown", remedy);
 }
 
-static void find_ends(cJSON *list, const PGresult *r)
+static void find_ends(cJSON *answer, const PGresult *r)
 {
     char remedy[512];
 
-    snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, fact(r, FACT_USER));
-    if (fact_true(r, FACT_SUPERUSER) || fact_true(r, FACT_MAY_END))
-        finding(list, "ok", "can end backends", "sessions that have staged something can be ended", NULL);
-    else if (fact_true(r, FACT_MEMBER))
-        finding(list, "ok", "can end backends", PG_MAY_END_SOME_TEXT, NULL);
+    snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, rm_pg_text(r, FACT_USER));
+    if (rm_pg_is_true(r, FACT_SUPERUSER) || rm_pg_is_true(r, FACT_MAY_END))
+        rm_report_finding(answer, "ok", "can end backends", "sessions that have staged something can be ended",
+                          NULL);
+    else if (rm_pg_is_true(r, FACT_MEMBER))
+        rm_report_finding(answer, "ok", "can end backends", PG_MAY_END_SOME_TEXT, NULL);
     else
-        finding(list, "warning", "can end backends", PG_MAY_END_TEXT, remedy);
+        rm_report_finding(answer, "warning", "can end backends", PG_MAY_END_TEXT, remedy);
 }
 
-static void find_history(cJSON *list, const PGresult *r)
+static void find_history(cJSON *answer, const PGresult *r)
 {
     char remedy[512];
 
-    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, fact(r, FACT_DATABASE));
-    if (fact_true(r, FACT_SUPERUSER) || fact_true(r, FACT_HISTORY))
-        finding(list, "ok", "failover", "the history of timelines can be read", NULL);
+    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, rm_pg_text(r, FACT_DATABASE));
+    if (rm_pg_is_true(r, FACT_SUPERUSER) || rm_pg_is_true(r, FACT_HISTORY))
+        rm_report_finding(answer, "ok", "failover", "the history of timelines can be read", NULL);
     else
-        finding(list, "warning", "failover", "the history of timelines " PG_NO_HISTORY_TEXT, remedy);
+        rm_report_finding(answer, "warning", "failover", "the history of timelines " PG_NO_HISTORY_TEXT,
+                          remedy);
 }
 
-static void find_points(cJSON *list, const PGresult *r)
+static void find_points(cJSON *answer, const PGresult *r)
 {
-    if (!fact_true(r, FACT_LOGS_FOR_POINTS))
-        finding(list, "ok", "restore points", "not possible, because wal_level is minimal", NULL);
-    else if (fact_true(r, FACT_MAY_CREATE_POINTS))
-        finding(list, "ok", "restore points", "can be created", NULL);
+    if (!rm_pg_is_true(r, FACT_LOGS_FOR_POINTS))
+        rm_report_finding(answer, "ok", "restore points", "not possible, because wal_level is minimal", NULL);
+    else if (rm_pg_is_true(r, FACT_MAY_CREATE_POINTS))
+        rm_report_finding(answer, "ok", "restore points", "can be created", NULL);
     else
-        finding(list, "warning", "restore points", PG_POINTS_TEXT,
-                "if you use txadmin restore-point, " PG_POINTS_REMEDY);
+        rm_report_finding(answer, "warning", "restore points", PG_POINTS_TEXT,
+                          "if you use txadmin restore-point, " PG_POINTS_REMEDY);
 }
 
-static void find_branches(cJSON *list, const PGresult *r)
+static cJSON *findings_of(const PGresult *r)
 {
-    char text[2048];
+    cJSON *answer = cJSON_CreateObject();
+    char text[256];
 
-    if (*fact(r, FACT_OLD) != '\0') {
-        snprintf(text, sizeof text, "prepared for more than an hour: %s", fact(r, FACT_OLD));
-        finding(list, "warning", "in doubt", text,
-                "they hold locks and hold up VACUUM; txadmin show <transaction> tells what they wait for");
-    } else {
-        finding(list, "ok", "in doubt", "nothing has been prepared for more than an hour", NULL);
-    }
-    if (*fact(r, FACT_ORPHANS) != '\0') {
-        snprintf(text, sizeof text, "prepared by another coordinator group: %s", fact(r, FACT_ORPHANS));
-        finding(list, "warning", "orphans", text,
-                "nobody here finishes them; was the coordinator's data directory lost? Then bring it back. "
-                "If that group is gone for good, see sql/in-doubt-postgresql.sql");
-    } else {
-        finding(list, "ok", "orphans", "no branches of other coordinator groups", NULL);
-    }
-}
-
-static char *findings_of(const PGresult *r)
-{
-    cJSON *o = cJSON_CreateObject(), *list = cJSON_AddArrayToObject(o, "findings");
-    char text[256], *json;
-
-    snprintf(text, sizeof text, "PostgreSQL %s, database %s, as %s", fact(r, FACT_VERSION),
-             fact(r, FACT_DATABASE), fact(r, FACT_USER));
-    finding(list, "ok", "connection", text, NULL);
-    find_slots(list, r);
-    find_rights(list, r);
-    if (!fact_true(r, FACT_SUPERUSER))
-        find_superusers(list, r);
-    find_ends(list, r);
-    find_history(list, r);
-    find_branches(list, r);
-    find_points(list, r);
-    json = cJSON_PrintUnformatted(o);
-    cJSON_Delete(o);
-    return json;
-}
-
-static char *findings_unreachable(const char *why)
-{
-    cJSON *o = cJSON_CreateObject(), *list = cJSON_AddArrayToObject(o, "findings");
-    char *json;
-
-    finding(list, "error", "connection", why,
-            "start the server, or correct its settings (txadmin resource alter, or the agent's --resource)");
-    json = cJSON_PrintUnformatted(o);
-    cJSON_Delete(o);
-    return json;
+    snprintf(text, sizeof text, "PostgreSQL %s, database %s, as %s", rm_pg_text(r, FACT_VERSION),
+             rm_pg_text(r, FACT_DATABASE), rm_pg_text(r, FACT_USER));
+    rm_report_finding(answer, "ok", "connection", text, NULL);
+    find_slots(answer, r);
+    find_rights(answer, r);
+    if (!rm_pg_is_true(r, FACT_SUPERUSER))
+        find_superusers(answer, r);
+    find_ends(answer, r);
+    find_history(answer, r);
+    rm_report_old_branches(answer, rm_pg_text(r, FACT_OLD), "VACUUM");
+    rm_report_orphans(answer, rm_pg_text(r, FACT_ORPHANS), "sql/in-doubt-postgresql.sql");
+    find_points(answer, r);
+    return answer;
 }
 
 /* the job */
@@ -282,26 +229,25 @@ static void inspect_replied(struct pg_job *job, struct pg_conn *c, const struct 
     struct pg_inspect *i = (struct pg_inspect *)job;
     const PGresult *r = rm_pg_result(reply, reply->n - 1);
     char error[TEXT_LIMIT + 1] = "";
-    char *json = NULL;
 
     if (rm_pg_value(r, 0) == NULL)
         rm_pg_error_text(r, error, sizeof error);
-    else
-        json = i->what == INSPECT_BRANCH ? strdup(rm_pg_value(r, 0)) : findings_of(r);
     rm_pg_conn_release(c, true);
-    i->done(i->arg, json, error);
-    free(json);
+    if (*error == '\0' && i->what == INSPECT_RESOURCE)
+        rm_report_send(findings_of(r), "out of memory", i->done, i->arg);
+    else
+        i->done(i->arg, rm_pg_value(r, 0), error);
     free(i);
 }
 
 static void inspect_dropped(struct rm_job *job, int code, const char *text)
 {
     struct pg_inspect *i = (struct pg_inspect *)job;
-    char *json = i->what == INSPECT_RESOURCE ? findings_unreachable(text) : NULL;
+    cJSON *answer = i->what == INSPECT_RESOURCE ? cJSON_CreateObject() : NULL;
 
     (void)code;
-    i->done(i->arg, json, text);
-    free(json);
+    rm_report_unreachable(answer, text);
+    rm_report_send(answer, text, i->done, i->arg);
     free(i);
 }
 

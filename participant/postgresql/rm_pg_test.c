@@ -5,13 +5,13 @@
  * in a thread and shares nothing with the pool except the settings, because it must also explain why the pool
  * can't connect. All waits end at the same deadline.
  */
-#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
+#include "participant/rm/rm_report.h"
 
 enum { PG_TEST_MS = 6000, TEST_TEXT = 512 };
 
@@ -24,69 +24,46 @@ struct pg_test {
     void *arg;
     /* used by the thread */
     struct pg_blocking conn;
-    cJSON *checks;
-    char *json;
+    cJSON *answer;
 };
 
 /* checks */
 
-static void test_add(struct pg_test *t, const char *check, const char *text, const char *remedy)
-{
-    cJSON *o = cJSON_CreateObject();
+static const char tls_alone[] =
+    "the server takes this role with TLS alone, or not at all: write sslmode=verify-full and "
+    "sslrootcert=FILE (txadmin resource alter), or see its pg_hba.conf";
 
-    cJSON_AddStringToObject(o, "check", check);
-    cJSON_AddBoolToObject(o, "ok", remedy == NULL);
-    cJSON_AddStringToObject(o, "text", text);
-    cJSON_AddItemToObject(o, "remedy", remedy == NULL ? cJSON_CreateNull() : cJSON_CreateString(remedy));
-    cJSON_AddItemToArray(t->checks, o);
-}
-
-/* What to do about a refused connection, according to the words of the server and of libpq. If the words are
- * translated or unknown, the advice is general. */
-static const char *connect_remedy(const char *why)
-{
-    static const char tls_alone[] =
-        "the server takes this role with TLS alone, or not at all: write sslmode=verify-full and "
-        "sslrootcert=FILE (txadmin resource alter), or see its pg_hba.conf";
-    static const struct {
-        const char *part, *remedy;
-    } known[] = {
-        {"certificate verify failed",
-         "its certificate is not signed by the CA in sslrootcert: correct sslrootcert (txadmin "
-         "resource alter), or the server's ssl_cert_file; if neither changed, somebody may be "
-         "intercepting the connection"},
-        {"does not match host name",
-         "name the server in host as its certificate does (hostaddr may say where it is), or give it a "
-         "certificate for this name"},
-        {"does not support SSL",
-         "switch TLS on in the server (ssl, ssl_cert_file, ssl_key_file), because the settings "
-         "require it (sslmode)"},
-        {"no encryption", tls_alone},
-        {"SSL off", tls_alone}, /* the words of PostgreSQL 13 */
-        {"root certificate file", "put the certificate of the server's CA where sslrootcert says "
-                                  "(~/.postgresql/root.crt), readable for the agent's user"},
-        {"certificate file", "let the agent's user read it (sslcert; ~/.postgresql/postgresql.crt)"},
-        {"client certificate", "give the agent a certificate for its role (sslcert, sslkey), signed by what "
-                               "the server's ssl_ca_file has"},
-        {"private key file", "let the agent's user alone read it (chmod 600)"},
-        {"password",
-         "put the role's password into the agent's passfile (passfile=…, PGPASSFILE or ~/.pgpass), for "
-         "this host, port, database and user; a blank at the end of its line counts as a part of it"},
-        {"pg_hba.conf", "let the agent's role in: a line for it in the server's pg_hba.conf, and reload"},
-        {"does not exist", "correct dbname or user (txadmin resource alter), or make them: "
-                           "sql/setup-postgresql.sql makes the role"},
-        {"Connection refused", "start the server, or correct host and port (txadmin resource alter)"},
-        {"No such file", "start the server, or correct host and port (txadmin resource alter)"},
-        {"translate host name", "correct host (txadmin resource alter)"},
-        {"too many", "raise the server's max_connections, or lower --connections of the agents"},
-    };
-
-    for (size_t i = 0; i < sizeof known / sizeof *known; i++) {
-        if (strstr(why, known[i].part) != NULL)
-            return known[i].remedy;
-    }
-    return "start the server, or correct the settings (txadmin resource alter)";
-}
+/* What to do about a failed connection. A translated or unknown message gets the general advice at the end. */
+static const struct rm_remedy pg_connect_remedies[] = {
+    {"certificate verify failed",
+     "its certificate is not signed by the CA in sslrootcert: correct sslrootcert (txadmin "
+     "resource alter), or the server's ssl_cert_file; if neither changed, somebody may be "
+     "intercepting the connection"},
+    {"does not match host name",
+     "name the server in host as its certificate does (hostaddr may say where it is), or give it a "
+     "certificate for this name"},
+    {"does not support SSL",
+     "switch TLS on in the server (ssl, ssl_cert_file, ssl_key_file), because the settings "
+     "require it (sslmode)"},
+    {"no encryption", tls_alone},
+    {"SSL off", tls_alone}, /* the words of PostgreSQL 13 */
+    {"root certificate file", "put the certificate of the server's CA where sslrootcert says "
+                              "(~/.postgresql/root.crt), readable for the agent's user"},
+    {"certificate file", "let the agent's user read it (sslcert; ~/.postgresql/postgresql.crt)"},
+    {"client certificate", "give the agent a certificate for its role (sslcert, sslkey), signed by what "
+                           "the server's ssl_ca_file has"},
+    {"private key file", "let the agent's user alone read it (chmod 600)"},
+    {"password", "put the role's password into the agent's passfile (passfile=…, PGPASSFILE or ~/.pgpass), for "
+                 "this host, port, database and user; a blank at the end of its line counts as a part of it"},
+    {"pg_hba.conf", "let the agent's role in: a line for it in the server's pg_hba.conf, and reload"},
+    {"does not exist", "correct dbname or user (txadmin resource alter), or make them: "
+                       "sql/setup-postgresql.sql makes the role"},
+    {"Connection refused", "start the server, or correct host and port (txadmin resource alter)"},
+    {"No such file", "start the server, or correct host and port (txadmin resource alter)"},
+    {"translate host name", "correct host (txadmin resource alter)"},
+    {"too many", "raise the server's max_connections, or lower --connections of the agents"},
+    {"", "start the server, or correct the settings (txadmin resource alter)"},
+};
 
 static bool test_connect(struct pg_test *t)
 {
@@ -97,11 +74,11 @@ static bool test_connect(struct pg_test *t)
         pg = t->conn.pg;
         snprintf(text, sizeof text, "%.100s as %.100s, server version %d", PQdb(pg), PQuser(pg),
                  PQserverVersion(pg) / 10000);
-        test_add(t, "connection", text, NULL);
+        rm_report_check(t->answer, "connection", text, NULL);
         return true;
     }
     rm_pg_blocking_why(&t->conn, NULL, text, sizeof text);
-    test_add(t, "connection", text, connect_remedy(text));
+    rm_report_no_connection(t->answer, text, pg_connect_remedies);
     return false;
 }
 
@@ -122,20 +99,6 @@ enum test_fact {
     TEST_PID,
     TEST_NO_HISTORY, /* this server can't have that function */
 };
-
-static bool is_true(const PGresult *r, enum test_fact f)
-{
-    const char *v = rm_pg_value(r, (int)f);
-
-    return v != NULL && (strcmp(v, "t") == 0 || strcmp(v, "on") == 0);
-}
-
-static const char *fact(const PGresult *r, enum test_fact f)
-{
-    const char *v = rm_pg_value(r, (int)f);
-
-    return v == NULL ? "" : v;
-}
 
 static PGresult *test_facts(struct pg_test *t)
 {
@@ -158,35 +121,35 @@ static void check_superusers(struct pg_test *t, const PGresult *r)
 {
     char text[TEST_TEXT];
 
-    if (*fact(r, TEST_SUPERUSERS) == '\0' || is_true(r, TEST_SUPERUSER))
+    if (*rm_pg_text(r, TEST_SUPERUSERS) == '\0' || rm_pg_is_true(r, TEST_SUPERUSER))
         return;
     snprintf(text, sizeof text, "branches of %.100s, a superuser, cannot be finished by %.100s",
-             fact(r, TEST_SUPERUSERS), fact(r, TEST_USER));
-    test_add(t, "branches of superusers", text, PG_SUPERUSERS_REMEDY);
+             rm_pg_text(r, TEST_SUPERUSERS), rm_pg_text(r, TEST_USER));
+    rm_report_check(t->answer, "branches of superusers", text, PG_SUPERUSERS_REMEDY);
 }
 
 static void check_role(struct pg_test *t, const PGresult *r)
 {
     char text[TEST_TEXT], remedy[TEST_TEXT];
 
-    if (is_true(r, TEST_SUPERUSER)) {
-        test_add(t, "role", "a superuser; it needs less", NULL);
-    } else if (*fact(r, TEST_OWNERS) != '\0') {
-        snprintf(text, sizeof text, "branches of %.100s cannot be finished by %.100s", fact(r, TEST_OWNERS),
-                 fact(r, TEST_USER));
-        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, fact(r, TEST_OWNERS), fact(r, TEST_USER));
-        test_add(t, "role", text, remedy);
-    } else if (!is_true(r, TEST_MEMBER)) {
+    if (rm_pg_is_true(r, TEST_SUPERUSER)) {
+        rm_report_check(t->answer, "role", "a superuser; it needs less", NULL);
+    } else if (*rm_pg_text(r, TEST_OWNERS) != '\0') {
+        snprintf(text, sizeof text, "branches of %.100s cannot be finished by %.100s",
+                 rm_pg_text(r, TEST_OWNERS), rm_pg_text(r, TEST_USER));
+        snprintf(remedy, sizeof remedy, PG_GRANT_REMEDY, rm_pg_text(r, TEST_OWNERS), rm_pg_text(r, TEST_USER));
+        rm_report_check(t->answer, "role", text, remedy);
+    } else if (!rm_pg_is_true(r, TEST_MEMBER)) {
         snprintf(text, sizeof text,
                  "%.100s is a member of no application's role, so branches that applications leave "
                  "prepared stay in doubt",
-                 fact(r, TEST_USER));
+                 rm_pg_text(r, TEST_USER));
         snprintf(remedy, sizeof remedy,
                  "GRANT the applications' roles TO %.100s, as sql/setup-postgresql.sql does",
-                 fact(r, TEST_USER));
-        test_add(t, "role", text, remedy);
+                 rm_pg_text(r, TEST_USER));
+        rm_report_check(t->answer, "role", text, remedy);
     } else {
-        test_add(t, "role", "may finish what applications prepare", NULL);
+        rm_report_check(t->answer, "role", "may finish what applications prepare", NULL);
     }
 }
 
@@ -196,32 +159,35 @@ static void check_ends(struct pg_test *t, const PGresult *r)
 {
     char remedy[TEST_TEXT];
 
-    snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, fact(r, TEST_USER));
-    if (is_true(r, TEST_SUPERUSER) || is_true(r, TEST_MAY_END))
-        test_add(t, "can end backends", "sessions that have staged something can be ended", NULL);
-    else if (is_true(r, TEST_MEMBER))
-        test_add(t, "can end backends", PG_MAY_END_SOME_TEXT, NULL);
+    snprintf(remedy, sizeof remedy, PG_MAY_END_REMEDY, rm_pg_text(r, TEST_USER));
+    if (rm_pg_is_true(r, TEST_SUPERUSER) || rm_pg_is_true(r, TEST_MAY_END))
+        rm_report_check(t->answer, "can end backends", "sessions that have staged something can be ended",
+                        NULL);
+    else if (rm_pg_is_true(r, TEST_MEMBER))
+        rm_report_check(t->answer, "can end backends", PG_MAY_END_SOME_TEXT, NULL);
     else
-        test_add(t, "can end backends", PG_MAY_END_TEXT, remedy);
+        rm_report_check(t->answer, "can end backends", PG_MAY_END_TEXT, remedy);
 }
 
 static void check_slots(struct pg_test *t, const PGresult *r)
 {
-    long slots = strtol(fact(r, TEST_SLOTS), NULL, 10), taken = strtol(fact(r, TEST_TAKEN), NULL, 10);
+    long slots = strtol(rm_pg_text(r, TEST_SLOTS), NULL, 10),
+         taken = strtol(rm_pg_text(r, TEST_TAKEN), NULL, 10);
     char text[TEST_TEXT];
 
     if (slots == 0) {
-        test_add(
-            t, "max_prepared_transactions", "is 0: nothing can be prepared",
+        rm_report_check(
+            t->answer, "max_prepared_transactions", "is 0: nothing can be prepared",
             "set max_prepared_transactions = 200 (ALTER SYSTEM; on a managed server where its parameters are "
             "set), on standbys first, and restart the server");
         return;
     }
     snprintf(text, sizeof text, "%ld of %ld slots are taken", taken, slots);
-    test_add(t, "max_prepared_transactions", text,
-             taken < slots
-                 ? NULL
-                 : "raise it and restart the server; look in pg_prepared_xacts for abandoned transactions");
+    rm_report_check(
+        t->answer, "max_prepared_transactions", text,
+        taken < slots
+            ? NULL
+            : "raise it and restart the server; look in pg_prepared_xacts for abandoned transactions");
 }
 
 /* The first timeline has no history, so it has no file either. */
@@ -231,10 +197,10 @@ static void try_history(struct pg_test *t, const char *remedy)
     char text[TEST_TEXT];
 
     if (rm_pg_value(r, 0) != NULL || rm_pg_is_sqlstate(r, "58P01")) {
-        test_add(t, "timeline history", "can be read", NULL);
+        rm_report_check(t->answer, "timeline history", "can be read", NULL);
     } else {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
-        test_add(t, "timeline history", text, remedy);
+        rm_report_check(t->answer, "timeline history", text, remedy);
     }
     PQclear(r);
 }
@@ -243,13 +209,14 @@ static void check_history(struct pg_test *t, const PGresult *r)
 {
     char remedy[TEST_TEXT];
 
-    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, fact(r, TEST_DATABASE));
-    if (is_true(r, TEST_SUPERUSER))
-        test_add(t, "timeline history", "can be read", NULL);
-    else if (is_true(r, TEST_HISTORY))
+    snprintf(remedy, sizeof remedy, PG_HISTORY_REMEDY, rm_pg_text(r, TEST_DATABASE));
+    if (rm_pg_is_true(r, TEST_SUPERUSER))
+        rm_report_check(t->answer, "timeline history", "can be read", NULL);
+    else if (rm_pg_is_true(r, TEST_HISTORY))
         try_history(t, remedy);
     else
-        test_add(t, "timeline history", PG_NO_HISTORY_TEXT, is_true(r, TEST_NO_HISTORY) ? NULL : remedy);
+        rm_report_check(t->answer, "timeline history", PG_NO_HISTORY_TEXT,
+                        rm_pg_is_true(r, TEST_NO_HISTORY) ? NULL : remedy);
 }
 
 /* Whether the agent's connections can work in spite of a pooler. */
@@ -258,11 +225,11 @@ static bool check_pooler(struct pg_test *t, const PGresult *r)
     char text[TEST_TEXT];
     enum pg_pooler pooler;
 
-    if (!rm_pg_pooler_is_between(t->conn.pg, fact(r, TEST_PID)))
+    if (!rm_pg_pooler_is_between(t->conn.pg, rm_pg_text(r, TEST_PID)))
         return true;
     pooler = rm_pg_pooler_look(t->settings, false, text, sizeof text);
-    test_add(t, "pooler", pooler == PG_POOLER_SHARES ? PG_POOLER_TEXT : text,
-             pooler == PG_POOLER_KEEPS ? NULL : PG_POOLER_REMEDY);
+    rm_report_check(t->answer, "pooler", pooler == PG_POOLER_SHARES ? PG_POOLER_TEXT : text,
+                    pooler == PG_POOLER_KEEPS ? NULL : PG_POOLER_REMEDY);
     return pooler != PG_POOLER_SHARES;
 }
 
@@ -288,10 +255,11 @@ static void check_rollback(struct pg_test *t)
     r = rm_pg_blocking_exec(&t->conn, sql);
     /* A scan of an agent may have rolled the branch back already. */
     if (rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704")) {
-        test_add(t, "prepare and roll back", "done with an empty transaction", NULL);
+        rm_report_check(t->answer, "prepare and roll back", "done with an empty transaction", NULL);
     } else {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
-        test_add(t, "prepare and roll back", text, "see the server's log; recovery rolls it back");
+        rm_report_check(t->answer, "prepare and roll back", text,
+                        "see the server's log; recovery rolls it back");
     }
     PQclear(r);
 }
@@ -308,7 +276,7 @@ static void check_prepare(struct pg_test *t)
         check_rollback(t);
     } else {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
-        test_add(t, "prepare and roll back", text, prepare_remedy(r));
+        rm_report_check(t->answer, "prepare and roll back", text, prepare_remedy(r));
     }
     PQclear(r);
 }
@@ -323,9 +291,9 @@ static void test_all(struct pg_test *t)
     r = test_facts(t);
     if (rm_pg_value(r, TEST_USER) == NULL) {
         rm_pg_blocking_why(&t->conn, r, text, sizeof text);
-        test_add(t, "catalogs", text, "PostgreSQL 13 or later is needed; see the server's log");
-    } else if (is_true(r, TEST_STANDBY)) {
-        test_add(t, "primary", PG_STANDBY_TEXT, PG_STANDBY_REMEDY);
+        rm_report_check(t->answer, "catalogs", text, "PostgreSQL 13 or later is needed; see the server's log");
+    } else if (rm_pg_is_true(r, TEST_STANDBY)) {
+        rm_report_check(t->answer, "primary", PG_STANDBY_TEXT, PG_STANDBY_REMEDY);
     } else if (check_pooler(t, r)) {
         check_role(t, r);
         check_superusers(t, r);
@@ -342,23 +310,20 @@ static void test_all(struct pg_test *t)
 static void test_run(uv_work_t *work)
 {
     struct pg_test *t = work->data;
-    cJSON *o = cJSON_CreateObject();
 
-    t->checks = cJSON_AddArrayToObject(o, "checks");
+    t->answer = cJSON_CreateObject();
     t->conn = rm_pg_blocking_new(PG_TEST_MS);
     test_all(t);
     PQfinish(t->conn.pg);
-    t->json = cJSON_PrintUnformatted(o);
-    cJSON_Delete(o);
 }
 
 static void test_ran(uv_work_t *work, int status)
 {
     struct pg_test *t = work->data;
 
+    (void)status;
     t->rm->pool.open_handles--;
-    t->done(t->arg, t->json, status == 0 && t->json != NULL ? NULL : "the test could not be run");
-    free(t->json);
+    rm_report_send(t->answer, "the test could not be run", t->done, t->arg);
     free(t->settings);
     free(t);
 }

@@ -10,12 +10,12 @@ void rm_pg_work_over(struct rm_work *w)
 {
     struct pg_conn *c = w->conn;
 
-    w->phase = PG_IN_OVER;
+    w->phase = RM_WORK_OVER;
     w->conn = NULL;
     rm_pg_conn_release(c, w->clean);
 }
 
-void rm_pg_work_rollback(struct rm_work *w, enum pg_work_phase phase)
+void rm_pg_work_rollback(struct rm_work *w, enum rm_work_phase phase)
 {
     char sql[GID_SIZE + 32] = "ROLLBACK";
 
@@ -36,7 +36,7 @@ static void work_refuse(struct rm_work *w, const PGresult *r, const char *text)
     else
         snprintf(w->text, sizeof w->text, "%s", text);
     if (PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE) {
-        rm_pg_work_rollback(w, PG_IN_REFUSING);
+        rm_pg_work_rollback(w, RM_WORK_REFUSING);
         return;
     }
     rm_pg_work_over(w);
@@ -91,27 +91,27 @@ static void work_prepared(struct rm_work *w, const struct pg_reply *reply)
 
 static void work_send_prepare(struct rm_work *w)
 {
-    w->phase = PG_IN_PREPARE;
+    w->phase = RM_WORK_PREPARING;
     rm_pg_send_work(w->conn, &(struct pg_request){.prepare = w->gid});
 }
 
 void rm_pg_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == PG_IN_READY && strcmp(gid, w->gid) == 0);
+    assert(w->phase == RM_WORK_READY && strcmp(gid, w->gid) == 0);
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->votes) {
-        w->phase = PG_IN_PREPARE; /* work_executed() will answer */
+        w->phase = RM_WORK_PREPARING; /* work_executed() will answer */
         return;
     }
     /* A failed transaction answers everything except ROLLBACK with an error, so there is no point in asking. */
     if (PQtransactionStatus(w->conn->pg) != PQTRANS_INTRANS) {
         snprintf(w->text, sizeof w->text, "a statement in this branch had failed");
-        rm_pg_work_rollback(w, PG_IN_REFUSING);
+        rm_pg_work_rollback(w, RM_WORK_REFUSING);
     } else if (w->wrote) {
         work_send_prepare(w);
     } else {
-        w->phase = PG_IN_HOLDS;
+        w->phase = RM_WORK_ASKING;
         rm_pg_send(w->conn, "SELECT " PG_HOLDS);
     }
 }
@@ -128,7 +128,7 @@ static void work_holds_known(struct rm_work *w, const PGresult *r)
         work_send_prepare(w);
         return;
     }
-    w->phase = PG_IN_READ_COMMIT;
+    w->phase = RM_WORK_COMMITTING_READS;
     rm_pg_send(w->conn, "COMMIT");
 }
 
@@ -150,10 +150,10 @@ void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
 {
     char sql[1536];
 
-    assert(w->phase == PG_IN_READY);
+    assert(w->phase == RM_WORK_READY);
     w->caller.proved_done = done;
     w->caller.proved_arg = arg;
-    w->phase = PG_IN_PROVING;
+    w->phase = RM_WORK_PROVING;
     snprintf(sql, sizeof sql, "SELECT CASE WHEN %s THEN pg_catalog.pg_current_xact_id() END, %s",
              w->wrote ? "true" : PG_HOLDS, pg_incarnation(PQserverVersion(w->conn->pg)));
     rm_pg_send(w->conn, sql);
@@ -163,10 +163,10 @@ static void work_proof_known(struct rm_work *w, const PGresult *r)
 {
     if (w->caller.abandoned) {
         rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
-        rm_pg_work_rollback(w, PG_IN_ABANDONING);
+        rm_pg_work_rollback(w, RM_WORK_ABANDONING);
         return;
     }
-    w->phase = PG_IN_READY;
+    w->phase = RM_WORK_READY;
     if (PQresultStatus(r) == PGRES_TUPLES_OK) {
         rm_pg_proof_format_one_phase(rm_pg_value(r, 0), rm_pg_value(r, 1), w->caller.proof);
         rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
@@ -181,10 +181,10 @@ static void work_proof_known(struct rm_work *w, const PGresult *r)
 
 void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
 {
-    assert(w->phase == PG_IN_READY && w->caller.proved);
+    assert(w->phase == RM_WORK_READY && w->caller.proved);
     w->caller.done = done;
     w->caller.arg = arg;
-    w->phase = PG_IN_ONE_COMMIT;
+    w->phase = RM_WORK_COMMITTING;
     rm_pg_send(w->conn, "COMMIT");
 }
 
@@ -203,17 +203,17 @@ void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
     w->caller.arg = arg;
     w->caller.abandoned = true;
     switch (w->phase) {
-    case PG_IN_READY:
-        rm_pg_work_rollback(w, PG_IN_ABANDONING);
+    case RM_WORK_READY:
+        rm_pg_work_rollback(w, RM_WORK_ABANDONING);
         return;
-    case PG_IN_WAITING:
+    case RM_WORK_WAITING:
         rm_pool_withdraw(&w->rm->pool, &w->job.base);
         return;
-    case PG_IN_EXECUTING:
+    case RM_WORK_EXECUTING:
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_pg_conn_cancel(w->conn);
         return;
-    case PG_IN_PROVING: /* the server answers soon, or is gone */
+    case RM_WORK_PROVING: /* the server answers soon, or is gone */
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
@@ -237,26 +237,26 @@ void rm_pg_vote_replied(struct rm_work *w, const struct pg_reply *reply)
     const PGresult *last = rm_pg_result(reply, reply->n - 1);
 
     switch (w->phase) {
-    case PG_IN_HOLDS:
+    case RM_WORK_ASKING:
         work_holds_known(w, last);
         return;
-    case PG_IN_PREPARE:
+    case RM_WORK_PREPARING:
         work_prepared(w, reply);
         return;
-    case PG_IN_READ_COMMIT:
+    case RM_WORK_COMMITTING_READS:
         work_read_committed(w, last);
         return;
-    case PG_IN_PROVING:
+    case RM_WORK_PROVING:
         work_proof_known(w, last);
         return;
-    case PG_IN_ONE_COMMIT:
+    case RM_WORK_COMMITTING:
         work_one_committed(w, last);
         return;
-    case PG_IN_REFUSING:
+    case RM_WORK_REFUSING:
         rm_pg_work_over(w);
         rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
         return;
-    case PG_IN_ABANDONING:
+    case RM_WORK_ABANDONING:
         work_abandoned(w, last);
         return;
     default:

@@ -106,7 +106,7 @@ static void work_executed(struct rm_work *w, const struct pg_reply *reply)
         rm_caller_answer_error(&w->caller, TX_EROLLBACK, "the branch was rolled back while the statement ran",
                                false);
         if (open) {
-            rm_pg_work_rollback(w, PG_IN_ABANDONING);
+            rm_pg_work_rollback(w, RM_WORK_ABANDONING);
             return;
         }
         rm_pg_work_over(w);
@@ -114,21 +114,21 @@ static void work_executed(struct rm_work *w, const struct pg_reply *reply)
         return;
     }
     if (open)
-        w->phase = PG_IN_READY;
+        w->phase = RM_WORK_READY;
     else
         rm_pg_work_over(w);
     work_rows_result(w, r, !open); /* frees `w`, if the transaction has ended */
     if (!votes)
         return;
     w->votes = false;
-    if (w->phase == PG_IN_PREPARE)
+    if (w->phase == RM_WORK_PREPARING)
         rm_pg_vote_replied(w, reply);
 }
 
 /* If the branch must be prepared, PREPARE TRANSACTION is sent together with its last statement. */
 static void work_send(struct rm_work *w, const struct rm_statement *s, bool begin)
 {
-    w->phase = PG_IN_EXECUTING;
+    w->phase = RM_WORK_EXECUTING;
     w->writes = rm_pg_statement_writes(s->text);
     w->votes = s->last && (w->writes || w->wrote);
     rm_pg_send_work(w->conn, &(struct pg_request){begin, s, w->votes ? w->gid : NULL});
@@ -149,19 +149,19 @@ int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb 
 {
     enum pg_statement statement = rm_pg_statement(s->text);
 
-    assert(w->phase == PG_IN_NEW || w->phase == PG_IN_READY);
+    assert(w->phase == RM_WORK_NEW || w->phase == RM_WORK_READY);
     if (statement == PG_STATEMENT_ENDS)
         return err_set(
             e, TX_EREFUSED,
             "transactions are begun and ended by the coordinator; leave BEGIN, COMMIT, ROLLBACK and PREPARE "
             "TRANSACTION to it (savepoints are allowed)");
     /* The first statement has to wait for a connection. */
-    if (w->phase == PG_IN_NEW && rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
+    if (w->phase == RM_WORK_NEW && rm_caller_keep_statement(&w->caller, s, e) != TX_OK)
         return TX_ENOMEM;
     rm_caller_expect_rows(&w->caller, done, arg);
     w->statement = statement;
-    if (w->phase == PG_IN_NEW) {
-        w->phase = PG_IN_WAITING;
+    if (w->phase == RM_WORK_NEW) {
+        w->phase = RM_WORK_WAITING;
         rm_pool_submit(&w->rm->pool, &w->job.base);
         return TX_OK;
     }
@@ -171,39 +171,14 @@ int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb 
 
 /* the job */
 
-/* If an abandoned branch is prepared after all, the next scan sees it. */
 static void work_dropped(struct rm_job *job, int code, const char *text)
 {
     struct rm_work *w = (struct rm_work *)job;
-    enum pg_work_phase phase = w->phase;
+    enum rm_work_phase phase = w->phase;
 
     w->conn = NULL;
-    w->phase = PG_IN_OVER;
-    switch (phase) {
-    case PG_IN_READY:
-        w->caller.lost(w->caller.lost_arg, text);
-        return;
-    case PG_IN_WAITING:
-    case PG_IN_EXECUTING:
-        rm_caller_end_statement(&w->caller, code, text);
-        return;
-    case PG_IN_PREPARE:
-        rm_caller_answer(&w->caller, RM_UNKNOWN, text, NULL);
-        return;
-    case PG_IN_PROVING:
-        rm_caller_end_proving(&w->caller, text);
-        return;
-    case PG_IN_ONE_COMMIT:
-        rm_caller_answer(&w->caller, rm_caller_proof(&w->caller) != NULL ? RM_UNKNOWN : RM_REFUSED, text,
-                         rm_caller_proof(&w->caller));
-        return;
-    case PG_IN_ABANDONING:
-        rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
-        return;
-    default: /* nothing was sent that could have kept the work, or it wrote nothing */
-        rm_caller_answer(&w->caller, RM_REFUSED, text, NULL);
-        return;
-    }
+    w->phase = RM_WORK_OVER;
+    rm_caller_answer_dropped(&w->caller, phase, code, text);
 }
 
 static void work_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
@@ -211,7 +186,7 @@ static void work_replied(struct pg_job *job, struct pg_conn *c, const struct pg_
     struct rm_work *w = work_of(job);
 
     (void)c;
-    if (w->phase == PG_IN_EXECUTING)
+    if (w->phase == RM_WORK_EXECUTING)
         work_executed(w, reply);
     else
         rm_pg_vote_replied(w, reply);
@@ -239,7 +214,7 @@ struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(vo
 
 void rm_pg_work_end(struct rm_work *w)
 {
-    assert(w->phase == PG_IN_OVER || w->phase == PG_IN_NEW);
+    assert(w->phase == RM_WORK_OVER || w->phase == RM_WORK_NEW);
     rm_caller_release(&w->caller);
     free(w);
 }

@@ -22,29 +22,14 @@
 #include "participant/postgresql/connection/rm_pg.h"
 #include "participant/rm/rm_caller.h"
 
-enum pg_work_phase {
-    PG_IN_NEW,
-    PG_IN_WAITING,     /* for a connection */
-    PG_IN_READY,       /* between statements */
-    PG_IN_EXECUTING,   /* executing a statement */
-    PG_IN_HOLDS,       /* prepare: the server is asked whether the branch holds anything */
-    PG_IN_PREPARE,     /* PREPARE TRANSACTION is sent */
-    PG_IN_READ_COMMIT, /* the branch wrote nothing: COMMIT is sent */
-    PG_IN_PROVING,     /* one phase: the server is asked for the proof */
-    PG_IN_ONE_COMMIT,  /* one phase: COMMIT is sent */
-    PG_IN_REFUSING,    /* prepare or commit in one phase has failed: ROLLBACK is sent */
-    PG_IN_ABANDONING,  /* ROLLBACK is sent */
-    PG_IN_OVER,        /* has no connection any more */
-};
-
 struct rm_work {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct rm *rm;
     struct pg_conn *conn; /* NULL: it has none */
-    enum pg_work_phase phase;
+    enum rm_work_phase phase;
     bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
     bool prepared; /* that has succeeded, and prepare() has not been called yet */
-    bool undoes;   /* PG_IN_ABANDONING: ROLLBACK PREPARED is sent */
+    bool undoes;   /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
     bool clean;    /* the session was cleaned */
     bool writes;   /* the present statement writes, judging by its text */
     bool wrote;    /* an earlier statement has written */
@@ -67,8 +52,8 @@ static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, in
 
 /* Ends the work, and gives its connection back. */
 void rm_pg_work_over(struct rm_work *w);
-/* Sends the rollback, with a time limit. `phase`: PG_IN_REFUSING or PG_IN_ABANDONING. */
-void rm_pg_work_rollback(struct rm_work *w, enum pg_work_phase phase);
+/* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
+void rm_pg_work_rollback(struct rm_work *w, enum rm_work_phase phase);
 /* Takes the reply to anything except an application's statement. */
 void rm_pg_vote_replied(struct rm_work *w, const struct pg_reply *reply);
 

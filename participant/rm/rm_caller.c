@@ -128,7 +128,7 @@ void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const 
         done(c->proved_arg, &a);
 }
 
-void rm_caller_end_proving(struct rm_caller *c, const char *text)
+static void caller_end_proving(struct rm_caller *c, const char *text)
 {
     rm_caller_answer_proof(c, RM_REFUSED, text);
     if (c->abandoned)
@@ -145,4 +145,33 @@ void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *
     c->done = NULL;
     if (done != NULL)
         done(c->arg, &a);
+}
+
+void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int code, const char *text)
+{
+    switch (phase) {
+    case RM_WORK_READY:
+        c->lost(c->lost_arg, text);
+        return;
+    case RM_WORK_WAITING:
+    case RM_WORK_EXECUTING:
+    case RM_WORK_CHECKING:
+        rm_caller_end_statement(c, code, text);
+        return;
+    case RM_WORK_COUNTING:
+    case RM_WORK_PROVING:
+        caller_end_proving(c, text);
+        return;
+    case RM_WORK_PREPARING:
+        rm_caller_answer(c, RM_UNKNOWN, text, NULL);
+        return;
+    case RM_WORK_COMMITTING: /* a work without a proof has written nothing */
+        rm_caller_answer(c, rm_caller_proof(c) != NULL ? RM_UNKNOWN : RM_REFUSED, text, rm_caller_proof(c));
+        return;
+    case RM_WORK_ABANDONING: /* if the branch is prepared after all, the next scan discovers it */
+        rm_caller_answer(c, RM_DONE, NULL, NULL);
+        return;
+    default: /* no write was prepared or committed, so the server rolls everything back */
+        rm_caller_answer(c, RM_REFUSED, text, NULL);
+    }
 }

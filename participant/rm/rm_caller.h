@@ -10,6 +10,23 @@
 #include "libtx/shared/util/buf.h"
 #include "participant/rm/rm.h"
 
+enum rm_work_phase {
+    RM_WORK_NEW,
+    RM_WORK_WAITING, /* the first statement waits for a connection */
+    RM_WORK_READY,   /* between statements */
+    RM_WORK_EXECUTING,
+    RM_WORK_CHECKING,         /* exec(): asks whether a procedure has ended the branch (MariaDB) */
+    RM_WORK_ASKING,           /* prepare(): asks whether the branch is read-only */
+    RM_WORK_PREPARING,        /* prepare(): the command is sent */
+    RM_WORK_COMMITTING_READS, /* prepare(): commits a read-only branch instead */
+    RM_WORK_COUNTING,         /* prove(): asks whether the branch has written (MariaDB) */
+    RM_WORK_PROVING,          /* prove(): fetches the xid, or writes the receipt */
+    RM_WORK_COMMITTING,       /* one_phase(): the command is sent */
+    RM_WORK_REFUSING,         /* prepare() or one_phase() has failed: the rollback is sent */
+    RM_WORK_ABANDONING,       /* abandon(): the rollback is sent */
+    RM_WORK_OVER,             /* the work has given up its connection */
+};
+
 /* Zeros are its initial state. */
 struct rm_caller {
     void (*lost)(void *arg, const char *why);
@@ -28,6 +45,9 @@ struct rm_caller {
 };
 
 void rm_caller_release(struct rm_caller *c);
+/* The work has lost its connection in this phase, or gets none. Answers the calls under way, or calls `lost`.
+ * `code` and `text` are those of rm_job.dropped(). */
+void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int code, const char *text);
 
 /* exec() */
 
@@ -52,8 +72,6 @@ void rm_caller_end_statement(struct rm_caller *c, int code, const char *text);
 /* NULL: the work has written nothing. */
 const char *rm_caller_proof(const struct rm_caller *c);
 void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const char *text);
-/* The connection broke during prove(). Refuses, and then answers abandon() or calls `lost`. */
-void rm_caller_end_proving(struct rm_caller *c, const char *text);
 
 /* prepare(), one_phase(), abandon() */
 

@@ -37,12 +37,3 @@ void rm_waits_add(cJSON *answer, const char *const row[RM_WAIT_COLUMNS])
     cJSON_AddStringToObject(o, "query", row[RM_WAIT_QUERY]);
     cJSON_AddStringToObject(o, "holders", row[RM_WAIT_HOLDERS]);
 }
-
-void rm_waits_end(cJSON *answer, const char *error, rm_json_cb done, void *arg)
-{
-    char *json = cJSON_PrintUnformatted(answer);
-
-    done(arg, json, json == NULL ? error : NULL);
-    cJSON_free(json);
-    cJSON_Delete(answer);
-}

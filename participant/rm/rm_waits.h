@@ -9,9 +9,7 @@
 #ifndef ASSENT_RM_WAITS_H
 #define ASSENT_RM_WAITS_H
 
-#include <cjson/cJSON.h>
-
-#include "participant/rm/rm.h"
+#include "participant/rm/rm_report.h"
 
 /* Limits, as SQL. */
 #define RM_WAITS_LIMIT "512"  /* waiting sessions */
@@ -24,7 +22,5 @@ cJSON *rm_waits_new(const char *server);
 void rm_waits_add_branch(cJSON *answer, uint64_t backend, const char *gid);
 /* No column may be NULL. */
 void rm_waits_add(cJSON *answer, const char *const row[RM_WAIT_COLUMNS]);
-/* Calls `done` with the answer and frees it. If `answer` is NULL, calls it with the error. */
-void rm_waits_end(cJSON *answer, const char *error, rm_json_cb done, void *arg);
 
 #endif

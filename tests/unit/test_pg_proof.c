@@ -12,6 +12,7 @@
 
 #include "libtx/postgresql/connection/pg_system.h"
 #include "libtx/shared/databases/pg_backend.h"
+#include "libtx/shared/databases/pg_xact.h"
 #include "participant/postgresql/connection/rm_pg.h"
 
 static void same(const struct pg_proof *a, const struct pg_proof *b)
@@ -281,6 +282,29 @@ static void believes_no_backend_of_another_pid(void **state)
     }
 }
 
+static void trusts_a_commit_only_in_its_incarnation(void **state)
+{
+    static const struct {
+        const char *sqlstate, *status, *then, *now;
+        enum pg_xact read, outcome;
+    } rows[] = {
+        {NULL, "committed", "1", "1", PG_XACT_COMMITTED, PG_XACT_COMMITTED},
+        {NULL, "committed", "1", "2", PG_XACT_COMMITTED, PG_XACT_AMBIGUOUS},
+        {NULL, "committed", "", "", PG_XACT_COMMITTED, PG_XACT_AMBIGUOUS},
+        {"", "aborted", "1", "2", PG_XACT_ABORTED, PG_XACT_ABORTED},
+        {"", "in progress", "1", "1", PG_XACT_OPEN, PG_XACT_OPEN},
+        {"", "", "1", "1", PG_XACT_FORGOTTEN, PG_XACT_FORGOTTEN},
+        {"22023", NULL, "1", "", PG_XACT_UNISSUED, PG_XACT_ABORTED},
+        {"57014", NULL, "1", "", PG_XACT_ERROR, PG_XACT_ERROR},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        assert_int_equal(pg_xact_read(rows[i].sqlstate, rows[i].status), rows[i].read);
+        assert_int_equal(pg_xact_one_phase_outcome(rows[i].read, rows[i].then, rows[i].now), rows[i].outcome);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -291,6 +315,7 @@ int main(void)
         cmocka_unit_test(refuses_what_names_no_backend),
         cmocka_unit_test(reads_places_and_timelines),
         cmocka_unit_test(finds_the_fork),
+        cmocka_unit_test(trusts_a_commit_only_in_its_incarnation),
         cmocka_unit_test(knows_the_same_server_from_another),
         cmocka_unit_test(one_phase_proof_holds_an_incarnation),
         cmocka_unit_test(knows_a_server_for_a_while),

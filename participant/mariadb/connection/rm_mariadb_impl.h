@@ -41,6 +41,7 @@
 
 #include <mysql.h>
 
+#include "libtx/shared/databases/mariadb_errors.h"
 #include "libtx/shared/databases/xa_xid.h"
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/txid.h"
@@ -56,19 +57,6 @@ enum {
     MARIA_EVIDENCE_SIZE = 512,
     MARIA_VERSION_MIN = 100600,
     MARIA_USER_SIZE = 256,
-};
-
-/* The server's error codes that the agent treats specially. */
-enum {
-    MARIA_DENIED = 1045, /* wrong user or password */
-    MARIA_DUPLICATE = 1062,
-    MARIA_DEADLOCK = 1213,
-    MARIA_INTERRUPTED = 1317, /* by KILL QUERY */
-    MARIA_NOTA = 1397,        /* XAER_NOTA */
-    MARIA_RB_ROLLBACK = 1402, /* XA_RBROLLBACK */
-    MARIA_DUPID = 1440,       /* XAER_DUPID */
-    MARIA_RB_TIMEOUT = 1613,
-    MARIA_RB_DEADLOCK = 1614,
 };
 
 struct maria_conn;
@@ -250,6 +238,18 @@ void rm_mariadb_session_begin(struct maria_conn *c);
     " ('Com_xa_end', 'Handler_delete', 'Handler_update', 'Handler_write')"
 bool rm_mariadb_counters(const struct maria_reply *reply, unsigned i, struct maria_counters *n);
 
+/* questions that take one round trip: rm_mariadb_question.c */
+
+struct maria_question {
+    unsigned n_sql;
+    const char *sql[2];
+    /* Calls `done` with the answer. If the reply contains none, returns false instead. */
+    bool (*answer)(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done, void *arg);
+};
+
+/* Sends the question ahead of waiting jobs. It must be a constant, and must not change the session. */
+void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg);
+
 /* small helpers: rm_mariadb_result.c */
 
 /* Writes "code: message". `r` may be NULL. */
@@ -257,6 +257,9 @@ void rm_mariadb_error_text(const struct maria_result *r, char *out, size_t size)
 /* A value in the first row of the reply's i-th statement. NULL: it is null, or there is no row or no such
  * result. */
 const char *rm_mariadb_value(const struct maria_reply *reply, unsigned i, unsigned column);
+/* Like rm_mariadb_value(), but returns "" instead of NULL. */
+const char *rm_mariadb_text(const struct maria_reply *reply, unsigned i, unsigned column);
+bool rm_mariadb_is_true(const struct maria_reply *reply, unsigned i, unsigned column);
 /* Whether all `n` statements were executed. */
 bool rm_mariadb_all_done(const struct maria_reply *reply, unsigned n);
 /* The first result that failed, or NULL. */
@@ -321,7 +324,6 @@ bool rm_mariadb_flood_is_bulky(const struct maria_conn *c);
 /* Whether rows that take this many bytes must not grow, because the agent has too much memory in large
  * blocks. */
 bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
-#define MARIA_MEMORY_TEXT "the rows are more than the agent has memory for; ask for fewer at a time"
 
 /* the operations */
 

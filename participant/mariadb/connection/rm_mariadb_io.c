@@ -91,13 +91,6 @@ static int io_continue(struct maria_conn *c, int ready)
 
 /* results */
 
-/* Whether the session is gone after this error: it is one of the library's own, or one with which the server
- * ends a session. */
-static bool io_is_broken(unsigned error)
-{
-    return (error >= 2000 && error < 3000) || error == 1053 || error == 1152 || error == 1927 || error == 4031;
-}
-
 static struct maria_result *io_result(struct maria_conn *c)
 {
     assert(c->reply.n > 0);
@@ -111,7 +104,7 @@ static void io_error(struct maria_conn *c, unsigned error, const char *text)
 
     r->error = error;
     snprintf(r->text, sizeof r->text, "%s", text);
-    c->base.broken = c->base.broken || io_is_broken(error) || rm_mariadb_flood_rose(c);
+    c->base.broken = c->base.broken || mariadb_ends_session(error) || rm_mariadb_flood_rose(c);
 }
 
 static void io_query_error(struct maria_conn *c)
@@ -392,11 +385,11 @@ static void io_broken(struct maria_conn *c)
     char text[TEXT_LIMIT + 1];
 
     if (rm_mariadb_flood_rose(c)) {
-        rm_conn_close(&c->base, TX_ETOOBIG, "a row is more than a message may carry; ask for it in parts");
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }
     snprintf(text, sizeof text, "%s%s", mysql_errno(c->my) != 0 ? mysql_error(c->my) : "connection lost",
-             mysql_errno(c->my) == MARIA_DENIED && rm_mariadb_settings_blank_behind(&c->rm->settings)
+             mysql_errno(c->my) == MARIADB_DENIED && rm_mariadb_settings_blank_behind(&c->rm->settings)
                  ? "; the password in its passfile ends with a blank"
                  : "");
     rm_conn_lost(&c->base, text);
@@ -425,7 +418,7 @@ static void io_go_on(struct maria_conn *c, int status)
         status = io_start(c, next);
     }
     if (io_fetches(c) && rm_mariadb_flood_fills_memory(c, c->my->net.max_packet))
-        rm_conn_close(&c->base, TX_ETOOBIG, MARIA_MEMORY_TEXT);
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
     else if (!io_watch(c, status))
         rm_conn_lost(&c->base, "cannot watch its socket");
 }

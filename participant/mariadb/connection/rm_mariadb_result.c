@@ -25,6 +25,18 @@ const char *rm_mariadb_value(const struct maria_reply *reply, unsigned i, unsign
     return row == NULL ? NULL : row[column];
 }
 
+const char *rm_mariadb_text(const struct maria_reply *reply, unsigned i, unsigned column)
+{
+    const char *value = rm_mariadb_value(reply, i, column);
+
+    return value == NULL ? "" : value;
+}
+
+bool rm_mariadb_is_true(const struct maria_reply *reply, unsigned i, unsigned column)
+{
+    return strcmp(rm_mariadb_text(reply, i, column), "1") == 0;
+}
+
 const struct maria_result *rm_mariadb_failure(const struct maria_reply *reply)
 {
     for (unsigned i = 0; i < reply->n; i++) {

@@ -25,6 +25,18 @@ enum session_statement {
     SESSION_IN_WRITES
 };
 
+/* The columns of SESSION_IN_FACTS. */
+enum {
+    SERVER_THREAD,
+    SERVER_USER,
+    SERVER_TIME,
+    SERVER_FLUSH_SETTING,
+    SERVER_FORCES_LOG,
+    SERVER_SYNC_SETTING,
+    SERVER_FORCES_BINLOG,
+    SERVER_IS_GALERA
+};
+
 static const struct {
     const char *sql, *remedy;
 } session_statements[] = {
@@ -50,14 +62,6 @@ static const struct {
 enum { SESSION_STATEMENTS = sizeof session_statements / sizeof *session_statements };
 _Static_assert(SESSION_STATEMENTS <= (int)MARIA_RESULTS, "sent at once");
 
-/* Whether this column of SESSION_IN_FACTS is true. */
-static bool session_is_true(const struct maria_reply *reply, unsigned column)
-{
-    const char *value = rm_mariadb_value(reply, SESSION_IN_FACTS, column);
-
-    return value != NULL && strcmp(value, "1") == 0;
-}
-
 /* Writes to `out` why this server can't be used. False: it can. */
 static bool session_refusal(struct maria_conn *c, const struct maria_reply *reply, char out[TEXT_LIMIT + 1])
 {
@@ -72,19 +76,19 @@ static bool session_refusal(struct maria_conn *c, const struct maria_reply *repl
     else if (failed != NULL)
         snprintf(out, TEXT_LIMIT + 1, "%s (%u: %.120s)", session_statements[reply->n - 1].remedy, failed->error,
                  failed->text);
-    else if (session_is_true(reply, 7))
+    else if (rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_IS_GALERA))
         snprintf(
             out, TEXT_LIMIT + 1,
             "the server is a node of a Galera cluster (wsrep_on), which has no XA: no branch can be prepared "
             "there");
-    else if (!session_is_true(reply, 4))
+    else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_LOG))
         snprintf(out, TEXT_LIMIT + 1,
                  "innodb_flush_log_at_trx_commit is %s: prepared branches can be lost; set it to 1",
-                 rm_mariadb_value(reply, SESSION_IN_FACTS, 3));
-    else if (!session_is_true(reply, 6))
+                 rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_FLUSH_SETTING));
+    else if (!rm_mariadb_is_true(reply, SESSION_IN_FACTS, SERVER_FORCES_BINLOG))
         snprintf(out, TEXT_LIMIT + 1,
                  "the binary log is on and sync_binlog is %s: prepared branches can be lost; set it to 1",
-                 rm_mariadb_value(reply, SESSION_IN_FACTS, 5));
+                 rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_SYNC_SETTING));
     else if (!rm_mariadb_counters(reply, SESSION_IN_WRITES, &c->before))
         snprintf(out, TEXT_LIMIT + 1, "the session's counters are missing");
     return out[0] != '\0';
@@ -99,9 +103,9 @@ static void session_replied(struct maria_job *job, struct maria_conn *c, const s
         rm_conn_lost(&c->base, refusal);
         return;
     }
-    c->thread = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, 0), NULL, 10);
-    snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, 1));
-    c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, 2), NULL, 10) -
+    c->thread = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_THREAD), NULL, 10);
+    snprintf(c->rm->user, sizeof c->rm->user, "%s", rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_USER));
+    c->server_since = strtoull(rm_mariadb_value(reply, SESSION_IN_FACTS, SERVER_TIME), NULL, 10) -
                       strtoull(rm_mariadb_value(reply, SESSION_IN_UPTIME, 1), NULL, 10);
     rm_conn_ready(&c->base);
 }

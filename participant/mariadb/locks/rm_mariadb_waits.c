@@ -1,17 +1,9 @@
 /* rm_mariadb_waits: says which sessions of a MariaDB server wait for which in InnoDB; see rm_waits.h. It needs
  * the right PROCESS. */
-#include <stdlib.h>
 
 #include "libtx/shared/databases/identity.h"
-#include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/rm/rm_waits.h"
-
-struct maria_waits {
-    struct maria_job job; /* must be first, because it is cast to this struct */
-    rm_json_cb done;
-    void *arg;
-};
 
 /* Servers in containers can have the same names and paths. A UUID ends with a number that the server drew at
  * its start, and its hardware address. */
@@ -41,14 +33,6 @@ static const char maria_waits_sql[] =
     " WHERE p.COMMAND <> 'Sleep' AND t.trx_wait_started >= NOW() - INTERVAL (p.TIME + 2) SECOND"
     " ORDER BY t.trx_started LIMIT " RM_WAITS_LIMIT;
 
-static void maria_waits_start(struct maria_job *job, struct maria_conn *c)
-{
-    static const char *const sql[] = {maria_server_sql, maria_waits_sql};
-
-    (void)job;
-    rm_mariadb_send(c, sql, 2, false);
-}
-
 static void maria_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
 {
     for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
@@ -72,37 +56,18 @@ static cJSON *maria_waits_read(const struct maria_conn *c, const struct maria_re
     return answer;
 }
 
-static void maria_waits_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static bool maria_waits_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_json_cb done,
+                               void *arg)
 {
-    struct maria_waits *w = (struct maria_waits *)job;
-    char error[TEXT_LIMIT + 1] = "out of memory";
-    cJSON *answer = NULL;
-
-    if (rm_mariadb_all_done(reply, 2))
-        answer = maria_waits_read(c, reply);
-    else
-        rm_mariadb_error_text(rm_mariadb_failure(reply), error, sizeof error);
-    rm_mariadb_conn_release(c, true);
-    rm_waits_end(answer, error, w->done, w->arg);
-    free(w);
-}
-
-static void maria_waits_dropped(struct rm_job *job, int code, const char *text)
-{
-    struct maria_waits *w = (struct maria_waits *)job;
-
-    (void)code;
-    w->done(w->arg, NULL, text);
-    free(w);
+    if (!rm_mariadb_all_done(reply, 2))
+        return false;
+    rm_report_send(maria_waits_read(c, reply), "out of memory", done, arg);
+    return true;
 }
 
 void rm_mariadb_waits(struct rm *rm, rm_json_cb done, void *arg)
 {
-    struct maria_waits *w = malloc(sizeof *w);
+    static const struct maria_question question = {2, {maria_server_sql, maria_waits_sql}, maria_waits_answer};
 
-    if (w == NULL)
-        memory_exhausted("an inquiry");
-    *w = (struct maria_waits){{.start = maria_waits_start, .replied = maria_waits_replied}, done, arg};
-    w->job.base = (struct rm_job){.first = true, .dropped = maria_waits_dropped};
-    rm_pool_submit(&rm->pool, &w->job.base);
+    rm_mariadb_ask(rm, &question, done, arg);
 }

@@ -315,6 +315,17 @@ void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *ou
 /* Writes libpq's message without newlines. `out` may be `said`. */
 void rm_pg_one_line(const char *said, char *out, size_t size);
 
+/* questions that take one round trip: rm_pg_question.c */
+
+struct pg_question {
+    const char *sql;
+    /* Calls `done` with the answer. If the reply contains none, returns false instead. */
+    bool (*answer)(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg);
+};
+
+/* Sends the question ahead of waiting jobs. It must be a constant, and must not change the session. */
+void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg);
+
 /* small helpers: rm_pg_result.c */
 
 /* NULL: the reply has no such result. */
@@ -326,6 +337,10 @@ bool rm_pg_is_sqlstate(const PGresult *r, const char *state);
 bool rm_pg_is_tag(const PGresult *r, const char *tag);
 /* A value of the first row. NULL: it is null, or there is no row or no result. */
 const char *rm_pg_value(const PGresult *r, int column);
+/* Like rm_pg_value(), but returns "" instead of NULL. */
+const char *rm_pg_text(const PGresult *r, int column);
+/* Whether the value is a true boolean, or a setting that is on. */
+bool rm_pg_is_true(const PGresult *r, int column);
 /* Makes the proof for a vote from a row of PG_PROOF_COLUMNS. */
 void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1]);
 /* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". If `epoch` is NULL that part is missing;

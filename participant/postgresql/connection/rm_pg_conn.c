@@ -109,7 +109,7 @@ static void conn_read(struct pg_conn *c)
     PGnotify *notify;
 
     if (rm_pg_flood_rises(c)) {
-        rm_conn_close(&c->base, TX_ETOOBIG, "a row is more than a message may carry; ask for it in parts");
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }
     if (!PQconsumeInput(c->pg)) {
@@ -132,8 +132,7 @@ static void conn_read(struct pg_conn *c)
         rm_pg_flood_ebbs(c);
     }
     if (rm_pg_flood_fills_memory(c))
-        rm_conn_close(&c->base, TX_ETOOBIG,
-                      "the rows are more than the agent has memory for; ask for fewer at a time");
+        rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
 }
 
 /* Sends what libpq has in its buffer. If the socket is full, waits until there is room. */

@@ -44,6 +44,18 @@ const char *rm_pg_value(const PGresult *r, int column)
     return PQgetvalue(r, 0, column);
 }
 
+const char *rm_pg_text(const PGresult *r, int column)
+{
+    const char *value = rm_pg_value(r, column);
+
+    return value == NULL ? "" : value;
+}
+
+bool rm_pg_is_true(const PGresult *r, int column)
+{
+    return strcmp(rm_pg_text(r, column), "t") == 0 || strcmp(rm_pg_text(r, column), "on") == 0;
+}
+
 static struct pg_proof proof_here(const struct pg_conn *c)
 {
     struct pg_proof p = {.timeline = c->timeline};

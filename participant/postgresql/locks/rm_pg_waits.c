@@ -1,16 +1,9 @@
 /* rm_pg_waits: says which sessions of a PostgreSQL database wait for which; see rm_waits.h. Every role may read
  * this. Only the statements' texts need pg_read_all_stats. */
-#include <stdlib.h>
+#include <stdio.h>
 
-#include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
 #include "participant/rm/rm_waits.h"
-
-struct pg_waits {
-    struct pg_job job; /* must be first, because it is cast to this struct */
-    rm_json_cb done;
-    void *arg;
-};
 
 enum { RESULT_SERVER = 2, RESULT_WAITS };
 
@@ -43,12 +36,6 @@ static const char pg_waits_sql[] = PG_OWN_NAMES
     " FROM locks w JOIN pg_stat_activity a USING (pid) WHERE a.datname = current_database()"
     " ORDER BY a.xact_start LIMIT " RM_WAITS_LIMIT;
 
-static void pg_waits_start(struct pg_job *job, struct pg_conn *c)
-{
-    (void)job;
-    rm_pg_send(c, pg_waits_sql);
-}
-
 static void pg_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
 {
     for (const struct rm_conn *conn = pool->conns; conn != NULL; conn = conn->next) {
@@ -75,39 +62,20 @@ static cJSON *pg_waits_read(const struct pg_conn *c, const char *started, const 
     return answer;
 }
 
-static void pg_waits_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+static bool pg_waits_answer(const struct pg_conn *c, const struct pg_reply *reply, rm_json_cb done, void *arg)
 {
-    struct pg_waits *w = (struct pg_waits *)job;
     const char *started = rm_pg_value(rm_pg_result(reply, RESULT_SERVER), 0);
     const PGresult *r = rm_pg_result(reply, RESULT_WAITS);
-    char error[TEXT_LIMIT + 1] = "out of memory";
-    cJSON *answer = NULL;
 
-    if (started != NULL && PQnfields(r) == RM_WAIT_COLUMNS)
-        answer = pg_waits_read(c, started, r);
-    else
-        rm_pg_error_text(rm_pg_result(reply, reply->n - 1), error, sizeof error);
-    rm_pg_conn_release(c, true);
-    rm_waits_end(answer, error, w->done, w->arg);
-    free(w);
-}
-
-static void pg_waits_dropped(struct rm_job *job, int code, const char *text)
-{
-    struct pg_waits *w = (struct pg_waits *)job;
-
-    (void)code;
-    w->done(w->arg, NULL, text);
-    free(w);
+    if (started == NULL || PQnfields(r) != RM_WAIT_COLUMNS)
+        return false;
+    rm_report_send(pg_waits_read(c, started, r), "out of memory", done, arg);
+    return true;
 }
 
 void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg)
 {
-    struct pg_waits *w = malloc(sizeof *w);
+    static const struct pg_question question = {pg_waits_sql, pg_waits_answer};
 
-    if (w == NULL)
-        memory_exhausted("an inquiry");
-    *w = (struct pg_waits){{.start = pg_waits_start, .replied = pg_waits_replied}, done, arg};
-    w->job.base = (struct rm_job){.first = true, .dropped = pg_waits_dropped};
-    rm_pool_submit(&rm->pool, &w->job.base);
+    rm_pg_ask(rm, &question, done, arg);
 }

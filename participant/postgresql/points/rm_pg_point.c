@@ -5,12 +5,12 @@
  */
 #include "participant/postgresql/points/rm_pg_point.h"
 
-#include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "libtx/shared/util/memory.h"
+#include "participant/rm/rm_report.h"
 
 struct pg_point {
     struct pg_job job; /* must be first, because it is cast to this struct */
@@ -62,17 +62,13 @@ static void pg_point_send(struct pg_job *job, struct pg_conn *c)
 static void pg_point_answer(const struct pg_point *p, const struct pg_conn *c, const char *value)
 {
     cJSON *o = cJSON_Parse(value != NULL ? value : "{}");
-    char *json;
 
     if (p->step == POINT_EXPORT) {
         cJSON_AddStringToObject(o, "host", PQhost(c->pg));
         cJSON_AddStringToObject(o, "port", PQport(c->pg));
         cJSON_AddStringToObject(o, "database", PQdb(c->pg));
     }
-    json = cJSON_PrintUnformatted(o);
-    p->done(p->arg, json, "the agent is out of memory");
-    cJSON_Delete(o);
-    free(json);
+    rm_report_send(o, "the agent is out of memory", p->done, p->arg);
 }
 
 static void pg_point_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
