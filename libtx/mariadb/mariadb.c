@@ -38,7 +38,7 @@ static bool mariadb_can_speak(struct txn_branch *b)
     return true;
 }
 
-/* Returns whether the handle now has another session than the branch's. */
+/* Returns whether the handle has reconnected since the branch began. */
 static bool mariadb_is_new(const struct mariadb_link *l)
 {
     return mysql_thread_id(l->conn) != l->origin.thread;
@@ -77,7 +77,7 @@ static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t dead
     struct mariadb_link *l = b->link;
     char sql[MARIADB_SQL_SIZE];
 
-    (void)deadline_ms; /* finish abandons an operation that takes too long */
+    (void)deadline_ms; /* the caller abandons an operation that takes too long */
     l->tries = 0;
     l->over = op == OP_ROLLBACK && mariadb_nothing_to_roll_back(b);
     if (l->over)
@@ -133,7 +133,7 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 }
 
 /* XA ROLLBACK has not found the branch. If the vote had found it, the server has rolled it back, and a ROLLBACK
- * cleans up the session. Otherwise somebody else has ended the branch, so asks what became of it. */
+ * cleans up the session. Otherwise somebody else has ended the branch, and libtx asks how. */
 static void mariadb_gone_sql(struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     l->asking = !l->held;
@@ -168,7 +168,7 @@ static bool mariadb_next_sql(const struct txn_branch *b, unsigned error, char sq
     return true;
 }
 
-/* Returns true if it has sent one more statement. */
+/* Sends a follow-up statement if the reply calls for one, and then returns true. */
 static bool mariadb_go_on(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
@@ -202,7 +202,7 @@ static void mariadb_settle_commit(struct txn_branch *b, struct mariadb_reply *r)
     }
 }
 
-/* If the outcome is in doubt, the text says where and how to find it out. */
+/* Sets the branch's cause after a failure. For a commit in doubt, it says how to look up the outcome. */
 static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r)
 {
     const struct mariadb_link *l = b->link;
@@ -308,7 +308,7 @@ static void mariadb_abandon(struct txn_branch *b)
     mariadb_query_abandon(&l->query);
     if (mariadb_is_lost(l->query.reply.error)) {
         l->query.reply.error = MARIADB_LATE;
-        strcpy(l->query.reply.text, "no answer in time"); /* finish adds the timeout */
+        strcpy(l->query.reply.text, "no answer in time"); /* the caller appends the timeout's value */
     }
     mariadb_settle(b);
 }

@@ -27,15 +27,15 @@ struct mariadb_link {
     bool rolled_back; /* OP_COMMIT failed and has rolled the branch back */
     bool counted;     /* OP_ASK has found that the branch wrote, and that no statement failed */
     bool held;        /* a statement has shown that the session is in the branch */
-    bool asking;      /* asks what became of the branch, see mariadb_ended.c */
+    bool asking;      /* the query in flight asks how the branch ended; see mariadb_ended.c */
     struct mariadb_query query;
     struct mariadb_reply failure; /* OP_COMMIT: why the branch was rolled back */
     struct mariadb_reply last;    /* the error of the application's last call before txn_commit(), if any */
     struct mariadb_origin origin;
-    struct mariadb_counts begun; /* at the begin of the branch */
+    struct mariadb_counts begun; /* the session's counters when the branch began */
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     char identity[MARIADB_IDENTITY_SIZE]; /* of the server, see identity.h */
-    struct mariadb_status *status;        /* OP_STATUS */
+    struct mariadb_status *status;        /* the look-up of OP_STATUS, or NULL */
 };
 
 /* mariadb.c */
@@ -44,18 +44,17 @@ extern const struct branch_driver mariadb_driver;
 
 /* mariadb_sql.c: each function writes one statement. */
 
-/* Begins the branch. The server returns the counts (mariadb_counts()), then the columns from BEGUN_SERVER_ID
- * on. */
+/* The columns that mariadb_sql_begin() returns after the two for mariadb_counts(). */
 enum begun_column {
     BEGUN_SERVER_ID = 2,
-    BEGUN_FORCES_LOG, /* mariadb_server.h */
+    BEGUN_FORCES_LOG, /* see mariadb_server.h */
     BEGUN_FORCES_BINLOG,
     BEGUN_NO_BINLOG,
-    BEGUN_WHEREABOUTS, /* identity.h */
+    BEGUN_WHEREABOUTS, /* see identity.h */
 };
 
 void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
-/* For OP_ASK this is the same as mariadb_sql_ask(). */
+/* Writes the statement that performs the operation. */
 void mariadb_sql_operation(const struct mariadb_link *l, enum branch_op op, char sql[MARIADB_SQL_SIZE]);
 /* Prepares a branch that has written, or that must be prepared anyway. */
 void mariadb_sql_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
@@ -70,7 +69,7 @@ struct mariadb_counts mariadb_counts(const struct mariadb_reply *r);
 /* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
  * Another thread cannot read them from `from` itself: mysql_change_user() and a reconnect free them. */
 MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls);
-/* See struct roster_branch. */
+/* Kills the statement with this query id, from a second connection. Another thread calls this. */
 void mariadb_cancel_statement(void *link, uint64_t statement);
 
 /* mariadb_ended.c */
@@ -79,7 +78,8 @@ void mariadb_cancel_statement(void *link, uint64_t statement);
  * that was written on the connection. Sets b->cause accordingly. */
 void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply *r);
 
-/* TX_EINVAL: the connection cannot take a statement now, reconnects by itself, or its server is too old. */
+/* Returns TX_EINVAL if the connection is closed or busy, reconnects automatically, or leads to a server that is
+ * too old. */
 int mariadb_check_free(MYSQL *conn, struct tx_error *e);
 
 #endif

@@ -36,7 +36,7 @@ static bool query_rows(struct mariadb_query *q)
     return rows != NULL;
 }
 
-/* The answer has arrived, together with its row if it has one. */
+/* Reads the whole answer, including its row if it has one. */
 static void query_read(struct mariadb_query *q)
 {
     int more;

@@ -23,7 +23,7 @@ struct mariadb_query {
 void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const char *sql);
 /* Returns true when the query is over: then q->reply is complete and the connection is free. */
 bool mariadb_query_step(struct mariadb_query *q);
-/* Says what mariadb_query_step() waits for. */
+/* Returns the socket and events to poll before the next mariadb_query_step(). */
 void mariadb_query_wants(const struct mariadb_query *q, struct pollfd *fd);
 /* Breaks the connection, because its answer could come at any later time and be taken for another one's.
  * Afterwards the state is the same as when mariadb_query_step() has returned true. */

@@ -22,7 +22,7 @@ enum {
 
 struct mariadb_reply {
     unsigned error; /* 0: none */
-    bool rows;      /* a row came; these are its first columns, "" for null: */
+    bool rows;      /* a row arrived; `column` has its first values, with "" for null */
     char column[MARIADB_COLUMNS][MARIADB_COLUMN_SIZE];
     char text[160]; /* the error's text */
 };

@@ -29,7 +29,7 @@ struct mariadb_counts mariadb_counts(const struct mariadb_reply *r)
     return (struct mariadb_counts){all - undone, undone};
 }
 
-/* (Beside a SUM, @@log_bin is always 0 unless it stands behind NOT.) */
+/* The query selects NOT @@log_bin, because the server returns 0 for a plain @@log_bin next to a SUM. */
 void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     snprintf(sql, MARIADB_SQL_SIZE,

@@ -32,7 +32,7 @@ struct mariadb_status {
     MYSQL *lost, *conn; /* conn: NULL unless connected or connecting */
     const struct mariadb_origin *origin;
     enum status_phase phase;
-    int waits;         /* STATUS_IN_CONNECTING: MYSQL_WAIT_… */
+    int waits;         /* the MYSQL_WAIT_* events that connecting waits for */
     uint64_t again_ms; /* start of the next attempt or question, or end of this one */
     struct mariadb_query query;
     char key[XA_KEY_SQL_SIZE];
@@ -175,7 +175,7 @@ static bool status_is_gone(const struct mariadb_status *s, uint64_t now)
     return strcmp(r->column[1], "0") == 0 || strtoull(r->column[2], NULL, 10) + STATUS_UPTIME_SLACK < elapsed;
 }
 
-/* The row with the empty key is written by the job that deletes old receipts. Older receipts than its time may
+/* The row with the empty key is written by the job that deletes old receipts. Receipts older than that row may
  * have been deleted. Normally these are days old, but a wrong clock can make a receipt look old at once. */
 static void status_ask_receipt(struct mariadb_status *s, uint64_t now)
 {
@@ -204,7 +204,7 @@ static void status_take_session(struct mariadb_status *s, uint64_t now)
     }
 }
 
-/* Returns true if the answer settles the question. */
+/* Takes the reply about the receipt. Returns true if *answer is final. */
 static bool status_judge(struct mariadb_status *s, enum branch_answer *answer, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;

@@ -23,13 +23,14 @@ struct mariadb_origin {
     unsigned long thread;
     char server_id[16]; /* @@server_id */
     bool tls;
-    uint64_t enlisted_ms; /* call_now_ms() */
+    uint64_t enlisted_ms; /* on the clock of call_now_ms() */
 };
 
 /* Copies the options that say how to reach the server and which certificates to trust. */
 void mariadb_copy_options(MYSQL *to, MYSQL *from, bool has_tls);
 
-/* Connects with the names and options of `lost`, which must live until mariadb_status_free(). TX_ENOMEM. */
+/* Connects with the address, account and options of `lost`, which must live until mariadb_status_free().
+ * TX_ENOMEM. */
 int mariadb_status_start(struct mariadb_status **out, MYSQL *lost, const struct mariadb_origin *origin,
                          const char key[XA_KEY_SQL_SIZE]);
 /* Returns true when done. *answer is then YES (committed), NO (not committed, and never will be) or LOST

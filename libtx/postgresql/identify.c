@@ -10,9 +10,9 @@ enum {
     IDENTIFY_LIMIT = 64, /* resources that a client remembers */
     IDENTIFY_WAIT_MS = 1000,
     IDENTIFY_FRESH_MS = 60000,
-    IDENTIFY_AGAIN_MS = 1000, /* ask again after so long if nobody could answer, … */
-    IDENTIFY_PAUSE = 50, /* … plus the time of the last question times this, so that a hanging agent delays
-                            nobody for long */
+    IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a question that got no answer */
+    IDENTIFY_PAUSE = 50, /* that pause grows by this multiple of the question's duration, so a hanging agent
+                            costs little time */
 };
 
 struct known {
@@ -58,7 +58,7 @@ static bool identify_is_fresh(struct tx_client *client, const char *resource)
     return fresh;
 }
 
-/* identity NULL: nobody could answer; the earlier identity then remains valid. */
+/* Caches the resource's identity for `for_ms`. If `identity` is NULL, keeps the previous one. */
 static void identify_note(struct tx_client *client, const char *resource, const char *identity, uint64_t for_ms)
 {
     struct identify_memory *m;

@@ -13,9 +13,10 @@
  * transaction. Waits for a coordinator for at most a second. */
 void identify_resources(struct txn *t);
 /* Returns true if the branch's connection leads to another database than the one that the resource's agent
- * serves; then b->cause says so. Before that it asks the coordinator once more, as above. */
+ * serves; then b->cause says so. It confirms a mismatch with the coordinator first. */
 bool identify_mistaken(struct txn_branch *b);
-/* Does both for a connection that is no branch, and has the identity `here`. If true, sets `served`. */
+/* Makes the same check for a connection outside a transaction, whose identity is `here`. On a mismatch it
+ * returns true, and writes the identity of the agent's database to `served`. */
 bool identify_is_other(struct tx_client *client, const char *resource, const char *here,
                        char served[IDENTITY_LIMIT + 1]);
 

@@ -76,13 +76,13 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
     struct pg_link *l = b->link;
     char sql[PG_SQL_SIZE];
 
-    (void)deadline_ms; /* finish abandons an operation that takes too long */
+    (void)deadline_ms; /* the caller abandons an operation that takes too long */
     l->over = op == OP_ROLLBACK && pg_nothing_to_roll_back(b);
     if (op == OP_LOOK)
         l->over = pg_look(b);
     if (op == OP_COMMIT_PREPARED && l->unheard) {
         l->over = true;
-        b->answer = ANSWER_LOST; /* agents can finish it properly */
+        b->answer = ANSWER_LOST; /* leaves the commit to an agent, which does wait for the standby */
     }
     if (l->over || op == OP_LOOK)
         return;
@@ -98,7 +98,7 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
     pg_query_start(&l->query, pg_conn(b), sql);
 }
 
-/* If the outcome is in doubt, the text says where and how to find it out. */
+/* Sets the branch's cause after a failure. For a commit in doubt, it says how to look up the outcome. */
 static void pg_explain_answer(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_link *l = b->link;
@@ -153,8 +153,8 @@ static bool pg_step_status(struct txn_branch *b)
     return true;
 }
 
-/* COMMIT succeeded, but the server stopped waiting for its synchronous standby. Makes it wait again, and
- * returns true. */
+/* If COMMIT succeeded but the server stopped waiting for its synchronous standby, starts a new wait and returns
+ * true. */
 static bool pg_confirm(struct txn_branch *b)
 {
     struct pg_link *l = b->link;

@@ -29,8 +29,8 @@ bool pg_holds(struct txn_branch *b)
            pg_fate(b) == PG_HELD;
 }
 
-/* Makes a connection ready for a statement if the application left it in the middle of something. Blocks until
- * the server has cancelled the statement. */
+/* Ends a statement, COPY or pipeline that the application left unfinished. Blocks until the server has
+ * cancelled it. */
 static void pg_quiesce(PGconn *conn)
 {
     PGcancel *cancel = PQgetCancel(conn);
@@ -49,8 +49,7 @@ static void pg_quiesce(PGconn *conn)
         PQclear(PQgetResult(conn)); /* everything up to the synchronisation point */
 }
 
-/* Returns true if the connection was in the middle of something. It no longer is then, and the cause says what
- * it was. */
+/* If the connection is busy, interrupts it, sets the branch's cause and returns true. */
 static bool pg_interrupt(struct txn_branch *b)
 {
     PGconn *conn = pg_conn(b);

@@ -19,14 +19,14 @@ struct pg_link {
     struct pg_watch *watch; /* of the application's connection; NULL: the transaction is over */
     bool over;              /* the answer is known without asking the server */
     bool gone;              /* the connection no longer holds the branch; libtx leaves it alone */
-    bool interrupted;       /* the connection was busy when the transaction was to end */
+    bool interrupted;       /* the connection was busy at commit or rollback */
     PGcancel *cancel; /* made at enlisting, because no other thread may read the connection; may be NULL */
     struct pg_query query;
     bool confirming; /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
     bool unheard; /* COMMIT PREPARED would not wait for the synchronous standby, or nobody would see the warning
                      that the server stopped waiting */
     char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see pg_proof.h */
-    struct pg_status *status;         /* OP_STATUS */
+    struct pg_status *status;         /* the look-up of OP_STATUS, or NULL */
 };
 
 extern const struct branch_driver pg_driver;
@@ -58,7 +58,7 @@ bool pg_look(struct txn_branch *b);
 /* Takes the server's answer to OP_LOOK. */
 void pg_looked(struct txn_branch *b, const struct pg_response *r);
 
-/* TX_EINVAL: the connection cannot take a statement now, or its server is too old. */
+/* Returns TX_EINVAL if the connection cannot take a statement now, or its server is too old. */
 int pg_check_free(const PGconn *conn, struct tx_error *e);
 
 #endif

@@ -104,7 +104,7 @@ static bool status_judge(const struct pg_status *s, enum branch_answer *answer)
     return true;
 }
 
-/* Only poll() watches the connection, so an early step costs no more than this call. */
+/* Whether the socket is ready for PQconnectPoll(). The caller may step before it is. */
 static bool status_ready(const struct pg_status *s)
 {
     short events = s->polling == PGRES_POLLING_READING ? POLLIN : POLLOUT;
@@ -114,7 +114,7 @@ static bool status_ready(const struct pg_status *s)
 }
 
 /* The query is over. If the answer is "committed", the synchronous standby may still lack it, because the
- * server may have restarted instead of waiting. So waits for the standby first. */
+ * server may have restarted instead of waiting. So libtx waits for the standby first. */
 static bool status_settles(struct pg_status *s, enum branch_answer *answer, uint64_t now)
 {
     bool settled = s->confirming ? pg_query_has_confirmed(&s->query) : status_judge(s, answer);

@@ -11,7 +11,7 @@
 
 struct pg_status;
 
-/* Connects to the server of `lost`. incarnation "": unknown. TX_ENOMEM. */
+/* Starts the look-up with the connection settings of `lost`. `incarnation` is "" if unknown. TX_ENOMEM. */
 int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid, const char *incarnation);
 /* Returns true when done. *answer is then YES (committed), NO (not committed, and never will be) or LOST
  * (nobody can find out). */

@@ -20,7 +20,8 @@ static int hold_ask(struct snapshot_hold *h, const char *const *resources, size_
     return rc;
 }
 
-/* If this message is lost, the hold ends at the leader's limit. */
+/* Cancels the hold without waiting for an answer. If the message is lost, the hold ends at the leader's time
+ * limit. */
 static void hold_give_up(const struct snapshot_hold *h)
 {
     const struct wire_message m = {.type = WIRE_HOLD, .hold = {.token = h->token}};

@@ -1,4 +1,4 @@
-/* snapshot_hold: has the leader hold back commits (WIRE_HOLD). */
+/* snapshot_hold: asks the leader to pause commits while a snapshot is taken (WIRE_HOLD). */
 #ifndef LIBTX_SNAPSHOT_HOLD_H
 #define LIBTX_SNAPSHOT_HOLD_H
 
@@ -13,7 +13,7 @@ struct snapshot_hold {
  * call snapshot_hold_end() soon. */
 int snapshot_hold_begin(struct snapshot_hold *h, struct tx_client *client, const char *const *resources,
                         size_t n, struct tx_error *e);
-/* Lets commits go on. ◆ Only TX_OK means that they were held all the time. */
+/* Lets commits resume. ◆ Only TX_OK means that they were paused the whole time. */
 int snapshot_hold_end(struct snapshot_hold *h, struct tx_error *e);
 
 #endif

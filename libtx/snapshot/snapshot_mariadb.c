@@ -7,7 +7,7 @@ static const char *const mariadb_snapshot_sql[] = {
     [SNAPSHOT_IDENTIFY] = ("SELECT " MARIADB_WHEREABOUTS),
     [SNAPSHOT_BEGIN] = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
     [SNAPSHOT_TAKE] = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
-    [SNAPSHOT_END] = "ROLLBACK AND NO CHAIN NO RELEASE", /* whatever completion_type says */
+    [SNAPSHOT_END] = "ROLLBACK AND NO CHAIN NO RELEASE", /* overrides the session's completion_type */
 };
 
 static int mariadb_snapshot_check(void *conn, struct tx_error *e)

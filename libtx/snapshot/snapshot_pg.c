@@ -31,7 +31,7 @@ static bool pg_snapshot_watch(struct snapshot_part *p, enum snapshot_op op)
     struct pg_snapshot_query *q = p->query;
 
     if (op == SNAPSHOT_BEGIN) {
-        q->watch = pg_watch_of(p->conn); /* pg_snapshot_check() has made it */
+        q->watch = pg_watch_of(p->conn); /* cannot fail, because pg_snapshot_check() has created the watch */
         q->watch->in_snapshot = true;
     } else if (op == SNAPSHOT_END && !pg_watch_leave_snapshot(q->watch)) {
         p->conn = NULL;

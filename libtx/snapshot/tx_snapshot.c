@@ -7,7 +7,7 @@
 #include "libtx/snapshot/snapshot_hold.h"
 #include "libtx/snapshot/snapshot_part.h"
 
-enum { SNAPSHOT_TRIES = 5 /* if the leader changes, or an operator commits a transaction */ };
+enum { SNAPSHOT_TRIES = 5 /* a try fails if the leader changes, or an operator commits a transaction */ };
 
 struct tx_snapshot {
     struct tx_client *client;

@@ -11,7 +11,7 @@
 
 /* for the pool */
 
-/* As many connections as the queues could use at once. */
+/* The pool should open one connection for each waiting job. */
 static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned works)
 {
     return works + p->queue.n_finishing;

@@ -14,7 +14,7 @@ struct maria_committed {
     void *arg;
 };
 
-/* `rows` NULL: the receipts could not be read. */
+/* Reports the branches that have a receipt, and frees the job. `rows` is NULL if the query failed. */
 static void committed_end(struct maria_committed *q, MYSQL_RES *rows)
 {
     char gids[BRANCH_LIMIT][GID_SIZE];
@@ -47,7 +47,7 @@ static void committed_dropped(struct rm_job *job, int code, const char *text)
     committed_end(q, NULL);
 }
 
-/* The keys of a transaction's receipts all begin in the same way, and end with the branch's number. */
+/* A receipt's key is the transaction's id followed by the branch's number, so one range covers all branches. */
 static void committed_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_committed *q = (struct maria_committed *)job;

@@ -12,7 +12,7 @@
 
 enum { AT_RECOVER, AT_UNCOMMITTED, AT_RECEIPT, AT_READ_COMMITTED, AT_COMMITTED };
 
-/* "Now minus uptime" can vary by so many seconds. */
+/* The server's start time is computed from its uptime, and can be off by this many seconds. */
 enum { EVIDENCE_UPTIME_SLACK = 2 };
 
 void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key)

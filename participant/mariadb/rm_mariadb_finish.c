@@ -19,21 +19,21 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* A branch without a receipt names no session. So the agent can only wait long enough for that session to
- * go. */
+/* Without a receipt the agent does not know which session prepared a branch. So it can only wait long enough
+ * for that session to end. */
 #define LONG_PAUSE_SQL "DO SLEEP(1)"
 
-/* "Now minus uptime" can vary by so many seconds. */
+/* The server's start time is computed from its uptime, and can be off by this many seconds. */
 enum { UPTIME_SLACK = 1 };
 
 enum maria_finish_phase {
-    MARIA_IN_OWN,    /* on the connection that prepared the branch */
-    MARIA_IN_SEE,    /* evidence, before the agent does anything */
+    MARIA_IN_OWN,    /* finishes the branch on the connection that prepared it */
+    MARIA_IN_SEE,    /* reads the receipt before the command */
     MARIA_IN_KILL,   /* ends the session that holds the branch */
     MARIA_IN_DO,     /* XA COMMIT or XA ROLLBACK is sent */
-    MARIA_IN_CHECK,  /* evidence, after that */
-    MARIA_IN_VERIFY, /* evidence, with XA RECOVER */
-    MARIA_IN_LOOK,   /* only looks whether the branch is prepared */
+    MARIA_IN_CHECK,  /* reads the receipt after the command */
+    MARIA_IN_VERIFY, /* reads the receipt together with XA RECOVER */
+    MARIA_IN_LOOK,   /* only checks whether the branch is prepared */
 };
 
 struct maria_finish {
@@ -41,11 +41,10 @@ struct maria_finish {
     struct maria_conn *conn; /* NULL before start() */
     enum maria_finish_phase phase;
     bool commit, tried, settles;
-    bool receipt;    /* the branch has one, which not everybody sees */
+    bool receipt;    /* the branch had a receipt before the command */
     unsigned error;  /* the answer to XA COMMIT or XA ROLLBACK */
-    uint64_t thread; /* MARIA_IN_LOOK: the session that may still be preparing the branch; MARIA_IN_KILL: the
-                        session to end; 0: none */
-    uint64_t since;  /* MARIA_IN_LOOK: when the server of that session had started */
+    uint64_t thread; /* the session that may still hold the branch; 0: none */
+    uint64_t since;  /* the server's start time when that session was opened */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
@@ -116,8 +115,8 @@ static void finish_send_kill(struct maria_finish *f, uint64_t thread)
     rm_mariadb_send(f->conn, batch, 1, false);
 }
 
-/* First asks whether the session still exists, then what it has left. If it is gone and has left nothing, that
- * is final. After a restart of the server, its number can be that of another session. */
+/* First asks whether the session still exists, and then whether the branch is prepared. In this order, "no" to
+ * both is final. After a restart of the server, the session's id may belong to another session. */
 static void finish_send_look(struct maria_finish *f)
 {
     struct maria_evidence_sql q;
@@ -231,7 +230,7 @@ static void finish_tried(struct maria_finish *f, const struct maria_reply *reply
     finish_send_evidence(f, MARIA_IN_CHECK);
 }
 
-/* Ends if the evidence shows what was intended. Otherwise asks for more. */
+/* Ends the job if the receipt confirms the command. Otherwise also reads XA RECOVER. */
 static void finish_checked(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;

@@ -2,8 +2,8 @@
  * the sessions that wait for them, and what is right and wrong with the resource; see rm_mariadb_impl.h.
  *
  * The server doesn't show which InnoDB transaction belongs to which xid. It only shows to which session a
- * transaction is attached, or 0 if that session is gone. So for a branch without a session, the answer has
- * everybody who waits for any such branch. INNODB_LOCKS has locks only while somebody waits for them.
+ * transaction is attached, or 0 if that session is gone. So for a detached branch, the answer lists the
+ * sessions that wait for any detached branch. INNODB_LOCKS has locks only while somebody waits for them.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -131,7 +131,8 @@ static void branch_known(struct maria_inspect *i, const struct maria_reply *repl
         branch_ask_waiting(i, v.connected ? v.thread : 0);
         return;
     }
-    /* It is finished or not prepared yet, so the query would find those who wait for other branches. */
+    /* The branch is finished or not prepared yet, so the query would only find the waiters of other branches.
+     */
     cJSON_AddArrayToObject(i->answer, "locks");
     cJSON_AddArrayToObject(i->answer, "blocked");
     inspect_end(i, NULL);
@@ -281,7 +282,7 @@ static void find_server(struct maria_inspect *i, const struct maria_reply *reply
                       NULL);
 }
 
-/* Looks only at tables in the database that the settings name. */
+/* Finds the non-transactional tables in the resource's database. */
 static const char engines_sql[] =
     "SELECT COUNT(*), SUBSTRING_INDEX(GROUP_CONCAT(TABLE_NAME ORDER BY TABLE_NAME), ',', 5)"
     " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE = 'BASE TABLE' AND ENGINE"

@@ -1,11 +1,11 @@
 /* rm_mariadb_list: lists the branches that are prepared in a MariaDB server; see rm_mariadb_impl.h.
  *
- * XA RECOVER lists all branches of the server, without order or age. Their receipts, which not everybody sees
- * yet, show since when a branch is prepared and by which session. If a branch has no receipt and is still
- * listed afterwards, it was not prepared by the rules, and counts as old.
+ * XA RECOVER lists all branches of the server, without order or age. Their uncommitted receipts show since when
+ * a branch is prepared and by which session. If a branch has no receipt and is still listed afterwards, Assent
+ * did not prepare it, and it counts as old.
  *
- * The agent looks up the receipts for one page and some more, in case branches leave the page meanwhile. There
- * may be many others behind it, so the totals simply count them as in doubt.
+ * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. Many more
+ * may follow, and the totals simply count them as in doubt.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,7 +20,7 @@ enum { LIST_OLD_MS = 3600000, LIST_SPARE = 1000 };
 struct list_entry {
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
     uint64_t age_ms;
-    bool written, listed; /* `written`: its receipt was seen; `listed`: it was in the second list */
+    bool written, listed; /* its receipt exists; the second XA RECOVER still lists it */
 };
 
 struct maria_list {
@@ -31,8 +31,8 @@ struct maria_list {
     unsigned limit;
     char prefix[GID_SIZE], after[GID_SIZE];
     struct list_entry *entries;
-    size_t n, looked; /* all entries, and how many of them, from the first, have their receipts looked up */
-    bool receipts;    /* they were asked for */
+    size_t n, looked; /* receipts are read for the first `looked` of the `n` entries */
+    bool receipts;    /* the query for the receipts is sent */
 };
 
 static void list_count(struct rm_list *list, uint64_t age_ms)
@@ -99,8 +99,7 @@ static int list_compare(const void *a, const void *b)
     return strcmp(((const struct list_entry *)a)->gid, ((const struct list_entry *)b)->gid);
 }
 
-/* Takes the branches that the caller wants out of all that are prepared, and decides for how many to look up
- * receipts. */
+/* Keeps the requested branches from XA RECOVER, sorts them, and decides how many receipts to read. */
 static bool list_take(struct maria_list *l, MYSQL_RES *rows)
 {
     char gid[GID_SIZE];

@@ -2,7 +2,7 @@
  *
  * Inside a branch the server itself refuses COMMIT, and every statement that implies it (XAER_RMFAIL). The
  * agent still reads the text: to give a message that helps, and to refuse XA, which the server allows. It can't
- * see here what a procedure executes, or text that a statement makes. So rm_mariadb_work.c asks the server
+ * see here what a procedure or dynamic SQL executes. So rm_mariadb_work.c asks the server
  * about that afterwards.
  */
 #include <ctype.h>
@@ -40,7 +40,8 @@ static const char *statement_executable(const char *s)
     return s + strspn(s, "0123456789");
 }
 
-/* Skips blanks and comments. Of a comment that is executed it skips only the end, because the text counts. */
+/* Skips blanks and ordinary comments. It stops at an executable comment, whose text is part of the statement.
+ */
 static const char *statement_skip(const char *s)
 {
     const char *end;
@@ -60,7 +61,7 @@ static const char *statement_skip(const char *s)
     }
 }
 
-/* Reads the next word, in upper case, and moves *p behind it. */
+/* Reads the next word in upper case, and advances *p past it. */
 static void statement_word(const char **p, char *word, size_t size)
 {
     const char *s = statement_skip(*p), *inside;
@@ -76,7 +77,7 @@ static void statement_word(const char **p, char *word, size_t size)
     *p = s;
 }
 
-/* Assumes that the server executes all comments in front of the statement. */
+/* Whether the statement begins or ends a transaction, assuming that the server runs all executable comments. */
 static bool statement_ends(const char *sql)
 {
     static const char *const words[] = {"XA", "START", "COMMIT", "ROLLBACK"};

@@ -1,9 +1,9 @@
 /* rm_mariadb_status: establishes the outcome of a commit in one phase whose answer was lost; see
  * rm_mariadb_impl.h.
  *
- * The receipt shows it. If the server had to prepare the branch first, it may have crashed, or the connection
- * may have broken, before XA COMMIT. The application asks for the outcome only after it has asked for the
- * commit, so the agent then completes the commit.
+ * The receipt shows the outcome. If the server had to prepare the branch first, it may have crashed, or the
+ * connection may have broken, before XA COMMIT. The application asks for the outcome only after it has asked
+ * for the commit, so the agent then completes the commit.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,8 +15,8 @@
 struct maria_status {
     struct maria_job job;    /* must be first, because it is cast to this struct */
     struct maria_conn *conn; /* NULL before start() */
-    bool committing;         /* XA COMMIT is sent */
-    bool tried;              /* XA COMMIT was sent before */
+    bool committing;         /* the request in flight is XA COMMIT */
+    bool tried;              /* this job has already sent XA COMMIT once */
     uint64_t written_at;     /* when the receipt was written, in the server's unix time */
     rm_answer_cb done;
     void *arg;
@@ -43,7 +43,8 @@ static void status_dropped(struct rm_job *job, int code, const char *text)
     status_end(s, RM_UNKNOWN, text);
 }
 
-/* When old receipts are deleted, the mark is moved first. So it must be read last. */
+/* Reads the receipt, and then the mark of deleted receipts (rm_mariadb_receipt.c). The order matters, because
+ * the mark moves before receipts are deleted. */
 static void status_ask(struct maria_status *s)
 {
     struct maria_evidence_sql q;

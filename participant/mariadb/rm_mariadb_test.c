@@ -20,7 +20,7 @@ enum test_statement {
     MARIA_TEST_IN_END,
     MARIA_TEST_IN_PREPARE,
     MARIA_TEST_IN_ROLLBACK,
-    MARIA_TEST_IN_PAST, /* sets another time, as an application may */
+    MARIA_TEST_IN_PAST, /* changes the session's clock, as an application may */
     MARIA_TEST_IN_CLOCK,
     TEST_STATEMENTS
 };

@@ -57,8 +57,8 @@ static void work_receipt(const struct rm_work *w, char sql[XA_RECEIPT_SQL_SIZE])
     xa_xid_receipt(&id, branch, sql);
 }
 
-/* Uses the receipt of a prepared branch. If the connection breaks before XA COMMIT, that is what the branch
- * is. */
+/* Prepares and commits in one request. It also writes the receipt of a prepared branch, because the branch
+ * stays prepared if the connection breaks before XA COMMIT. */
 static void work_commit_prepared(struct rm_work *w)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + 3 * XA_XID_SQL_SIZE + 64];
@@ -98,7 +98,7 @@ static bool work_is_rolled_back(const struct maria_reply *reply)
     return mariadb_is_rolled_back(error) || error == MARIADB_NOTA;
 }
 
-/* If the server doesn't roll a branch back when told to, it does so when the session ends, unless the branch is
+/* If XA ROLLBACK fails, the server rolls the branch back when the session ends, unless the branch is
  * prepared. After XA PREPARE was sent, XAER_NOTA can mean that the branch is prepared and no longer belongs to
  * this session. */
 static void work_refused(struct rm_work *w, const struct maria_reply *reply)

@@ -111,8 +111,7 @@ static void work_executed(struct rm_work *w, const struct maria_reply *reply)
         work_statement_over(w);
 }
 
-/* The reason if no statement has ended the branch, and yet it is over: the server has rolled it back, and a
- * procedure has caught the error. */
+/* The message for a branch that the server has rolled back while a procedure hid the error. */
 #define WORK_VICTIM_TEXT                                                                                      \
     "the server has rolled the branch back within the statement: it was the victim of a deadlock, or waited " \
     "too long for a lock; retry the transaction"

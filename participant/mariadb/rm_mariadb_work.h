@@ -33,7 +33,7 @@ struct rm_work {
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
     char text[TEXT_LIMIT + 1];
     struct maria_result result;   /* of the last statement */
-    char failure[TEXT_LIMIT + 1]; /* `failed`: which statement, and why */
+    char failure[TEXT_LIMIT + 1]; /* the error of the statement that set `failed` */
 };
 
 /* rm_mariadb_vote.c */

@@ -9,7 +9,7 @@
 
 enum {
     FINISH_SQL_SIZE = GID_SIZE + 32,
-    SOLE_OWNER_MS = 5000, /* for so long the agent assumes that one role has prepared everything there */
+    SOLE_OWNER_MS = 5000, /* how long the agent trusts the cached `sole_owner` */
 };
 
 /* SQL: how many other roles have prepared transactions in this database. */
@@ -55,8 +55,8 @@ static void finish_format(const struct pg_finish *f, char out[FINISH_SQL_SIZE])
     snprintf(out, FINISH_SQL_SIZE, "%s PREPARED '%s'", f->commit ? "COMMIT" : "ROLLBACK", f->gid);
 }
 
-/* Takes along other branches that wait for the same. It takes only a fair share, so that each connection has
- * some. */
+/* Adds similar queued branches to this one's batch. It takes only a fair share, so that all connections stay
+ * busy. */
 static void finish_gather(struct pg_finish *f)
 {
     struct rm *rm = f->rm;
@@ -129,8 +129,8 @@ void rm_pg_command_ask_owner(struct pg_finish *f)
     rm_pg_send_batch(f->conn, batch, 2);
 }
 
-/* If there is only one owner, the agent remembers it. Reading pg_prepared_xacts takes longer the more is
- * prepared, and the server may refuse thousands of branches to the agent. */
+/* If there is only one owner, the agent remembers it. Otherwise it might read pg_prepared_xacts for each of
+ * thousands of refused branches, and that view is slow when it is long. */
 static void finish_note_sole_owner(struct rm *rm, const char *owner, bool by_superuser, const char *others)
 {
     bool sole = owner != NULL && others != NULL && strcmp(others, "1") == 0 && strcmp(owner, rm->user) != 0;

@@ -70,8 +70,8 @@ static void finish_look(struct pg_finish *f)
     char alive[256], sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *const batch[] = {alive, sql};
 
-    /* First asks whether the backend still exists, then what it has left. If it is gone and has left nothing,
-     * that is final. */
+    /* First asks whether the backend still exists, and then whether the branch is prepared. In this order, "no"
+     * to both is final. */
     snprintf(alive, sizeof alive, "SELECT pg_catalog.count(*) FROM pg_catalog.pg_stat_activity WHERE %s",
              f->backend[0] == '\0' ? "false" : f->backend);
     snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", f->gid);
@@ -146,8 +146,8 @@ static bool finish_is_done(const struct pg_finish *f, const PGresult *r)
     return rm_pg_is_tag(r, f->commit ? "COMMIT PREPARED" : "ROLLBACK PREPARED");
 }
 
-/* Branches that were not finished are sent again, each alone, to find out why. If the standby may lack a
- * commit, that branch asks the standby. */
+/* Takes the results for the rest of the batch. A branch that failed is retried alone, to find out why. A commit
+ * that the standby may lack is queued again to wait for the standby. */
 static void finish_mates(struct pg_finish *f, const struct pg_reply *reply, bool waited)
 {
     int at = f->sets ? 2 : 1;
@@ -202,7 +202,7 @@ static enum pg_xact finish_read_status(const PGresult *r)
                         PQresultStatus(r) == PGRES_TUPLES_OK ? rm_pg_text(r, 0) : NULL);
 }
 
-/* Whether the log is shorter than it was at the vote. That happens only if the server was put back to an older
+/* Whether the log is shorter than it was at the vote. That happens only if the server was restored to an older
  * state. */
 static bool finish_log_was_cut(const struct pg_finish *f, const PGresult *r)
 {
@@ -357,7 +357,7 @@ static struct pg_finish *finish_new(struct rm *rm, enum pg_finish_phase phase, c
     return f;
 }
 
-/* Reading pg_prepared_xacts takes longer the more is prepared, so the agent avoids it. It assumes that the
+/* Reading pg_prepared_xacts is slow if many branches are prepared, so the agent avoids it. It assumes that the
  * owner is that of the last branch, and the error 42501 shows if not. But a commit without a proof needs the
  * row, for its xid. */
 static void finish_submit(struct rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,

@@ -20,13 +20,13 @@
 #include "participant/postgresql/connection/rm_pg.h"
 
 enum pg_finish_phase {
-    PG_IN_OWNER,   /* asks who the owner is */
+    PG_IN_OWNER,   /* asks which role owns the branch */
     PG_IN_DO,      /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
     PG_IN_HISTORY, /* not found after a failover: asks whether the xid is still the branch's own */
     PG_IN_PROOF,   /* not found: asks what became of the xid */
-    PG_IN_LOOK,    /* only looks whether the branch is prepared */
+    PG_IN_LOOK,    /* only checks whether the branch is prepared */
     PG_IN_PROVE,   /* only asks for the outcome of a commit in one phase */
-    PG_IN_STANDBY, /* the server has done it; waits until the standby has it, too */
+    PG_IN_STANDBY, /* waits until the standby has the result, too */
 };
 
 struct pg_finish {
@@ -36,7 +36,7 @@ struct pg_finish {
     enum pg_finish_phase phase;
     bool commit, looked_up, by_application;
     bool sets, resets; /* SET ROLE was sent before the command, RESET ROLE after it */
-    bool alone;        /* must not be sent together with others, because one of them failed */
+    bool alone;        /* its batch failed, so it is retried alone */
     unsigned n_mates;  /* branches that are sent together with this one; owned */
     struct pg_finish *mates[PG_BATCH - 1];
     rm_answer_cb done;
@@ -55,11 +55,11 @@ struct pg_finish {
 void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *text);
 /* If the branch has no proof yet, makes one from its PG_PREPARED_ROW. */
 void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r);
-/* Sends the command for this branch, and for others that wait for the same. */
+/* Sends COMMIT PREPARED or ROLLBACK PREPARED for this branch, in one batch with other queued branches. */
 void rm_pg_command_send(struct pg_finish *f);
 /* Asks who has prepared the branch. */
 void rm_pg_command_ask_owner(struct pg_finish *f);
-/* Takes the reply to that, and sends the command. */
+/* Takes the reply to rm_pg_command_ask_owner(), and sends the command as that owner. */
 void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply);
 /* The server refuses because of a missing right. Tries again as the branch's owner, and then reports what would
  * help; but never advises to make the agent a superuser. */

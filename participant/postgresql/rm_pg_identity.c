@@ -1,5 +1,5 @@
-/* rm_pg_identity: says which database a resource is, for applications that enlist their own connections, how
- * far its transactions have come, and how many it can still prepare; see rm_pg.h. */
+/* rm_pg_identity: reports a database's identity, its current xid, and its use of max_prepared_transactions; see
+ * rm_pg.h. */
 #include <stdio.h>
 
 #include "libtx/shared/databases/identity.h"

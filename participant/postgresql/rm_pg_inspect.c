@@ -24,7 +24,7 @@ struct pg_inspect {
     char name[GID_SIZE]; /* gid, or the group's prefix */
 };
 
-/* Follows "WITH given(name)". */
+/* inspect_start() puts "WITH given(name) AS (…)," in front of this query. */
 static const char branch_query[] =
     " p AS (SELECT * FROM pg_prepared_xacts WHERE gid = (SELECT name FROM given) AND database = "
     "current_database()),"
@@ -58,7 +58,7 @@ enum fact {
     FACT_READ_STATS,
     FACT_MAY_END,
     FACT_FOREIGN_OWNERS,
-    FACT_SUPERUSERS, /* likewise, but the agent should not become one of them */
+    FACT_SUPERUSERS, /* like FACT_FOREIGN_OWNERS, but these may be superusers */
     FACT_OLD,
     FACT_ORPHANS,
     FACT_DATABASE,
@@ -68,7 +68,7 @@ enum fact {
     FACT_MAY_CREATE_POINTS,
 };
 
-/* Follows "WITH given(name)". */
+/* inspect_start() puts "WITH given(name) AS (…)," in front of this query. */
 static const char resource_query[] =
     " mine AS (SELECT * FROM pg_prepared_xacts JOIN given ON starts_with(gid, name)"
     "   WHERE database = current_database())"

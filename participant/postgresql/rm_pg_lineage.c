@@ -4,10 +4,11 @@
  *   same system identifier, same timeline   yes
  *   other system identifier                 no: it is another database
  *   other timeline                          The history of the present timeline shows where it left that of
- *                                           the vote (the fork). If the vote's place in the log is before the
- *                                           fork: yes, see pg_proof.h. If it is behind, or there is no fork: no
+ *                                           the vote (the fork). If the vote's LSN is before the
+ *                                           fork: yes, see pg_proof.h. If it is after it, or there is no fork:
+ * no
  *
- * Votes from old versions name no server. They are taken for votes of this server.
+ * Votes from old versions name no server. The agent assumes that they come from this one.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -36,8 +37,9 @@ const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, 
     return NULL;
 }
 
-/* The file needs rights that an agent's role should not have. So sql/setup-postgresql.sql creates a function
- * that reads only this file. Without the rights and without the function, the server refuses. */
+/* Reading the history file needs rights that an agent's role should not have. So sql/setup-postgresql.sql
+ * creates a function that reads only this file. Without the rights and without the function, the server
+ * refuses. */
 void rm_pg_lineage_question(const struct pg_conn *c, char sql[96])
 {
     if (c->rm->reads_history && !c->rm->superuser)

@@ -4,8 +4,8 @@
  * If the branch is prepared, there is nothing more to do. If it isn't, and the application's session is in no
  * transaction, the session has left the branch, and the agent leaves it alone. Otherwise the session may still
  * prepare the branch, so the agent ends it, and waits until it is gone: it may be inside PREPARE TRANSACTION,
- * which from some point on can't be stopped and will succeed. What is not prepared when the session is gone
- * never will be.
+ * which from some point on can't be stopped and will succeed. Once the session is gone, an unprepared branch
+ * can never be prepared.
  *
  *     look ─▶ prepared: RM_DONE
  *      ▲ └──▶ session gone: RM_NOT_FOUND
@@ -13,10 +13,10 @@
  *      │ └──▶ end the session ──▶ pause ─┐     a few rounds, then RM_UNKNOWN: the coordinator asks again
  *      └─────────────────────────────────┘
  *
- * It was a client that named the session. So the agent ends only sessions of clients in this database, and none
- * of its own role, which includes its own connections. A client might also guess at the start of somebody
- * else's session, since everybody can see the pids. So if many sessions turn out not to be those that were
- * named, the agent settles nothing for a while.
+ * The session's name comes from a client, and may be false. So the agent ends only sessions of clients in this
+ * database, and none of its own role, which includes its own connections. A client might also guess at the
+ * start of somebody else's session, since everybody can see the pids. So if many sessions turn out not to be
+ * those that were named, the agent settles nothing for a while.
  *
  * To see and end another role's session, the agent needs the rights of pg_read_all_stats and pg_signal_backend,
  * or those of that role. If its own role lacks them, it takes on the other role, if it may (PostgreSQL 15
@@ -33,9 +33,8 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/postgresql/connection/rm_pg.h"
 
-/* The pause in each round, after the session was told to end. The server makes it. A busy session is gone after
- * the first one. They are short, so that a session that doesn't end can't occupy the agent's connection for
- * long. */
+/* How long each round waits after signalling the session. A busy session is usually gone after the first pause.
+ * The pauses are short, so that a stuck session cannot occupy the agent's connection for long. */
 static const char *const settle_pauses[] = {
     NULL,
     "SELECT pg_catalog.pg_sleep(0.005)",
@@ -45,7 +44,7 @@ static const char *const settle_pauses[] = {
 
 enum { SETTLE_ROUNDS = sizeof settle_pauses / sizeof *settle_pauses };
 
-/* If a pid was given out again, an honest client names a wrong session, too. But that is rare. */
+/* Even an honest client names a wrong session if its pid was reused, but that is rare. */
 enum { WRONG_NAMES_A_MINUTE = 20, MINUTE_MS = 60000 };
 
 enum settle_column {
@@ -77,8 +76,8 @@ struct pg_settle {
     bool named;           /* `backend` is valid */
     struct pg_backend backend;
     unsigned round;
-    bool prepared;           /* the branch is prepared; the agent now asks for the standby */
-    unsigned facts;          /* their place in the reply; the prepared branch comes next */
+    bool prepared;           /* the branch is prepared, and the agent waits for the standby */
+    unsigned facts;          /* index of the session's row in the reply; the branch's row follows */
     char role[PG_USER_SIZE]; /* the session's role, which the agent takes on; "": its own */
     rm_answer_cb done;
     void *arg;
@@ -147,8 +146,8 @@ static void settle_format_role(const struct pg_settle *s, char *out, size_t size
     PQfreemem(quoted);
 }
 
-/* Asks whose session has this pid now. No row: nobody's. If SETTLE_ITS is null, the agent may not see whether
- * it is the session that was named. */
+/* Writes the query for the session that has this pid now, if any. SETTLE_ITS is null if the agent may not see
+ * that session's start time. */
 static void settle_format_facts(const struct pg_settle *s, char *out, size_t size)
 {
     snprintf(out, size,
@@ -170,8 +169,8 @@ static void settle_format_end(const struct pg_settle *s, char *out, size_t size)
              s->backend.pid, s->backend.start, s->gid);
 }
 
-/* First asks what the session does, then what it has left. Each statement is a transaction of its own, and so
- * sees the newest state. The session is ended only after the agent has seen it at work. */
+/* First asks for the session's state, and then whether the branch is prepared. Each statement is a transaction
+ * of its own, and so sees the newest state. The session is ended only after the agent has seen it at work. */
 static void settle_send(struct pg_settle *s)
 {
     char set[2 * PG_USER_SIZE + 16], facts[1536], end[1536], prepared[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
@@ -237,7 +236,7 @@ static void settle_denied(struct pg_settle *s, const PGresult *facts)
     }
 }
 
-/* The session is still at work. Tells it to end, or gives up after the last round. */
+/* The session is still in a transaction. Signals it to end, or gives up after the last round. */
 static void settle_again(struct pg_settle *s)
 {
     if (++s->round < SETTLE_ROUNDS) {
@@ -273,7 +272,7 @@ static bool settle_is(const PGresult *facts, enum settle_column column, const ch
     return value != NULL && strcmp(value, what) == 0;
 }
 
-/* Nobody has the pid now, or another session has it. */
+/* The named session has ended: its pid is unused, or belongs to another session. */
 static void settle_gone(struct pg_settle *s, const PGresult *facts)
 {
     if (PQntuples(facts) > 0)
@@ -281,7 +280,8 @@ static void settle_gone(struct pg_settle *s, const PGresult *facts)
     settle_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has ended");
 }
 
-/* `end`: the result of ending the session; NULL: not tried yet. */
+/* Decides the next step for an unprepared branch. `end` is the result of pg_terminate_backend(), or NULL in the
+ * first round. */
 static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, const PGresult *end)
 {
     if (PQresultStatus(facts) != PGRES_TUPLES_OK)

@@ -46,7 +46,7 @@ static const char *statement_skip(const char *s)
     }
 }
 
-/* Reads the next word of the statement, in upper case, and moves *p behind it. */
+/* Reads the next word in upper case, and advances *p past it. */
 static void statement_word(const char **p, char *word, size_t size)
 {
     const char *s = statement_skip(*p);

@@ -46,7 +46,7 @@ static const struct rm_remedy pg_connect_remedies[] = {
      "switch TLS on in the server (ssl, ssl_cert_file, ssl_key_file), because the settings "
      "require it (sslmode)"},
     {"no encryption", tls_alone},
-    {"SSL off", tls_alone}, /* the words of PostgreSQL 13 */
+    {"SSL off", tls_alone}, /* the wording of PostgreSQL 13 */
     {"root certificate file", "put the certificate of the server's CA where sslrootcert says "
                               "(~/.postgresql/root.crt), readable for the agent's user"},
     {"certificate file", "let the agent's user read it (sslcert; ~/.postgresql/postgresql.crt)"},
@@ -88,16 +88,16 @@ enum test_fact {
     TEST_USER,
     TEST_SUPERUSER,
     TEST_MEMBER,     /* the agent is a member of some role that may be an application's */
-    TEST_OWNERS,     /* owners of the group's prepared branches that the agent can't finish, */
-    TEST_SUPERUSERS, /* and those of them that may be superusers */
+    TEST_OWNERS,     /* ordinary roles whose prepared branches the agent cannot finish */
+    TEST_SUPERUSERS, /* the same for roles that may be superusers */
     TEST_SLOTS,
     TEST_TAKEN,
-    TEST_HISTORY, /* the function for it may be executed */
+    TEST_HISTORY, /* the agent may call assent.timeline_history() */
     TEST_STANDBY,
     TEST_DATABASE,
     TEST_MAY_END,
     TEST_PID,
-    TEST_NO_HISTORY, /* this server can't have that function */
+    TEST_NO_HISTORY, /* the setup script could not create that function */
 };
 
 static PGresult *test_facts(struct pg_test *t)
@@ -153,8 +153,8 @@ static void check_role(struct pg_test *t, const PGresult *r)
     }
 }
 
-/* Only staged transactions need this. But the operator can't know for each application whether it stages
- * any. */
+/* Checks that the agent may end sessions. Only staged transactions need that, but any application may use them.
+ */
 static void check_ends(struct pg_test *t, const PGresult *r)
 {
     char remedy[TEST_TEXT];
@@ -190,7 +190,7 @@ static void check_slots(struct pg_test *t, const PGresult *r)
             : "raise it and restart the server; look in pg_prepared_xacts for abandoned transactions");
 }
 
-/* The first timeline has no history, so it has no file either. */
+/* A missing history file (58P01) is fine, because the first timeline has none. */
 static void try_history(struct pg_test *t, const char *remedy)
 {
     PGresult *r = rm_pg_blocking_exec(&t->conn, "SELECT assent.timeline_history()");

@@ -55,9 +55,9 @@ static void work_done(struct rm_work *w, const char *proof)
 
 /* prepare */
 
-/* Why PREPARE TRANSACTION failed, if the server's own message doesn't say enough; else NULL. The server refuses
- * things that PostgreSQL can't prepare (0A000) only beside work that has to be prepared, because otherwise the
- * agent doesn't prepare the branch. */
+/* Explains a failed PREPARE TRANSACTION, or returns NULL if the server's message is enough. Error 0A000
+ * (feature cannot be prepared) does not arise in a transaction with a single branch, so the text recommends
+ * one. */
 static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
 {
     char error[TEXT_LIMIT + 1];
@@ -144,8 +144,8 @@ static void work_read_committed(struct rm_work *w, const PGresult *r)
 
 /* one phase, and abandoning */
 
-/* If the work holds something but has no xid, it gets one here, so that the outcome of its COMMIT can be looked
- * up. */
+/* If the work has locks or foreign writes but no xid, it gets one here, so that the outcome of its COMMIT can
+ * be looked up. */
 void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
 {
     char sql[1536];

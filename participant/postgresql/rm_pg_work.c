@@ -80,12 +80,12 @@ static bool work_ended(const struct rm_work *w, const PGresult *r, bool open)
 
 static void work_end_of_its_own(struct rm_work *w)
 {
-    w->conn->base.broken = true; /* so the server rolls back what the statement has begun instead */
+    w->conn->base.broken = true; /* closing it rolls back any transaction that the statement began */
     rm_pg_work_over(w);
     rm_caller_end_statement(&w->caller, TX_EHEURISTIC, RM_ENDED_TEXT);
 }
 
-/* Whether a statement that writes has found something to write. */
+/* Whether the statement has changed at least one row. */
 static bool work_changed(const PGresult *r)
 {
     return strtoull(PQcmdTuples((PGresult *)(uintptr_t)r), NULL, 10) > 0;

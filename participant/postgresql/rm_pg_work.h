@@ -28,19 +28,19 @@ struct rm_work {
     struct pg_conn *conn; /* NULL: it has none */
     enum rm_work_phase phase;
     bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
-    bool prepared; /* that has succeeded, and prepare() has not been called yet */
+    bool prepared; /* that PREPARE succeeded, and prepare() has not been called yet */
     bool undoes;   /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
     bool clean;    /* the session was cleaned */
     bool writes;   /* the present statement writes, judging by its text */
     bool wrote;    /* an earlier statement has written */
-    enum pg_statement statement; /* the present one */
+    enum pg_statement statement; /* the kind of the present statement */
     struct rm_caller caller;
     char gid[GID_SIZE], text[TEXT_LIMIT + 1];
     /* Outlives the connection, so that look() can ask whether the backend still exists. */
     char backend[PG_CONDITION_SIZE];
 };
 
-/* The places of the results when rm_pg_send_work() prepares the branch, counted from the last one. */
+/* The positions of the results of a request that prepares the branch, counted from the end. */
 enum { VOTE_DISCARD, VOTE_PREPARE, VOTE_PROOF, VOTE_RESULTS };
 
 static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, int from_last)

@@ -20,10 +20,10 @@
 /* A branch that was prepared more recently than this is young: its application will usually finish it. */
 enum { RM_YOUNG_MS = 1000 };
 
-/* One open resource. */
+/* One open resource. This type and the next are opaque handles: each kind casts them to structs of its own. */
 struct rm;
-/* The work of one branch on a connection of the resource, from its first statement until it is prepared,
- * committed or rolled back. */
+/* A "work" is a branch that is not prepared yet, together with its connection. It lasts from the first
+ * statement until the branch is prepared, committed or rolled back. */
 struct rm_work;
 
 enum rm_outcome {
@@ -40,7 +40,7 @@ enum rm_outcome {
 
 struct rm_answer {
     enum rm_outcome outcome;
-    const char *text;  /* for people; may be NULL */
+    const char *text;  /* a human-readable reason; may be NULL */
     const char *proof; /* may be NULL */
 };
 typedef void (*rm_answer_cb)(void *arg, const struct rm_answer *a);
@@ -59,8 +59,8 @@ struct rm_statement {
     "coordinator's to commit or roll back"
 /* The result of a statement: its rows, or an error in their `code` and `text`. TX_ESTATEMENT, TX_EBUSY (no
  * connection is free), TX_EUNREACHABLE, TX_ETOOBIG, TX_EREFUSED, TX_EROLLBACK, TX_EHEURISTIC (the statement
- * itself ended the transaction). If `lost` is true, the work is over and the branch is rolled back; after
- * TX_EHEURISTIC it is whatever the statement made of it. */
+ * itself ended the transaction). If `lost` is true, the work is over and the branch is rolled back; only after
+ * TX_EHEURISTIC can it be committed. */
 typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 
 /* One branch that the resource lists as prepared. */
@@ -79,9 +79,9 @@ struct rm_list {
 };
 typedef void (*rm_list_cb)(void *arg, const struct rm_list *list);
 
-/* JSON; or NULL, with the reason in `error`. */
+/* Receives JSON. After a failure `json` is NULL, and `error` says why. */
 typedef void (*rm_json_cb)(void *arg, const char *json, const char *error);
-/* A text; or NULL, with the reason in `error`. */
+/* Receives a text. After a failure `text` is NULL, and `error` says why. */
 typedef void (*rm_text_cb)(void *arg, const char *text, const char *error);
 
 /* A prepared branch that must be committed or rolled back. */
@@ -105,8 +105,7 @@ struct rm_look {
 struct rm_options {
     uv_loop_t *loop;
     const char *name; /* of the resource */
-    /* What the operator wrote after the kind; borrowed for the call of open(). NULL if the kind takes
-     * `context` instead. */
+    /* The connection settings, borrowed for the call of open(). NULL if the kind takes `context` instead. */
     const char *settings;
     void *context;
     unsigned connections; /* upper limit; a few of them are reserved for finishing branches */
@@ -131,8 +130,8 @@ struct rm_ops {
 
     /* Whether a branch of this name may begin. TX_EREFUSED: the resource has it prepared already, so the
      * request is a duplicate; TX_EUNREACHABLE: not known yet. NULL: every branch may begin. Databases need no
-     * such check, since they roll back a duplicate together with its connection. But where work has nothing
-     * except its name, rolling back the duplicate would roll back the branch. */
+     * such check, since they roll back a duplicate together with its connection. But a service knows its work
+     * only by name, so rolling back the duplicate would also roll back the original. */
     int (*admit)(struct rm *rm, const char *gid, struct tx_error *e);
     /* Creates the work of the branch that will be prepared as `gid` (borrowed for the call). NULL: out of
      * memory. The work has no connection yet; the first exec() waits for one. If the connection breaks while
@@ -161,8 +160,8 @@ struct rm_ops {
      *   its last statement has prepared it.
      *   RM_HEURISTIC_COMMIT: the work was a duplicate, and the branch itself is committed. */
     void (*abandon)(struct rm_work *work, rm_answer_cb done, void *arg);
-    /* Frees a work that is over: prepared, read-only, refused, committed, lost or abandoned; or unknown, if
-     * nobody will ask about it any more. */
+    /* Frees a work that is prepared, committed, rolled back or lost. If its outcome is unknown, free it only
+     * when look() no longer needs it. */
     void (*end)(struct rm_work *work);
 
     /* Finds out whether a branch is prepared: RM_DONE with proof, RM_NOT_FOUND, RM_UNKNOWN. If the branch must
@@ -215,7 +214,7 @@ struct rm_ops {
     void (*point)(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg);
 };
 
-/* NULL: there is no such kind. */
+/* Returns the resource manager of this kind, or NULL if there is none. */
 const struct rm_ops *rm_find(const char *kind);
 /* The names of all kinds, separated by commas, for messages. */
 const char *rm_kinds(void);

@@ -15,7 +15,7 @@ void rm_caller_release(struct rm_caller *c)
     buf_release(&c->cells);
 }
 
-/* One block has the pointers first, then the strings. */
+/* The copy is a single allocation: the array of values first, then all strings. */
 int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, struct tx_error *e)
 {
     size_t size = (size_t)s->n_values * sizeof(char *) + strlen(s->text) + 1;
@@ -68,7 +68,7 @@ void rm_caller_count_row(struct rm_caller *c)
         rm_caller_refuse_rows(c, "the rows are more than a message may carry; ask for fewer at a time");
 }
 
-/* The callback may free `c`, or begin the next statement. So a large buffer is taken out before it. */
+/* The callback may free `c` or begin the next statement, so a large buffer is detached before the call. */
 static void caller_answer_statement(struct rm_caller *c, const struct wire_rows *rows, bool lost)
 {
     rm_rows_cb done = c->rows_done;
@@ -102,7 +102,7 @@ void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, boo
     caller_answer_statement(c, &(struct wire_rows){.code = code, .text = text}, lost);
 }
 
-/* A connection that broke (TX_EUNKNOWN) has taken its open transaction along. */
+/* If the connection broke (TX_EUNKNOWN), the server rolls the open transaction back. */
 void rm_caller_end_statement(struct rm_caller *c, int code, const char *text)
 {
     bool abandoned = c->abandoned;

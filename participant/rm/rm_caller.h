@@ -1,5 +1,5 @@
-/* rm_caller: the calls of rm.h that a branch's work has yet to answer, and the rows and proof for the answers.
- * It is the same for every database.
+/* rm_caller: stores the agent's callbacks while a branch's work runs, and collects the rows and the proof for
+ * them. It is the same for every database.
  *
  * Each call is answered once. An answer that says that the work is over may free the work, and this struct with
  * it.
@@ -27,13 +27,13 @@ enum rm_work_phase {
     RM_WORK_OVER,             /* the work has given up its connection */
 };
 
-/* Zeros are its initial state. */
+/* A zeroed struct is ready for use. */
 struct rm_caller {
     void (*lost)(void *arg, const char *why);
     rm_rows_cb rows_done;
-    rm_answer_cb done, proved_done; /* two, because abandon() can come during prove() */
+    rm_answer_cb done, proved_done; /* separate, because abandon() can interrupt prove() */
     void *lost_arg, *rows_arg, *arg, *proved_arg;
-    bool abandoned; /* during a statement or prove(): the rollback comes next */
+    bool abandoned; /* abandon() was called; the rollback follows the request under way */
     bool proved;    /* `proof` is valid for a commit in one phase */
     char proof[PROOF_LIMIT + 1];
     struct rm_statement statement; /* see rm_caller_keep_statement() */
@@ -41,7 +41,7 @@ struct rm_caller {
     struct buf cells; /* the names of the columns, then the values of each row */
     uint32_t n_rows;
     uint16_t n_columns;
-    const char *refused; /* why the other rows are read and dropped; NULL: they are needed */
+    const char *refused; /* if set, further rows are dropped for this reason */
 };
 
 void rm_caller_release(struct rm_caller *c);
@@ -53,13 +53,13 @@ void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int
 
 /* Copies the statement to c->statement, where it stays until it is answered. TX_ENOMEM. */
 int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, struct tx_error *e);
-/* Frees that copy earlier. */
+/* Frees c->statement before the answer, if the driver no longer needs it. */
 void rm_caller_free_statement(struct rm_caller *c);
-/* A statement begins. */
+/* Clears the previous rows, and stores the callback of the next statement. */
 void rm_caller_expect_rows(struct rm_caller *c, rm_rows_cb done, void *arg);
 /* The driver has added a row to `cells`. Refuses the rows if they no longer fit into a message. */
 void rm_caller_count_row(struct rm_caller *c);
-/* Frees the rows so far. `why` must be a constant. */
+/* Drops the rows collected so far, and all further ones. `why` must be a constant. */
 void rm_caller_refuse_rows(struct rm_caller *c, const char *why);
 /* Answer with the rows, or with an error. */
 void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, bool lost);
@@ -69,7 +69,7 @@ void rm_caller_end_statement(struct rm_caller *c, int code, const char *text);
 
 /* prove() */
 
-/* NULL: the work has written nothing. */
+/* Returns the proof, or NULL if the work has written nothing. */
 const char *rm_caller_proof(const struct rm_caller *c);
 void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const char *text);
 

@@ -26,7 +26,7 @@ static void pool_kick(struct rm_pool *p)
 
 /* up and down */
 
-/* `error` NULL: the resource is up. */
+/* Reports the resource as down, or as up if `error` is NULL. */
 static void pool_report(struct rm_pool *p, const char *error)
 {
     p->reported = true;
@@ -34,7 +34,8 @@ static void pool_report(struct rm_pool *p, const char *error)
     p->options.status(p->options.arg, p->up, error);
 }
 
-/* A connection could not be opened. If others work, the server may only be out of slots. */
+/* Backs off after a failed connect. The resource stays up while other connections work, because the server may
+ * only have reached its connection limit. */
 static void pool_failed(struct rm_pool *p, const char *why)
 {
     bool is_known = p->reported && !p->up && strcmp(p->error, why) == 0;
@@ -216,7 +217,8 @@ static void pool_start_jobs(struct rm_pool *p)
 
 /* all connections */
 
-/* At least one, if there is none yet. Only one at a time tries a server that could not be reached. */
+/* Returns how many connections to open. An empty pool wants at least one, and an unreachable server gets one
+ * attempt at a time. */
 static unsigned pool_wanted(struct rm_pool *p)
 {
     unsigned most = pool_holdable(p);

@@ -1,5 +1,5 @@
 /* rm_pool: the connections to one database, for any driver. The pool decides when to open and close them, and
- * which job gets which. The driver speaks on them.
+ * which job gets which. The driver sends the requests and reads the results.
  *
  *   opening ─▶ idle ⇄ working ─▶ cleaning ─▶ idle
  *                        ⇅
@@ -14,7 +14,6 @@
 #include "participant/rm/rm.h"
 #include "participant/rm/rm_queue.h"
 
-/* All limits. */
 enum {
     RM_RESERVED = 2, /* connections for finishing branches; the work of a branch can't hold them */
     RM_CONNECTIONS_MIN = 4,
@@ -22,7 +21,7 @@ enum {
     RM_BACKOFF_MS = 250,
     RM_BACKOFF_MAX_MS = 5000,
     RM_TICK_MS = 250,
-    /* A connection is closed if one of these takes longer: */
+    /* The pool closes a connection after these timeouts. */
     RM_CONNECT_TIMEOUT_MS = 10000, /* opening or cleaning it */
     RM_FINISH_TIMEOUT_MS = 60000,  /* any job except a branch's work */
     RM_ABANDON_TIMEOUT_MS = 5000,  /* the rollback of a work */
@@ -32,27 +31,27 @@ enum {
 enum rm_conn_state {
     RM_CONN_OPENING,
     RM_CONN_IDLE,
-    RM_CONN_WORKING, /* for a job */
+    RM_CONN_WORKING, /* a job is using it */
     RM_CONN_CLEANING,
     RM_CONN_PARKED, /* its session has a prepared branch, which no other session can finish */
 };
 
-/* A driver's own connection begins with this. */
+/* The first member of each driver's connection struct. */
 struct rm_conn {
     struct rm_conn *prev, *next;
     struct rm_pool *pool;
     enum rm_conn_state state;
-    uint64_t since_ms;  /* when it entered this state */
-    struct rm_job *job; /* NULL unless it is working */
-    bool broken;        /* the pool closes it at its next turn */
-    uv_poll_t *poll;    /* in memory of its own, because it outlives the connection until it is closed */
-    int fd, events;     /* what `poll` watches */
-    struct rm_name_query *query; /* the look-up that it waits for, or NULL */
+    uint64_t since_ms;           /* when it entered this state */
+    struct rm_job *job;          /* NULL unless it is working */
+    bool broken;                 /* the pool closes it in the next loop iteration */
+    uv_poll_t *poll;             /* allocated separately, because libuv closes it asynchronously */
+    int fd, events;              /* what `poll` watches */
+    struct rm_name_query *query; /* the DNS look-up that it waits for, or NULL */
 };
 
 /* What the pool needs from a driver. */
 struct rm_pool_ops {
-    size_t conn_size;      /* of the driver's own connection; the pool allocates and frees it */
+    size_t conn_size;      /* size of the driver's connection struct, which the pool allocates */
     unsigned wait_ms;      /* a work that has waited so long for a connection gets TX_EBUSY; 0: no limit */
     const char *busy_text; /* the reason that comes with TX_EBUSY */
     /* Begins to connect. Later the driver calls rm_conn_ready() or rm_conn_lost(). */
@@ -62,9 +61,9 @@ struct rm_pool_ops {
     /* Whether this idle connection can go to the job as it is, or stay idle (`job` NULL). If not, the driver
      * has begun to clean it. NULL: always. */
     bool (*suits)(struct rm_conn *c, const struct rm_job *job);
-    /* c->job has got its connection. */
+    /* Starts c->job, which has just been given this connection. */
     void (*start)(struct rm_conn *c);
-    /* How many more connections are worth their cost. `works`: so many waiting works could have one. */
+    /* Returns how many more connections to open. `works` is the number of waiting works that may have one. */
     unsigned (*wanted)(struct rm_pool *p, unsigned works);
     /* Called every RM_TICK_MS. */
     void (*tick)(struct rm_pool *p);
@@ -72,7 +71,7 @@ struct rm_pool_ops {
     void (*destroy)(struct rm_pool *p);
 };
 
-/* A driver's struct rm begins with this. */
+/* The first member of each driver's resource struct. */
 struct rm_pool {
     const struct rm_pool_ops *ops;
     struct rm_options options;
@@ -95,7 +94,8 @@ struct rm_pool {
 
 /* the pool: rm_pool.c */
 
-/* TX_EINVAL: too few or too many connections; then there is nothing to close. */
+/* Starts connecting. Returns TX_EINVAL if options->connections is out of range; the pool then needs no closing.
+ */
 int rm_pool_open(struct rm_pool *p, const struct rm_pool_ops *ops, const struct rm_options *options,
                  struct tx_error *e);
 /* Closes all connections and drops all jobs. Later it calls destroy(), and then `closed`. */
@@ -104,20 +104,20 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg);
 uint64_t rm_pool_now(const struct rm_pool *p);
 /* Queues the job. It starts, or is dropped, at a later turn of the loop. */
 void rm_pool_submit(struct rm_pool *p, struct rm_job *job);
-/* A work that has not started no longer wants a connection. At the next turn it is dropped. */
+/* Takes a waiting work out of the queue. Its dropped() is called in the next loop iteration. */
 void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job);
 
 /* The connection is open, and jobs may use it. */
 void rm_conn_ready(struct rm_conn *c);
 /* Starts the job now, on an idle or parked connection. */
 void rm_conn_start(struct rm_conn *c, struct rm_job *job);
-/* The connection becomes idle, cleaning or parked. If it had a job, that no longer has it. */
+/* Makes the connection idle, cleaning or parked, and takes it away from its job. */
 void rm_conn_enter(struct rm_conn *c, enum rm_conn_state state);
 /* Closes and frees the connection, and drops its job with this code. */
 void rm_conn_close(struct rm_conn *c, int code, const char *why);
-/* The same, with TX_EUNKNOWN. */
+/* Calls rm_conn_close() with TX_EUNKNOWN. */
 void rm_conn_lost(struct rm_conn *c, const char *why);
-/* The same, but at the next turn. */
+/* Like rm_conn_lost(), but deferred to the next loop iteration. */
 void rm_conn_break(struct rm_conn *c);
 
 /* Whether the connection may go on reading rows while the agent uses `used_bytes`. Beyond MEMORY_SHARED, only
@@ -131,7 +131,7 @@ bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 /* a connection's socket: rm_socket.c */
 
 /* Watches the socket that the client library uses now; after each step of connecting it can be another one. The
- * handle's `data` is the connection. False: not possible. */
+ * handle's `data` is the connection. Returns false on failure. */
 bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
 /* Must be called before each step of connecting. The library may close the socket and open another one with the
  * same number, and the loop would not notice that. */

@@ -7,14 +7,14 @@
 
 enum { RM_WAITING_LIMIT = 4096 }; /* works that wait for a connection */
 
-/* Anything that needs a connection for itself for a while. A driver's own job begins with this. */
+/* A task that needs exclusive use of a connection. It is the first member of each driver's job struct. */
 struct rm_job {
     struct rm_job *prev, *next;
-    const char *gid;    /* of a branch's work; otherwise NULL */
-    bool holds;         /* a branch's work: it keeps its connection for long, so it can't have a reserved one */
-    bool first;         /* short, and somebody waits for it: goes before the jobs that wait already */
-    int code;           /* why it is rejected; 0: it is not */
-    uint64_t queued_ms; /* in loop time */
+    const char *gid;      /* of a branch's work; otherwise NULL */
+    bool holds;           /* keeps its connection for long, so it must not take a reserved one */
+    bool first;           /* urgent and short, so it goes ahead of the other waiting jobs */
+    int code;             /* why it is rejected; 0: it is not */
+    uint64_t queued_ms;   /* in loop time */
     uint64_t deadline_ms; /* in loop time; its connection is closed then; 0: never */
     /* The job has lost its connection, or gets none.
      *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
@@ -32,13 +32,13 @@ struct rm_queue {
     bool works_turn; /* the next connection goes to `waiting` */
 };
 
-/* Rejects a work with TX_EBUSY if too many wait. */
+/* Queues the job. If too many works wait already, another one is rejected with TX_EBUSY. */
 void rm_queue_add(struct rm_queue *q, struct rm_job *job);
-/* The job whose turn it is; it stays in the queue. `may_hold`: a work can have a connection. NULL: none. */
+/* Returns the next job without removing it, or NULL. Works are skipped unless `may_hold` is set. */
 struct rm_job *rm_queue_next(const struct rm_queue *q, bool may_hold);
-/* Takes out any job of `waiting`, or the first of `finishing`. */
+/* Removes a job, which must be in `waiting` or at the head of `finishing`. */
 void rm_queue_remove(struct rm_queue *q, struct rm_job *job);
-/* Moves such a job to `rejected`. */
+/* Like rm_queue_remove(), but also appends the job to `rejected`. */
 void rm_queue_reject(struct rm_queue *q, struct rm_job *job, int code);
 void rm_queue_reject_all(struct rm_queue *q, int code);
 /* Takes out the first rejected job. NULL: there is none. */

@@ -39,7 +39,7 @@ static void resolve_answer(const struct rm_name_query *q, const struct addrinfo 
                         NI_NUMERICHOST) == 0)
             a.n++;
     }
-    /* An answer may close connections, so each search starts anew. */
+    /* A callback may close connections, so each search starts at the head of the list. */
     for (struct rm_conn *c; (c = resolve_first_waiter(q)) != NULL;) {
         c->query = NULL;
         if (a.n == 0)

@@ -11,7 +11,7 @@
 
 #include "participant/rm/rm_report.h"
 
-/* Limits, as SQL. */
+/* These limits are strings, so that they can be pasted into SQL. */
 #define RM_WAITS_LIMIT "512"  /* waiting sessions */
 #define RM_HOLDERS_LIMIT "64" /* holders for each of them */
 #define RM_QUERY_LIMIT "200"  /* characters of a statement */

@@ -23,11 +23,11 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql);
 /* Sends a small transaction that waits for the synchronous standby, if there is one. When it is over, the
  * standby also has everything that the server had committed before. */
 void pg_query_start_confirming(struct pg_query *q, PGconn *conn);
-/* Returns whether the answer confirms this. */
+/* Returns whether the transaction of pg_query_start_confirming() has reached the standby. */
 bool pg_query_has_confirmed(const struct pg_query *q);
 /* Returns true when the query is over: then q->reply is complete and the connection is free. */
 bool pg_query_step(struct pg_query *q);
-/* Says what pg_query_step() waits for. */
+/* Returns the socket and events to poll before the next pg_query_step(). */
 void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
 /* Breaks the connection, because its answer could come at any later time and be taken for another one's.
  * Afterwards the state is the same as when pg_query_step() has returned true. */

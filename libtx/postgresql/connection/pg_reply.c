@@ -12,7 +12,7 @@ void pg_first_line(char *out, size_t size, const char *text)
     out[strcspn(out, "\n")] = '\0';
 }
 
-/* Returns the tag that means "done"; NULL if a row means that. */
+/* Returns the command tag that means success, or NULL if the operation returns a row instead. */
 static const char *pg_tag(enum branch_op op)
 {
     switch (op) {
@@ -51,8 +51,7 @@ enum branch_answer pg_judge(enum branch_op op, const struct pg_response *r)
         return ANSWER_LOST;
     if (finishing && pg_is(r, "55000"))
         return ANSWER_BUSY;
-    /* Includes 42704 (not found): the branch had voted yes, and the text does not show what has become of it.
-     */
+    /* This includes 42704 (not found), which does not show whether the branch was committed or rolled back. */
     return ANSWER_NO;
 }
 
@@ -91,7 +90,7 @@ const char *pg_remedy(enum branch_op op, const char *sqlstate)
     return NULL;
 }
 
-/* The server's text contains this name in every language. */
+/* Recognises postgres_fdw by its name, which appears in the server's message in every language. */
 static const char *pg_remedy_of(enum branch_op op, const struct pg_response *r)
 {
     if (op == OP_PREPARE && strstr(r->text, "postgres_fdw") != NULL)

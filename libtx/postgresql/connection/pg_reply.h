@@ -16,7 +16,7 @@ struct pg_response {
     bool unheard; /* the application receives the notices itself, so `early` is unknown */
     bool early;   /* the server stopped waiting for its synchronous standby: the operation is done, but the
                      standby may lack it */
-    bool rows;    /* a row came; these are its first columns, "" for null: */
+    bool rows;    /* a row arrived; `column` has its first values, with "" for null */
     char column[PG_COLUMNS][PG_COLUMN_SIZE];
     char tag[32];     /* of the last successful command, for example "PREPARE TRANSACTION" */
     char sqlstate[6]; /* of the first error; "" for none */

@@ -20,18 +20,17 @@
 enum { PG_SYSTEM_MS = 60000 };
 
 struct pg_system {
-    uint64_t until_ms;               /* when it must be asked for again */
+    uint64_t until_ms;               /* when this data expires */
     char system[PG_SYSTEM_SIZE];     /* "": unknown */
     char identity[PG_IDENTITY_SIZE]; /* of the database, identity.h; "": unknown */
     char backend[PG_BACKEND_SIZE];   /* pg_backend.h; "": unknown, or a pooler's */
     bool standby;                    /* the server has synchronous standbys; only valid if `system` is known */
-    uint32_t timeline; /* of the server's log; it cannot change while a backend lives that can prepare; 0: like
-                          `backend` */
+    uint32_t timeline; /* constant for the life of a backend on a primary; 0: unknown, or behind a pooler */
 };
 
 /* Drops the data if it is too old. */
 void pg_system_age(struct pg_system *s, uint64_t now_ms);
-/* The server's answer, for pg_system_learn(). `pid` there is the connection's own. */
+/* What the server reports about itself. pg_system_learn() compares `backend` with libpq's `pid`. */
 struct pg_system_answer {
     const char *system, *backend, *database_number, *database_name;
     uint32_t timeline;

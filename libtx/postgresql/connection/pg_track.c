@@ -43,7 +43,7 @@ static enum pg_fate track_next(const struct pg_track *t, const char *tag)
     return track_is(tag, "COMMIT") || track_is(tag, "PREPARE TRANSACTION") ? PG_UNKNOWN : t->fate;
 }
 
-/* "UPDATE 3", "INSERT 0 1" */
+/* Whether a tag such as "UPDATE 3" or "INSERT 0 1" reports changed rows. */
 static bool track_writes(const char *tag)
 {
     static const char *const commands[] = {"INSERT ", "UPDATE ", "DELETE ", "MERGE "};
@@ -101,7 +101,7 @@ enum pg_fate pg_track_fate(const struct pg_track *t, PGTransactionStatusType sta
 {
     if (t->fate != PG_HELD && t->fate != PG_DOUBTFUL)
         return t->fate;
-    if (status == PQTRANS_IDLE) /* otherwise libtx has missed a result */
+    if (status == PQTRANS_IDLE) /* without a ROLLBACK or an error, libtx must have missed a result */
         return t->fate == PG_DOUBTFUL || t->failed ? PG_ROLLED_BACK : PG_UNKNOWN;
     if (status == PQTRANS_INERROR)
         return t->fate == PG_DOUBTFUL && t->begun_again ? PG_ROLLED_BACK : PG_HELD;

@@ -18,8 +18,8 @@ enum pg_fate {
     PG_HELD,        /* the connection is in the transaction, which may have failed */
     PG_DOUBTFUL,    /* somebody sent ROLLBACK, perhaps to a savepoint: only the marker shows which */
     PG_ROLLED_BACK, /* nothing of it is left; the connection may be in another transaction */
-    PG_COMMITTED,   /* as ROLLED_BACK, but what was done until then is committed */
-    PG_UNKNOWN,     /* as ROLLED_BACK, but nobody can find out whether it is committed */
+    PG_COMMITTED,   /* somebody committed it; the connection may be in another transaction */
+    PG_UNKNOWN,     /* it has ended, but libtx cannot find out how */
 };
 
 struct pg_track {
@@ -34,7 +34,7 @@ struct pg_track {
     bool begun_again;     /* BEGIN came after the doubtful ROLLBACK */
     bool unmarked; /* the transaction may lack a marker: it got none, or lost it by RESET ALL, or by ROLLBACK to
                       a savepoint from before it was enlisted */
-    bool failed;   /* a statement failed, with this error: */
+    bool failed;   /* a statement failed; `sqlstate` and `text` have its error */
     char sqlstate[6], text[160];
 };
 

@@ -22,11 +22,11 @@
 #define MARIADB_WHEREABOUTS "@@hostname, @@port, @@socket, @@datadir"
 
 enum { PG_IDENTITY_SIZE = 128 };
-/* "<server's identifier>/<number> <name>" */
+/* Writes "<system identifier>/<database's oid> <database's name>". */
 void identity_format_pg(const char *system, const char *number, const char *name, char out[PG_IDENTITY_SIZE]);
 enum { MARIADB_WHEREABOUTS_COLUMNS = 4, MARIADB_WHEREABOUTS_LIMIT = 127, MARIADB_IDENTITY_SIZE = 128 };
-/* "<hash> <host>:<port>". Uses the first MARIADB_WHEREABOUTS_LIMIT bytes of each column; a column may be NULL.
- */
+/* Writes "<hash> <host>:<port>". It hashes the first MARIADB_WHEREABOUTS_LIMIT bytes of each column. A column
+ * may be NULL. */
 void identity_format_mariadb(const char *const columns[MARIADB_WHEREABOUTS_COLUMNS],
                              char out[MARIADB_IDENTITY_SIZE]);
 /* Returns whether both identify the same database. */

@@ -23,7 +23,7 @@
     "OPERATOR(pg_catalog.||) " PG_BACKEND_START "::pg_catalog.text"                                  \
     " FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid()))"
 
-/* "pid=<10 digits> start=<19 digits>" */
+/* The text has the form "pid=<10 digits> start=<19 digits>". */
 enum { PG_BACKEND_SIZE = 48 };
 
 struct pg_backend {

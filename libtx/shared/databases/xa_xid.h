@@ -46,8 +46,8 @@ bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *br
 #define XA_RECEIPT_INSERT                    \
     "SET STATEMENT time_zone = '+00:00' FOR" \
     " INSERT INTO assent.receipt (gid, thread, at) VALUES (%s, CONNECTION_ID(), SYSDATE(3))"
-/* Comes before the INSERT in BEGIN NOT ATOMIC. Outside of a branch the receipt would be committed by itself,
- * and would be wrong. */
+/* Guards the receipt's INSERT within BEGIN NOT ATOMIC. Outside a branch the receipt would be autocommitted, and
+ * would prove a commit that never happened. */
 #define XA_WHILE_IN_BRANCH                                                                                   \
     "IF NOT @@in_transaction THEN SIGNAL SQLSTATE '45000' SET MYSQL_ERRNO = 30003, MESSAGE_TEXT = 'ended'; " \
     "END IF; "

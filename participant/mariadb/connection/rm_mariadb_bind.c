@@ -5,7 +5,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* Enough for any number or time. Longer values are fetched again, into memory of their own. */
+/* This many bytes hold any number or timestamp. A longer value is fetched again into a separate buffer. */
 enum { BIND_ROOM = 128 };
 
 static void *bind_alloc(size_t n, size_t size)

@@ -1,9 +1,9 @@
 /* rm_mariadb_conn: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
  * rm_mariadb_impl.h.
  *
- * A prepared branch keeps its connection, which is parked. If that breaks, the branch stays prepared. While
- * parked connections occupy all those that works may hold, a new work waits. Finishing a branch never waits for
- * a work: a parked branch is finished on its own connection, and others on the reserved ones.
+ * A prepared branch keeps its connection, which is parked. If that breaks, the branch stays prepared. A new
+ * work waits while all unreserved connections are parked. Finishing a branch never waits for a work: a parked
+ * branch is finished on its own connection, and others on the reserved ones.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -19,7 +19,7 @@
 
 /* for the pool */
 
-/* Makes sure that the agent notices within half a minute if the server is gone without a word. */
+/* Makes sure that the agent notices a silently dead server within half a minute. */
 static void conn_keep_alive(const struct maria_conn *c)
 {
     static const struct {
@@ -83,8 +83,8 @@ static void conn_connect_to(struct maria_conn *c, const char *host)
     rm_mariadb_io_connect(c, host);
 }
 
-/* After each failed attempt, the next address is tried. But to verify the server's certificate the library
- * needs the name. It looks that up once more, which has just succeeded. */
+/* Each attempt uses the next address. To verify a certificate, however, the client library needs the host name.
+ * It then repeats the look-up, which has just succeeded. */
 static void conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
 {
     struct maria_conn *c = (struct maria_conn *)conn;
@@ -133,7 +133,7 @@ static void clean_replied(struct maria_job *job, struct maria_conn *c, const str
 }
 
 /* Variables, temporary tables, locks and the database of one application must not reach the next one. If the
- * settings name no database, the session can't get back to none, so such a connection is closed instead. */
+ * settings name no database, nothing can undo a USE, so the connection is closed instead. */
 static void conn_clean(struct maria_conn *c)
 {
     char use[272];

@@ -47,7 +47,6 @@
 #include "libtx/shared/util/txid.h"
 #include "participant/rm/rm_pool.h"
 
-/* All limits. */
 enum {
     MARIA_RESULTS = 10,            /* statements in one request */
     MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a work waits for a connection */
@@ -80,7 +79,7 @@ struct maria_job {
     struct rm_job base;
     void (*start)(struct maria_job *job, struct maria_conn *c);
     void (*replied)(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply);
-    /* The first set of rows of an application's statement: the names of its columns, then one row at a time. */
+    /* These receive the first result set of an application's statement: the column names, then each row. */
     void (*columns)(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n);
     void (*row)(struct maria_job *job, const char *const *values, const unsigned long *lengths, unsigned n);
 };
@@ -91,7 +90,7 @@ struct maria_settings {
     char *host, *user, *password, *passfile, *dbname, *unix_socket; /* NULL: not in the settings */
     char *ssl_ca, *ssl_cert, *ssl_key;
     unsigned port;
-    bool tls, ssl_verify; /* `tls`: required, because the settings ask for it or name a file for it */
+    bool tls, ssl_verify; /* TLS is required if the settings ask for it or name a certificate */
     unsigned receipts_ms; /* receipts older than this are deleted */
 };
 
@@ -115,7 +114,7 @@ struct rm {
 
 /* a connection: rm_mariadb_conn.c */
 
-/* The library's call that is under way; see rm_mariadb_io.c. */
+/* The call of the client library that is under way; see rm_mariadb_io.c. */
 enum maria_op {
     MARIA_NOTHING,
     MARIA_CONNECT,
@@ -139,7 +138,7 @@ struct maria_request {
     char *sql[MARIA_RESULTS];             /* owned */
     const struct rm_statement *statement; /* borrowed until replied() or dropped(); NULL: none */
     bool statement_sent;
-    unsigned sets; /* sets of rows that the statement has returned so far */
+    unsigned sets; /* result sets that the statement has returned so far */
 };
 
 /* The memory of a prepared statement; see rm_mariadb_bind.c. */
@@ -154,8 +153,8 @@ struct maria_bind {
 
 /* What a session has done since it began. */
 struct maria_counters {
-    uint64_t writes;  /* to tables */
-    uint64_t xa_ends; /* XA END; everything that ends a branch needs one first */
+    uint64_t writes;  /* rows inserted, updated or deleted */
+    uint64_t xa_ends; /* XA END statements; a branch cannot end without one */
 };
 
 struct maria_conn {
@@ -163,7 +162,7 @@ struct maria_conn {
     struct rm *rm;
     MYSQL *my;             /* NULL while its host name is looked up */
     struct maria_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
-    struct maria_job own;  /* while the connection is opened or cleaned */
+    struct maria_job own;  /* the job that opens or cleans the connection */
     bool in_flight;
     char why[TEXT_LIMIT + 1]; /* why it broke; "": not known */
     bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another job */
@@ -172,7 +171,7 @@ struct maria_conn {
     int status; /* the result of the library's call */
     my_bool flag;
     MYSQL *connected;
-    /* Needed while it connects, because the library keeps pointers to them. */
+    /* The client library keeps pointers to these while it connects. */
     char host[256], password[MARIA_USER_SIZE];
     MYSQL_RES *rows; /* the rows that are being fetched */
     MYSQL_ROW row;
@@ -185,7 +184,7 @@ struct maria_conn {
     char gid[GID_SIZE];           /* RM_CONN_PARKED: the prepared branch */
 };
 
-/* For struct rm_pool_ops. */
+/* These implement struct rm_pool_ops. */
 void rm_mariadb_conn_connect(struct rm_conn *conn);
 void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 void rm_mariadb_conn_start(struct rm_conn *conn);
@@ -207,7 +206,7 @@ void rm_mariadb_send(struct maria_conn *c, const char *const *sql, unsigned n, b
 /* Sends the application's statement, after one of the agent's own (NULL: none). The job gets its rows one by
  * one. */
 void rm_mariadb_send_statement(struct maria_conn *c, const char *before, const struct rm_statement *s);
-/* Begins a new session on the same connection, and then sends these. */
+/* Resets the session, and then sends the statements. */
 void rm_mariadb_send_reset(struct maria_conn *c, const char *const *sql, unsigned n);
 /* Begins to connect c->my with c->password. `host`: an address or a name; NULL: the local socket. */
 void rm_mariadb_io_connect(struct maria_conn *c, const char *host);
@@ -226,7 +225,7 @@ void rm_mariadb_bind_release(struct maria_bind *b);
 
 /* the session: rm_mariadb_session.c */
 
-/* Asks the server what must be known first. Ends with rm_conn_ready() or rm_conn_lost(). */
+/* Checks the settings and privileges of a new session. Ends with rm_conn_ready() or rm_conn_lost(). */
 void rm_mariadb_session_begin(struct maria_conn *c);
 /* SQL that gives a session the agent's own settings. */
 #define MARIA_SESSION_SQL "SET autocommit = 1, NAMES utf8mb4"
@@ -268,7 +267,7 @@ const struct maria_result *rm_mariadb_failure(const struct maria_reply *reply);
 bool rm_mariadb_next_gid(MYSQL_RES *rows, char gid[GID_SIZE]);
 /* Whether the reply's i-th statement, an XA RECOVER, lists this gid. */
 bool rm_mariadb_listed(const struct maria_reply *reply, unsigned i, const char *gid);
-/* Write parts of a gid as SQL. The gid must be valid for gid_parse(), otherwise they abort. */
+/* These convert a gid to the SQL for its xid, and for its receipt's key. They abort if the gid is invalid. */
 void rm_mariadb_xid(const char *gid, char xid[XA_XID_SQL_SIZE]);
 void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 
@@ -277,10 +276,10 @@ void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 /* What the server knows of a branch. */
 struct maria_evidence {
     bool listed;     /* in XA RECOVER */
-    bool written;    /* its receipt exists, whether everybody sees it or not */
-    bool committed;  /* everybody sees its receipt */
+    bool written;    /* its receipt exists, committed or not */
+    bool committed;  /* its receipt is committed */
     bool connected;  /* the session that wrote the receipt still exists */
-    bool own;        /* and belongs to the agent's user */
+    bool own;        /* that session belongs to the agent's user */
     uint64_t thread; /* of that session; 0: not known */
 };
 
@@ -295,8 +294,8 @@ struct maria_evidence_sql {
 };
 
 /* Makes the statements that gather the evidence. Their order makes it conclusive: a branch that is neither
- * listed nor has a receipt is not there. The caller may leave out the first statement, XA RECOVER, which costs
- * more the more is prepared; then `listed` is not known. `key`: as xa_xid_key() writes it. */
+ * listed nor has a receipt is not there. The caller may leave out the first statement, XA RECOVER, which is
+ * slow if many branches are prepared; then `listed` is not known. `key`: as xa_xid_key() writes it. */
 void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key);
 /* Reads the results of those statements; the last of them is at `last`. `gid` NULL: the first statement was
  * left out. False: a statement has failed. */
@@ -305,11 +304,9 @@ bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *r
 
 /* statements: rm_mariadb_statement.c */
 
-/* Whether the statement would end the transaction behind the agent's back, or lift the server's own protection
- * of it. */
+/* Whether the statement would begin or end a transaction, or change its XA state. */
 bool rm_mariadb_ends_transaction(const char *sql);
-/* Whether it executes other statements that may end the transaction: those of a procedure, or text that it
- * makes. */
+/* Whether the statement may run a procedure or dynamic SQL, which could end the transaction. */
 bool rm_mariadb_executes_others(const char *sql);
 
 /* large rows: rm_mariadb_flood.c */
@@ -321,8 +318,7 @@ bool rm_mariadb_flood_rose(const struct maria_conn *c);
 /* Whether the library has allocated much memory for the connection. It keeps that until the connection is
  * closed. */
 bool rm_mariadb_flood_is_bulky(const struct maria_conn *c);
-/* Whether rows that take this many bytes must not grow, because the agent has too much memory in large
- * blocks. */
+/* Whether the agent is too short of memory to go on reading a result of this size. */
 bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
 
 /* the operations */
@@ -336,7 +332,7 @@ void rm_mariadb_work_prove(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_mariadb_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_mariadb_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_mariadb_work_end(struct rm_work *w);
-/* The thread of the work's session, and when the server had started; 0: the work never had a session. */
+/* Returns the id of the work's session, or 0 if it never had one. Also stores the server's start time. */
 uint64_t rm_mariadb_work_thread(const struct rm_work *w, uint64_t *server_since);
 
 void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
@@ -352,8 +348,8 @@ enum {
     MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
     MARIA_RECEIPT_SQL_SIZE = 256, /* size of the statement that writes it, without the key */
 };
-/* Adds a random tail to the branch's key, and makes the statement that writes the receipt. After a restart of
- * the agent, a duplicate request can begin another branch of the same name. The random tail keeps their
+/* Adds a random suffix to the branch's key, and makes the statement that writes the receipt. After a restart of
+ * the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
  * receipts apart. */
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
 /* Reads the key (as SQL) and the time of the receipt that this proof names. If it names none, the key is NULL,

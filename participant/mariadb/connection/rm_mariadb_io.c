@@ -166,7 +166,7 @@ static enum maria_op io_own_done(struct maria_conn *c)
     return io_next_statement(c);
 }
 
-/* A procedure can return several sets of rows. Only the first is passed on; the others are read and dropped. */
+/* A procedure can return several result sets. The job gets the first one, and the others are dropped. */
 static void io_columns(struct maria_conn *c, const MYSQL_FIELD *fields, unsigned n)
 {
     if (c->request.sets++ == 0)
@@ -336,11 +336,11 @@ static enum maria_op io_ended(struct maria_conn *c)
     return MARIA_NOTHING;
 }
 
-/* going on */
+/* running the chain on the loop */
 
 static void io_ready(uv_poll_t *handle, int status, int events);
 
-/* `status`: what the library waits for. */
+/* Watches the socket for the MYSQL_WAIT_* events in `status`. */
 static bool io_watch(struct maria_conn *c, int status)
 {
     int events = ((status & MYSQL_WAIT_READ) != 0 ? UV_READABLE : 0) |
@@ -400,7 +400,8 @@ static bool io_fetches(const struct maria_conn *c)
     return c->op == MARIA_FETCH || c->op == MARIA_STMT_FETCH;
 }
 
-/* `status`: what the library waits for; 0: the present call has ended. */
+/* Runs the request until it ends or must wait. `status` has the MYSQL_WAIT_* events that the present call waits
+ * for, or is 0 if that call has ended. */
 static void io_go_on(struct maria_conn *c, int status)
 {
     enum maria_op next;

@@ -5,7 +5,7 @@
  * before a batch is deleted. So if a receipt is missing, the agent knows whether it may have been deleted or
  * was never committed. A deleted receipt leads to a hazard, never to a wrong answer.
  *
- * Only receipts that everybody sees are deleted, each by its key. So the locks of branches in doubt hold
+ * Only committed receipts are deleted, each by its key. So the locks of branches in doubt hold
  * nothing up.
  */
 #include <inttypes.h>
@@ -31,8 +31,7 @@ void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_
     snprintf(sql, size, XA_RECEIPT_INSERT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE, key);
 }
 
-/* If the proof names no receipt the key is NULL, and not the empty key: that is the mark's, so it would be
- * found. */
+/* An invalid proof gives the SQL value NULL as its key. The empty key would match the mark's row. */
 void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t *at)
 {
     char hex[97];
@@ -75,7 +74,8 @@ static void prune_end(struct maria_prune *p)
 
     rm->pruning = false;
     rm->prune_at_ms = rm_pool_now(&rm->pool) + (p->more ? 0 : MARIA_PRUNE_MS);
-    /* Its writes must not be counted as those of the next branch on this connection. */
+    /* After a DELETE the session needs a reset, or its counters would make the next branch look like a writer.
+     */
     if (p->conn != NULL)
         rm_mariadb_conn_release(p->conn, !p->deleting);
     free(p);
@@ -135,8 +135,8 @@ static void prune_delete(struct maria_prune *p, MYSQL_RES *rows)
     p->deleting = true;
     p->more = mysql_num_rows(rows) == MARIA_PRUNE_BATCH;
     batch[0] = mark;
-    /* At READ COMMITTED a server with binlog_format=STATEMENT refuses the DELETE (1665). Here, too, only the
-     * rows themselves are locked, because they are found by their keys. */
+    /* At READ COMMITTED a server with binlog_format=STATEMENT refuses the DELETE (1665). REPEATABLE READ takes
+     * no gap locks here, because each row is found by its key. */
     batch[1] = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ";
     batch[2] = (const char *)sql.data;
     rm_mariadb_send(p->conn, batch, 3, false);

@@ -1,7 +1,7 @@
 /* rm_mariadb_session: what the agent asks a new MariaDB session before it uses it, and why a server may be
  * unsuitable; see rm_mariadb_impl.h.
  *
- * The agent tests its rights instead of reading them. None of the statements touches a row.
+ * The agent checks its privileges by trying statements that need them. None of the statements touches a row.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 
 #define RECEIPT_REMEDY "run sql/setup-mariadb.sql"
 
-/* In the order in which they are sent. `remedy` says what to do if the statement fails. */
+/* The checks of a new session, in the order in which they are sent. */
 enum session_statement {
     SESSION_IN_SETTINGS,
     SESSION_IN_FACTS,
@@ -62,7 +62,7 @@ static const struct {
 enum { SESSION_STATEMENTS = sizeof session_statements / sizeof *session_statements };
 _Static_assert(SESSION_STATEMENTS <= (int)MARIA_RESULTS, "sent at once");
 
-/* Writes to `out` why this server can't be used. False: it can. */
+/* Returns true if the agent cannot use this server, and writes the reason to `out`. */
 static bool session_refusal(struct maria_conn *c, const struct maria_reply *reply, char out[TEXT_LIMIT + 1])
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);

@@ -1,4 +1,4 @@
-/* rm_mariadb_settings: reads what the operator wrote after the kind "mariadb"; see rm_mariadb_impl.h. */
+/* rm_mariadb_settings: parses the connection settings of a MariaDB resource; see rm_mariadb_impl.h. */
 #include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
@@ -13,7 +13,7 @@
 
 enum { RECEIPTS_MIN_MS = 3600000 };
 
-/* Where the value of a keyword is stored. */
+/* Returns the keyword's type and target. The result has no name if the keyword is unknown. */
 static struct conf_key settings_key(struct maria_settings *s, const char *keyword)
 {
     const struct conf_key keys[] = {

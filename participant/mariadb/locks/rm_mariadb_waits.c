@@ -1,12 +1,12 @@
 /* rm_mariadb_waits: says which sessions of a MariaDB server wait for which in InnoDB; see rm_waits.h. It needs
- * the right PROCESS. */
+ * the PROCESS privilege. */
 
 #include "libtx/shared/databases/identity.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/rm/rm_waits.h"
 
-/* Servers in containers can have the same names and paths. A UUID ends with a number that the server drew at
- * its start, and its hardware address. */
+/* Identifies the server. Servers in containers can share names and paths, so this adds the end of a UUID: a
+ * random number from the server's start, and its hardware address. */
 static const char maria_server_sql[] = "SELECT CONCAT_WS(' ', " MARIADB_WHEREABOUTS ", RIGHT(UUID(), 17))";
 
 /* Three conditions keep false waits out:

@@ -6,7 +6,7 @@
  *   rm_pg_conn.c       one connection on the loop: send, results, clean, cancel
  *   rm_pg_result.c     helpers that read results
  *   rm_pg_flood.c      rows that are too large
- *   rm_pg_pooler.c     whether a pooler leaves the agent its sessions
+ *   rm_pg_pooler.c     whether a pooler shares sessions between its clients
  *   rm_pg_work.c       a branch's work: its statements
  *   rm_pg_vote.c       the end of that work: prepare, one-phase commit, rollback
  *   rm_pg_statement.c  statements that a branch may not execute
@@ -39,11 +39,10 @@
 
 extern const struct rm_ops rm_pg_ops;
 
-/* All limits. */
 enum {
     PG_BATCH = 8,              /* branches that are finished in one round trip if many wait */
     PG_RESULTS = PG_BATCH + 2, /* results that are kept of one request */
-    PG_ADDRESSES = 8,          /* of a host name, that are tried */
+    PG_ADDRESSES = 8,          /* addresses of a host name that are tried */
     PG_USER_SIZE = 64,
     PG_VERSION_MIN = 130000, /* the first with pg_current_xact_id() and pg_xact_status(xid8) */
     PG_CONDITION_SIZE = 128, /* of the SQL condition that identifies one backend */
@@ -59,7 +58,7 @@ enum pg_pooler {
     PG_POOLER_SHARES, /* a connection has a session only for a transaction, or for a statement */
 };
 
-/* Counts the sessions that clients have named wrongly, within one minute (rm_pg_settle.c). */
+/* Counts how often in one minute clients named a session that does not match the server's (rm_pg_settle.c). */
 struct pg_wrong_names {
     uint64_t minute_ms; /* when the minute began */
     unsigned n;
@@ -69,8 +68,8 @@ struct pg_wrong_names {
 /* SQL that can precede the agent's own statements. Other roles may create functions and operators, for example
  * in the schema public. If one of them fits the arguments better than PostgreSQL's own, it would run with the
  * agent's rights. So in each statement of its own the agent either qualifies all names, those of operators too,
- * or puts this before it, in the same string for rm_pg_send(). It holds for that string, and has a result of
- * its own, which comes first. Applications' statements run without it, as they would without an agent. */
+ * or puts this before it, in the same string for rm_pg_send(). The setting lasts for that string, and adds a
+ * first result to the reply. Applications' statements run without it, as they would without an agent. */
 #define PG_OWN_NAMES "SET LOCAL search_path = pg_catalog, pg_temp; "
 
 /* SQL: the privilege that pg_has_role() must confirm before the agent can take on a role. From PostgreSQL 16
@@ -107,7 +106,7 @@ struct pg_wrong_names {
     " AND has_function_privilege(n.nspowner, 'pg_read_file(text)', 'EXECUTE')"          \
     " AND has_function_privilege(p.proowner, 'pg_read_file(text)', 'EXECUTE')"          \
     " AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE'))"
-/* SQL, likewise: whether the script was run here by a role that may not read the file, as on a managed
+/* SQL, after PG_OWN_NAMES: whether the setup script ran but could not create that function, as on a managed
  * server. */
 #define PG_HAS_NO_HISTORY                                                          \
     "EXISTS (SELECT FROM pg_namespace n WHERE n.nspname = 'assent' AND NOT EXISTS" \
@@ -120,7 +119,7 @@ struct pg_wrong_names {
     "the "                                                                                                   \
     "data of such a branch yourself"
 
-/* For snprintf: the role to grant, and the role that lacks it. */
+/* A format that takes the role to grant, and the role that lacks it. */
 #define PG_GRANT_REMEDY "GRANT %.200s TO %.100s, as a superuser or as a role with ADMIN OPTION on it"
 
 /* SQL: whether the role is a superuser, or may become one. The agent must never become a member of such a
@@ -143,7 +142,7 @@ struct pg_wrong_names {
                                         " (SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine" \
                                         " WHERE " PG_FOREIGN_OWNER PG_MAY_BE_SUPERUSER("owner") ")"
 
-/* For a resource that is a standby. */
+/* The message and remedy for a resource whose server is a standby. */
 #define PG_STANDBY_TEXT "the server is a standby, and a standby prepares no transactions"
 #define PG_STANDBY_REMEDY                                                                               \
     "name the primary in the resource's settings, or all servers and target_session_attrs=read-write; " \
@@ -164,7 +163,7 @@ struct pg_wrong_names {
         "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
 
 /* The name of the empty branch that waits for the standby (rm_pg_standby.c) begins with the group's prefix and
- * this. For snprintf, with TXID_TRIAL. */
+ * this. It is a format that takes TXID_TRIAL. */
 #define PG_WAIT_NAME "2-%" PRIu64 "-"
 
 /* The results of the last request, one for each statement, in order. They are cleared after replied(). */
@@ -201,11 +200,11 @@ struct rm {
     char user[PG_USER_SIZE], owner[PG_USER_SIZE];
     char sole_owner[PG_USER_SIZE]; /* the only other role with prepared transactions here; "": not known */
     bool by_superuser;             /* that role may be a superuser */
-    uint64_t sole_owner_ms;        /* when that was found out */
+    uint64_t sole_owner_ms;        /* when `sole_owner` was read */
     bool superuser, reads_history, hasty; /* see PG_READS_HISTORY, PG_IS_HASTY */
     enum pg_pooler pooler; /* valid while there are connections; UNKNOWN also if there is no pooler */
-    bool pooler_looks;     /* a thread is finding out */
-    uint64_t pooler_at_ms; /* when the agent last found out */
+    bool pooler_looks;     /* a thread is probing the pooler */
+    uint64_t pooler_at_ms; /* when the last probe ended */
 };
 
 /* a connection: rm_pg_conn.c */
@@ -215,20 +214,20 @@ struct pg_conn {
     struct rm *rm;
     PGconn *pg;
     struct pg_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
-    struct pg_job own;  /* while the connection is opened or cleaned */
+    struct pg_job own;  /* the job that opens or cleans the connection */
     bool in_flight, one_row;
     char role[PG_USER_SIZE];    /* the role that is set; "": the agent's own */
     bool cancelled;             /* a cancel request may still be on its way, and must not hit another job */
     bool gave_up;               /* the server stopped waiting for its standby too early */
-    unsigned syncs, statements; /* how many the pipeline still has to bring */
+    unsigned syncs, statements; /* how many of each the pipeline has yet to answer */
     struct pg_reply reply;
-    /* For rm_pg_flood.c: bytes received up to the statement, up to its last result, and in all (counted on a
-     * local socket only). */
+    /* For rm_pg_flood.c: the bytes received when the statement began, at its last result, and so far. `waited`
+     * is kept only for a Unix socket. */
     uint64_t statement_at, result_at, waited;
     size_t blocks;    /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
     bool bulky;       /* libpq has allocated much memory for it */
     bool asks_pooler; /* waits until the agent knows what the pooler does */
-    uint64_t pid;     /* the server's; behind a pooler libpq has another */
+    uint64_t pid;     /* the backend's real pid; a pooler gives libpq another one */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
     /* The server's system identifier and timeline. On a primary, both stay the same while the connection
      * lasts. */
@@ -236,7 +235,7 @@ struct pg_conn {
     uint32_t timeline;
 };
 
-/* For struct rm_pool_ops. */
+/* These implement struct rm_pool_ops. */
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job);
 void rm_pg_conn_start(struct rm_conn *conn);
@@ -262,17 +261,17 @@ void rm_pg_conn_cancel(struct pg_conn *c);
 
 /* large rows: rm_pg_flood.c */
 
-/* To be called before input is read. True: since the last result, more has arrived than a message can carry. */
+/* Call this before reading input. Returns true if the incoming row no longer fits into a message. */
 bool rm_pg_flood_rises(struct pg_conn *c);
-/* To be called after input was read. True: the row that is arriving is too large, or the unfinished results of
- * all statements together are. */
+/* Call this after reading input. Returns true if the incoming row, or all unfinished results together, take too
+ * much memory. */
 bool rm_pg_flood_fills_memory(struct pg_conn *c);
-/* To be called when a result was taken, and when a statement is sent. */
+/* Starts measuring the next row. Call this after taking a result, and when sending a statement. */
 void rm_pg_flood_ebbs(struct pg_conn *c);
 
 /* a new connection: rm_pg_session.c */
 
-/* For struct rm_pool_ops. */
+/* These implement struct rm_pool_ops. */
 void rm_pg_session_connect(struct rm_conn *conn);
 
 /* poolers: rm_pg_pooler.c */
@@ -283,11 +282,11 @@ void rm_pg_session_connect(struct rm_conn *conn);
     "name the server's own address in the settings, or a pool in session mode (PgBouncer: pool_mode = " \
     "session)"
 
-/* Whether a pooler stands between: the server says that the session's pid is `pid`, and libpq was told
- * another. */
+/* Whether the connection goes through a pooler. It does if `pid`, which the server reported, differs from the
+ * pid that libpq got when it connected. */
 bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
-/* Finds out what the pooler does. It blocks for some seconds at most. Unless `again` is set, it ends one of its
- * own sessions. `text` is the result, for people. */
+/* Finds out whether the pooler shares sessions, and describes the result in `text`. It blocks for a few seconds
+ * at most. Unless `again` is set, it ends one of its own sessions. */
 enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, size_t size);
 /* Whether the connection may be used now. False: the agent is still finding out, and will call
  * rm_pg_conn_ready() or rm_conn_lost(). */
@@ -301,16 +300,16 @@ void rm_pg_pooler_tick(struct rm_pool *pool);
 struct pg_blocking {
     PGconn *pg; /* the caller must PQfinish() it */
     unsigned within_ms;
-    uint64_t deadline_ms; /* for everything that is done with it */
+    uint64_t deadline_ms; /* covers connecting and all statements */
 };
 
 struct pg_blocking rm_pg_blocking_new(unsigned within_ms);
-/* `name`: what the server's list of sessions shows. */
+/* Returns false on failure or timeout. `name` is the default application_name. */
 bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const char *name);
 /* Returns the statement's last result, which the caller must PQclear(). NULL: no answer in time, or the
  * connection is lost. */
 PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql);
-/* Writes why connecting failed (`r` NULL), or why a statement did not do what it should. */
+/* Writes the error in `r`. If `r` is NULL, writes why the connection failed or timed out. */
 void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *out, size_t size);
 /* Writes libpq's message without newlines. `out` may be `said`. */
 void rm_pg_one_line(const char *said, char *out, size_t size);
@@ -328,7 +327,7 @@ void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb don
 
 /* small helpers: rm_pg_result.c */
 
-/* NULL: the reply has no such result. */
+/* Returns the i-th result, or NULL if there is none. */
 const PGresult *rm_pg_result(const struct pg_reply *reply, int i);
 /* Writes "SQLSTATE: message", without a newline. `r` may be NULL. */
 void rm_pg_error_text(const PGresult *r, char *out, size_t size);
@@ -350,7 +349,7 @@ void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[P
 /* Reads such a proof; `epoch` becomes empty if it has none. False: it is no such proof. */
 bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
 /* Makes the proof for a row like PG_PREPARED_ROW. `snapshot_end` completes the 32-bit xid. The proof has no
- * place in the log, because nobody knows any more where the branch was prepared. */
+ * LSN, because pg_prepared_xacts does not show one. */
 void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
                              char out[PROOF_LIMIT + 1]);
 
@@ -363,8 +362,8 @@ bool rm_pg_standby_gave_up(struct pg_conn *c);
 
 enum pg_standby {
     PG_STANDBY_ASKED, /* another reply will come */
-    PG_STANDBY_HAS,   /* it has all that the server had written when asked; or there is no standby */
-    PG_STANDBY_LACKS, /* it may lack something */
+    PG_STANDBY_HAS,   /* the standby has caught up, or there is none */
+    PG_STANDBY_LACKS, /* the standby has not confirmed */
 };
 #define PG_STANDBY_LACKS_TEXT "the server has it, its synchronous standby may not have it yet"
 /* Finds out whether the standby has everything. The connection must not be in a transaction. The caller must
@@ -374,9 +373,8 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
 
 /* failover: rm_pg_lineage.c */
 
-/* Whether the xid of this vote is still that of the branch on the server that `c` is connected to, as far as
- * the timelines show. NULL: yes. If not, returns the reason. If *ask is set, the answer to
- * rm_pg_lineage_question() decides. */
+/* Checks that the vote's xid still means the same transaction on this server. Returns the reason if it does
+ * not, and otherwise NULL. Sets *ask if the timeline has changed; then rm_pg_lineage_question() must decide. */
 const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, bool *ask,
                           char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */
@@ -385,8 +383,8 @@ void rm_pg_lineage_question(const struct pg_conn *c, char sql[96]);
  * reason in `text`. */
 const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1]);
-/* Finds where a timeline was left, in the history of a later one (PostgreSQL 15 manual, "Timelines"). False:
- * the later one does not descend from it. */
+/* Finds the LSN at which a later timeline forked from `timeline`, given the later one's history (PostgreSQL 15
+ * manual, "Timelines"). Returns false if it does not descend from `timeline`. */
 bool rm_pg_history_fork(const char *history, uint32_t timeline, uint64_t *lsn);
 
 /* statements: rm_pg_statement.c */
@@ -397,10 +395,9 @@ enum pg_statement {
     PG_STATEMENT_ENDS,      /* would end the transaction behind the agent's back, or begin another */
 };
 enum pg_statement rm_pg_statement(const char *sql);
-/* Whether the statement changes data, judging by its text, if it finds any to change. */
+/* Whether the statement's text contains an INSERT, UPDATE, DELETE or MERGE command. */
 bool rm_pg_statement_writes(const char *sql);
-/* Whether the tag of its answer shows that the statement ended the transaction, though its text was
- * accepted. */
+/* Whether the command tag shows that the statement ended the transaction, although its text looked harmless. */
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 
 /* the operations */
@@ -414,7 +411,7 @@ void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg);
 void rm_pg_work_end(struct rm_work *w);
-/* SQL condition for pg_stat_activity; "": the work never had a connection. */
+/* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
 const char *rm_pg_work_backend(const struct rm_work *w);
 
 void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
@@ -431,7 +428,6 @@ void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *ar
 void rm_pg_waits(struct rm *rm, rm_json_cb done, void *arg);
 void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg);
 void rm_pg_identify(struct rm *rm, rm_text_cb done, void *arg);
-/* A proof for the present moment; see rm.h. */
 void rm_pg_moment(struct rm *rm, rm_text_cb done, void *arg);
 void rm_pg_slots(struct rm *rm, rm_text_cb done, void *arg);
 

@@ -26,7 +26,7 @@ static uint64_t blocking_now(void)
     return uv_hrtime() / 1000000;
 }
 
-/* False: the deadline has passed. */
+/* Waits for the socket. Returns false if the deadline has passed. */
 static bool blocking_wait(const struct pg_blocking *b, short events)
 {
     uint64_t now = blocking_now();

@@ -26,7 +26,7 @@ void rm_pg_conn_start(struct rm_conn *conn)
     c->job->start(c->job, c);
 }
 
-/* If libpq has a message, that is the reason. */
+/* libpq's own error message, if there is one, replaces `why`. */
 void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
 {
     struct pg_conn *c = (struct pg_conn *)conn;
@@ -113,7 +113,7 @@ static void conn_read(struct pg_conn *c)
         return;
     }
     if (!PQconsumeInput(c->pg)) {
-        /* The input before the end may contain the answer that matters, so take it first. */
+        /* Results that arrived before the connection closed may include the outcome, so take them first. */
         if (!c->in_flight || PQisBusy(c->pg)) {
             rm_conn_lost(&c->base, "connection lost");
             return;
@@ -184,7 +184,7 @@ static int conn_put(struct pg_conn *c, const char *sql)
     return PQsendQueryParams(c->pg, sql, 0, NULL, NULL, NULL, NULL, 0);
 }
 
-/* Ends a transaction in a pipeline. It has everything that was added since the last sync. */
+/* Ends the pipeline's implicit transaction, which covers all statements since the last sync. */
 static int conn_put_sync(struct pg_conn *c)
 {
     c->syncs++;
@@ -206,7 +206,7 @@ static int conn_put_statement(struct pg_conn *c, const struct rm_statement *s, b
 {
     int ok = PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0);
 
-    c->one_row = !first; /* it is set when the statement's turn comes */
+    c->one_row = !first; /* single-row mode can be set only after the result of BEGIN */
     c->statements = 2;
     return ok == 1 && first ? PQsetSingleRowMode(c->pg) : ok;
 }

@@ -13,9 +13,8 @@
 enum {
     ROW_MOST = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
     ROW_LARGE = 1 << 20,
-    ROW_BEGUN = 4096, /* a row that arrives in parts begins with more bytes than this */
-    GROWTH_MOST =
-        24 << 20, /* libpq's buffer has 16 MiB for what a message can carry, and twice that for more */
+    ROW_BEGUN = 4096,       /* below this many bytes, memory use is not measured */
+    GROWTH_MOST = 24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
 };
 
 /* How many bytes have arrived on the connection. On a local socket, adds up what was waiting at each call. */
@@ -58,7 +57,7 @@ bool rm_pg_flood_fills_memory(struct pg_conn *c)
 
 void rm_pg_flood_ebbs(struct pg_conn *c)
 {
-    c->blocks = 0; /* the memory that was added is the result's */
+    c->blocks = 0; /* a complete result must not count towards the next row */
     if (c->job->row != NULL)
         c->result_at = received(c);
 }

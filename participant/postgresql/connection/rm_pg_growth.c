@@ -4,12 +4,12 @@
 #include <stdbool.h>
 
 enum {
-    GROWTH_FEW = 4,          /* so many connections are opened at once, */
-    GROWTH_SLOW_MS = 50,     /* unless one takes this long to open */
+    GROWTH_FEW = 4,          /* connections that are opened at once if connecting is fast */
+    GROWTH_SLOW_MS = 50,     /* connecting is slow if it takes this long */
     GROWTH_START_PART = 3,   /* opening later ones takes a third of the time at most */
-    GROWTH_SAMPLE = 256,     /* so many branches show how fast the server is, */
-    GROWTH_SAMPLE_MS = 1000, /* or as many as are finished in this time */
-    GROWTH_AGAIN_MS = 10000, /* then another connection is tried, even if the last one was not worth it */
+    GROWTH_SAMPLE = 256,     /* the rate is measured over this many branches */
+    GROWTH_SAMPLE_MS = 1000, /* a measurement ends after this time, even with fewer branches */
+    GROWTH_AGAIN_MS = 10000, /* after this time another connection is tried, even if the last did not help */
 };
 
 void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms)
@@ -19,7 +19,7 @@ void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms)
     g->finished = 0;
 }
 
-/* One more connection should have raised the rate by its share. Half of that is enough. */
+/* Ideally the newest connection raised the rate by 1/have. It was worth opening if it achieved half of that. */
 static bool was_worth_it(const struct pg_growth *g, unsigned rate, unsigned have)
 {
     return g->rate == 0 || rate >= g->rate + g->rate / (2 * have);
@@ -48,7 +48,8 @@ unsigned pg_growth_wanted(struct pg_growth *g, uint64_t now, unsigned have, unsi
     return 1;
 }
 
-/* A connection that finishes branches is free again before a new one could be used. */
+/* Connections that are finishing branches count as available, because they are free before a new one is ready.
+ */
 unsigned pg_growth_wanted_to_work(const struct pg_growth *g, unsigned have, unsigned waiting, uint64_t wait_ms)
 {
     if (waiting > have)

@@ -23,11 +23,11 @@ struct pg_growth {
 
 /* A new connection can be used; it took connect_ms to open. */
 void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms);
-/* How many connections to open now. `have` connections can be used, `waiting` branches have none, and the first
- * of them has waited for wait_ms. */
+/* Returns how many connections to open now. `have` are usable already. `waiting` branches need one, and the
+ * oldest of them has waited for `wait_ms`. */
 unsigned pg_growth_wanted(struct pg_growth *g, uint64_t now, unsigned have, unsigned waiting, uint64_t wait_ms);
 
-/* The same for branches in which applications work. They keep their connections for a while. */
+/* Like pg_growth_wanted(), but for branches that execute statements and so keep their connections longer. */
 unsigned pg_growth_wanted_to_work(const struct pg_growth *g, unsigned have, unsigned waiting, uint64_t wait_ms);
 
 #endif

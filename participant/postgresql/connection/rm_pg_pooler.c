@@ -23,17 +23,17 @@
 #include "participant/postgresql/connection/rm_pg.h"
 
 enum {
-    POOLER_MS = 5000, /* for the whole examination */
+    POOLER_MS = 5000, /* time limit of the whole probe */
     POOLER_TRIES = 3,
-    POOLER_NOTICES_MS = 500, /* by then a pooler has noticed that a session has ended */
-    POOLER_AGAIN_MS = 10000, /* between two examinations, since the mode of a running pooler can change */
+    POOLER_NOTICES_MS = 500, /* how long a pooler may take to notice that a session has ended */
+    POOLER_AGAIN_MS = 10000, /* between two probes, since the mode of a running pooler can change */
 };
 
 /* SQL: this session's pid and start. The pid alone is not enough, because pids are given out again. */
 #define POOLER_SESSION \
     "SELECT pid, backend_start FROM pg_catalog.pg_stat_get_activity(pg_catalog.pg_backend_pid())"
 
-/* the examination, in a thread */
+/* the probe, which runs in a thread */
 
 struct pooler_session {
     char pid[12], start[40];
@@ -41,14 +41,14 @@ struct pooler_session {
 
 struct look {
     const char *settings;
-    bool again;      /* the pooler kept sessions before, so none is ended now */
+    bool again;      /* a repeated probe, which ends no session */
     unsigned failed; /* tries in which only the next statement showed that the session had ended */
     struct pg_blocking b[2];
-    struct pooler_session s[2]; /* the sessions that the two had at first */
+    struct pooler_session s[2]; /* the first session that each connection saw */
     char why[TEXT_LIMIT / 2];
 };
 
-/* `r`: the wrong answer, or NULL. */
+/* Records why connection `i` failed. `r` is its unexpected result, or NULL. */
 static enum pg_pooler look_fails(struct look *l, int i, const PGresult *r)
 {
     rm_pg_blocking_why(&l->b[i], r, l->why, sizeof l->why);
@@ -60,7 +60,7 @@ static bool is_same(const struct pooler_session *a, const struct pooler_session 
     return strcmp(a->pid, b->pid) == 0 && strcmp(a->start, b->start) == 0;
 }
 
-/* PG_POOLER_KEEPS: nothing speaks against it so far. */
+/* Checks that connection `i` still has its first session, and that the other connection has a different one. */
 static enum pg_pooler look_at_session(struct look *l, int i)
 {
     PGresult *r = rm_pg_blocking_exec(&l->b[i], POOLER_SESSION);
@@ -114,7 +114,8 @@ static enum pg_pooler look_ends_session(struct look *l)
     return verdict;
 }
 
-/* Whether the first connection goes on in another session. */
+/* Checks whether the first connection survives the end of its session. If it does, the pooler shares sessions.
+ */
 static enum pg_pooler look_goes_on(struct look *l)
 {
     struct pollfd idle = {.fd = PQsocket(l->b[0].pg), .events = POLLIN};
@@ -146,9 +147,9 @@ static enum pg_pooler look_once(struct look *l)
     return verdict == PG_POOLER_KEEPS && !l->again ? look_goes_on(l) : verdict;
 }
 
-/* If sessions are shared, another agent's examination may end a session that this one was just given. Then this
- * one fails, and is repeated. If a pooler keeps sessions, but notices late that one has ended, every try
- * fails. */
+/* If sessions are shared, another agent's probe may end the session that this one is using, so a failed probe
+ * is repeated. If every try fails after ending its session, the pooler keeps sessions and is only slow to
+ * notice their end. */
 static enum pg_pooler look_some_times(struct look *l)
 {
     const struct pg_blocking new = rm_pg_blocking_new(POOLER_MS);
@@ -197,7 +198,7 @@ static void look_run(uv_work_t *work)
     l->verdict = rm_pg_pooler_look(l->settings, l->again, l->text, sizeof l->text);
 }
 
-/* A connection that the verdict concerns: one that waits for it or, if sessions are shared, any. */
+/* Returns a connection that waits for the verdict. If the pooler shares sessions, returns any connection. */
 static struct pg_conn *look_concerns(struct rm *rm)
 {
     for (struct rm_conn *conn = rm->pool.conns; conn != NULL; conn = conn->next) {
@@ -227,8 +228,7 @@ static void look_judges(struct rm *rm, enum pg_pooler verdict, const char *text)
 
 static void look_start(struct rm *rm);
 
-/* Since a repeated examination began, all connections may have been closed. New ones need a full
- * examination. */
+/* If all connections were closed during a repeated probe, the new ones need a full probe. */
 static void look_ran(uv_work_t *work, int status)
 {
     struct pooler_look *l = work->data;

@@ -12,7 +12,7 @@ enum { PG_HOST_SIZE = 256 };
 
 /* facts about the session */
 
-/* Why this server can't be used; NULL: it can. */
+/* Returns why the agent cannot use this server, or NULL if it can. */
 static const char *session_refusal(const PGresult *r)
 {
     if (PQresultStatus(r) != PGRES_TUPLES_OK || PQntuples(r) != 1)
@@ -85,7 +85,7 @@ static void session_step(uv_poll_t *handle, int status, int events)
         rm_conn_lost(&c->base, "cannot watch its socket");
 }
 
-/* The operator's settings can override what stands before "dbname", but not what stands after it. `hosts` and
+/* The operator's settings can override the keys before "dbname", but not those after it. `hosts` and
  * `addresses` come from a look-up; NULL: the settings say where to connect. */
 static PGconn *session_dial(const char *settings, const char *hosts, const char *addresses)
 {

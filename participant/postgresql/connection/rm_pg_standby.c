@@ -28,7 +28,7 @@ static const char standby_wait[] = "SELECT pg_catalog.set_config('synchronous_co
                                    " pg_catalog.set_config('statement_timeout', '5s', false)";
 #define STANDBY_RESET "RESET synchronous_commit", "RESET client_min_messages", "RESET statement_timeout"
 
-/* The places of the results in the replies. */
+/* The positions of the results in the replies. */
 enum { TRIAL_PREPARE = 2, TRIAL_ROLLBACK = 4, TRIAL_RESULTS = 8, OBJECT_DONE = 1, OBJECT_RESULTS = 5 };
 
 void rm_pg_standby_notice(void *conn, const PGresult *r)
@@ -52,7 +52,8 @@ void rm_pg_standby_ask(struct pg_conn *c)
     rm_pg_send(c, "SELECT pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''");
 }
 
-/* False: no random number for the branch's name, or the group is not known yet. */
+/* Prepares an empty branch and rolls it back. Returns false if it cannot name the branch, because the group is
+ * not known yet or there is no random number. */
 static bool standby_try(struct pg_conn *c)
 {
     char prepare[2 * GID_SIZE], rollback[2 * GID_SIZE], gid[GID_SIZE + 64];

@@ -12,7 +12,7 @@ enum { RESULT_SERVER = 2, RESULT_WAITS };
  *
  * Reading pg_locks stops the lock manager and copies every lock, so the query does it only if a session waits.
  * Without pg_read_all_stats it cannot know that, and backend_type is null. It omits the types of locks that are
- * held only for a moment: two looks can see such a wait although the statement makes progress. */
+ * held only for a moment: two samples can both show such a wait although the statement makes progress. */
 static const char pg_waits_sql[] = PG_OWN_NAMES
     "SET LOCAL jit = off;"
     " SELECT extract(epoch FROM pg_postmaster_start_time());"

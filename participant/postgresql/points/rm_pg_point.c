@@ -16,7 +16,7 @@ struct pg_point {
     struct pg_job job; /* must be first, because it is cast to this struct */
     enum point_step step;
     char target[NAME_LIMIT + 1];
-    rm_json_cb done; /* NULL: a snapshot between two steps */
+    rm_json_cb done; /* NULL while a snapshot waits for its next step */
     void *arg;
 };
 
