@@ -53,7 +53,7 @@ static bool mariadb_ready(struct txn_branch *b)
     snprintf(l->last.text, sizeof l->last.text, "%u %s", l->last.error, mysql_error(l->conn));
     if (!mariadb_can_speak(b))
         return false;
-    return !mariadb_is_new(l) || mariadb_no(b, "the connection was made anew since it was enlisted");
+    return !mariadb_is_new(l) || mariadb_no(b, "the connection has reconnected since it was enlisted");
 }
 
 /* Returns true if there is nothing to send. If the connection is not usable, ends it, so that the server rolls

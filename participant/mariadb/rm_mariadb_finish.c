@@ -215,8 +215,7 @@ static void finish_seen(struct maria_finish *f, const struct maria_reply *reply)
 
 static void finish_killed(struct maria_finish *f)
 {
-    snprintf(f->text, sizeof f->text, "the agent's former session, thread %" PRIu64 ", was made to end",
-             f->thread);
+    snprintf(f->text, sizeof f->text, "the agent's former session, thread %" PRIu64 ", was killed", f->thread);
     finish_end(f, RM_UNKNOWN, f->text);
 }
 
@@ -256,7 +255,7 @@ static void finish_is_listed(struct maria_finish *f, const struct maria_evidence
     else if (f->error != 0 && f->error != MARIADB_NOTA)
         finish_end(f, RM_FAILED, f->text);
     else
-        finish_end(f, RM_UNKNOWN, "the session that prepared it is not quite gone");
+        finish_end(f, RM_UNKNOWN, "the session that prepared it is still disconnecting");
 }
 
 static void finish_verified(struct maria_finish *f, const struct maria_reply *reply)
@@ -272,12 +271,12 @@ static void finish_verified(struct maria_finish *f, const struct maria_reply *re
     else if (v.listed)
         finish_is_listed(f, &v);
     else if (v.written)
-        finish_end(
-            f, RM_FAILED,
-            "not in XA RECOVER, yet there: the server is still rolling it back, or has lost it and brings it "
-            "back with a restart");
+        finish_end(f, RM_FAILED,
+                   "not in XA RECOVER, but its receipt exists: the server is still rolling it back, or has "
+                   "lost it and brings it "
+                   "back with a restart");
     else if (f->commit)
-        finish_end(f, RM_HAZARD, "not prepared, and without a receipt nobody can tell what became of it");
+        finish_end(f, RM_HAZARD, "not prepared, and without a receipt its outcome is unknown");
     else
         finish_end(f, f->tried && f->error == 0 ? RM_DONE : RM_NOT_FOUND, NULL);
 }
@@ -297,7 +296,7 @@ static void finish_looked(struct maria_finish *f, const struct maria_reply *repl
     } else if (rm_mariadb_value(reply, 0, 0) != NULL) {
         finish_send_kill(f, f->thread);
     } else if (v.written && !v.committed) {
-        finish_end(f, RM_UNKNOWN, "the session that prepares it is still at it");
+        finish_end(f, RM_UNKNOWN, "the session that prepares it is still running");
     } else {
         finish_end(f, RM_NOT_FOUND, NULL);
     }

@@ -46,11 +46,11 @@ static const struct rm_remedy mariadb_connect_remedies[] = {
     {"SSL", "set ssl-ca to the CA that signed the server's certificate, and host to the name in "
             "that certificate (txadmin resource alter); if neither changed, somebody may be "
             "intercepting the connection"},
-    {"Galera", "let the settings name a server that is in no Galera cluster"},
+    {"Galera", "use a server outside the Galera cluster"},
     {"Access denied",
      "put the user's password into the agent's passfile (passfile=…, MYSQL_PWD), and let the user "
-     "in from the agent's host; REQUIRE SSL wants ssl-ca=FILE"},
-    {"", "start the server, or correct what is named (txadmin resource alter)"},
+     "in from the agent's host; REQUIRE SSL needs ssl-ca=FILE"},
+    {"", "start the server, or correct the settings (txadmin resource alter)"},
 };
 
 static void test_dropped(struct rm_job *job, int code, const char *text)
@@ -104,7 +104,7 @@ static void check_server(struct maria_test *t, const struct maria_reply *reply)
              rm_mariadb_text(reply, MARIA_TEST_IN_SERVER, 2));
     rm_report_check(t->answer, "connection", text, NULL);
     if (rm_mariadb_is_true(reply, MARIA_TEST_IN_SERVER, 3))
-        rm_report_check(t->answer, "forced log", "what is prepared is on the disk", NULL);
+        rm_report_check(t->answer, "forced log", "prepared branches are forced to the disk", NULL);
     else
         rm_report_check(t->answer, "forced log", "prepared branches can be lost in a crash",
                         "SET GLOBAL innodb_flush_log_at_trx_commit = 1, sync_binlog = 1, and in the server's "
@@ -132,7 +132,7 @@ static void check_clock(struct maria_test *t, const struct maria_reply *reply)
     if (rm_mariadb_is_true(reply, MARIA_TEST_IN_CLOCK, 0))
         rm_report_check(t->answer, "receipts", "can be written", NULL);
     else
-        rm_report_check(t->answer, "receipts", "their age is whatever an application says with SET timestamp",
+        rm_report_check(t->answer, "receipts", "an application can falsify their age with SET timestamp",
                         "take sysdate-is-now out of the server's options, and restart it");
 }
 

@@ -73,7 +73,7 @@ static int rm_pg_check_settings(const char *settings, struct tx_error *e)
     if (parsed == NULL)
         return err_set(
             e, TX_EINVAL,
-            "the settings are no libpq connection string; write postgresql host=… dbname=… user=…, and "
+            "the settings are not a libpq connection string; write postgresql host=… dbname=… user=…, and "
             "values with blanks in single quotes");
     rc = rm_pg_check_passfile(parsed, e);
     PQconninfoFree(parsed);

@@ -116,7 +116,7 @@ static void finish_unproved(struct pg_finish *f, const char *why)
 static void finish_not_there(struct pg_finish *f)
 {
     bool ask = false;
-    const char *why = "not prepared, and without an xid nobody can tell what became of it";
+    const char *why = "not prepared, and without an xid its outcome is unknown";
 
     if (pg_proof_parse(f->proof, &f->vote))
         why = rm_pg_lineage(f->conn, &f->vote, &ask, f->text);
@@ -291,7 +291,7 @@ static void finish_looked(struct pg_finish *f, const struct pg_reply *reply)
         rm_pg_finish_take_proof(f, prepared);
         finish_ask_standby(f);
     } else if (strcmp(alive, "0") != 0) {
-        rm_pg_finish_end(f, RM_UNKNOWN, "the backend that prepares it is still at it");
+        rm_pg_finish_end(f, RM_UNKNOWN, "the backend that prepares it is still running");
     } else {
         rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
     }

@@ -125,7 +125,7 @@ static void find_rights(cJSON *answer, const PGresult *r)
     char text[512], remedy[512];
 
     if (rm_pg_is_true(r, FACT_SUPERUSER)) {
-        rm_report_finding(answer, "warning", "role", "the agent's role is a superuser; it needs less",
+        rm_report_finding(answer, "warning", "role", "the agent's role is a superuser; it needs fewer rights",
                           "sql/setup-postgresql.sql makes a role with just the rights it needs");
     } else if (*rm_pg_text(r, FACT_FOREIGN_OWNERS) != '\0') {
         snprintf(text, sizeof text, "branches of %s cannot be finished by %s",

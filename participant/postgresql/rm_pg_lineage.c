@@ -71,7 +71,7 @@ static const char *lineage_of_fork(const struct pg_conn *c, const struct pg_proo
     if (vote->lsn == 0)
         snprintf(text, TEXT_LIMIT + 1,
                  "not prepared; the server failed over from timeline %" PRIu32 " to %" PRIu32 " at " LSN
-                 " since it was, and nothing tells whether the new one ever had it",
+                 " after the vote, and the new server may never have had it",
                  vote->timeline, c->timeline, LSN_PARTS(fork));
     else
         snprintf(text, TEXT_LIMIT + 1,
@@ -93,7 +93,7 @@ const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof 
     if (history != NULL || rm_pg_is_sqlstate(r, "58P01"))
         snprintf(text, TEXT_LIMIT + 1,
                  "not prepared: it was on timeline %" PRIu32 ", and the server that answers now is on %" PRIu32
-                 ", which does not come from that",
+                 ", which does not descend from it",
                  vote->timeline, c->timeline);
     else if (rm_pg_is_sqlstate(r, "42501") || rm_pg_is_sqlstate(r, "42883") || rm_pg_is_sqlstate(r, "3F000"))
         snprintf(text, TEXT_LIMIT + 1,

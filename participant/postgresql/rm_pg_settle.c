@@ -245,7 +245,7 @@ static void settle_again(struct pg_settle *s)
     }
     snprintf(s->text, sizeof s->text,
              "not prepared, and the session that may still prepare it (pid %" PRId32
-             ") was told to end, and has not yet",
+             ") was told to end, but is still running",
              s->backend.pid);
     settle_end(s, RM_UNKNOWN, s->text);
 }
@@ -258,10 +258,11 @@ static void settle_error(struct pg_settle *s, const PGresult *r)
 
 static void settle_spared(struct pg_settle *s)
 {
-    snprintf(s->text, sizeof s->text,
-             "not prepared, and the session named as the one that may still prepare it (pid %" PRId32
-             ") is not ended: it is no client's in this database, or one of \"%.63s\", the agent's own role",
-             s->backend.pid, s->rm->user);
+    snprintf(
+        s->text, sizeof s->text,
+        "not prepared, and the session named as the one that may still prepare it (pid %" PRId32
+        ") is not ended: it is not a client of this database, or belongs to \"%.63s\", the agent's own role",
+        s->backend.pid, s->rm->user);
     settle_end(s, RM_FAILED, s->text);
 }
 

@@ -30,7 +30,7 @@ struct pg_test {
 /* checks */
 
 static const char tls_alone[] =
-    "the server takes this role with TLS alone, or not at all: write sslmode=verify-full and "
+    "the server accepts this role only with TLS, or not at all: write sslmode=verify-full and "
     "sslrootcert=FILE (txadmin resource alter), or see its pg_hba.conf";
 
 /* What to do about a failed connection. A translated or unknown message gets the general advice at the end. */
@@ -52,7 +52,7 @@ static const struct rm_remedy pg_connect_remedies[] = {
     {"certificate file", "let the agent's user read it (sslcert; ~/.postgresql/postgresql.crt)"},
     {"client certificate", "give the agent a certificate for its role (sslcert, sslkey), signed by what "
                            "the server's ssl_ca_file has"},
-    {"private key file", "let the agent's user alone read it (chmod 600)"},
+    {"private key file", "make it readable only by the agent's user (chmod 600)"},
     {"password", "put the role's password into the agent's passfile (passfile=…, PGPASSFILE or ~/.pgpass), for "
                  "this host, port, database and user; a blank at the end of its line counts as a part of it"},
     {"pg_hba.conf", "let the agent's role in: a line for it in the server's pg_hba.conf, and reload"},
@@ -133,7 +133,7 @@ static void check_role(struct pg_test *t, const PGresult *r)
     char text[TEST_TEXT], remedy[TEST_TEXT];
 
     if (rm_pg_is_true(r, TEST_SUPERUSER)) {
-        rm_report_check(t->answer, "role", "a superuser; it needs less", NULL);
+        rm_report_check(t->answer, "role", "a superuser; it needs fewer rights", NULL);
     } else if (*rm_pg_text(r, TEST_OWNERS) != '\0') {
         snprintf(text, sizeof text, "branches of %.100s cannot be finished by %.100s",
                  rm_pg_text(r, TEST_OWNERS), rm_pg_text(r, TEST_USER));

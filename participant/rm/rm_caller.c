@@ -65,7 +65,7 @@ void rm_caller_count_row(struct rm_caller *c)
 {
     c->n_rows++;
     if (c->cells.failed || c->cells.len > CELLS_LIMIT)
-        rm_caller_refuse_rows(c, "the rows are more than a message may carry; ask for fewer at a time");
+        rm_caller_refuse_rows(c, "the rows are too large for one message; ask for fewer at a time");
 }
 
 /* The callback may free `c` or begin the next statement, so a large buffer is detached before the call. */

@@ -165,7 +165,7 @@ void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job)
 static const char *pool_rejection(const struct rm_pool *p, int code)
 {
     if (code == TX_EROLLBACK)
-        return "rolled back while it waited for a connection; --connections of the agent bounds them";
+        return "rolled back while it waited for a connection; raise the agent's --connections";
     return code == TX_EBUSY ? p->ops->busy_text : p->error;
 }
 

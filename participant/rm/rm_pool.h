@@ -125,8 +125,8 @@ void rm_conn_break(struct rm_conn *c);
  * stop the others. */
 bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 /* The reasons that come with TX_ETOOBIG. */
-#define RM_MEMORY_TEXT "the rows are more than the agent has memory for; ask for fewer at a time"
-#define RM_LARGE_ROW_TEXT "a row is more than a message may carry; ask for it in parts"
+#define RM_MEMORY_TEXT "the agent has too little memory for these rows; ask for fewer at a time"
+#define RM_LARGE_ROW_TEXT "a row is too large for one message; ask for it in parts"
 
 /* a connection's socket: rm_socket.c */
 

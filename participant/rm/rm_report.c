@@ -63,7 +63,8 @@ void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup
     }
     snprintf(text, sizeof text, "prepared for more than an hour: %s", gids);
     snprintf(remedy, sizeof remedy,
-             "they hold locks and hold up %s; txadmin show <transaction> tells what they wait for", cleanup);
+             "they hold locks and hold up %s; run txadmin show <transaction> to see what they wait for",
+             cleanup);
     rm_report_finding(answer, "warning", "in doubt", text, remedy);
 }
 
@@ -77,7 +78,7 @@ void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand)
     }
     snprintf(text, sizeof text, "prepared by another coordinator group: %s", gids);
     snprintf(remedy, sizeof remedy,
-             "nobody here finishes them; was the coordinator's data directory lost? Then bring it back. "
+             "this group does not finish them. If the coordinator's data directory was lost, restore it. "
              "If that group is gone for good, see %s",
              by_hand);
     rm_report_finding(answer, "warning", "orphans", text, remedy);

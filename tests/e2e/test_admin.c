@@ -545,7 +545,7 @@ static void test_a_superusers_branch(void **state)
     await_json(WORLD_ARGS("show", id), "Run as one: COMMIT PREPARED");
     assert_false(json_has(WORLD_ARGS("show", id), "GRANT"));
     assert_false(json_has(WORLD_ARGS("doctor"), "GRANT app"));
-    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "branches of app|txadmin show|roles that are no superusers");
+    assert_admin(WORLD_ARGS("doctor"), FINDINGS, "branches of app|txadmin show|roles that are not superusers");
     show_statement(id, statement);
     world_sql(kit.bank[0], "%s", statement);
     kit_assert_sound(&kit);

@@ -120,7 +120,8 @@ static void test_doctor_knows_the_binary_log(void **state)
     kit_assert_admin(&kit, doctor, 3, "SET GLOBAL sync_binlog = 1");
     world_sql(kit.bank[1], "SET GLOBAL sync_binlog = 1, GLOBAL innodb_flush_log_at_trx_commit = 3");
     kit_assert_admin(&kit, doctor, 0, "every commit is forced to the disk");
-    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0, "what is prepared is on the disk");
+    kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_b"), 0,
+                     "prepared branches are forced to the disk");
     world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 1");
 }
 

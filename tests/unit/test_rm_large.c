@@ -131,8 +131,8 @@ static void test_large_rows(void **state)
     static const struct large_case cases[] = {
         {"(*40000)(*40000)", 0, NULL, false, true},
         {"(*1500000)", MEMORY_MOST, NULL, false, false},
-        {"(*1500000)", MEMORY_MOST + 1, "more than the agent has memory for", false, false},
-        {"(*20000000)", 0, "a row is more than a message may carry", false, false},
+        {"(*1500000)", MEMORY_MOST + 1, "too little memory", false, false},
+        {"(*20000000)", 0, "a row is too large for one message", false, false},
     };
 
     (void)state;
@@ -145,7 +145,7 @@ static void test_large_rows(void **state)
 static void test_many_rows(void **state)
 {
     static char rows[2000 * sizeof "(*10000)"];
-    const struct large_case many = {rows, 0, "the rows are more than a message may carry", true, false};
+    const struct large_case many = {rows, 0, "the rows are too large for one message", true, false};
     char *end = rows;
 
     (void)state;
@@ -153,7 +153,7 @@ static void test_many_rows(void **state)
         end = stpcpy(end, "(*10000)");
     play(&kit_pg, &many);
     play(&kit_mariadb, &many);
-    play(&kit_mariadb, &(struct large_case){end - 1600, MEMORY_MOST + 1, "has memory for", true, false});
+    play(&kit_mariadb, &(struct large_case){end - 1600, MEMORY_MOST + 1, "too little memory", true, false});
 }
 
 static struct rm_work *read_large_row(const char *report, const char *expected)
@@ -177,7 +177,7 @@ static void use_share(const struct kit_kind *kind)
     next_rows = "(*1500000)";
     in_use = MEMORY_SHARED + 1;
     works[0] = read_large_row(k.log, ", changed 0");
-    works[1] = read_large_row(k.text, "more than the agent has memory for");
+    works[1] = read_large_row(k.text, "too little memory");
     kit_ops->abandon(works[0], kit_answered, &k);
     kit_settle(&k);
     works[2] = read_large_row(k.log, ", changed 0");

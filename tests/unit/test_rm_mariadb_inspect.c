@@ -53,9 +53,9 @@ static const struct situation situations[] = {
      "warning engines: 3 tables without transactions, which keep what a branch wrote when it is rolled back: "
      "a,b,c; ALTER TABLE ... ENGINE = InnoDB, or leav\n"
      "warning in doubt: prepared for more than an hour: assent-0000000000000001-2-3-0000000000000004-1 (3600 "
-     "s); they hold locks and hold up purge; txadm\n"
+     "s); they hold locks and hold up purge; run t\n"
      "warning orphans: prepared by another coordinator group: assent-0000000000000002-2-5-0000000000000004-1 "
-     "(0 s); nobody here finishes them; was the coord\n"},
+     "(0 s); this group does not finish them. If the \n"},
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|1|0)", "(2024)", "(0|NULL)", "!1142"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
@@ -193,7 +193,7 @@ static const struct situation situations[] = {
      "SET timestamp = 1\n"
      "SELECT SYSDATE() <> NOW()\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
-     "ok forced log: what is prepared is on the disk; -\n"
+     "ok forced log: prepared branches are forced to the disk; -\n"
      "ok receipts: can be written; -\n"
      "ok prepare and roll back: done with an empty branch; -\n"},
     {TRY,
@@ -208,7 +208,7 @@ static const struct situation situations[] = {
      "SELECT SYSDATE() <> NOW()\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
      "bad forced log: prepared branches can be lost in a crash; SET GLOBAL innodb_flush_log_at_trx_commi\n"
-     "bad receipts: their age is whatever an application says with SET timestamp; take sysdate-is-now out of "
+     "bad receipts: an application can falsify their age with SET timestamp; take sysdate-is-now out of "
      "the server's \n"
      "bad prepare and roll back: 1399: as the test says; see the server's log; recovery rolls bac\n"},
     {TRY,
@@ -222,13 +222,13 @@ static const struct situation situations[] = {
      "SET timestamp = 1\n"
      "SELECT SYSDATE() <> NOW()\n"
      "ok connection: MariaDB 10.11, database bank, as agent; -\n"
-     "ok forced log: what is prepared is on the disk; -\n"
+     "ok forced log: prepared branches are forced to the disk; -\n"
      "bad receipts: 1142: as the test says; run sql/setup-mariadb.sql for the user t\n"
      "bad prepare and roll back: 1440: as the test says; see the server's log; recovery rolls bac\n"},
     {TRY,
      {"lost"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
-     "bad connection: lost; start the server, or correct what is nam\n"},
+     "bad connection: lost; start the server, or correct the setting\n"},
 };
 
 static void ask(struct kit *k, const struct situation *s)

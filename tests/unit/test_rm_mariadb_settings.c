@@ -110,7 +110,7 @@ static void test_limits_and_reasons(void **state)
         int zeros;
         const char *behind, *reason; /* "": accepted */
     } cases[] = {
-        {"", 31, "=1", "0» is no keyword"},
+        {"", 31, "=1", "0\" is not a keyword"},
         {"", 32, "=1", "not keyword=value"},
         {"", 0, "=1", "not keyword=value"},
         {"dbname=", 1023, "", ""},

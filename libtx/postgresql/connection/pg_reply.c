@@ -66,13 +66,13 @@ static const struct {
      "snapshots here"},
     {OP_PREPARE, "55000", "set max_prepared_transactions in postgresql.conf and restart the server"},
     {OP_PREPARE, "53200", "raise max_prepared_transactions, or see txadmin transactions for stuck ones"},
-    {OP_PREPARE, "42710", "is the branch prepared by somebody else under our name?"},
+    {OP_PREPARE, "42710", "check whether another program uses this branch's name"},
     {OP_PREPARE, "25006", "enlist a connection to the primary, not to a standby"},
     {OP_COMMIT_PREPARED, "42501", "the agent's role must be the branch's owner or a superuser"},
     {OP_NONE, "40", "retry the transaction"},
-    {OP_NONE, "23", "a constraint that was deferred to the end does not hold"},
+    {OP_NONE, "23", "a deferred constraint is violated"},
     {OP_NONE, "25P02", "a statement before it had failed"},
-    {OP_NONE, "57014", "see statement_timeout, or who cancels"},
+    {OP_NONE, "57014", "check statement_timeout, and whether somebody cancels queries"},
     {OP_NONE, "57P", "retry when the server is up again"},
     {OP_NONE, "53", "the server is out of a resource"},
     {OP_NONE, "42883", "PostgreSQL 13 or later is needed"},
@@ -118,5 +118,5 @@ void pg_explain(struct tx_error *e, const char *resource, enum branch_op op, con
         err_set(e, TX_EROLLBACK, "%s: %s: the server rolled back: a statement before it had failed", resource,
                 what);
     else
-        err_set(e, TX_EROLLBACK, "%s: %s: unexpected answer «%s» %s", resource, what, r->tag, r->text);
+        err_set(e, TX_EROLLBACK, "%s: %s: unexpected answer \"%s\" %s", resource, what, r->tag, r->text);
 }

@@ -48,13 +48,14 @@ static int settings_one(struct maria_settings *s, const char *keyword, const cha
     /* The wrong keyword may be a part of the password, so the message doesn't show it. */
     if (k.name == NULL && behind_password)
         return err_set(e, TX_EINVAL,
-                       "the password is followed by what is no keyword; put a password with blanks into "
+                       "the password is followed by an unknown keyword; put a password with blanks into "
                        "single quotes, or into a passfile");
     if (k.name == NULL)
-        return err_set(e, TX_EINVAL,
-                       "«%s» is no keyword; write host, port, unix_socket, user, password, passfile, dbname, "
-                       "ssl, ssl-ca, ssl-cert, ssl-key, ssl-verify or receipts",
-                       keyword);
+        return err_set(
+            e, TX_EINVAL,
+            "\"%s\" is not a keyword; write host, port, unix_socket, user, password, passfile, dbname, "
+            "ssl, ssl-ca, ssl-cert, ssl-key, ssl-verify or receipts",
+            keyword);
     rc = conf_value_set(&k, NULL, value, e);
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", keyword);
 }
@@ -66,7 +67,7 @@ static int settings_check(const struct maria_settings *s, struct tx_error *e)
     if (s->user == NULL)
         return err_set(e, TX_EINVAL, "no user; write mariadb host=… dbname=… user=…");
     if ((s->host == NULL) == (s->unix_socket == NULL))
-        return err_set(e, TX_EINVAL, "write either host or unix_socket, where the server is");
+        return err_set(e, TX_EINVAL, "write either host or unix_socket, but not both");
     if (s->dbname != NULL && strchr(s->dbname, '`') != NULL)
         return err_set(e, TX_EINVAL, "dbname: a name with ` is not possible");
     if (s->password != NULL && s->passfile != NULL)

@@ -89,9 +89,9 @@ struct pg_wrong_names {
     "(SELECT bool_and(pg_has_role(r, 'USAGE')) FROM unnest(ARRAY['pg_signal_backend', " \
     "'pg_read_all_stats']::name[]) r)"
 #define PG_MAY_END_SOME_TEXT "sessions of the applications whose roles it may take on can be ended"
-#define PG_MAY_END_TEXT                                                                                   \
-    "sessions of roles that it is no member of cannot be ended: what such a session has staged, and not " \
-    "prepared, is not decided before it ends"
+#define PG_MAY_END_TEXT                                                                          \
+    "sessions of roles that it is not a member of cannot be ended: a staged branch that is not " \
+    "prepared stays undecided until its session ends"
 #define PG_MAY_END_REMEDY                                                                                    \
     "make %.100s a member of the applications' roles; or GRANT pg_signal_backend, pg_read_all_stats TO it, " \
     "as sql/setup-postgresql.sql does"
@@ -129,7 +129,7 @@ struct pg_wrong_names {
     "pg_catalog.pg_has_role(" role ", s.oid, 'MEMBER'))"
 #define PG_SUPERUSERS_REMEDY                                                                               \
     "finish them as a superuser: txadmin show has the statement for each. Let applications work as roles " \
-    "that are no superusers"
+    "that are not superusers"
 
 /* SQL, after PG_OWN_NAMES and "WITH mine", which has the group's rows of pg_prepared_xacts. It gives two
  * columns with the owners whose branches the agent can't finish: roles that can be granted to it, and
@@ -365,7 +365,7 @@ enum pg_standby {
     PG_STANDBY_HAS,   /* the standby has caught up, or there is none */
     PG_STANDBY_LACKS, /* the standby has not confirmed */
 };
-#define PG_STANDBY_LACKS_TEXT "the server has it, its synchronous standby may not have it yet"
+#define PG_STANDBY_LACKS_TEXT "the server has it, but its synchronous standby may not have it yet"
 /* Finds out whether the standby has everything. The connection must not be in a transaction. The caller must
  * pass each reply to rm_pg_standby_replied(). */
 void rm_pg_standby_ask(struct pg_conn *c);
