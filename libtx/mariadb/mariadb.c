@@ -20,26 +20,26 @@
 #include "libtx/mariadb/mariadb_inside.h"
 #include "libtx/shared/util/err.h"
 
-static bool mariadb_no(struct txn_branch *b, const char *why)
+static bool mariadb_refuse(struct txn_branch *b, const char *why)
 {
     err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
     return false;
 }
 
 /* Returns whether a statement can be sent on the connection. */
-static bool mariadb_can_speak(struct txn_branch *b)
+static bool mariadb_can_send(struct txn_branch *b)
 {
     const struct mariadb_link *l = b->link;
 
     if (mysql_get_socket(l->conn) < 0)
-        return mariadb_no(b, "the connection is lost");
+        return mariadb_refuse(b, "the connection is lost");
     if (l->conn->status != MYSQL_STATUS_READY || (l->conn->server_status & SERVER_MORE_RESULTS_EXIST) != 0)
-        return mariadb_no(b, "the connection is busy: a result was not read before the commit");
+        return mariadb_refuse(b, "the connection is busy: a result was not read before the commit");
     return true;
 }
 
 /* Returns whether the handle has reconnected since the branch began. */
-static bool mariadb_is_new(const struct mariadb_link *l)
+static bool mariadb_has_reconnected(const struct mariadb_link *l)
 {
     return mysql_thread_id(l->conn) != l->origin.thread;
 }
@@ -51,9 +51,10 @@ static bool mariadb_ready(struct txn_branch *b)
 
     l->last.error = mysql_errno(l->conn);
     snprintf(l->last.text, sizeof l->last.text, "%u %s", l->last.error, mysql_error(l->conn));
-    if (!mariadb_can_speak(b))
+    if (!mariadb_can_send(b))
         return false;
-    return !mariadb_is_new(l) || mariadb_no(b, "the connection has reconnected since it was enlisted");
+    return !mariadb_has_reconnected(l) ||
+           mariadb_refuse(b, "the connection has reconnected since it was enlisted");
 }
 
 /* Returns true if there is nothing to send. If the connection is not usable, ends it, so that the server rolls
@@ -65,7 +66,7 @@ static bool mariadb_nothing_to_roll_back(struct txn_branch *b)
     b->answer = ANSWER_YES;
     if (l->rolled_back)
         return true;
-    if (mariadb_can_speak(b))
+    if (mariadb_can_send(b))
         return false;
     mariadb_break(l->conn);
     b->answer = ANSWER_LOST;
@@ -87,7 +88,7 @@ static void mariadb_start(struct txn_branch *b, enum branch_op op, uint64_t dead
         b->answer = ANSWER_LOST;
         return;
     }
-    l->asking = op == OP_ROLLBACK && mariadb_is_new(l);
+    l->asking = op == OP_ROLLBACK && mariadb_has_reconnected(l);
     if (l->asking)
         mariadb_sql_ask(l, sql);
     else
@@ -120,12 +121,12 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 
     if (r->error == 0 && strcmp(r->column[2], "1") != 0)
         r->error = MARIADB_ENDED;
-    else if (r->error == 0 && mariadb_counts(r).undone != l->begun.undone)
+    else if (r->error == 0 && mariadb_read_counts(r).undone != l->begun.undone)
         r->error = MARIADB_FAILED;
     b->answer = mariadb_judge(OP_ASK, r);
     if (b->answer != ANSWER_YES)
         return;
-    l->counted = mariadb_counts(r).writes != l->begun.writes;
+    l->counted = mariadb_read_counts(r).writes != l->begun.writes;
     if (l->counted)
         mariadb_voted(b, true);
     else
@@ -169,7 +170,7 @@ static bool mariadb_next_sql(const struct txn_branch *b, unsigned error, char sq
 }
 
 /* Sends a follow-up statement if the reply calls for one, and then returns true. */
-static bool mariadb_go_on(struct txn_branch *b)
+static bool mariadb_send_next(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
     char sql[MARIADB_SQL_SIZE];
@@ -187,7 +188,7 @@ static bool mariadb_go_on(struct txn_branch *b)
 
 /* If the commit failed and the branch was rolled back, the answer is NO. Otherwise the outcome is unknown, and
  * the receipt will show it when the session is gone. */
-static void mariadb_settle_commit(struct txn_branch *b, struct mariadb_reply *r)
+static void mariadb_take_commit(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_link *l = b->link;
 
@@ -229,7 +230,7 @@ static void mariadb_end_session(const struct txn_branch *b)
         mariadb_break(l->conn);
 }
 
-static void mariadb_settle(struct txn_branch *b)
+static void mariadb_take_reply(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
     struct mariadb_reply *r = &l->query.reply;
@@ -242,7 +243,7 @@ static void mariadb_settle(struct txn_branch *b)
     if (b->op == OP_ASK) {
         mariadb_take_ask(b, r);
     } else if (b->op == OP_COMMIT) {
-        mariadb_settle_commit(b, r);
+        mariadb_take_commit(b, r);
     } else {
         b->answer = mariadb_judge(b->op, r);
         if (b->op == OP_PREPARE && b->answer == ANSWER_YES)
@@ -275,9 +276,9 @@ static bool mariadb_step(struct txn_branch *b)
     if (b->op == OP_STATUS)
         return mariadb_step_status(b);
     while (mariadb_query_step(&l->query)) {
-        if (mariadb_go_on(b))
+        if (mariadb_send_next(b))
             continue;
-        mariadb_settle(b);
+        mariadb_take_reply(b);
         return true;
     }
     return false;
@@ -310,7 +311,7 @@ static void mariadb_abandon(struct txn_branch *b)
         l->query.reply.error = MARIADB_LATE;
         strcpy(l->query.reply.text, "no answer in time"); /* the caller appends the timeout's value */
     }
-    mariadb_settle(b);
+    mariadb_take_reply(b);
 }
 
 static void mariadb_leave(struct txn_branch *b)

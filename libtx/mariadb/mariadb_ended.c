@@ -15,22 +15,25 @@
 #include "libtx/mariadb/mariadb_inside.h"
 #include "libtx/shared/util/err.h"
 
-#define HOW "the connection left its branch before the end (reset, reconnected, or XA was sent on it)"
+#define LEFT_BRANCH_TEXT \
+    "the connection left its branch before the end (reset, reconnected, or XA was sent on it)"
 
 void mariadb_judge_ended(struct txn_branch *b, const struct mariadb_reply *r)
 {
     const struct mariadb_link *l = b->link;
-    const struct mariadb_counts now = mariadb_counts(r), none = {0};
+    const struct mariadb_counts now = mariadb_read_counts(r), none = {0};
     const struct mariadb_counts begun = strcmp(r->column[2], "1") == 0 ? l->begun : none;
     bool open = strcmp(r->column[3], "0") != 0;
 
     if (!r->rows)
-        err_set(&b->cause, TX_EHAZARD, "%s: " HOW ", and the server does not say what was committed: %u %s",
-                b->resource, r->error, r->text);
+        err_set(&b->cause, TX_EHAZARD,
+                "%s: " LEFT_BRANCH_TEXT ", and the server does not say what was committed: %u %s", b->resource,
+                r->error, r->text);
     else if (now.writes == begun.writes)
-        err_set(&b->cause, TX_EROLLBACK, "%s: " HOW, b->resource);
+        err_set(&b->cause, TX_EROLLBACK, "%s: " LEFT_BRANCH_TEXT, b->resource);
     else if (now.undone == begun.undone && !open)
-        err_set(&b->cause, TX_EHEURISTIC, "%s: " HOW "; what it wrote is committed", b->resource);
+        err_set(&b->cause, TX_EHEURISTIC, "%s: " LEFT_BRANCH_TEXT "; what it wrote is committed", b->resource);
     else
-        err_set(&b->cause, TX_EHAZARD, "%s: " HOW "; some of what it wrote may be committed", b->resource);
+        err_set(&b->cause, TX_EHAZARD, "%s: " LEFT_BRANCH_TEXT "; some of what it wrote may be committed",
+                b->resource);
 }

@@ -70,10 +70,10 @@ static int mariadb_check_durable(const struct mariadb_reply *r, struct tx_error 
 
 static void mariadb_identify(struct mariadb_link *l, const struct mariadb_reply *r)
 {
-    const char *columns[MARIADB_WHEREABOUTS_COLUMNS];
+    const char *columns[MARIADB_LOCATION_COLUMNS];
 
-    for (int i = 0; i < MARIADB_WHEREABOUTS_COLUMNS; i++)
-        columns[i] = r->column[BEGUN_WHEREABOUTS + i];
+    for (int i = 0; i < MARIADB_LOCATION_COLUMNS; i++)
+        columns[i] = r->column[BEGUN_LOCATION + i];
     identity_format_mariadb(columns, l->identity);
 }
 
@@ -91,7 +91,7 @@ static int mariadb_begin(struct mariadb_link *l, struct tx_error *e)
     mariadb_query_run(&l->query, l->conn, sql);
     if (r->error != 0)
         return err_set(e, TX_EINVAL, "XA START failed: %u %s", r->error, r->text);
-    l->begun = mariadb_counts(r);
+    l->begun = mariadb_read_counts(r);
     snprintf(l->origin.server_id, sizeof l->origin.server_id, "%.15s", r->column[BEGUN_SERVER_ID]);
     l->no_binlog = strcmp(r->column[BEGUN_NO_BINLOG], "1") == 0;
     mariadb_identify(l, r);
@@ -145,6 +145,6 @@ int txn_enlist_mariadb(txn *t, const char *resource, MYSQL *conn, struct tx_erro
     return rc != TX_OK ? err_wrap(error, rc, "enlist %.63s", resource != NULL ? resource : "NULL") : TX_OK;
 }
 
-_Static_assert((int)BEGUN_WHEREABOUTS + (int)MARIADB_WHEREABOUTS_COLUMNS <= (int)MARIADB_COLUMNS &&
-                   (int)MARIADB_WHEREABOUTS_LIMIT < (int)MARIADB_COLUMN_SIZE,
+_Static_assert((int)BEGUN_LOCATION + (int)MARIADB_LOCATION_COLUMNS <= (int)MARIADB_COLUMNS &&
+                   (int)MARIADB_LOCATION_LIMIT < (int)MARIADB_COLUMN_SIZE,
                "what a reply keeps");

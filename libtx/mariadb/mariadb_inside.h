@@ -44,13 +44,13 @@ extern const struct branch_driver mariadb_driver;
 
 /* mariadb_sql.c: each function writes one statement. */
 
-/* The columns that mariadb_sql_begin() returns after the two for mariadb_counts(). */
+/* The columns that mariadb_sql_begin() returns after the two for mariadb_read_counts(). */
 enum begun_column {
     BEGUN_SERVER_ID = 2,
     BEGUN_FORCES_LOG, /* see mariadb_server.h */
     BEGUN_FORCES_BINLOG,
     BEGUN_NO_BINLOG,
-    BEGUN_WHEREABOUTS, /* see identity.h */
+    BEGUN_LOCATION, /* see identity.h */
 };
 
 void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
@@ -62,7 +62,7 @@ void mariadb_sql_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE
  * transaction. */
 void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
 
-struct mariadb_counts mariadb_counts(const struct mariadb_reply *r);
+struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r);
 
 /* mariadb_cancel.c */
 

@@ -19,19 +19,19 @@ enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *
     return r->error == 0 ? ANSWER_YES : ANSWER_NO;
 }
 
-#define SETUP "run sql/setup-mariadb.sql with the connection's user among its @applications"
-#define LEAVE_IT "leave XA, COMMIT and ROLLBACK on the connection to txn_commit() and txn_rollback()"
+#define MARIADB_SETUP_REMEDY "run sql/setup-mariadb.sql with the connection's user among its @applications"
+#define MARIADB_XA_REMEDY "leave XA, COMMIT and ROLLBACK on the connection to txn_commit() and txn_rollback()"
 
 static const struct {
     unsigned error;
     const char *remedy;
 } mariadb_remedies[] = {
-    {1044, SETUP},
-    {1049, SETUP},
-    {1142, SETUP},
-    {1143, SETUP},
-    {1146, SETUP},
-    {1054, SETUP},
+    {1044, MARIADB_SETUP_REMEDY},
+    {1049, MARIADB_SETUP_REMEDY},
+    {1142, MARIADB_SETUP_REMEDY},
+    {1143, MARIADB_SETUP_REMEDY},
+    {1146, MARIADB_SETUP_REMEDY},
+    {1054, MARIADB_SETUP_REMEDY},
     {1062, "check whether another program uses this branch's name"},
     {1205, "retry the transaction"},
     {1213, "retry the transaction"},
@@ -40,8 +40,8 @@ static const struct {
     {MARIADB_RB_DEADLOCK, "retry the transaction"},
     {1290, "enlist a connection to the primary, not to a read-only server"},
     {1317, "find out who sends KILL QUERY"},
-    {1399, LEAVE_IT},
-    {MARIADB_NOTA, LEAVE_IT},
+    {1399, MARIADB_XA_REMEDY},
+    {MARIADB_NOTA, MARIADB_XA_REMEDY},
     {1440, "check whether another program uses this branch's name"},
     {1792, "begin it without READ ONLY if it must write"},
     {1969, "see max_statement_time"},
@@ -65,7 +65,8 @@ static const char *mariadb_own_text(unsigned error)
     case MARIADB_UNDONE:
         return "the server had rolled the branch back, as it does for a deadlock";
     case MARIADB_ENDED:
-        return "the connection is not in its branch any more: it was reset, or XA was sent on it; " LEAVE_IT;
+        return "the connection is not in its branch any more: it was reset, or XA was sent on "
+               "it; " MARIADB_XA_REMEDY;
     default:
         return NULL;
     }

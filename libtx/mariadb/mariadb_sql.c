@@ -22,7 +22,7 @@
 /* A session that was reset or reconnected lacks this variable. */
 #define MARKER "@assent_branch"
 
-struct mariadb_counts mariadb_counts(const struct mariadb_reply *r)
+struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r)
 {
     uint64_t all = strtoull(r->column[0], NULL, 10), undone = strtoull(r->column[1], NULL, 10);
 
@@ -34,7 +34,7 @@ void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     snprintf(sql, MARIADB_SQL_SIZE,
              "BEGIN NOT ATOMIC SELECT " COUNTS ", @@server_id, " MARIADB_FORCES_LOG ", " MARIADB_FORCES_BINLOG
-             ", NOT @@log_bin, " MARIADB_WHEREABOUTS ", " MARKER " := %s" COUNTERS "; XA START %s; END",
+             ", NOT @@log_bin, " MARIADB_LOCATION ", " MARKER " := %s" COUNTERS "; XA START %s; END",
              l->key, l->xid);
 }
 

@@ -54,7 +54,7 @@ int mariadb_status_start(struct mariadb_status **out, MYSQL *lost, const struct 
 
 /* connecting */
 
-static void status_drop(struct mariadb_status *s, uint64_t now)
+static void mariadb_status_drop(struct mariadb_status *s, uint64_t now)
 {
     if (s->conn != NULL) {
         mariadb_break(s->conn);
@@ -94,7 +94,7 @@ void mariadb_copy_options(MYSQL *to, MYSQL *from, bool has_tls)
     (void)mysql_options(to, MYSQL_OPT_SSL_ENFORCE, &tls);
 }
 
-static void status_ask(struct mariadb_status *s, uint64_t now)
+static void mariadb_status_ask(struct mariadb_status *s, uint64_t now)
 {
     char sql[256];
 
@@ -107,15 +107,15 @@ static void status_ask(struct mariadb_status *s, uint64_t now)
     mariadb_query_start(&s->query, s->conn, sql);
 }
 
-static void status_connected(struct mariadb_status *s, const MYSQL *connected, uint64_t now)
+static void mariadb_status_connected(struct mariadb_status *s, const MYSQL *connected, uint64_t now)
 {
     if (connected == NULL)
-        status_drop(s, now);
+        mariadb_status_drop(s, now);
     else
-        status_ask(s, now);
+        mariadb_status_ask(s, now);
 }
 
-static void status_connect(struct mariadb_status *s, uint64_t now)
+static void mariadb_status_connect(struct mariadb_status *s, uint64_t now)
 {
     const MYSQL *to = s->lost;
     MYSQL *connected = NULL;
@@ -123,7 +123,7 @@ static void status_connect(struct mariadb_status *s, uint64_t now)
     s->conn = mysql_init(NULL);
     s->again_ms = now + MARIADB_CONNECT_MS;
     if (s->conn == NULL) {
-        status_drop(s, now);
+        mariadb_status_drop(s, now);
         return;
     }
     (void)mysql_options(s->conn, MYSQL_OPT_NONBLOCK, NULL);
@@ -132,10 +132,10 @@ static void status_connect(struct mariadb_status *s, uint64_t now)
     s->waits = mysql_real_connect_start(&connected, s->conn, to->host, to->user, to->passwd, NULL, to->port,
                                         to->unix_socket, 0);
     if (s->waits == 0)
-        status_connected(s, connected, now);
+        mariadb_status_connected(s, connected, now);
 }
 
-static void status_watch(const struct mariadb_status *s, struct pollfd *fd)
+static void mariadb_status_watch(const struct mariadb_status *s, struct pollfd *fd)
 {
     short events = 0;
 
@@ -146,13 +146,13 @@ static void status_watch(const struct mariadb_status *s, struct pollfd *fd)
     *fd = (struct pollfd){mysql_get_socket(s->conn), events, 0};
 }
 
-static void status_go_on(struct mariadb_status *s, uint64_t now)
+static void mariadb_status_continue_connect(struct mariadb_status *s, uint64_t now)
 {
     MYSQL *connected = NULL;
     struct pollfd fd;
     int ready = 0;
 
-    status_watch(s, &fd);
+    mariadb_status_watch(s, &fd);
     if (poll(&fd, 1, 0) <= 0)
         return;
     if ((fd.revents & POLLIN) != 0)
@@ -161,13 +161,13 @@ static void status_go_on(struct mariadb_status *s, uint64_t now)
         ready |= s->waits & (MYSQL_WAIT_READ | MYSQL_WAIT_WRITE);
     s->waits = mysql_real_connect_cont(&connected, s->conn, ready);
     if (s->waits == 0)
-        status_connected(s, connected, now);
+        mariadb_status_connected(s, connected, now);
 }
 
 /* answers */
 
 /* If the server has restarted since, the session's number may belong to another session. */
-static bool status_is_gone(const struct mariadb_status *s, uint64_t now)
+static bool mariadb_status_is_gone(const struct mariadb_status *s, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;
     uint64_t elapsed = (now - s->origin->enlisted_ms) / 1000;
@@ -177,7 +177,7 @@ static bool status_is_gone(const struct mariadb_status *s, uint64_t now)
 
 /* The row with the empty key is written by the job that deletes old receipts. Receipts older than that row may
  * have been deleted. Normally these are days old, but a wrong clock can make a receipt look old at once. */
-static void status_ask_receipt(struct mariadb_status *s, uint64_t now)
+static void mariadb_status_ask_receipt(struct mariadb_status *s, uint64_t now)
 {
     unsigned long long elapsed = (now - s->origin->enlisted_ms) / 1000 + STATUS_MARK_SLACK;
     char sql[XA_KEY_SQL_SIZE + 256];
@@ -190,22 +190,22 @@ static void status_ask_receipt(struct mariadb_status *s, uint64_t now)
     mariadb_query_start(&s->query, s->conn, sql);
 }
 
-static void status_take_session(struct mariadb_status *s, uint64_t now)
+static void mariadb_status_take_session(struct mariadb_status *s, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;
 
     if (!r->rows || strcmp(r->column[0], s->origin->server_id) != 0) {
-        status_drop(s, now);
-    } else if (!status_is_gone(s, now)) {
+        mariadb_status_drop(s, now);
+    } else if (!mariadb_status_is_gone(s, now)) {
         s->phase = STATUS_IN_WAITING;
         s->again_ms = now + MARIADB_PAUSE_MS;
     } else {
-        status_ask_receipt(s, now);
+        mariadb_status_ask_receipt(s, now);
     }
 }
 
 /* Takes the reply about the receipt. Returns true if *answer is final. */
-static bool status_judge(struct mariadb_status *s, enum branch_answer *answer, uint64_t now)
+static bool mariadb_status_judge(struct mariadb_status *s, enum branch_answer *answer, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;
 
@@ -216,7 +216,7 @@ static bool status_judge(struct mariadb_status *s, enum branch_answer *answer, u
     else if (mariadb_remedy(r->error) != NULL)
         *answer = ANSWER_LOST;
     else
-        status_drop(s, now);
+        mariadb_status_drop(s, now);
     return s->phase == STATUS_IN_RECEIPT;
 }
 
@@ -225,17 +225,17 @@ bool mariadb_status_step(struct mariadb_status *s, enum branch_answer *answer)
     uint64_t now = call_now_ms();
 
     if (s->phase == STATUS_IN_PAUSE && now >= s->again_ms)
-        status_connect(s, now);
+        mariadb_status_connect(s, now);
     if (s->phase == STATUS_IN_CONNECTING)
-        status_go_on(s, now);
+        mariadb_status_continue_connect(s, now);
     if (s->phase == STATUS_IN_WAITING && now >= s->again_ms)
-        status_ask(s, now);
+        mariadb_status_ask(s, now);
     if (s->phase == STATUS_IN_SESSION && mariadb_query_step(&s->query))
-        status_take_session(s, now);
-    if (s->phase == STATUS_IN_RECEIPT && mariadb_query_step(&s->query) && status_judge(s, answer, now))
+        mariadb_status_take_session(s, now);
+    if (s->phase == STATUS_IN_RECEIPT && mariadb_query_step(&s->query) && mariadb_status_judge(s, answer, now))
         return true;
     if (s->phase != STATUS_IN_PAUSE && s->phase != STATUS_IN_WAITING && now >= s->again_ms)
-        status_drop(s, now);
+        mariadb_status_drop(s, now);
     return false;
 }
 
@@ -246,7 +246,7 @@ size_t mariadb_status_wants(struct mariadb_status *s, struct pollfd *fd, uint64_
     if (s->phase == STATUS_IN_PAUSE || s->phase == STATUS_IN_WAITING)
         return 0;
     if (s->phase == STATUS_IN_CONNECTING)
-        status_watch(s, fd);
+        mariadb_status_watch(s, fd);
     else
         mariadb_query_wants(&s->query, fd);
     return 1;
@@ -256,6 +256,6 @@ void mariadb_status_free(struct mariadb_status *s)
 {
     if (s == NULL)
         return;
-    status_drop(s, 0);
+    mariadb_status_drop(s, 0);
     free(s);
 }

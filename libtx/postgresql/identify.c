@@ -15,14 +15,14 @@ enum {
                             costs little time */
 };
 
-struct known {
+struct known_identity {
     char resource[NAME_LIMIT + 1];
     char identity[IDENTITY_LIMIT + 1]; /* "": nobody could answer */
     uint64_t until_ms;
 };
 
 struct identify_memory {
-    struct known known[IDENTIFY_LIMIT];
+    struct known_identity known[IDENTIFY_LIMIT];
     size_t next; /* next entry to overwrite, in turn */
 };
 
@@ -35,7 +35,7 @@ static struct identify_memory *identify_memory(struct tx_client *client)
 }
 
 /* Returns NULL if the client has never asked for this resource. The caller must hold the client's mutex. */
-static struct known *identify_known(struct tx_client *client, const char *resource)
+static struct known_identity *identify_known(struct tx_client *client, const char *resource)
 {
     struct identify_memory *m = identify_memory(client);
 
@@ -48,7 +48,7 @@ static struct known *identify_known(struct tx_client *client, const char *resour
 
 static bool identify_is_fresh(struct tx_client *client, const char *resource)
 {
-    const struct known *k;
+    const struct known_identity *k;
     bool fresh;
 
     pthread_mutex_lock(&client->mutex);
@@ -62,7 +62,7 @@ static bool identify_is_fresh(struct tx_client *client, const char *resource)
 static void identify_note(struct tx_client *client, const char *resource, const char *identity, uint64_t for_ms)
 {
     struct identify_memory *m;
-    struct known *k;
+    struct known_identity *k;
 
     pthread_mutex_lock(&client->mutex);
     m = identify_memory(client);
@@ -132,7 +132,7 @@ static void identify_explain(struct txn_branch *b, const char *here, const char 
 static bool identify_differs(struct tx_client *client, const char *resource, const char *here,
                              char served[IDENTITY_LIMIT + 1])
 {
-    const struct known *k;
+    const struct known_identity *k;
     bool differs;
 
     pthread_mutex_lock(&client->mutex);

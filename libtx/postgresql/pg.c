@@ -12,12 +12,12 @@
 
 #define PROOF_PREFIX "xid="
 
-PGconn *pg_conn(const struct txn_branch *b)
+PGconn *pg_branch_conn(const struct txn_branch *b)
 {
     return ((const struct pg_link *)b->link)->watch->conn;
 }
 
-bool pg_no(struct txn_branch *b, const char *why)
+bool pg_refuse(struct txn_branch *b, const char *why)
 {
     err_set(&b->cause, TX_EROLLBACK, "%s: %s", b->resource, why);
     return false;
@@ -38,13 +38,13 @@ static bool pg_ready(struct txn_branch *b)
     const struct pg_track *t = &((struct pg_link *)b->link)->watch->track;
     char why[sizeof t->text + 96];
 
-    if (PQstatus(pg_conn(b)) != CONNECTION_OK)
-        return pg_no(b, "the connection is lost");
-    if (PQtransactionStatus(pg_conn(b)) == PQTRANS_INTRANS)
+    if (PQstatus(pg_branch_conn(b)) != CONNECTION_OK)
+        return pg_refuse(b, "the connection is lost");
+    if (PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_INTRANS)
         return true;
     snprintf(why, sizeof why, "a statement had failed: %s%s%s", t->text,
              *pg_advice(t->sqlstate) != '\0' ? "; " : "", pg_advice(t->sqlstate));
-    return pg_no(b, why);
+    return pg_refuse(b, why);
 }
 
 /* Returns true if there is nothing to roll back, so that no ROLLBACK is sent. */
@@ -52,8 +52,8 @@ static bool pg_nothing_to_roll_back(struct txn_branch *b)
 {
     const struct pg_link *l = b->link;
 
-    b->answer = l->gone || PQstatus(pg_conn(b)) == CONNECTION_OK ? ANSWER_YES : ANSWER_LOST;
-    return l->gone || PQtransactionStatus(pg_conn(b)) == PQTRANS_IDLE || b->answer == ANSWER_LOST;
+    b->answer = l->gone || PQstatus(pg_branch_conn(b)) == CONNECTION_OK ? ANSWER_YES : ANSWER_LOST;
+    return l->gone || PQtransactionStatus(pg_branch_conn(b)) == PQTRANS_IDLE || b->answer == ANSWER_LOST;
 }
 
 static bool pg_writes(struct txn_branch *b)
@@ -63,7 +63,7 @@ static bool pg_writes(struct txn_branch *b)
 
 static const char *pg_session(struct txn_branch *b)
 {
-    return pg_system(b)->backend;
+    return pg_branch_system(b)->backend;
 }
 
 static const char *pg_identity(struct txn_branch *b)
@@ -88,14 +88,14 @@ static void pg_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_
         return;
     l->confirming = false;
     if (op == OP_STATUS) {
-        l->over =
-            pg_status_start(&l->status, pg_conn(b), b->proof + strlen(PROOF_PREFIX), l->incarnation) != TX_OK;
+        l->over = pg_status_start(&l->status, pg_branch_conn(b), b->proof + strlen(PROOF_PREFIX),
+                                  l->incarnation) != TX_OK;
         b->answer = ANSWER_LOST;
         return;
     }
     pg_sql(b, op, sql);
     l->watch->wait_has_ended = false;
-    pg_query_start(&l->query, pg_conn(b), sql);
+    pg_query_start(&l->query, pg_branch_conn(b), sql);
 }
 
 /* Sets the branch's cause after a failure. For a commit in doubt, it says how to look up the outcome. */
@@ -117,13 +117,13 @@ static void pg_explain_answer(struct txn_branch *b, const struct pg_response *r)
         pg_explain(&b->cause, b->resource, b->op, r);
 }
 
-static void pg_settle(struct txn_branch *b)
+static void pg_take_reply(struct txn_branch *b)
 {
     const struct pg_link *l = b->link;
     const struct pg_response *r = &l->query.reply;
 
     if (b->op == OP_LOOK) {
-        pg_looked(b, r);
+        pg_take_marker(b, r);
         return;
     }
     pg_learn(b, r);
@@ -162,7 +162,7 @@ static bool pg_confirm(struct txn_branch *b)
     if (b->op != OP_COMMIT || !l->query.reply.early || l->query.reply.lost)
         return false;
     l->confirming = true;
-    pg_query_start_confirming(&l->query, pg_conn(b));
+    pg_query_start_confirming(&l->query, pg_branch_conn(b));
     return true;
 }
 
@@ -185,7 +185,7 @@ static bool pg_step(struct txn_branch *b)
     pg_take_forwarded_notice(l);
     if (pg_confirm(b))
         return false;
-    pg_settle(b);
+    pg_take_reply(b);
     return true;
 }
 
@@ -213,14 +213,14 @@ static void pg_abandon(struct txn_branch *b)
     }
     pg_query_abandon(&l->query);
     pg_take_forwarded_notice(l);
-    pg_settle(b);
+    pg_take_reply(b);
 }
 
 static void pg_let_go(struct txn_branch *b)
 {
     struct pg_link *l = b->link;
 
-    pg_watch_let_go(l->watch);
+    pg_watch_release(l->watch);
     l->watch = NULL;
 }
 

@@ -9,9 +9,9 @@
 #include "libtx/postgresql/pg_inside.h"
 #include "libtx/shared/util/err.h"
 
-#define PG_LEAVE_IT "; leave COMMIT and ROLLBACK to libtx"
+#define PG_ENDED_REMEDY "; leave COMMIT and ROLLBACK to libtx"
 
-static enum pg_fate pg_fate(const struct txn_branch *b)
+static enum pg_fate pg_branch_fate(const struct txn_branch *b)
 {
     const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
     bool lost = PQstatus(w->conn) != CONNECTION_OK;
@@ -23,10 +23,10 @@ static enum pg_fate pg_fate(const struct txn_branch *b)
 
 bool pg_holds(struct txn_branch *b)
 {
-    const PGconn *conn = pg_conn(b);
+    const PGconn *conn = pg_branch_conn(b);
 
     return PQtransactionStatus(conn) != PQTRANS_ACTIVE && PQpipelineStatus(conn) == PQ_PIPELINE_OFF &&
-           pg_fate(b) == PG_HELD;
+           pg_branch_fate(b) == PG_HELD;
 }
 
 /* Ends a statement, COPY or pipeline that the application left unfinished. Blocks until the server has
@@ -52,19 +52,19 @@ static void pg_quiesce(PGconn *conn)
 /* If the connection is busy, interrupts it, sets the branch's cause and returns true. */
 static bool pg_interrupt(struct txn_branch *b)
 {
-    PGconn *conn = pg_conn(b);
+    PGconn *conn = pg_branch_conn(b);
 
     if (PQpipelineStatus(conn) != PQ_PIPELINE_OFF)
-        pg_no(b, "the connection is in pipeline mode; leave it before the commit");
+        pg_refuse(b, "the connection is in pipeline mode; leave it before the commit");
     else if (PQtransactionStatus(conn) == PQTRANS_ACTIVE)
-        pg_no(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
+        pg_refuse(b, "the connection is busy: a result was not read or a COPY not ended before the commit");
     else
         return false;
     pg_quiesce(conn);
     return true;
 }
 
-static void pg_tell(struct txn_branch *b, enum pg_fate fate)
+static void pg_report_fate(struct txn_branch *b, enum pg_fate fate)
 {
     struct pg_link *l = b->link;
 
@@ -72,16 +72,16 @@ static void pg_tell(struct txn_branch *b, enum pg_fate fate)
     b->answer = l->gone || l->interrupted ? ANSWER_NO : ANSWER_YES;
     if (fate == PG_COMMITTED)
         err_set(&b->cause, TX_EHEURISTIC,
-                "%s: its part is committed, because COMMIT was sent on its connection" PG_LEAVE_IT,
+                "%s: its part is committed, because COMMIT was sent on its connection" PG_ENDED_REMEDY,
                 b->resource);
     else if (fate == PG_UNKNOWN)
         err_set(&b->cause, TX_EHAZARD,
                 "%s: its part may be committed, because COMMIT or PREPARE TRANSACTION was sent on its "
-                "connection" PG_LEAVE_IT,
+                "connection" PG_ENDED_REMEDY,
                 b->resource);
     else if (l->gone)
-        pg_no(b, "its part is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
-                 "connection, or the connection was closed" PG_LEAVE_IT);
+        pg_refuse(b, "its part is rolled back, because ROLLBACK or a COMMIT that failed was sent on its "
+                     "connection, or the connection was closed" PG_ENDED_REMEDY);
 }
 
 bool pg_look(struct txn_branch *b)
@@ -91,26 +91,27 @@ bool pg_look(struct txn_branch *b)
     enum pg_fate fate;
 
     l->interrupted = pg_interrupt(b);
-    fate = pg_fate(b);
+    fate = pg_branch_fate(b);
     if (fate != PG_DOUBTFUL) {
-        pg_tell(b, fate);
+        pg_report_fate(b, fate);
         return true;
     }
     gid_format(&b->txn->id, b->number, gid);
     snprintf(sql, sizeof sql,
              "SELECT pg_catalog.current_setting('" PG_MARKER "', true) OPERATOR(pg_catalog.=) '%s'", gid);
-    pg_query_start(&l->query, pg_conn(b), sql);
+    pg_query_start(&l->query, pg_branch_conn(b), sql);
     return false;
 }
 
 /* If nobody can find out whether the transaction is the branch or somebody else's, closes the connection. Then
  * at least neither is committed by mistake. */
-void pg_looked(struct txn_branch *b, const struct pg_response *r)
+void pg_take_marker(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;
-    enum pg_fate fate = r->rows ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_fate(b);
+    enum pg_fate fate =
+        r->rows ? pg_track_marked(&w->track, strcmp(r->column[0], "t") == 0) : pg_branch_fate(b);
 
     if (fate == PG_DOUBTFUL)
         (void)shutdown(PQsocket(w->conn), SHUT_RDWR);
-    pg_tell(b, fate);
+    pg_report_fate(b, fate);
 }

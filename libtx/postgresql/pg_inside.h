@@ -35,14 +35,14 @@ enum { PG_SQL_SIZE = 2048 };
 
 /* Returns the application's connection, or NULL if the application has closed it. libpq's functions accept
  * NULL. */
-PGconn *pg_conn(const struct txn_branch *b);
+PGconn *pg_branch_conn(const struct txn_branch *b);
 /* Sets the branch's cause to `why` and returns false. */
-bool pg_no(struct txn_branch *b, const char *why);
+bool pg_refuse(struct txn_branch *b, const char *why);
 
 /* pg_sql.c */
 
 /* Returns what is known about the connection's server. Drops it first if it is too old. */
-struct pg_system *pg_system(const struct txn_branch *b);
+struct pg_system *pg_branch_system(const struct txn_branch *b);
 /* Writes the SQL of an operation. Not for OP_LOOK and OP_STATUS. */
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
 /* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and the
@@ -56,7 +56,7 @@ bool pg_holds(struct txn_branch *b);
 /* Begins OP_LOOK. Returns true if the answer is known already, so that nothing was sent. */
 bool pg_look(struct txn_branch *b);
 /* Takes the server's answer to OP_LOOK. */
-void pg_looked(struct txn_branch *b, const struct pg_response *r);
+void pg_take_marker(struct txn_branch *b, const struct pg_response *r);
 
 /* Returns TX_EINVAL if the connection cannot take a statement now, or its server is too old. */
 int pg_check_free(const PGconn *conn, struct tx_error *e);

@@ -25,7 +25,7 @@
 /* Columns of the SELECT before PREPARE: first the proof, then these. */
 enum { PROOF_COLUMNS = 3, CAREFUL_COLUMNS = 3 };
 
-struct pg_system *pg_system(const struct txn_branch *b)
+struct pg_system *pg_branch_system(const struct txn_branch *b)
 {
     struct pg_system *system = &((const struct pg_link *)b->link)->watch->system;
 
@@ -50,7 +50,7 @@ static const char *pg_unknown(const struct pg_system *system)
 /* A prepared branch gets an xid if it has none; PREPARE would assign one too. */
 static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
 {
-    const struct pg_system *system = pg_system(b);
+    const struct pg_system *system = pg_branch_system(b);
 
     snprintf(out, PG_SQL_SIZE, "SELECT " PG_PROOF_COLUMNS "%s%s; PREPARE TRANSACTION '%s'",
              pg_may_have_standby(system) ? ", " PG_CARELESS ", " PG_WAIT ", " PG_HEAR : "", pg_unknown(system),
@@ -63,13 +63,14 @@ static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out
 static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
 {
     const struct pg_track *t = &((const struct pg_link *)b->link)->watch->track;
-    const char *standby = PQparameterStatus(pg_conn(b), "in_hot_standby"); /* NULL: before PostgreSQL 14 */
+    const char *standby =
+        PQparameterStatus(pg_branch_conn(b), "in_hot_standby"); /* NULL: before PostgreSQL 14 */
     bool recovers = standby != NULL && strcmp(standby, "on") == 0;
 
     snprintf(out, PG_SQL_SIZE, "SELECT CASE WHEN %s%s THEN pg_catalog.pg_current_xact_id() END, %s, " PG_HEAR,
              t->wrote || t->notified ? "true" : PG_HOLDS,
              b->txn->n_branches == 1 ? " AND NOT pg_catalog.pg_is_in_recovery()" : "",
-             recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_conn(b))));
+             recovers ? "NULL" : pg_incarnation(PQserverVersion(pg_branch_conn(b))));
 }
 
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE])

@@ -46,7 +46,7 @@ int pg_status_start(struct pg_status **out, const PGconn *lost, const char *xid,
     return TX_OK;
 }
 
-static void status_drop(struct pg_status *s, uint64_t now)
+static void pg_status_drop(struct pg_status *s, uint64_t now)
 {
     PQfinish(s->conn);
     s->conn = NULL;
@@ -54,16 +54,16 @@ static void status_drop(struct pg_status *s, uint64_t now)
     s->again_ms = now + STATUS_PAUSE_MS;
 }
 
-static void status_connect(struct pg_status *s, uint64_t now)
+static void pg_status_connect(struct pg_status *s, uint64_t now)
 {
     s->conn = PQconnectStartParams(s->keywords, s->values, 0);
     s->polling = PGRES_POLLING_WRITING;
     s->again_ms = now + STATUS_CONNECT_MS;
     if (s->conn != NULL && PQstatus(s->conn) == CONNECTION_BAD)
-        status_drop(s, now);
+        pg_status_drop(s, now);
 }
 
-static void status_ask(struct pg_status *s)
+static void pg_status_ask(struct pg_status *s)
 {
     char sql[640];
 
@@ -75,19 +75,19 @@ static void status_ask(struct pg_status *s)
 }
 
 /* Continues connecting, and asks when the connection is ready. */
-static void status_go_on(struct pg_status *s, uint64_t now)
+static void pg_status_continue_connect(struct pg_status *s, uint64_t now)
 {
     s->polling = PQconnectPoll(s->conn);
     if (s->polling == PGRES_POLLING_FAILED) {
-        status_drop(s, now);
+        pg_status_drop(s, now);
     } else if (s->polling == PGRES_POLLING_OK) {
         s->connected = true;
-        status_ask(s);
+        pg_status_ask(s);
     }
 }
 
 /* Returns true if the answer settles the question. */
-static bool status_judge(const struct pg_status *s, enum branch_answer *answer)
+static bool pg_status_judge(const struct pg_status *s, enum branch_answer *answer)
 {
     const struct pg_response *r = &s->query.reply;
     enum pg_xact status = pg_xact_read(r->sqlstate, r->rows ? r->column[0] : NULL);
@@ -105,7 +105,7 @@ static bool status_judge(const struct pg_status *s, enum branch_answer *answer)
 }
 
 /* Whether the socket is ready for PQconnectPoll(). The caller may step before it is. */
-static bool status_ready(const struct pg_status *s)
+static bool pg_status_ready(const struct pg_status *s)
 {
     short events = s->polling == PGRES_POLLING_READING ? POLLIN : POLLOUT;
     struct pollfd fd = {PQsocket(s->conn), events, 0};
@@ -115,9 +115,9 @@ static bool status_ready(const struct pg_status *s)
 
 /* The query is over. If the answer is "committed", the synchronous standby may still lack it, because the
  * server may have restarted instead of waiting. So libtx waits for the standby first. */
-static bool status_settles(struct pg_status *s, enum branch_answer *answer, uint64_t now)
+static bool pg_status_settles(struct pg_status *s, enum branch_answer *answer, uint64_t now)
 {
-    bool settled = s->confirming ? pg_query_has_confirmed(&s->query) : status_judge(s, answer);
+    bool settled = s->confirming ? pg_query_has_confirmed(&s->query) : pg_status_judge(s, answer);
 
     if (settled && !s->confirming && *answer == ANSWER_YES) {
         s->confirming = true;
@@ -125,7 +125,7 @@ static bool status_settles(struct pg_status *s, enum branch_answer *answer, uint
         return false;
     }
     if (!settled)
-        status_drop(s, now);
+        pg_status_drop(s, now);
     return settled;
 }
 
@@ -134,15 +134,15 @@ bool pg_status_step(struct pg_status *s, enum branch_answer *answer)
     uint64_t now = call_now_ms();
 
     if (s->conn == NULL && now >= s->again_ms)
-        status_connect(s, now);
+        pg_status_connect(s, now);
     if (s->conn == NULL)
         return false;
-    if (!s->connected && status_ready(s))
-        status_go_on(s, now);
-    if (s->connected && pg_query_step(&s->query) && status_settles(s, answer, now))
+    if (!s->connected && pg_status_ready(s))
+        pg_status_continue_connect(s, now);
+    if (s->connected && pg_query_step(&s->query) && pg_status_settles(s, answer, now))
         return true;
     if (s->conn != NULL && now >= s->again_ms)
-        status_drop(s, now);
+        pg_status_drop(s, now);
     return false;
 }
 

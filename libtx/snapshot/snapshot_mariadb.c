@@ -4,7 +4,7 @@
 #include "libtx/snapshot/snapshot_part.h"
 
 static const char *const mariadb_snapshot_sql[] = {
-    [SNAPSHOT_IDENTIFY] = ("SELECT " MARIADB_WHEREABOUTS),
+    [SNAPSHOT_IDENTIFY] = ("SELECT " MARIADB_LOCATION),
     [SNAPSHOT_BEGIN] = "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ",
     [SNAPSHOT_TAKE] = "START TRANSACTION WITH CONSISTENT SNAPSHOT, READ ONLY",
     [SNAPSHOT_END] = "ROLLBACK AND NO CHAIN NO RELEASE", /* overrides the session's completion_type */

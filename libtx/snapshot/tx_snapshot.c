@@ -114,7 +114,7 @@ static int take_while_held(tx_snapshot *s, struct tx_error *e)
     return rc == TX_OK ? held : rc;
 }
 
-static int open_once(tx_snapshot *s, struct tx_error *e)
+static int snapshot_try_open(tx_snapshot *s, struct tx_error *e)
 {
     int rc = s->n > 0 ? check_closed(s, e) : err_set(e, TX_EINVAL, "it has no connections; add them first");
 
@@ -134,7 +134,7 @@ static int open_once(tx_snapshot *s, struct tx_error *e)
 int tx_snapshot_open(tx_snapshot *s, struct tx_error *error)
 {
     for (int i = 0; i < SNAPSHOT_TRIES; i++) {
-        int rc = open_once(s, error);
+        int rc = snapshot_try_open(s, error);
 
         if (rc != TX_ENOTLEADER && rc != TX_EREFUSED)
             return rc == TX_OK ? rc : err_wrap(error, rc, "open a snapshot");

@@ -19,7 +19,7 @@ static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned works)
 
 static void rm_mariadb_destroy(struct rm_pool *p)
 {
-    struct rm *rm = (struct rm *)p;
+    struct maria_rm *rm = (struct maria_rm *)p;
 
     rm_mariadb_settings_release(&rm->settings);
     free(rm);
@@ -42,7 +42,7 @@ static const struct rm_pool_ops rm_mariadb_pool_ops = {
 
 static int rm_mariadb_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
-    struct rm *rm = calloc(1, sizeof *rm);
+    struct maria_rm *rm = calloc(1, sizeof *rm);
     int rc;
 
     if (rm == NULL)
@@ -51,7 +51,7 @@ static int rm_mariadb_open(struct rm **out, const struct rm_options *options, st
     if (rc == TX_OK)
         rc = rm_pool_open(&rm->pool, &rm_mariadb_pool_ops, options, e);
     if (rc == TX_OK)
-        *out = rm;
+        *out = (struct rm *)rm;
     else
         rm_mariadb_destroy(&rm->pool);
     return rc;
@@ -59,7 +59,7 @@ static int rm_mariadb_open(struct rm **out, const struct rm_options *options, st
 
 static void rm_mariadb_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
-    rm_pool_close(&rm->pool, closed, arg);
+    rm_pool_close(&maria_rm_of(rm)->pool, closed, arg);
 }
 
 const struct rm_ops rm_mariadb_ops = {

@@ -80,5 +80,5 @@ void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done,
     q->job.start = committed_start;
     q->job.replied = committed_replied;
     q->job.base.dropped = committed_dropped;
-    rm_pool_submit(&rm->pool, &q->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &q->job.base);
 }

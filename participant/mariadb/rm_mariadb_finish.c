@@ -27,13 +27,13 @@
 enum { UPTIME_SLACK = 1 };
 
 enum maria_finish_phase {
-    MARIA_IN_OWN,    /* finishes the branch on the connection that prepared it */
-    MARIA_IN_SEE,    /* reads the receipt before the command */
-    MARIA_IN_KILL,   /* ends the session that holds the branch */
-    MARIA_IN_DO,     /* XA COMMIT or XA ROLLBACK is sent */
-    MARIA_IN_CHECK,  /* reads the receipt after the command */
-    MARIA_IN_VERIFY, /* reads the receipt together with XA RECOVER */
-    MARIA_IN_LOOK,   /* only checks whether the branch is prepared */
+    MARIA_FINISH_PARKED,  /* finishes the branch on the connection that prepared it */
+    MARIA_FINISH_BEFORE,  /* reads the receipt before the command */
+    MARIA_FINISH_KILL,    /* ends the session that holds the branch */
+    MARIA_FINISH_COMMAND, /* XA COMMIT or XA ROLLBACK is sent */
+    MARIA_FINISH_AFTER,   /* reads the receipt after the command */
+    MARIA_FINISH_RECOVER, /* reads the receipt together with XA RECOVER */
+    MARIA_FINISH_LOOK,    /* only checks whether the branch is prepared */
 };
 
 struct maria_finish {
@@ -51,34 +51,34 @@ struct maria_finish {
     char proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
 };
 
-static struct maria_finish *finish_of(struct maria_job *job)
+static struct maria_finish *maria_finish_of(struct maria_job *job)
 {
     return (struct maria_finish *)job;
 }
 
-/* After MARIA_IN_OWN the session must be cleaned, because a branch has worked in it. */
-static void finish_end(struct maria_finish *f, enum rm_outcome outcome, const char *text)
+/* After MARIA_FINISH_PARKED the session must be cleaned, because a branch has worked in it. */
+static void maria_finish_end(struct maria_finish *f, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, f->proof[0] == '\0' ? NULL : f->proof};
 
     if (f->conn != NULL)
-        rm_mariadb_conn_release(f->conn, f->phase != MARIA_IN_OWN);
+        rm_mariadb_conn_release(f->conn, f->phase != MARIA_FINISH_PARKED);
     f->done(f->arg, &a);
     free(f);
 }
 
-static void finish_dropped(struct rm_job *job, int code, const char *text)
+static void maria_finish_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_finish *f = (struct maria_finish *)job;
 
     (void)code;
     f->conn = NULL;
-    finish_end(f, RM_UNKNOWN, text);
+    maria_finish_end(f, RM_UNKNOWN, text);
 }
 
 /* sending */
 
-static void finish_send_do(struct maria_finish *f, enum maria_finish_phase phase, const char *pause)
+static void maria_finish_send_command(struct maria_finish *f, enum maria_finish_phase phase, const char *pause)
 {
     char sql[XA_XID_SQL_SIZE + 16];
     const char *const batch[] = {pause, sql};
@@ -94,9 +94,9 @@ static void finish_send_do(struct maria_finish *f, enum maria_finish_phase phase
 
 /* XA RECOVER lists everything that is prepared, so the agent asks for it only if the receipt doesn't give the
  * answer. */
-static void finish_send_evidence(struct maria_finish *f, enum maria_finish_phase phase)
+static void maria_finish_send_evidence(struct maria_finish *f, enum maria_finish_phase phase)
 {
-    unsigned skip = phase == MARIA_IN_VERIFY ? 0 : 1;
+    unsigned skip = phase == MARIA_FINISH_RECOVER ? 0 : 1;
     struct maria_evidence_sql q;
 
     f->phase = phase;
@@ -104,12 +104,12 @@ static void finish_send_evidence(struct maria_finish *f, enum maria_finish_phase
     rm_mariadb_send(f->conn, q.sql + skip, MARIA_EVIDENCE - skip, false);
 }
 
-static void finish_send_kill(struct maria_finish *f, uint64_t thread)
+static void maria_finish_send_kill(struct maria_finish *f, uint64_t thread)
 {
     char sql[64];
     const char *const batch[] = {sql};
 
-    f->phase = MARIA_IN_KILL;
+    f->phase = MARIA_FINISH_KILL;
     f->thread = thread;
     snprintf(sql, sizeof sql, "KILL CONNECTION %" PRIu64, thread);
     rm_mariadb_send(f->conn, batch, 1, false);
@@ -117,7 +117,7 @@ static void finish_send_kill(struct maria_finish *f, uint64_t thread)
 
 /* First asks whether the session still exists, and then whether the branch is prepared. In this order, "no" to
  * both is final. After a restart of the server, the session's id may belong to another session. */
-static void finish_send_look(struct maria_finish *f)
+static void maria_finish_send_look(struct maria_finish *f)
 {
     struct maria_evidence_sql q;
     const char *batch[1 + MARIA_EVIDENCE];
@@ -135,20 +135,20 @@ static void finish_send_look(struct maria_finish *f)
     rm_mariadb_send(f->conn, batch, 1 + MARIA_EVIDENCE, false);
 }
 
-static void finish_start(struct maria_job *job, struct maria_conn *c)
+static void maria_finish_start(struct maria_job *job, struct maria_conn *c)
 {
-    struct maria_finish *f = finish_of(job);
+    struct maria_finish *f = maria_finish_of(job);
 
     f->conn = c;
     switch (f->phase) {
-    case MARIA_IN_OWN:
-        finish_send_do(f, MARIA_IN_OWN, NULL);
+    case MARIA_FINISH_PARKED:
+        maria_finish_send_command(f, MARIA_FINISH_PARKED, NULL);
         return;
-    case MARIA_IN_LOOK:
-        finish_send_look(f);
+    case MARIA_FINISH_LOOK:
+        maria_finish_send_look(f);
         return;
     default:
-        finish_send_evidence(f, MARIA_IN_SEE);
+        maria_finish_send_evidence(f, MARIA_FINISH_BEFORE);
     }
 }
 
@@ -156,19 +156,19 @@ static void finish_start(struct maria_job *job, struct maria_conn *c)
 
 /* The session that prepared the branch has answered. After some errors the outcome is unknown, and the evidence
  * must show it. After all others the branch stays prepared, and the session keeps it. */
-static void finish_own_done(struct maria_finish *f, const struct maria_reply *reply)
+static void maria_finish_own_done(struct maria_finish *f, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
     struct rm_answer a = {RM_FAILED, f->text, NULL};
 
     if (failed == NULL) {
-        finish_end(f, RM_DONE, NULL);
+        maria_finish_end(f, RM_DONE, NULL);
         return;
     }
     rm_mariadb_error_text(failed, f->text, sizeof f->text);
     if (failed->error == MARIADB_NOTA || mariadb_is_rolled_back(failed->error)) {
         f->conn->base.broken = true;
-        finish_end(f, RM_UNKNOWN, f->text);
+        maria_finish_end(f, RM_UNKNOWN, f->text);
         return;
     }
     rm_mariadb_conn_park(f->conn, f->gid);
@@ -176,158 +176,160 @@ static void finish_own_done(struct maria_finish *f, const struct maria_reply *re
     free(f);
 }
 
-static void finish_not_read(struct maria_finish *f, const struct maria_reply *reply)
+static void maria_finish_not_read(struct maria_finish *f, const struct maria_reply *reply)
 {
     rm_mariadb_error_text(rm_mariadb_failure(reply), f->text, sizeof f->text);
-    finish_end(f, RM_FAILED, f->text);
+    maria_finish_end(f, RM_FAILED, f->text);
 }
 
-static void finish_is_committed(struct maria_finish *f)
+static void maria_finish_is_committed(struct maria_finish *f)
 {
     if (f->commit)
-        finish_end(f, RM_DONE, NULL);
+        maria_finish_end(f, RM_DONE, NULL);
     else
-        finish_end(f, RM_HEURISTIC_COMMIT, "somebody committed it by hand (its receipt is there)");
+        maria_finish_end(f, RM_HEURISTIC_COMMIT, "somebody committed it by hand (its receipt is there)");
 }
 
-static void finish_seen(struct maria_finish *f, const struct maria_reply *reply)
+static void maria_finish_seen(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;
 
     if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE - 2, NULL, &v)) {
-        finish_not_read(f, reply);
+        maria_finish_not_read(f, reply);
         return;
     }
     f->receipt = v.written;
     if (v.committed) {
-        finish_is_committed(f);
+        maria_finish_is_committed(f);
     } else if (v.connected && v.own) {
-        finish_send_kill(f, v.thread);
+        maria_finish_send_kill(f, v.thread);
     } else if (v.connected) {
         snprintf(f->text, sizeof f->text, "its session, thread %" PRIu64 ", is still connected", v.thread);
-        finish_end(f, RM_UNKNOWN, f->text);
+        maria_finish_end(f, RM_UNKNOWN, f->text);
     } else if (v.written) {
-        finish_send_do(f, MARIA_IN_DO, MARIA_PAUSE_SQL);
+        maria_finish_send_command(f, MARIA_FINISH_COMMAND, MARIA_PAUSE_SQL);
     } else {
-        finish_send_evidence(f, MARIA_IN_VERIFY);
+        maria_finish_send_evidence(f, MARIA_FINISH_RECOVER);
     }
 }
 
-static void finish_killed(struct maria_finish *f)
+static void maria_finish_killed(struct maria_finish *f)
 {
     snprintf(f->text, sizeof f->text, "the agent's former session, thread %" PRIu64 ", was killed", f->thread);
-    finish_end(f, RM_UNKNOWN, f->text);
+    maria_finish_end(f, RM_UNKNOWN, f->text);
 }
 
-static void finish_tried(struct maria_finish *f, const struct maria_reply *reply)
+static void maria_finish_tried(struct maria_finish *f, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
 
     f->error = failed == NULL ? 0 : failed->error;
     if (failed != NULL)
         rm_mariadb_error_text(failed, f->text, sizeof f->text);
-    finish_send_evidence(f, MARIA_IN_CHECK);
+    maria_finish_send_evidence(f, MARIA_FINISH_AFTER);
 }
 
 /* Ends the job if the receipt confirms the command. Otherwise also reads XA RECOVER. */
-static void finish_checked(struct maria_finish *f, const struct maria_reply *reply)
+static void maria_finish_checked(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;
 
     if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
-        finish_end(f, RM_UNKNOWN, "its receipt cannot be read");
+        maria_finish_end(f, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
-        finish_is_committed(f);
+        maria_finish_is_committed(f);
     else if (!f->commit && f->receipt && !v.written && f->error == 0)
-        finish_end(f, RM_DONE, NULL);
+        maria_finish_end(f, RM_DONE, NULL);
     else
-        finish_send_evidence(f, MARIA_IN_VERIFY);
+        maria_finish_send_evidence(f, MARIA_FINISH_RECOVER);
 }
 
 /* XA RECOVER lists the branch, and it is not committed. */
-static void finish_is_listed(struct maria_finish *f, const struct maria_evidence *v)
+static void maria_finish_is_listed(struct maria_finish *f, const struct maria_evidence *v)
 {
     if (!v->written && f->commit)
-        finish_end(f, RM_FAILED,
-                   "it is prepared without a receipt, so nothing would prove its commit; XA COMMIT it by hand");
+        maria_finish_end(
+            f, RM_FAILED,
+            "it is prepared without a receipt, so nothing would prove its commit; XA COMMIT it by hand");
     else if (!f->tried)
-        finish_send_do(f, MARIA_IN_DO, v->written ? MARIA_PAUSE_SQL : LONG_PAUSE_SQL);
+        maria_finish_send_command(f, MARIA_FINISH_COMMAND, v->written ? MARIA_PAUSE_SQL : LONG_PAUSE_SQL);
     else if (f->error != 0 && f->error != MARIADB_NOTA)
-        finish_end(f, RM_FAILED, f->text);
+        maria_finish_end(f, RM_FAILED, f->text);
     else
-        finish_end(f, RM_UNKNOWN, "the session that prepared it is still disconnecting");
+        maria_finish_end(f, RM_UNKNOWN, "the session that prepared it is still disconnecting");
 }
 
-static void finish_verified(struct maria_finish *f, const struct maria_reply *reply)
+static void maria_finish_verified(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;
 
     if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE - 1, f->gid, &v))
-        finish_end(f, RM_UNKNOWN, "its receipt cannot be read");
+        maria_finish_end(f, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
-        finish_is_committed(f);
+        maria_finish_is_committed(f);
     else if (v.connected)
-        finish_end(f, RM_UNKNOWN, "its session is connected");
+        maria_finish_end(f, RM_UNKNOWN, "its session is connected");
     else if (v.listed)
-        finish_is_listed(f, &v);
+        maria_finish_is_listed(f, &v);
     else if (v.written)
-        finish_end(f, RM_FAILED,
-                   "not in XA RECOVER, but its receipt exists: the server is still rolling it back, or has "
-                   "lost it and brings it "
-                   "back with a restart");
+        maria_finish_end(
+            f, RM_FAILED,
+            "not in XA RECOVER, but its receipt exists: the server is still rolling it back, or has "
+            "lost it and brings it "
+            "back with a restart");
     else if (f->commit)
-        finish_end(f, RM_HAZARD, "not prepared, and without a receipt its outcome is unknown");
+        maria_finish_end(f, RM_HAZARD, "not prepared, and without a receipt its outcome is unknown");
     else
-        finish_end(f, f->tried && f->error == 0 ? RM_DONE : RM_NOT_FOUND, NULL);
+        maria_finish_end(f, f->tried && f->error == 0 ? RM_DONE : RM_NOT_FOUND, NULL);
 }
 
-static void finish_looked(struct maria_finish *f, const struct maria_reply *reply)
+static void maria_finish_looked(struct maria_finish *f, const struct maria_reply *reply)
 {
     struct maria_evidence v;
 
     if (!rm_mariadb_evidence(f->conn, reply, MARIA_EVIDENCE, f->gid, &v)) {
-        finish_end(f, RM_UNKNOWN, "cannot be looked up");
+        maria_finish_end(f, RM_UNKNOWN, "cannot be looked up");
     } else if (v.listed) {
         if (v.thread != 0)
             snprintf(f->proof, sizeof f->proof, "thread=%" PRIu64, v.thread);
-        finish_end(f, RM_DONE, NULL);
+        maria_finish_end(f, RM_DONE, NULL);
     } else if (f->settles) {
-        finish_end(f, RM_FAILED, "not prepared, and sessions of applications cannot be ended in MariaDB");
+        maria_finish_end(f, RM_FAILED, "not prepared, and sessions of applications cannot be ended in MariaDB");
     } else if (rm_mariadb_value(reply, 0, 0) != NULL) {
-        finish_send_kill(f, f->thread);
+        maria_finish_send_kill(f, f->thread);
     } else if (v.written && !v.committed) {
-        finish_end(f, RM_UNKNOWN, "the session that prepares it is still running");
+        maria_finish_end(f, RM_UNKNOWN, "the session that prepares it is still running");
     } else {
-        finish_end(f, RM_NOT_FOUND, NULL);
+        maria_finish_end(f, RM_NOT_FOUND, NULL);
     }
 }
 
-static void finish_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_finish_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
-    struct maria_finish *f = finish_of(job);
+    struct maria_finish *f = maria_finish_of(job);
 
     (void)c;
     switch (f->phase) {
-    case MARIA_IN_OWN:
-        finish_own_done(f, reply);
+    case MARIA_FINISH_PARKED:
+        maria_finish_own_done(f, reply);
         return;
-    case MARIA_IN_SEE:
-        finish_seen(f, reply);
+    case MARIA_FINISH_BEFORE:
+        maria_finish_seen(f, reply);
         return;
-    case MARIA_IN_KILL:
-        finish_killed(f);
+    case MARIA_FINISH_KILL:
+        maria_finish_killed(f);
         return;
-    case MARIA_IN_DO:
-        finish_tried(f, reply);
+    case MARIA_FINISH_COMMAND:
+        maria_finish_tried(f, reply);
         return;
-    case MARIA_IN_CHECK:
-        finish_checked(f, reply);
+    case MARIA_FINISH_AFTER:
+        maria_finish_checked(f, reply);
         return;
-    case MARIA_IN_VERIFY:
-        finish_verified(f, reply);
+    case MARIA_FINISH_RECOVER:
+        maria_finish_verified(f, reply);
         return;
-    case MARIA_IN_LOOK:
-        finish_looked(f, reply);
+    case MARIA_FINISH_LOOK:
+        maria_finish_looked(f, reply);
         return;
     }
 }
@@ -335,8 +337,8 @@ static void finish_replied(struct maria_job *job, struct maria_conn *c, const st
 /* beginning */
 
 /* If memory runs out, the agent ends. Whatever is prepared stays so, and the next start finds it. */
-static struct maria_finish *finish_new(enum maria_finish_phase phase, const char *gid, rm_answer_cb done,
-                                       void *arg)
+static struct maria_finish *maria_finish_new(enum maria_finish_phase phase, const char *gid, rm_answer_cb done,
+                                             void *arg)
 {
     struct maria_finish *f = calloc(1, sizeof *f);
 
@@ -345,19 +347,19 @@ static struct maria_finish *finish_new(enum maria_finish_phase phase, const char
     f->phase = phase;
     f->done = done;
     f->arg = arg;
-    f->job.start = finish_start;
-    f->job.replied = finish_replied;
-    f->job.base.dropped = finish_dropped;
+    f->job.start = maria_finish_start;
+    f->job.replied = maria_finish_replied;
+    f->job.base.dropped = maria_finish_dropped;
     snprintf(f->gid, sizeof f->gid, "%s", gid);
     rm_mariadb_xid(gid, f->xid);
     rm_mariadb_key(gid, f->key);
     return f;
 }
 
-static void finish_submit(struct rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
-                          void *arg)
+static void maria_finish_submit(struct maria_rm *rm, const struct rm_finish *what, bool commit,
+                                rm_answer_cb done, void *arg)
 {
-    struct maria_finish *f = finish_new(MARIA_IN_OWN, what->gid, done, arg);
+    struct maria_finish *f = maria_finish_new(MARIA_FINISH_PARKED, what->gid, done, arg);
 
     f->commit = commit;
     f->job.base.first = what->awaited;
@@ -365,26 +367,26 @@ static void finish_submit(struct rm *rm, const struct rm_finish *what, bool comm
         snprintf(f->proof, sizeof f->proof, "%s", what->proof);
     if (rm_mariadb_conn_unpark(rm, f->gid, &f->job))
         return;
-    f->phase = MARIA_IN_SEE;
+    f->phase = MARIA_FINISH_BEFORE;
     rm_pool_submit(&rm->pool, &f->job.base);
 }
 
 void rm_mariadb_commit(struct rm *rm, const struct rm_finish *what, rm_answer_cb done, void *arg)
 {
-    finish_submit(rm, what, true, done, arg);
+    maria_finish_submit(maria_rm_of(rm), what, true, done, arg);
 }
 
 void rm_mariadb_rollback(struct rm *rm, const struct rm_finish *what, rm_answer_cb done, void *arg)
 {
-    finish_submit(rm, what, false, done, arg);
+    maria_finish_submit(maria_rm_of(rm), what, false, done, arg);
 }
 
 void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    struct maria_finish *f = finish_new(MARIA_IN_LOOK, l->gid, done, arg);
+    struct maria_finish *f = maria_finish_new(MARIA_FINISH_LOOK, l->gid, done, arg);
 
     f->settles = l->backend != NULL;
     if (l->work != NULL)
         f->thread = rm_mariadb_work_thread(l->work, &f->since);
-    rm_pool_submit(&rm->pool, &f->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &f->job.base);
 }

@@ -7,13 +7,13 @@
 static bool maria_identify_answer(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done,
                                   void *arg)
 {
-    const char *columns[MARIADB_WHEREABOUTS_COLUMNS];
+    const char *columns[MARIADB_LOCATION_COLUMNS];
     char text[MARIADB_IDENTITY_SIZE];
 
     (void)c;
     if (!rm_mariadb_all_done(reply, 1))
         return false;
-    for (unsigned k = 0; k < MARIADB_WHEREABOUTS_COLUMNS; k++)
+    for (unsigned k = 0; k < MARIADB_LOCATION_COLUMNS; k++)
         columns[k] = rm_mariadb_value(reply, 0, k);
     identity_format_mariadb(columns, text);
     done(arg, text, NULL);
@@ -22,7 +22,7 @@ static bool maria_identify_answer(const struct maria_conn *c, const struct maria
 
 void rm_mariadb_identify(struct rm *rm, rm_text_cb done, void *arg)
 {
-    static const struct maria_question question = {1, {"SELECT " MARIADB_WHEREABOUTS}, maria_identify_answer};
+    static const struct maria_question question = {1, {"SELECT " MARIADB_LOCATION}, maria_identify_answer};
 
     rm_mariadb_ask(rm, &question, done, arg);
 }

@@ -138,7 +138,7 @@ static void branch_known(struct maria_inspect *i, const struct maria_reply *repl
     inspect_end(i, NULL);
 }
 
-static const char *branch_text(const char *value)
+static const char *text_or_empty(const char *value)
 {
     return value == NULL ? "" : value;
 }
@@ -152,16 +152,16 @@ static void branch_waiting_known(struct maria_inspect *i, const struct maria_rep
 
     while (rows != NULL && (row = mysql_fetch_row(rows)) != NULL) {
         o = cJSON_CreateObject();
-        json_add_number(o, "pid", strtoull(branch_text(row[0]), NULL, 10));
-        cJSON_AddStringToObject(o, "user", branch_text(row[1]));
+        json_add_number(o, "pid", strtoull(text_or_empty(row[0]), NULL, 10));
+        cJSON_AddStringToObject(o, "user", text_or_empty(row[1]));
         cJSON_AddStringToObject(o, "application", "");
-        cJSON_AddStringToObject(o, "query", branch_text(row[2]));
-        cJSON_AddNumberToObject(o, "waiting_ms", strtod(branch_text(row[3]), NULL));
+        cJSON_AddStringToObject(o, "query", text_or_empty(row[2]));
+        cJSON_AddNumberToObject(o, "waiting_ms", strtod(text_or_empty(row[3]), NULL));
         cJSON_AddItemToArray(blocked, o);
         o = cJSON_CreateObject();
-        cJSON_AddStringToObject(o, "mode", branch_text(row[4]));
-        cJSON_AddStringToObject(o, "type", branch_text(row[5]));
-        cJSON_AddStringToObject(o, "relation", branch_text(row[6]));
+        cJSON_AddStringToObject(o, "mode", text_or_empty(row[4]));
+        cJSON_AddStringToObject(o, "type", text_or_empty(row[5]));
+        cJSON_AddStringToObject(o, "relation", text_or_empty(row[6]));
         cJSON_AddBoolToObject(o, "granted", true);
         cJSON_AddItemToArray(locks, o);
     }
@@ -186,7 +186,7 @@ void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *a
     i->job.start = branch_start;
     i->job.replied = branch_replied;
     i->job.base.dropped = branch_dropped;
-    rm_pool_submit(&rm->pool, &i->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &i->job.base);
 }
 
 /* the resource */
@@ -210,7 +210,7 @@ static const char *format_branches(const struct rm_list *list, const char *prefi
     return text;
 }
 
-static void find_branches(void *arg, const struct rm_list *list)
+static void diagnose_branches(void *arg, const struct rm_list *list)
 {
     struct maria_inspect *i = arg;
     char gids[INSPECT_LIST_SIZE];
@@ -224,7 +224,7 @@ static void find_branches(void *arg, const struct rm_list *list)
     inspect_end(i, NULL);
 }
 
-static void find_forced_logs(struct maria_inspect *i, const struct maria_reply *reply)
+static void diagnose_forced_logs(struct maria_inspect *i, const struct maria_reply *reply)
 {
     if (rm_mariadb_is_true(reply, 0, 3))
         rm_report_finding(i->answer, "ok", "innodb_flush_log_at_trx_commit",
@@ -245,7 +245,7 @@ static void find_forced_logs(struct maria_inspect *i, const struct maria_reply *
 /* The server writes an XA statement into the binary log before its engine executes it. If it crashes in
  * between, a replica has executed a statement that this server has not. Then the branch stays prepared on the
  * replica, or the statement arrives there a second time (MDEV-21469, MDEV-33168). */
-static void find_replicas(struct maria_inspect *i, const struct maria_reply *reply)
+static void diagnose_replicas(struct maria_inspect *i, const struct maria_reply *reply)
 {
     const char *n = rm_mariadb_text(reply, 0, 6);
     char text[256];
@@ -264,15 +264,15 @@ static void find_replicas(struct maria_inspect *i, const struct maria_reply *rep
                       "any that differs");
 }
 
-static void find_server(struct maria_inspect *i, const struct maria_reply *reply)
+static void diagnose_server(struct maria_inspect *i, const struct maria_reply *reply)
 {
     char text[256];
 
     snprintf(text, sizeof text, "MariaDB %.60s, database %.60s, as %.100s", rm_mariadb_text(reply, 0, 0),
              rm_mariadb_text(reply, 0, 1), rm_mariadb_text(reply, 0, 2));
     rm_report_finding(i->answer, "ok", "connection", text, NULL);
-    find_forced_logs(i, reply);
-    find_replicas(i, reply);
+    diagnose_forced_logs(i, reply);
+    diagnose_replicas(i, reply);
     snprintf(text, sizeof text, "receipts reach back to %.40s",
              rm_mariadb_value(reply, 1, 0) == NULL ? "now" : rm_mariadb_value(reply, 1, 0));
     rm_report_finding(i->answer, "ok", "receipts", text, NULL);
@@ -288,7 +288,7 @@ static const char engines_sql[] =
     " FROM information_schema.TABLES WHERE TABLE_SCHEMA = DATABASE() AND TABLE_TYPE = 'BASE TABLE' AND ENGINE"
     " NOT IN (SELECT ENGINE FROM information_schema.ENGINES WHERE TRANSACTIONS = 'YES')";
 
-static void find_engines(struct maria_inspect *i, const struct maria_reply *reply)
+static void diagnose_engines(struct maria_inspect *i, const struct maria_reply *reply)
 {
     const char *n = rm_mariadb_text(reply, 2, 0);
     char text[512];
@@ -315,11 +315,11 @@ static void resource_replied(struct maria_job *job, struct maria_conn *c, const 
         inspect_end(i, error);
         return;
     }
-    find_server(i, reply);
-    find_engines(i, reply);
+    diagnose_server(i, reply);
+    diagnose_engines(i, reply);
     i->conn = NULL;
     rm_mariadb_conn_release(c, true);
-    rm_mariadb_list(i->rm, GID_PREFIX, "", INSPECT_BRANCHES, find_branches, i);
+    rm_mariadb_list(i->rm, GID_PREFIX, "", INSPECT_BRANCHES, diagnose_branches, i);
 }
 
 static void resource_start(struct maria_job *job, struct maria_conn *c)
@@ -352,5 +352,5 @@ void rm_mariadb_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
     i->job.start = resource_start;
     i->job.replied = resource_replied;
     i->job.base.dropped = resource_dropped;
-    rm_pool_submit(&rm->pool, &i->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &i->job.base);
 }

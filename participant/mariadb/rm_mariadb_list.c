@@ -35,7 +35,7 @@ struct maria_list {
     bool receipts;    /* the query for the receipts is sent */
 };
 
-static void list_count(struct rm_list *list, uint64_t age_ms)
+static void maria_list_count(struct rm_list *list, uint64_t age_ms)
 {
     list->total++;
     list->in_doubt += age_ms >= RM_YOUNG_MS;
@@ -44,14 +44,14 @@ static void list_count(struct rm_list *list, uint64_t age_ms)
 }
 
 /* Fills in the page and the totals. `found` has room for the page. */
-static void list_fill(const struct maria_list *l, struct rm_found *found, struct rm_list *list)
+static void maria_list_fill(const struct maria_list *l, struct rm_found *found, struct rm_list *list)
 {
     for (size_t i = 0; i < l->looked; i++) {
         const struct list_entry *entry = &l->entries[i];
 
         if (!entry->written && !entry->listed)
             continue;
-        list_count(list, entry->age_ms);
+        maria_list_count(list, entry->age_ms);
         if (list->n < (int)l->limit)
             found[list->n++] =
                 (struct rm_found){entry->gid, entry->age_ms, entry->written ? entry->proof : NULL};
@@ -60,13 +60,13 @@ static void list_fill(const struct maria_list *l, struct rm_found *found, struct
     list->in_doubt += (uint32_t)(l->n - l->looked);
 }
 
-static void list_end(struct maria_list *l, bool good)
+static void maria_list_end(struct maria_list *l, bool good)
 {
     struct rm_found *found = good ? calloc(l->looked + 1, sizeof *found) : NULL;
     struct rm_list list = {.found = found, .n = found == NULL ? -1 : 0};
 
     if (found != NULL)
-        list_fill(l, found, &list);
+        maria_list_fill(l, found, &list);
     if (l->conn != NULL)
         rm_mariadb_conn_release(l->conn, true);
     l->done(l->arg, &list);
@@ -75,17 +75,17 @@ static void list_end(struct maria_list *l, bool good)
     free(l);
 }
 
-static void list_dropped(struct rm_job *job, int code, const char *text)
+static void maria_list_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_list *l = (struct maria_list *)job;
 
     (void)code;
     (void)text;
     l->conn = NULL;
-    list_end(l, false);
+    maria_list_end(l, false);
 }
 
-static void list_start(struct maria_job *job, struct maria_conn *c)
+static void maria_list_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_list *l = (struct maria_list *)job;
     const char *const sql[] = {"XA RECOVER"};
@@ -94,13 +94,13 @@ static void list_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, sql, 1, false);
 }
 
-static int list_compare(const void *a, const void *b)
+static int maria_list_compare(const void *a, const void *b)
 {
     return strcmp(((const struct list_entry *)a)->gid, ((const struct list_entry *)b)->gid);
 }
 
 /* Keeps the requested branches from XA RECOVER, sorts them, and decides how many receipts to read. */
-static bool list_take(struct maria_list *l, MYSQL_RES *rows)
+static bool maria_list_take(struct maria_list *l, MYSQL_RES *rows)
 {
     char gid[GID_SIZE];
 
@@ -111,12 +111,12 @@ static bool list_take(struct maria_list *l, MYSQL_RES *rows)
         if (strncmp(gid, l->prefix, strlen(l->prefix)) == 0 && strcmp(gid, l->after) > 0)
             memcpy(l->entries[l->n++].gid, gid, sizeof gid);
     }
-    qsort(l->entries, l->n, sizeof *l->entries, list_compare);
+    qsort(l->entries, l->n, sizeof *l->entries, maria_list_compare);
     l->looked = l->n < l->limit + LIST_SPARE ? l->n : l->limit + LIST_SPARE;
     return true;
 }
 
-static void list_ask_receipts(struct maria_list *l)
+static void maria_list_ask_receipts(struct maria_list *l)
 {
     char key[XA_KEY_SQL_SIZE];
     const char *batch[3];
@@ -143,15 +143,15 @@ static void list_ask_receipts(struct maria_list *l)
     buf_release(&sql);
 }
 
-static struct list_entry *list_find(struct maria_list *l, const char *gid)
+static struct list_entry *maria_list_find(struct maria_list *l, const char *gid)
 {
     struct list_entry key;
 
     snprintf(key.gid, sizeof key.gid, "%s", gid);
-    return bsearch(&key, l->entries, l->looked, sizeof key, list_compare);
+    return bsearch(&key, l->entries, l->looked, sizeof key, maria_list_compare);
 }
 
-static void list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
+static void maria_list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
 {
     struct list_entry *entry;
     char gid[GID_SIZE];
@@ -163,7 +163,7 @@ static void list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
         if (!xa_xid_parse_key(row[0], mysql_fetch_lengths(rows)[0], &id, &branch))
             continue;
         gid_format(&id, branch, gid);
-        entry = list_find(l, gid);
+        entry = maria_list_find(l, gid);
         if (entry == NULL)
             continue;
         entry->written = true;
@@ -172,13 +172,13 @@ static void list_take_receipts(struct maria_list *l, MYSQL_RES *rows)
     }
 }
 
-static void list_take_again(struct maria_list *l, MYSQL_RES *rows)
+static void maria_list_take_again(struct maria_list *l, MYSQL_RES *rows)
 {
     struct list_entry *entry;
     char gid[GID_SIZE];
 
     while (rm_mariadb_next_gid(rows, gid)) {
-        entry = list_find(l, gid);
+        entry = maria_list_find(l, gid);
         if (entry == NULL)
             continue;
         entry->listed = true;
@@ -187,30 +187,30 @@ static void list_take_again(struct maria_list *l, MYSQL_RES *rows)
     }
 }
 
-static void list_receipts_known(struct maria_list *l, const struct maria_reply *reply)
+static void maria_list_receipts_known(struct maria_list *l, const struct maria_reply *reply)
 {
     bool good = rm_mariadb_all_done(reply, 3);
 
     if (good) {
-        list_take_receipts(l, reply->results[1].rows);
-        list_take_again(l, reply->results[2].rows);
+        maria_list_take_receipts(l, reply->results[1].rows);
+        maria_list_take_again(l, reply->results[2].rows);
     }
-    list_end(l, good);
+    maria_list_end(l, good);
 }
 
-static void list_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_list_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_list *l = (struct maria_list *)job;
 
     (void)c;
     if (l->receipts)
-        list_receipts_known(l, reply);
-    else if (!rm_mariadb_all_done(reply, 1) || !list_take(l, reply->results[0].rows))
-        list_end(l, false);
+        maria_list_receipts_known(l, reply);
+    else if (!rm_mariadb_all_done(reply, 1) || !maria_list_take(l, reply->results[0].rows))
+        maria_list_end(l, false);
     else if (l->n == 0)
-        list_end(l, true);
+        maria_list_end(l, true);
     else
-        list_ask_receipts(l);
+        maria_list_ask_receipts(l);
 }
 
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
@@ -224,10 +224,10 @@ void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsig
     l->arg = arg;
     l->limit = limit;
     l->job.base.first = true;
-    l->job.start = list_start;
-    l->job.replied = list_replied;
-    l->job.base.dropped = list_dropped;
+    l->job.start = maria_list_start;
+    l->job.replied = maria_list_replied;
+    l->job.base.dropped = maria_list_dropped;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
-    rm_pool_submit(&rm->pool, &l->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &l->job.base);
 }

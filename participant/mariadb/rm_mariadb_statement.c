@@ -12,13 +12,13 @@
 
 /* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. A comment that the
  * server may execute can contain others (`nests`). */
-static const char *statement_behind(const char *s, bool nests)
+static const char *maria_statement_comment_end(const char *s, bool nests)
 {
     for (; *s != '\0'; s++) {
         if (s[0] == '*' && s[1] == '/')
             return s + 2;
         if (nests && s[0] == '/' && s[1] == '*') {
-            s = statement_behind(s + 2, false);
+            s = maria_statement_comment_end(s + 2, false);
             if (s == NULL)
                 return NULL;
             s--;
@@ -29,7 +29,7 @@ static const char *statement_behind(const char *s, bool nests)
 
 /* Returns the text of a comment that the server executes if its version is high enough. NULL: there is none at
  * `s`. */
-static const char *statement_executable(const char *s)
+static const char *maria_statement_executable(const char *s)
 {
     if (strncmp(s, "/*!", 3) == 0)
         s += 3;
@@ -42,7 +42,7 @@ static const char *statement_executable(const char *s)
 
 /* Skips blanks and ordinary comments. It stops at an executable comment, whose text is part of the statement.
  */
-static const char *statement_skip(const char *s)
+static const char *maria_statement_skip(const char *s)
 {
     const char *end;
 
@@ -53,8 +53,8 @@ static const char *statement_skip(const char *s)
             s += strcspn(s, "\n");
         else if (s[0] == '*' && s[1] == '/')
             s += 2;
-        else if (statement_executable(s) == NULL && s[0] == '/' && s[1] == '*' &&
-                 (end = statement_behind(s + 2, false)) != NULL)
+        else if (maria_statement_executable(s) == NULL && s[0] == '/' && s[1] == '*' &&
+                 (end = maria_statement_comment_end(s + 2, false)) != NULL)
             s = end;
         else
             return s;
@@ -62,13 +62,13 @@ static const char *statement_skip(const char *s)
 }
 
 /* Reads the next word in upper case, and advances *p past it. */
-static void statement_word(const char **p, char *word, size_t size)
+static void maria_statement_word(const char **p, char *word, size_t size)
 {
-    const char *s = statement_skip(*p), *inside;
+    const char *s = maria_statement_skip(*p), *inside;
     size_t n = 0;
 
-    while ((inside = statement_executable(s)) != NULL)
-        s = statement_skip(inside);
+    while ((inside = maria_statement_executable(s)) != NULL)
+        s = maria_statement_skip(inside);
     for (; isalpha((unsigned char)*s); s++) {
         if (n + 1 < size)
             word[n++] = (char)toupper((unsigned char)*s);
@@ -78,17 +78,17 @@ static void statement_word(const char **p, char *word, size_t size)
 }
 
 /* Whether the statement begins or ends a transaction, assuming that the server runs all executable comments. */
-static bool statement_ends(const char *sql)
+static bool maria_statement_ends(const char *sql)
 {
     static const char *const words[] = {"XA", "START", "COMMIT", "ROLLBACK"};
     char first[16], second[16];
 
-    statement_word(&sql, first, sizeof first);
-    statement_word(&sql, second, sizeof second);
+    maria_statement_word(&sql, first, sizeof first);
+    maria_statement_word(&sql, second, sizeof second);
     if (strcmp(first, "BEGIN") == 0) /* BEGIN NOT ATOMIC only begins a block of statements */
         return strcmp(second, "NOT") != 0;
     if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "WORK") == 0)
-        statement_word(&sql, second, sizeof second);
+        maria_statement_word(&sql, second, sizeof second);
     if (strcmp(first, "ROLLBACK") == 0 && strcmp(second, "TO") == 0)
         return false;
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
@@ -103,10 +103,10 @@ bool rm_mariadb_executes_others(const char *sql)
     static const char *const plain[] = {"SELECT", "INSERT", "UPDATE", "DELETE", "REPLACE", "WITH", "SAVEPOINT"};
     char first[16];
 
-    sql = statement_skip(sql);
-    if (statement_executable(sql) != NULL)
+    sql = maria_statement_skip(sql);
+    if (maria_statement_executable(sql) != NULL)
         return true; /* some server versions execute this comment, so its words may come first */
-    statement_word(&sql, first, sizeof first);
+    maria_statement_word(&sql, first, sizeof first);
     for (size_t i = 0; i < sizeof plain / sizeof *plain; i++) {
         if (strcmp(first, plain[i]) == 0)
             return false;
@@ -120,12 +120,13 @@ bool rm_mariadb_ends_transaction(const char *sql)
 {
     const char *inside;
 
-    for (sql = statement_skip(sql); (inside = statement_executable(sql)) != NULL; sql = statement_skip(sql)) {
-        if (statement_ends(sql))
+    for (sql = maria_statement_skip(sql); (inside = maria_statement_executable(sql)) != NULL;
+         sql = maria_statement_skip(sql)) {
+        if (maria_statement_ends(sql))
             return true;
-        sql = statement_behind(inside, true);
+        sql = maria_statement_comment_end(inside, true);
         if (sql == NULL)
             return false;
     }
-    return statement_ends(sql);
+    return maria_statement_ends(sql);
 }

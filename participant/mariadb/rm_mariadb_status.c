@@ -24,7 +24,7 @@ struct maria_status {
     char proof[PROOF_LIMIT + 1];
 };
 
-static void status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
+static void maria_status_end(struct maria_status *s, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, s->proof};
 
@@ -34,18 +34,18 @@ static void status_end(struct maria_status *s, enum rm_outcome outcome, const ch
     free(s);
 }
 
-static void status_dropped(struct rm_job *job, int code, const char *text)
+static void maria_status_dropped(struct rm_job *job, int code, const char *text)
 {
     struct maria_status *s = (struct maria_status *)job;
 
     (void)code;
     s->conn = NULL;
-    status_end(s, RM_UNKNOWN, text);
+    maria_status_end(s, RM_UNKNOWN, text);
 }
 
 /* Reads the receipt, and then the mark of deleted receipts (rm_mariadb_receipt.c). The order matters, because
  * the mark moves before receipts are deleted. */
-static void status_ask(struct maria_status *s)
+static void maria_status_ask(struct maria_status *s)
 {
     struct maria_evidence_sql q;
     const char *batch[MARIA_EVIDENCE];
@@ -57,17 +57,17 @@ static void status_ask(struct maria_status *s)
     rm_mariadb_send(s->conn, batch, MARIA_EVIDENCE, false);
 }
 
-static void status_start(struct maria_job *job, struct maria_conn *c)
+static void maria_status_start(struct maria_job *job, struct maria_conn *c)
 {
     struct maria_status *s = (struct maria_status *)job;
 
     s->conn = c;
-    status_ask(s);
+    maria_status_ask(s);
 }
 
 /* The branch's session is gone. If the branch was not prepared, the server is rolling it back, and XA COMMIT
  * does nothing to it. */
-static void status_commit(struct maria_status *s)
+static void maria_status_commit(struct maria_status *s)
 {
     char sql[XA_XID_SQL_SIZE + 16];
     const char *const batch[] = {MARIA_PAUSE_SQL, sql};
@@ -78,34 +78,34 @@ static void status_commit(struct maria_status *s)
     rm_mariadb_send(s->conn, batch, 2, false);
 }
 
-static void status_known(struct maria_status *s, const struct maria_reply *reply)
+static void maria_status_known(struct maria_status *s, const struct maria_reply *reply)
 {
     const char *mark = rm_mariadb_value(reply, MARIA_EVIDENCE - 1, 0);
     struct maria_evidence v;
 
     if (!rm_mariadb_evidence(s->conn, reply, MARIA_EVIDENCE - 2, NULL, &v))
-        status_end(s, RM_UNKNOWN, "its receipt cannot be read");
+        maria_status_end(s, RM_UNKNOWN, "its receipt cannot be read");
     else if (v.committed)
-        status_end(s, RM_DONE, NULL);
+        maria_status_end(s, RM_DONE, NULL);
     else if (v.written && !v.connected && !s->tried && s->xid[0] != '\0')
-        status_commit(s);
+        maria_status_commit(s);
     else if (v.written)
-        status_end(s, RM_UNKNOWN, "its transaction is still open");
+        maria_status_end(s, RM_UNKNOWN, "its transaction is still open");
     else if (s->written_at == 0 || (mark != NULL && s->written_at <= strtoull(mark, NULL, 10)))
-        status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
+        maria_status_end(s, RM_HAZARD, "receipts as old as its own have been deleted");
     else
-        status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
+        maria_status_end(s, RM_REFUSED, "the agent or its connection was lost before XA COMMIT was done");
 }
 
-static void status_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_status_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     struct maria_status *s = (struct maria_status *)job;
 
     (void)c;
     if (s->committing)
-        status_ask(s);
+        maria_status_ask(s);
     else
-        status_known(s, reply);
+        maria_status_known(s, reply);
 }
 
 void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
@@ -116,11 +116,11 @@ void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void
         memory_exhausted("a question");
     s->done = done;
     s->arg = arg;
-    s->job.start = status_start;
-    s->job.replied = status_replied;
-    s->job.base.dropped = status_dropped;
+    s->job.start = maria_status_start;
+    s->job.replied = maria_status_replied;
+    s->job.base.dropped = maria_status_dropped;
     snprintf(s->proof, sizeof s->proof, "%s", proof);
     rm_mariadb_receipt_parse(proof, s->key, &s->written_at);
     rm_mariadb_receipt_xid(s->key, s->xid);
-    rm_pool_submit(&rm->pool, &s->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &s->job.base);
 }

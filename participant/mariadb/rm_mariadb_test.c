@@ -179,5 +179,5 @@ void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
     t->job.start = test_start;
     t->job.replied = test_replied;
     t->job.base.dropped = test_dropped;
-    rm_pool_submit(&rm->pool, &t->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &t->job.base);
 }

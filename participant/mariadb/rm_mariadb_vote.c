@@ -8,7 +8,7 @@
 
 #include "participant/mariadb/rm_mariadb_work.h"
 
-void rm_mariadb_work_over(struct rm_work *w)
+void rm_mariadb_work_over(struct maria_work *w)
 {
     struct maria_conn *c = w->conn;
 
@@ -21,7 +21,7 @@ void rm_mariadb_work_over(struct rm_work *w)
 /* sending: all commands that name the xid */
 
 /* Sends XA END and the command that ends the branch. */
-static void work_send_end(struct rm_work *w, enum rm_work_phase phase, bool commit)
+static void maria_work_send_end(struct maria_work *w, enum rm_work_phase phase, bool commit)
 {
     char end[XA_XID_SQL_SIZE + 16], sql[XA_XID_SQL_SIZE + 32];
     const char *const batch[] = {end, sql};
@@ -34,20 +34,20 @@ static void work_send_end(struct rm_work *w, enum rm_work_phase phase, bool comm
 
 /* XA END fails if it was sent before, or if the server has rolled the branch back. The answer to XA ROLLBACK
  * shows what happened. */
-void rm_mariadb_work_rollback(struct rm_work *w, enum rm_work_phase phase)
+void rm_mariadb_work_rollback(struct maria_work *w, enum rm_work_phase phase)
 {
     w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
-    work_send_end(w, phase, false);
+    maria_work_send_end(w, phase, false);
 }
 
-static void work_commit(struct rm_work *w, enum rm_work_phase phase)
+static void maria_work_commit(struct maria_work *w, enum rm_work_phase phase)
 {
     w->sent = true;
-    work_send_end(w, phase, true);
+    maria_work_send_end(w, phase, true);
 }
 
 /* Writes the statement for the receipt of a branch that will be prepared. */
-static void work_receipt(const struct rm_work *w, char sql[XA_RECEIPT_SQL_SIZE])
+static void maria_work_receipt(const struct maria_work *w, char sql[XA_RECEIPT_SQL_SIZE])
 {
     struct txid id;
     unsigned branch;
@@ -59,12 +59,12 @@ static void work_receipt(const struct rm_work *w, char sql[XA_RECEIPT_SQL_SIZE])
 
 /* Prepares and commits in one request. It also writes the receipt of a prepared branch, because the branch
  * stays prepared if the connection breaks before XA COMMIT. */
-static void work_commit_prepared(struct rm_work *w)
+static void maria_work_commit_prepared(struct maria_work *w)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + 3 * XA_XID_SQL_SIZE + 64];
     const char *const batch[] = {sql};
 
-    work_receipt(w, receipt);
+    maria_work_receipt(w, receipt);
     snprintf(sql, sizeof sql, "BEGIN NOT ATOMIC %s; XA END %s; XA PREPARE %s; XA COMMIT %s; END", receipt,
              w->xid, w->xid, w->xid);
     w->sent = true;
@@ -72,7 +72,7 @@ static void work_commit_prepared(struct rm_work *w)
     rm_mariadb_send(w->conn, batch, 1, false);
 }
 
-void rm_mariadb_work_count(struct rm_work *w, enum rm_work_phase phase)
+void rm_mariadb_work_count(struct maria_work *w, enum rm_work_phase phase)
 {
     const char *const sql[] = {MARIA_COUNTERS_SQL};
 
@@ -81,7 +81,7 @@ void rm_mariadb_work_count(struct rm_work *w, enum rm_work_phase phase)
 }
 
 /* Votes no, after XA ROLLBACK. */
-static void work_refuse(struct rm_work *w, const struct maria_result *r, const char *text)
+static void maria_work_refuse(struct maria_work *w, const struct maria_result *r, const char *text)
 {
     if (text == NULL)
         rm_mariadb_error_text(r, w->text, sizeof w->text);
@@ -91,7 +91,7 @@ static void work_refuse(struct rm_work *w, const struct maria_result *r, const c
 }
 
 /* Whether the branch is rolled back, now or by the server before. */
-static bool work_is_rolled_back(const struct maria_reply *reply)
+static bool maria_work_is_rolled_back(const struct maria_reply *reply)
 {
     unsigned error = reply->n == 2 ? reply->results[1].error : 1;
 
@@ -101,9 +101,9 @@ static bool work_is_rolled_back(const struct maria_reply *reply)
 /* If XA ROLLBACK fails, the server rolls the branch back when the session ends, unless the branch is
  * prepared. After XA PREPARE was sent, XAER_NOTA can mean that the branch is prepared and no longer belongs to
  * this session. */
-static void work_refused(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_refused(struct maria_work *w, const struct maria_reply *reply)
 {
-    bool ended = work_is_rolled_back(reply),
+    bool ended = maria_work_is_rolled_back(reply),
          sure = !w->sent || (ended && reply->results[1].error != MARIADB_NOTA);
 
     w->conn->base.broken = w->conn->base.broken || !ended || !sure;
@@ -112,32 +112,34 @@ static void work_refused(struct rm_work *w, const struct maria_reply *reply)
                      sure ? NULL : rm_caller_proof(&w->caller));
 }
 
-static void work_abandoned(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_abandoned(struct maria_work *w, const struct maria_reply *reply)
 {
-    w->conn->base.broken = w->conn->base.broken || !work_is_rolled_back(reply);
+    w->conn->base.broken = w->conn->base.broken || !maria_work_is_rolled_back(reply);
     rm_mariadb_work_over(w);
     rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
 }
 
 /* prepare */
 
-void rm_mariadb_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+void rm_mariadb_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg)
 {
+    struct maria_work *w = (struct maria_work *)work;
+
     assert(w->phase == RM_WORK_READY && strcmp(gid, w->gid) == 0);
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->failed)
-        work_refuse(w, NULL, w->failure);
+        maria_work_refuse(w, NULL, w->failure);
     else
         rm_mariadb_work_count(w, RM_WORK_ASKING);
 }
 
-static void work_send_prepare(struct rm_work *w)
+static void maria_work_send_prepare(struct maria_work *w)
 {
     char receipt[XA_RECEIPT_SQL_SIZE], end[XA_XID_SQL_SIZE + 16], prepare[XA_XID_SQL_SIZE + 16];
     const char *const sql[] = {receipt, end, prepare};
 
-    work_receipt(w, receipt);
+    maria_work_receipt(w, receipt);
     snprintf(end, sizeof end, "XA END %s", w->xid);
     snprintf(prepare, sizeof prepare, "XA PREPARE %s", w->xid);
     w->phase = RM_WORK_PREPARING;
@@ -145,25 +147,25 @@ static void work_send_prepare(struct rm_work *w)
     rm_mariadb_send(w->conn, sql, 3, false);
 }
 
-static void work_counted(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_counted(struct maria_work *w, const struct maria_reply *reply)
 {
     struct maria_counters now;
 
     if (!rm_mariadb_counters(reply, 0, &now))
-        work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
     else if (now.writes == w->conn->before.writes)
-        work_commit(w, RM_WORK_COMMITTING_READS);
+        maria_work_commit(w, RM_WORK_COMMITTING_READS);
     else
-        work_send_prepare(w);
+        maria_work_send_prepare(w);
 }
 
-static void work_prepared(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_prepared(struct maria_work *w, const struct maria_reply *reply)
 {
     struct maria_conn *c = w->conn;
 
     if (!rm_mariadb_all_done(reply, 3)) {
         w->sent = reply->n == 3;
-        work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
         return;
     }
     snprintf(w->caller.proof, sizeof w->caller.proof, "thread=%" PRIu64, c->thread);
@@ -173,11 +175,11 @@ static void work_prepared(struct rm_work *w, const struct maria_reply *reply)
     rm_caller_answer(&w->caller, RM_DONE, NULL, w->caller.proof);
 }
 
-static void work_read_committed(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_read_committed(struct maria_work *w, const struct maria_reply *reply)
 {
     w->sent = false; /* the branch wrote nothing, so its outcome doesn't matter */
     if (!rm_mariadb_all_done(reply, 2)) {
-        work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
         return;
     }
     rm_mariadb_work_over(w);
@@ -186,15 +188,17 @@ static void work_read_committed(struct rm_work *w, const struct maria_reply *rep
 
 /* one phase */
 
-void rm_mariadb_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
+void rm_mariadb_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
 {
+    struct maria_work *w = (struct maria_work *)work;
+
     assert(w->phase == RM_WORK_READY);
     w->caller.proved_done = done;
     w->caller.proved_arg = arg;
     rm_mariadb_work_count(w, RM_WORK_COUNTING);
 }
 
-static void work_send_receipt(struct rm_work *w)
+static void maria_work_send_receipt(struct maria_work *w)
 {
     char sql[sizeof w->key + MARIA_RECEIPT_SQL_SIZE];
     const char *const batch[] = {sql};
@@ -205,7 +209,7 @@ static void work_send_receipt(struct rm_work *w)
 }
 
 /* prove() has failed, so the application can only abandon the work. */
-static void work_not_proved(struct rm_work *w, const struct maria_result *r)
+static void maria_work_not_proved(struct maria_work *w, const struct maria_result *r)
 {
     if (w->failed)
         snprintf(w->text, sizeof w->text, "%s", w->failure);
@@ -216,7 +220,7 @@ static void work_not_proved(struct rm_work *w, const struct maria_result *r)
     rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
 }
 
-static bool work_abandons(struct rm_work *w)
+static bool maria_work_abandons(struct maria_work *w)
 {
     if (!w->caller.abandoned)
         return false;
@@ -225,18 +229,18 @@ static bool work_abandons(struct rm_work *w)
     return true;
 }
 
-static void work_prove_counted(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_prove_counted(struct maria_work *w, const struct maria_reply *reply)
 {
     struct maria_counters now;
 
-    if (work_abandons(w))
+    if (maria_work_abandons(w))
         return;
     if (w->failed || !rm_mariadb_counters(reply, 0, &now)) {
-        work_not_proved(w, rm_mariadb_failure(reply));
+        maria_work_not_proved(w, rm_mariadb_failure(reply));
         return;
     }
     if (now.writes != w->conn->before.writes) {
-        work_send_receipt(w);
+        maria_work_send_receipt(w);
         return;
     }
     w->phase = RM_WORK_READY;
@@ -245,14 +249,14 @@ static void work_prove_counted(struct rm_work *w, const struct maria_reply *repl
     rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
 }
 
-static void work_receipt_written(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_receipt_written(struct maria_work *w, const struct maria_reply *reply)
 {
     const char *at = rm_mariadb_value(reply, 0, 0), *forced = rm_mariadb_value(reply, 0, 1);
 
-    if (work_abandons(w))
+    if (maria_work_abandons(w))
         return;
     if (at == NULL || forced == NULL) {
-        work_not_proved(w, rm_mariadb_failure(reply));
+        maria_work_not_proved(w, rm_mariadb_failure(reply));
         return;
     }
     w->phase = RM_WORK_READY;
@@ -262,24 +266,26 @@ static void work_receipt_written(struct rm_work *w, const struct maria_reply *re
     rm_caller_answer_proof(&w->caller, RM_DONE, NULL);
 }
 
-void rm_mariadb_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
+void rm_mariadb_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg)
 {
+    struct maria_work *w = (struct maria_work *)work;
+
     assert(w->phase == RM_WORK_READY && w->caller.proved);
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->prepares)
-        work_commit_prepared(w);
+        maria_work_commit_prepared(w);
     else
-        work_commit(w, RM_WORK_COMMITTING);
+        maria_work_commit(w, RM_WORK_COMMITTING);
 }
 
-static void work_one_committed(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_one_committed(struct maria_work *w, const struct maria_reply *reply)
 {
     unsigned statements = w->prepares ? 1 : 2;
 
     if (!rm_mariadb_all_done(reply, statements)) {
         w->sent = reply->n == statements;
-        work_refuse(w, rm_mariadb_failure(reply), NULL);
+        maria_work_refuse(w, rm_mariadb_failure(reply), NULL);
         return;
     }
     rm_mariadb_work_over(w);
@@ -288,8 +294,10 @@ static void work_one_committed(struct rm_work *w, const struct maria_reply *repl
 
 /* abandoning */
 
-void rm_mariadb_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
+void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
 {
+    struct maria_work *w = (struct maria_work *)work;
+
     w->caller.done = done;
     w->caller.arg = arg;
     w->caller.abandoned = true;
@@ -314,17 +322,17 @@ void rm_mariadb_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
     }
 }
 
-void rm_mariadb_vote_replied(struct rm_work *w, const struct maria_reply *reply)
+void rm_mariadb_vote_replied(struct maria_work *w, const struct maria_reply *reply)
 {
-    static void (*const replied[])(struct rm_work *, const struct maria_reply *) = {
-        [RM_WORK_ASKING] = work_counted,
-        [RM_WORK_PREPARING] = work_prepared,
-        [RM_WORK_COMMITTING_READS] = work_read_committed,
-        [RM_WORK_COUNTING] = work_prove_counted,
-        [RM_WORK_PROVING] = work_receipt_written,
-        [RM_WORK_COMMITTING] = work_one_committed,
-        [RM_WORK_REFUSING] = work_refused,
-        [RM_WORK_ABANDONING] = work_abandoned,
+    static void (*const replied[])(struct maria_work *, const struct maria_reply *) = {
+        [RM_WORK_ASKING] = maria_work_counted,
+        [RM_WORK_PREPARING] = maria_work_prepared,
+        [RM_WORK_COMMITTING_READS] = maria_work_read_committed,
+        [RM_WORK_COUNTING] = maria_work_prove_counted,
+        [RM_WORK_PROVING] = maria_work_receipt_written,
+        [RM_WORK_COMMITTING] = maria_work_one_committed,
+        [RM_WORK_REFUSING] = maria_work_refused,
+        [RM_WORK_ABANDONING] = maria_work_abandoned,
         [RM_WORK_OVER] = NULL,
     };
 

@@ -5,16 +5,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-static struct rm_work *work_of(struct maria_job *job)
+static struct maria_work *maria_work_of(struct maria_job *job)
 {
-    return (struct rm_work *)job;
+    return (struct maria_work *)job;
 }
 
 /* statements */
 
-static void work_columns(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n)
+static void maria_work_columns(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n)
 {
-    struct rm_caller *caller = &work_of(job)->caller;
+    struct rm_caller *caller = &maria_work_of(job)->caller;
 
     caller->n_columns = (uint16_t)n;
     for (unsigned i = 0; i < n; i++)
@@ -23,9 +23,10 @@ static void work_columns(struct maria_job *job, const MYSQL_FIELD *fields, unsig
 
 /* If the rows no longer fit into a message, or into memory, the others are read and dropped, and the server is
  * asked to stop. */
-static void work_row(struct maria_job *job, const char *const *values, const unsigned long *lengths, unsigned n)
+static void maria_work_row(struct maria_job *job, const char *const *values, const unsigned long *lengths,
+                           unsigned n)
 {
-    struct rm_work *w = work_of(job);
+    struct maria_work *w = maria_work_of(job);
     struct rm_caller *caller = &w->caller;
     size_t room = caller->cells.cap;
 
@@ -40,28 +41,28 @@ static void work_row(struct maria_job *job, const char *const *values, const uns
         rm_mariadb_conn_cancel(w->conn);
 }
 
-static void work_fail(struct rm_work *w, int code, const char *text)
+static void maria_work_fail(struct maria_work *w, int code, const char *text)
 {
     w->failed = true;
     snprintf(w->failure, sizeof w->failure, "a statement in this branch had failed: %.200s", text);
     rm_caller_answer_error(&w->caller, code, text, false);
 }
 
-static void work_rows_result(struct rm_work *w, const struct maria_result *r)
+static void maria_work_rows_result(struct maria_work *w, const struct maria_result *r)
 {
     char text[TEXT_LIMIT + 1];
 
     if (w->caller.refused != NULL) {
-        work_fail(w, TX_ETOOBIG, w->caller.refused);
+        maria_work_fail(w, TX_ETOOBIG, w->caller.refused);
     } else if (r->error != 0) {
         rm_mariadb_error_text(r, text, sizeof text);
-        work_fail(w, TX_ESTATEMENT, text);
+        maria_work_fail(w, TX_ESTATEMENT, text);
     } else {
         rm_caller_answer_rows(&w->caller, r->affected, false);
     }
 }
 
-static void work_gone(struct rm_work *w, int code, const char *why)
+static void maria_work_gone(struct maria_work *w, int code, const char *why)
 {
     bool abandoned = w->caller.abandoned;
 
@@ -73,14 +74,14 @@ static void work_gone(struct rm_work *w, int code, const char *why)
 
 /* The server has refused XA START. Usually the name is taken, because the branch was prepared before a
  * restart. */
-static void work_not_begun(struct rm_work *w, const struct maria_result *r)
+static void maria_work_not_begun(struct maria_work *w, const struct maria_result *r)
 {
     rm_mariadb_error_text(r, w->text, sizeof w->text);
-    work_gone(w, TX_EROLLBACK, w->text);
+    maria_work_gone(w, TX_EROLLBACK, w->text);
 }
 
 /* The statement is over, and the branch still exists. */
-static void work_statement_over(struct rm_work *w)
+static void maria_work_statement_over(struct maria_work *w)
 {
     if (w->caller.abandoned) {
         rm_caller_answer_error(&w->caller, TX_EROLLBACK, "the branch was rolled back while the statement ran",
@@ -89,10 +90,10 @@ static void work_statement_over(struct rm_work *w)
         return;
     }
     w->phase = RM_WORK_READY;
-    work_rows_result(w, &w->result);
+    maria_work_rows_result(w, &w->result);
 }
 
-static void work_executed(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_executed(struct maria_work *w, const struct maria_reply *reply)
 {
     const struct maria_result *last = &reply->results[reply->n - 1];
     bool begun = w->thread != 0;
@@ -100,7 +101,7 @@ static void work_executed(struct rm_work *w, const struct maria_reply *reply)
     w->thread = w->conn->thread;
     w->since = w->conn->server_since;
     if (!begun && reply->n == 1) {
-        work_not_begun(w, last);
+        maria_work_not_begun(w, last);
         return;
     }
     w->result = *last;
@@ -108,7 +109,7 @@ static void work_executed(struct rm_work *w, const struct maria_reply *reply)
         (last->error == 0 && !rm_mariadb_io_in_transaction(w->conn)))
         rm_mariadb_work_count(w, RM_WORK_CHECKING);
     else
-        work_statement_over(w);
+        maria_work_statement_over(w);
 }
 
 /* The message for a branch that the server has rolled back while a procedure hid the error. */
@@ -116,7 +117,7 @@ static void work_executed(struct rm_work *w, const struct maria_reply *reply)
     "the server has rolled the branch back within the statement: it was the victim of a deadlock, or waited " \
     "too long for a lock; retry the transaction"
 
-static void work_checked(struct rm_work *w, const struct maria_reply *reply)
+static void maria_work_checked(struct maria_work *w, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
     struct maria_counters now;
@@ -126,18 +127,18 @@ static void work_checked(struct rm_work *w, const struct maria_reply *reply)
         rm_mariadb_work_count(w, RM_WORK_CHECKING);
     } else if (!rm_mariadb_counters(reply, 0, &now) || now.xa_ends != w->conn->before.xa_ends) {
         w->conn->base.broken = true; /* later statements would not belong to this branch */
-        work_gone(w, TX_EHEURISTIC, RM_ENDED_TEXT);
+        maria_work_gone(w, TX_EHEURISTIC, RM_ENDED_TEXT);
     } else if (w->result.error == 0 && !rm_mariadb_io_in_transaction(w->conn)) {
         w->conn->base.broken = true;
-        work_gone(w, TX_EROLLBACK, WORK_VICTIM_TEXT);
+        maria_work_gone(w, TX_EROLLBACK, WORK_VICTIM_TEXT);
     } else {
-        work_statement_over(w);
+        maria_work_statement_over(w);
     }
 }
 
-static void work_start(struct maria_job *job, struct maria_conn *c)
+static void maria_work_start(struct maria_job *job, struct maria_conn *c)
 {
-    struct rm_work *w = work_of(job);
+    struct maria_work *w = maria_work_of(job);
     char sql[XA_XID_SQL_SIZE + 16];
 
     w->conn = c;
@@ -146,9 +147,11 @@ static void work_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send_statement(c, sql, &w->caller.statement);
 }
 
-int rm_mariadb_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                          struct tx_error *e)
 {
+    struct maria_work *w = (struct maria_work *)work;
+
     assert(w->phase == RM_WORK_NEW || w->phase == RM_WORK_READY);
     if (rm_mariadb_ends_transaction(s->text))
         return err_set(
@@ -172,9 +175,9 @@ int rm_mariadb_work_exec(struct rm_work *w, const struct rm_statement *s, rm_row
 
 /* the job */
 
-static void work_dropped(struct rm_job *job, int code, const char *text)
+static void maria_work_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct rm_work *w = (struct rm_work *)job;
+    struct maria_work *w = (struct maria_work *)job;
     enum rm_work_phase phase = w->phase;
 
     w->conn = NULL;
@@ -189,15 +192,15 @@ static void work_dropped(struct rm_job *job, int code, const char *text)
         rm_caller_answer_dropped(&w->caller, phase, code, text);
 }
 
-static void work_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_work_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
-    struct rm_work *w = work_of(job);
+    struct maria_work *w = maria_work_of(job);
 
     (void)c;
     if (w->phase == RM_WORK_EXECUTING)
-        work_executed(w, reply);
+        maria_work_executed(w, reply);
     else if (w->phase == RM_WORK_CHECKING)
-        work_checked(w, reply);
+        maria_work_checked(w, reply);
     else
         rm_mariadb_vote_replied(w, reply);
 }
@@ -205,35 +208,39 @@ static void work_replied(struct maria_job *job, struct maria_conn *c, const stru
 struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                       void *arg)
 {
-    struct rm_work *w = calloc(1, sizeof *w);
+    struct maria_work *w = calloc(1, sizeof *w);
 
     if (w == NULL)
         return NULL;
     w->job.base.holds = true;
     w->job.base.gid = w->gid;
-    w->job.start = work_start;
-    w->job.replied = work_replied;
-    w->job.base.dropped = work_dropped;
-    w->job.columns = work_columns;
-    w->job.row = work_row;
-    w->rm = rm;
+    w->job.start = maria_work_start;
+    w->job.replied = maria_work_replied;
+    w->job.base.dropped = maria_work_dropped;
+    w->job.columns = maria_work_columns;
+    w->job.row = maria_work_row;
+    w->rm = maria_rm_of(rm);
     w->caller.lost = lost;
     w->caller.lost_arg = arg;
     snprintf(w->gid, sizeof w->gid, "%s", gid);
     rm_mariadb_xid(gid, w->xid);
     rm_mariadb_key(gid, w->key);
-    return w;
+    return (struct rm_work *)w;
 }
 
-void rm_mariadb_work_end(struct rm_work *w)
+void rm_mariadb_work_end(struct rm_work *work)
 {
+    struct maria_work *w = (struct maria_work *)work;
+
     assert(w->phase == RM_WORK_OVER || w->phase == RM_WORK_NEW);
     rm_caller_release(&w->caller);
     free(w);
 }
 
-uint64_t rm_mariadb_work_thread(const struct rm_work *w, uint64_t *server_since)
+uint64_t rm_mariadb_work_thread(const struct rm_work *work, uint64_t *server_since)
 {
+    const struct maria_work *w = (const struct maria_work *)work;
+
     *server_since = w->since;
     return w->thread;
 }

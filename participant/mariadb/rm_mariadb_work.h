@@ -19,9 +19,9 @@
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/rm/rm_caller.h"
 
-struct rm_work {
+struct maria_work {
     struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct maria_rm *rm;
     struct maria_conn *conn; /* NULL: it has none */
     enum rm_work_phase phase;
     bool failed;   /* a statement has failed */
@@ -39,12 +39,12 @@ struct rm_work {
 /* rm_mariadb_vote.c */
 
 /* Ends the work, and gives its connection back. */
-void rm_mariadb_work_over(struct rm_work *w);
+void rm_mariadb_work_over(struct maria_work *w);
 /* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
-void rm_mariadb_work_rollback(struct rm_work *w, enum rm_work_phase phase);
+void rm_mariadb_work_rollback(struct maria_work *w, enum rm_work_phase phase);
 /* Enters `phase`, and asks for the session's counters. */
-void rm_mariadb_work_count(struct rm_work *w, enum rm_work_phase phase);
+void rm_mariadb_work_count(struct maria_work *w, enum rm_work_phase phase);
 /* Takes the reply in any phase except RM_WORK_EXECUTING and RM_WORK_CHECKING. */
-void rm_mariadb_vote_replied(struct rm_work *w, const struct maria_reply *reply);
+void rm_mariadb_vote_replied(struct maria_work *w, const struct maria_reply *reply);
 
 #endif

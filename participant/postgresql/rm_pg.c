@@ -18,7 +18,7 @@ static uint64_t rm_pg_waited_ms(const struct rm_pool *p, const struct rm_job *fi
 
 static unsigned rm_pg_wanted(struct rm_pool *p, unsigned works)
 {
-    struct pg_growth *growth = &((struct rm *)p)->growth;
+    struct pg_growth *growth = &((struct pg_rm *)p)->growth;
     unsigned have = p->n_conns - p->n_opening - p->n_held;
     unsigned to_work = pg_growth_wanted_to_work(growth, have, works, rm_pg_waited_ms(p, p->queue.waiting));
 
@@ -28,7 +28,7 @@ static unsigned rm_pg_wanted(struct rm_pool *p, unsigned works)
 
 static void rm_pg_destroy(struct rm_pool *p)
 {
-    struct rm *rm = (struct rm *)p;
+    struct pg_rm *rm = (struct pg_rm *)p;
 
     free(rm->settings);
     free(rm);
@@ -82,7 +82,7 @@ static int rm_pg_check_settings(const char *settings, struct tx_error *e)
 
 static int rm_pg_open(struct rm **out, const struct rm_options *options, struct tx_error *e)
 {
-    struct rm *rm;
+    struct pg_rm *rm;
     int rc = rm_pg_check_settings(options->settings, e);
 
     if (rc != TX_OK)
@@ -94,7 +94,7 @@ static int rm_pg_open(struct rm **out, const struct rm_options *options, struct 
     rc = rm->settings == NULL ? err_set(e, TX_ENOMEM, "no memory")
                               : rm_pool_open(&rm->pool, &rm_pg_pool_ops, options, e);
     if (rc == TX_OK)
-        *out = rm;
+        *out = (struct rm *)rm;
     else
         rm_pg_destroy(&rm->pool);
     return rc;
@@ -102,7 +102,7 @@ static int rm_pg_open(struct rm **out, const struct rm_options *options, struct 
 
 static void rm_pg_close(struct rm *rm, void (*closed)(void *arg), void *arg)
 {
-    rm_pool_close(&rm->pool, closed, arg);
+    rm_pool_close(&pg_rm_of(rm)->pool, closed, arg);
 }
 
 const struct rm_ops rm_pg_ops = {

@@ -59,37 +59,38 @@ static void finish_format(const struct pg_finish *f, char out[FINISH_SQL_SIZE])
  * busy. */
 static void finish_gather(struct pg_finish *f)
 {
-    struct rm *rm = f->rm;
+    struct pg_rm *rm = f->rm;
     unsigned share = rm->pool.queue.n_finishing / (rm->pool.n_conns + 1);
 
-    while (!f->alone && f->n_mates < PG_BATCH - 1 && f->n_mates < share && rm->pool.queue.finishing != NULL) {
+    while (!f->alone && f->n_batched < PG_BATCH - 1 && f->n_batched < share &&
+           rm->pool.queue.finishing != NULL) {
         struct pg_finish *next = (struct pg_finish *)rm->pool.queue.finishing;
 
         if (next->job.start != f->job.start || next->job.base.first != f->job.base.first ||
-            next->phase != PG_IN_DO || next->alone || next->by_application != f->by_application)
+            next->phase != PG_FINISH_COMMAND || next->alone || next->by_application != f->by_application)
             return;
         rm_queue_remove(&rm->pool.queue, &next->job.base);
-        f->mates[f->n_mates++] = next;
+        f->batched[f->n_batched++] = next;
     }
 }
 
 /* One round trip is enough, even if the role must be changed and changed back. Each command is a transaction of
  * its own. If the connection goes on to another branch, it keeps the role, since that branch most likely has
  * the same owner. */
-static void finish_do(struct pg_finish *f)
+static void finish_send_commands(struct pg_finish *f)
 {
     char set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][FINISH_SQL_SIZE];
     const char *batch[PG_RESULTS];
     unsigned n = 0;
 
-    f->phase = PG_IN_DO;
+    f->phase = PG_FINISH_COMMAND;
     f->sets = strcmp(f->owner, f->conn->role) != 0;
     f->resets = f->owner[0] != '\0' && f->rm->pool.queue.finishing == NULL;
     finish_format_role(f, set, sizeof set);
     if (f->sets)
         batch[n++] = set;
-    for (unsigned i = 0; i <= f->n_mates; i++) {
-        finish_format(i == 0 ? f : f->mates[i - 1], sql[i]);
+    for (unsigned i = 0; i <= f->n_batched; i++) {
+        finish_format(i == 0 ? f : f->batched[i - 1], sql[i]);
         batch[n++] = sql[i];
     }
     if (f->resets)
@@ -112,7 +113,7 @@ void rm_pg_command_send(struct pg_finish *f)
 {
     finish_guess_owner(f);
     finish_gather(f);
-    finish_do(f);
+    finish_send_commands(f);
 }
 
 /* the role */
@@ -122,7 +123,7 @@ void rm_pg_command_ask_owner(struct pg_finish *f)
     char sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *const batch[] = {sql, PG_OTHER_OWNERS};
 
-    f->phase = PG_IN_OWNER;
+    f->phase = PG_FINISH_OWNER;
     f->looked_up = true;
     f->owner[0] = '\0';
     snprintf(sql, sizeof sql, PG_PREPARED_ROW "'%s'", f->gid);
@@ -131,7 +132,7 @@ void rm_pg_command_ask_owner(struct pg_finish *f)
 
 /* If there is only one owner, the agent remembers it. Otherwise it might read pg_prepared_xacts for each of
  * thousands of refused branches, and that view is slow when it is long. */
-static void finish_note_sole_owner(struct rm *rm, const char *owner, bool by_superuser, const char *others)
+static void finish_note_sole_owner(struct pg_rm *rm, const char *owner, bool by_superuser, const char *others)
 {
     bool sole = owner != NULL && others != NULL && strcmp(others, "1") == 0 && strcmp(owner, rm->user) != 0;
 
@@ -158,7 +159,7 @@ void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply)
         if (!f->rm->superuser && strcmp(owner, f->rm->user) != 0)
             snprintf(f->owner, sizeof f->owner, "%s", owner);
     }
-    finish_do(f);
+    finish_send_commands(f);
 }
 
 void rm_pg_command_refused(struct pg_finish *f, const PGresult *r)
@@ -170,7 +171,7 @@ void rm_pg_command_refused(struct pg_finish *f, const PGresult *r)
         snprintf(f->owner, sizeof f->owner, "%s", f->rm->sole_owner);
         f->by_superuser = f->rm->by_superuser;
         f->looked_up = true;
-        finish_do(f);
+        finish_send_commands(f);
         return;
     }
     if (!f->looked_up) {
@@ -192,7 +193,7 @@ void rm_pg_command_refused(struct pg_finish *f, const PGresult *r)
 void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply)
 {
     struct pg_conn *c = f->conn;
-    int n = 1 + (int)f->n_mates + (f->sets ? 1 : 0) + (f->resets ? 1 : 0);
+    int n = 1 + (int)f->n_batched + (f->sets ? 1 : 0) + (f->resets ? 1 : 0);
 
     if (reply->n != n || (f->resets && !rm_pg_is_tag(reply->results[n - 1], "RESET")))
         c->base.broken = true;

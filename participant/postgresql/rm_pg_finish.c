@@ -19,8 +19,8 @@ static void finish_dropped(struct rm_job *job, int code, const char *text)
 
     (void)code;
     f->conn = NULL;
-    for (unsigned i = 0; i < f->n_mates; i++)
-        rm_pg_finish_end(f->mates[i], RM_UNKNOWN, text);
+    for (unsigned i = 0; i < f->n_batched; i++)
+        rm_pg_finish_end(f->batched[i], RM_UNKNOWN, text);
     rm_pg_finish_end(f, RM_UNKNOWN, text);
 }
 
@@ -33,7 +33,7 @@ static void finish_ask_proof(struct pg_finish *f)
         "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()", 1,
         &xid, false};
 
-    f->phase = PG_IN_PROOF;
+    f->phase = PG_FINISH_XID_STATUS;
     rm_pg_send_statement(f->conn, &s);
 }
 
@@ -42,7 +42,7 @@ static void finish_ask_history(struct pg_finish *f)
 {
     char question[96], sql[128];
 
-    f->phase = PG_IN_HISTORY;
+    f->phase = PG_FINISH_HISTORY;
     rm_pg_lineage_question(f->conn, question);
     snprintf(sql, sizeof sql, "%s%s", f->conn->role[0] != '\0' ? "SET LOCAL role TO DEFAULT; " : "", question);
     rm_pg_send(f->conn, sql);
@@ -61,7 +61,7 @@ static void finish_ask_status(struct pg_finish *f)
 
 static void finish_ask_standby(struct pg_finish *f)
 {
-    f->phase = PG_IN_STANDBY;
+    f->phase = PG_FINISH_STANDBY;
     rm_pg_standby_ask(f->conn);
 }
 
@@ -78,22 +78,22 @@ static void finish_look(struct pg_finish *f)
     rm_pg_send_batch(f->conn, batch, 2);
 }
 
-static void finish_start(struct pg_job *job, struct pg_conn *c)
+static void finish_send_first(struct pg_job *job, struct pg_conn *c)
 {
     struct pg_finish *f = finish_of(job);
 
     f->conn = c;
     switch (f->phase) {
-    case PG_IN_LOOK:
+    case PG_FINISH_LOOK:
         finish_look(f);
         return;
-    case PG_IN_PROVE:
+    case PG_FINISH_ONE_PHASE:
         finish_ask_status(f);
         return;
-    case PG_IN_OWNER:
+    case PG_FINISH_OWNER:
         rm_pg_command_ask_owner(f);
         return;
-    case PG_IN_STANDBY:
+    case PG_FINISH_STANDBY:
         finish_ask_standby(f);
         return;
     default:
@@ -104,7 +104,7 @@ static void finish_start(struct pg_job *job, struct pg_conn *c)
 /* answers */
 
 /* The branch is not prepared, and nothing proves what became of it. */
-static void finish_unproved(struct pg_finish *f, const char *why)
+static void finish_without_proof(struct pg_finish *f, const char *why)
 {
     if (f->commit)
         rm_pg_finish_end(f, RM_HAZARD, why);
@@ -121,14 +121,14 @@ static void finish_not_there(struct pg_finish *f)
     if (pg_proof_parse(f->proof, &f->vote))
         why = rm_pg_lineage(f->conn, &f->vote, &ask, f->text);
     if (why != NULL)
-        finish_unproved(f, why);
+        finish_without_proof(f, why);
     else if (ask)
         finish_ask_history(f);
     else
         finish_ask_proof(f);
 }
 
-static void finish_history_known(struct pg_finish *f, const PGresult *r)
+static void finish_take_history(struct pg_finish *f, const PGresult *r)
 {
     bool again = false;
     const char *why = rm_pg_lineage_answer(f->conn, &f->vote, r, &again, f->text);
@@ -136,7 +136,7 @@ static void finish_history_known(struct pg_finish *f, const PGresult *r)
     if (again)
         rm_pg_finish_end(f, RM_UNKNOWN, why);
     else if (why != NULL)
-        finish_unproved(f, why);
+        finish_without_proof(f, why);
     else
         finish_ask_proof(f);
 }
@@ -148,33 +148,34 @@ static bool finish_is_done(const struct pg_finish *f, const PGresult *r)
 
 /* Takes the results for the rest of the batch. A branch that failed is retried alone, to find out why. A commit
  * that the standby may lack is queued again to wait for the standby. */
-static void finish_mates(struct pg_finish *f, const struct pg_reply *reply, bool waited)
+static void finish_batched(struct pg_finish *f, const struct pg_reply *reply, bool waited)
 {
     int at = f->sets ? 2 : 1;
 
-    for (unsigned i = 0; i < f->n_mates; i++, at++) {
-        struct pg_finish *mate = f->mates[i];
-        bool done = at < reply->n && finish_is_done(mate, reply->results[at]);
+    for (unsigned i = 0; i < f->n_batched; i++, at++) {
+        struct pg_finish *other = f->batched[i];
+        bool done = at < reply->n && finish_is_done(other, reply->results[at]);
 
-        mate->alone = true;
-        if (done && (waited || !mate->commit)) {
-            rm_pg_finish_end(mate, RM_DONE, NULL);
+        other->alone = true;
+        if (done && (waited || !other->commit)) {
+            rm_pg_finish_end(other, RM_DONE, NULL);
             continue;
         }
-        mate->phase = done ? PG_IN_STANDBY : PG_IN_DO;
-        rm_pool_submit(&f->rm->pool, &mate->job.base);
+        other->phase = done ? PG_FINISH_STANDBY : PG_FINISH_COMMAND;
+        rm_pool_submit(&f->rm->pool, &other->job.base);
     }
-    f->n_mates = 0;
+    f->n_batched = 0;
 }
 
-static void finish_done(struct pg_finish *f, const struct pg_reply *reply)
+static void finish_take_results(struct pg_finish *f, const struct pg_reply *reply)
 {
     const PGresult *set = f->sets ? rm_pg_result(reply, 0) : NULL;
     const PGresult *r = rm_pg_result(reply, f->sets ? 1 : 0);
-    bool waited = !rm_pg_standby_gave_up(f->conn) && !f->rm->hasty; /* the server has waited for the standby */
+    bool waited =
+        !rm_pg_standby_gave_up(f->conn) && !f->rm->skips_standby; /* the server has waited for the standby */
 
     rm_pg_command_note_role(f, reply);
-    finish_mates(f, reply, waited);
+    finish_batched(f, reply, waited);
     if (finish_is_done(f, r)) {
         if (f->owner[0] != '\0')
             snprintf(f->rm->owner, sizeof f->rm->owner, "%s", f->owner);
@@ -214,7 +215,7 @@ static bool finish_log_was_cut(const struct pg_finish *f, const PGresult *r)
 static void finish_proved(struct pg_finish *f, const PGresult *r)
 {
     if (finish_log_was_cut(f, r)) {
-        finish_unproved(f, "not prepared, and the server was put back to a state before the vote");
+        finish_without_proof(f, "not prepared, and the server was put back to a state before the vote");
         return;
     }
     switch (finish_read_status(r)) {
@@ -244,7 +245,7 @@ static void finish_proved(struct pg_finish *f, const PGresult *r)
         return;
     case PG_XACT_FORGOTTEN:
     case PG_XACT_UNISSUED:
-        finish_unproved(f, "not prepared, and the server no longer knows its xid");
+        finish_without_proof(f, "not prepared, and the server no longer knows its xid");
         return;
     default:
         rm_pg_error_text(r, f->text, sizeof f->text);
@@ -252,7 +253,7 @@ static void finish_proved(struct pg_finish *f, const PGresult *r)
     }
 }
 
-static void finish_status_known(struct pg_finish *f, const PGresult *r)
+static void finish_take_one_phase_status(struct pg_finish *f, const PGresult *r)
 {
     switch (pg_xact_one_phase_outcome(finish_read_status(r), f->epoch, rm_pg_text(r, 1))) {
     case PG_XACT_COMMITTED:
@@ -297,7 +298,7 @@ static void finish_looked(struct pg_finish *f, const struct pg_reply *reply)
     }
 }
 
-static void finish_standby_known(struct pg_finish *f, enum pg_standby standby)
+static void finish_take_standby(struct pg_finish *f, enum pg_standby standby)
 {
     if (standby == PG_STANDBY_HAS)
         rm_pg_finish_end(f, RM_DONE, NULL);
@@ -311,26 +312,26 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
     const PGresult *first = rm_pg_result(reply, 0);
 
     switch (f->phase) {
-    case PG_IN_OWNER:
+    case PG_FINISH_OWNER:
         rm_pg_command_take_owner(f, reply);
         return;
-    case PG_IN_DO:
-        finish_done(f, reply);
+    case PG_FINISH_COMMAND:
+        finish_take_results(f, reply);
         return;
-    case PG_IN_HISTORY:
-        finish_history_known(f, rm_pg_result(reply, reply->n - 1));
+    case PG_FINISH_HISTORY:
+        finish_take_history(f, rm_pg_result(reply, reply->n - 1));
         return;
-    case PG_IN_PROOF:
+    case PG_FINISH_XID_STATUS:
         finish_proved(f, first);
         return;
-    case PG_IN_LOOK:
+    case PG_FINISH_LOOK:
         finish_looked(f, reply);
         return;
-    case PG_IN_PROVE:
-        finish_status_known(f, first);
+    case PG_FINISH_ONE_PHASE:
+        finish_take_one_phase_status(f, first);
         return;
-    case PG_IN_STANDBY:
-        finish_standby_known(f, rm_pg_standby_replied(c, reply));
+    case PG_FINISH_STANDBY:
+        finish_take_standby(f, rm_pg_standby_replied(c, reply));
         return;
     }
 }
@@ -338,7 +339,7 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
 /* beginning */
 
 /* If memory runs out, the agent ends. Whatever is prepared stays so, and the next start finds it. */
-static struct pg_finish *finish_new(struct rm *rm, enum pg_finish_phase phase, const char *gid,
+static struct pg_finish *finish_new(struct pg_rm *rm, enum pg_finish_phase phase, const char *gid,
                                     rm_answer_cb done, void *arg)
 {
     struct pg_finish *f = calloc(1, sizeof *f);
@@ -349,8 +350,8 @@ static struct pg_finish *finish_new(struct rm *rm, enum pg_finish_phase phase, c
     f->phase = phase;
     f->done = done;
     f->arg = arg;
-    f->job.sets_role = phase == PG_IN_DO || phase == PG_IN_OWNER;
-    f->job.start = finish_start;
+    f->job.sets_role = phase == PG_FINISH_COMMAND || phase == PG_FINISH_OWNER;
+    f->job.start = finish_send_first;
     f->job.replied = finish_replied;
     f->job.base.dropped = finish_dropped;
     snprintf(f->gid, sizeof f->gid, "%s", gid);
@@ -360,12 +361,12 @@ static struct pg_finish *finish_new(struct rm *rm, enum pg_finish_phase phase, c
 /* Reading pg_prepared_xacts is slow if many branches are prepared, so the agent avoids it. It assumes that the
  * owner is that of the last branch, and the error 42501 shows if not. But a commit without a proof needs the
  * row, for its xid. */
-static void finish_submit(struct rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
+static void finish_submit(struct pg_rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
                           void *arg)
 {
     struct pg_proof vote;
     bool look_up = commit && what->by_application && !pg_proof_parse(what->proof, &vote);
-    struct pg_finish *f = finish_new(rm, look_up ? PG_IN_OWNER : PG_IN_DO, what->gid, done, arg);
+    struct pg_finish *f = finish_new(rm, look_up ? PG_FINISH_OWNER : PG_FINISH_COMMAND, what->gid, done, arg);
 
     f->commit = commit;
     f->job.base.first = what->awaited;
@@ -377,12 +378,12 @@ static void finish_submit(struct rm *rm, const struct rm_finish *what, bool comm
 
 void rm_pg_commit(struct rm *rm, const struct rm_finish *what, rm_answer_cb done, void *arg)
 {
-    finish_submit(rm, what, true, done, arg);
+    finish_submit(pg_rm_of(rm), what, true, done, arg);
 }
 
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *what, rm_answer_cb done, void *arg)
 {
-    finish_submit(rm, what, false, done, arg);
+    finish_submit(pg_rm_of(rm), what, false, done, arg);
 }
 
 void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
@@ -393,18 +394,18 @@ void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void 
         rm_pg_settle(rm, l, done, arg);
         return;
     }
-    f = finish_new(rm, PG_IN_LOOK, l->gid, done, arg);
+    f = finish_new(pg_rm_of(rm), PG_FINISH_LOOK, l->gid, done, arg);
     if (l->work != NULL)
         snprintf(f->backend, sizeof f->backend, "%s", rm_pg_work_backend(l->work));
-    rm_pool_submit(&rm->pool, &f->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
 }
 
 void rm_pg_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
 {
-    struct pg_finish *f = finish_new(rm, PG_IN_PROVE, "", done, arg);
+    struct pg_finish *f = finish_new(pg_rm_of(rm), PG_FINISH_ONE_PHASE, "", done, arg);
 
     snprintf(f->proof, sizeof f->proof, "%s", proof);
     if (!rm_pg_proof_parse_one_phase(proof, f->xid, f->epoch))
         strcpy(f->xid, "0"); /* no transaction has this xid, so its status is unknown */
-    rm_pool_submit(&rm->pool, &f->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &f->job.base);
 }

@@ -20,33 +20,33 @@
 #include "participant/postgresql/connection/rm_pg.h"
 
 enum pg_finish_phase {
-    PG_IN_OWNER,   /* asks which role owns the branch */
-    PG_IN_DO,      /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
-    PG_IN_HISTORY, /* not found after a failover: asks whether the xid is still the branch's own */
-    PG_IN_PROOF,   /* not found: asks what became of the xid */
-    PG_IN_LOOK,    /* only checks whether the branch is prepared */
-    PG_IN_PROVE,   /* only asks for the outcome of a commit in one phase */
-    PG_IN_STANDBY, /* waits until the standby has the result, too */
+    PG_FINISH_OWNER,      /* asks which role owns the branch */
+    PG_FINISH_COMMAND,    /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
+    PG_FINISH_HISTORY,    /* not found after a failover: asks whether the xid is still the branch's own */
+    PG_FINISH_XID_STATUS, /* not found: asks what became of the xid */
+    PG_FINISH_LOOK,       /* only checks whether the branch is prepared */
+    PG_FINISH_ONE_PHASE,  /* only asks for the outcome of a commit in one phase */
+    PG_FINISH_STANDBY,    /* waits until the standby has the result, too */
 };
 
 struct pg_finish {
     struct pg_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct pg_rm *rm;
     struct pg_conn *conn; /* NULL before start() */
     enum pg_finish_phase phase;
     bool commit, looked_up, by_application;
-    bool sets, resets; /* SET ROLE was sent before the command, RESET ROLE after it */
-    bool alone;        /* its batch failed, so it is retried alone */
-    unsigned n_mates;  /* branches that are sent together with this one; owned */
-    struct pg_finish *mates[PG_BATCH - 1];
+    bool sets, resets;  /* SET ROLE was sent before the command, RESET ROLE after it */
+    bool alone;         /* its batch failed, so it is retried alone */
+    unsigned n_batched; /* branches that are sent together with this one; owned */
+    struct pg_finish *batched[PG_BATCH - 1];
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
     char owner[PG_USER_SIZE];        /* the role to take on; "": none */
     bool by_superuser;               /* the owner may be a superuser */
-    char backend[PG_CONDITION_SIZE]; /* PG_IN_LOOK: the backend that may still be preparing the branch */
-    struct pg_proof vote;            /* PG_IN_HISTORY, PG_IN_PROOF: the contents of `proof` */
-    char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_IN_PROVE: the contents of `proof` */
+    char backend[PG_CONDITION_SIZE]; /* PG_FINISH_LOOK: the backend that may still be preparing the branch */
+    struct pg_proof vote;            /* PG_FINISH_HISTORY, PG_FINISH_XID_STATUS: the contents of `proof` */
+    char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_FINISH_ONE_PHASE: the contents of `proof` */
 };
 
 /* rm_pg_command.c */

@@ -49,7 +49,7 @@ static const char branch_query[] =
     "     FROM (SELECT * FROM waiting LIMIT 50) s JOIN pg_stat_activity a USING (pid)), '[]'))";
 
 /* The columns of the answer to resource_query. */
-enum fact {
+enum resource_fact {
     FACT_VERSION,
     FACT_USER,
     FACT_SUPERUSER,
@@ -88,7 +88,7 @@ static const char resource_query[] =
 
 /* findings */
 
-static void find_slots(cJSON *answer, const PGresult *r)
+static void diagnose_slots(cJSON *answer, const PGresult *r)
 {
     long max = atol(rm_pg_text(r, FACT_MAX_PREPARED)), used = atol(rm_pg_text(r, FACT_PREPARED));
     char text[128];
@@ -109,7 +109,7 @@ static void find_slots(cJSON *answer, const PGresult *r)
         rm_report_finding(answer, "ok", "max_prepared_transactions", text, NULL);
 }
 
-static void find_superusers(cJSON *answer, const PGresult *r)
+static void diagnose_superusers(cJSON *answer, const PGresult *r)
 {
     char text[512];
 
@@ -120,7 +120,7 @@ static void find_superusers(cJSON *answer, const PGresult *r)
     rm_report_finding(answer, "error", "role", text, PG_SUPERUSERS_REMEDY);
 }
 
-static void find_rights(cJSON *answer, const PGresult *r)
+static void diagnose_rights(cJSON *answer, const PGresult *r)
 {
     char text[512], remedy[512];
 
@@ -152,7 +152,7 @@ static void find_rights(cJSON *answer, const PGresult *r)
                           "queries of sessions that wait for a branch cannot be shown", remedy);
 }
 
-static void find_ends(cJSON *answer, const PGresult *r)
+static void diagnose_ends(cJSON *answer, const PGresult *r)
 {
     char remedy[512];
 
@@ -166,7 +166,7 @@ static void find_ends(cJSON *answer, const PGresult *r)
         rm_report_finding(answer, "warning", "can end backends", PG_MAY_END_TEXT, remedy);
 }
 
-static void find_history(cJSON *answer, const PGresult *r)
+static void diagnose_history(cJSON *answer, const PGresult *r)
 {
     char remedy[512];
 
@@ -178,7 +178,7 @@ static void find_history(cJSON *answer, const PGresult *r)
                           remedy);
 }
 
-static void find_points(cJSON *answer, const PGresult *r)
+static void diagnose_points(cJSON *answer, const PGresult *r)
 {
     if (!rm_pg_is_true(r, FACT_LOGS_FOR_POINTS))
         rm_report_finding(answer, "ok", "restore points", "not possible, because wal_level is minimal", NULL);
@@ -197,15 +197,15 @@ static cJSON *findings_of(const PGresult *r)
     snprintf(text, sizeof text, "PostgreSQL %s, database %s, as %s", rm_pg_text(r, FACT_VERSION),
              rm_pg_text(r, FACT_DATABASE), rm_pg_text(r, FACT_USER));
     rm_report_finding(answer, "ok", "connection", text, NULL);
-    find_slots(answer, r);
-    find_rights(answer, r);
+    diagnose_slots(answer, r);
+    diagnose_rights(answer, r);
     if (!rm_pg_is_true(r, FACT_SUPERUSER))
-        find_superusers(answer, r);
-    find_ends(answer, r);
-    find_history(answer, r);
+        diagnose_superusers(answer, r);
+    diagnose_ends(answer, r);
+    diagnose_history(answer, r);
     rm_report_old_branches(answer, rm_pg_text(r, FACT_OLD), "VACUUM");
     rm_report_orphans(answer, rm_pg_text(r, FACT_ORPHANS), "sql/in-doubt-postgresql.sql");
-    find_points(answer, r);
+    diagnose_points(answer, r);
     return answer;
 }
 
@@ -251,7 +251,8 @@ static void inspect_dropped(struct rm_job *job, int code, const char *text)
     free(i);
 }
 
-static void inspect_submit(struct rm *rm, enum inspect_what what, const char *name, rm_json_cb done, void *arg)
+static void inspect_submit(struct pg_rm *rm, enum inspect_what what, const char *name, rm_json_cb done,
+                           void *arg)
 {
     struct pg_inspect *i = calloc(1, sizeof *i);
 
@@ -270,10 +271,10 @@ static void inspect_submit(struct rm *rm, enum inspect_what what, const char *na
 
 void rm_pg_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
-    inspect_submit(rm, INSPECT_BRANCH, gid, done, arg);
+    inspect_submit(pg_rm_of(rm), INSPECT_BRANCH, gid, done, arg);
 }
 
 void rm_pg_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void *arg)
 {
-    inspect_submit(rm, INSPECT_RESOURCE, prefix, done, arg);
+    inspect_submit(pg_rm_of(rm), INSPECT_RESOURCE, prefix, done, arg);
 }

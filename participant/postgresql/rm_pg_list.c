@@ -98,7 +98,7 @@ void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned l
     l->job.replied = list_replied;
     l->job.base.dropped = list_dropped;
     snprintf(l->prefix, sizeof l->prefix, "%s", prefix);
-    snprintf(rm->prefix, sizeof rm->prefix, "%s", prefix);
+    snprintf(pg_rm_of(rm)->prefix, sizeof pg_rm_of(rm)->prefix, "%s", prefix);
     snprintf(l->after, sizeof l->after, "%s", after);
-    rm_pool_submit(&rm->pool, &l->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &l->job.base);
 }

@@ -48,7 +48,7 @@ enum { SETTLE_ROUNDS = sizeof settle_pauses / sizeof *settle_pauses };
 enum { WRONG_NAMES_A_MINUTE = 20, MINUTE_MS = 60000 };
 
 enum settle_column {
-    SETTLE_ITS,
+    SETTLE_MATCHES,
     SETTLE_MAY_END,
     SETTLE_IDLE,
     SETTLE_ROLE,
@@ -71,7 +71,7 @@ enum settle_column {
 
 struct pg_settle {
     struct pg_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct pg_rm *rm;
     struct pg_conn *conn; /* NULL before start() */
     bool named;           /* `backend` is valid */
     struct pg_backend backend;
@@ -110,7 +110,7 @@ static void settle_dropped(struct rm_job *job, int code, const char *text)
 
 /* sessions that were named wrongly */
 
-static void settle_count_wrong(struct rm *rm)
+static void settle_count_wrong(struct pg_rm *rm)
 {
     uint64_t now = rm_pool_now(&rm->pool);
 
@@ -119,18 +119,18 @@ static void settle_count_wrong(struct rm *rm)
     rm->wrong_names.n++;
 }
 
-static bool settle_is_guessed_at(const struct pg_settle *s)
+static bool settle_is_paused(const struct pg_settle *s)
 {
     struct pg_wrong_names *w = &s->rm->wrong_names;
 
     if (w->n < WRONG_NAMES_A_MINUTE || rm_pool_now(&s->rm->pool) - w->minute_ms >= MINUTE_MS)
         return false;
-    if (!w->told)
+    if (!w->is_logged)
         log_line(LOG_WARN, "audit",
                  "resource=%s branch=%s error=\"%u sessions that clients named within a minute did not "
                  "match the server's: settling pauses until the minute is over\"",
                  s->rm->pool.options.name, s->gid, w->n);
-    w->told = true;
+    w->is_logged = true;
     return true;
 }
 
@@ -146,8 +146,8 @@ static void settle_format_role(const struct pg_settle *s, char *out, size_t size
     PQfreemem(quoted);
 }
 
-/* Writes the query for the session that has this pid now, if any. SETTLE_ITS is null if the agent may not see
- * that session's start time. */
+/* Writes the query for the session that has this pid now, if any. SETTLE_MATCHES is null if the agent may not
+ * see that session's start time. */
 static void settle_format_facts(const struct pg_settle *s, char *out, size_t size)
 {
     snprintf(out, size,
@@ -203,7 +203,7 @@ static void settle_start(struct pg_job *job, struct pg_conn *c)
     struct pg_settle *s = settle_of(job);
 
     s->conn = c;
-    if (settle_is_guessed_at(s))
+    if (settle_is_paused(s))
         settle_end(s, RM_UNKNOWN, "too many sessions were named that don't match the server's");
     else
         settle_send(s);
@@ -287,13 +287,13 @@ static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, cons
 {
     if (PQresultStatus(facts) != PGRES_TUPLES_OK)
         settle_error(s, facts);
-    else if (PQntuples(facts) == 0 || settle_is(facts, SETTLE_ITS, "f"))
+    else if (PQntuples(facts) == 0 || settle_is(facts, SETTLE_MATCHES, "f"))
         settle_gone(s, facts);
     else if (settle_is(facts, SETTLE_MAY_END, "f"))
         settle_spared(s);
     else if (settle_is(facts, SETTLE_IDLE, "t"))
         settle_end(s, RM_NOT_FOUND, "not prepared, and the session that worked in it has left it");
-    else if (!settle_is(facts, SETTLE_ITS, "t") || (end != NULL && rm_pg_is_sqlstate(end, "42501")))
+    else if (!settle_is(facts, SETTLE_MATCHES, "t") || (end != NULL && rm_pg_is_sqlstate(end, "42501")))
         settle_denied(s, facts);
     else if (end != NULL && PQresultStatus(end) != PGRES_TUPLES_OK)
         settle_error(s, end);
@@ -302,7 +302,7 @@ static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, cons
 }
 
 /* Whether the roles were set and reset as intended. If not, the connection is not used again. */
-static bool settle_spoke_as_meant(const struct pg_settle *s, const struct pg_reply *reply)
+static bool settle_roles_were_set(const struct pg_settle *s, const struct pg_reply *reply)
 {
     return s->role[0] == '\0' ||
            (rm_pg_is_tag(reply->results[0], "SET") && rm_pg_is_tag(reply->results[reply->n - 1], "RESET"));
@@ -326,7 +326,7 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
         settle_standby_known(s, rm_pg_standby_replied(c, reply));
         return;
     }
-    if (!complete || !settle_spoke_as_meant(s, reply)) {
+    if (!complete || !settle_roles_were_set(s, reply)) {
         c->base.broken = true;
         settle_end(s, RM_UNKNOWN, "cannot be looked up");
     } else if (PQresultStatus(reply->results[prepared]) != PGRES_TUPLES_OK) {
@@ -350,7 +350,7 @@ void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, voi
 
     if (s == NULL)
         memory_exhausted("a question to PostgreSQL");
-    s->rm = rm;
+    s->rm = pg_rm_of(rm);
     s->named = pg_backend_parse(l->backend, &s->backend);
     s->done = done;
     s->arg = arg;
@@ -358,5 +358,5 @@ void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, voi
     s->job.replied = settle_replied;
     s->job.base.dropped = settle_dropped;
     snprintf(s->gid, sizeof s->gid, "%s", l->gid);
-    rm_pool_submit(&rm->pool, &s->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &s->job.base);
 }

@@ -17,7 +17,7 @@ enum { PG_TEST_MS = 6000, TEST_TEXT = 512 };
 
 struct pg_test {
     uv_work_t work;
-    struct rm *rm;
+    struct pg_rm *rm;
     char *settings;
     char gid[GID_SIZE];
     rm_json_cb done;
@@ -29,7 +29,7 @@ struct pg_test {
 
 /* checks */
 
-static const char tls_alone[] =
+static const char tls_only_remedy[] =
     "the server accepts this role only with TLS, or not at all: write sslmode=verify-full and "
     "sslrootcert=FILE (txadmin resource alter), or see its pg_hba.conf";
 
@@ -45,8 +45,8 @@ static const struct rm_remedy pg_connect_remedies[] = {
     {"does not support SSL",
      "switch TLS on in the server (ssl, ssl_cert_file, ssl_key_file), because the settings "
      "require it (sslmode)"},
-    {"no encryption", tls_alone},
-    {"SSL off", tls_alone}, /* the wording of PostgreSQL 13 */
+    {"no encryption", tls_only_remedy},
+    {"SSL off", tls_only_remedy}, /* the wording of PostgreSQL 13 */
     {"root certificate file", "put the certificate of the server's CA where sslrootcert says "
                               "(~/.postgresql/root.crt), readable for the agent's user"},
     {"certificate file", "let the agent's user read it (sslcert; ~/.postgresql/postgresql.crt)"},
@@ -227,7 +227,7 @@ static bool check_pooler(struct pg_test *t, const PGresult *r)
 
     if (!rm_pg_pooler_is_between(t->conn.pg, rm_pg_text(r, TEST_PID)))
         return true;
-    pooler = rm_pg_pooler_look(t->settings, false, text, sizeof text);
+    pooler = rm_pg_pooler_probe(t->settings, false, text, sizeof text);
     rm_report_check(t->answer, "pooler", pooler == PG_POOLER_SHARES ? PG_POOLER_TEXT : text,
                     pooler == PG_POOLER_KEEPS ? NULL : PG_POOLER_REMEDY);
     return pooler != PG_POOLER_SHARES;
@@ -332,14 +332,14 @@ void rm_pg_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
     struct pg_test *t = calloc(1, sizeof *t);
 
-    if (t == NULL || (t->settings = strdup(rm->settings)) == NULL)
+    if (t == NULL || (t->settings = strdup(pg_rm_of(rm)->settings)) == NULL)
         memory_exhausted("a test");
-    t->rm = rm;
+    t->rm = pg_rm_of(rm);
     t->done = done;
     t->arg = arg;
     t->work.data = t;
     snprintf(t->gid, sizeof t->gid, "%s", gid);
-    rm->pool.open_handles++;
-    if (uv_queue_work(rm->pool.options.loop, &t->work, test_run, test_ran) != 0)
+    pg_rm_of(rm)->pool.open_handles++;
+    if (uv_queue_work(pg_rm_of(rm)->pool.options.loop, &t->work, test_run, test_ran) != 0)
         abort();
 }

@@ -6,7 +6,7 @@
 
 #include "participant/postgresql/rm_pg_work.h"
 
-void rm_pg_work_over(struct rm_work *w)
+void rm_pg_work_over(struct pg_work *w)
 {
     struct pg_conn *c = w->conn;
 
@@ -15,7 +15,7 @@ void rm_pg_work_over(struct rm_work *w)
     rm_pg_conn_release(c, w->clean);
 }
 
-void rm_pg_work_rollback(struct rm_work *w, enum rm_work_phase phase)
+void rm_pg_work_rollback(struct pg_work *w, enum rm_work_phase phase)
 {
     char sql[GID_SIZE + 32] = "ROLLBACK";
 
@@ -29,7 +29,7 @@ void rm_pg_work_rollback(struct rm_work *w, enum rm_work_phase phase)
 }
 
 /* Votes no. If the transaction is still open, rolls it back first. */
-static void work_refuse(struct rm_work *w, const PGresult *r, const char *text)
+static void work_refuse(struct pg_work *w, const PGresult *r, const char *text)
 {
     if (text == NULL)
         rm_pg_error_text(r, w->text, sizeof w->text);
@@ -45,7 +45,7 @@ static void work_refuse(struct rm_work *w, const PGresult *r, const char *text)
 
 /* PREPARE or COMMIT has succeeded on the server. Its standby has the result, too, unless the server stopped
  * waiting for it; then look() or status() finds out. */
-static void work_done(struct rm_work *w, const char *proof)
+static void work_done(struct pg_work *w, const char *proof)
 {
     bool gave_up = rm_pg_standby_gave_up(w->conn);
 
@@ -74,7 +74,7 @@ static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
 
 /* Votes yes only if the tag is exactly this one. In a failed transaction PREPARE also succeeds, but with the
  * tag ROLLBACK. */
-static void work_prepared(struct rm_work *w, const struct pg_reply *reply)
+static void work_prepared(struct pg_work *w, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE), *proof = rm_pg_vote_result(reply, VOTE_PROOF);
     char text[TEXT_LIMIT + 1];
@@ -89,14 +89,16 @@ static void work_prepared(struct rm_work *w, const struct pg_reply *reply)
     work_done(w, w->caller.proof);
 }
 
-static void work_send_prepare(struct rm_work *w)
+static void work_send_prepare(struct pg_work *w)
 {
     w->phase = RM_WORK_PREPARING;
     rm_pg_send_work(w->conn, &(struct pg_request){.prepare = w->gid});
 }
 
-void rm_pg_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
+void rm_pg_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg)
 {
+    struct pg_work *w = (struct pg_work *)work;
+
     assert(w->phase == RM_WORK_READY && strcmp(gid, w->gid) == 0);
     w->caller.done = done;
     w->caller.arg = arg;
@@ -116,7 +118,7 @@ void rm_pg_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, v
     }
 }
 
-static void work_holds_known(struct rm_work *w, const PGresult *r)
+static void work_holds_known(struct pg_work *w, const PGresult *r)
 {
     const char *holds = rm_pg_value(r, 0);
 
@@ -132,7 +134,7 @@ static void work_holds_known(struct rm_work *w, const PGresult *r)
     rm_pg_send(w->conn, "COMMIT");
 }
 
-static void work_read_committed(struct rm_work *w, const PGresult *r)
+static void work_read_committed(struct pg_work *w, const PGresult *r)
 {
     if (!rm_pg_is_tag(r, "COMMIT")) {
         work_refuse(w, r, NULL);
@@ -146,8 +148,9 @@ static void work_read_committed(struct rm_work *w, const PGresult *r)
 
 /* If the work has locks or foreign writes but no xid, it gets one here, so that the outcome of its COMMIT can
  * be looked up. */
-void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
+void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
 {
+    struct pg_work *w = (struct pg_work *)work;
     char sql[1536];
 
     assert(w->phase == RM_WORK_READY);
@@ -159,7 +162,7 @@ void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg)
     rm_pg_send(w->conn, sql);
 }
 
-static void work_proof_known(struct rm_work *w, const PGresult *r)
+static void work_proof_known(struct pg_work *w, const PGresult *r)
 {
     if (w->caller.abandoned) {
         rm_caller_answer_proof(&w->caller, RM_REFUSED, "the branch was rolled back meanwhile");
@@ -179,8 +182,10 @@ static void work_proof_known(struct rm_work *w, const PGresult *r)
     rm_caller_answer_proof(&w->caller, RM_REFUSED, w->text);
 }
 
-void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
+void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg)
 {
+    struct pg_work *w = (struct pg_work *)work;
+
     assert(w->phase == RM_WORK_READY && w->caller.proved);
     w->caller.done = done;
     w->caller.arg = arg;
@@ -188,7 +193,7 @@ void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg)
     rm_pg_send(w->conn, "COMMIT");
 }
 
-static void work_one_committed(struct rm_work *w, const PGresult *r)
+static void work_one_committed(struct pg_work *w, const PGresult *r)
 {
     if (!rm_pg_is_tag(r, "COMMIT")) {
         work_refuse(w, r, rm_pg_is_tag(r, "ROLLBACK") ? "the transaction had failed" : NULL);
@@ -197,8 +202,10 @@ static void work_one_committed(struct rm_work *w, const PGresult *r)
     work_done(w, rm_caller_proof(&w->caller));
 }
 
-void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
+void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
 {
+    struct pg_work *w = (struct pg_work *)work;
+
     w->caller.done = done;
     w->caller.arg = arg;
     w->caller.abandoned = true;
@@ -222,7 +229,7 @@ void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
 }
 
 /* A cancel request that was meant for the statement can hit ROLLBACK PREPARED. */
-static void work_abandoned(struct rm_work *w, const PGresult *r)
+static void work_abandoned(struct pg_work *w, const PGresult *r)
 {
     bool done = !w->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");
 
@@ -232,7 +239,7 @@ static void work_abandoned(struct rm_work *w, const PGresult *r)
     rm_caller_answer(&w->caller, done ? RM_DONE : RM_UNKNOWN, done ? NULL : w->text, NULL);
 }
 
-void rm_pg_vote_replied(struct rm_work *w, const struct pg_reply *reply)
+void rm_pg_vote_replied(struct pg_work *w, const struct pg_reply *reply)
 {
     const PGresult *last = rm_pg_result(reply, reply->n - 1);
 

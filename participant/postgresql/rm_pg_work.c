@@ -6,14 +6,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-static struct rm_work *work_of(struct pg_job *job)
+static struct pg_work *work_of(struct pg_job *job)
 {
-    return (struct rm_work *)job;
+    return (struct pg_work *)job;
 }
 
 /* statements */
 
-static void work_names(struct rm_work *w, const PGresult *r)
+static void work_names(struct pg_work *w, const PGresult *r)
 {
     w->caller.n_columns = (uint16_t)PQnfields(r);
     for (int i = 0; i < w->caller.n_columns; i++)
@@ -24,7 +24,7 @@ static void work_names(struct rm_work *w, const PGresult *r)
  * the server is asked to stop. */
 static void work_row(struct pg_job *job, const PGresult *r)
 {
-    struct rm_work *w = work_of(job);
+    struct pg_work *w = work_of(job);
 
     if (w->caller.refused != NULL)
         return;
@@ -49,7 +49,7 @@ static uint64_t work_affected(const PGresult *r)
     return 0;
 }
 
-static void work_rows_result(struct rm_work *w, const PGresult *r, bool lost)
+static void work_rows_result(struct pg_work *w, const PGresult *r, bool lost)
 {
     ExecStatusType status = PQresultStatus(r);
 
@@ -69,7 +69,7 @@ static void work_rows_result(struct rm_work *w, const PGresult *r, bool lost)
 
 /* Whether the statement has ended the transaction, though its text did not look like it. The earlier work is
  * then committed or rolled back already, and later statements would run outside this branch. */
-static bool work_ended(const struct rm_work *w, const PGresult *r, bool open)
+static bool work_ended(const struct pg_work *w, const PGresult *r, bool open)
 {
     ExecStatusType status = PQresultStatus(r);
 
@@ -78,7 +78,7 @@ static bool work_ended(const struct rm_work *w, const PGresult *r, bool open)
     return !open || rm_pg_tag_ends(w->statement, PQcmdStatus((PGresult *)(uintptr_t)r));
 }
 
-static void work_end_of_its_own(struct rm_work *w)
+static void work_ended_by_statement(struct pg_work *w)
 {
     w->conn->base.broken = true; /* closing it rolls back any transaction that the statement began */
     rm_pg_work_over(w);
@@ -91,13 +91,13 @@ static bool work_changed(const PGresult *r)
     return strtoull(PQcmdTuples((PGresult *)(uintptr_t)r), NULL, 10) > 0;
 }
 
-static void work_executed(struct rm_work *w, const struct pg_reply *reply)
+static void work_executed(struct pg_work *w, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_vote_result(reply, w->votes ? VOTE_RESULTS : 0);
     bool votes = w->votes, open = votes || PQtransactionStatus(w->conn->pg) != PQTRANS_IDLE;
 
     if (work_ended(w, r, open)) {
-        work_end_of_its_own(w);
+        work_ended_by_statement(w);
         return;
     }
     w->wrote = w->wrote || (w->writes && work_changed(r));
@@ -126,7 +126,7 @@ static void work_executed(struct rm_work *w, const struct pg_reply *reply)
 }
 
 /* If the branch must be prepared, PREPARE TRANSACTION is sent together with its last statement. */
-static void work_send(struct rm_work *w, const struct rm_statement *s, bool begin)
+static void work_send(struct pg_work *w, const struct rm_statement *s, bool begin)
 {
     w->phase = RM_WORK_EXECUTING;
     w->writes = rm_pg_statement_writes(s->text);
@@ -136,7 +136,7 @@ static void work_send(struct rm_work *w, const struct rm_statement *s, bool begi
 
 static void work_start(struct pg_job *job, struct pg_conn *c)
 {
-    struct rm_work *w = work_of(job);
+    struct pg_work *w = work_of(job);
 
     w->conn = c;
     snprintf(w->backend, sizeof w->backend, "%s", c->backend);
@@ -144,9 +144,10 @@ static void work_start(struct pg_job *job, struct pg_conn *c)
     rm_caller_free_statement(&w->caller);
 }
 
-int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                     struct tx_error *e)
 {
+    struct pg_work *w = (struct pg_work *)work;
     enum pg_statement statement = rm_pg_statement(s->text);
 
     assert(w->phase == RM_WORK_NEW || w->phase == RM_WORK_READY);
@@ -173,7 +174,7 @@ int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb 
 
 static void work_dropped(struct rm_job *job, int code, const char *text)
 {
-    struct rm_work *w = (struct rm_work *)job;
+    struct pg_work *w = (struct pg_work *)job;
     enum rm_work_phase phase = w->phase;
 
     w->conn = NULL;
@@ -183,7 +184,7 @@ static void work_dropped(struct rm_job *job, int code, const char *text)
 
 static void work_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {
-    struct rm_work *w = work_of(job);
+    struct pg_work *w = work_of(job);
 
     (void)c;
     if (w->phase == RM_WORK_EXECUTING)
@@ -195,7 +196,7 @@ static void work_replied(struct pg_job *job, struct pg_conn *c, const struct pg_
 struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                  void *arg)
 {
-    struct rm_work *w = calloc(1, sizeof *w);
+    struct pg_work *w = calloc(1, sizeof *w);
 
     if (w == NULL)
         return NULL;
@@ -206,20 +207,24 @@ struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(vo
     w->job.replied = work_replied;
     w->job.base.dropped = work_dropped;
     w->job.row = work_row;
-    w->rm = rm;
+    w->rm = pg_rm_of(rm);
     w->caller.lost = lost;
     w->caller.lost_arg = arg;
-    return w;
+    return (struct rm_work *)w;
 }
 
-void rm_pg_work_end(struct rm_work *w)
+void rm_pg_work_end(struct rm_work *work)
 {
+    struct pg_work *w = (struct pg_work *)work;
+
     assert(w->phase == RM_WORK_OVER || w->phase == RM_WORK_NEW);
     rm_caller_release(&w->caller);
     free(w);
 }
 
-const char *rm_pg_work_backend(const struct rm_work *w)
+const char *rm_pg_work_backend(const struct rm_work *work)
 {
+    const struct pg_work *w = (const struct pg_work *)work;
+
     return w->backend;
 }

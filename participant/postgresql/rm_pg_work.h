@@ -22,9 +22,9 @@
 #include "participant/postgresql/connection/rm_pg.h"
 #include "participant/rm/rm_caller.h"
 
-struct rm_work {
+struct pg_work {
     struct pg_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct pg_rm *rm;
     struct pg_conn *conn; /* NULL: it has none */
     enum rm_work_phase phase;
     bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
@@ -51,10 +51,10 @@ static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, in
 /* rm_pg_vote.c */
 
 /* Ends the work, and gives its connection back. */
-void rm_pg_work_over(struct rm_work *w);
+void rm_pg_work_over(struct pg_work *w);
 /* Sends the rollback, with a time limit. `phase`: RM_WORK_REFUSING or RM_WORK_ABANDONING. */
-void rm_pg_work_rollback(struct rm_work *w, enum rm_work_phase phase);
+void rm_pg_work_rollback(struct pg_work *w, enum rm_work_phase phase);
 /* Takes the reply to anything except an application's statement. */
-void rm_pg_vote_replied(struct rm_work *w, const struct pg_reply *reply);
+void rm_pg_vote_replied(struct pg_work *w, const struct pg_reply *reply);
 
 #endif

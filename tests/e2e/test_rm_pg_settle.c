@@ -325,9 +325,9 @@ static void test_a_stranger_cannot_name_anothers_session(void **state)
     }
     assert_true(is_alive(&victim));
     assert_told("too many");
-    assert_true(guessed_at.rm->wrong_names.told); /* once */
+    assert_true(pg_rm_of(guessed_at.rm)->wrong_names.is_logged); /* once */
     /* A minute later it is listened to again. */
-    guessed_at.rm->wrong_names.minute_ms -= 60000;
+    pg_rm_of(guessed_at.rm)->wrong_names.minute_ms -= 60000;
     assert_int_equal(settle_by(&guessed_at, "guessed", victim.text), RM_NOT_FOUND);
     assert_false(is_alive(&victim));
     PQfinish(victim.pg);

@@ -23,17 +23,17 @@ static const char *answer_rows(const char *sql)
 }
 
 /* libpq's socket has received so many bytes since the last result. */
-static bool rises(struct pg_conn *c, uint64_t bytes)
+static bool is_too_large(struct pg_conn *c, uint64_t bytes)
 {
-    rm_pg_flood_ebbs(c);
+    rm_pg_flood_reset(c);
     c->waited += bytes;
-    return rm_pg_flood_rises(c);
+    return rm_pg_flood_row_too_large(c);
 }
 
 static bool fills(struct pg_conn *c, uint64_t bytes, size_t before, size_t after)
 {
     in_use = before;
-    rises(c, bytes);
+    is_too_large(c, bytes);
     in_use = after;
     return rm_pg_flood_fills_memory(c);
 }
@@ -51,19 +51,19 @@ static void test_postgresqls_limits(void **state)
     struct pg_conn c = {.base = {.fd = -1, .pool = &pool}, .job = &job, .in_flight = true};
 
     (void)state;
-    assert_false(rises(&c, MIB) || c.bulky);
-    assert_true(!rises(&c, MIB + 1) && c.bulky);
-    assert_false(rises(&c, ROWS_LIMIT + MIB));
-    assert_true(rises(&c, ROWS_LIMIT + MIB + 1));
+    assert_false(is_too_large(&c, MIB) || c.bulky);
+    assert_true(!is_too_large(&c, MIB + 1) && c.bulky);
+    assert_false(is_too_large(&c, ROWS_LIMIT + MIB));
+    assert_true(is_too_large(&c, ROWS_LIMIT + MIB + 1));
     assert_false(fills(&c, 4095, 0, MEMORY_MOST + 1));
     assert_false(fills(&c, 4096, MEMORY_MOST, MEMORY_MOST));
     assert_true(fills(&c, 4096, MEMORY_MOST, MEMORY_MOST + 1));
     assert_false(fills(&c, 4096, 0, (24 << 20) + 1));
     assert_true(fills(&c, 4096, 0, (24 << 20) + 2));
-    rm_pg_flood_ebbs(&c);
+    rm_pg_flood_reset(&c);
     assert_false(rm_pg_flood_fills_memory(&c));
     job.row = NULL; /* the agent's own questions have no limit */
-    assert_false(rises(&c, ROWS_LIMIT + MIB + 1));
+    assert_false(is_too_large(&c, ROWS_LIMIT + MIB + 1));
 }
 
 static void test_only_large_results_need_the_reserve(void **state)

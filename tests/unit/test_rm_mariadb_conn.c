@@ -148,7 +148,7 @@ static void begin_to_fail(struct kit *k, const char *behind, const char *sql, co
     failing_sql = sql;
     failing_answer = answer;
     kit_begin(k, &kind, 4, NULL);
-    k->rm->prune_at_ms = UINT64_MAX;
+    maria_rm_of(k->rm)->prune_at_ms = UINT64_MAX;
 }
 
 static void test_missing_rights_name_their_remedy(void **state)
@@ -222,7 +222,7 @@ static void test_the_librarys_options(void **state)
     (void)state;
     begin_to_fail(&k, "/mariadb user=agent password=secret dbname=bank", "nothing", NULL);
     assert_true(k.up);
-    c = (const struct maria_conn *)k.rm->pool.conns;
+    c = (const struct maria_conn *)maria_rm_of(k.rm)->pool.conns;
     assert_string_equal(c->my->user, "agent");
     assert_string_equal(c->my->passwd, "secret");
     assert_string_equal(c->my->db, "bank");
@@ -309,8 +309,8 @@ static void test_tls_settings_reach_the_library(void **state)
                  verify ? "true" : "false");
         assert_int_equal(kit_open(&k, settings, 4), TX_OK);
         kit_fire();
-        assert_non_null(k.rm->pool.conns);
-        my = ((struct maria_conn *)k.rm->pool.conns)->my;
+        assert_non_null(maria_rm_of(k.rm)->pool.conns);
+        my = ((struct maria_conn *)maria_rm_of(k.rm)->pool.conns)->my;
         assert_string_equal(my->options.ssl_ca, "ca");
         assert_string_equal(my->options.ssl_cert, "cert");
         assert_string_equal(my->options.ssl_key, "key");

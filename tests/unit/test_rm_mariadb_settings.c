@@ -92,7 +92,7 @@ static void test_passfile(void **state)
                          files[i].password != NULL ? TX_OK : TX_EINVAL);
         if (files[i].password != NULL)
             assert_string_equal(password, files[i].password);
-        assert_int_equal(rm_mariadb_settings_blank_behind(&s), files[i].blank);
+        assert_int_equal(rm_mariadb_settings_has_trailing_blank(&s), files[i].blank);
     }
     assert_int_equal(dup(fd), spare); /* no file was left open */
     close(spare);

@@ -119,8 +119,8 @@ static void test_it_measures_the_server(void **state)
     for (int i = 0; i < 5; i++)
         kit_ask(&k, &(struct kit_question){.asked = COMMIT});
     kit_settle(&k);
-    assert_int_equal(k.rm->growth.connect_ms, 70);
-    assert_int_equal(k.rm->growth.finished, 5);
+    assert_int_equal(pg_rm_of(k.rm)->growth.connect_ms, 70);
+    assert_int_equal(pg_rm_of(k.rm)->growth.finished, 5);
     assert_int_equal(db_mock_connections(k.server), 1);
     kit_end(&k);
 }
@@ -136,10 +136,11 @@ static void test_a_blocking_connection_has_a_deadline(void **state)
     kit_begin(&k, &kit_pg, 4, NULL);
     rm_pg_blocking_why(&b, NULL, why, sizeof why);
     assert_string_equal(why, "out of memory");
-    assert_false(rm_pg_blocking_connect(&b, k.rm->settings, "test")); /* the server's loop stands still */
+    assert_false(
+        rm_pg_blocking_connect(&b, pg_rm_of(k.rm)->settings, "test")); /* the server's loop stands still */
     PQfinish(b.pg);
-    assert_non_null(k.rm->pool.conns);
-    b = (struct pg_blocking){((struct pg_conn *)k.rm->pool.conns)->pg, 5000, 0};
+    assert_non_null(pg_rm_of(k.rm)->pool.conns);
+    b = (struct pg_blocking){((struct pg_conn *)pg_rm_of(k.rm)->pool.conns)->pg, 5000, 0};
     assert_null(rm_pg_blocking_exec(&b, "SELECT 1"));
     rm_pg_blocking_why(&b, NULL, why, sizeof why);
     assert_string_equal(why, "no answer within 5 s");

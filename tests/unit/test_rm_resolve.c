@@ -111,7 +111,7 @@ static void test_postgresql_tries_eight_addresses(void **state)
         assert_int_equal(is_up(1), good == 7);
         assert_int_equal(strstr(k.error, "127.0.0.2") != NULL, good == 8);
         if (k.up) /* for the password file and the certificate */
-            assert_string_equal(PQhost(((struct pg_conn *)k.rm->pool.conns)->pg), "localhost");
+            assert_string_equal(PQhost(((struct pg_conn *)pg_rm_of(k.rm)->pool.conns)->pg), "localhost");
         end();
     }
 }

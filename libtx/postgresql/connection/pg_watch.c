@@ -96,7 +96,7 @@ void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b)
     w->has_left = false;
 }
 
-void pg_watch_let_go(struct pg_watch *w)
+void pg_watch_release(struct pg_watch *w)
 {
     if (w == NULL)
         return;

@@ -29,7 +29,7 @@ struct pg_watch {
 struct pg_watch *pg_watch_of(PGconn *conn);
 void pg_watch_hold(struct pg_watch *w, const struct txn_branch *b);
 /* Detaches the branch, and frees the watch if the connection is closed. `w` may be NULL. */
-void pg_watch_let_go(struct pg_watch *w);
+void pg_watch_release(struct pg_watch *w);
 /* Clears `in_snapshot`. Returns false, and may free the watch, if the connection is closed. */
 bool pg_watch_leave_snapshot(struct pg_watch *w);
 

@@ -19,15 +19,15 @@
 
 /* SQL for MariaDB: the columns for identity_format_mariadb(). MariaDB's branches belong to the server, not to a
  * database. (The server would take longer to combine the columns itself.) */
-#define MARIADB_WHEREABOUTS "@@hostname, @@port, @@socket, @@datadir"
+#define MARIADB_LOCATION "@@hostname, @@port, @@socket, @@datadir"
 
 enum { PG_IDENTITY_SIZE = 128 };
 /* Writes "<system identifier>/<database's oid> <database's name>". */
 void identity_format_pg(const char *system, const char *number, const char *name, char out[PG_IDENTITY_SIZE]);
-enum { MARIADB_WHEREABOUTS_COLUMNS = 4, MARIADB_WHEREABOUTS_LIMIT = 127, MARIADB_IDENTITY_SIZE = 128 };
-/* Writes "<hash> <host>:<port>". It hashes the first MARIADB_WHEREABOUTS_LIMIT bytes of each column. A column
+enum { MARIADB_LOCATION_COLUMNS = 4, MARIADB_LOCATION_LIMIT = 127, MARIADB_IDENTITY_SIZE = 128 };
+/* Writes "<hash> <host>:<port>". It hashes the first MARIADB_LOCATION_LIMIT bytes of each column. A column
  * may be NULL. */
-void identity_format_mariadb(const char *const columns[MARIADB_WHEREABOUTS_COLUMNS],
+void identity_format_mariadb(const char *const columns[MARIADB_LOCATION_COLUMNS],
                              char out[MARIADB_IDENTITY_SIZE]);
 /* Returns whether both identify the same database. */
 bool identity_same(const char *a, const char *b);

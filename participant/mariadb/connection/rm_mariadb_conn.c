@@ -20,7 +20,7 @@
 /* for the pool */
 
 /* Makes sure that the agent notices a silently dead server within half a minute. */
-static void conn_keep_alive(const struct maria_conn *c)
+static void maria_conn_keep_alive(const struct maria_conn *c)
 {
     static const struct {
         int level, name, value;
@@ -32,22 +32,22 @@ static void conn_keep_alive(const struct maria_conn *c)
         setsockopt(c->base.fd, options[i].level, options[i].name, &options[i].value, sizeof options[i].value);
 }
 
-static void connect_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_connect_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     (void)job;
     (void)reply;
-    conn_keep_alive(c);
+    maria_conn_keep_alive(c);
     rm_mariadb_session_begin(c);
 }
 
-static bool conn_verifies(const struct maria_settings *s)
+static bool maria_conn_verifies(const struct maria_settings *s)
 {
     return s->ssl_verify && s->ssl_ca != NULL;
 }
 
-static void conn_options(MYSQL *my, const struct maria_settings *s)
+static void maria_conn_options(MYSQL *my, const struct maria_settings *s)
 {
-    my_bool verify = conn_verifies(s), tls = s->tls, no = 0;
+    my_bool verify = maria_conn_verifies(s), tls = s->tls, no = 0;
 
     mysql_options(my, MYSQL_OPT_NONBLOCK, NULL);
     mysql_options(my, MYSQL_SET_CHARSET_NAME, "utf8mb4");
@@ -66,7 +66,7 @@ static void conn_options(MYSQL *my, const struct maria_settings *s)
     mysql_options(my, MYSQL_OPT_SSL_VERIFY_SERVER_CERT, &verify);
 }
 
-static void conn_connect_to(struct maria_conn *c, const char *host)
+static void maria_conn_connect_to(struct maria_conn *c, const char *host)
 {
     const struct maria_settings *s = &c->rm->settings;
     struct tx_error e;
@@ -79,28 +79,29 @@ static void conn_connect_to(struct maria_conn *c, const char *host)
         rm_conn_break(&c->base);
         return;
     }
-    conn_options(c->my, s);
+    maria_conn_options(c->my, s);
     rm_mariadb_io_connect(c, host);
 }
 
 /* Each attempt uses the next address. To verify a certificate, however, the client library needs the host name.
  * It then repeats the look-up, which has just succeeded. */
-static void conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
+static void maria_conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
 {
     struct maria_conn *c = (struct maria_conn *)conn;
 
-    conn_connect_to(c, conn_verifies(&c->rm->settings) ? a->host : a->numeric[conn->pool->failures % a->n]);
+    maria_conn_connect_to(c, maria_conn_verifies(&c->rm->settings) ? a->host
+                                                                   : a->numeric[conn->pool->failures % a->n]);
 }
 
 void rm_mariadb_conn_connect(struct rm_conn *conn)
 {
     struct maria_conn *c = (struct maria_conn *)conn;
 
-    c->rm = (struct rm *)conn->pool;
-    c->own.replied = connect_replied;
+    c->rm = (struct maria_rm *)conn->pool;
+    c->own.replied = maria_connect_replied;
     c->job = &c->own;
-    if (!rm_resolve(conn, c->rm->settings.host, conn_resolved))
-        conn_connect_to(c, c->rm->settings.host);
+    if (!rm_resolve(conn, c->rm->settings.host, maria_conn_resolved))
+        maria_conn_connect_to(c, c->rm->settings.host);
 }
 
 void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
@@ -122,7 +123,7 @@ void rm_mariadb_conn_start(struct rm_conn *conn)
 
 /* giving back, parking, cancelling */
 
-static void clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     (void)job;
     if (rm_mariadb_failure(reply) != NULL || !rm_mariadb_counters(reply, 2, &c->before)) {
@@ -134,14 +135,14 @@ static void clean_replied(struct maria_job *job, struct maria_conn *c, const str
 
 /* Variables, temporary tables, locks and the database of one application must not reach the next one. If the
  * settings name no database, nothing can undo a USE, so the connection is closed instead. */
-static void conn_clean(struct maria_conn *c)
+static void maria_conn_clean(struct maria_conn *c)
 {
     char use[272];
     const char *const sql[] = {MARIA_SESSION_SQL, use, MARIA_COUNTERS_SQL};
 
     snprintf(use, sizeof use, "USE `%.256s`", c->rm->settings.dbname);
     rm_conn_enter(&c->base, RM_CONN_CLEANING);
-    c->own.replied = clean_replied;
+    c->own.replied = maria_clean_replied;
     c->job = &c->own;
     rm_mariadb_send_reset(c, sql, 3);
 }
@@ -154,7 +155,7 @@ void rm_mariadb_conn_release(struct maria_conn *c, bool clean)
     if (clean || c->base.broken)
         rm_conn_enter(&c->base, RM_CONN_IDLE);
     else
-        conn_clean(c);
+        maria_conn_clean(c);
 }
 
 void rm_mariadb_conn_park(struct maria_conn *c, const char *gid)
@@ -164,7 +165,7 @@ void rm_mariadb_conn_park(struct maria_conn *c, const char *gid)
     rm_conn_enter(&c->base, RM_CONN_PARKED);
 }
 
-bool rm_mariadb_conn_unpark(struct rm *rm, const char *gid, struct maria_job *job)
+bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_job *job)
 {
     for (struct rm_conn *c = rm->pool.conns; c != NULL; c = c->next) {
         if (c->state == RM_CONN_PARKED && !c->broken && strcmp(((struct maria_conn *)c)->gid, gid) == 0) {
@@ -180,7 +181,7 @@ struct maria_cancel {
     uint64_t thread;
 };
 
-static void cancel_start(struct maria_job *job, struct maria_conn *c)
+static void maria_cancel_start(struct maria_job *job, struct maria_conn *c)
 {
     const struct maria_cancel *k = (struct maria_cancel *)job;
     char sql[48];
@@ -191,14 +192,14 @@ static void cancel_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, batch, 1, false);
 }
 
-static void cancel_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_cancel_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     (void)reply;
     rm_mariadb_conn_release(c, true);
     free(job);
 }
 
-static void cancel_dropped(struct rm_job *job, int code, const char *text)
+static void maria_cancel_dropped(struct rm_job *job, int code, const char *text)
 {
     (void)code;
     (void)text;
@@ -214,8 +215,8 @@ void rm_mariadb_conn_cancel(struct maria_conn *c)
     if (k == NULL)
         return;
     k->thread = c->thread;
-    k->job.start = cancel_start;
-    k->job.replied = cancel_replied;
-    k->job.base.dropped = cancel_dropped;
+    k->job.start = maria_cancel_start;
+    k->job.replied = maria_cancel_replied;
+    k->job.base.dropped = maria_cancel_dropped;
     rm_pool_submit(&c->rm->pool, &k->job.base);
 }

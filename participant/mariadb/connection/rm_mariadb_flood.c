@@ -8,17 +8,17 @@
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
 enum {
-    MARIA_ROW_MOST = ROWS_LIMIT + (1 << 20), /* bytes that the library may read for a row */
+    MARIA_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that the library may read for a row */
     MARIA_ROW_LARGE = 1 << 20,
     NET_FULL = 1, /* the value of NET.error if the buffer can't grow; 2: the connection has failed */
 };
 
 void rm_mariadb_flood_limit(MYSQL *my)
 {
-    mysql_options(my, MYSQL_OPT_MAX_ALLOWED_PACKET, &(size_t){MARIA_ROW_MOST});
+    mysql_options(my, MYSQL_OPT_MAX_ALLOWED_PACKET, &(size_t){MARIA_ROW_MAX_BYTES});
 }
 
-bool rm_mariadb_flood_rose(const struct maria_conn *c)
+bool rm_mariadb_flood_row_too_large(const struct maria_conn *c)
 {
     return c->my->net.error == NET_FULL;
 }

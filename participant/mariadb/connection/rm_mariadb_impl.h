@@ -6,6 +6,7 @@
  *   rm_mariadb_io.c         requests and answers; the calls of the client library
  *   rm_mariadb_bind.c       a prepared statement's parameters and columns
  *   rm_mariadb_result.c     helpers that read results
+ *   rm_mariadb_question.c   questions that take one round trip
  *   rm_mariadb_session.c    what the agent asks the server before it uses a connection
  *   rm_mariadb_work.c       a branch's work: its statements
  *   rm_mariadb_vote.c       the end of that work: prepare, one-phase commit, rollback
@@ -102,15 +103,20 @@ void rm_mariadb_settings_release(struct maria_settings *s);
  * environment. TX_EINVAL: the file can't be read; TX_EREFUSED: others may read it. */
 int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_USER_SIZE], struct tx_error *e);
 /* Whether the first line of the password file ends with a blank, which then belongs to the password. */
-bool rm_mariadb_settings_blank_behind(const struct maria_settings *s);
+bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s);
 
-struct rm {
+struct maria_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
     struct maria_settings settings;
     bool pruning;
     uint64_t prune_at_ms;
     char user[MARIA_USER_SIZE]; /* the agent's user, as the process list shows it */
 };
+
+static inline struct maria_rm *maria_rm_of(struct rm *rm)
+{
+    return (struct maria_rm *)rm;
+}
 
 /* a connection: rm_mariadb_conn.c */
 
@@ -159,7 +165,7 @@ struct maria_counters {
 
 struct maria_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct maria_rm *rm;
     MYSQL *my;             /* NULL while its host name is looked up */
     struct maria_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
     struct maria_job own;  /* the job that opens or cleans the connection */
@@ -194,7 +200,7 @@ void rm_mariadb_conn_release(struct maria_conn *c, bool clean);
 /* The job has prepared the branch. Its connection waits for rm_mariadb_conn_unpark(). */
 void rm_mariadb_conn_park(struct maria_conn *c, const char *gid);
 /* Starts the job on the connection that is parked for this gid. False: there is none. */
-bool rm_mariadb_conn_unpark(struct rm *rm, const char *gid, struct maria_job *job);
+bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_job *job);
 /* Asks the server, on another connection, to stop the present statement. */
 void rm_mariadb_conn_cancel(struct maria_conn *c);
 
@@ -314,7 +320,7 @@ bool rm_mariadb_executes_others(const char *sql);
 /* Limits what the library reads into memory. Must be called before it connects. */
 void rm_mariadb_flood_limit(MYSQL *my);
 /* Whether the connection broke because a row exceeds that limit. */
-bool rm_mariadb_flood_rose(const struct maria_conn *c);
+bool rm_mariadb_flood_row_too_large(const struct maria_conn *c);
 /* Whether the library has allocated much memory for the connection. It keeps that until the connection is
  * closed. */
 bool rm_mariadb_flood_is_bulky(const struct maria_conn *c);
@@ -325,15 +331,15 @@ bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
 
 struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                       void *arg);
-int rm_mariadb_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                          struct tx_error *e);
-void rm_mariadb_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg);
-void rm_mariadb_work_prove(struct rm_work *w, rm_answer_cb done, void *arg);
-void rm_mariadb_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg);
-void rm_mariadb_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg);
-void rm_mariadb_work_end(struct rm_work *w);
+void rm_mariadb_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
+void rm_mariadb_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_mariadb_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_mariadb_work_end(struct rm_work *work);
 /* Returns the id of the work's session, or 0 if it never had one. Also stores the server's start time. */
-uint64_t rm_mariadb_work_thread(const struct rm_work *w, uint64_t *server_since);
+uint64_t rm_mariadb_work_thread(const struct rm_work *work, uint64_t *server_since);
 
 void rm_mariadb_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_mariadb_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);

@@ -104,7 +104,7 @@ static void io_error(struct maria_conn *c, unsigned error, const char *text)
 
     r->error = error;
     snprintf(r->text, sizeof r->text, "%s", text);
-    c->base.broken = c->base.broken || mariadb_ends_session(error) || rm_mariadb_flood_rose(c);
+    c->base.broken = c->base.broken || mariadb_ends_session(error) || rm_mariadb_flood_row_too_large(c);
 }
 
 static void io_query_error(struct maria_conn *c)
@@ -384,12 +384,12 @@ static void io_broken(struct maria_conn *c)
 {
     char text[TEXT_LIMIT + 1];
 
-    if (rm_mariadb_flood_rose(c)) {
+    if (rm_mariadb_flood_row_too_large(c)) {
         rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }
     snprintf(text, sizeof text, "%s%s", mysql_errno(c->my) != 0 ? mysql_error(c->my) : "connection lost",
-             mysql_errno(c->my) == MARIADB_DENIED && rm_mariadb_settings_blank_behind(&c->rm->settings)
+             mysql_errno(c->my) == MARIADB_DENIED && rm_mariadb_settings_has_trailing_blank(&c->rm->settings)
                  ? "; the password in its passfile ends with a blank"
                  : "");
     rm_conn_lost(&c->base, text);
@@ -402,7 +402,7 @@ static bool io_fetches(const struct maria_conn *c)
 
 /* Runs the request until it ends or must wait. `status` has the MYSQL_WAIT_* events that the present call waits
  * for, or is 0 if that call has ended. */
-static void io_go_on(struct maria_conn *c, int status)
+static void io_advance(struct maria_conn *c, int status)
 {
     enum maria_op next;
 
@@ -441,11 +441,11 @@ static void io_ready(uv_poll_t *handle, int status, int events)
     if (!c->in_flight)
         rm_conn_lost(&c->base, "the server closed the connection");
     else if (c->op == MARIA_CONNECT && c->connected != NULL) /* connected without waiting */
-        io_go_on(c, 0);
+        io_advance(c, 0);
     else if (c->op != MARIA_NOTHING)
-        io_go_on(c, io_continue(c, ready));
+        io_advance(c, io_continue(c, ready));
     else
-        io_go_on(c, io_start(c, io_first(c)));
+        io_advance(c, io_start(c, io_first(c)));
 }
 
 /* sending */

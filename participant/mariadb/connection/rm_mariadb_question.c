@@ -49,5 +49,5 @@ void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_tex
     *q = (struct maria_question_job){
         {.start = maria_question_start, .replied = maria_question_replied}, question, done, arg};
     q->job.base = (struct rm_job){.first = true, .dropped = maria_question_dropped};
-    rm_pool_submit(&rm->pool, &q->job.base);
+    rm_pool_submit(&maria_rm_of(rm)->pool, &q->job.base);
 }

@@ -63,14 +63,14 @@ void rm_mariadb_receipt_xid(const char *key, char xid[XA_XID_SQL_SIZE])
 
 struct maria_prune {
     struct maria_job job; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct maria_rm *rm;
     struct maria_conn *conn;
     bool deleting, more;
 };
 
 static void prune_end(struct maria_prune *p)
 {
-    struct rm *rm = p->rm;
+    struct maria_rm *rm = p->rm;
 
     rm->pruning = false;
     rm->prune_at_ms = rm_pool_now(&rm->pool) + (p->more ? 0 : MARIA_PRUNE_MS);
@@ -157,7 +157,7 @@ static void prune_replied(struct maria_job *job, struct maria_conn *c, const str
 
 void rm_mariadb_prune(struct rm_pool *pool)
 {
-    struct rm *rm = (struct rm *)pool;
+    struct maria_rm *rm = (struct maria_rm *)pool;
     bool is_due = pool->up && !rm->pruning && rm->prune_at_ms <= rm_pool_now(pool);
     struct maria_prune *p = is_due ? calloc(1, sizeof *p) : NULL;
 

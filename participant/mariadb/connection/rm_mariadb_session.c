@@ -63,7 +63,8 @@ enum { SESSION_STATEMENTS = sizeof session_statements / sizeof *session_statemen
 _Static_assert(SESSION_STATEMENTS <= (int)MARIA_RESULTS, "sent at once");
 
 /* Returns true if the agent cannot use this server, and writes the reason to `out`. */
-static bool session_refusal(struct maria_conn *c, const struct maria_reply *reply, char out[TEXT_LIMIT + 1])
+static bool maria_session_refusal(struct maria_conn *c, const struct maria_reply *reply,
+                                  char out[TEXT_LIMIT + 1])
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
 
@@ -94,12 +95,12 @@ static bool session_refusal(struct maria_conn *c, const struct maria_reply *repl
     return out[0] != '\0';
 }
 
-static void session_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
+static void maria_session_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
     char refusal[TEXT_LIMIT + 1];
 
     (void)job;
-    if (session_refusal(c, reply, refusal)) {
+    if (maria_session_refusal(c, reply, refusal)) {
         rm_conn_lost(&c->base, refusal);
         return;
     }
@@ -130,6 +131,6 @@ void rm_mariadb_session_begin(struct maria_conn *c)
 
     for (unsigned i = 0; i < SESSION_STATEMENTS; i++)
         sql[i] = session_statements[i].sql;
-    c->own.replied = session_replied;
+    c->own.replied = maria_session_replied;
     rm_mariadb_send(c, sql, SESSION_STATEMENTS, false);
 }

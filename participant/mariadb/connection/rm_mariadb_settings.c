@@ -14,7 +14,7 @@
 enum { RECEIPTS_MIN_MS = 3600000 };
 
 /* Returns the keyword's type and target. The result has no name if the keyword is unknown. */
-static struct conf_key settings_key(struct maria_settings *s, const char *keyword)
+static struct conf_key maria_settings_key(struct maria_settings *s, const char *keyword)
 {
     const struct conf_key keys[] = {
         {.name = "host", .type = CONF_STRING, .target = &s->host},
@@ -39,14 +39,14 @@ static struct conf_key settings_key(struct maria_settings *s, const char *keywor
     return *k;
 }
 
-static int settings_one(struct maria_settings *s, const char *keyword, const char *value, bool behind_password,
-                        struct tx_error *e)
+static int maria_settings_one(struct maria_settings *s, const char *keyword, const char *value,
+                              bool after_password, struct tx_error *e)
 {
-    struct conf_key k = settings_key(s, keyword);
+    struct conf_key k = maria_settings_key(s, keyword);
     int rc;
 
     /* The wrong keyword may be a part of the password, so the message doesn't show it. */
-    if (k.name == NULL && behind_password)
+    if (k.name == NULL && after_password)
         return err_set(e, TX_EINVAL,
                        "the password is followed by an unknown keyword; put a password with blanks into "
                        "single quotes, or into a passfile");
@@ -60,7 +60,7 @@ static int settings_one(struct maria_settings *s, const char *keyword, const cha
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", keyword);
 }
 
-static int settings_check(const struct maria_settings *s, struct tx_error *e)
+static int maria_settings_check(const struct maria_settings *s, struct tx_error *e)
 {
     char password[MARIA_USER_SIZE];
 
@@ -78,20 +78,20 @@ static int settings_check(const struct maria_settings *s, struct tx_error *e)
 int rm_mariadb_settings_parse(struct maria_settings *s, const char *text, struct tx_error *e)
 {
     char keyword[PAIR_KEYWORD_SIZE] = "", value[PAIR_VALUE_SIZE];
-    bool behind_password = false;
+    bool after_password = false;
     int rc = TX_OK;
 
     *s = (struct maria_settings){.port = 3306, .ssl_verify = true, .receipts_ms = 7u * 86400000u};
     while (rc == TX_OK && text[strspn(text, " \t\n")] != '\0') {
-        behind_password = strcmp(keyword, "password") == 0;
+        after_password = strcmp(keyword, "password") == 0;
         if (!pair_read(&text, keyword, value))
             return err_set(e, TX_EINVAL,
                            "the settings are not keyword=value; write mariadb host=… dbname=… user=…, and "
                            "values with blanks in single quotes");
-        rc = settings_one(s, keyword, value, behind_password, e);
+        rc = maria_settings_one(s, keyword, value, after_password, e);
     }
     s->tls = s->tls || s->ssl_ca != NULL || s->ssl_cert != NULL;
-    return rc == TX_OK ? settings_check(s, e) : rc;
+    return rc == TX_OK ? maria_settings_check(s, e) : rc;
 }
 
 void rm_mariadb_settings_release(struct maria_settings *s)
@@ -137,7 +137,7 @@ int rm_mariadb_settings_password(const struct maria_settings *s, char out[MARIA_
     return rc == TX_OK ? rc : err_wrap(e, rc, "passfile");
 }
 
-bool rm_mariadb_settings_blank_behind(const struct maria_settings *s)
+bool rm_mariadb_settings_has_trailing_blank(const struct maria_settings *s)
 {
     char password[MARIA_USER_SIZE];
     size_t n;

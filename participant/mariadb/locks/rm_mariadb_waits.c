@@ -7,7 +7,7 @@
 
 /* Identifies the server. Servers in containers can share names and paths, so this adds the end of a UUID: a
  * random number from the server's start, and its hardware address. */
-static const char maria_server_sql[] = "SELECT CONCAT_WS(' ', " MARIADB_WHEREABOUTS ", RIGHT(UUID(), 17))";
+static const char maria_server_sql[] = "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17))";
 
 /* Three conditions keep false waits out:
  * - InnoDB refreshes these tables only if nobody has read them for 100 ms. So a wait counts only if it began

@@ -5,6 +5,7 @@
  *   rm_pg_growth.c     how many connections to open for prepared branches
  *   rm_pg_conn.c       one connection on the loop: send, results, clean, cancel
  *   rm_pg_result.c     helpers that read results
+ *   rm_pg_question.c   questions that take one round trip
  *   rm_pg_flood.c      rows that are too large
  *   rm_pg_pooler.c     whether a pooler shares sessions between its clients
  *   rm_pg_work.c       a branch's work: its statements
@@ -35,6 +36,7 @@
 #include "libtx/shared/util/buf.h"
 #include "libtx/shared/util/txid.h"
 #include "participant/postgresql/connection/rm_pg_growth.h"
+#include "participant/postgresql/connection/rm_pg_rights.h"
 #include "participant/rm/rm_pool.h"
 
 extern const struct rm_ops rm_pg_ops;
@@ -62,85 +64,8 @@ enum pg_pooler {
 struct pg_wrong_names {
     uint64_t minute_ms; /* when the minute began */
     unsigned n;
-    bool told;
+    bool is_logged;
 };
-
-/* SQL that can precede the agent's own statements. Other roles may create functions and operators, for example
- * in the schema public. If one of them fits the arguments better than PostgreSQL's own, it would run with the
- * agent's rights. So in each statement of its own the agent either qualifies all names, those of operators too,
- * or puts this before it, in the same string for rm_pg_send(). The setting lasts for that string, and adds a
- * first result to the reply. Applications' statements run without it, as they would without an agent. */
-#define PG_OWN_NAMES "SET LOCAL search_path = pg_catalog, pg_temp; "
-
-/* SQL: the privilege that pg_has_role() must confirm before the agent can take on a role. From PostgreSQL 16
- * on, not every member may do that. */
-#define PG_MAY_BECOME                                                                                      \
-    "CASE WHEN pg_catalog.current_setting('server_version_num')::int OPERATOR(pg_catalog.>=) 160000 THEN " \
-    "'SET' ELSE 'MEMBER' END"
-
-/* SQL, after PG_OWN_NAMES: whether the agent may take on at least one role that can be an application's. */
-#define PG_MAY_BECOME_SOME                                                                                \
-    "EXISTS (SELECT FROM pg_roles WHERE NOT starts_with(rolname, 'pg_') AND rolname <> current_user AND " \
-    "pg_has_role(oid, " PG_MAY_BECOME "))"
-
-/* SQL, after PG_OWN_NAMES: whether the agent may see and end the sessions of all roles except superusers. If
- * not, it can end only sessions of the roles that it may take on. */
-#define PG_MAY_END                                                                      \
-    "(SELECT bool_and(pg_has_role(r, 'USAGE')) FROM unnest(ARRAY['pg_signal_backend', " \
-    "'pg_read_all_stats']::name[]) r)"
-#define PG_MAY_END_SOME_TEXT "sessions of the applications whose roles it may take on can be ended"
-#define PG_MAY_END_TEXT                                                                          \
-    "sessions of roles that it is not a member of cannot be ended: a staged branch that is not " \
-    "prepared stays undecided until its session ends"
-#define PG_MAY_END_REMEDY                                                                                    \
-    "make %.100s a member of the applications' roles; or GRANT pg_signal_backend, pg_read_all_stats TO it, " \
-    "as sql/setup-postgresql.sql does"
-
-/* SQL, after PG_OWN_NAMES: whether the agent may read the history of timelines, with the function that
- * sql/setup-postgresql.sql creates. The owners of the function and of its schema must be allowed to read that
- * file themselves. Otherwise somebody else may have made the function, and the agent never calls it, because it
- * would run with the agent's rights. */
-#define PG_READS_HISTORY                                                                \
-    "EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace"       \
-    " WHERE n.nspname = 'assent' AND p.proname = 'timeline_history' AND p.pronargs = 0" \
-    " AND has_function_privilege(n.nspowner, 'pg_read_file(text)', 'EXECUTE')"          \
-    " AND has_function_privilege(p.proowner, 'pg_read_file(text)', 'EXECUTE')"          \
-    " AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE'))"
-/* SQL, after PG_OWN_NAMES: whether the setup script ran but could not create that function, as on a managed
- * server. */
-#define PG_HAS_NO_HISTORY                                                          \
-    "EXISTS (SELECT FROM pg_namespace n WHERE n.nspname = 'assent' AND NOT EXISTS" \
-    " (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'timeline_history'))"
-#define PG_NO_HISTORY_TEXT \
-    "cannot be read: after a failover, branches that were committed before it may be reported as hazards"
-
-#define PG_HISTORY_REMEDY                                                                                    \
-    "run sql/setup-postgresql.sql in database %.100s as a superuser. A managed server has none: then check " \
-    "the "                                                                                                   \
-    "data of such a branch yourself"
-
-/* A format that takes the role to grant, and the role that lacks it. */
-#define PG_GRANT_REMEDY "GRANT %.200s TO %.100s, as a superuser or as a role with ADMIN OPTION on it"
-
-/* SQL: whether the role is a superuser, or may become one. The agent must never become a member of such a
- * role. */
-#define PG_MAY_BE_SUPERUSER(role)                                     \
-    "EXISTS (SELECT FROM pg_catalog.pg_roles s WHERE s.rolsuper AND " \
-    "pg_catalog.pg_has_role(" role ", s.oid, 'MEMBER'))"
-#define PG_SUPERUSERS_REMEDY                                                                               \
-    "finish them as a superuser: txadmin show has the statement for each. Let applications work as roles " \
-    "that are not superusers"
-
-/* SQL, after PG_OWN_NAMES and "WITH mine", which has the group's rows of pg_prepared_xacts. It gives two
- * columns with the owners whose branches the agent can't finish: roles that can be granted to it, and
- * superusers. */
-#define PG_FOREIGN_OWNER "NOT pg_has_role(owner, " PG_MAY_BECOME ") AND "
-#define PG_FOREIGN_OWNERS                                                                                  \
-    "(SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine"                                      \
-    " WHERE " PG_FOREIGN_OWNER                                                                             \
-    "NOT " PG_MAY_BE_SUPERUSER("owner") "),"                                                               \
-                                        " (SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine" \
-                                        " WHERE " PG_FOREIGN_OWNER PG_MAY_BE_SUPERUSER("owner") ")"
 
 /* The message and remedy for a resource whose server is a standby. */
 #define PG_STANDBY_TEXT "the server is a standby, and a standby prepares no transactions"
@@ -150,7 +75,7 @@ struct pg_wrong_names {
 
 /* SQL, after PG_OWN_NAMES: whether the settings of the agent's role keep this session from waiting for a
  * synchronous standby, or from getting a warning when the server stops waiting. */
-#define PG_IS_HASTY                                                        \
+#define PG_SKIPS_STANDBY                                                   \
     "(current_setting('synchronous_commit') NOT IN ('on', 'remote_apply')" \
     " OR current_setting('client_min_messages') IN ('error', 'fatal', 'panic'))"
 
@@ -189,7 +114,7 @@ struct pg_job {
     void (*row)(struct pg_job *job, const PGresult *row);
 };
 
-struct rm {
+struct pg_rm {
     struct rm_pool pool; /* must be first, because it is cast to this struct */
     char *settings;      /* libpq's connection string; owned */
     struct pg_growth growth;
@@ -201,17 +126,22 @@ struct rm {
     char sole_owner[PG_USER_SIZE]; /* the only other role with prepared transactions here; "": not known */
     bool by_superuser;             /* that role may be a superuser */
     uint64_t sole_owner_ms;        /* when `sole_owner` was read */
-    bool superuser, reads_history, hasty; /* see PG_READS_HISTORY, PG_IS_HASTY */
+    bool superuser, reads_history, skips_standby; /* see PG_READS_HISTORY, PG_SKIPS_STANDBY */
     enum pg_pooler pooler; /* valid while there are connections; UNKNOWN also if there is no pooler */
-    bool pooler_looks;     /* a thread is probing the pooler */
+    bool probes_pooler;    /* a thread is probing the pooler */
     uint64_t pooler_at_ms; /* when the last probe ended */
 };
+
+static inline struct pg_rm *pg_rm_of(struct rm *rm)
+{
+    return (struct pg_rm *)rm;
+}
 
 /* a connection: rm_pg_conn.c */
 
 struct pg_conn {
     struct rm_conn base; /* must be first, because it is cast to this struct */
-    struct rm *rm;
+    struct pg_rm *rm;
     PGconn *pg;
     struct pg_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
     struct pg_job own;  /* the job that opens or cleans the connection */
@@ -224,10 +154,10 @@ struct pg_conn {
     /* For rm_pg_flood.c: the bytes received when the statement began, at its last result, and so far. `waited`
      * is kept only for a Unix socket. */
     uint64_t statement_at, result_at, waited;
-    size_t blocks;    /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
-    bool bulky;       /* libpq has allocated much memory for it */
-    bool asks_pooler; /* waits until the agent knows what the pooler does */
-    uint64_t pid;     /* the backend's real pid; a pooler gives libpq another one */
+    size_t blocks; /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
+    bool bulky;    /* libpq has allocated much memory for it */
+    bool awaits_probe;               /* waits until the agent knows what the pooler does */
+    uint64_t pid;                    /* the backend's real pid; a pooler gives libpq another one */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
     /* The server's system identifier and timeline. On a primary, both stay the same while the connection
      * lasts. */
@@ -262,16 +192,16 @@ void rm_pg_conn_cancel(struct pg_conn *c);
 /* large rows: rm_pg_flood.c */
 
 /* Call this before reading input. Returns true if the incoming row no longer fits into a message. */
-bool rm_pg_flood_rises(struct pg_conn *c);
+bool rm_pg_flood_row_too_large(struct pg_conn *c);
 /* Call this after reading input. Returns true if the incoming row, or all unfinished results together, take too
  * much memory. */
 bool rm_pg_flood_fills_memory(struct pg_conn *c);
 /* Starts measuring the next row. Call this after taking a result, and when sending a statement. */
-void rm_pg_flood_ebbs(struct pg_conn *c);
+void rm_pg_flood_reset(struct pg_conn *c);
 
 /* a new connection: rm_pg_session.c */
 
-/* These implement struct rm_pool_ops. */
+/* Implements rm_pool_ops.connect(). */
 void rm_pg_session_connect(struct rm_conn *conn);
 
 /* poolers: rm_pg_pooler.c */
@@ -287,10 +217,10 @@ void rm_pg_session_connect(struct rm_conn *conn);
 bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
 /* Finds out whether the pooler shares sessions, and describes the result in `text`. It blocks for a few seconds
  * at most. Unless `again` is set, it ends one of its own sessions. */
-enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, size_t size);
+enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size);
 /* Whether the connection may be used now. False: the agent is still finding out, and will call
  * rm_pg_conn_ready() or rm_conn_lost(). */
-bool rm_pg_pooler_clears(struct pg_conn *c, const char *pid);
+bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid);
 /* Must be called several times a second. From time to time it examines the pooler again. If the pooler shares
  * sessions by now, all connections are closed. */
 void rm_pg_pooler_tick(struct rm_pool *pool);
@@ -404,15 +334,15 @@ bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 
 struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                  void *arg);
-int rm_pg_work_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
+int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_cb done, void *arg,
                     struct tx_error *e);
-void rm_pg_work_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg);
-void rm_pg_work_prove(struct rm_work *w, rm_answer_cb done, void *arg);
-void rm_pg_work_one_phase(struct rm_work *w, rm_answer_cb done, void *arg);
-void rm_pg_work_abandon(struct rm_work *w, rm_answer_cb done, void *arg);
-void rm_pg_work_end(struct rm_work *w);
+void rm_pg_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
+void rm_pg_work_prove(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_pg_work_one_phase(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg);
+void rm_pg_work_end(struct rm_work *work);
 /* Returns the SQL condition that selects the work's backend in pg_stat_activity, or "" if it never had one. */
-const char *rm_pg_work_backend(const struct rm_work *w);
+const char *rm_pg_work_backend(const struct rm_work *work);
 
 void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 /* The part of rm_pg_look() that settles a branch. */

@@ -108,7 +108,7 @@ static void conn_read(struct pg_conn *c)
 {
     PGnotify *notify;
 
-    if (rm_pg_flood_rises(c)) {
+    if (rm_pg_flood_row_too_large(c)) {
         rm_conn_close(&c->base, TX_ETOOBIG, RM_LARGE_ROW_TEXT);
         return;
     }
@@ -129,7 +129,7 @@ static void conn_read(struct pg_conn *c)
     while (!PQisBusy(c->pg)) {
         if (!conn_take(c))
             return;
-        rm_pg_flood_ebbs(c);
+        rm_pg_flood_reset(c);
     }
     if (rm_pg_flood_fills_memory(c))
         rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
@@ -227,7 +227,7 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
 
     c->one_row = false;
     c->syncs = 0;
-    rm_pg_flood_ebbs(c);
+    rm_pg_flood_reset(c);
     c->statement_at = c->result_at;
     if (ok == 1 && r->begin)
         ok = conn_put(c, "BEGIN");
@@ -289,7 +289,7 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean)
 struct pg_cancel {
     uv_work_t work;
     PGcancel *cancel;
-    struct rm *rm;
+    struct pg_rm *rm;
 };
 
 static void cancel_run(uv_work_t *work)

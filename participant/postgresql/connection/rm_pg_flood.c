@@ -11,10 +11,11 @@
 #include "participant/postgresql/connection/rm_pg.h"
 
 enum {
-    ROW_MOST = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
+    PG_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
     ROW_LARGE = 1 << 20,
-    ROW_BEGUN = 4096,       /* below this many bytes, memory use is not measured */
-    GROWTH_MOST = 24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
+    ROW_BEGUN = 4096, /* below this many bytes, memory use is not measured */
+    PG_GROWTH_MAX_BYTES =
+        24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
 };
 
 /* How many bytes have arrived on the connection. On a local socket, adds up what was waiting at each call. */
@@ -35,7 +36,7 @@ static bool brings_rows(const struct pg_conn *c)
     return c->in_flight && c->job->row != NULL;
 }
 
-bool rm_pg_flood_rises(struct pg_conn *c)
+bool rm_pg_flood_row_too_large(struct pg_conn *c)
 {
     uint64_t bytes = brings_rows(c) ? received(c) - c->result_at : 0;
 
@@ -44,7 +45,7 @@ bool rm_pg_flood_rises(struct pg_conn *c)
         memory_note_large();
     }
     c->blocks = bytes >= ROW_BEGUN ? memory_large_blocks() + 1 : 0;
-    return bytes > ROW_MOST;
+    return bytes > PG_ROW_MAX_BYTES;
 }
 
 bool rm_pg_flood_fills_memory(struct pg_conn *c)
@@ -52,10 +53,10 @@ bool rm_pg_flood_fills_memory(struct pg_conn *c)
     size_t now = c->blocks != 0 && brings_rows(c) ? memory_large_blocks() : 0;
     bool is_large = c->bulky || now > c->blocks + ROW_LARGE || c->result_at - c->statement_at > ROW_LARGE;
 
-    return now > c->blocks + GROWTH_MOST || !rm_conn_claim_memory(&c->base, now, is_large);
+    return now > c->blocks + PG_GROWTH_MAX_BYTES || !rm_conn_claim_memory(&c->base, now, is_large);
 }
 
-void rm_pg_flood_ebbs(struct pg_conn *c)
+void rm_pg_flood_reset(struct pg_conn *c)
 {
     c->blocks = 0; /* a complete result must not count towards the next row */
     if (c->job->row != NULL)

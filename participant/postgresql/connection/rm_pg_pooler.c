@@ -39,7 +39,7 @@ struct pooler_session {
     char pid[12], start[40];
 };
 
-struct look {
+struct pooler_probe {
     const char *settings;
     bool again;      /* a repeated probe, which ends no session */
     unsigned failed; /* tries in which only the next statement showed that the session had ended */
@@ -49,32 +49,33 @@ struct look {
 };
 
 /* Records why connection `i` failed. `r` is its unexpected result, or NULL. */
-static enum pg_pooler look_fails(struct look *l, int i, const PGresult *r)
+static enum pg_pooler probe_fail(struct pooler_probe *l, int i, const PGresult *r)
 {
     rm_pg_blocking_why(&l->b[i], r, l->why, sizeof l->why);
     return PG_POOLER_UNKNOWN;
 }
 
-static bool is_same(const struct pooler_session *a, const struct pooler_session *b)
+static bool is_same_session(const struct pooler_session *a, const struct pooler_session *b)
 {
     return strcmp(a->pid, b->pid) == 0 && strcmp(a->start, b->start) == 0;
 }
 
 /* Checks that connection `i` still has its first session, and that the other connection has a different one. */
-static enum pg_pooler look_at_session(struct look *l, int i)
+static enum pg_pooler probe_session(struct pooler_probe *l, int i)
 {
     PGresult *r = rm_pg_blocking_exec(&l->b[i], POOLER_SESSION);
     enum pg_pooler verdict;
     struct pooler_session now;
 
     if (rm_pg_value(r, 0) == NULL || rm_pg_value(r, 1) == NULL) {
-        verdict = look_fails(l, i, r);
+        verdict = probe_fail(l, i, r);
     } else {
         snprintf(now.pid, sizeof now.pid, "%s", rm_pg_value(r, 0));
         snprintf(now.start, sizeof now.start, "%s", rm_pg_value(r, 1));
         if (l->s[i].pid[0] == '\0')
             l->s[i] = now;
-        verdict = is_same(&now, &l->s[i]) && !is_same(&now, &l->s[1 - i]) ? PG_POOLER_KEEPS : PG_POOLER_SHARES;
+        verdict = is_same_session(&now, &l->s[i]) && !is_same_session(&now, &l->s[1 - i]) ? PG_POOLER_KEEPS
+                                                                                          : PG_POOLER_SHARES;
     }
     PQclear(r);
     return verdict;
@@ -82,19 +83,19 @@ static enum pg_pooler look_at_session(struct look *l, int i)
 
 /* Asks on both connections in an irregular order. A pooler that gives out its sessions in turn might match a
  * regular one. */
-static enum pg_pooler look_compares(struct look *l)
+static enum pg_pooler probe_compare_sessions(struct pooler_probe *l)
 {
     static const unsigned char order[] = {0, 1, 1, 0, 1, 0, 0, 0, 1, 1};
     enum pg_pooler verdict = PG_POOLER_KEEPS;
 
     for (size_t i = 0; i < sizeof order && verdict == PG_POOLER_KEEPS; i++)
-        verdict = look_at_session(l, order[i]);
+        verdict = probe_session(l, order[i]);
     return verdict;
 }
 
 /* Ends the first connection's session. That must be idle, like its client; if it isn't, somebody else is using
  * it. */
-static enum pg_pooler look_ends_session(struct look *l)
+static enum pg_pooler probe_end_session(struct pooler_probe *l)
 {
     enum pg_pooler verdict = PG_POOLER_KEEPS;
     char sql[512];
@@ -107,7 +108,7 @@ static enum pg_pooler look_ends_session(struct look *l)
              l->s[0].pid, l->s[0].start);
     r = rm_pg_blocking_exec(&l->b[1], sql);
     if (PQresultStatus(r) != PGRES_TUPLES_OK)
-        verdict = look_fails(l, 1, r);
+        verdict = probe_fail(l, 1, r);
     else if (PQntuples(r) == 0)
         verdict = PG_POOLER_SHARES;
     PQclear(r);
@@ -116,7 +117,7 @@ static enum pg_pooler look_ends_session(struct look *l)
 
 /* Checks whether the first connection survives the end of its session. If it does, the pooler shares sessions.
  */
-static enum pg_pooler look_goes_on(struct look *l)
+static enum pg_pooler probe_after_end(struct pooler_probe *l)
 {
     struct pollfd idle = {.fd = PQsocket(l->b[0].pg), .events = POLLIN};
     enum pg_pooler verdict = PG_POOLER_SHARES;
@@ -126,31 +127,31 @@ static enum pg_pooler look_goes_on(struct look *l)
         return PG_POOLER_KEEPS;
     r = rm_pg_blocking_exec(&l->b[0], "SELECT 1");
     if (rm_pg_value(r, 0) == NULL) {
-        verdict = look_fails(l, 0, r);
+        verdict = probe_fail(l, 0, r);
         l->failed += r != NULL || PQstatus(l->b[0].pg) != CONNECTION_OK;
     }
     PQclear(r);
     return verdict;
 }
 
-static enum pg_pooler look_once(struct look *l)
+static enum pg_pooler probe_once(struct pooler_probe *l)
 {
     enum pg_pooler verdict;
 
     for (int i = 0; i < 2; i++) {
         if (!rm_pg_blocking_connect(&l->b[i], l->settings, "txagentd pooler"))
-            return look_fails(l, i, NULL);
+            return probe_fail(l, i, NULL);
     }
-    verdict = look_compares(l);
+    verdict = probe_compare_sessions(l);
     if (verdict == PG_POOLER_KEEPS && !l->again)
-        verdict = look_ends_session(l);
-    return verdict == PG_POOLER_KEEPS && !l->again ? look_goes_on(l) : verdict;
+        verdict = probe_end_session(l);
+    return verdict == PG_POOLER_KEEPS && !l->again ? probe_after_end(l) : verdict;
 }
 
 /* If sessions are shared, another agent's probe may end the session that this one is using, so a failed probe
  * is repeated. If every try fails after ending its session, the pooler keeps sessions and is only slow to
  * notice their end. */
-static enum pg_pooler look_some_times(struct look *l)
+static enum pg_pooler probe_with_retries(struct pooler_probe *l)
 {
     const struct pg_blocking new = rm_pg_blocking_new(POOLER_MS);
     enum pg_pooler verdict = PG_POOLER_UNKNOWN;
@@ -158,17 +159,17 @@ static enum pg_pooler look_some_times(struct look *l)
     for (int i = 0; i < POOLER_TRIES && verdict == PG_POOLER_UNKNOWN; i++) {
         l->b[0] = l->b[1] = new;
         l->s[0].pid[0] = l->s[1].pid[0] = '\0';
-        verdict = look_once(l);
+        verdict = probe_once(l);
         PQfinish(l->b[0].pg);
         PQfinish(l->b[1].pg);
     }
     return l->failed == POOLER_TRIES ? PG_POOLER_KEEPS : verdict;
 }
 
-enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, size_t size)
+enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size)
 {
-    struct look l = {.settings = settings, .again = again};
-    enum pg_pooler verdict = look_some_times(&l);
+    struct pooler_probe l = {.settings = settings, .again = again};
+    enum pg_pooler verdict = probe_with_retries(&l);
 
     if (verdict == PG_POOLER_KEEPS)
         snprintf(text, size, "a pooler stands between agent and server, and keeps each session for the agent");
@@ -182,43 +183,43 @@ enum pg_pooler rm_pg_pooler_look(const char *settings, bool again, char *text, s
 
 /* for the pool */
 
-struct pooler_look {
+struct pooler_task {
     uv_work_t work;
-    struct rm *rm;
+    struct pg_rm *rm;
     char *settings;
     bool again;
     enum pg_pooler verdict;
     char text[TEXT_LIMIT + 1];
 };
 
-static void look_run(uv_work_t *work)
+static void pooler_task_run(uv_work_t *work)
 {
-    struct pooler_look *l = work->data;
+    struct pooler_task *l = work->data;
 
-    l->verdict = rm_pg_pooler_look(l->settings, l->again, l->text, sizeof l->text);
+    l->verdict = rm_pg_pooler_probe(l->settings, l->again, l->text, sizeof l->text);
 }
 
 /* Returns a connection that waits for the verdict. If the pooler shares sessions, returns any connection. */
-static struct pg_conn *look_concerns(struct rm *rm)
+static struct pg_conn *pooler_next_affected(struct pg_rm *rm)
 {
     for (struct rm_conn *conn = rm->pool.conns; conn != NULL; conn = conn->next) {
         struct pg_conn *c = (struct pg_conn *)conn;
 
-        if (c->asks_pooler || rm->pooler == PG_POOLER_SHARES)
+        if (c->awaits_probe || rm->pooler == PG_POOLER_SHARES)
             return c;
     }
     return NULL;
 }
 
-static void look_judges(struct rm *rm, enum pg_pooler verdict, const char *text)
+static void pooler_apply_verdict(struct pg_rm *rm, enum pg_pooler verdict, const char *text)
 {
     struct pg_conn *c;
 
     rm->pooler_at_ms = rm_pool_now(&rm->pool);
     if (verdict != PG_POOLER_UNKNOWN) /* otherwise the last verdict still holds */
         rm->pooler = verdict;
-    while ((c = look_concerns(rm)) != NULL) {
-        c->asks_pooler = false;
+    while ((c = pooler_next_affected(rm)) != NULL) {
+        c->awaits_probe = false;
         if (rm->pooler == PG_POOLER_KEEPS)
             rm_pg_conn_ready(c);
         else
@@ -226,37 +227,37 @@ static void look_judges(struct rm *rm, enum pg_pooler verdict, const char *text)
     }
 }
 
-static void look_start(struct rm *rm);
+static void pooler_task_start(struct pg_rm *rm);
 
 /* If all connections were closed during a repeated probe, the new ones need a full probe. */
-static void look_ran(uv_work_t *work, int status)
+static void pooler_task_done(uv_work_t *work, int status)
 {
-    struct pooler_look *l = work->data;
-    struct rm *rm = l->rm;
+    struct pooler_task *l = work->data;
+    struct pg_rm *rm = l->rm;
 
     (void)status;
     rm->pool.open_handles--;
-    rm->pooler_looks = false;
+    rm->probes_pooler = false;
     if (!l->again || rm->pooler == PG_POOLER_KEEPS)
-        look_judges(rm, l->verdict, l->text);
-    else if (look_concerns(rm) != NULL)
-        look_start(rm);
+        pooler_apply_verdict(rm, l->verdict, l->text);
+    else if (pooler_next_affected(rm) != NULL)
+        pooler_task_start(rm);
     free(l->settings);
     free(l);
 }
 
-static void look_start(struct rm *rm)
+static void pooler_task_start(struct pg_rm *rm)
 {
-    struct pooler_look *l = calloc(1, sizeof *l);
+    struct pooler_task *l = calloc(1, sizeof *l);
 
     if (l == NULL || (l->settings = strdup(rm->settings)) == NULL)
         memory_exhausted("a look at the pooler");
     l->rm = rm;
     l->work.data = l;
     l->again = rm->pooler == PG_POOLER_KEEPS;
-    rm->pooler_looks = true;
+    rm->probes_pooler = true;
     rm->pool.open_handles++;
-    if (uv_queue_work(rm->pool.options.loop, &l->work, look_run, look_ran) != 0)
+    if (uv_queue_work(rm->pool.options.loop, &l->work, pooler_task_run, pooler_task_done) != 0)
         abort();
 }
 
@@ -265,21 +266,21 @@ bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid)
     return atoi(pid) != PQbackendPID(pg);
 }
 
-bool rm_pg_pooler_clears(struct pg_conn *c, const char *pid)
+bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid)
 {
     if (c->rm->pooler == PG_POOLER_KEEPS || !rm_pg_pooler_is_between(c->pg, pid))
         return true;
-    c->asks_pooler = true;
-    if (!c->rm->pooler_looks)
-        look_start(c->rm);
+    c->awaits_probe = true;
+    if (!c->rm->probes_pooler)
+        pooler_task_start(c->rm);
     return false;
 }
 
 void rm_pg_pooler_tick(struct rm_pool *pool)
 {
-    struct rm *rm = (struct rm *)pool;
+    struct pg_rm *rm = (struct pg_rm *)pool;
 
-    if (rm->pooler == PG_POOLER_KEEPS && !rm->pooler_looks &&
+    if (rm->pooler == PG_POOLER_KEEPS && !rm->probes_pooler &&
         rm_pool_now(&rm->pool) - rm->pooler_at_ms >= POOLER_AGAIN_MS)
-        look_start(rm);
+        pooler_task_start(rm);
 }

@@ -49,5 +49,5 @@ void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb don
     *q = (struct pg_question_job){
         {.start = pg_question_start, .replied = pg_question_replied}, question, done, arg};
     q->job.base = (struct rm_job){.first = true, .dropped = pg_question_dropped};
-    rm_pool_submit(&rm->pool, &q->job.base);
+    rm_pool_submit(&pg_rm_of(rm)->pool, &q->job.base);
 }

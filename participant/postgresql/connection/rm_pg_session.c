@@ -39,10 +39,10 @@ static void session_replied(struct pg_job *job, struct pg_conn *c, const struct 
     snprintf(c->rm->user, sizeof c->rm->user, "%s", PQgetvalue(r, 0, 2));
     c->rm->superuser = strcmp(PQgetvalue(r, 0, 3), "t") == 0;
     c->rm->reads_history = strcmp(PQgetvalue(r, 0, 7), "t") == 0;
-    c->rm->hasty = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
+    c->rm->skips_standby = strcmp(PQgetvalue(r, 0, 8), "t") == 0;
     snprintf(c->system, sizeof c->system, "%s", PQgetvalue(r, 0, 5));
     c->timeline = pg_timeline_parse(PQgetvalue(r, 0, 6));
-    if (rm_pg_pooler_clears(c, PQgetvalue(r, 0, 0)))
+    if (rm_pg_pooler_allows(c, PQgetvalue(r, 0, 0)))
         rm_pg_conn_ready(c);
 }
 
@@ -62,7 +62,7 @@ static void session_connected(struct pg_conn *c)
                "SELECT pid, backend_start AT TIME ZONE 'UTC' || '+00', current_user,"
                " current_setting('is_superuser') = 'on', pg_is_in_recovery()," PG_PROOF_SYSTEM ","
                " CASE WHEN NOT pg_is_in_recovery() THEN " PG_PROOF_TIMELINE " END, " PG_READS_HISTORY
-               ", " PG_IS_HASTY " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
+               ", " PG_SKIPS_STANDBY " FROM pg_stat_activity WHERE pid = pg_backend_pid()");
 }
 
 /* connecting */
@@ -154,7 +154,7 @@ void rm_pg_session_connect(struct rm_conn *conn)
     struct pg_conn *c = (struct pg_conn *)conn;
     PQconninfoOption *options;
 
-    c->rm = (struct rm *)conn->pool;
+    c->rm = (struct pg_rm *)conn->pool;
     options = PQconninfoParse(c->rm->settings, NULL);
     if (!rm_resolve(conn, session_host(options), session_resolved))
         session_connect_to(c, NULL, NULL);

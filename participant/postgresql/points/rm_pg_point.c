@@ -108,7 +108,7 @@ static bool is_snapshot(const struct rm_job *job, const char *target)
 }
 
 /* Also ends a snapshot that is still busy with an earlier step, or waits for a connection. */
-static void snapshot_close(struct rm *rm, const char *target)
+static void snapshot_close(struct pg_rm *rm, const char *target)
 {
     for (struct rm_job *job = rm->pool.queue.waiting, *next; job != NULL; job = next) {
         next = job->next;
@@ -121,7 +121,7 @@ static void snapshot_close(struct rm *rm, const char *target)
     }
 }
 
-static struct pg_conn *snapshot_find(struct rm *rm, const char *target)
+static struct pg_conn *snapshot_find(struct pg_rm *rm, const char *target)
 {
     struct rm_conn *c = rm->pool.conns;
 
@@ -130,7 +130,7 @@ static struct pg_conn *snapshot_find(struct rm *rm, const char *target)
     return (struct pg_conn *)c;
 }
 
-static struct pg_point *pg_point_submit(struct rm *rm, const char *target, bool holds)
+static struct pg_point *pg_point_submit(struct pg_rm *rm, const char *target, bool holds)
 {
     struct pg_point *p = calloc(1, sizeof *p);
 
@@ -146,10 +146,10 @@ static struct pg_point *pg_point_submit(struct rm *rm, const char *target, bool 
 
 void rm_pg_point(struct rm *rm, enum point_step step, const char *target, rm_json_cb done, void *arg)
 {
-    struct pg_conn *c = snapshot_find(rm, target);
+    struct pg_conn *c = snapshot_find(pg_rm_of(rm), target);
 
     if (step == POINT_CLOSE && (c == NULL || c->in_flight)) {
-        snapshot_close(rm, target);
+        snapshot_close(pg_rm_of(rm), target);
         done(arg, "{}", NULL);
     } else if (c == NULL && (step == POINT_EXPORT || step == POINT_KEEP)) {
         done(arg, NULL, "the snapshot is gone: its connection or its lease has ended");
@@ -158,8 +158,8 @@ void rm_pg_point(struct rm *rm, enum point_step step, const char *target, rm_jso
     } else if (c != NULL && c->in_flight) {
         done(arg, NULL, "the server has not answered the previous step");
     } else {
-        struct pg_point *p =
-            c != NULL ? (struct pg_point *)c->base.job : pg_point_submit(rm, target, step == POINT_RESERVE);
+        struct pg_point *p = c != NULL ? (struct pg_point *)c->base.job
+                                       : pg_point_submit(pg_rm_of(rm), target, step == POINT_RESERVE);
 
         p->step = step;
         p->done = done;
