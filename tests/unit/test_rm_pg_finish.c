@@ -261,7 +261,7 @@ static void test_details(void **state)
         {COMMIT,
          "xid=7 sys=71 tli=2",
          {"!42704", "(3\t0/1\tx\n\n2\t1/FF\tx)"},
-         "timeline 2 to 1 at 1/FF since"},
+         "timeline 2 to 1 at 1/FF after"},
         {COMMIT, BEFORE, {"!42704", "!58P01"}, "on timeline 2, and the server that answers now is on 1,"},
         {COMMIT, BEFORE, {"!42704", "!3F000"}, "from timeline 2 to 1, and the agent may not ask"},
         {COMMIT, HERE, {"!42704", "(aborted|0/100)"}, "by hand (pg_xact_status: aborted)"},
