@@ -18,8 +18,8 @@ static bool finish_ready(struct finish *f)
 
     if (age_ms > timeout_ms)
         f->code = err_set(&f->error, TX_EROLLBACK,
-                          "rolled back: the transaction is %llu s old, transaction_timeout_ms is %u s",
-                          (unsigned long long)(age_ms / 1000), (unsigned)(timeout_ms / 1000));
+                          "rolled back: the transaction is %llu ms old, transaction_timeout_ms is %u",
+                          (unsigned long long)age_ms, (unsigned)timeout_ms);
     if (t->lock_failure.code != TX_OK)
         f->code = err_set(&f->error, TX_EROLLBACK, "rolled back: %s", t->lock_failure.msg);
     if (roster_victim(&t->listed) != NULL)

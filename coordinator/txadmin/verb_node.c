@@ -8,6 +8,7 @@
 #include "coordinator/txadmin/tools/act.h"
 #include "coordinator/txadmin/tools/table.h"
 #include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/shared/contact/contact.h"
 #include "libtx/shared/util/json.h"
 
 enum { CHANGE_MS = 120000 /* long enough for a new node to catch up */ };
@@ -182,23 +183,17 @@ static enum exit_status create_group_at(const struct arguments *a, char *address
  * because an accidental second group would decide transactions independently of the first. */
 static enum exit_status run_node_init(const struct arguments *a)
 {
-    char *copy = strdup(a->coordinators), *rest = copy, *first = NULL, *address;
     enum exit_status status = EXIT_DONE;
+    struct address_list list;
+    struct tx_error e;
 
-    while (status == EXIT_DONE && copy != NULL && (address = strsep(&rest, ", ")) != NULL) {
-        if (*address == '\0')
-            continue;
-        first = first == NULL ? address : first;
-        status = check_has_no_group(a, address);
+    if (address_list_parse(&list, a->coordinators, &e) != TX_OK) {
+        complain("%s", e.msg);
+        return EXIT_USAGE;
     }
-    if (status == EXIT_DONE && first == NULL) {
-        complain("no coordinator is named in «%s»", a->coordinators);
-        status = EXIT_USAGE;
-    }
-    if (status == EXIT_DONE)
-        status = create_group_at(a, first);
-    free(copy);
-    return status;
+    for (size_t i = 0; status == EXIT_DONE && i < list.n; i++)
+        status = check_has_no_group(a, list.items[i]);
+    return status == EXIT_DONE ? create_group_at(a, list.items[0]) : status;
 }
 
 /* Adds the new node and removes the old one in one change. The new node first catches up without a vote; then

@@ -216,8 +216,8 @@ static void call_deny(struct call *c)
     char list[sizeof c->error.msg] = "";
 
     call_list(c, list, sizeof list);
-    err_set(&c->error, TX_EDENIED, "no %s lets this program in, or is trusted: %s",
-            c->agent != NULL ? "agent" : "coordinator", list);
+    err_set(&c->error, TX_EDENIED, "the handshake failed with %s: %s",
+            c->agent != NULL ? "the agent" : "every coordinator", list);
 }
 
 /* Returns true if the call waits for a coordinator whose connection has broken, so that no answer can come. */
