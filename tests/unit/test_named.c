@@ -122,9 +122,9 @@ static void a_bad_file_is_refused(void **state)
 
     (void)state;
     assert_refused("debit = SELECT 1\nSELECT 1\n", ":2: write NAME = SQL");
-    assert_refused("a b = SELECT 1\n", ":1: «a b» is no name");
-    assert_refused("@debit = SELECT 1\n", "is no name");
-    assert_refused("= SELECT 1\n", "is no name");
+    assert_refused("a b = SELECT 1\n", ":1: «a b» is not a valid statement name");
+    assert_refused("@debit = SELECT 1\n", "is not a valid statement name");
+    assert_refused("= SELECT 1\n", "is not a valid statement name");
     assert_refused("debit =   \n", "debit has no SQL");
     assert_refused("debit = SELECT 1\n\ndebit = SELECT 2\n", ":3: debit is defined twice");
     assert_refused("# nothing\n", "has no statement");
