@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "libtx/shared/conf/conf.h"
+#include "libtx/shared/conf/textfile.h"
 #include "libtx/shared/daemon/connections.h"
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/http/http.h"
@@ -38,7 +39,7 @@ static void resource_release(struct resource_config *r)
 /* Parses "KIND SETTINGS". */
 static int resource_parse(struct resource_config *r, const char *name, const char *value, struct tx_error *e)
 {
-    size_t n = strcspn(value, " ");
+    size_t n = strcspn(value, " \t");
     char kind[NAME_LIMIT + 1];
 
     snprintf(kind, sizeof kind, "%.*s", (int)n, value);
@@ -63,7 +64,7 @@ static struct resource_config *resource_place(const char *name, struct tx_error 
     size_t i = 0;
 
     if (!wire_name_valid(name)) {
-        err_set(e, TX_EINVAL, "«%s» is not a valid resource name; use 1 to %d of a-z A-Z 0-9 _ . -", name,
+        err_set(e, TX_EINVAL, "«%.80s» is not a valid resource name; use 1 to %d of a-z A-Z 0-9 _ . -", name,
                 NAME_LIMIT);
         return NULL;
     }
@@ -105,18 +106,13 @@ static int resource_serve(const char *name, struct tx_error *e)
     return r->name != NULL ? TX_OK : err_set(e, TX_ENOMEM, "no memory for settings");
 }
 
-/* Takes --serve NAME[,NAME]. */
-static int resources_serve(const char *list, struct tx_error *e)
+/* Takes --serve NAME[,NAME], with or without blanks around the names. Splits `list` in place. */
+static int resources_serve(char *list, struct tx_error *e)
 {
-    char name[NAME_LIMIT + 2]; /* one byte more than allowed, so that a name that is too long stays too long */
     int rc = *list != '\0' ? TX_OK : err_set(e, TX_EINVAL, "serve: names no resource");
-    size_t n;
 
-    for (const char *s = list; *s != '\0' && rc == TX_OK; s += n + (s[n] == ',' ? 1 : 0)) {
-        n = strcspn(s, ",");
-        snprintf(name, sizeof name, "%.*s", (int)n, s);
-        rc = resource_serve(name, e);
-    }
+    while (list != NULL && *list != '\0' && rc == TX_OK)
+        rc = resource_serve(textfile_trim(strsep(&list, ",")), e);
     return rc;
 }
 

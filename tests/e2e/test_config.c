@@ -144,6 +144,8 @@ static void test_wrong_flags_of_the_agent(void **state)
         {"--advertise", "tcp://[::]:7501", "advertise|others"},
         {"--serve", "good,other", "good"},
         {"--serve", "other,other", "other|twice"},
+        {"--serve", "other ,\tother", "other|twice"},
+        {"--resource.bank_a", "oracle\twhatever", "bank_a|oracle"},
         {"--serve", "", "serve"},
         {"--resource.a b", "postgresql dbname=bank", "a b"},
         {"--resource.bank_a", "oracle whatever", "bank_a|oracle"},
