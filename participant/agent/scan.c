@@ -156,7 +156,7 @@ static void scan_end(struct resource *r, bool complete)
         return;
     }
     scan_forget(r);
-    s->all = false;
+    s->all = s->all && s->due; /* a request during this scan applies to the next one */
     s->clear = s->fresh && s->in_doubt == 0;
     s->strange = s->strange_seen;
     crash_point(CRASH_AGENT_SCANNED);

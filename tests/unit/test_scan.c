@@ -226,6 +226,22 @@ static void the_young_are_left_alone(void **state)
     }
 }
 
+/* The operator who asks for a scan expects every branch in its result. */
+static void a_request_for_all_outlasts_a_running_scan(void **state)
+{
+    struct resource *r = &x.agent.resources[0];
+    char gid[GID_SIZE];
+
+    (void)state;
+    gid_format(&id, 2, gid);
+    scan_turn(r);
+    scan_request(r, true);
+    x.page(x.page_arg, &(struct rm_list){0});
+    scan_turn(r);
+    x.page(x.page_arg, &(struct rm_list){.found = &(struct rm_found){gid, 0, "x42"}, .n = 1, .total = 1});
+    assert_int_equal(x.agent.outbox.n, 1);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -235,6 +251,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(what_is_gone_is_forgotten, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_was_prepared_meanwhile_is_kept, set_up, tear_down),
         cmocka_unit_test_setup_teardown(the_young_are_left_alone, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(a_request_for_all_outlasts_a_running_scan, set_up, tear_down),
     };
 
     log_init("test_scan", LOG_ERROR);
