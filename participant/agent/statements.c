@@ -11,8 +11,11 @@
 #include "participant/agent/statements.h"
 
 enum {
-    REPLY_KEPT = 64 << 10, /* larger replies are kept for duplicates only while there is enough memory */
+    REPLY_SMALL = 1 << 10,
+    REPLY_MEDIUM = 64 << 10,
     REPLY_LARGE = 1 << 20,
+    STATEMENT_SMALL = 4 << 10,    /* a statement up to this size is never refused for lack of memory */
+    STATEMENTS_RESERVE = 1 << 20, /* nor is any statement while its resource has fewer bytes under way */
     EXPIRY_MS = 1000,
     TIMEOUT_MIN_MS = 1000,
     TIMEOUT_MAX_MS = 86400000,
@@ -26,7 +29,7 @@ static bool statements_encode(struct statements *s, const struct reply_to *to, c
     struct wire_message failed = {.type = WIRE_ERROR};
     int rc;
 
-    if (s->out.cap > REPLY_KEPT)
+    if (s->out.cap > REPLY_MEDIUM)
         buf_release(&s->out);
     buf_reset(&s->out);
     if (!s->listening)
@@ -106,24 +109,19 @@ void statements_denied(struct statements *s, const char *act, const char *resour
 
 /* EXEC */
 
-/* Keeps the reply that was just sent, in case the statement comes again. While the agent stops, there is
- * none. */
-static void statements_keep(struct statements *s, struct branch_statements *b)
+/* Keeps the reply that was just sent, in case the statement comes again. Two kinds of replies are always kept:
+ * small ones, which the table of branches limits, and medium ones of branches that still hold a connection. */
+static void statements_keep(struct statements *s, struct agent_branch *branch)
 {
-    free(b->reply);
-    b->reply = NULL;
-    b->reply_len = 0;
-    if (s->out.len > REPLY_LARGE)
+    struct branch_statements *b = branch->statements;
+    bool is_counted = s->out.len > (b->last || b->ended ? REPLY_SMALL : REPLY_MEDIUM);
+
+    replies_keep(&s->agent->branches.replies, is_counted ? &branch->share->replies : NULL, &b->reply,
+                 s->out.data, s->out.len);
+    if (s->out.len > REPLY_LARGE) {
         memory_note_large();
-    if (s->out.len > REPLY_KEPT && memory_large_blocks() < MEMORY_SHARED / 2)
-        b->reply = buf_detach(&s->out, &b->reply_len);
-    if (s->out.len == 0 || s->out.len > REPLY_KEPT)
-        return;
-    b->reply = malloc(s->out.len);
-    if (b->reply == NULL)
-        return;
-    memcpy(b->reply, s->out.data, s->out.len);
-    b->reply_len = s->out.len;
+        buf_release(&s->out);
+    }
 }
 
 /* For a client that doesn't accept zero bytes in values: cuts each value off at the first one. */
@@ -175,16 +173,17 @@ static void statements_executed(void *arg, const struct wire_rows *rows, bool lo
     m.rows.mark = branches_mark(&branch->agent->branches);
     crash_point(CRASH_AGENT_EXEC_DONE);
     b->executing = false;
+    branch->share->statement_bytes -= b->size_bytes;
     branch->touched_ms = agent_now(branch->agent);
     if (b->binary)
         statements_send_rows(s, branch, &m);
     else
         statements_send_cut(s, &b->origin, &m);
-    statements_keep(s, b);
+    b->ended = lost;
+    statements_keep(s, branch);
     if (rows->code == TX_EHEURISTIC)
         agent_log(branch, LOG_WARN, "heuristic", rows->text);
     b->unsure = b->last && rows->code != TX_OK && rows->code != TX_ESTATEMENT;
-    b->ended = lost;
     if (lost)
         agent_work_lost(branch, rows->text);
     else if (b->last && rows->code == TX_OK && branch->state == AT_ACTIVE)
@@ -197,8 +196,8 @@ void statements_repeat(struct statements *s, struct agent_branch *branch, const 
 
     if (b->executing)
         b->origin = *from;
-    else if (b->reply != NULL)
-        channel_reply(&s->channel, from, b->reply, b->reply_len);
+    else if (b->reply.data != NULL)
+        channel_reply(&s->channel, from, b->reply.data, b->reply.len);
     else
         statements_rows_error(
             s, from, TX_EREFUSED,
@@ -271,6 +270,18 @@ static bool statements_is_last(const struct agent_branch *branch, const struct w
                           : branches_knew(&branch->agent->branches, branch, x->mark);
 }
 
+/* The resource copies each statement, so a stuck database could otherwise fill the agent's memory with them. */
+static int statements_check_memory(const struct resource *r, size_t size_bytes, struct tx_error *e)
+{
+    if (size_bytes <= STATEMENT_SMALL || r->share.statement_bytes < STATEMENTS_RESERVE ||
+        memory_large_blocks() <= MEMORY_SHARED)
+        return TX_OK;
+    return err_set(e, TX_EBUSY,
+                   "the agent is short of memory, and %zu MiB of statements already wait for resource %s; "
+                   "retry the transaction later",
+                   r->share.statement_bytes >> 20, r->name);
+}
+
 static void statements_execute(struct statements *s, struct agent_branch *branch, const struct wire_exec *x,
                                const char *sql, const struct reply_to *from)
 {
@@ -278,10 +289,13 @@ static void statements_execute(struct statements *s, struct agent_branch *branch
     bool last = statements_is_last(branch, x);
     struct rm_statement statement = {sql, statements_values(s, x), s->values, last};
     struct tx_error e = {0};
-    int rc = statements_work(branch) == NULL
-                 ? err_set(&e, TX_ENOMEM, "no memory for a branch")
-                 : branch->resource->ops->exec(branch->work, &statement, statements_executed, branch, &e);
+    size_t size_bytes = strlen(sql) + x->values_len;
+    int rc = statements_check_memory(branch->resource, size_bytes, &e);
 
+    if (rc == TX_OK && statements_work(branch) == NULL)
+        rc = err_set(&e, TX_ENOMEM, "no memory for a branch");
+    if (rc == TX_OK)
+        rc = branch->resource->ops->exec(branch->work, &statement, statements_executed, branch, &e);
     if (rc != TX_OK) {
         statements_rows_error(s, from, rc, e.msg);
         if (b->number == 0)
@@ -292,6 +306,8 @@ static void statements_execute(struct statements *s, struct agent_branch *branch
     statements_count(b, x);
     b->last = last;
     b->executing = true;
+    b->size_bytes = size_bytes;
+    branch->share->statement_bytes += size_bytes;
     b->binary = s->binary;
     b->origin = *from;
 }

@@ -74,15 +74,11 @@ static void branches_unlink(struct branches *t, struct agent_branch *branch)
     branch->share->n--;
 }
 
-/* A reply is kept to be repeated. After the end of a branch only those replies are still needed that
- * statements_is_repeated() accepts. */
-static void branches_drop_reply(struct branch_statements *b)
+/* Once a branch has left ACTIVE, the agent repeats only the replies that statements_is_repeated() accepts. */
+static void branches_drop_reply(struct branches *t, struct branch_statements *b)
 {
-    if (b == NULL || b->last || b->ended)
-        return;
-    free(b->reply);
-    b->reply = NULL;
-    b->reply_len = 0;
+    if (b != NULL && !b->last && !b->ended)
+        replies_drop(&t->replies, &b->reply);
 }
 
 void branches_moved(struct branches *t, struct agent_branch *branch)
@@ -91,10 +87,10 @@ void branches_moved(struct branches *t, struct agent_branch *branch)
                             : branch->statements == NULL    ? BRANCHES_ENDED
                                                             : BRANCHES_SERVED;
 
+    if (branch->state != AT_ACTIVE)
+        branches_drop_reply(t, branch->statements);
     if (list == branch->list)
         return;
-    if (list != BRANCHES_OPEN)
-        branches_drop_reply(branch->statements);
     branches_unlink(t, branch);
     branches_link(t, branch, list);
 }
@@ -127,7 +123,7 @@ void branches_remove(struct branches *t, struct agent_branch *branch)
     if (branch->entry > t->forgotten)
         t->forgotten = branch->entry;
     if (branch->statements != NULL)
-        free(branch->statements->reply);
+        replies_drop(&t->replies, &branch->statements->reply);
     free(branch->statements);
     free(branch->proof);
     free(branch->text);

@@ -22,6 +22,7 @@
 #include "libtx/shared/util/txid.h"
 #include "libtx/shared/util/words.h"
 #include "participant/branches/branch.h"
+#include "participant/branches/replies.h"
 #include "participant/rm/rm.h"
 
 struct agent;
@@ -35,16 +36,16 @@ struct branch_statements {
     uint32_t timeout_ms; /* the branch is rolled back after so long without a statement */
     bool last;           /* no statement follows; if this one succeeds, the branch is prepared */
     bool executing;
-    bool binary;            /* the client accepts values that contain zero bytes */
-    bool ended;             /* the newest statement ended the branch; `reply` says why */
-    bool unsure;            /* the resource did not answer the last statement, so the branch may be prepared */
-    struct reply_to origin; /* the client that sent the newest statement */
-    uint8_t *reply;         /* the encoded reply to it, to be repeated; NULL: not kept */
-    size_t reply_len;
-    bool finish_asked; /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
-    uint8_t finish;    /* enum wire_finish_op */
+    bool binary;             /* the client accepts values that contain zero bytes */
+    bool ended;              /* the newest statement ended the branch; `reply` says why */
+    bool unsure;             /* the resource did not answer the last statement, so the branch may be prepared */
+    struct reply_to origin;  /* the client that sent the newest statement */
+    struct kept_reply reply; /* the encoded reply to it, for duplicates */
+    size_t size_bytes;       /* the size of its text and values */
+    bool finish_asked;       /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
+    uint8_t finish;          /* enum wire_finish_op */
     struct reply_to finish_origin;
-    /* `proving`: the resource is answering FINISH_PROOF. `proved`: it has answered, and agent_branch.proof
+    /* `proving`: the resource is answering FINISH_PROOF. `proved`: that has succeeded, and agent_branch.proof
      * holds the result. */
     bool proving, proved;
     struct reply_to proof_origin;
@@ -56,6 +57,8 @@ struct branch_share {
     struct agent_branch *paused; /* the branches that may be forgotten: see branches_pause() */
     unsigned retried;            /* branches that were retried in this tick */
     unsigned failing;            /* rises while retries fail, falls while they succeed; limits `retried` */
+    size_t statement_bytes;      /* the size of all statements that wait or are being executed */
+    struct reply_share replies;
 };
 
 /* Each branch is in one of these lists. */
@@ -104,6 +107,7 @@ struct agent_branch {
 struct branches {
     struct agent_branch *table;
     struct agent_branch *lists[BRANCHES_LISTS];
+    struct replies replies;
     size_t n;
     size_t n_open;               /* branches that have not ended */
     uint64_t first;              /* entries are numbered from first + 1 */

@@ -1,0 +1,41 @@
+/* replies: limits the memory of the replies that the agent keeps, in case a statement arrives twice.
+ *
+ * A client never acknowledges the reply to its last statement, so that reply stays for minutes after its branch
+ * has ended. Above REPLIES_BYTES, the resource that holds the most loses its oldest replies. So one resource
+ * cannot push out those of another.
+ */
+#ifndef ASSENT_REPLIES_H
+#define ASSENT_REPLIES_H
+
+#include <stddef.h>
+#include <stdint.h>
+
+enum { REPLIES_BYTES = 128 << 20 };
+
+struct kept_reply {
+    uint8_t *data; /* owned; NULL: not kept */
+    size_t len;
+    struct reply_share *share; /* NULL: it does not count toward the limit */
+    struct kept_reply *prev, *next;
+};
+
+/* The counted replies of one resource. A zeroed struct is empty. */
+struct reply_share {
+    struct kept_reply *oldest;
+    size_t bytes;
+    struct reply_share *prev, *next; /* in replies.shares; `prev` is NULL before the first reply */
+};
+
+/* A zeroed struct is empty. */
+struct replies {
+    struct reply_share *shares;
+    size_t bytes;
+};
+
+/* Replaces the reply by a copy of these bytes, and may drop others to make room. If `share` is NULL, the reply
+ * is neither counted nor dropped for others. Keeps nothing if memory runs out. */
+void replies_keep(struct replies *all, struct reply_share *share, struct kept_reply *reply, const void *data,
+                  size_t len);
+void replies_drop(struct replies *all, struct kept_reply *reply);
+
+#endif
