@@ -21,9 +21,10 @@ tree = $(call obj,$(sort $(shell find $(1) -name '*.c')))
 # What is a whole process's business is none of a library's.
 DAEMON := $(call tree,libtx/shared/daemon)
 SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
-# A program that embeds a participant has the agent inside, without the drivers.
-EMBED  := $(call tree,$(addprefix participant/,embedded agent branches access line))
-LIBTX  := $(filter-out $(DAEMON),$(call tree,libtx)) $(EMBED)
+# A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
+EMBED  := $(call tree,$(addprefix participant/,embedded agent branches access line) libtx/shared/util/json.c)
+CLIENT := $(filter-out $(DAEMON) $(EMBED),$(call tree,libtx))
+LIBTX  := $(CLIENT) $(EMBED)
 ADMIN  := $(call tree,coordinator/txadmin)
 COORD  := $(filter-out %/main.o $(ADMIN),$(call tree,coordinator))
 AGENT  := $(filter-out %/main.o $(call tree,participant/embedded),$(call tree,participant))
@@ -64,12 +65,16 @@ $(B)/txbench: $(BENCH) $(LIBTX)
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)
 
-# One relocatable object with every hidden symbol made local: the archive shows the public names alone, too.
+# Two members, so that only a program that calls tx_participant_*() links the agent. The agent uses the client's hidden
+# symbols, so those cannot be made local. They get the suffix ".libtx" instead, which no name in a program can have.
 $(B)/libtx.a: $(LIBTX)
 	$(say) AR $@
-	$(Q)$(LD) -r -o $(B)/libtx-all.o $^
-	$(Q)objcopy --localize-hidden $(B)/libtx-all.o
-	$(Q)rm -f $@ && ar rcs $@ $(B)/libtx-all.o
+	$(Q)$(LD) -r -o $(B)/libtx-client.o $(CLIENT)
+	$(Q)$(LD) -r -o $(B)/libtx-participant.o $(EMBED)
+	$(Q)rm -f $@.raw && ar rcs $@.raw $(B)/libtx-client.o $(B)/libtx-participant.o
+	$(Q)readelf -sW $@.raw | awk '/ HIDDEN / && !/ UND / {print $$NF, $$NF ".libtx"}' | sort -u > $@.names
+	$(Q)test -s $@.names && objcopy --redefine-syms=$@.names $@.raw $@
+# The agent stays in here, because programs that are already linked expect tx_participant_*() from libtx.so.0.
 # nodelete: a program's module may unload it, and libpq goes on calling it for connections that were enlisted.
 $(B)/libtx.so: $(LIBTX)
 	$(say) LINK $@

@@ -118,13 +118,14 @@ static void test_uninstall(void **state)
     free(left);
 }
 
-/* Exactly the functions that the installed headers declare. */
+/* Exactly the functions that the installed headers declare. The archive's private names have a suffix. */
 static void test_exported_symbols(void **state)
 {
     char *declared =
         shell("sed -n 's/^TX_API [^(]*[ *]\\(\\w*\\)(.*/\\1/p' %s/usr/include/libtx*.h | sort -u", root);
     char *shared = shell("nm -D --defined-only %s/usr/lib/libtx.so | awk '{print $NF}' | sort -u", root);
-    char *archive = shell("nm -g --defined-only %s/usr/lib/libtx.a | awk 'NF == 3 {print $3}' | sort -u", root);
+    char *archive = shell(
+        "nm -g --defined-only %s/usr/lib/libtx.a | awk 'NF == 3 && !/[.]libtx$/ {print $3}' | sort -u", root);
 
     (void)state;
     assert_non_null(strstr(declared, "txn_commit\n"));
@@ -185,6 +186,17 @@ static void test_without_libmariadb(void **state)
     free(shell("! LD_LIBRARY_PATH=%s/own/lib ldd %s/shared | grep mariadb", root, root));
     free(shell("! pkg-config --static --libs %s/own/lib/pkgconfig/libtx.pc | grep mariadb", root));
     assert_runs("shared", "connection to server");
+}
+
+/* The program also defines a name that both members of the archive use privately. */
+static void test_only_a_participant_links_the_agent(void **state)
+{
+    (void)state;
+    compile("transfer", "client", STATIC_FLAGS);
+    free(shell("! nm %s/client | grep -E 'agent_open|uv_run|cJSON'", root));
+    assert_runs("client", "connection to server");
+    compile("service", "service", "-D_GNU_SOURCE " STATIC_FLAGS " -xc - <<END\nint err_set = 1;\nEND\n");
+    free(shell("nm %s/service | grep agent_open", root));
 }
 
 static void test_with_libmariadb(void **state)
@@ -251,6 +263,7 @@ int main(void)
         cmocka_unit_test(test_pkg_config),
         cmocka_unit_test(test_an_example_is_built_against_it),
         cmocka_unit_test(test_without_libmariadb),
+        cmocka_unit_test(test_only_a_participant_links_the_agent),
         cmocka_unit_test(test_with_libmariadb),
         cmocka_unit_test(test_headers_alone),
         cmocka_unit_test(test_systemd_units),
