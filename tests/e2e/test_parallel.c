@@ -195,16 +195,8 @@ static const struct fall falls[] = {
     {"agent dies when it is to settle a branch", "agent.settling", false, true},
 };
 
-static struct world_process *start_lost_client(void)
-{
-    struct world_process *client =
-        kit_start_transfers(&kit, KIT_PARALLEL, 4, "ASSENT_CRASH=client.stage_sent:2=kill");
-
-    kit_hear(client, &account, KIT_SETTLE_MS);
-    kit_await_crash(client, "client.stage_sent");
-    return client;
-}
-
+/* A lost client first only stands still. Killing it at once would reset its connection, and the coordinator
+ * could then drop the request to stage before reading it. */
 static void test_daemon_dies(void **state)
 {
     const struct fall *f = *state;
@@ -214,7 +206,8 @@ static void test_daemon_dies(void **state)
     snprintf(env, sizeof env, "ASSENT_CRASH=%s:%d=kill", f->point, f->lost ? 1 : 3);
     world_process_kill(daemon);
     world_process_start_ready(daemon, env);
-    client = f->lost ? start_lost_client() : kit_start_transfers(&kit, KIT_PARALLEL, A_FEW, NULL);
+    client =
+        f->lost ? start_and_stop_at("client.stage_sent") : kit_start_transfers(&kit, KIT_PARALLEL, A_FEW, NULL);
     if (!f->coordinator) /* the other's no would be enough, and may come first */
         world_process_signal(kit.agent[0], SIGSTOP);
     for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; world_process_running(daemon);) {
@@ -224,6 +217,8 @@ static void test_daemon_dies(void **state)
         world_sleep_ms(5);
     }
     kit_await_crash(daemon, f->point);
+    if (f->lost)
+        world_process_kill(client);
     world_process_signal(kit.agent[0], SIGCONT);
     world_process_start_ready(daemon, NULL);
     kit_hear(client, &account, 2 * KIT_SETTLE_MS);
