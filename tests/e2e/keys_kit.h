@@ -19,7 +19,7 @@
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/wire/wire.h"
-#include "tests/lib/world.h"
+#include "tests/lib/kit.h"
 
 /* txadmin's exit codes, as its manual page has them. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE, DENIED };
@@ -29,11 +29,6 @@ enum { LINE_MS = 5000 /* for a line to be ready, or refused */ };
 static struct world *world;
 static struct world_process *coordinator;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static inline const char *audit_path(char out[WORLD_PATH_SIZE])
 {
     snprintf(out, WORLD_PATH_SIZE, "%s/audit.log", world_dir(world));
@@ -42,7 +37,7 @@ static inline const char *audit_path(char out[WORLD_PATH_SIZE])
 
 static inline void open_world(const char *name)
 {
-    struct world_options options = {.name = name, .fail = fail_test};
+    struct world_options options = {.name = name, .fail = kit_fail};
     char path[WORLD_PATH_SIZE];
 
     world = world_new(&options);

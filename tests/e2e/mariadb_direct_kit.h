@@ -4,11 +4,11 @@
 #ifndef ASSENT_TESTS_MARIADB_DIRECT_KIT_H
 #define ASSENT_TESTS_MARIADB_DIRECT_KIT_H
 
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/e2e/commit_kit.h"
 #include "tests/lib/kit.h"
 
 static struct kit kit;
@@ -154,35 +154,6 @@ static inline MYSQL *connect_root(void)
         NULL)
         fail_msg("%s", mysql_error(root));
     return root;
-}
-
-/* A commit in a thread of its own. */
-struct commit {
-    pthread_t thread;
-    txn *t;
-    int rc;
-    struct tx_error e;
-};
-
-static inline void *run_commit(void *arg)
-{
-    struct commit *c = arg;
-
-    c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
-    return NULL;
-}
-
-static inline void start_commit(struct commit *c, txn *t)
-{
-    c->t = t;
-    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
-}
-
-static inline int end_commit(struct commit *c)
-{
-    pthread_join(c->thread, NULL);
-    txn_free(c->t);
-    return c->rc;
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

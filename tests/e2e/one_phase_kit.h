@@ -4,11 +4,11 @@
 #ifndef ASSENT_TESTS_ONE_PHASE_KIT_H
 #define ASSENT_TESTS_ONE_PHASE_KIT_H
 
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/e2e/commit_kit.h"
 #include "tests/lib/kit.h"
 
 enum { COMMIT_MS = 60000 /* a server may crash and come back meanwhile */, BACKEND_SIZE = 24 };
@@ -55,38 +55,6 @@ static inline int tear_down(void **state)
     return 0;
 }
 
-/* A commit in a thread of its own: processes are started by the first thread only. */
-struct commit {
-    pthread_t thread;
-    txn *t;
-    int rc;
-    struct tx_error e;
-    uint64_t took_ms;
-};
-
-static inline void *run_commit(void *arg)
-{
-    struct commit *c = arg;
-    uint64_t start = world_now_ms();
-
-    c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
-    c->took_ms = world_now_ms() - start;
-    return NULL;
-}
-
-static inline void start_commit(struct commit *c, txn *t)
-{
-    c->t = t;
-    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
-}
-
-static inline int end_commit(struct commit *c)
-{
-    pthread_join(c->thread, NULL);
-    txn_free(c->t);
-    return c->rc;
-}
-
 static inline void restart_server(void)
 {
     world_server_kill(kit.bank[0]);
@@ -97,7 +65,8 @@ static inline void assert_told(const struct commit *c, int want)
 {
     if (c->rc != want)
         fail_msg("told %s (%s), not %s", tx_strerror(c->rc), c->e.msg, tx_strerror(want));
-    assert_true(c->took_ms < COMMIT_MS);
+    if (c->took_ms >= COMMIT_MS)
+        fail_msg("the commit got no answer, and ended by its timeout");
 }
 
 /* The server has forgotten the branch's xid, and gives it to others, until one of them has committed. */

@@ -301,14 +301,9 @@ static inline void session_prepare(MYSQL *my, char gid[GID_SIZE], int to, bool r
 
 /* set-up */
 
-static inline void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static inline int open_group(void **state)
 {
-    struct world_options options = {.name = "rm-mariadb", .fail = fail_test};
+    struct world_options options = {.name = "rm-mariadb", .fail = kit_fail};
     struct world_server_options mariadb = {.mariadb = true};
 
     (void)state;

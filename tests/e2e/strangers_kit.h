@@ -18,7 +18,6 @@ static struct kit kit;
 enum {
     TARGETS = 3,
     OWN_FILES = 64,      /* of a daemon, which counts them with its connections */
-    SERVED_MS = 5000,    /* what a client waits for a session, and for a commit, by default or less */
     PEAK_KIB = 96 << 10, /* more memory than before */
     LOG_LINES = 40,      /* more than before, and */
     LINES_A_SECOND = 8,  /* more of these: some kinds of lines are told so often, whatever their number */
@@ -66,9 +65,9 @@ static inline void assert_bounded(void)
 
 /* Whoever has a key */
 
+/* A client that is not served in time fails here by its own timeouts: see kit_client(). */
 static inline void assert_transfer(tx_client *client)
 {
-    uint64_t start = world_now_ms();
     struct tx_error e;
     PGconn *conn;
     txn *t = kit_begin(client);
@@ -84,8 +83,6 @@ static inline void assert_transfer(tx_client *client)
         fail_msg("txn_commit: %s", e.msg);
     txn_free(t);
     PQfinish(conn);
-    if (world_now_ms() - start > SERVED_MS)
-        fail_msg("a transfer took %llu ms", (unsigned long long)(world_now_ms() - start));
 }
 
 /* As they came, and somebody new. */

@@ -9,9 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/e2e/banks_kit.h"
 
 /* txadmin's exit codes, as its manual page has them. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE };
@@ -20,13 +18,6 @@ static int open_group(void **state)
 {
     (void)state;
     kit_open(&kit, "admin", NULL);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
     return 0;
 }
 
@@ -581,7 +572,7 @@ static void test_doctor_finds_a_server_that_is_down(void **state)
     kit_assert_sound(&kit);
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
+#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
 
 int main(int argc, char **argv)
 {

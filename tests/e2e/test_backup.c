@@ -10,18 +10,9 @@
 
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/wire/wire.h"
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/e2e/banks_kit.h"
 
 enum { NODES = 3 };
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
 
 /* Prepared in both banks, and its client is gone for good; its session lasts for an hour. */
 static void leave_in_doubt(char id[KIT_ID_SIZE])
@@ -243,8 +234,8 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_backups_of_two_nodes_are_not_mixed, set_up),
-        cmocka_unit_test_setup(test_backup_and_restore, set_up),
+        cmocka_unit_test_setup(test_backups_of_two_nodes_are_not_mixed, set_up_banks),
+        cmocka_unit_test_setup(test_backup_and_restore, set_up_banks),
     };
 
     kit_main(argc, argv);

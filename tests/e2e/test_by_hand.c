@@ -4,35 +4,15 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "tests/lib/kit.h"
+#include "libtx/finish.h"
+#include "tests/e2e/client_kit.h"
 
-enum { VOTE_S = 2, LOOK_MS = 3000 /* less than libtx waits for an agent that does not answer */ };
-
-static struct kit kit;
-static tx_client *client;
-static PGconn *conn[2];
+enum { VOTE_S = 2, HAND_OVER_MS = 5000 /* libtx gives up on a silent agent after this time */ };
 
 static int open_group(void **state)
 {
     (void)state;
     kit_open(&kit, "by_hand", NULL);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    client = kit_client(&kit);
-    kit_connect_both(&kit, conn);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    kit_disconnect_both(conn);
-    tx_client_close(client);
     return 0;
 }
 
@@ -121,21 +101,30 @@ static void test_committed_by_hand(void **state)
     kit_assert_sound(&kit);
 }
 
-/* As when an agent was faster: nothing is wrong, and the agent that looks says so soon. */
+static uint64_t entered_ms[PHASE_OVER + 1];
+
+static void note_phase(enum finish_phase phase)
+{
+    entered_ms[phase] = world_now_ms();
+}
+
+/* This looks as if an agent had been faster, so nothing is wrong. The agent must confirm that. A timeout would
+ * give the application the same result, so only the clock can tell the two apart. */
 static void test_rolled_back_by_hand(void **state)
 {
-    uint64_t begun_ms = world_now_ms();
     txn *t = kit_begin(client);
 
     (void)state;
+    finish_observe(note_phase);
     assert_int_equal(commit_against("ROLLBACK", t), TX_EROLLBACK);
-    assert_in_range(world_now_ms() - begun_ms, 0, VOTE_S * 1000 + LOOK_MS);
+    assert_int_not_equal(entered_ms[PHASE_HAND_OVER], 0);
+    assert_true(entered_ms[PHASE_OVER] < entered_ms[PHASE_HAND_OVER] + HAND_OVER_MS);
     txn_free(t);
     kit_assert_sound(&kit);
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "");
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_connections, tear_down_connections)
 
 int main(int argc, char **argv)
 {

@@ -9,10 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/e2e/banks_kit.h"
 #include "tests/lib/decisions.h"
-#include "tests/lib/kit.h"
-
-static struct kit kit;
 
 enum {
     NODES = 3,
@@ -24,13 +22,6 @@ enum {
      * small files. */
     DISK_LIMIT = 6 * SEGMENT,
 };
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
 
 static void decide(uint64_t count)
 {
@@ -254,7 +245,7 @@ static int open_group(void **state)
     return 0;
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
+#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
 
 int main(int argc, char **argv)
 {

@@ -3,11 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
-static tx_client *client;
-static PGconn *conn[2];
+#include "tests/e2e/client_kit.h"
 
 static int open_group(void **state)
 {
@@ -17,23 +13,6 @@ static int open_group(void **state)
         world_sql(kit.bank[i], "ALTER SYSTEM SET log_statement = 'all'");
     for (int i = 0; i < 2; i++)
         world_sql(kit.bank[i], "SELECT pg_reload_conf()");
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    client = kit_client(&kit);
-    kit_connect_both(&kit, conn);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    kit_disconnect_both(conn);
-    tx_client_close(client);
     return 0;
 }
 
@@ -462,7 +441,7 @@ static void test_single_writer_whose_id_was_asked_for_is_logged(void **state)
     txn_free(t);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_connections, tear_down_connections)
 
 int main(int argc, char **argv)
 {

@@ -14,14 +14,9 @@
 static struct kit kit; /* its world alone */
 static unsigned refused_port;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "config", .fail = fail_test};
+    struct world_options options = {.name = "config", .fail = kit_fail};
 
     (void)state;
     kit.world = world_new(&options);

@@ -11,9 +11,8 @@
 #include <string.h>
 
 #include "libtx/shared/log/crash.h"
-#include "tests/lib/kit.h"
+#include "tests/e2e/banks_kit.h"
 
-static struct kit kit;
 static bool mariadb; /* bank_b is, and its agent is the one that dies */
 
 enum load {
@@ -77,13 +76,6 @@ static const char *const names[CRASH_POINT_COUNT] = {
     CRASH_POINT_LIST(CRASH_NAME)
 #undef CRASH_NAME
 };
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
 
 /* kill -9 at the point */
 
@@ -265,12 +257,12 @@ static bool is_for_mariadb(const struct crash_case *c)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest others[] = {
-        cmocka_unit_test_setup(test_server_dies_before_prepare, set_up),
-        cmocka_unit_test_setup(test_server_dies_between_prepares, set_up),
-        cmocka_unit_test_setup(test_server_dies_when_all_are_prepared, set_up),
-        cmocka_unit_test_setup(test_server_dies_when_decided, set_up),
-        cmocka_unit_test_setup(test_server_dies_between_commits, set_up),
-        cmocka_unit_test_setup(test_ledger_and_disk_stay_small, set_up),
+        cmocka_unit_test_setup(test_server_dies_before_prepare, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_between_prepares, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_when_all_are_prepared, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_when_decided, set_up_banks),
+        cmocka_unit_test_setup(test_server_dies_between_commits, set_up_banks),
+        cmocka_unit_test_setup(test_ledger_and_disk_stay_small, set_up_banks),
     };
     enum { OTHERS = sizeof others / sizeof *others };
     struct CMUnitTest tests[CRASH_POINT_COUNT + OTHERS];
@@ -279,13 +271,13 @@ int main(int argc, char **argv)
 
     kit_main(argc, argv);
     for (int i = 0; i < CRASH_POINT_COUNT; i++)
-        tests[i] = (struct CMUnitTest){names[i], test_kill, set_up, NULL, (void *)&cases[i]};
+        tests[i] = (struct CMUnitTest){names[i], test_kill, set_up_banks, NULL, (void *)&cases[i]};
     memcpy(tests + CRASH_POINT_COUNT, others, sizeof others);
     failed = kit_close(&kit, cmocka_run_group_tests(tests, open_group, NULL));
     mariadb = true;
     for (int i = 0; i < CRASH_POINT_COUNT; i++) {
         if (is_for_mariadb(&cases[i]))
-            tests[n++] = (struct CMUnitTest){names[i], test_kill, set_up, NULL, (void *)&cases[i]};
+            tests[n++] = (struct CMUnitTest){names[i], test_kill, set_up_banks, NULL, (void *)&cases[i]};
     }
     memcpy(tests + n, others, 5 * sizeof *others);
     return kit_close(&kit, _cmocka_run_group_tests("mariadb", tests, n + 5, open_group, NULL)) | failed;

@@ -113,7 +113,7 @@ static void test_more_than_there_is_room_for(void **state)
         /* Where they take long to come the first ones have made room already. */
         assert_in_range(held(), 1, MAX_CONNECTIONS + OWN_FILES);
         assert_served(old);
-        world_process_await(targets[i].process, "event=connections", SERVED_MS);
+        world_process_await(targets[i].process, "event=connections", KIT_SETTLE_MS);
         leave();
         assert_served(old);
     }

@@ -16,11 +16,6 @@ static struct kit kit;  /* its world, two coordinators that may become a group, 
 static int manager;     /* the service manager's socket */
 static char told[4096]; /* what was told since the test began */
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static void open_manager(char env[2 * WORLD_PATH_SIZE])
 {
     struct sockaddr_un a = {.sun_family = AF_UNIX};
@@ -35,7 +30,7 @@ static char environment[2 * WORLD_PATH_SIZE];
 
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "daemons", .no_fsync = true, .fail = fail_test};
+    struct world_options options = {.name = "daemons", .no_fsync = true, .fail = kit_fail};
 
     (void)state;
     kit.world = world_new(&options);

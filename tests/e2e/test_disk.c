@@ -9,21 +9,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/e2e/banks_kit.h"
 
 enum {
     NODES = 3,
     DISK_BYTES = 32 << 20,
 };
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
 
 /* What all faults have in common */
 
@@ -281,7 +272,7 @@ static int open_group(void **state)
     return 0;
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
+#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
 
 int main(int argc, char **argv)
 {

@@ -4,22 +4,13 @@
 #include <signal.h>
 #include <stdio.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/e2e/banks_kit.h"
 
 enum {
     NODES = 3,
     FAILOVERS = 3,
     FREEZES = 2,
 };
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
 
 static void test_undisturbed(void **state)
 {
@@ -73,7 +64,7 @@ static int open_group(void **state)
     return 0;
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
+#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
 
 int main(int argc, char **argv)
 {

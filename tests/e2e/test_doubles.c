@@ -392,14 +392,9 @@ static void the_outcome_is_waited_for(void **state)
     assert_int_equal(state_of(&one), ROLLED_BACK);
 }
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static int open_world(void **state)
 {
-    const struct world_options options = {.name = "doubles", .fail = fail_test};
+    const struct world_options options = {.name = "doubles", .fail = kit_fail};
 
     (void)state;
     world = world_new(&options);

@@ -5,31 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
-static tx_client *client;
+#include "tests/e2e/client_kit.h"
 
 static int open_group(void **state)
 {
     (void)state;
     kit_open(&kit, "exec-all", NULL);
     world_sql(kit.bank[0], "SET ROLE app; CREATE TABLE numbered (id serial, x text)");
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    client = kit_client(&kit);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    tx_client_close(client);
     return 0;
 }
 
@@ -415,7 +397,7 @@ static void test_last_of_a_single_branch(void **state)
 static void test_last_beside_others(void **state)
 {
     const struct txn_statement read[] = {{"bank_a", "SELECT 1", 0, NULL, NULL}};
-    PGconn *conn = kit_connect(&kit, 0);
+    PGconn *direct = kit_connect(&kit, 0);
     struct tx_error e;
     txn *t;
 
@@ -428,8 +410,8 @@ static void test_last_beside_others(void **state)
     assert_int_equal(txn_exec(t, "bank_b", "DELETE FROM receipts WHERE name = 'x'", 0, NULL, NULL, &e), TX_OK);
     kit_commit(t, TXN_COMPLETED);
     t = kit_begin(client); /* one is direct */
-    kit_enlist(t, "bank_a", conn);
-    kit_move(conn, "beside", -5);
+    kit_enlist(t, "bank_a", direct);
+    kit_move(direct, "beside", -5);
     {
         const char *in[] = {"5", "beside"};
         const struct txn_statement s = {"bank_b", TRANSFER, 2, in, NULL};
@@ -437,28 +419,28 @@ static void test_last_beside_others(void **state)
         assert_int_equal(txn_exec_all(t, &s, 1, 1, &e), TX_OK);
     }
     kit_commit(t, TXN_COMPLETED);
-    PQfinish(conn);
+    PQfinish(direct);
     assert_receipts("beside", 2);
 }
 
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_rows_of_all, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_and_commit, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_prepares, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_and_rollback, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_and_no_more, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_and_silence, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_waits_for_a_standby, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_many_threads, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_the_agent_dies_meanwhile, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_an_agent_is_gone, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_long_ones, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_one_that_fails, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_refused_at_once, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_of_a_single_branch, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_last_beside_others, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_rows_of_all, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_and_commit, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_prepares, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_and_rollback, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_and_no_more, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_and_silence, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_waits_for_a_standby, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_many_threads, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_the_agent_dies_meanwhile, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_an_agent_is_gone, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_long_ones, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_one_that_fails, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_refused_at_once, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_of_a_single_branch, set_up_client, tear_down_client),
+        cmocka_unit_test_setup_teardown(test_last_beside_others, set_up_client, tear_down_client),
     };
 
     kit_main(argc, argv);

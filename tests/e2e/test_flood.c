@@ -264,7 +264,7 @@ static void test_too_many_connections(void **state)
     for (int i = 0; i < TARGETS; i++) {
         assert_in_range(open_silent(targets[i].address, TOO_MANY), SILENT, TOO_MANY - 1);
         assert_in_range(count_open(TOO_MANY), 0, MAX_CONNECTIONS);
-        world_process_await(targets[i].process, "event=connections", SERVED_MS);
+        world_process_await(targets[i].process, "event=connections", KIT_SETTLE_MS);
         if (i < 2)
             assert_transfer(old);
         kit_assert_admin(&kit, WORLD_ARGS("--help"), 0, "txadmin");

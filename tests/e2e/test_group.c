@@ -10,22 +10,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/e2e/banks_kit.h"
 
 enum {
     NODES = 3,
     SPARE = 4,
     FAILOVERS = 5,
 };
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
 
 /* Asks this node alone. */
 static void assert_admin_at(unsigned id, const char *const *args, int code, const char *part)
@@ -523,7 +514,7 @@ static int open_group(void **state)
     return 0;
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
+#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
 
 int main(int argc, char **argv)
 {

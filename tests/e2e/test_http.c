@@ -15,16 +15,11 @@
 static struct world *world;
 static struct monitored node;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 /* max_connections is below the endpoint's own limit, and must not apply to it. */
 static int open_group(void **state)
 {
     (void)state;
-    world = world_new(&(struct world_options){.name = "http", .fail = fail_test});
+    world = world_new(&(struct world_options){.name = "http", .fail = kit_fail});
     monitored_init(&node, world);
     node.process = world_coordinator_new(
         world, "coordinator",

@@ -10,11 +10,6 @@
 static struct kit kit; /* its world alone */
 static char root[2 * WORLD_PATH_SIZE], source[WORLD_PATH_SIZE], variant[64];
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 /* Runs a shell command to its success; its output, owned by the caller. */
 static char *shell(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
@@ -50,7 +45,7 @@ static void find_source(void)
 
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "install", .fail = fail_test};
+    struct world_options options = {.name = "install", .fail = kit_fail};
 
     (void)state;
     kit.world = world_new(&options);

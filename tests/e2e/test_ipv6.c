@@ -12,11 +12,6 @@ enum { TRANSFERS = 5, ENDED_MS = 60000 };
 static struct kit kit;
 static struct kit_account account;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static bool has_ipv6(void)
 {
     const struct sockaddr_in6 a = {.sin6_family = AF_INET6, .sin6_addr = IN6ADDR_LOOPBACK_INIT};
@@ -83,7 +78,7 @@ static void open_participant(struct world *w)
 static void test_a_name(void **state)
 {
     const struct world_options options = {
-        .name = "name", .fail = fail_test, .insecure = true, .host = "localhost"};
+        .name = "name", .fail = kit_fail, .insecure = true, .host = "localhost"};
     struct world *w = world_new(&options);
     struct world_process *p = world_coordinator_new(w, "coordinator", NULL);
     struct tx_client_options to = {.coordinators = world_coordinators(w), .insecure = 1};

@@ -24,14 +24,9 @@ enum {
     OUTSTANDING = 64,
 };
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "log", .fail = fail_test};
+    struct world_options options = {.name = "log", .fail = kit_fail};
 
     (void)state;
     kit.world = world_new(&options);

@@ -13,11 +13,6 @@ enum { DONE, REFUSED, USAGE, FINDINGS };
 static struct kit kit; /* its world, a coordinator and an agent */
 static struct world_server *server;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 /* The administrator's database, which is the resource shop. */
 static const char *shop(const char *user, char out[WORLD_PATH_SIZE])
 {
@@ -50,7 +45,7 @@ static void set_up_as(const char *user, const char *left)
 
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "managed", .no_fsync = true, .fail = fail_test};
+    struct world_options options = {.name = "managed", .no_fsync = true, .fail = kit_fail};
     char conninfo[WORLD_PATH_SIZE], resource[WORLD_PATH_SIZE + 64];
 
     (void)state;

@@ -4,7 +4,6 @@
  */
 #include <cjson/cJSON.h>
 #include <mysql.h>
-#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,10 +11,8 @@
 
 #include "libtx/calls/client.h"
 #include "libtx/shared/databases/xa_xid.h"
-#include "tests/lib/kit.h"
-
-static struct kit kit;
-static tx_client *client;
+#include "tests/e2e/client_kit.h"
+#include "tests/e2e/commit_kit.h"
 
 static int open_group(void **state)
 {
@@ -23,21 +20,6 @@ static int open_group(void **state)
 
     (void)state;
     kit_open(&kit, "mariadb", &options);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    client = kit_client(&kit);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    tx_client_close(client);
     return 0;
 }
 
@@ -322,35 +304,6 @@ static void test_one_phase(void **state)
     world_sql(kit.bank[1], "DELETE FROM receipts");
 }
 
-/* A commit in a thread of its own: processes are started by the first thread only. */
-struct commit {
-    pthread_t thread;
-    txn *t;
-    int rc;
-    struct tx_error e;
-};
-
-static void *run_commit(void *arg)
-{
-    struct commit *c = arg;
-
-    c->rc = txn_commit(c->t, TXN_COMPLETED, &c->e);
-    return NULL;
-}
-
-static void start_commit(struct commit *c, txn *t)
-{
-    c->t = t;
-    assert_int_equal(pthread_create(&c->thread, NULL, run_commit, c), 0);
-}
-
-static int end_commit(struct commit *c)
-{
-    pthread_join(c->thread, NULL);
-    txn_free(c->t);
-    return c->rc;
-}
-
 static void arm_agent(const char *env)
 {
     world_process_kill(kit.agent[1]);
@@ -553,7 +506,7 @@ static void test_resource_test(void **state)
     kit_assert_sound(&kit);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_client, tear_down_client)
 
 int main(int argc, char **argv)
 {

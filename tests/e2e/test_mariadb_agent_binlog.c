@@ -3,14 +3,11 @@
  */
 #include <stdio.h>
 
-#include "tests/lib/kit.h"
+#include "tests/e2e/client_kit.h"
 
 #include <mariadb_rpl.h> /* needs mysql.h before it */
 
 enum { CRASHES = 6 };
-
-static struct kit kit;
-static tx_client *client;
 
 static int open_group(void **state)
 {
@@ -19,21 +16,6 @@ static int open_group(void **state)
 
     (void)state;
     kit_open(&kit, "agent-binlog", &options);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    client = kit_client(&kit);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    tx_client_close(client);
     return 0;
 }
 
@@ -144,7 +126,7 @@ static void test_old_receipts_go_in_statement_format(void **state)
     world_sql(kit.bank[1], "SET GLOBAL binlog_format = 'MIXED'");
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_client, tear_down_client)
 
 int main(int argc, char **argv)
 {

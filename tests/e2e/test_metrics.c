@@ -13,16 +13,11 @@
 
 static struct monitored_group group;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static int open_group(void **state)
 {
     (void)state;
     monitored_group_open(&group,
-                         &(struct world_options){.name = "metrics", .no_fsync = true, .fail = fail_test});
+                         &(struct world_options){.name = "metrics", .no_fsync = true, .fail = kit_fail});
     return 0;
 }
 
@@ -228,7 +223,7 @@ static void test_a_refused_agent_is_not_ready(void **state)
 
 static void test_a_snapshot(void **state)
 {
-    struct world *w = world_new(&(struct world_options){.name = "snapshot", .fail = fail_test});
+    struct world *w = world_new(&(struct world_options){.name = "snapshot", .fail = kit_fail});
     const struct decisions_options load = {
         .coordinators = world_coordinators(w), .outstanding = 32, .count = 2000};
     struct monitored m;

@@ -6,7 +6,7 @@
 static void test_an_unknown_key(void **state)
 {
     char key[KEY_TEXT_SIZE], path[WORLD_PATH_SIZE], words[256];
-    const struct world_options options = {.name = "newcomer", .fail = fail_test};
+    const struct world_options options = {.name = "newcomer", .fail = kit_fail};
     struct world_process *first, *second;
 
     (void)state;

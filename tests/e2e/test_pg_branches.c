@@ -4,9 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/e2e/banks_kit.h"
 
 static int open_group(void **state)
 {
@@ -14,13 +12,6 @@ static int open_group(void **state)
 
     (void)state;
     kit_open(&kit, "pg-branches", &(struct kit_options){.settings = settings});
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
     return 0;
 }
 
@@ -74,7 +65,7 @@ static void test_consumers_receive_rows_alone(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_consumers_receive_rows_alone, set_up),
+        cmocka_unit_test_setup(test_consumers_receive_rows_alone, set_up_banks),
     };
 
     kit_main(argc, argv);

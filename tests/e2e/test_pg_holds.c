@@ -4,14 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/e2e/client_kit.h"
 
 #define WRITES "INSERT INTO held VALUES ('holds')"
 #define COUNT "SELECT count(*) FROM held WHERE name = 'holds'"
-
-static struct kit kit;
-static tx_client *client;
-static PGconn *conn[2];
 
 /* bank_b has a foreign table in bank_a. */
 static int open_group(void **state)
@@ -43,14 +39,6 @@ static int set_up(void **state)
     client = kit_client(&kit);
     kit_connect_both(&kit, conn);
     kit_exec(conn[1], "CREATE TEMP TABLE scratch (x int)");
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    kit_disconnect_both(conn);
-    tx_client_close(client);
     return 0;
 }
 
@@ -171,7 +159,7 @@ static void test_hot_standby(void **state)
     world_server_stop(standby);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down_connections)
 
 int main(int argc, char **argv)
 {

@@ -13,11 +13,6 @@ enum { DONE, REFUSED, USAGE, FINDINGS };
 static struct kit kit; /* its world, a coordinator and an agent */
 static struct world_server *bank, *other;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static void add(const char *name, const struct world_server *s)
 {
     char settings[WORLD_PATH_SIZE];
@@ -28,7 +23,7 @@ static void add(const char *name, const struct world_server *s)
 
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "pooler", .no_fsync = true, .fail = fail_test};
+    struct world_options options = {.name = "pooler", .no_fsync = true, .fail = kit_fail};
 
     (void)state;
     kit.world = world_new(&options);

@@ -15,17 +15,12 @@
 
 #include "libtx/libtx.h"
 #include "libtx/shared/secure/keys.h"
-#include "tests/lib/world.h"
+#include "tests/lib/kit.h"
 
 enum { NODES = 3, SPARE = 4, COME_BACK_MS = 20000, APART_MS = 1500 };
 
 static struct world *world;
 static struct world_process *node[SPARE + 1];
-
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
 
 static void assert_admin(const char *const *args)
 {
@@ -72,7 +67,7 @@ static void join(unsigned id)
 
 static int open_group(void **state)
 {
-    const struct world_options options = {.name = "power", .fail = fail_test};
+    const struct world_options options = {.name = "power", .fail = kit_fail};
 
     (void)state;
     world = world_new(&options);

@@ -20,15 +20,10 @@ static struct world *world;
 static struct world_server *bank;
 static struct world_process *coordinator, *agent;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 /* The agent's first start registers the resource. */
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "recovery", .no_fsync = true, .fail = fail_test};
+    struct world_options options = {.name = "recovery", .no_fsync = true, .fail = kit_fail};
     struct world_server_options server = {.max_prepared_transactions = MANY + 100};
 
     (void)state;

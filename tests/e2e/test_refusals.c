@@ -3,13 +3,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/e2e/client_kit.h"
 
-static struct kit kit;
 static struct world_server *bank_0; /* max_prepared_transactions = 0 */
 static struct world_server *bank_1; /* max_prepared_transactions = 1 */
-static tx_client *client;
-static PGconn *conn[2];
 
 static int open_group(void **state)
 {
@@ -22,23 +19,6 @@ static int open_group(void **state)
     bank_1 = world_server_new(kit.world, "bank_1", &one);
     world_accounts(bank_0, 1, 0);
     world_accounts(bank_1, 1, 0);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    client = kit_client(&kit);
-    kit_connect_both(&kit, conn);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    kit_disconnect_both(conn);
-    tx_client_close(client);
     return 0;
 }
 
@@ -340,7 +320,7 @@ static void test_committing_in_no_known_way(void **state)
     kit_assert_sound(&kit);
 }
 
-#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
+#define TEST(f) cmocka_unit_test_setup_teardown(f, set_up_connections, tear_down_connections)
 
 int main(int argc, char **argv)
 {

@@ -7,9 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
-
-static struct kit kit;
+#include "tests/e2e/banks_kit.h"
 
 /* txadmin's exit codes, as its manual page has them. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE };
@@ -122,13 +120,6 @@ static int open_group(void **state)
     add(0);
     add(1);
     kit_await_agents(&kit);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
     return 0;
 }
 
@@ -478,7 +469,7 @@ static void test_a_standby(void **state)
     alter(1, "");
 }
 
-#define TEST(f) cmocka_unit_test_setup(f, set_up)
+#define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
 
 int main(int argc, char **argv)
 {

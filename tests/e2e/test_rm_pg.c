@@ -502,14 +502,9 @@ static void test_the_list_leaves_out_what_only_waits(void **state)
     world_sql(bank, "ROLLBACK PREPARED '" GROUP "1-18446744073709551615-0000000000000001-1'");
 }
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "rm-pg", .fail = fail_test};
+    struct world_options options = {.name = "rm-pg", .fail = kit_fail};
     char conninfo[WORLD_PATH_SIZE];
     struct rm_options rm_options = {
         .loop = &loop, .name = "bank", .connections = CONNECTIONS, .status = status};

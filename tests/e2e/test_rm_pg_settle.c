@@ -518,11 +518,6 @@ static void test_a_session_that_may_not_see_itself_has_no_name(void **state)
 
 /* all of it */
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static void open_as(struct agent_of *a, const char *role)
 {
     struct rm_options options = {.loop = &loop, .name = "bank", .connections = 4, .status = status, .arg = a};
@@ -537,7 +532,7 @@ static void open_as(struct agent_of *a, const char *role)
 
 static int open_all(void **state)
 {
-    struct world_options options = {.name = "rm-pg-settle", .fail = fail_test};
+    struct world_options options = {.name = "rm-pg-settle", .fail = kit_fail};
 
     (void)state;
     world = world_new(&options);

@@ -17,11 +17,6 @@ enum { DONE, REFUSED, USAGE, FINDINGS };
 
 static struct kit kit; /* its world, a coordinator, and both banks */
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 /* Files */
 
 static const char *in_world(const char *name, char out[2 * WORLD_PATH_SIZE])
@@ -75,7 +70,7 @@ static struct world_process *agent_new(const char *name, const char *conf)
 
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "secrets", .no_fsync = true, .fail = fail_test};
+    struct world_options options = {.name = "secrets", .no_fsync = true, .fail = kit_fail};
     struct world_server_options mariadb = {.mariadb = true};
 
     (void)state;

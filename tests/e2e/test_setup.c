@@ -44,15 +44,10 @@ static void assert_command(const char *command, int code, const char *part)
     world_output_release(&o);
 }
 
-static void fail_in_world(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static int open_servers(void **state)
 {
     (void)state;
-    kit.world = world_new(&(struct world_options){.name = "setup", .no_fsync = true, .fail = fail_in_world});
+    kit.world = world_new(&(struct world_options){.name = "setup", .no_fsync = true, .fail = kit_fail});
     kit.bank[0] = world_server_new(kit.world, "bank_a", NULL);
     kit.bank[1] = world_server_new(kit.world, "bank_b", &(struct world_server_options){.mariadb = true});
     for (size_t i = 0; i < 2; i++) {

@@ -9,11 +9,9 @@
 #include <sys/resource.h>
 
 #include "libtx/shared/util/err.h"
-#include "tests/lib/kit.h"
+#include "tests/e2e/banks_kit.h"
 
 #define LARGE_ROW "16000000"
-
-static struct kit kit;
 
 enum {
     THREADS = 500,
@@ -196,19 +194,12 @@ static int open_group(void **state)
     return 0;
 }
 
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
-    return 0;
-}
-
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_those_who_hold_connections_go_on, set_up),
-        cmocka_unit_test_setup(test_large_rows_at_the_same_time, set_up),
-        cmocka_unit_test_setup(test_as_many_clients_as_may_be, set_up),
+        cmocka_unit_test_setup(test_those_who_hold_connections_go_on, set_up_banks),
+        cmocka_unit_test_setup(test_large_rows_at_the_same_time, set_up_banks),
+        cmocka_unit_test_setup(test_as_many_clients_as_may_be, set_up_banks),
     };
 
     kit_main(argc, argv);

@@ -13,15 +13,10 @@ static struct world *world;
 static struct world_server *banks[2];
 static struct world_process *agent;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 /* The agent's first start registers the resources. */
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "stuck", .no_fsync = true, .fail = fail_test};
+    struct world_options options = {.name = "stuck", .no_fsync = true, .fail = kit_fail};
     const struct world_server_options servers[] = {{.max_prepared_transactions = STUCK + 100},
                                                    {.max_prepared_transactions = HEALTHY + 100}};
     struct world_process *coordinator;

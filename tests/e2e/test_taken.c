@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/e2e/client_kit.h"
 
 enum { STATEMENTS = 6 };
 
@@ -88,8 +88,6 @@ enum manner {
 static const char *const manner_names[] = {"completed",  "logged",      "single",
                                            "in a block", "rolled back", "freed"};
 
-static struct kit kit;
-static tx_client *client;
 static PGconn *conn[2], *observer[2];
 
 static int open_group(void **state)
@@ -118,14 +116,6 @@ static int set_up(void **state)
     if (tx_client_open(&client, &options, &e) != TX_OK)
         fail_msg("tx_client_open: %s", e.msg);
     kit_connect_both(&kit, conn);
-    return 0;
-}
-
-static int tear_down(void **state)
-{
-    (void)state;
-    kit_disconnect_both(conn);
-    tx_client_close(client);
     return 0;
 }
 
@@ -295,18 +285,18 @@ static void test_closed_before_it_is_freed(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest others[] = {
-        cmocka_unit_test_setup_teardown(test_commit_that_was_not_read, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_prepared_by_the_application, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_closed_and_made_anew, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_closed_before_it_is_freed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_commit_that_was_not_read, set_up, tear_down_connections),
+        cmocka_unit_test_setup_teardown(test_prepared_by_the_application, set_up, tear_down_connections),
+        cmocka_unit_test_setup_teardown(test_closed_and_made_anew, set_up, tear_down_connections),
+        cmocka_unit_test_setup_teardown(test_closed_before_it_is_freed, set_up, tear_down_connections),
     };
     enum { ROWS = sizeof rows / sizeof *rows, OTHERS = sizeof others / sizeof *others };
     struct CMUnitTest tests[ROWS + OTHERS];
 
     kit_main(argc, argv);
     for (size_t i = 0; i < ROWS; i++)
-        tests[i] =
-            (struct CMUnitTest){rows[i].name, plays_a_row, set_up, tear_down, (void *)(uintptr_t)&rows[i]};
+        tests[i] = (struct CMUnitTest){rows[i].name, plays_a_row, set_up, tear_down_connections,
+                                       (void *)(uintptr_t)&rows[i]};
     memcpy(tests + ROWS, others, sizeof others);
     return kit_close(&kit, cmocka_run_group_tests(tests, open_group, close_group));
 }

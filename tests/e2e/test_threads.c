@@ -4,9 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "tests/lib/kit.h"
+#include "tests/e2e/banks_kit.h"
 
-static struct kit kit;
 static const char *const names[2] = {"bank_a", "bank_b"};
 
 enum { THREADS = 8, TRANSFERS = 25 };
@@ -22,13 +21,6 @@ static int open_group(void **state)
 {
     (void)state;
     kit_open(&kit, "threads", NULL);
-    return 0;
-}
-
-static int set_up(void **state)
-{
-    (void)state;
-    kit_settle(&kit);
     return 0;
 }
 
@@ -156,9 +148,9 @@ static void test_threads_open_clients(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_threads_share_a_client, set_up),
-        cmocka_unit_test_setup(test_threads_outlive_a_coordinator, set_up),
-        cmocka_unit_test_setup(test_threads_open_clients, set_up),
+        cmocka_unit_test_setup(test_threads_share_a_client, set_up_banks),
+        cmocka_unit_test_setup(test_threads_outlive_a_coordinator, set_up_banks),
+        cmocka_unit_test_setup(test_threads_open_clients, set_up_banks),
     };
 
     kit_main(argc, argv);

@@ -16,11 +16,6 @@ enum { SETTINGS_SIZE = 4 * WORLD_PATH_SIZE };
 static struct world_server *pg, *pg_plain, *maria, *maria_plain;
 static struct kit kit; /* its world, a coordinator and an agent */
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static const char *file(const char *name, const char *type)
 {
     static char paths[4][WORLD_PATH_SIZE];
@@ -60,7 +55,7 @@ static void open_mariadb(void)
 
 static int open_group(void **state)
 {
-    struct world_options options = {.name = "tls", .no_fsync = true, .fail = fail_test};
+    struct world_options options = {.name = "tls", .no_fsync = true, .fail = kit_fail};
     static char home[WORLD_PATH_SIZE + 8];
 
     (void)state;

@@ -11,7 +11,7 @@
 
 enum { KIT_FLAGS = 16 };
 
-static void fail_test(const char *message)
+void kit_fail(const char *message)
 {
     fail_msg("%s", message);
 }
@@ -190,7 +190,7 @@ void kit_open(struct kit *k, const char *name, const struct kit_options *options
     static const struct kit_options defaults;
     static const char *const eager[] = {"--scan_interval", "500ms", NULL};
     static const char *const names[2] = {"agent_a", "agent_b"};
-    struct world_options world = {.name = name, .fail = fail_test};
+    struct world_options world = {.name = name, .fail = kit_fail};
 
     if (options == NULL)
         options = &defaults;

@@ -81,6 +81,8 @@ struct kit_options {
 /* First in main(): does the client's job where this process is one. ASSENT_TEST in the environment, a name with
  * * and ?, picks tests. */
 void kit_main(int argc, char **argv);
+/* Fails the running test. Use it as world_options.fail. */
+void kit_fail(const char *message);
 /* The group's set-up. `options` may be NULL. */
 void kit_open(struct kit *k, const char *name, const struct kit_options *options);
 /* After the group: takes everything down. `failed` is what cmocka returned; returns the exit code. */

@@ -15,11 +15,6 @@
 static struct monitored_group group;
 static struct monitored prometheus;
 
-static void fail_test(const char *message)
-{
-    fail_msg("%s", message);
-}
-
 static const char *script_path(const char *relative)
 {
     static char path[PATH_MAX];
@@ -34,7 +29,7 @@ static int start_prometheus(void **state)
 
     (void)state;
     monitored_group_open(&group,
-                         &(struct world_options){.name = "prometheus", .no_fsync = true, .fail = fail_test});
+                         &(struct world_options){.name = "prometheus", .no_fsync = true, .fail = kit_fail});
     monitored_init(&prometheus, group.world);
     snprintf(nodes, sizeof nodes, "%s, %s, %s", group.node[1].listen, group.node[2].listen,
              group.node[3].listen);

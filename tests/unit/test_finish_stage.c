@@ -673,14 +673,25 @@ static void asks_once_more_when_it_is_closed(void **state)
     struct txid id;
     struct tx_client *client = ends(&r->unanswered, &id);
     unsigned asked = decides_asked();
-    uint64_t begun;
 
     (void)state;
     now_plays(&r->answered);
-    begun = call_now_ms();
     tx_client_close(client);
     assert_true(decides_asked() > asked);
-    assert_true(call_now_ms() - begun < 1500); /* it was answered, and did not wait for its time to be over */
+}
+
+/* Closing waits in this way. Without a deadline, only the answer can end the wait. */
+static void settling_ends_with_the_answer(void **state)
+{
+    const struct debt_row *r = &debt_rows[0];
+    struct txid id;
+    struct tx_client *client = ends(&r->unanswered, &id);
+
+    (void)state;
+    now_plays(&r->answered);
+    resends_settle(&client->session.resends, UINT64_MAX);
+    assert_int_equal(resends_verdict(&client->session.resends, &id), VERDICT_NONE);
+    tx_client_close(client);
 }
 
 /* What nobody ever answers is bounded, and the newest of it is kept. */
@@ -742,6 +753,7 @@ int main(void)
         cmocka_unit_test(what_may_be_staged_is_in_doubt),
         cmocka_unit_test(owes_nothing_that_was_answered_at_once),
         cmocka_unit_test(asks_once_more_when_it_is_closed),
+        cmocka_unit_test(settling_ends_with_the_answer),
         cmocka_unit_test(owes_so_much_and_no_more),
     };
     enum {
