@@ -14,6 +14,7 @@
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
 
+#include <setjmp.h>
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
@@ -174,8 +175,15 @@ extern struct tally *sim_tally;
 
 struct proc;
 
-struct fiber {
+/* Where a fiber, or the scheduler, continues. */
+struct fiber_place {
     ucontext_t context;
+    jmp_buf jump;
+    bool has_jump;
+};
+
+struct fiber {
+    struct fiber_place place;
     struct proc *proc;
     void *stack;
     void *fake; /* of the address sanitizer */

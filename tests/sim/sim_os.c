@@ -1,4 +1,5 @@
 /* sim_os: the machine: time, events in their order, fibers and processes. See sim.h. */
+#undef _FORTIFY_SOURCE /* its longjmp() refuses to jump to another stack */
 #include <assert.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -33,7 +34,7 @@ static struct {
     size_t n, cap;
     uint64_t order, random, digest;
     struct fiber *current;
-    ucontext_t context;
+    struct fiber_place place;
     void *fake;
     const void *stack;
     size_t stack_size;
@@ -165,11 +166,26 @@ static void switch_end(void *fake, const void **stack, size_t *size)
 #endif
 }
 
+/* swapcontext() makes a system call, which would take a third of the simulator's time. So a context only starts
+ * a fiber, and later switches are jumps. AddressSanitizer would take a jump for the end of the fiber's frames.
+ */
+static void switch_place(struct fiber_place *from, struct fiber_place *to)
+{
+#ifndef __SANITIZE_ADDRESS__
+    from->has_jump = true;
+    if (_setjmp(from->jump) != 0)
+        return;
+    if (to->has_jump)
+        _longjmp(to->jump, 1);
+#endif
+    if (swapcontext(&from->context, &to->context) != 0)
+        abort();
+}
+
 static void to_machine(struct fiber *f, bool for_good)
 {
     switch_begin(for_good ? NULL : &f->fake, os.stack, os.stack_size);
-    if (swapcontext(&f->context, &os.context) != 0)
-        abort();
+    switch_place(&f->place, &os.place);
     switch_end(f->fake, &os.stack, &os.stack_size);
 }
 
@@ -208,8 +224,7 @@ static void fiber_enter(struct fiber *f)
     os.current = f;
     f->waiting = false;
     switch_begin(&os.fake, f->stack, STACK_BYTES);
-    if (swapcontext(&os.context, &f->context) != 0)
-        abort();
+    switch_place(&os.place, &f->place);
     switch_end(os.fake, NULL, NULL);
     os.current = NULL;
     if (!fiber_listed(f) || f->ended)
@@ -243,10 +258,10 @@ struct fiber *fiber_new(struct proc *p, void (*entry)(void *arg), void *arg)
     f->arg = arg;
     f->next = p->fibers;
     p->fibers = f;
-    getcontext(&f->context);
-    f->context.uc_stack.ss_sp = f->stack;
-    f->context.uc_stack.ss_size = STACK_BYTES;
-    makecontext(&f->context, fiber_run, 0);
+    getcontext(&f->place.context);
+    f->place.context.uc_stack.ss_sp = f->stack;
+    f->place.context.uc_stack.ss_size = STACK_BYTES;
+    makecontext(&f->place.context, fiber_run, 0);
     f->waiting = true;
     sim_at(0, fiber_due, f, f->waits);
     return f;

@@ -1,6 +1,6 @@
-/* test_sim: two minutes of the simulator (tests/sim), which is a program of its own: a seed gives one run, as
- * many as there is time for hold, and every rule that is broken on purpose is found out. make sim-nightly runs
- * it for longer. */
+/* test_sim: a short run of the simulator (tests/sim), which is a program of its own. A seed always gives the
+ * same run, the invariants hold for many seeds, and every rule that is broken on purpose is detected. make
+ * sim-nightly runs it for longer. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -23,13 +23,13 @@
         "DROP_UNRESOLVED", "VOTE_LOST", "NO_SCAN" \
     }
 #elif defined ASSENT_COVERAGE
-#define SEEDS "--seeds", "100" /* the same ones each time, and as many on any machine */
+#define SEEDS "--seeds", "100"
 #define SABOTAGES \
     {             \
         "all"     \
     }
 #else
-#define SEEDS "--minutes", "2"
+#define SEEDS "--seeds", "520"
 #define SABOTAGES \
     {             \
         "all"     \
@@ -85,7 +85,7 @@ static void test_a_seed_is_one_run(void **state)
     assert_int_equal(run((const char *const[]){"--seeds", "4", "--twice", "--quiet", "--no-rows", NULL}), 0);
 }
 
-/* It takes what time there is, and leaves it to the tests at its side, which wait for theirs. */
+/* This runs at a lower priority, because the tests beside it have timeouts. */
 static void test_seeds_hold(void **state)
 {
     (void)state;
