@@ -4,9 +4,15 @@ TLIB   := $(call obj,$(wildcard tests/lib/*.c))
 FUZZ   := $(call obj,$(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c)))
 UNITS  := $(patsubst %.c,$(B)/%,$(wildcard tests/unit/test_*.c))
 # The longest first, so that none of them is left running alone at the end.
-LONG   := $(patsubst %,tests/e2e/test_%.c,disturbed group crash soak standby partition disorder one_phase admin disk)
+LONG   := $(patsubst %,tests/e2e/test_%.c,group crash standby procedures partition soak disk disturbed deadlock kinds disorder \
+            large parallel restore admin point_in_time hostile)
 E2ES   := $(patsubst %.c,$(B)/%,$(LONG) $(filter-out $(LONG),$(wildcard tests/e2e/test_*.c)))
 UPGRADES := $(patsubst %.c,$(B)/%,$(wildcard tests/upgrade/test_*.c))
+
+# The tests' own code compiles three times faster without optimization, and gold links three times faster than ld.
+$(UNITS:=.o) $(E2ES:=.o) $(UPGRADES:=.o): ALL_CFLAGS += -O0
+FAST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)
+$(UNITS) $(E2ES) $(UPGRADES): ALL_LDFLAGS += $(FAST_LINKER)
 
 # A test is linked with everything but the mains, from archives, so that it takes just what it uses.
 # (q, not r: some files of different directories have one name.)
@@ -49,8 +55,8 @@ test asan: %: build-% ; @$(MAKE) --no-print-directory V=$* run-tests
 
 run-tests run-mallocs: export ASAN_OPTIONS := detect_leaks=1:detect_stack_use_after_return=1
 run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
-# The simulator takes minutes, and goes on beside tests that wait.
-LONGEST := $(B)/tests/unit/test_sim
+# These unit tests take as long as an e2e program, so they start early too.
+LONGEST := $(patsubst %,$(B)/tests/unit/test_%,sim finish_stage call)
 # PART=2/3: of the e2e programs the second of three parts.
 PARTED = $(if $(PART),$(shell echo $(E2ES) | tr ' ' '\n' | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(E2ES))
 run-tests:
@@ -79,7 +85,8 @@ run-upgrade:
 # them, or as many as MS milliseconds a test allow. The longest first; and not the two that run another program, or the
 # fuzzers' targets.
 MS ?= 0
-LONG_MALLOCS := $(patsubst %,$(B)/tests/unit/test_%,replog_group replog_raft peer wal_damage replog_faults)
+LONG_MALLOCS := $(patsubst %,$(B)/tests/unit/test_%,agent_settle finish_stage ledger_model replog_group replog_raft peer \
+                  wal_damage replog_faults)
 MALLOCS := $(LONG_MALLOCS) $(filter-out %/test_sim %/test_fuzz_corpus $(LONG_MALLOCS),$(UNITS))
 mallocs:
 	@tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=asan $(MALLOCS:$(B)/%=build/asan/%)
@@ -94,15 +101,14 @@ run-mallocs:
 # What has threads: libtx's keeper of a session, threads that share a client, a participant's, the log's writers, the
 # drivers' look-ups; the e2e ones start both daemons in this variant, too. All else is one thread, in which TSan has
 # nothing to see; nor does it know the fibers of the simulator (test_sim).
-THREADED := $(patsubst %,$(B)/tests/e2e/test_%,http business_names locks deadlock threads parts exec_all service mariadb participant) \
+THREADED := $(patsubst %,$(B)/tests/e2e/test_%,deadlock service exec_all locks http mariadb participant business_names parts threads) \
             $(patsubst %,$(B)/tests/unit/test_%,call call_many call_secure finish agent_secure service_open service_jobs wal replog replog_raft)
 build-tsan: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=tsan all $(THREADED:$(B)/%=build/tsan/%)
 tsan: build-tsan ; @$(MAKE) --no-print-directory V=tsan run-thread-tests
 run-thread-tests:
 	@tests/lib/run-tests $(B)/log $(THREADED)
 
-# What of the protocol's own code the unit tests and the simulator's short run reach, in branches (tests/COVERAGE.md says
-# why not all). An assert's other side is a bug of ours, and what the macros of uthash and utlist do inside is theirs.
+# Branch coverage of the protocol's core by the unit tests and the simulator: see docs/testing.md.
 PURE := coordinator/leader/base/commit.c participant/branches/branch.c libtx/branch/txn_branch.c \
         $(filter-out %/restore.c %/backup.c,$(wildcard coordinator/ledger/*.c)) \
         $(wildcard libtx/shared/wire/*.c libtx/shared/secure/secure*.c libtx/shared/databases/pg_*.c)
