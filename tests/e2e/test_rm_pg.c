@@ -10,6 +10,7 @@ enum pg_statement rm_pg_statement_read(const char *sql);
 #include "participant/postgresql/rm_pg_statement.c"
 #undef rm_pg_statement
 
+#include "participant/postgresql/rm_pg_work.h"
 #include "tests/lib/kit.h"
 
 enum { TURNS_MS = 30000, CONNECTIONS = 4, SLOTS = 4 };
@@ -143,6 +144,41 @@ static void test_savepoints_go_on(void **state)
     turn_until(&seen.came);
     assert_int_equal(seen.outcome, RM_DONE);
     rm_pg_work_end(w);
+}
+
+/* Whether the pool keeps a connection on which a branch has sent a statement of this size. */
+static bool is_kept_after(int text_bytes, size_t value_bytes)
+{
+    static char text[2 << 20], value[2 << 20];
+    const struct rm_statement s = {text, 2, (const char *[]){value, NULL}, false};
+    struct rm_work *w = rm_pg_work_begin(rm, GID, work_lost, NULL);
+    bool is_kept = false;
+    uint64_t pid;
+
+    snprintf(text, sizeof text, "%-*s", text_bytes, "SELECT length($1), length($2)");
+    memset(value, 'x', value_bytes);
+    value[value_bytes] = '\0';
+    seen.rows_came = seen.came = false;
+    assert_int_equal(rm_pg_work_exec(w, &s, executed, NULL, NULL), TX_OK);
+    turn_until(&seen.rows_came);
+    assert_int_equal(seen.code, TX_OK);
+    pid = ((struct pg_work *)w)->conn->pid;
+    rm_pg_work_abandon(w, answered, NULL);
+    turn_until(&seen.came);
+    rm_pg_work_end(w);
+    for (struct rm_conn *c = pg_rm_of(rm)->pool.conns; c != NULL; c = c->next)
+        is_kept = is_kept || (!c->broken && ((struct pg_conn *)c)->pid == pid);
+    return is_kept;
+}
+
+/* libpq never shrinks its output buffer. Idle connections would use up the memory that the agent has for rows.
+ */
+static void test_a_large_statement_leaves_no_buffer(void **state)
+{
+    (void)state;
+    assert_true(is_kept_after(100, (1 << 20) - 100));
+    assert_false(is_kept_after(100, (1 << 20) - 99));
+    assert_false(is_kept_after((1 << 20) + 1, 0));
 }
 
 /* The last statement */
@@ -550,6 +586,7 @@ int main(void)
         cmocka_unit_test(test_an_end_is_never_a_success),
         cmocka_unit_test(test_an_end_meets_a_rollback),
         cmocka_unit_test(test_savepoints_go_on),
+        cmocka_unit_test(test_a_large_statement_leaves_no_buffer),
         cmocka_unit_test(test_last_is_prepared),
         cmocka_unit_test(test_last_leaves_a_clean_session),
         cmocka_unit_test(test_last_that_cannot_be_prepared),

@@ -154,8 +154,9 @@ struct pg_conn {
     /* For rm_pg_flood.c: the bytes received when the statement began, at its last result, and so far. `waited`
      * is kept only for a Unix socket. */
     uint64_t statement_at, result_at, waited;
-    size_t blocks; /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
-    bool bulky;    /* libpq has allocated much memory for it */
+    size_t blocks;   /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
+    bool bulky;      /* libpq's input buffer has grown for a large row */
+    bool sent_large; /* libpq's output buffer has grown for a large statement */
     bool awaits_probe;               /* waits until the agent knows what the pooler does */
     uint64_t pid;                    /* the backend's real pid; a pooler gives libpq another one */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
@@ -198,6 +199,9 @@ bool rm_pg_flood_row_too_large(struct pg_conn *c);
 bool rm_pg_flood_fills_memory(struct pg_conn *c);
 /* Starts measuring the next row. Call this after taking a result, and when sending a statement. */
 void rm_pg_flood_reset(struct pg_conn *c);
+/* libpq never shrinks its output buffer. So if the statement is large, this marks the connection to be closed
+ * after its branch. */
+void rm_pg_flood_note_statement(struct pg_conn *c, const struct rm_statement *s);
 
 /* a new connection: rm_pg_session.c */
 

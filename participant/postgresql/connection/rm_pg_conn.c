@@ -206,6 +206,7 @@ static int conn_put_statement(struct pg_conn *c, const struct rm_statement *s, b
 {
     int ok = PQsendQueryParams(c->pg, s->text, s->n_values, NULL, s->values, NULL, NULL, 0);
 
+    rm_pg_flood_note_statement(c, s);
     c->one_row = !first; /* single-row mode can be set only after the result of BEGIN */
     c->statements = 2;
     return ok == 1 && first ? PQsetSingleRowMode(c->pg) : ok;
@@ -276,7 +277,7 @@ bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job)
 void rm_pg_conn_release(struct pg_conn *c, bool clean)
 {
     assert(c->base.state == RM_CONN_WORKING && !c->in_flight);
-    if (PQtransactionStatus(c->pg) != PQTRANS_IDLE || c->cancelled || c->bulky)
+    if (PQtransactionStatus(c->pg) != PQTRANS_IDLE || c->cancelled || c->bulky || c->sent_large)
         c->base.broken = true;
     if (clean || c->base.broken) {
         rm_conn_enter(&c->base, RM_CONN_IDLE);

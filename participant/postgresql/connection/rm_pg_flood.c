@@ -4,6 +4,7 @@
  * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
  * that before the memory is filled. If a row was merely large, its connection is not used for another branch.
  */
+#include <string.h>
 #include <sys/ioctl.h>
 
 #include "libtx/shared/daemon/silence.h"
@@ -13,6 +14,7 @@
 enum {
     PG_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
     ROW_LARGE = 1 << 20,
+    PG_STATEMENT_LARGE_BYTES = 1 << 20,
     ROW_BEGUN = 4096, /* below this many bytes, memory use is not measured */
     PG_GROWTH_MAX_BYTES =
         24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
@@ -61,4 +63,14 @@ void rm_pg_flood_reset(struct pg_conn *c)
     c->blocks = 0; /* a complete result must not count towards the next row */
     if (c->job->row != NULL)
         c->result_at = received(c);
+}
+
+void rm_pg_flood_note_statement(struct pg_conn *c, const struct rm_statement *s)
+{
+    size_t bytes = strlen(s->text);
+
+    for (int i = 0; i < s->n_values; i++)
+        bytes += s->values[i] == NULL ? 0 : strlen(s->values[i]);
+    if (bytes > PG_STATEMENT_LARGE_BYTES)
+        c->sent_large = true;
 }
