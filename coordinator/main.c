@@ -319,7 +319,7 @@ static int log_open(struct tx_error *e)
         .data_dir = settings->data_dir,
         .node_id = settings->node_id,
         .address = settings->peer_address != NULL ? settings->peer_address : settings->listen,
-        .found = settings->peer_listen == NULL || node.restore != NULL,
+        .bootstrap = settings->peer_listen == NULL || node.restore != NULL,
         .group = node.restore != NULL ? restore_group(node.restore) : 0,
         .heartbeat_ms = settings->heartbeat_ms,
         .election_ms = settings->election_ms,
@@ -343,10 +343,10 @@ static int log_open(struct tx_error *e)
 
 static void on_deadlock(void *ctx, const struct deadlock *k)
 {
-    static struct log_share lines;
+    static struct log_limiter lines;
 
     (void)ctx;
-    if (!log_share_take(&lines, uv_now(&node.loop)))
+    if (!log_limiter_allows(&lines, uv_now(&node.loop)))
         return;
     log_line(LOG_WARN, "deadlock", "number=%" PRIu64 " victim=%s waits=%zu", k->number, k->waits[0].transaction,
              k->length);

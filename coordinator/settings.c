@@ -84,8 +84,8 @@ static int make_addresses(struct tx_error *e)
 
     if (rc == TX_OK)
         rc = address_check(&peer, e);
-    configured.client_address = address_told(&client);
-    configured.peer_address = address_told(&peer);
+    configured.client_address = address_advertised(&client);
+    configured.peer_address = address_advertised(&peer);
     return rc;
 }
 

@@ -293,7 +293,7 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
                        o->name, NAME_LIMIT);
     o->coordinators = conf.coordinators;
     o->listen = address.listen;
-    o->advertise = address_told(&address);
+    o->advertise = address_advertised(&address);
     o->connections = conf.connections;
     o->scan_interval_ms = conf.scan_interval_ms;
     o->n_resources = resources.n;

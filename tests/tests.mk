@@ -32,10 +32,10 @@ $(B)/tests/counted.a: $(B)/tests/product.a tests/unit/countdown.names
 	$(say) AR $@
 	$(Q)objcopy --redefine-syms=tests/unit/countdown.names $< $@
 FUZZ_WRAP := channel_dial channel_listen channel_close channel_fd channel_connected channel_ready channel_keep channel_why \
-             channel_state channel_drop channel_send channel_reply channel_receive channel_release channel_part uv_now uv_timer_init \
+             channel_get_state channel_drop channel_send channel_reply channel_receive channel_release channel_part uv_now uv_timer_init \
              uv_timer_start uv_timer_stop uv_prepare_init uv_prepare_start uv_poll_init uv_poll_start uv_close \
-             clock_gettime poll pthread_create pthread_join pthread_cond_wait pthread_cond_timedwait replog_status replog_group \
-             replog_found replog_add replog_remove replog_transfer group_is_listening group_refusal group_traffic group_nodes group_find \
+             clock_gettime poll pthread_create pthread_join pthread_cond_wait pthread_cond_timedwait replog_get_status replog_group \
+             replog_bootstrap replog_add replog_remove replog_transfer group_is_listening group_refusal group_traffic group_nodes group_find \
              group_voters group_live_nodes group_alive group_state group_describe
 # Whole agents, clients and operators' questions are fuzzed without a network, a clock and a group: tests/fuzz/fuzz_net.h.
 $(B)/tests/unit/test_fuzz_corpus: ALL_LDFLAGS += $(FUZZ_WRAP:%=-Wl$(comma)--wrap=%)

@@ -110,7 +110,7 @@ static void reply_not_leader(struct admin *a, const struct reply_to *to)
         admin_reply_error(a, to, TX_ENOTLEADER, "this coordinator does not lead its group", leader);
         return;
     }
-    replog_status(a->with.replog, &log);
+    replog_get_status(a->with.replog, &log);
     group_describe(a->with.group, why, sizeof why);
     snprintf(text, sizeof text, "node %" PRIu64 " has no leader: %s", log.node_id, why);
     admin_reply_error(a, to, TX_ENOTLEADER, text, NULL);

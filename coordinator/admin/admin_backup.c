@@ -30,7 +30,7 @@ static int make_node_backup(struct admin_task *t, struct kept_backup *b, struct 
 {
     struct replog_status log;
 
-    replog_status(t->with->replog, &log);
+    replog_get_status(t->with->replog, &log);
     buf_release(&b->file);
     buf_init(&b->file);
     b->number = random_48_bits(); /* so that it matches no backup of another node */
@@ -80,7 +80,7 @@ static void add_warning(struct admin_task *t)
         warn_of_lag(t);
         return;
     }
-    replog_status(t->with->replog, &log);
+    replog_get_status(t->with->replog, &log);
     snprintf(text, sizeof text,
              "node %" PRIu64 " has no leader: decisions after index %" PRIu64
              " are not in the backup, and the node's log reaches index %" PRIu64 " at least",

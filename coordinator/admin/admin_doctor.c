@@ -187,7 +187,7 @@ static void check_disk(struct admin_task *t, cJSON *findings)
     uint64_t available;
     bool low;
 
-    replog_status(t->with->replog, &log);
+    replog_get_status(t->with->replog, &log);
     if (statvfs(t->with->data_dir, &fs) < 0) {
         add_finding(findings, "error", "disk", "make data_dir readable", "%s: %s", t->with->data_dir,
                     strerror(errno));

@@ -51,7 +51,7 @@ void admin_add_nodes(struct admin_task *t)
     struct replog_status log;
     char warning[TEXT_LIMIT + 1];
 
-    replog_status(t->with->replog, &log);
+    replog_get_status(t->with->replog, &log);
     for (size_t i = 0; i < n; i++)
         cJSON_AddItemToArray(list, node_object(t, &nodes[i], &log));
     if (outside != NULL)
@@ -72,11 +72,11 @@ int admin_node_init(struct admin_task *t, struct tx_error *e)
 {
     struct replog_status log;
     char group[17];
-    int rc = replog_found(t->with->replog, e);
+    int rc = replog_bootstrap(t->with->replog, e);
 
     if (rc != TX_OK)
         return rc;
-    replog_status(t->with->replog, &log);
+    replog_get_status(t->with->replog, &log);
     snprintf(group, sizeof group, "%016" PRIx64, replog_group(t->with->replog));
     json_add_number(t->answer, "node", log.node_id);
     cJSON_AddStringToObject(t->answer, "group", group);

@@ -154,7 +154,7 @@ int admin_status(struct admin_task *t, struct tx_error *e)
     struct replog_status log;
 
     (void)e;
-    replog_status(t->with->replog, &log);
+    replog_get_status(t->with->replog, &log);
     add_node(t, &log);
     add_log(t->answer, &log);
     add_traffic(t);

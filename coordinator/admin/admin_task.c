@@ -215,7 +215,7 @@ const char *admin_outside(const struct replog *r, const char **remedy)
 {
     struct replog_status log;
 
-    replog_status(r, &log);
+    replog_get_status(r, &log);
     if (replog_group(r) == 0) {
         *remedy =
             "create a group with it (txadmin node init), or add it to an existing group (txadmin node add)";

@@ -191,7 +191,7 @@ void gate_look_ahead(struct gate *g, const struct replog *log)
 
     if (g->security.insecure || g->leader == NULL)
         return;
-    replog_status(log, &status);
+    replog_get_status(log, &status);
     ledger_free(g->ahead);
     g->ahead = keys_ahead(leader_ledger(g->leader), log);
     g->ahead_last = status.last_index;
@@ -205,7 +205,7 @@ void gate_caught_up(struct gate *g, const struct replog *log)
 
     if (g->ahead == NULL)
         return;
-    replog_status(log, &status);
+    replog_get_status(log, &status);
     if (status.applied_index < g->ahead_last && status.applied_index < status.last_index)
         return;
     ledger_free(g->ahead);

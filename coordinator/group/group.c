@@ -249,7 +249,7 @@ static void group_on_timer(uv_timer_t *timer)
                               .reads = RECORD_VERSION,
                               .clients = g->options.clients};
 
-    replog_status(g->replog, &status);
+    replog_get_status(g->replog, &status);
     p.last_index = status.last_index;
     for (size_t i = 0; i < g->n; i++) {
         if (g->nodes[i].id != g->options.node_id)

@@ -42,7 +42,7 @@ static void on_disk_timer(uv_timer_t *timer)
 
     if (w->is_measuring)
         return;
-    replog_status(w->replog, &log);
+    replog_get_status(w->replog, &log);
     w->snapshot_index = log.snapshot_index;
     w->is_measuring = uv_queue_work(timer->loop, &w->work, disk_measure, on_disk_measured) == 0;
 }

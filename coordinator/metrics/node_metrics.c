@@ -37,7 +37,7 @@ static const char *node_why_unready(const struct node_metrics_options *with)
 {
     struct replog_status log;
 
-    replog_status(with->replog, &log);
+    replog_get_status(with->replog, &log);
     if (with->hindrance() != NULL)
         return with->hindrance();
     if (log.removed || group_find(with->group, log.node_id) == NULL)
@@ -208,7 +208,7 @@ static void node_serve_metrics(void *arg, const struct http_request *request)
     struct scrape s;
 
     scrape_begin(&s, "txcoordd", m->started_s);
-    replog_status(m->with.replog, &log);
+    replog_get_status(m->with.replog, &log);
     scrape_role(&s, m, &log);
     scrape_peers(&s, group_traffic(m->with.group));
     scrape_log(&s, &log, &m->disk.usage);

@@ -22,7 +22,7 @@ static void observer_send(const struct observer *o, uint64_t ticket, const char 
     else
         http_answer(
             o->http, ticket,
-            &(struct http_answer){.status = 200, .type = OBSERVER_TYPE, .body = json, .len = strlen(json)});
+            &(struct http_response){.status = 200, .type = OBSERVER_TYPE, .body = json, .len = strlen(json)});
 }
 
 static char *observer_refusal(const struct wire_error *error)

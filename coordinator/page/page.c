@@ -60,11 +60,11 @@ static void page_serve_file(void *arg, const struct http_request *request)
     const struct page *p = arg;
 
     http_answer(request->http, request->ticket,
-                &(struct http_answer){.status = 200,
-                                      .type = "text/html; charset=utf-8",
-                                      .policy = p->policy,
-                                      .body = page_text,
-                                      .len = strlen(page_text)});
+                &(struct http_response){.status = 200,
+                                        .type = "text/html; charset=utf-8",
+                                        .policy = p->policy,
+                                        .body = page_text,
+                                        .len = strlen(page_text)});
 }
 
 /* The history */
@@ -83,7 +83,7 @@ static void page_take_reading(uv_timer_t *timer)
     if (p->with.hindrance() != NULL)
         return;
     leader_count(node->leader, &counters);
-    replog_status(node->replog, &log);
+    replog_get_status(node->replog, &log);
     leader = group_find(node->group, leader_node_id(node->leader));
     keeps_up = leader != NULL && p->leader_index != 0 && log.applied_index >= p->leader_index;
     p->leader_index = leader != NULL ? leader->last_index : 0;
@@ -106,7 +106,7 @@ static void page_serve_history(const struct page *p, const struct http_request *
     else
         http_answer(
             request->http, request->ticket,
-            &(struct http_answer){.status = 200, .type = OBSERVER_TYPE, .body = json.data, .len = json.len});
+            &(struct http_response){.status = 200, .type = OBSERVER_TYPE, .body = json.data, .len = json.len});
     buf_release(&json);
 }
 

@@ -182,7 +182,7 @@ static void warn_new_group(const struct replog *r, const char *data_dir)
         r->identity.group, data_dir);
 }
 
-int replog_found(struct replog *r, struct tx_error *e)
+int replog_bootstrap(struct replog *r, struct tx_error *e)
 {
     int rc;
 
@@ -250,7 +250,7 @@ static int open_wal(struct replog *r, const struct replog_options *options, stru
     r->term = state.term;
     r->vote = state.vote;
     rc = restore_recovered(r, &state, e);
-    if (rc == 0 && r->identity.group == 0 && options->found) {
+    if (rc == 0 && r->identity.group == 0 && options->bootstrap) {
         r->identity.group = options->group;
         rc = begin_group(r, e);
         if (rc == 0 && options->group == 0)
@@ -357,7 +357,7 @@ uint64_t replog_log_id(const struct replog *r)
     return r->identity.log;
 }
 
-void replog_status(const struct replog *r, struct replog_status *out)
+void replog_get_status(const struct replog *r, struct replog_status *out)
 {
     struct wal_counters c;
 

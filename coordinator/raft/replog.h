@@ -23,7 +23,7 @@ struct replog_options {
     const char *address;  /* where other nodes reach this one */
     /* If data_dir is empty, true creates a group with only this node, and false waits to be added to a
      * group. */
-    bool found;
+    bool bootstrap;
     uint64_t group;                     /* the id for a bootstrapped group; 0: a random one */
     unsigned heartbeat_ms, election_ms; /* 0 selects the defaults, 50 and 500 */
     size_t segment_bytes;               /* size of a log file, see struct wal_options */
@@ -58,7 +58,7 @@ uint64_t replog_group(const struct replog *r);
 /* Creates a group with only this node, which must be waiting to be added. TX_EREFUSED: the node already has a
  * group, or has just heard from a node that counts it as a member. After any other error the log calls
  * `fatal`. */
-int replog_found(struct replog *r, struct tx_error *e);
+int replog_bootstrap(struct replog *r, struct tx_error *e);
 /* Returns the log's random id, which is the same on every node. Restoring a backup changes it, but not
  * replog_group(). It is 0 while this node waits to be added. Nodes ignore messages that belong to another
  * log. */
@@ -95,7 +95,7 @@ void replog_remove(struct replog *r, uint64_t id, replog_change_cb done, void *a
  * proposals until the transfer has ended or failed. */
 void replog_transfer(struct replog *r, uint64_t id, replog_change_cb done, void *arg);
 
-void replog_status(const struct replog *r, struct replog_status *out);
+void replog_get_status(const struct replog *r, struct replog_status *out);
 /* Calls `f` for each entry on this node that is not applied yet, in order. Such an entry may or may not become
  * committed. `data` is borrowed. */
 void replog_each_ahead(const struct replog *r,

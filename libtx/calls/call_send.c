@@ -118,8 +118,8 @@ static bool call_send_to(struct call *c, struct peer *p, uint64_t now)
     if (call_gather(c, p, now))
         return true;
     if (p->redial || call_transmit(c, p) != TX_OK) {
-        p->why =
-            channel_state(&p->channel).moving ? "is still receiving what was sent before" : "cannot be reached";
+        p->why = channel_get_state(&p->channel).moving ? "is still receiving what was sent before"
+                                                       : "cannot be reached";
         p->answers = false;
         peer_unheard(c->calls, p, now);
         return false;
@@ -238,7 +238,7 @@ unsigned call_first_pause_ms(const struct call *c)
 static bool call_moves(const struct call *c)
 {
     return c->agent != NULL && c->state == CALL_UNDER_WAY && c->generation == c->at->contact.generation &&
-           channel_state(&c->at->channel).moving;
+           channel_get_state(&c->at->channel).moving;
 }
 
 static void call_note_silence(struct call *c, uint64_t now)

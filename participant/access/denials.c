@@ -5,11 +5,11 @@
 
 enum { DENIALS_KEY = 8 /* characters of the key that a line shows */ };
 
-void denial_log(struct log_share *lines, uint64_t now_ms, const struct denial *what)
+void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what)
 {
     char key[KEY_TEXT_SIZE] = "none", count[32] = "";
 
-    if (!log_share_take(lines, now_ms))
+    if (!log_limiter_allows(lines, now_ms))
         return;
     if (what->key != NULL)
         key_format(what->key, key);

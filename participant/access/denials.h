@@ -16,6 +16,6 @@ struct denial {
     const char *why;
 };
 
-void denial_log(struct log_share *lines, uint64_t now_ms, const struct denial *what);
+void denial_log(struct log_limiter *lines, uint64_t now_ms, const struct denial *what);
 
 #endif

@@ -273,7 +273,7 @@ static void agent_tick(uv_timer_t *timer)
     {
         agent_tick_branch(branch, now);
     }
-    memory_rest(now);
+    memory_trim_if_idle(now);
     if (now > AGENT_KEEP_MS)
         branches_expire(&a->branches, now - AGENT_KEEP_MS);
     for (size_t i = 0; i < a->n_resources; i++) {

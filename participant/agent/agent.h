@@ -39,7 +39,7 @@
 struct agent_options {
     const char *name, *coordinators;
     const char *listen;              /* address for statements; NULL: the agent only does recovery */
-    const char *advertise;           /* how applications reach that address; see address_told() */
+    const char *advertise;           /* how applications reach that address; see address_advertised() */
     const struct security *security; /* borrowed; NULL: clear text */
     const struct named *named;       /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, scan_interval_ms;
@@ -70,7 +70,7 @@ struct agent {
     struct clients clients;
     struct agent_meters meters;
     uv_timer_t tick;
-    struct log_share lines; /* limits log lines about branches */
+    struct log_limiter lines; /* limits log lines about branches */
     bool must_report_resources, stopping;
     unsigned ticks;
     struct agent_inquiry *inquiries;                      /* the unanswered questions; see inquire.h */

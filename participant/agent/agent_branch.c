@@ -37,9 +37,9 @@ static void agent_report_branch(struct agent_branch *branch, int kind, const cha
 void agent_log(const struct agent_branch *branch, enum log_level level, const char *event, const char *text)
 {
     char id[TXID_TEXT_SIZE], count[32] = "";
-    struct log_share *lines = &branch->agent->lines;
+    struct log_limiter *lines = &branch->agent->lines;
 
-    if (level != LOG_DEBUG && !log_share_take(lines, agent_now(branch->agent)))
+    if (level != LOG_DEBUG && !log_limiter_allows(lines, agent_now(branch->agent)))
         return;
     if (level != LOG_DEBUG && lines->left_out > 0) {
         snprintf(count, sizeof count, " left_out=%u", lines->left_out);

@@ -36,7 +36,7 @@ struct statements {
     const uint8_t *key;
     const char *who;
     bool binary; /* the client accepts values that contain zero bytes, and a reply in parts */
-    struct log_share denials, malformed;
+    struct log_limiter denials, malformed;
     struct buf out;
     struct wire_scratch *scratch;
     const char **values; /* memory for VALUE_LIMIT values */

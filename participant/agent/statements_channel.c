@@ -28,7 +28,7 @@ static bool statements_stranger(void *ctx, const uint8_t key[KEY_SIZE])
 
 static void statements_malformed(struct statements *s, const char *why)
 {
-    if (!log_share_take(&s->malformed, agent_now(s->agent)))
+    if (!log_limiter_allows(&s->malformed, agent_now(s->agent)))
         return;
     log_line(LOG_WARN, "refused", "from=application left_out=%u error=\"%s\"", s->malformed.left_out, why);
     s->malformed.left_out = 0;

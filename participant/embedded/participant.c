@@ -113,7 +113,7 @@ static int participant_copy_options(tx_participant *p, const struct tx_participa
     p->coordinators = participant_copy(settings_coordinators(o->coordinators));
     p->name = participant_copy(o->name != NULL ? o->name : o->resource);
     p->listen = participant_copy(o->listen);
-    p->advertise = participant_copy(address_told(&address));
+    p->advertise = participant_copy(address_advertised(&address));
     p->log = o->log;
     p->log_arg = o->log_arg;
     p->resource.name = participant_copy(o->resource);

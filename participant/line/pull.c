@@ -288,7 +288,7 @@ static void line_log_refusal(struct pull_line *l, bool refused)
  * no leader, the agent asks this coordinator. */
 static void line_look(struct pull_line *l)
 {
-    struct channel_state state = channel_state(&l->channel);
+    struct channel_state state = channel_get_state(&l->channel);
     bool opened = contact_observe(&l->contact, state);
 
     if (state.open || state.refused)
@@ -322,7 +322,7 @@ static void line_readable(uv_poll_t *handle, int status, int events)
  * arrive, so that doesn't count as silence. */
 static const char *pull_lost(struct pull *p, uint64_t now)
 {
-    if (channel_state(&p->leader->channel).moving)
+    if (channel_get_state(&p->leader->channel).moving)
         p->heard_ms = now;
     if (channel_ready(&p->leader->channel))
         p->ready_ms = now;

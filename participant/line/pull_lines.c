@@ -30,7 +30,7 @@ static int line_dial(struct pull_line *l, struct tx_error *e)
 
     if (rc != TX_OK)
         return rc;
-    contact_dialled(&l->contact, channel_state(&l->channel), pull_now(l->pull));
+    contact_dialled(&l->contact, channel_get_state(&l->channel), pull_now(l->pull));
     l->poll = malloc(sizeof *l->poll);
     if (l->poll == NULL || uv_poll_init(l->pull->options.loop, l->poll, channel_fd(&l->channel)) != 0) {
         free(l->poll);
@@ -142,7 +142,7 @@ void pull_redial_silent(struct pull *p)
     for (size_t i = 0; i < p->n_lines; i++) {
         struct pull_line *l = p->lines[i];
 
-        if (contact_redial_due(&l->contact, channel_state(&l->channel), l->heard_ms, COORDINATOR_REDIAL_MS,
+        if (contact_redial_due(&l->contact, channel_get_state(&l->channel), l->heard_ms, COORDINATOR_REDIAL_MS,
                                now))
             line_redial(l);
     }

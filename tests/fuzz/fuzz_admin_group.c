@@ -57,10 +57,10 @@ static void change(replog_change_cb done, void *arg)
     type __wrap_##name(__VA_ARGS__); \
     type __wrap_##name(__VA_ARGS__)
 
-WRAP(void, replog_status, const struct replog *r, struct replog_status *out)
+WRAP(void, replog_get_status, const struct replog *r, struct replog_status *out)
 {
     if (!at.begun) {
-        __real_replog_status(r, out);
+        __real_replog_get_status(r, out);
         return;
     }
     *out =
@@ -73,10 +73,10 @@ WRAP(uint64_t, replog_group, const struct replog *r)
     return !at.begun ? __real_replog_group(r) : at.outside ? 0 : FUZZ_GROUP;
 }
 
-WRAP(int, replog_found, struct replog *r, struct tx_error *e)
+WRAP(int, replog_bootstrap, struct replog *r, struct tx_error *e)
 {
     if (!at.begun)
-        return __real_replog_found(r, e);
+        return __real_replog_bootstrap(r, e);
     return at.outside ? TX_OK : err_set(e, TX_EREFUSED, "it has a group");
 }
 

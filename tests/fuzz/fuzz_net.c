@@ -230,10 +230,10 @@ WRAP(const char *, channel_why, const struct channel *c)
     return net.begun ? "" : __real_channel_why(c);
 }
 
-WRAP(struct channel_state, channel_state, const struct channel *c)
+WRAP(struct channel_state, channel_get_state, const struct channel *c)
 {
     if (!net.begun)
-        return __real_channel_state(c);
+        return __real_channel_get_state(c);
     if (c->socket == -1)
         return (struct channel_state){.open = false};
     return (struct channel_state){.open = line_of(c)->connected, .lost = line_of(c)->lost};

@@ -323,7 +323,7 @@ const char *channel_why(const struct channel *c)
     return "";
 }
 
-struct channel_state channel_state(const struct channel *c)
+struct channel_state channel_get_state(const struct channel *c)
 {
     return (struct channel_state){.open = c->socket >= 0};
 }

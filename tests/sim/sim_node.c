@@ -83,7 +83,7 @@ static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *
     (void)ctx;
     if (n->leader != NULL) {
         learn_group(n);
-        replog_status(n->replog, &status);
+        replog_get_status(n->replog, &status);
         sim_tell(n->proc->name, "is given a snapshot of %zu bytes", len);
         sim_count(FAULT_install);
         return leader_restore(n->leader, data, len, e);
@@ -165,7 +165,7 @@ static void open_log(struct node *n)
     const struct replog_options options = {.data_dir = n->dir,
                                            .node_id = places[n->proc->number].id,
                                            .address = n->peer,
-                                           .found = places[n->proc->number].founds,
+                                           .bootstrap = places[n->proc->number].founds,
                                            .group = 0x5157,
                                            .heartbeat_ms = world_election_ms() / 6,
                                            .election_ms = world_election_ms(),
@@ -283,7 +283,7 @@ uint64_t node_applied(const struct proc *p)
 
     if (n == NULL || n->replog == NULL)
         return 0;
-    replog_status(n->replog, &s);
+    replog_get_status(n->replog, &s);
     return s.applied_index;
 }
 

@@ -451,10 +451,10 @@ static void come_to_rest(void)
     sim_tell("world", "is at rest");
 }
 
-void __wrap_crash_point(enum crash_point point);
+void __wrap_crash_point(enum crash_site point);
 
 /* The product's own points: where a process is at something that only its memory knows. */
-void __wrap_crash_point(enum crash_point point)
+void __wrap_crash_point(enum crash_site point)
 {
     struct proc *p = sim_self();
     unsigned chance = point >= CRASH_AGENT_EXEC_DONE ? 100 : point < CRASH_COORD_COMMIT_RECEIVED ? 60 : 15;

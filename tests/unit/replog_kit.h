@@ -359,10 +359,10 @@ static inline void net_start(struct net *net, uint64_t id)
 /* Starts it as the first node of a group; that is done once. */
 static inline void net_found(struct net *net, uint64_t id)
 {
-    net->nodes[id].options.found = true;
+    net->nodes[id].options.bootstrap = true;
     net->nodes[id].options.group = net->group;
     net_start(net, id);
-    net->nodes[id].options.found = false;
+    net->nodes[id].options.bootstrap = false;
 }
 
 static inline void net_stop(struct net *net, uint64_t id)
@@ -432,7 +432,7 @@ static inline void net_dump(const struct net *net)
 
         if (!n->up)
             continue;
-        replog_status(n->r, &s);
+        replog_get_status(n->r, &s);
         print_error("node %" PRIu64 ": role %d term %" PRIu64 " leader %" PRIu64 " last %" PRIu64
                     " commit %" PRIu64 " applied %" PRIu64 " snapshot %" PRIu64
                     " machine %zu of %zu fatals %u\n",

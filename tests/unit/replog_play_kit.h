@@ -133,7 +133,7 @@ static inline struct replog_status status(void)
 {
     struct replog_status s;
 
-    replog_status(net.nodes[1].r, &s);
+    replog_get_status(net.nodes[1].r, &s);
     return s;
 }
 

@@ -135,7 +135,7 @@ static void refusals_are_counted_where_there_are_many(void **state)
     const struct denial what = {
         .name = "shop", .key = keys[1], .act = "exec", .resource = "bank", .why = "for a reason"};
     const struct denial stranger = {.key = keys[2], .act = "handshake", .why = "no client's"};
-    struct log_share d = {0};
+    struct log_limiter d = {0};
 
     (void)state;
     log_divert(note_line, NULL);

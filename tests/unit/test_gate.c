@@ -24,7 +24,7 @@ const struct ledger *leader_ledger(const struct leader *d)
     return ledger;
 }
 
-void replog_status(const struct replog *r, struct replog_status *out)
+void replog_get_status(const struct replog *r, struct replog_status *out)
 {
     (void)r;
     *out = (struct replog_status){.last_index = LAST, .applied_index = LAST - 1};

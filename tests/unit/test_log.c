@@ -113,12 +113,12 @@ static void test_audit_is_always_written(void **state)
 
 static void test_a_share_of_lines(void **state)
 {
-    struct log_share s = {0};
+    struct log_limiter s = {0};
     unsigned lines = 0;
 
     (void)state;
     for (uint64_t ms = 5000; ms < 8000; ms++)
-        lines += log_share_take(&s, ms);
+        lines += log_limiter_allows(&s, ms);
     assert_int_equal(lines, 15);
     assert_int_equal(s.left_out, 3000 - 15);
 }

@@ -111,7 +111,7 @@ static struct replog_options machine_options(const char *dir)
     return (struct replog_options){.data_dir = dir,
                                    .node_id = 1,
                                    .address = "tcp://127.0.0.1:7402",
-                                   .found = true,
+                                   .bootstrap = true,
                                    .segment_bytes = SEGMENT,
                                    .snapshot_bytes = SNAPSHOT};
 }
@@ -201,13 +201,13 @@ static void leads_alone(void **state)
     (void)state;
     machine_init(&m);
     assert_int_equal(machine_open(&m), 0);
-    replog_status(m.r, &s);
+    replog_get_status(m.r, &s);
     assert_int_equal(s.role, REPLOG_FOLLOWER);
     propose(&m, 2); /* it does not lead yet */
     uv_run(&m.loop, UV_RUN_DEFAULT);
     assert_int_equal(m.refused, 2);
     assert_int_equal(m.leader, 1);
-    replog_status(m.r, &s);
+    replog_get_status(m.r, &s);
     assert_int_equal(s.role, REPLOG_LEADER);
     assert_int_equal(s.leader_id, 1);
     assert_int_equal(s.node_id, 1);
@@ -258,9 +258,9 @@ static void shares_writes(void **state)
     (void)state;
     machine_init(&m);
     machine_start(&m);
-    replog_status(m.r, &before);
+    replog_get_status(m.r, &before);
     commit(&m, 100);
-    replog_status(m.r, &after);
+    replog_get_status(m.r, &after);
     assert_int_equal(after.forced_writes - before.forced_writes, 1);
     assert_int_equal(after.appends - before.appends, 100);
     machine_stop(&m);
@@ -277,7 +277,7 @@ static void snapshot_and_rest(void **state)
     machine_start(&m);
     for (int i = 0; i < 200; i++)
         commit(&m, 5);
-    replog_status(m.r, &s);
+    replog_get_status(m.r, &s);
     assert_true(s.snapshots > 2);
     machine_stop(&m);
     for (uint64_t i = 0; i < 3; i++) {
@@ -302,7 +302,7 @@ static void disk_is_bounded(void **state)
     machine_start(&m);
     for (int i = 0; i < 300; i++) {
         commit(&m, 40);
-        replog_status(m.r, &s);
+        replog_get_status(m.r, &s);
         /* Two snapshots' worth of log and the spares, whatever has been written: here 40 times as much as is
          * between two snapshots. */
         assert_true(s.log_bytes <= 2 * SNAPSHOT + 6 * SEGMENT);

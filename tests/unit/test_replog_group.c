@@ -73,7 +73,7 @@ static void tail_is_replaced(void **state)
     net_kill(&net, old);
     net_start(&net, old);
     net_run(&net, 50);
-    replog_status(net.nodes[old].r, &s);
+    replog_get_status(net.nodes[old].r, &s);
     assert_true(s.last_index >= 60);
     net_isolate(&net, old, false);
     NET_WAIT(&net, net_all_applied(&net));
@@ -142,7 +142,7 @@ static void catches_up_by_snapshot(void **state)
     for (int i = 0; i < 20; i++)
         net_commit(&net, 40);
     NET_WAIT(&net, net_all_applied(&net));
-    replog_status(net.nodes[away].r, &s);
+    replog_get_status(net.nodes[away].r, &s);
     assert_true(s.installs >= 1);
     assert_true(net.nodes[away].restores >= 1);
     net_kill(&net, away);
@@ -174,7 +174,7 @@ static void large_snapshot(void **state)
     net.delay = 4;
     net_start(&net, away);
     NET_WAIT(&net, net_all_applied(&net));
-    replog_status(net.nodes[away].r, &s);
+    replog_get_status(net.nodes[away].r, &s);
     assert_true(s.installs >= 1);
     net_commit(&net, 100);
     NET_WAIT(&net, net_all_applied(&net));
@@ -297,16 +297,16 @@ static void begun_by_hand(void **state)
         net_run(&net, 5 * NET_ELECTION);
         assert_int_equal(net_leader(&net), 0);
         assert_int_equal(replog_group(net.nodes[1].r), 0);
-        assert_int_equal(replog_found(net.nodes[1].r, &e), TX_OK);
+        assert_int_equal(replog_bootstrap(net.nodes[1].r, &e), TX_OK);
         if (killed == 1) {
             net_kill(&net, 1);
             net_start(&net, 1);
         }
         net_commit(&net, 10);
-        assert_int_equal(replog_found(net.nodes[1].r, &e), TX_EREFUSED);
+        assert_int_equal(replog_bootstrap(net.nodes[1].r, &e), TX_EREFUSED);
         net_start(&net, 2);
         assert_int_equal(net_add(&net, 2), TX_OK);
-        assert_int_equal(replog_found(net.nodes[2].r, &e), TX_EREFUSED);
+        assert_int_equal(replog_bootstrap(net.nodes[2].r, &e), TX_EREFUSED);
         net_commit(&net, 10);
         NET_WAIT(&net, net_all_applied(&net));
         net_check(&net);
@@ -468,7 +468,7 @@ static void emptied_node_grants_nothing(void **state)
     net_run(&net, 8 * NET_ELECTION);
     assert_int_equal(net_leader(&net), 0);
     /* Nor does it begin a group while another node takes it for a member. */
-    assert_int_equal(replog_found(net.nodes[emptied].r, &e), TX_EREFUSED);
+    assert_int_equal(replog_bootstrap(net.nodes[emptied].r, &e), TX_EREFUSED);
     assert_non_null(strstr(e.msg, "counts this node as a member"));
     net_start(&net, leader);
     NET_WAIT(&net, net_leader(&net) == leader);

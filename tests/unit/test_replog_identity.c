@@ -57,7 +57,7 @@ static uint64_t strangers(const struct net *net, uint64_t id)
 {
     struct replog_status s;
 
-    replog_status(net->nodes[id].r, &s);
+    replog_get_status(net->nodes[id].r, &s);
     return s.strangers;
 }
 

@@ -103,9 +103,9 @@ static void claim_on_an_empty_node_expires(void **state)
     net_start(&net, 1);
     ask_vote(2, 5, 1, 1);
     jump(10000);
-    assert_int_equal(replog_found(node(), &e), TX_EREFUSED);
+    assert_int_equal(replog_bootstrap(node(), &e), TX_EREFUSED);
     jump(1);
-    assert_int_equal(replog_found(node(), &e), TX_OK);
+    assert_int_equal(replog_bootstrap(node(), &e), TX_OK);
     assert_int_equal(net_wait_leader(&net), 1);
     assert_false(was_logged("founded"));
     net_close(&net);
@@ -119,7 +119,7 @@ static void defaults(void **state)
     net_open(&net);
     o->election_ms = o->heartbeat_ms = 0;
     o->segment_bytes = 1 << 20;
-    o->found = true;
+    o->bootstrap = true;
     net_start(&net, 1);
     assert_true(was_logged("founded"));
     assert_int_equal(node()->raft.election_timeout, 500);
@@ -255,7 +255,7 @@ static void lack_of_memory_is_reported(void **state)
 
     (void)state;
     net_open(&net);
-    n->options.found = true;
+    n->options.bootstrap = true;
     n->options.snapshot_bytes = 1000;
     for (long i = 1; reached; i++) {
         kit_empty(n->dir);

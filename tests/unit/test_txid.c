@@ -170,7 +170,7 @@ static void numbers_and_strings_come_back(void **state)
 
     (void)state;
     buf_init(&b);
-    buf_put_u32(&b, 0);
+    buf_put_u32(&b, 0x89ABCDEF);
     buf_put_u8(&b, 0xFE);
     buf_put_u16(&b, 0xFEDC);
     buf_put_u64(&b, 0xFEDCBA9876543210);
@@ -179,7 +179,6 @@ static void numbers_and_strings_come_back(void **state)
     buf_put_str(&b, "text");
     buf_put_bytes(&b, NULL, 0);
     buf_put_bytes(&b, "raw", 3);
-    buf_patch_u32(&b, 0, 0x89ABCDEF);
     assert_false(b.failed);
     assert_memory_equal(b.data, "\xEF\xCD\xAB\x89\xFE\xDC\xFE\x10", 8); /* little-endian */
     cur_init(&c, b.data, b.len);

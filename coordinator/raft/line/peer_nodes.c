@@ -172,7 +172,7 @@ void peer_node_deaf(struct peers *p, uint64_t id)
 {
     struct peer_node *n = peer_node_find(p, id);
 
-    if (n != NULL && n->poll != NULL && !channel_state(&n->channel).moving &&
+    if (n != NULL && n->poll != NULL && !channel_get_state(&n->channel).moving &&
         uv_now(p->loop) - n->dialled_ms >= PEER_DEAF_MS)
         peer_node_close(n);
 }
@@ -247,7 +247,7 @@ void peer_node_send(struct peers *p, uint64_t to, const char *address)
         return;
     if (n == NULL || (n->heard_ms == 0 && address != NULL && strlen(address) <= ADDRESS_LIMIT))
         n = peer_node_at(p, to, address);
-    if (channel_state(&n->channel).looking_up || channel_state(&n->channel).moving)
+    if (channel_get_state(&n->channel).looking_up || channel_get_state(&n->channel).moving)
         n->dialled_ms = now;
     if (n->poll != NULL && now - n->heard_ms >= PEER_SILENCE_MS && now - n->dialled_ms >= PEER_SILENCE_MS)
         peer_node_close(n);

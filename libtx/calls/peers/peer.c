@@ -59,7 +59,7 @@ static int peer_dial(struct calls *cs, struct peer *p, struct tx_error *e)
     int rc = channel_dial(&p->channel, p->contact.address, limit, peer_security(cs, p), e);
 
     p->fd = rc == TX_OK ? channel_fd(&p->channel) : -1;
-    contact_dialled(&p->contact, rc == TX_OK ? channel_state(&p->channel) : (struct channel_state){0},
+    contact_dialled(&p->contact, rc == TX_OK ? channel_get_state(&p->channel) : (struct channel_state){0},
                     call_now_ms());
     p->has_other_key = false;
     return rc;
@@ -169,14 +169,14 @@ const char *peer_address(const struct peer *p)
 
 int peer_keep_ms(const struct peer *p, uint64_t now)
 {
-    if (channel_state(&p->channel).open)
+    if (channel_get_state(&p->channel).open)
         return PEER_KEEP_NEVER_MS;
     return now - p->contact.progress_ms < PEER_FRESH_MS ? PEER_KEEP_FRESH_MS : PEER_KEEP_MS;
 }
 
 bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
 {
-    struct channel_state state = channel_state(&p->channel);
+    struct channel_state state = channel_get_state(&p->channel);
     bool opened = contact_observe(&p->contact, state);
 
     if (state.open)
@@ -191,7 +191,7 @@ bool peer_look(struct calls *cs, struct peer *p, uint64_t now)
 
 bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now)
 {
-    struct channel_state state = channel_state(&p->channel);
+    struct channel_state state = channel_get_state(&p->channel);
     unsigned patience_ms = 0;
 
     if (p->kind == PEER_AGENT && !p->has_other_key)
@@ -216,7 +216,7 @@ const char *peer_why(const struct peer *p)
 {
     const char *why = channel_why(&p->channel);
 
-    return channel_state(&p->channel).open || *why == '\0' ? p->why : why;
+    return channel_get_state(&p->channel).open || *why == '\0' ? p->why : why;
 }
 
 /* choosing a coordinator */
@@ -260,7 +260,7 @@ struct peer *calls_turn(struct calls *cs, uint64_t now)
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
 {
     unsigned timeout_ms = p->kind == PEER_AGENT ? PEER_REDIAL_AGENT_MS : COORDINATOR_REDIAL_MS;
-    struct channel_state state = channel_state(&p->channel);
+    struct channel_state state = channel_get_state(&p->channel);
 
     if (p->unheard_ms == 0)
         p->unheard_ms = now;

@@ -1,4 +1,4 @@
-/* conf: see conf.h. conf_value.c converts the single values. */
+/* conf: see conf.h. conf_value.c converts the individual values. */
 #include "libtx/shared/conf/conf.h"
 
 #include <assert.h>
@@ -15,7 +15,7 @@
 #include "libtx/shared/conf/textfile.h"
 #include "libtx/shared/util/utf8.h"
 
-/* A setting as somebody wrote it, with its key in the table. */
+/* One setting from a flag or a line of the file, with its row in the table. */
 struct conf_entry {
     const struct conf_key *key;
     char *rest;        /* CONF_EACH: the part after the dot; else NULL; owned */
@@ -34,8 +34,8 @@ struct conf_run {
     bool is_option;   /* the rules of conf_read_option() apply */
     const char *file; /* from --config; else NULL */
     struct conf_entries flags;
-    struct conf_entries lines; /* of the file, to find duplicates */
-    int fd;                    /* of the file, while it is read */
+    struct conf_entries lines; /* the file's settings so far, to detect duplicates */
+    int fd;                    /* the file's descriptor, while it is being read */
     struct tx_error *e;
 };
 
@@ -73,8 +73,7 @@ static size_t min3(size_t a, size_t b, size_t c)
     return m < c ? m : c;
 }
 
-/* Returns how many letters to insert, delete or change (Levenshtein); a large number if a name is too long for
- * this. */
+/* Returns the Levenshtein distance of two names, or SIZE_MAX if `b` is too long. */
 static size_t edit_distance(const char *a, size_t n_a, const char *b, size_t n_b)
 {
     size_t row[64];
@@ -155,7 +154,7 @@ static bool same_setting(const struct conf_entry *a, const struct conf_entry *b)
 
 /* lists of entries */
 
-/* Takes over entry->rest in any case. */
+/* Appends the entry. Takes ownership of entry->rest, even on failure. */
 static int entries_take(struct conf_entries *list, const struct conf_entry *entry, struct tx_error *e)
 {
     struct conf_entry *items = reallocarray(list->items, list->n + 1, sizeof *items);
@@ -266,7 +265,7 @@ static int read_flag(struct conf_run *c, int argc, char **argv, int *at)
     return entries_take(&c->flags, &entry, c->e);
 }
 
-/* Returns whether `flag` is one of those that only print something. */
+/* Handles --help, --sample-config and --version. Returns false for any other flag. */
 static bool print_if_asked(const struct conf_run *c, const char *flag)
 {
     if (strcmp(flag, "--help") == 0)
@@ -394,13 +393,13 @@ static int apply_file(struct conf_run *c)
     c->fd = fileno(f);
     rc = textfile_each_line(f, path, apply_line, c, c->e);
     fclose(f);
-    /* Treat this like a file that cannot be opened: the setting --config is wrong. */
+    /* An unreadable file gets the same code as one that cannot be opened: the --config setting is wrong. */
     if (rc == TX_EIO)
         c->e->code = rc = TX_EINVAL;
     return rc;
 }
 
-/* everything together */
+/* Loading */
 
 static int apply_defaults(const struct conf_run *c)
 {

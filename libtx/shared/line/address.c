@@ -7,7 +7,7 @@
 #include "libtx/shared/line/endpoint.h"
 #include "libtx/shared/util/words.h"
 
-const char *address_told(const struct address *a)
+const char *address_advertised(const struct address *a)
 {
     return a->listen == NULL || a->advertise == NULL ? a->listen : a->advertise;
 }
@@ -28,7 +28,7 @@ static bool address_is_wildcard(const char *address)
 
 int address_check(const struct address *a, struct tx_error *e)
 {
-    const char *advertised = address_told(a);
+    const char *advertised = address_advertised(a);
 
     if (a->listen != NULL && *a->listen == '\0')
         return err_set(e, TX_EINVAL, "%s: is empty; write tcp://host:port or ipc:///path", a->listen_key);

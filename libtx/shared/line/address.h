@@ -12,7 +12,7 @@ struct address {
 };
 
 /* Returns the address that others must use; NULL: none. */
-const char *address_told(const struct address *a);
+const char *address_advertised(const struct address *a);
 /* Returns TX_EINVAL if others could not connect to the advertised address, as with *:7401. */
 int address_check(const struct address *a, struct tx_error *e);
 

@@ -229,7 +229,7 @@ const char *channel_why(const struct channel *c)
     return c->caller != NULL ? c->caller->secure.why : "";
 }
 
-struct channel_state channel_state(const struct channel *c)
+struct channel_state channel_get_state(const struct channel *c)
 {
     const struct channel_caller *k = c->caller;
     struct channel_state state = {.open = !c->mismatch, .refused = c->mismatch};

@@ -106,7 +106,7 @@ struct channel_state {
     bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
     bool moving;     /* a message is partly transferred and making progress; a new channel would restart it */
 };
-struct channel_state channel_state(const struct channel *c);
+struct channel_state channel_get_state(const struct channel *c);
 /* Server's end: ends all sessions of this key. */
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
 

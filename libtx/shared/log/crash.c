@@ -17,7 +17,7 @@ static const char *const crash_names[] = {
 };
 
 static pthread_once_t crash_once = PTHREAD_ONCE_INIT;
-static enum crash_point crash_at = CRASH_POINT_COUNT;
+static enum crash_site crash_at = CRASH_POINT_COUNT;
 static int crash_signal = SIGKILL;
 static int crash_countdown = 1;
 
@@ -33,7 +33,7 @@ static void crash_read_environment(void)
     n = strcspn(want, ":=");
     for (int i = 0; i < CRASH_POINT_COUNT; i++) {
         if (strlen(crash_names[i]) == n && strncmp(want, crash_names[i], n) == 0)
-            crash_at = (enum crash_point)i;
+            crash_at = (enum crash_site)i;
     }
     if (crash_at == CRASH_POINT_COUNT) {
         fprintf(stderr, "ASSENT_CRASH: no crash point is called %s\n", want);
@@ -45,7 +45,7 @@ static void crash_read_environment(void)
         crash_signal = SIGSTOP;
 }
 
-void crash_point(enum crash_point point)
+void crash_point(enum crash_site point)
 {
     pthread_once(&crash_once, crash_read_environment);
     if (point != crash_at || __atomic_sub_fetch(&crash_countdown, 1, __ATOMIC_SEQ_CST) != 0)

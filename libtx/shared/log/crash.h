@@ -49,7 +49,7 @@
     X(AGENT_ROLLED_BACK, "agent.rolled_back")           \
     X(AGENT_SCANNED, "agent.scanned")
 
-enum crash_point {
+enum crash_site {
 #define CRASH_POINT_ENUM(symbol, name) CRASH_##symbol,
     CRASH_POINT_LIST(CRASH_POINT_ENUM)
 #undef CRASH_POINT_ENUM
@@ -57,7 +57,7 @@ enum crash_point {
 };
 
 #ifdef ASSENT_CRASH_POINTS
-void crash_point(enum crash_point point);
+void crash_point(enum crash_site point);
 #else
 #define crash_point(point) ((void)0)
 #endif

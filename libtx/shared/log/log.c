@@ -9,7 +9,7 @@
 #include "libtx/shared/log/log_format.h"
 
 enum {
-    SHARE_A_SECOND = 5,
+    LINES_PER_SECOND = 5,
     LINE_SIZE = LOG_TEXT_SIZE + 256, /* room for a whole audit line and its prefix */
 };
 
@@ -72,13 +72,13 @@ void log_line(enum log_level level, const char *event, const char *format, ...)
         fprintf(stderr, "%s\n", line);
 }
 
-bool log_share_take(struct log_share *s, uint64_t now_ms)
+bool log_limiter_allows(struct log_limiter *s, uint64_t now_ms)
 {
     if (now_ms - s->second_ms >= 1000) {
         s->second_ms = now_ms;
         s->written = 0;
     }
-    if (s->written == SHARE_A_SECOND) {
+    if (s->written == LINES_PER_SECOND) {
         s->left_out++;
         return false;
     }

@@ -26,12 +26,12 @@ void log_line(enum log_level level, const char *event, const char *format, ...)
 
 /* Limits the rate of log lines that other programs can cause, so that nobody can fill a disk with them.
  * Initialize it with zeros. */
-struct log_share {
+struct log_limiter {
     uint64_t second_ms;         /* start of the current one-second window */
     unsigned written, left_out; /* lines written in this window; lines dropped since the last written one */
 };
 /* Returns whether another line may be written in this second. If not, counts it in left_out. The caller logs
  * that number and resets it. */
-bool log_share_take(struct log_share *s, uint64_t now_ms);
+bool log_limiter_allows(struct log_limiter *s, uint64_t now_ms);
 
 #endif

@@ -113,12 +113,6 @@ void buf_put_str(struct buf *b, const char *s)
     buf_put_value(b, s, s == NULL ? 0 : strlen(s));
 }
 
-void buf_patch_u32(struct buf *b, size_t at, uint32_t v)
-{
-    if (!b->failed)
-        le_put(b->data + at, v, 4);
-}
-
 void cur_init(struct cur *c, const void *p, size_t n)
 {
     static const uint8_t nothing[1]; /* C allows no arithmetic with NULL */

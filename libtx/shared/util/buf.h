@@ -47,8 +47,6 @@ void buf_put_bytes(struct buf *b, const void *p, size_t n);
 void buf_put_str(struct buf *b, const char *s);
 /* Like buf_put_str(), for a value of `n` bytes that may contain zero bytes. */
 void buf_put_value(struct buf *b, const char *value, size_t n);
-/* Overwrites four bytes at offset `at`, to fill in a length that was not known earlier. */
-void buf_patch_u32(struct buf *b, size_t at, uint32_t v);
 
 struct cur {
     const uint8_t *p, *end;

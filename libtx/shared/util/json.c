@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { EXACT_DIGITS = 15 /* cJSON prints so many digits exactly */ };
+enum { EXACT_DIGITS = 15 /* the most digits that cJSON prints exactly */ };
 
-/* Turns a number into an item of raw text. If memory runs out, it stays a double. */
+/* Stores a number as raw text if it is too long for a double. If memory runs out, it stays a double. */
 static void keep_digits(cJSON *item, const char *digits, size_t n)
 {
     char *text = n > EXACT_DIGITS ? cJSON_malloc(n + 1) : NULL;
@@ -77,7 +77,7 @@ void json_add_number(cJSON *object, const char *name, uint64_t v)
         keep_digits(item, digits, (size_t)n);
 }
 
-/* Excludes other raw text, such as a list that is already printed. */
+/* Recognizes a number that keep_digits() has stored, but no other raw item, such as a preformatted list. */
 static bool is_long_number(const cJSON *item)
 {
     const char *text = cJSON_IsRaw(item) && item->valuestring != NULL ? item->valuestring : "";

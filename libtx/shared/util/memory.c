@@ -38,7 +38,7 @@ void memory_note_large(void)
         saw_large_rows = true;
 }
 
-void memory_rest(uint64_t now_ms)
+void memory_trim_if_idle(uint64_t now_ms)
 {
     if (!reuses)
         return;

@@ -74,13 +74,13 @@ static bool visit_is_suspended(const struct http_visit *v)
     return v->state == VISIT_QUEUED || v->state == VISIT_ROUTED;
 }
 
-static struct http_answer plain_answer(unsigned status, const char *text)
+static struct http_response plain_answer(unsigned status, const char *text)
 {
-    return (struct http_answer){.status = status, .body = text, .len = strlen(text)};
+    return (struct http_response){.status = status, .body = text, .len = strlen(text)};
 }
 
 /* Builds a response with all headers. Returns NULL if memory runs out. */
-static struct MHD_Response *response_new(struct http_answer a)
+static struct MHD_Response *response_new(struct http_response a)
 {
     bool asks_for_token = a.status == MHD_HTTP_UNAUTHORIZED;
     const char *const headers[][2] = {
@@ -240,7 +240,7 @@ static void on_http_connection(void *arg, struct MHD_Connection *c, void **visit
 
 /* The following functions run on the daemon's loop. */
 
-static void visit_answer(struct http_visit *v, struct http_answer answer)
+static void visit_answer(struct http_visit *v, struct http_response answer)
 {
     v->status = answer.status;
     v->response = response_new(answer);
@@ -248,7 +248,7 @@ static void visit_answer(struct http_visit *v, struct http_answer answer)
     MHD_resume_connection(v->connection);
 }
 
-void http_answer(struct http *h, uint64_t ticket, const struct http_answer *answer)
+void http_answer(struct http *h, uint64_t ticket, const struct http_response *answer)
 {
     pthread_mutex_lock(&h->lock);
     for (struct http_visit *v = h->visits; v < h->visits + HTTP_CONNECTION_LIMIT; v++) {
@@ -260,7 +260,7 @@ void http_answer(struct http *h, uint64_t ticket, const struct http_answer *answ
 
 void http_answer_text(const struct http_request *request, unsigned status, const char *text)
 {
-    const struct http_answer answer = plain_answer(status, text);
+    const struct http_response answer = plain_answer(status, text);
 
     http_answer(request->http, request->ticket, &answer);
 }

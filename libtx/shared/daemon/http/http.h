@@ -49,7 +49,7 @@ struct http_request {
     const char *rest;
 };
 
-struct http_answer {
+struct http_response {
     unsigned status;
     const char *type;   /* Content-Type; NULL: plain text */
     const char *policy; /* Content-Security-Policy; NULL: the browser may load and run nothing */
@@ -67,7 +67,7 @@ int http_open(struct http **out, uv_loop_t *loop, const struct http_settings *se
 /* Serves GET and HEAD for `path`, which is borrowed. A final '*' matches any suffix. */
 void http_route(struct http *h, const char *path, http_route_cb serve, void *arg);
 /* Copies the answer and sends it. Does nothing if the request has been answered or has timed out. */
-void http_answer(struct http *h, uint64_t ticket, const struct http_answer *answer);
+void http_answer(struct http *h, uint64_t ticket, const struct http_response *answer);
 void http_answer_text(const struct http_request *request, unsigned status, const char *text);
 /* Returns the listening socket, or -1 if `h` is NULL. */
 int http_socket(const struct http *h);

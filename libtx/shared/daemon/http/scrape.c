@@ -102,7 +102,7 @@ void scrape_begin(struct scrape *s, const char *program, int64_t started_s)
 
 void scrape_send(struct scrape *s, const struct http_request *request)
 {
-    struct http_answer answer = {.status = 200, .type = "text/plain; version=0.0.4; charset=utf-8"};
+    struct http_response answer = {.status = 200, .type = "text/plain; version=0.0.4; charset=utf-8"};
 
     scrape_seconds(s, "assent_scrape_seconds", histogram_now_us() - s->began_us,
                    "Time that the daemon's loop took to write these metrics.");
