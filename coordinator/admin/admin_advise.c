@@ -2,6 +2,7 @@
  * every resource what it knows about the transaction (participant/agent/inquire.h); advice.h draws the
  * conclusion. The verb look is also here.
  */
+#include <stdio.h>
 #include <string.h>
 
 #include "coordinator/access/advice.h"
@@ -76,7 +77,7 @@ static void read_branches(const cJSON *transaction, struct advice_case *c)
 static void conclude(struct admin_task *t)
 {
     cJSON *transaction = json_member(t->answer, "transaction");
-    struct advice_witness witnesses[WITNESS_LIMIT];
+    struct advice_witness witnesses[WITNESS_LIMIT + 1];
     struct advice_case c = {.witnesses = witnesses};
     struct advice advice;
     const cJSON *item;
@@ -102,13 +103,20 @@ static void conclude(struct admin_task *t)
 static bool add_witness(void *arg, const struct leader_resource *r)
 {
     cJSON *witnesses = arg, *item;
+    char why[TEXT_LIMIT + 1];
 
     if (!r->listed && r->agent == NULL)
         return true;
     item = cJSON_CreateObject();
     cJSON_AddStringToObject(item, "resource", r->name);
     cJSON_AddItemToArray(witnesses, item);
-    return cJSON_GetArraySize(witnesses) < WITNESS_LIMIT;
+    if (cJSON_GetArraySize(witnesses) <= WITNESS_LIMIT)
+        return true;
+    /* The remaining resources may have branches too, so the first of them counts as unanswered. */
+    snprintf(why, sizeof why, "only %d resources can be asked; resolve or forget each transaction by its id",
+             WITNESS_LIMIT);
+    cJSON_AddStringToObject(item, "unanswered", why);
+    return false;
 }
 
 /* Asks an agent of every resource about the transaction `about`, or about the resource itself if that is
@@ -123,9 +131,11 @@ static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *que
     cJSON_ArrayForEach(witness, witnesses)
     {
         const char *resource = json_text(witness, "resource");
-        struct admin_inquiry q = {
-            .resource = resource, .name = question, .question = cJSON_CreateObject(), .into = witness};
+        struct admin_inquiry q = {.resource = resource, .name = question, .into = witness};
 
+        if (json_member(witness, "unanswered") != NULL)
+            continue;
+        q.question = cJSON_CreateObject();
         cJSON_AddStringToObject(q.question, question, about != NULL ? about : resource);
         cJSON_AddStringToObject(q.question, "resource", resource);
         rc = admin_inquire(t, &q, e);

@@ -469,6 +469,27 @@ static void test_a_standby(void **state)
     alter(1, "");
 }
 
+/* Adds or removes resources that no agent serves. */
+static void change_spare_resources(const char *action, const char *kind, int n)
+{
+    char name[32];
+
+    for (int i = 0; i < n; i++) {
+        snprintf(name, sizeof name, "spare_%d", i);
+        assert_done(WORLD_ARGS("resource", action, name, kind));
+    }
+}
+
+/* A resource that was not asked may hold a branch, so it must not be left out silently. */
+static void test_more_resources_than_can_be_asked(void **state)
+{
+    (void)state;
+    change_spare_resources("add", "postgresql", 200);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), FINDINGS, "only 200 resources");
+    change_spare_resources("remove", NULL, 200);
+    assert_done(WORLD_ARGS("resolve", "--all", "--yes"));
+}
+
 #define TEST(f) cmocka_unit_test_setup(f, set_up_banks)
 
 int main(int argc, char **argv)
@@ -476,6 +497,7 @@ int main(int argc, char **argv)
     const struct CMUnitTest tests[] = {
         TEST(test_what_add_refuses),
         TEST(test_kinds_that_nobody_serves),
+        TEST(test_more_resources_than_can_be_asked),
         TEST(test_definitions_outlive_a_restart),
         TEST(test_altered_while_transactions_run),
         TEST(test_moved),
