@@ -85,7 +85,7 @@ void server_reply(void *server, const struct reply_to *to, const struct wire_mes
 {
     static const struct wire_message too_big = {
         .type = WIRE_ERROR,
-        .error = {.code = TX_ETOOBIG, .text = "the answer is larger than a message may be"},
+        .error = {.code = TX_ETOOBIG, .text = "the answer exceeds the size limit of a message"},
     };
     struct server *s = server;
     int rc;

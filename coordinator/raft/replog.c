@@ -174,12 +174,12 @@ static int begin_group(struct replog *r, struct tx_error *e)
 /* Warns that the node has created a group without being asked to, since this may be a mistake. */
 static void warn_new_group(const struct replog *r, const char *data_dir)
 {
-    log_line(
-        LOG_WARN, "founded",
-        "group=%016" PRIx64 " data_dir=%s text=\"the data directory was empty, so a new group begins here. "
-        "If this coordinator has run before, its data are lost, or their disk is not mounted: stop it, and "
-        "bring them back\"",
-        r->identity.group, data_dir);
+    log_line(LOG_WARN, "founded",
+             "group=%016" PRIx64
+             " data_dir=%s text=\"the data directory was empty, so a new group begins here. "
+             "If this coordinator has run before, its data is lost or its disk is not mounted: stop it and "
+             "restore the data\"",
+             r->identity.group, data_dir);
 }
 
 int replog_bootstrap(struct replog *r, struct tx_error *e)
@@ -271,7 +271,7 @@ static int open_raft(struct replog *r, const struct replog_options *options, str
     unsigned seed;
 
     if (getrandom(&seed, sizeof seed, 0) != (ssize_t)sizeof seed)
-        return err_set(e, TX_EIO, "getrandom gives no random bytes");
+        return err_set(e, TX_EIO, "getrandom() failed");
     if (raft_init(&r->raft, NULL, NULL, options->node_id, options->address) != 0)
         return err_set(e, TX_ENOMEM, "out of memory");
     raft_seed(&r->raft, seed);

@@ -15,7 +15,7 @@ static void die_emptied(struct replog *r, const struct replog_message *m)
     struct tx_error e;
 
     err_set(&e, TX_EREFUSED,
-            "this node's data directory is empty, but the group has begun (node %" PRIu64
+            "this node's data directory is empty, but it is already a member of a group (node %" PRIu64
             " says so): remove this node from the group and add it again",
             m->from);
     replog_die(r, &e);
@@ -74,8 +74,8 @@ static void report_foreign_log(const struct replog *r, const struct replog_messa
              restored
                  ? "that node and this one have different logs of one group, which was restored from a backup: "
                    "stop whichever is from before the restore, empty its data directory, and add it again"
-                 : "that node and this one are of different groups: see which of them has the wrong address, "
-                   "or the wrong data directory");
+                 : "that node and this one belong to different groups: check which of them has the wrong "
+                   "address or data directory");
 }
 
 void replog_admit_foreign(struct replog *r, const struct replog_message *m)

@@ -199,8 +199,8 @@ void replog_change_emptied(struct replog *r, uint64_t from)
     if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id || r->change.emptied)
         return;
     r->change.emptied = true;
-    log_line(LOG_WARN, "newcomer_emptied", "node=%" PRIu64 " text=\"it has lost its data, and begins again\"",
-             from);
+    log_line(LOG_WARN, "newcomer_emptied",
+             "node=%" PRIu64 " text=\"the new node has lost its data, so adding it starts over\"", from);
     stop_catching_up(r);
 }
 
@@ -244,7 +244,7 @@ static bool remaining_have_quorum(struct replog *r)
 static void settle_probing(struct replog *r)
 {
     static const char nobody_answers[] =
-        "no majority of the nodes that would be left answers; nothing was changed: bring one back first";
+        "no majority of the remaining nodes answers; nothing was changed: bring one back first";
 
     if (remaining_have_quorum(r))
         propose_or_finish(r, NOT_A_MEMBER, REPLOG_CHANGE_REMOVING);
@@ -426,7 +426,7 @@ static const char *why_not_replace(const struct replog *r, uint64_t id)
     if (server == NULL || server->role != RAFT_VOTER)
         return "no member has this number, so the new node cannot replace it";
     if (id == r->raft.id)
-        return "the node to replace leads the group; hand the lead over first";
+        return "the node to replace leads the group; transfer the leadership first";
     return NULL;
 }
 
@@ -441,9 +441,9 @@ static const char *why_not_add(const struct replog *r, const struct replog_newco
         uint64_t id = c->servers[i].id;
 
         if (id == n->id && c->servers[i].role == RAFT_VOTER)
-            return "there is a member with this number";
+            return "there is already a member with this number";
         if (id != n->id && id != n->replaces && strcmp(c->servers[i].address, n->address) == 0)
-            return "there is a member at this address";
+            return "there is already a member at this address";
     }
     if (n->replaces != 0)
         return why_not_replace(r, n->replaces);
@@ -490,7 +490,7 @@ static const char *why_not_remove(const struct replog *r, const struct raft_serv
     if (server->role == RAFT_VOTER && voters == 1)
         return "it is the last node of its group";
     if (server->id == r->raft.id && voters == 2)
-        return "it leads the group, and one node would be left; hand the lead over first";
+        return "it leads the group, and one node would be left; transfer the leadership first";
     return NULL;
 }
 

@@ -40,14 +40,14 @@ static int check_header(struct wal_recovery *r, uint64_t sequence)
     struct wal_image *i = &r->image;
 
     if (i->size < WAL_FORMAT_START)
-        return damaged(r, "shorter than it was made, cut by another program");
+        return damaged(r, "it was truncated by another program");
     if (!wal_format_get_header(i->data, i->size, &i->header) || i->header.sequence != sequence)
         return damaged(r, "its header is damaged");
     if (i->header.group != r->meta->identity.group)
         return damaged(r, "it belongs to another group");
     if (i->size < i->header.size)
-        return damaged(r, "shorter than it was made, cut by another program");
-    return i->size == i->header.size ? 0 : damaged(r, "longer than it was made");
+        return damaged(r, "it was truncated by another program");
+    return i->size == i->header.size ? 0 : damaged(r, "it is longer than when it was created");
 }
 
 static int load_segment(struct wal_recovery *r, uint64_t sequence)
@@ -114,7 +114,7 @@ static int check_tail(struct wal_recovery *r, enum wal_frame_kind kind)
     if (rc != 0)
         return rc;
     if (more)
-        return damaged_at(r, r->log->offset, "with good data behind it");
+        return damaged_at(r, r->log->offset, "with valid data after it");
     return r->meta->sealed ? damaged_at(r, r->log->offset, "not as the clean shutdown left it") : 0;
 }
 
@@ -170,7 +170,7 @@ static int open_next(struct wal_recovery *r, uint64_t sequence)
     if (rc == 0)
         rc = wal_image_frame(&next, WAL_FORMAT_FIRST, &kind, &f, r->e);
     if (rc == 0 && (sequence < r->meta->last_segment || more || kind != WAL_FRAME_BLANK))
-        rc = damaged_at(r, r->log->offset, "with good data in the next file");
+        rc = damaged_at(r, r->log->offset, "with valid data in the next file");
     if (rc == 0)
         rc = wal_segment_open(r->d, &next.header, &r->log->next, r->e);
     wal_image_close(&next);
@@ -235,7 +235,7 @@ static int remove_leftover(struct wal_recovery *r, uint64_t sequence)
         if (rc != 0)
             return rc;
         if (written)
-            return damaged(r, "the log's metadata do not know of this file, but it was written to");
+            return damaged(r, "the log's metadata does not list this file, but it was written to");
     }
     wal_dir_name(name, WAL_SEGMENT_PREFIX, sequence);
     return wal_dir_remove(r->d, name, r->e);

@@ -50,7 +50,7 @@ int wal_store_create(struct wal_store *s, uint64_t node_id, struct wal_identity 
         return rc;
     while (m.identity.group == 0 || m.identity.log == 0) {
         if (getrandom(&random, sizeof random, 0) != (ssize_t)sizeof random)
-            return err_set(e, TX_EIO, "getrandom gives no random bytes");
+            return err_set(e, TX_EIO, "getrandom() failed");
         if (m.identity.group == 0)
             m.identity.group = random;
         else

@@ -105,8 +105,8 @@ static void test_clear_text_to_secure_daemons(void **state)
 
     (void)state;
     options.coordinators = world_coordinators(kit.world);
-    assert_not_opened(&options, TX_EDENIED, "it requires encryption; give an identity");
-    assert_ends("txadmin", WORLD_ARGS("--insecure", "status"), 5, "it requires encryption; give an identity");
+    assert_not_opened(&options, TX_EDENIED, "it requires encryption; set an identity");
+    assert_ends("txadmin", WORLD_ARGS("--insecure", "status"), 5, "it requires encryption; set an identity");
     snprintf(resource, sizeof resource, "--resource.bank_c=postgresql %s",
              world_server_conninfo(kit.bank[0], "assent_agent", conninfo));
     agent = world_process_new(kit.world, "naked_agent",
@@ -114,14 +114,14 @@ static void test_clear_text_to_secure_daemons(void **state)
                                          "--name", "naked", "--listen", "ipc:///tmp/assent-naked",
                                          "--coordinators", world_coordinators(kit.world), resource));
     world_process_start(agent, NULL);
-    world_process_await(agent, "it requires encryption; give an identity", AT_ONCE_MS);
+    world_process_await(agent, "it requires encryption; set an identity", AT_ONCE_MS);
     kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, "bank_a");
     assert_int_equal(world_process_stop(agent), 0);
     unlink("/tmp/assent-naked");
 }
 
 #define FAR "tcp://192.0.2.1:7401"
-#define REFUSED "insecure is for this machine alone, and «" FAR "» is not a loopback address"
+#define REFUSED "insecure works only on this machine, and «" FAR "» is not a loopback address"
 
 static void test_secure_callers_of_an_insecure_daemon(void **state)
 {
@@ -137,9 +137,9 @@ static void test_secure_callers_of_an_insecure_daemon(void **state)
                                          "--data_dir", data, "--listen", listen));
     world_process_start_ready(naked, NULL);
     assert_true(world_process_logged(naked, "event=insecure"));
-    assert_not_opened(&options, TX_EDENIED, "it speaks in clear text; is it insecure?");
+    assert_not_opened(&options, TX_EDENIED, "it sends clear text; check whether it runs with insecure = true");
     assert_ends("txadmin", WORLD_ARGS("--coordinators", listen, "status"), 5,
-                "it speaks in clear text; is it insecure?");
+                "it sends clear text; check whether it runs with insecure = true");
     options.insecure = 1;
     assert_ends("txadmin", WORLD_ARGS("--insecure", "--coordinators", listen, "status"), 0, "leader");
     assert_ends("txadmin", WORLD_ARGS("--insecure", "--coordinators", listen, "node", "add", "2", FAR), 1,
@@ -251,7 +251,7 @@ static void test_answers_in_clear_text(void **state)
     plan_callers(&plan);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EINDOUBT);
     assert_int_not_equal(tx_client_outcome(client, id, &outcome, &e), TX_OK);
-    assert_not_opened(&options, TX_EDENIED, "it speaks in clear text; is it insecure?");
+    assert_not_opened(&options, TX_EDENIED, "it sends clear text; check whether it runs with insecure = true");
     plan_callers(NULL);
     assert_transfer(client);
     txn_free(t);
@@ -338,11 +338,11 @@ static void test_keys_of_his_own(void **state)
 
     (void)state;
     identity_generate(&i.identity);
-    assert_nobody_believes(&i, "is not in the keys file, or not with the role needed");
+    assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
     load_identity("client", &i.identity); /* another member of the group, but no coordinator */
-    assert_nobody_believes(&i, "is not in the keys file, or not with the role needed");
+    assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
     load_identity("agent", &i.identity);
-    assert_nobody_believes(&i, "is not in the keys file, or not with the role needed");
+    assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
     load_identity("node_1", &node);
     identity_generate(&i.identity); /* a coordinator's public key, which is no secret */
     memcpy(i.identity.public_key, node.public_key, KEY_SIZE);

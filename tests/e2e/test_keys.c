@@ -111,7 +111,8 @@ static void test_a_coordinator_that_is_not_believed(void **state)
     snprintf(entry, sizeof entry, "node_0 client %s\n", key_of("node_0", text));
     fputs(entry, f);
     fclose(f);
-    assert_admin(WORLD_ARGS("--keys", keys, "status"), DENIED, "is not in the keys file, or not with the role");
+    assert_admin(WORLD_ARGS("--keys", keys, "status"), DENIED,
+                 "is not in the keys file, or lacks the required role");
 }
 
 static void test_clear_text(void **state)
@@ -164,10 +165,10 @@ static void test_what_is_no_key(void **state)
 
     (void)state;
     key_of("guest", text);
-    assert_admin(WORLD_ARGS("key", "add", "x", "observer", "no-key"), USAGE, "no public key");
+    assert_admin(WORLD_ARGS("key", "add", "x", "observer", "no-key"), USAGE, "not a public key");
     assert_admin(WORLD_ARGS("key", "add", "x", "king", text), USAGE, "roles are");
     assert_admin(WORLD_ARGS("key", "add", "x", "agent", text), USAGE, "resources");
-    assert_admin(WORLD_ARGS("key", "add", "x", "client", text, "bank_a"), USAGE, "agent alone");
+    assert_admin(WORLD_ARGS("key", "add", "x", "client", text, "bank_a"), USAGE, "only the role agent");
     assert_admin(WORLD_ARGS("key", "add", "x y", "client", text), USAGE, "");
     assert_admin(WORLD_ARGS("key", "revoke", "nobody", "--yes"), REFUSED, "no active key");
     assert_admin(WORLD_ARGS("key", "revoke", "guest"), USAGE, "--yes");
@@ -292,7 +293,7 @@ static void test_doctor_on_keys(void **state)
     assert_status_as("eve", DENIED, "does not know");
     assert_admin(WORLD_ARGS("doctor"), DONE, "locked out|a program with the key|txadmin key list");
     assert_int_equal(chmod(keys, 0666), 0);
-    assert_admin(WORLD_ARGS("doctor"), USAGE, "others than its owner may write this file");
+    assert_admin(WORLD_ARGS("doctor"), USAGE, "users other than its owner may write this file");
     assert_admin(WORLD_ARGS("doctor", "--keys", mine), FINDINGS, "this node will not");
     assert_int_equal(chmod(keys, 0644), 0);
 }

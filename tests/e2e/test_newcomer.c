@@ -52,7 +52,7 @@ static void lose_data(void)
 /* The new group knows the keys of its node's file alone. */
 static void test_a_lost_data_directory(void **state)
 {
-    static const char lost[] = "has it lost its data directory?";
+    static const char lost[] = "it now belongs to another group";
     char path[WORLD_PATH_SIZE];
     struct world_process *agent;
     enum tx_outcome outcome;

@@ -142,7 +142,7 @@ static void says_at_once_why_nobody_helps(void **state)
     atomic_store(&parties[FIRST].refuses, true);
     denied(k->address, &client, "an operator can add it: txadmin key add");
     denied(foreign->address, &client, "is not in the keys file");
-    denied(clear->address, &client, "it speaks in clear text");
+    denied(clear->address, &client, "it sends clear text");
     denied(foreign->address, &insecure, "it requires encryption");
     kit_stop(k);
     kit_stop(foreign);
@@ -155,7 +155,7 @@ static void a_key_of_another_role_is_no_coordinator(void **state)
     struct kit *k = start(AGENT);
 
     (void)state;
-    denied(k->address, &client, "not with the role needed");
+    denied(k->address, &client, "lacks the required role");
     kit_stop(k);
 }
 

@@ -240,7 +240,7 @@ static void test_one_end_in_clear_text(void **state)
     line_open(&l, false, true);
     run(&l, 600);
     assert_false(channel_ready(&l.caller));
-    assert_non_null(strstr(channel_why(&l.caller), "speaks in clear text"));
+    assert_non_null(strstr(channel_why(&l.caller), "sends clear text"));
     line_close(&l);
 }
 

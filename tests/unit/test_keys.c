@@ -230,14 +230,14 @@ static void test_what_a_keys_file_says_wrongly(void **state)
     } cases[] = {
         {"node1\n", "keys:1: write NAME ROLE"},
         {"\nnode1 coordinator\n", "keys:2: write NAME ROLE"},
-        {"no/de coordinator " K1 "\n", "is no name"},
+        {"no/de coordinator " K1 "\n", "is not a valid name"},
         {"node1 boss " K1 "\n", "roles are client"},
-        {"node1 coordinator AAAA\n", "no public key"},
-        {"node1 coordinator " K1 " a\n", "for the role agent alone"},
+        {"node1 coordinator AAAA\n", "not a public key"},
+        {"node1 coordinator " K1 " a\n", "only the role agent"},
         {"bank agent " K1 "\n", "needs the resources"},
         {"bank agent " K1 " a, b\n", "without blanks"},
-        {"bank agent " K1 " a,,b\n", "no name of a resource"},
-        {"a client " K1 "\nb client " K1 "\n", "keys:2: the key of b is there twice"},
+        {"bank agent " K1 " a,,b\n", "not a valid resource name"},
+        {"a client " K1 "\nb client " K1 "\n", "keys:2: the key of b is listed twice"},
     };
     struct keyring r;
     struct tx_error e;

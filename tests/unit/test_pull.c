@@ -348,7 +348,7 @@ static void test_nothing_goes_to_whom_is_not_believed(void **state)
     log_divert(NULL, NULL);
     assert_int_equal(x.outbox.n, REPORTS);
     assert_taken_none();
-    assert_non_null(strstr(x.refusal, "is not in the keys file, or not with the role needed"));
+    assert_non_null(strstr(x.refusal, "is not in the keys file, or lacks the required role"));
 }
 
 static void test_clear_text_is_not_spoken(void **state)

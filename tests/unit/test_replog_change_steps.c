@@ -43,7 +43,7 @@ static void refusals_name_their_reason(void **state)
     assert_refused(add(2, address + 1, 0), "a member with this number");
     assert_refused(add(4, net.nodes[3].address, 2), "a member at this address");
     assert_refused(add(4, "a", 5), "cannot replace");
-    assert_refused(add(4, net.nodes[1].address, 1), "hand the lead over");
+    assert_refused(add(4, net.nodes[1].address, 1), "transfer the leadership");
     assert_refused(request(replog_remove, 4), "no member");
     assert_refused(request(replog_transfer, 1), "not another");
     assert_refused(request(replog_transfer, 4), "not another");

@@ -208,7 +208,7 @@ static void truncated(void **state)
         for (uint64_t at = p->offset - 1; at <= p->offset + 1; at++) {
             fx.image.files[p->file].len = at;
             assert_int_equal(try_open(&fx), -1);
-            assert_non_null(strstr(fx.kit.error.msg, "shorter than it was made"));
+            assert_non_null(strstr(fx.kit.error.msg, "truncated by another program"));
         }
         fx.image.files[p->file].len = KIT_SEGMENT;
     }

@@ -59,7 +59,7 @@ int wal_segment_create(const struct wal_dir *d, uint64_t spare, struct wal_segme
 
     out->fd = -1;
     if (getrandom(&h.salt, sizeof h.salt, 0) != (ssize_t)sizeof h.salt)
-        return err_set(e, TX_EIO, "getrandom gives no random bytes");
+        return err_set(e, TX_EIO, "getrandom() failed");
     if (spare != 0)
         wal_dir_name(from, WAL_SEGMENT_SPARE_PREFIX, spare);
     fd = open_raw(d, from, spare == 0, h.size, e);

@@ -82,8 +82,8 @@ static int cut_comment(const char *key, char *value, struct tx_error *e)
     if (open ||
         (comment == NULL ? may_hide_a_comment(value) : comment != value && may_be_a_path(value, comment)))
         return err_set(e, TX_EINVAL,
-                       "%.60s: the # may be a part of the value, or begin a comment; put the value into double "
-                       "quotes, or the comment into a line of its own",
+                       "%.60s: the # may be a part of the value, or begin a comment; put the value in double "
+                       "quotes, or the comment on a line of its own",
                        key);
     if (comment != NULL)
         *comment = '\0';
@@ -136,6 +136,8 @@ int conf_line_split(char *line, char **key, char **value, struct tx_error *e)
     if (**value == '"' || **value == '\'')
         return unquote(*key, value, e);
     if (is_typographic_quote(*value))
-        return err_set(e, TX_EINVAL, "%.60s: a typographic quote; write \" instead, or none", *key);
+        return err_set(e, TX_EINVAL,
+                       "%.60s: the value begins with a typographic quote; write \" instead, or no quotes",
+                       *key);
     return cut_comment(*key, *value, e);
 }

@@ -83,7 +83,6 @@ int secret_check_file(int fd, struct tx_error *e)
         return err_set(e, TX_EIO, "%s", strerror(errno));
     if ((st.st_mode & (st.st_uid == 0 ? S_IWGRP | S_IXGRP | S_IRWXO : S_IRWXG | S_IRWXO)) == 0)
         return TX_OK;
-    return err_set(e, TX_EREFUSED,
-                   "others may read it (mode %03o), and there is a password in it; chmod 600 it",
+    return err_set(e, TX_EREFUSED, "others may read it (mode %03o), and it contains a password; chmod 600 it",
                    (unsigned)st.st_mode & 0777);
 }

@@ -108,7 +108,7 @@ int textfile_check_plain(const char *path, struct tx_error *e)
     fclose(f);
     if (is_utf16(first, got) || (got == n && memcmp(first, byte_order_mark, n) == 0))
         return err_set(e, TX_EINVAL,
-                       "%s: save it in UTF-8 without a byte-order mark, or its first line doesn't count", path);
+                       "%s: save it in UTF-8 without a byte-order mark, or its first line is ignored", path);
     return TX_OK;
 }
 

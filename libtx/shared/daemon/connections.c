@@ -62,8 +62,8 @@ int connections_limit(unsigned max, struct tx_error *e)
         return err_set(e, TX_EIO, "limit of open files: %s", strerror(errno));
     if (files.rlim_max < FILES_MIN)
         return err_set(e, TX_EIO,
-                       "limit of open files: %lu are too few, as each connection needs one; allow %d at "
-                       "least (ulimit -n, LimitNOFILE)",
+                       "limit of open files: %lu are too few, as each connection needs one; allow at least %d "
+                       "(ulimit -n, LimitNOFILE)",
                        (unsigned long)files.rlim_max, FILES_MIN);
     files.rlim_cur = files.rlim_max;
     if (setrlimit(RLIMIT_NOFILE, &files) != 0)
@@ -96,8 +96,8 @@ static void on_watch(uv_timer_t *timer)
     refused_ms = uv_now(timer->loop);
     log_line(LOG_WARN, "connections",
              "refused=%" PRIuFAST64 " ended=%" PRIuFAST64
-             " text=\"%u are open, which is what max_connections, or the limit of open files, "
-             "allows; silent ones make room\"",
+             " text=\"%u are open, the most that max_connections and the limit of open files allow; closing "
+             "silent ones to make room\"",
              now - reported, atomic_exchange(&ended, 0), connection_limit);
     reported = now;
 }

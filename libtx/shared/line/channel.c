@@ -224,8 +224,8 @@ static bool handshake_due(const struct channel_caller *k, uint64_t now)
 const char *channel_why(const struct channel *c)
 {
     if (c->mismatch)
-        return c->caller != NULL ? "it speaks in clear text; is it insecure?"
-                                 : "it requires encryption; give an identity, and leave insecure out";
+        return c->caller != NULL ? "it sends clear text; check whether it runs with insecure = true"
+                                 : "it requires encryption; set an identity and turn insecure off";
     return c->caller != NULL ? c->caller->secure.why : "";
 }
 

@@ -59,7 +59,7 @@ static int listener_refuse(const char *address, int code, struct tx_error *e)
         {EINVAL, "write tcp://host:port or ipc:///path"},
         {EPROTONOSUPPORT, "write tcp://host:port or ipc:///path"},
         {EADDRINUSE, "stop the other process, or choose another address"},
-        {EADDRNOTAVAIL, "write an address of this machine, or tcp://*:port for all that it has"},
+        {EADDRNOTAVAIL, "write an address of this machine, or tcp://*:port for all of them"},
         {ENODEV, "write an address of this machine, or a name that has one"},
     };
     const char *what = code == ENODEV ? "no address was found for this name" : nn_strerror(code);

@@ -73,7 +73,7 @@ static int check_mode(int fd, const char *path, mode_t mask, const char *what, s
     if (!S_ISREG(st.st_mode))
         return err_set(e, TX_EINVAL, "%s: is not a file", path);
     if ((st.st_mode & mask) != 0)
-        return err_set(e, TX_EREFUSED, "%s: others than its owner may %s (mode %03o): chmod %03o %s", path,
+        return err_set(e, TX_EREFUSED, "%s: users other than its owner may %s (mode %03o): chmod %03o %s", path,
                        what, st.st_mode & 0777U, st.st_mode & 0777U & ~mask, path);
     return TX_OK;
 }
@@ -269,7 +269,8 @@ int grant_check(const char *grant, struct tx_error *e)
         n = strcspn(grant, ",");
         snprintf(name, sizeof name, "%.*s", (int)n, grant);
         if (!wire_name_valid(name))
-            return err_set(e, TX_EINVAL, "«%s» is no name of a resource; write them with commas, or *", name);
+            return err_set(e, TX_EINVAL,
+                           "«%s» is not a valid resource name; separate names with commas, or write *", name);
         if (grant[n] == '\0')
             return TX_OK;
     }
@@ -293,16 +294,17 @@ static int entry_fill(struct key_entry *out, char *const field[4], size_t n, str
     if (n < 3)
         return err_set(e, TX_EINVAL, "write NAME ROLE[,ROLE] KEY [RESOURCE[,RESOURCE]]");
     if (!wire_name_valid(field[0]))
-        return err_set(e, TX_EINVAL, "«%.80s» is no name; 1 to %d of a-z A-Z 0-9 _ . -", field[0], NAME_LIMIT);
+        return err_set(e, TX_EINVAL, "«%.80s» is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -", field[0],
+                       NAME_LIMIT);
     if (out->roles == 0)
         return err_set(e, TX_EINVAL,
                        "«%.80s»: roles are client, agent, operator, observer, coordinator, with commas",
                        field[1]);
     if (!key_parse(field[2], out->key))
-        return err_set(e, TX_EINVAL, "«%.80s» is no public key; txadmin keygen prints one of %d characters",
+        return err_set(e, TX_EINVAL, "«%.80s» is not a public key; txadmin keygen prints one of %d characters",
                        field[2], KEY_TEXT_SIZE - 1);
     if (n == 4 && (out->roles & ROLE_AGENT) == 0)
-        return err_set(e, TX_EINVAL, "resources are for the role agent alone");
+        return err_set(e, TX_EINVAL, "only the role agent takes a list of resources");
     if (n < 4 && (out->roles & ROLE_AGENT) != 0)
         return err_set(e, TX_EINVAL, "the role agent needs the resources that it may serve, with commas, or *");
     if (n == 4 && grant_check(field[3], e) != TX_OK)
@@ -373,7 +375,8 @@ static int keyring_line(void *arg, char *line, unsigned number, struct tx_error 
         return TX_OK;
     rc = key_entry_parse(line, &entry, e);
     if (rc == TX_OK && keyring_find(r, entry.key) != NULL)
-        return err_set(e, TX_EINVAL, "the key of %s is there twice", entry.name);
+        return err_set(e, TX_EINVAL, "the key of %s is listed twice; give all its roles on one line",
+                       entry.name);
     return rc == TX_OK ? keyring_add(r, &entry, e) : rc;
 }
 

@@ -88,7 +88,7 @@ static enum secure_event take_welcome(struct secure_caller *c, const uint8_t *me
         char text[KEY_TEXT_SIZE], why[sizeof c->why];
 
         key_format(c->peer, text);
-        snprintf(why, sizeof why, "its key %s is not in the keys file, or not with the role needed", text);
+        snprintf(why, sizeof why, "its key %s is not in the keys file, or lacks the required role", text);
         return fail_handshake(c, why);
     }
     authenticate(c, message, r);
@@ -100,9 +100,8 @@ static const char *why_refused(const struct secure_caller *c, const uint8_t secr
     uint64_t group = secure_get_u64(secret + 1), own = c->group != NULL ? *c->group : 0;
 
     if (group != 0 && own != 0 && group != own)
-        return "it is of another group than before: has it lost its data directory? Then stop it, and bring "
-               "that "
-               "back, or restore a backup";
+        return "it now belongs to another group. If it has lost its data directory, stop it and bring the "
+               "directory back, or restore a backup";
     if (secret[0] == READY_REFUSED_YOUNG)
         return "it does not know this program's key; an operator can add it: txadmin key add. Its "
                "group is new; if that is unexpected, it has lost its data directory";

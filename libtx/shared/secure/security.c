@@ -28,7 +28,9 @@ static int insecure_environment(bool *out, struct tx_error *e)
     }
     return value == NULL
                ? TX_OK
-               : err_set(e, TX_EINVAL, "ASSENT_INSECURE «%.40s»; write 1 or 0, true, yes, on …", value);
+               : err_set(e, TX_EINVAL,
+                         "ASSENT_INSECURE «%.40s» is invalid; write 1, true, yes, on, or 0, false, no, off",
+                         value);
 }
 
 int security_environment(struct security_options *options, struct tx_error *e)
@@ -117,11 +119,10 @@ int security_check_address(const struct security *s, const char *setting, const 
         size_t n = strcspn(a, ", ");
 
         if (is_address(a, n) && !security_is_local(a))
-            return err_set(
-                e, TX_EREFUSED,
-                "%s: insecure is for this machine alone, and «%.*s» is not a loopback address: give keys "
-                "(txadmin keygen) and leave insecure out",
-                setting, (int)n, a);
+            return err_set(e, TX_EREFUSED,
+                           "%s: insecure works only on this machine, and «%.*s» is not a loopback address: "
+                           "create keys (txadmin keygen) and turn insecure off",
+                           setting, (int)n, a);
         a += n;
         a += strspn(a, ", ");
     }

@@ -653,7 +653,7 @@ static const struct wire_codec *decode_header(const uint8_t *p, size_t len, stru
     const struct wire_codec *codec;
 
     if (len < HEADER_SIZE || p[0] != 'A' || p[3] != 0) {
-        (void)err_set(e, TX_EPROTO, "not a message of Assent");
+        (void)err_set(e, TX_EPROTO, "not an Assent message");
         return NULL;
     }
     if (wire_check_version(p[1], e) != TX_OK)
