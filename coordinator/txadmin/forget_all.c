@@ -9,14 +9,14 @@
  * repair. */
 static bool ended_as_decided(const cJSON *t)
 {
-    const char *as = strcmp(text_of(t, "verdict"), "commit") == 0 ? "heuristic commit" : "heuristic rollback";
+    const char *as = strcmp(json_text(t, "verdict"), "commit") == 0 ? "heuristic commit" : "heuristic rollback";
     const cJSON *branch;
 
-    if (strcmp(text_of(t, "origin"), "operator") != 0 || strcmp(text_of(t, "state"), "heuristic") != 0)
+    if (strcmp(json_text(t, "origin"), "operator") != 0 || strcmp(json_text(t, "state"), "heuristic") != 0)
         return false;
     cJSON_ArrayForEach(branch, json_member(t, "branches"))
     {
-        if (strcmp(text_of(branch, "state"), as) != 0)
+        if (strcmp(json_text(branch, "state"), as) != 0)
             return false;
     }
     return true;
@@ -30,10 +30,10 @@ static enum exit_status all_have_answered(const cJSON *fetched)
 
     cJSON_ArrayForEach(r, json_member(fetched, "resources"))
     {
-        if (*text_of(r, "unanswered") == '\0')
+        if (*json_text(r, "unanswered") == '\0')
             continue;
         complain("%s may still have a branch of these transactions, and cannot be asked: %s",
-                 text_of(r, "resource"), text_of(r, "unanswered"));
+                 json_text(r, "resource"), json_text(r, "unanswered"));
         return EXIT_REFUSED;
     }
     return EXIT_DONE;
@@ -97,7 +97,7 @@ static enum exit_status forget_transactions(const struct arguments *a, const cJS
         if (status != EXIT_DONE || !ended_as_decided(t))
             continue;
         batch_progress("Forgetting", n + 1, total);
-        status = forget_transaction(&quiet, text_of(t, "id"));
+        status = forget_transaction(&quiet, json_text(t, "id"));
         n += status == EXIT_DONE;
     }
     batch_progress("", 0, 0);

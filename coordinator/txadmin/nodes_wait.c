@@ -40,7 +40,7 @@ static bool all_caught_up(const cJSON *answer, uint64_t index, uint64_t waited_m
 
     cJSON_ArrayForEach(n, json_member(answer, "nodes"))
     {
-        const char *role = text_of(n, "role");
+        const char *role = json_text(n, "role");
 
         if (cJSON_HasObjectItem(n, "heard_ms") && number_of(n, "heard_ms") + NODES_TRANSIT_MS > waited_ms)
             return false;

@@ -22,7 +22,7 @@ struct batch {
 
 static bool is_resolvable(const cJSON *item)
 {
-    const char *action = text_of(item, "action");
+    const char *action = json_text(item, "action");
 
     return strcmp(action, "commit") == 0 || strcmp(action, "abort") == 0 || strcmp(action, "forget") == 0;
 }
@@ -43,7 +43,7 @@ static enum exit_status take_advice(const struct arguments *a, cJSON *item)
     const cJSON *advice;
     enum exit_status status;
 
-    cJSON_AddStringToObject(question, "id", text_of(item, "id"));
+    cJSON_AddStringToObject(question, "id", json_text(item, "id"));
     cJSON_AddTrueToObject(question, "brief");
     status = caller_ask(a, question, &answer);
     if (status != EXIT_DONE) {
@@ -53,8 +53,8 @@ static enum exit_status take_advice(const struct arguments *a, cJSON *item)
     }
     advice = json_member(json_member(answer, "transaction"), "advice");
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        replace_text(item, names[i], text_of(advice, names[i]));
-    if (truth_of(advice, "over"))
+        replace_text(item, names[i], json_text(advice, names[i]));
+    if (json_is_true(advice, "over"))
         cJSON_AddTrueToObject(item, "over");
     cJSON_Delete(answer);
     return EXIT_DONE;
@@ -70,16 +70,16 @@ static enum exit_status make_plan(struct batch *b)
     {
         cJSON *item = cJSON_CreateObject();
 
-        cJSON_AddStringToObject(item, "id", text_of(t, "id"));
+        cJSON_AddStringToObject(item, "id", json_text(t, "id"));
         json_add_number(item, "age_ms", number_of(t, "age_ms"));
-        cJSON_AddStringToObject(item, "application", text_of(t, "application"));
+        cJSON_AddStringToObject(item, "application", json_text(t, "application"));
         cJSON_AddItemToArray(b->items, item);
         batch_progress("Inspecting transactions", ++b->n, total);
         status = take_advice(&b->a, item);
         if (status != EXIT_DONE && status != EXIT_REFUSED)
             break;
         b->n_resolvable += is_resolvable(item);
-        if (truth_of(item, "over")) {
+        if (json_is_true(item, "over")) {
             cJSON_Delete(cJSON_DetachItemViaPointer(b->items, item));
             b->n--;
             total--;
@@ -97,11 +97,11 @@ static void print_plan(const struct batch *b)
     table_init(&table, "TRANSACTION|>AGE|APPLICATION|TO DO|WHY");
     cJSON_ArrayForEach(item, b->items)
     {
-        table_add(&table, text_of(item, "id"));
+        table_add(&table, json_text(item, "id"));
         table_add(&table, age_text(number_of(item, "age_ms")));
-        table_add(&table, or_dash(text_of(item, "application")));
-        table_add(&table, text_of(item, "action"));
-        table_add(&table, text_of(item, "reason"));
+        table_add(&table, or_dash(json_text(item, "application")));
+        table_add(&table, json_text(item, "action"));
+        table_add(&table, json_text(item, "reason"));
     }
     table_print(&table);
 }
@@ -110,13 +110,13 @@ static void print_plan(const struct batch *b)
 
 static enum exit_status follow_advice(const struct arguments *a, const cJSON *item)
 {
-    bool forget = strcmp(text_of(item, "action"), "forget") == 0;
+    bool forget = strcmp(json_text(item, "action"), "forget") == 0;
     cJSON *question = caller_question(forget ? "forget" : "resolve"), *answer;
     enum exit_status status;
 
-    cJSON_AddStringToObject(question, "id", text_of(item, "id"));
+    cJSON_AddStringToObject(question, "id", json_text(item, "id"));
     if (!forget)
-        cJSON_AddStringToObject(question, "verdict", text_of(item, "action"));
+        cJSON_AddStringToObject(question, "verdict", json_text(item, "action"));
     status = caller_ask(a, question, &answer);
     if (status == EXIT_DONE)
         cJSON_Delete(answer);
@@ -129,11 +129,11 @@ static bool resolve_item(struct batch *b, cJSON *item)
     char planned[16];
     enum exit_status status;
 
-    snprintf(planned, sizeof planned, "%s", text_of(item, "action"));
+    snprintf(planned, sizeof planned, "%s", json_text(item, "action"));
     status = take_advice(&b->a, item);
     if (status != EXIT_DONE)
         return status == EXIT_REFUSED;
-    if (strcmp(planned, text_of(item, "action")) != 0)
+    if (strcmp(planned, json_text(item, "action")) != 0)
         return true; /* the advice has changed; its new reason is printed at the end */
     status = follow_advice(&b->a, item);
     if (status == EXIT_DONE) {
@@ -168,11 +168,11 @@ static bool awaits_agents(const cJSON *transaction)
 {
     const cJSON *branch;
 
-    if (strcmp(text_of(transaction, "origin"), "operator") != 0)
+    if (strcmp(json_text(transaction, "origin"), "operator") != 0)
         return false;
     cJSON_ArrayForEach(branch, json_member(transaction, "branches"))
     {
-        const char *state = text_of(branch, "state");
+        const char *state = json_text(branch, "state");
 
         if (strcmp(state, "committing") == 0 || strcmp(state, "rolling back") == 0)
             return true;
@@ -194,8 +194,8 @@ static cJSON *fetch_unfinished(const struct arguments *a)
             if (!awaits_agents(t))
                 continue;
             item = cJSON_CreateObject();
-            cJSON_AddStringToObject(item, "id", text_of(t, "id"));
-            cJSON_AddStringToObject(item, "next", text_of(t, "next"));
+            cJSON_AddStringToObject(item, "id", json_text(t, "id"));
+            cJSON_AddStringToObject(item, "next", json_text(t, "next"));
             cJSON_AddItemToArray(out, item);
         }
         cJSON_Delete(list);
@@ -232,7 +232,7 @@ static cJSON *list_unanswered(const struct batch *b)
 
     cJSON_ArrayForEach(r, json_member(b->fetched, "resources"))
     {
-        if (*text_of(r, "unanswered") != '\0')
+        if (*json_text(r, "unanswered") != '\0')
             cJSON_AddItemToArray(out, cJSON_Duplicate(r, true));
     }
     return out;
@@ -252,19 +252,19 @@ static void print_left(const struct batch *b, const cJSON *answer)
     table_init(&table, "LEFT|WHY");
     cJSON_ArrayForEach(item, b->items)
     {
-        if (!truth_of(item, "done"))
-            add_left(&table, text_of(item, "id"), text_of(item, "reason"));
+        if (!json_is_true(item, "done"))
+            add_left(&table, json_text(item, "id"), json_text(item, "reason"));
     }
     cJSON_ArrayForEach(item, json_member(answer, "unfinished"))
     {
-        add_left(&table, text_of(item, "id"), text_of(item, "next"));
+        add_left(&table, json_text(item, "id"), json_text(item, "next"));
     }
     cJSON_ArrayForEach(item, json_member(answer, "unanswered"))
     {
         char why[512];
 
-        snprintf(why, sizeof why, "its prepared branches cannot be listed: %s", text_of(item, "unanswered"));
-        add_left(&table, text_of(item, "resource"), why);
+        snprintf(why, sizeof why, "its prepared branches cannot be listed: %s", json_text(item, "unanswered"));
+        add_left(&table, json_text(item, "resource"), why);
     }
     if (b->n_done > 0)
         printf("Resolved %s. Applications can ask for the outcomes until txadmin forget --all.\n",

@@ -28,7 +28,7 @@ enum exit_status verb_backup(const struct arguments *a)
     enum exit_status status = save_file(a->operands[0], save_ledger, &fetch);
 
     if (status == EXIT_DONE)
-        print_made(a, number_of(fetch.answer, "index"), text_of(fetch.answer, "warning"));
+        print_made(a, number_of(fetch.answer, "index"), json_text(fetch.answer, "warning"));
     cJSON_Delete(fetch.answer);
     return status;
 }

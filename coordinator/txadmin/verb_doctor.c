@@ -7,17 +7,17 @@
 
 static void print_finding(const cJSON *f)
 {
-    printf("  %-8s %-25s %s\n", text_of(f, "level"), text_of(f, "check"), text_of(f, "text"));
-    if (*text_of(f, "remedy") == '\0' || strcmp(text_of(f, "level"), "ok") == 0)
+    printf("  %-8s %-25s %s\n", json_text(f, "level"), json_text(f, "check"), json_text(f, "text"));
+    if (*json_text(f, "remedy") == '\0' || strcmp(json_text(f, "level"), "ok") == 0)
         return;
-    printf("  %-8s %-25s → %s\n", "", "", text_of(f, "remedy"));
+    printf("  %-8s %-25s → %s\n", "", "", json_text(f, "remedy"));
 }
 
 static void print_subject(const cJSON *subject, bool first)
 {
     const cJSON *f;
 
-    printf("%s%s\n", first ? "" : "\n", text_of(subject, "subject"));
+    printf("%s%s\n", first ? "" : "\n", json_text(subject, "subject"));
     cJSON_ArrayForEach(f, json_member(subject, "findings"))
     {
         print_finding(f);
@@ -27,7 +27,7 @@ static void print_subject(const cJSON *subject, bool first)
 static void print_summary(const cJSON *answer)
 {
     uint64_t errors = number_of(answer, "errors"), warnings = number_of(answer, "warnings");
-    const char *leader = text_of(answer, "follows");
+    const char *leader = json_text(answer, "follows");
 
     if (*leader != '\0')
         printf("\nResources were not checked; the leader does that: txadmin --coordinators=%s doctor\n",

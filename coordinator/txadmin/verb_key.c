@@ -105,15 +105,15 @@ static enum exit_status key_show(const struct arguments *a)
 
 static void add_key_row(struct table *table, const cJSON *k)
 {
-    bool revoked = truth_of(k, "revoked");
+    bool revoked = json_is_true(k, "revoked");
 
-    table_add(table, text_of(k, "name"));
-    table_add(table, or_dash(text_of(k, "roles")));
-    table_add(table, text_of(k, "key"));
+    table_add(table, json_text(k, "name"));
+    table_add(table, or_dash(json_text(k, "roles")));
+    table_add(table, json_text(k, "key"));
     table_add(table, revoked ? "revoked" : "active");
     table_add(table, cJSON_HasObjectItem(k, "added_ms") ? age_text(number_of(k, "added_ms")) : "-");
     table_add(table, revoked ? age_text(number_of(k, "revoked_ms")) : "-");
-    table_add(table, or_dash(text_of(k, "resources")));
+    table_add(table, or_dash(json_text(k, "resources")));
 }
 
 static enum exit_status key_list(const struct arguments *a)
@@ -146,7 +146,7 @@ static enum exit_status key_add(const struct arguments *a)
     status = caller_ask(a, question, &answer);
     if (status != EXIT_DONE)
         return status;
-    resources = text_of(answer, "resources");
+    resources = json_text(answer, "resources");
     snprintf(done, sizeof done, "%s now has the role %s%s%s.", a->operands[1], a->operands[2],
              *resources != '\0' ? ", and may serve " : "", resources);
     key_await_told(a, answer);
@@ -161,10 +161,10 @@ static void keep_named(cJSON *keys, const char *named, bool is_key)
     cJSON *k = keys->child, *next;
 
     for (; k != NULL; k = next) {
-        bool wanted = strcmp(text_of(k, is_key ? "key" : "name"), named) == 0;
+        bool wanted = strcmp(json_text(k, is_key ? "key" : "name"), named) == 0;
 
         next = k->next;
-        if (!wanted || (truth_of(k, "revoked") && !is_key))
+        if (!wanted || (json_is_true(k, "revoked") && !is_key))
             cJSON_Delete(cJSON_DetachItemViaPointer(keys, k));
     }
 }
@@ -189,7 +189,7 @@ static enum exit_status revoke_all(const struct arguments *a, const cJSON *keys)
     cJSON_ArrayForEach(k, keys)
     {
         if (status == EXIT_DONE)
-            status = revoke_one(a, text_of(k, "key"), text_of(k, "name"));
+            status = revoke_one(a, json_text(k, "key"), json_text(k, "name"));
     }
     return status;
 }

@@ -20,10 +20,10 @@ static void add_node_row(struct table *table, const cJSON *n)
     bool has_index = cJSON_HasObjectItem(n, "last_index");
 
     table_add_number(table, number_of(n, "node"));
-    table_add(table, text_of(n, "role"));
-    table_add(table, text_of(n, "state"));
-    table_add(table, or_dash(text_of(n, "address")));
-    table_add(table, or_dash(text_of(n, "peer_address")));
+    table_add(table, json_text(n, "role"));
+    table_add(table, json_text(n, "state"));
+    table_add(table, or_dash(json_text(n, "address")));
+    table_add(table, or_dash(json_text(n, "peer_address")));
     if (has_index) {
         table_add_number(table, number_of(n, "last_index"));
         table_add_number(table, number_of(n, "lag"));
@@ -44,8 +44,8 @@ void nodes_print(const cJSON *answer)
         add_node_row(&table, n);
     }
     table_print(&table);
-    if (*text_of(answer, "warning") != '\0')
-        printf("Warning: %s.\n", text_of(answer, "warning"));
+    if (*json_text(answer, "warning") != '\0')
+        printf("Warning: %s.\n", json_text(answer, "warning"));
 }
 
 static enum exit_status run_node_list(const struct arguments *a)
@@ -105,8 +105,8 @@ static enum exit_status request_node_change(const struct arguments *a, const cha
     status = caller_ask(&patient, question, &answer);
     if (status != EXIT_DONE)
         return status;
-    if (*text_of(answer, "warning") != '\0')
-        printf("Warning: %s.\n", text_of(answer, "warning"));
+    if (*json_text(answer, "warning") != '\0')
+        printf("Warning: %s.\n", json_text(answer, "warning"));
     cJSON_Delete(answer);
     return EXIT_DONE;
 }
@@ -173,7 +173,7 @@ static enum exit_status create_group_at(const struct arguments *a, char *address
     status = caller_ask(&one, caller_question("node_init"), &answer);
     if (status != EXIT_DONE)
         return status;
-    printf("Group %s is created; node %" PRIu64 " is its first member.\n", text_of(answer, "group"),
+    printf("Group %s is created; node %" PRIu64 " is its first member.\n", json_text(answer, "group"),
            number_of(answer, "node"));
     cJSON_Delete(answer);
     return EXIT_DONE;

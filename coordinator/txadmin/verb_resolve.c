@@ -38,12 +38,12 @@ static bool is_verdict(const char *word)
  * the reason. */
 static const char *advised_verdict(const struct arguments *a, const cJSON *advice)
 {
-    const char *action = text_of(advice, "action");
+    const char *action = json_text(advice, "action");
 
     if (is_verdict(action))
         return action[0] == 'c' ? "commit" : "abort";
-    complain("there is no verdict to recommend%s%s", *text_of(advice, "reason") != '\0' ? ": " : "",
-             text_of(advice, "reason"));
+    complain("there is no verdict to recommend%s%s", *json_text(advice, "reason") != '\0' ? ": " : "",
+             json_text(advice, "reason"));
     if (a->json)
         caller_print_failure(TX_EREFUSED);
     return NULL;
@@ -53,10 +53,10 @@ static const char *advised_verdict(const struct arguments *a, const cJSON *advic
  * "yes". */
 static enum exit_status confirm_verdict(const char *verdict, const cJSON *advice)
 {
-    const char *risk = text_of(advice, "risk");
+    const char *risk = json_text(advice, "risk");
     char question[640];
 
-    if (*risk != '\0' && strcmp(verdict, text_of(advice, "action")) != 0) {
+    if (*risk != '\0' && strcmp(verdict, json_text(advice, "action")) != 0) {
         snprintf(question, sizeof question, "Careful: %s. It cannot be undone.", risk);
         return confirm_word(question, verdict);
     }

@@ -11,9 +11,9 @@
 
 static const char *state_text(const cJSON *r)
 {
-    if (!truth_of(r, "alive"))
+    if (!json_is_true(r, "alive"))
         return "no agent";
-    return truth_of(r, "up") ? "up" : "down";
+    return json_is_true(r, "up") ? "up" : "down";
 }
 
 /* Returns the progress of a running recovery, "4000 of 10000, 2400/s"; "-" if none is running. */
@@ -32,9 +32,9 @@ static const char *recovery_text(const cJSON *r)
 /* Returns who has defined the resource: an operator, or an agent's configuration. */
 static const char *origin_text(const cJSON *r)
 {
-    if (!truth_of(r, "listed"))
+    if (!json_is_true(r, "listed"))
         return "nobody";
-    return truth_of(r, "declared") ? "operator" : "agent";
+    return json_is_true(r, "declared") ? "operator" : "agent";
 }
 
 /* Returns the agent's name, with "+1" if another agent serves the resource, too. */
@@ -43,16 +43,16 @@ static const char *agent_text(const cJSON *r)
     static char text[96];
     uint64_t agents = number_of(r, "agents");
 
-    snprintf(text, sizeof text, agents > 1 ? "%s +%" PRIu64 : "%s", text_of(r, "agent"), agents - 1);
+    snprintf(text, sizeof text, agents > 1 ? "%s +%" PRIu64 : "%s", json_text(r, "agent"), agents - 1);
     return or_dash(text);
 }
 
 static void add_resource_row(struct table *table, const cJSON *r)
 {
-    bool has_agent = *text_of(r, "agent") != '\0';
+    bool has_agent = *json_text(r, "agent") != '\0';
 
-    table_add(table, text_of(r, "resource"));
-    table_add(table, or_dash(text_of(r, "kind")));
+    table_add(table, json_text(r, "resource"));
+    table_add(table, or_dash(json_text(r, "kind")));
     table_add(table, origin_text(r));
     table_add(table, state_text(r));
     table_add(table, agent_text(r));
@@ -61,8 +61,8 @@ static void add_resource_row(struct table *table, const cJSON *r)
     table_add(table, number_of(r, "in_doubt") > 0 ? age_text(number_of(r, "oldest_ms")) : "-");
     table_add(table, recovery_text(r));
     table_add_number(table, number_of(r, "unfinished"));
-    table_add(table, or_dash(text_of(r, "error")));
-    table_add(table, or_dash(text_of(r, "settings")));
+    table_add(table, or_dash(json_text(r, "error")));
+    table_add(table, or_dash(json_text(r, "settings")));
 }
 
 enum exit_status verb_resources(const struct arguments *a)
@@ -128,13 +128,13 @@ static enum exit_status run_resource_remove(const struct arguments *a)
 
 static void add_check(struct table *table, const cJSON *agent, const cJSON *check)
 {
-    bool ok = truth_of(check, "ok");
+    bool ok = json_is_true(check, "ok");
 
-    table_add(table, text_of(agent, "agent"));
-    table_add(table, text_of(check, "check"));
+    table_add(table, json_text(agent, "agent"));
+    table_add(table, json_text(check, "check"));
     table_add(table, ok ? "ok" : "failed");
-    table_add(table, or_dash(text_of(check, "text")));
-    table_add(table, or_dash(ok ? "" : text_of(check, "remedy")));
+    table_add(table, or_dash(json_text(check, "text")));
+    table_add(table, or_dash(ok ? "" : json_text(check, "remedy")));
 }
 
 static void print_checks(const cJSON *answer)
@@ -151,12 +151,12 @@ static void print_checks(const cJSON *answer)
         {
             add_check(&table, agent, check);
         }
-        if (*text_of(agent, "unanswered") == '\0')
+        if (*json_text(agent, "unanswered") == '\0')
             continue;
-        table_add(&table, text_of(agent, "agent"));
+        table_add(&table, json_text(agent, "agent"));
         table_add(&table, "answer");
         table_add(&table, "failed");
-        table_add(&table, text_of(agent, "unanswered"));
+        table_add(&table, json_text(agent, "unanswered"));
         table_add(&table, "-");
     }
     table_print(&table);

@@ -6,11 +6,11 @@
 
 static void add_session_row(struct table *table, const cJSON *s)
 {
-    bool open = strcmp(text_of(s, "state"), "open") == 0;
+    bool open = strcmp(json_text(s, "state"), "open") == 0;
 
     table_add_number(table, number_of(s, "session"));
-    table_add(table, or_dash(text_of(s, "application")));
-    table_add(table, text_of(s, "state"));
+    table_add(table, or_dash(json_text(s, "application")));
+    table_add(table, json_text(s, "state"));
     table_add(table, age_text(number_of(s, "age_ms")));
     table_add(table, open ? age_text(number_of(s, "silence_ms")) : "-");
     table_add(table, age_text(number_of(s, "session_timeout_ms")));

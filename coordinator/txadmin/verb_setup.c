@@ -58,7 +58,7 @@ static const cJSON *listed_key(const cJSON *answer, const char *key)
 
     cJSON_ArrayForEach(k, json_member(answer, "keys"))
     {
-        if (strcmp(text_of(k, "key"), key) == 0)
+        if (strcmp(json_text(k, "key"), key) == 0)
             return k;
     }
     return NULL;
@@ -80,13 +80,13 @@ static enum exit_status extend_grant(const struct setup *s, const struct argumen
         return setup_failed(
             a, &(struct tx_error){
                    TX_ENOTFOUND, "the coordinator does not know the agent's key. Add it with txadmin key add"});
-    if (grant_join(text_of(k, "resources"), s->resources, joined, NULL) == TX_OK &&
-        strcmp(joined, text_of(k, "resources")) == 0)
+    if (grant_join(json_text(k, "resources"), s->resources, joined, NULL) == TX_OK &&
+        strcmp(joined, json_text(k, "resources")) == 0)
         return EXIT_DONE;
     question = caller_question("key_add");
-    cJSON_AddStringToObject(question, "name", text_of(k, "name"));
-    cJSON_AddStringToObject(question, "roles", text_of(k, "roles"));
-    cJSON_AddStringToObject(question, "key", text_of(k, "key"));
+    cJSON_AddStringToObject(question, "name", json_text(k, "name"));
+    cJSON_AddStringToObject(question, "roles", json_text(k, "roles"));
+    cJSON_AddStringToObject(question, "key", json_text(k, "key"));
     cJSON_AddStringToObject(question, "resources", s->resources);
     status = caller_ask(a, question, &answer);
     if (status == EXIT_DONE)
@@ -128,9 +128,9 @@ static bool has_tried_all(const cJSON *answer, const char *resources, unsigned w
         untried += *p == ',';
     cJSON_ArrayForEach(r, json_member(answer, "resources"))
     {
-        if (untried > 0 && grant_has(resources, text_of(r, "resource")) && truth_of(r, "alive") &&
-            number_of(r, "heard_ms") < waited_ms && truth_of(r, "listed") &&
-            strcmp(text_of(r, "error"), "not connected yet") != 0)
+        if (untried > 0 && grant_has(resources, json_text(r, "resource")) && json_is_true(r, "alive") &&
+            number_of(r, "heard_ms") < waited_ms && json_is_true(r, "listed") &&
+            strcmp(json_text(r, "error"), "not connected yet") != 0)
             untried--;
     }
     return untried == 0;
@@ -142,12 +142,12 @@ static void explain_failed_logins(const struct setup *s, const cJSON *answer)
 
     cJSON_ArrayForEach(r, json_member(answer, "resources"))
     {
-        const char *error = text_of(r, "error");
+        const char *error = json_text(r, "error");
 
         if (strstr(error, "password authentication failed") != NULL || strstr(error, "(using password") != NULL)
             complain("%s: if the agent's role existed before, it has kept its old password. Give it the one in "
                      "%s/%s.pass, or name your own passfile=FILE",
-                     text_of(r, "resource"), s->directory, text_of(r, "kind"));
+                     json_text(r, "resource"), s->directory, json_text(r, "kind"));
     }
 }
 

@@ -15,22 +15,22 @@ static bool is_none(const char *text)
 
 static void print_head(const cJSON *t)
 {
-    printf("Transaction  %s\n", text_of(t, "id"));
-    if (*text_of(t, "name") != '\0')
-        printf("Name         %s\n", text_of(t, "name"));
-    printf("State        %s\n", text_of(t, "state"));
-    if (is_none(text_of(t, "verdict")))
+    printf("Transaction  %s\n", json_text(t, "id"));
+    if (*json_text(t, "name") != '\0')
+        printf("Name         %s\n", json_text(t, "name"));
+    printf("State        %s\n", json_text(t, "state"));
+    if (is_none(json_text(t, "verdict")))
         printf("Verdict      none yet\n");
     else
-        printf("Verdict      %s, decided by %s\n", text_of(t, "verdict"), text_of(t, "origin"));
-    if (*text_of(t, "reason") != '\0')
-        printf("Reason       %s\n", text_of(t, "reason"));
-    if (!is_none(text_of(t, "heuristic")))
-        printf("Outcome      %s\n", text_of(t, "heuristic"));
+        printf("Verdict      %s, decided by %s\n", json_text(t, "verdict"), json_text(t, "origin"));
+    if (*json_text(t, "reason") != '\0')
+        printf("Reason       %s\n", json_text(t, "reason"));
+    if (!is_none(json_text(t, "heuristic")))
+        printf("Outcome      %s\n", json_text(t, "heuristic"));
     printf("Age          %s\n", age_text(number_of(t, "age_ms")));
     printf("Session      %" PRIu64 " (%s)%s%s\n", number_of(t, "session"),
-           *text_of(t, "session_state") != '\0' ? text_of(t, "session_state") : "not known",
-           *text_of(t, "application") != '\0' ? ", application " : "", text_of(t, "application"));
+           *json_text(t, "session_state") != '\0' ? json_text(t, "session_state") : "not known",
+           *json_text(t, "application") != '\0' ? ", application " : "", json_text(t, "application"));
 }
 
 /* Returns how long the branch has been prepared. The agent's inspection takes precedence, because it is newer
@@ -40,18 +40,18 @@ static const char *prepared_text(const cJSON *branch)
     const cJSON *inspection = json_member(branch, "inspection");
     uint64_t ms = number_of(branch, "prepared_ms");
 
-    if (inspection != NULL && !truth_of(inspection, "prepared"))
+    if (inspection != NULL && !json_is_true(inspection, "prepared"))
         return "no";
     if (ms > 0)
         return age_text(ms);
     if (inspection == NULL)
         return "-";
-    return *text_of(inspection, "prepared_at") != '\0' ? text_of(inspection, "prepared_at") : "yes";
+    return *json_text(inspection, "prepared_at") != '\0' ? json_text(inspection, "prepared_at") : "yes";
 }
 
 static void add_problem(struct table *table, const cJSON *branch)
 {
-    const char *problem = text_of(branch, "problem"), *unanswered = text_of(branch, "unanswered");
+    const char *problem = json_text(branch, "problem"), *unanswered = json_text(branch, "unanswered");
     char text[600];
 
     utf8_format(text, sizeof text, "%s%s%s", problem, *problem != '\0' && *unanswered != '\0' ? "; " : "",
@@ -76,11 +76,12 @@ static void print_branches(const cJSON *branches)
     cJSON_ArrayForEach(b, branches)
     {
         table_add_number(&table, number_of(b, "branch"));
-        table_add(&table, text_of(b, "resource"));
-        table_add(&table, text_of(b, "kind"));
-        table_add(&table, is_none(text_of(b, "heuristic")) ? text_of(b, "state") : text_of(b, "heuristic"));
+        table_add(&table, json_text(b, "resource"));
+        table_add(&table, json_text(b, "kind"));
+        table_add(&table,
+                  is_none(json_text(b, "heuristic")) ? json_text(b, "state") : json_text(b, "heuristic"));
         table_add(&table, prepared_text(b));
-        table_add(&table, or_dash(text_of(json_member(b, "inspection"), "owner")));
+        table_add(&table, or_dash(json_text(json_member(b, "inspection"), "owner")));
         add_problem(&table, b);
     }
     print_section(&table);
@@ -96,10 +97,10 @@ static void print_locks(const cJSON *branches)
     {
         cJSON_ArrayForEach(lock, json_member(json_member(b, "inspection"), "locks"))
         {
-            table_add(&table, text_of(b, "resource"));
-            table_add(&table, or_dash(text_of(lock, "type")));
-            table_add(&table, or_dash(text_of(lock, "relation")));
-            table_add(&table, text_of(lock, "mode"));
+            table_add(&table, json_text(b, "resource"));
+            table_add(&table, or_dash(json_text(lock, "type")));
+            table_add(&table, or_dash(json_text(lock, "relation")));
+            table_add(&table, json_text(lock, "mode"));
         }
     }
     print_section(&table);
@@ -115,12 +116,12 @@ static void print_blocked(const cJSON *branches)
     {
         cJSON_ArrayForEach(s, json_member(json_member(b, "inspection"), "blocked"))
         {
-            table_add(&table, text_of(b, "resource"));
+            table_add(&table, json_text(b, "resource"));
             table_add_number(&table, number_of(s, "pid"));
-            table_add(&table, or_dash(text_of(s, "user")));
-            table_add(&table, or_dash(text_of(s, "application")));
+            table_add(&table, or_dash(json_text(s, "user")));
+            table_add(&table, or_dash(json_text(s, "application")));
             table_add(&table, age_text(number_of(s, "waiting_ms")));
-            table_add(&table, or_dash(text_of(s, "query")));
+            table_add(&table, or_dash(json_text(s, "query")));
         }
     }
     print_section(&table);
@@ -138,7 +139,7 @@ static void print_uncertain_blocking(const cJSON *branches)
             cJSON_GetArraySize(json_member(inspection, "blocked")) > 0)
             printf("\nThe sessions in %s may wait for another branch: MariaDB does not distinguish branches "
                    "whose session has ended.\n",
-                   text_of(b, "resource"));
+                   json_text(b, "resource"));
     }
 }
 
@@ -168,22 +169,22 @@ static void print_witnesses(const cJSON *witnesses)
     {
         const cJSON *trace = json_member(w, "trace");
 
-        table_add(&table, text_of(w, "resource"));
+        table_add(&table, json_text(w, "resource"));
         add_numbers(&table, json_member(trace, "begun"));
         add_numbers(&table, json_member(trace, "prepared"));
         add_numbers(&table, json_member(trace, "committed"));
-        table_add(&table, or_dash(text_of(trace, "told")));
-        table_add(&table, or_dash(text_of(w, "unanswered")));
+        table_add(&table, or_dash(json_text(trace, "told")));
+        table_add(&table, or_dash(json_text(w, "unanswered")));
     }
     print_section(&table);
 }
 
 static void print_advice(const cJSON *advice)
 {
-    const char *action = text_of(advice, "action"), *risk = text_of(advice, "risk");
+    const char *action = json_text(advice, "action"), *risk = json_text(advice, "risk");
 
     if (*action != '\0')
-        printf("Advice: %s: %s%s%s\n", action, text_of(advice, "reason"), *risk != '\0' ? ". Careful: " : "",
+        printf("Advice: %s: %s%s%s\n", action, json_text(advice, "reason"), *risk != '\0' ? ". Careful: " : "",
                risk);
 }
 
@@ -197,9 +198,9 @@ void show_print(const cJSON *transaction)
     print_blocked(branches);
     print_uncertain_blocking(branches);
     print_witnesses(json_member(transaction, "witnesses"));
-    if (*text_of(transaction, "next") != '\0')
-        printf("\nNext: %s\n", text_of(transaction, "next"));
-    if (truth_of(transaction, "left_to_operator"))
+    if (*json_text(transaction, "next") != '\0')
+        printf("\nNext: %s\n", json_text(transaction, "next"));
+    if (json_is_true(transaction, "left_to_operator"))
         print_advice(json_member(transaction, "advice"));
 }
 

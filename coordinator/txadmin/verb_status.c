@@ -7,15 +7,15 @@
 
 static void print_node(const cJSON *s)
 {
-    printf("Coordinator   node %" PRIu64 ", %s", number_of(s, "node"), text_of(s, "role"));
-    if (*text_of(s, "leader") == '\0')
+    printf("Coordinator   node %" PRIu64 ", %s", number_of(s, "node"), json_text(s, "role"));
+    if (*json_text(s, "leader") == '\0')
         printf(" (no leader is known)");
-    printf(", up %s, version %s\n", age_text(number_of(s, "uptime_ms")), text_of(s, "version"));
-    printf("Group         %s\n", text_of(s, "group"));
-    printf("Listens on    %s\n", text_of(s, "listen"));
-    if (*text_of(s, "leader") != '\0')
-        printf("Leader        %s\n", text_of(s, "leader"));
-    printf("Data          %s\n", text_of(s, "data_dir"));
+    printf(", up %s, version %s\n", age_text(number_of(s, "uptime_ms")), json_text(s, "version"));
+    printf("Group         %s\n", json_text(s, "group"));
+    printf("Listens on    %s\n", json_text(s, "listen"));
+    if (*json_text(s, "leader") != '\0')
+        printf("Leader        %s\n", json_text(s, "leader"));
+    printf("Data          %s\n", json_text(s, "data_dir"));
 }
 
 static void print_log(const cJSON *log)
@@ -89,8 +89,8 @@ enum exit_status verb_status(const struct arguments *a)
     if (cJSON_GetArraySize(json_member(s, "nodes")) > 1) {
         printf("\n");
         nodes_print(s);
-    } else if (*text_of(s, "warning") != '\0') {
-        printf("\nWarning: %s.\n", text_of(s, "warning"));
+    } else if (*json_text(s, "warning") != '\0') {
+        printf("\nWarning: %s.\n", json_text(s, "warning"));
     }
     cJSON_Delete(s);
     return EXIT_DONE;

@@ -30,7 +30,7 @@ static void branches_text(const cJSON *t, char *out, size_t size)
     out[0] = '\0';
     cJSON_ArrayForEach(branch, json_member(t, "branches"))
     {
-        n += (size_t)snprintf(out + n, size - n, "%s%s", n > 0 ? ", " : "", text_of(branch, "resource"));
+        n += (size_t)snprintf(out + n, size - n, "%s%s", n > 0 ? ", " : "", json_text(branch, "resource"));
         if (n >= size)
             return;
     }
@@ -41,12 +41,12 @@ static void add_transaction_row(struct table *table, const cJSON *t)
     char branches[256];
 
     branches_text(t, branches, sizeof branches);
-    table_add(table, text_of(t, "id"));
-    table_add(table, text_of(t, "state"));
+    table_add(table, json_text(t, "id"));
+    table_add(table, json_text(t, "state"));
     table_add(table, age_text(number_of(t, "age_ms")));
-    table_add(table, or_dash(text_of(t, "application")));
+    table_add(table, or_dash(json_text(t, "application")));
     table_add(table, or_dash(branches));
-    table_add(table, or_dash(text_of(t, "name")));
+    table_add(table, or_dash(json_text(t, "name")));
 }
 
 enum exit_status verb_transactions(const struct arguments *a)
@@ -67,13 +67,13 @@ static void add_deadlock_rows(struct table *table, const cJSON *deadlock)
     {
         table_add_number(table, number_of(deadlock, "number"));
         table_add(table, age_text(number_of(deadlock, "age_ms")));
-        table_add(table, or_dash(text_of(w, "transaction")));
+        table_add(table, or_dash(json_text(w, "transaction")));
         table_add(table, w == waits->child ? "yes" : "no");
-        table_add(table, or_dash(text_of(w, "application")));
-        table_add(table, or_dash(text_of(w, "name")));
-        table_add(table, text_of(w, "resource"));
+        table_add(table, or_dash(json_text(w, "application")));
+        table_add(table, or_dash(json_text(w, "name")));
+        table_add(table, json_text(w, "resource"));
         table_add_number(table, number_of(w, "backend"));
-        table_add(table, or_dash(text_of(w, "statement")));
+        table_add(table, or_dash(json_text(w, "statement")));
     }
 }
 

@@ -116,7 +116,7 @@ static inline cJSON *txadmin_answer(const char *const *args)
 {
     cJSON *answer = world_admin_json(kit.world, args, NULL);
 
-    if (!truth_of(answer, "ok"))
+    if (!json_is_true(answer, "ok"))
         fail_msg("%s", cJSON_Print(answer));
     return answer;
 }
@@ -127,11 +127,11 @@ static inline const char *bank_field(const cJSON *answer, int bank, const char *
 
     cJSON_ArrayForEach(r, cJSON_GetObjectItem(answer, "resources"))
     {
-        if (strcmp(text_of(r, "resource"), world_server_name(kit.bank[bank])) == 0)
+        if (strcmp(json_text(r, "resource"), world_server_name(kit.bank[bank])) == 0)
             break;
     }
     assert_non_null(r);
-    return text_of(r, field);
+    return json_text(r, field);
 }
 
 #endif

@@ -127,7 +127,7 @@ static struct world_server *restore_bank(const cJSON *point, int i)
     struct world_server *s;
 
     snprintf(name, sizeof name, "restored_%u", ++kit.n_clients);
-    snprintf(target, sizeof target, "recovery_target_name=%s", text_of(point, "target"));
+    snprintf(target, sizeof target, "recovery_target_name=%s", json_text(point, "target"));
     snprintf(timeline, sizeof timeline, "recovery_target_timeline=%s", bank_field(point, i, "timeline"));
     s = world_server_make(
         kit.world, name,
@@ -152,7 +152,7 @@ static struct world_process *restore_ledger(const cJSON *point, const char *targ
 {
     struct world_process *p =
         world_process_make(kit.world, "restored", (const char *const *)kit.node[1]->argv,
-                           WORLD_ARGS("--restore", text_of(point, "ledger"),
+                           WORLD_ARGS("--restore", json_text(point, "ledger"),
                                       target != NULL ? "--restore_point" : NULL, target, flag));
 
     world_node_wipe(kit.world, 1);
@@ -203,7 +203,7 @@ static struct books restore_all(const cJSON *point, bool is_held)
         restored.bank[i] = restore_bank(point, i);
         b.prepared += world_prepared_count(restored.bank[i]);
     }
-    node = restore_ledger(point, text_of(point, "target"), NULL);
+    node = restore_ledger(point, json_text(point, "target"), NULL);
     world_process_await(node, "event=ready", KIT_SETTLE_MS);
     agent =
         world_agent_new(kit.world, "restored_agent", restored.bank, 2, WORLD_ARGS("--scan_interval", "200ms"));
@@ -325,12 +325,12 @@ static void test_a_commit_by_recovery_is_no_hazard(void **state)
 
 static void test_a_partial_point_needs_consent(void **state)
 {
-    struct world_process *node = restore_ledger(partial, text_of(partial, "target"), NULL);
+    struct world_process *node = restore_ledger(partial, json_text(partial, "target"), NULL);
 
     (void)state;
     world_process_await(node, "left resources out", KIT_SETTLE_MS);
     assert_int_not_equal(world_process_wait(node, KIT_SETTLE_MS), 0);
-    node = restore_ledger(partial, text_of(partial, "target"), "--restore_partial=true");
+    node = restore_ledger(partial, json_text(partial, "target"), "--restore_partial=true");
     world_process_await(node, "event=ready", KIT_SETTLE_MS);
     world_process_kill(node);
 }
@@ -343,7 +343,7 @@ static void test_without_the_hold_they_do_not(void **state)
 
 static void test_the_ledger_must_belong_to_the_target(void **state)
 {
-    struct world_process *node = restore_ledger(points[0], text_of(points[1], "target"), NULL);
+    struct world_process *node = restore_ledger(points[0], json_text(points[1], "target"), NULL);
 
     (void)state;
     assert_int_not_equal(world_process_wait(node, KIT_SETTLE_MS), 0);

@@ -134,9 +134,9 @@ static void test_a_ledger_of_several_pieces(void **state)
         kit_commit(t, TXN_DECISION_LOGGED);
     }
     point = txadmin_answer(WORLD_ARGS("restore-point", "large", "--without=bank_b", PATIENT));
-    assert_int_equal(backup_load(&backup, text_of(point, "ledger"), NULL), TX_OK);
+    assert_int_equal(backup_load(&backup, json_text(point, "ledger"), NULL), TX_OK);
     assert_in_range(backup.len, 64 << 10, 1 << 20);
-    assert_string_equal(backup.point, text_of(point, "target"));
+    assert_string_equal(backup.point, json_text(point, "target"));
     backup_release(&backup);
     cJSON_Delete(point);
     kit_disconnect_both(conn);
@@ -250,10 +250,10 @@ static void test_a_missing_ledger_is_reported(void **state)
     cJSON *point = txadmin_answer(WORLD_ARGS("restore-point", "gone", "--without=idle,stock", PATIENT));
 
     (void)state;
-    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "list"), 0, text_of(point, "target"));
-    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "x", "--dir", text_of(point, "ledger")), 2,
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "list"), 0, json_text(point, "target"));
+    kit_assert_admin(&kit, WORLD_ARGS("restore-point", "x", "--dir", json_text(point, "ledger")), 2,
                      "cannot write to");
-    assert_int_equal(unlink(text_of(point, "ledger")), 0);
+    assert_int_equal(unlink(json_text(point, "ledger")), 0);
     kit_assert_admin(&kit, WORLD_ARGS("restore-point", "list"), 1, "missing or unreadable");
     cJSON_Delete(point);
 }

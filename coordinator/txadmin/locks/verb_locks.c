@@ -7,17 +7,17 @@
 
 static void add_claim_row(struct table *table, const cJSON *claim)
 {
-    table_add(table, text_of(claim, "name"));
-    table_add(table, text_of(claim, "mode"));
-    table_add(table, text_of(claim, "state"));
+    table_add(table, json_text(claim, "name"));
+    table_add(table, json_text(claim, "mode"));
+    table_add(table, json_text(claim, "state"));
     table_add(table, age_text(number_of(claim, "age_ms")));
     if (number_of(claim, "token") != 0)
         table_add_number(table, number_of(claim, "token"));
     else
         table_add(table, "-");
     table_add_number(table, number_of(claim, "session"));
-    table_add(table, or_dash(text_of(claim, "application")));
-    table_add(table, or_dash(text_of(claim, "transaction")));
+    table_add(table, or_dash(json_text(claim, "application")));
+    table_add(table, or_dash(json_text(claim, "transaction")));
 }
 
 static const struct list claims = {"locks", "LOCK|MODE|STATE|>FOR|>TOKEN|>SESSION|APPLICATION|TRANSACTION",
@@ -59,7 +59,7 @@ static uint64_t review_owners(const cJSON *answer, bool shows)
 
         newest = token > newest ? token : newest;
         if (shows && token != 0)
-            fprintf(stderr, "%s (session %llu) has held it for %s.\n", text_of(claim, "application"),
+            fprintf(stderr, "%s (session %llu) has held it for %s.\n", json_text(claim, "application"),
                     (unsigned long long)number_of(claim, "session"), age_text(number_of(claim, "age_ms")));
     }
     return newest;

@@ -33,7 +33,7 @@ bool catalog_open(const struct arguments *a, bool for_writing, char dir[CATALOG_
 
 static const char *catalog_path(const char *dir, const cJSON *point, const char *type, char out[PATH_MAX])
 {
-    snprintf(out, PATH_MAX, "%s/%s.%s", dir, text_of(point, "target"), type);
+    snprintf(out, PATH_MAX, "%s/%s.%s", dir, json_text(point, "target"), type);
     return out;
 }
 
@@ -52,7 +52,7 @@ enum exit_status catalog_add(const struct arguments *a, const char *dir, cJSON *
     char ledger[PATH_MAX], description[PATH_MAX];
     enum exit_status status;
 
-    if (!wire_name_valid(text_of(point, "target"))) {
+    if (!wire_name_valid(json_text(point, "target"))) {
         complain("the coordinator's answer is malformed");
         return EXIT_REFUSED;
     }
@@ -83,7 +83,7 @@ static const char *description_read(const char *dir, const char *path, cJSON **p
     *point = json_parse(text);
     if (number_of(*point, "version") > CATALOG_VERSION)
         return "a newer txadmin wrote it; upgrade this one";
-    if (!wire_name_valid(text_of(*point, "target")))
+    if (!wire_name_valid(json_text(*point, "target")))
         return "not a restore point's description in UTF-8 JSON; move it out of this directory";
     if (access(catalog_path(dir, *point, "ledger", ledger), R_OK) < 0)
         return "the .ledger file of this name is missing or unreadable; bring it back, or delete this file";

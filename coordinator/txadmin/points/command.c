@@ -28,7 +28,7 @@ static const struct {
 static int command_set_environment(const cJSON *resource)
 {
     for (size_t i = 0; i < sizeof command_values / sizeof *command_values; i++) {
-        const char *value = text_of(resource, command_values[i].field);
+        const char *value = json_text(resource, command_values[i].field);
 
         if (command_values[i].placeholder != NULL && !wire_name_valid(value))
             return EPROTO;
@@ -45,7 +45,7 @@ static int command_set_environment(const cJSON *resource)
 static size_t word_put_next(struct buf *out, const char *text, const cJSON *resource)
 {
     for (size_t i = 0; command_values[i].placeholder != NULL; i++) {
-        const char *value = text_of(resource, command_values[i].field);
+        const char *value = json_text(resource, command_values[i].field);
         size_t n = strlen(command_values[i].placeholder);
 
         if (strncmp(text, command_values[i].placeholder, n) == 0) {
@@ -112,6 +112,6 @@ pid_t command_start(char *const *words, const cJSON *resource)
         rc = text.failed ? ENOMEM : command_spawn(&pid, (char *)text.data, n);
     buf_release(&text);
     if (rc != 0)
-        complain("%s: cannot run %s: %s", text_of(resource, "resource"), words[0], strerror(rc));
+        complain("%s: cannot run %s: %s", json_text(resource, "resource"), words[0], strerror(rc));
     return rc == 0 ? pid : 0;
 }

@@ -41,13 +41,13 @@ static const char *without_text(const cJSON *point)
 static void position_print(const cJSON *point, const cJSON *r)
 {
     if (cJSON_HasObjectItem(r, "gtid"))
-        printf("\n%s: MariaDB\n  GTID position: %s\n", text_of(r, "resource"),
-               *text_of(r, "gtid") != '\0' ? text_of(r, "gtid") : "none, the binary log was empty");
+        printf("\n%s: MariaDB\n  GTID position: %s\n", json_text(r, "resource"),
+               *json_text(r, "gtid") != '\0' ? json_text(r, "gtid") : "none, the binary log was empty");
     else
         printf("\n%s: PostgreSQL, at %s in WAL file %s\n  recovery_target_name = '%s'\n  "
                "recovery_target_timeline = '%s'\n",
-               text_of(r, "resource"), text_of(r, "lsn"), text_of(r, "wal_file"), text_of(point, "target"),
-               text_of(r, "timeline"));
+               json_text(r, "resource"), json_text(r, "lsn"), json_text(r, "wal_file"),
+               json_text(point, "target"), json_text(r, "timeline"));
 }
 
 /* Prints a restore point and frees it. */
@@ -60,8 +60,8 @@ static enum exit_status point_print(const struct arguments *a, cJSON *point)
         return caller_print_answer(point);
     }
     clean_texts(point);
-    printf("Target:   %s\nCreated:  %s\nPause:    %s\nLedger:   %s\nLeft out: %s\n", text_of(point, "target"),
-           created_text(point), age_text(number_of(point, "pause_ms")), text_of(point, "ledger"),
+    printf("Target:   %s\nCreated:  %s\nPause:    %s\nLedger:   %s\nLeft out: %s\n", json_text(point, "target"),
+           created_text(point), age_text(number_of(point, "pause_ms")), json_text(point, "ledger"),
            without_text(point));
     cJSON_ArrayForEach(r, cJSON_GetObjectItem(point, "resources"))
     {
@@ -95,8 +95,8 @@ static void points_print(const cJSON *points, char *dir)
     table_init(&t, "NAME|TARGET|CREATED|>PAUSE|>DATABASES|LEFT OUT");
     cJSON_ArrayForEach(point, points)
     {
-        table_add(&t, text_of(point, "name"));
-        table_add(&t, text_of(point, "target"));
+        table_add(&t, json_text(point, "name"));
+        table_add(&t, json_text(point, "target"));
         table_add(&t, created_text(point));
         table_add(&t, age_text(number_of(point, "pause_ms")));
         table_add_number(&t, (uint64_t)cJSON_GetArraySize(cJSON_GetObjectItem(point, "resources")));
@@ -131,7 +131,7 @@ static enum exit_status point_show(const struct arguments *a, const char *dir)
     (void)catalog_read(dir, points);
     cJSON_ArrayForEach(point, points)
     {
-        if (strcmp(text_of(point, "name"), wanted) == 0 || strcmp(text_of(point, "target"), wanted) == 0)
+        if (strcmp(json_text(point, "name"), wanted) == 0 || strcmp(json_text(point, "target"), wanted) == 0)
             newest = point;
     }
     newest = cJSON_DetachItemViaPointer(points, newest);

@@ -61,9 +61,10 @@ static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
             is_stopped = true;
     }
     if (is_stopped || WIFSIGNALED(status))
-        complain("%s: %s was interrupted by a signal", text_of(resource, "resource"), s->arguments.command[0]);
+        complain("%s: %s was interrupted by a signal", json_text(resource, "resource"),
+                 s->arguments.command[0]);
     else if (status != 0)
-        complain("%s: %s exited with status %d", text_of(resource, "resource"), s->arguments.command[0],
+        complain("%s: %s exited with status %d", json_text(resource, "resource"), s->arguments.command[0],
                  WEXITSTATUS(status));
     return status == 0 && !is_stopped;
 }
@@ -90,7 +91,7 @@ static void snapshot_print(const cJSON *answer)
     cJSON_ArrayForEach(resource, cJSON_GetObjectItem(answer, "resources"))
     {
         for (size_t i = 0; i < sizeof columns / sizeof *columns; i++)
-            table_add(&t, text_of(resource, columns[i]));
+            table_add(&t, json_text(resource, columns[i]));
     }
     table_print(&t);
     printf("\nUse pg_dump --snapshot=SNAPSHOT, or SET TRANSACTION SNAPSHOT 'SNAPSHOT'.\n"

@@ -293,7 +293,7 @@ static enum attempt take_outside(struct asking *c, cJSON **answer)
     struct asked_node *node = &c->nodes[c->current];
 
     node->outside = true;
-    snprintf(node->said, sizeof node->said, "%s", text_of(*answer, "outside"));
+    snprintf(node->said, sizeof node->said, "%s", json_text(*answer, "outside"));
     if (all_nodes(c, is_outside))
         return ATTEMPT_ANSWERED;
     cJSON_Delete(*answer);
@@ -330,7 +330,7 @@ static enum attempt take_reply(struct asking *c, const struct channel_message *i
         return take_error(c, &m.error);
     *answer = m.type == WIRE_ADMIN_REPLY ? json_parse(m.admin.json) : NULL;
     if (*answer != NULL)
-        return *text_of(*answer, "outside") != '\0' ? take_outside(c, answer) : ATTEMPT_ANSWERED;
+        return *json_text(*answer, "outside") != '\0' ? take_outside(c, answer) : ATTEMPT_ANSWERED;
     complain("%s sent an invalid answer", c->addresses.items[c->current]);
     return ATTEMPT_FAILED;
 }
@@ -435,7 +435,7 @@ static enum exit_status caller_exchange(const struct arguments *a, cJSON *questi
      * not mistaken for an answer to this one. */
     c.id = (uint32_t)call_now_ms() & 0x7fffffff;
     c.patient =
-        strncmp(text_of(question, "verb"), "node_", 5) == 0 || cJSON_HasObjectItem(question, "max_pause_ms");
+        strncmp(json_text(question, "verb"), "node_", 5) == 0 || cJSON_HasObjectItem(question, "max_pause_ms");
     if (caller_encode(question, &c.request) != TX_OK ||
         caller_encode(caller_question("nodes"), &c.probe) != TX_OK)
         status = EXIT_REFUSED;
@@ -461,12 +461,12 @@ static void complain_of_answer(const cJSON *answer)
 
     cJSON_ArrayForEach(p, cJSON_GetObjectItem(answer, "problems"))
     {
-        complain("%s: %s", text_of(p, "resource"), text_of(p, "problem"));
+        complain("%s: %s", json_text(p, "resource"), json_text(p, "problem"));
     }
-    if (strstr(text_of(answer, "error"), "verb that this coordinator knows") != NULL)
+    if (strstr(json_text(answer, "error"), "verb that this coordinator knows") != NULL)
         complain("the coordinator is too old for this command; upgrade it");
     else
-        complain("%s", text_of(answer, "error"));
+        complain("%s", json_text(answer, "error"));
 }
 
 enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer)
@@ -475,7 +475,7 @@ enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **
 
     if (!a->json)
         clean_texts(*answer);
-    if (status != EXIT_DONE || truth_of(*answer, "ok"))
+    if (status != EXIT_DONE || json_is_true(*answer, "ok"))
         return status;
     if (a->json) {
         status = caller_print_answer(*answer);
@@ -491,7 +491,7 @@ enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **
 enum exit_status caller_print_answer(cJSON *answer)
 {
     char *text = cJSON_Print(answer);
-    enum exit_status status = truth_of(answer, "ok") ? EXIT_DONE : EXIT_REFUSED;
+    enum exit_status status = json_is_true(answer, "ok") ? EXIT_DONE : EXIT_REFUSED;
 
     if (text != NULL)
         utf8_repair(text);
@@ -517,8 +517,8 @@ enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, cons
     if (a->json)
         return caller_print_answer(answer);
     printf("%s\n", done);
-    if (*text_of(answer, "note") != '\0')
-        printf("%s\n", text_of(answer, "note"));
+    if (*json_text(answer, "note") != '\0')
+        printf("%s\n", json_text(answer, "note"));
     cJSON_Delete(answer);
     return EXIT_DONE;
 }

@@ -34,10 +34,10 @@ static void list_names(const cJSON *untold, char out[NAMES_SIZE])
         if (at >= NAMES_SIZE)
             return;
         if (cJSON_HasObjectItem(u, "agent"))
-            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%sagent %s", comma, text_of(u, "agent"));
+            at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%sagent %s", comma, json_text(u, "agent"));
         else
             at += (size_t)snprintf(out + at, NAMES_SIZE - at, "%ssession %" PRIu64 " (%s)", comma,
-                                   number_of(u, "session"), or_dash(text_of(u, "name")));
+                                   number_of(u, "session"), or_dash(json_text(u, "name")));
     }
     if (named < number_of(untold, "untold") && at < NAMES_SIZE)
         snprintf(out + at, NAMES_SIZE - at, ", …");

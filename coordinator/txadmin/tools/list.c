@@ -79,7 +79,7 @@ enum exit_status list_print(const struct arguments *a, cJSON *question, const st
     if (cJSON_GetArraySize(items) == 0)
         printf("%s\n", l->none);
     table_print(&table);
-    if (truth_of(answer, "truncated"))
+    if (json_is_true(answer, "truncated"))
         printf("(the first %d of %" PRIu64 ")\n", cJSON_GetArraySize(items), number_of(answer, "total"));
     cJSON_Delete(answer);
     return EXIT_DONE;

@@ -56,7 +56,7 @@ enum exit_status save_ledger(void *arg, FILE *f)
         if (status != EXIT_DONE)
             return status;
         size = number_of(fetch->answer, "size");
-        n = write_hex(f, text_of(fetch->answer, "data"));
+        n = write_hex(f, json_text(fetch->answer, "data"));
         if (n == 0) {
             if (ferror(f))
                 complain("cannot write the file: %s", strerror(errno));

@@ -41,21 +41,9 @@ void clean_texts(cJSON *answer)
     }
 }
 
-const char *text_of(const cJSON *o, const char *name)
-{
-    const char *text = cJSON_GetStringValue(json_member(o, name));
-
-    return text != NULL ? text : "";
-}
-
 uint64_t number_of(const cJSON *o, const char *name)
 {
     return json_number(json_member(o, name), 0);
-}
-
-bool truth_of(const cJSON *o, const char *name)
-{
-    return cJSON_IsTrue(json_member(o, name));
 }
 
 const char *or_dash(const char *text)

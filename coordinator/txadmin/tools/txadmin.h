@@ -9,6 +9,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "libtx/shared/util/json.h"
+
 #define TXADMIN_DEFAULT_COORDINATOR "tcp://127.0.0.1:7401"
 
 enum exit_status {
@@ -145,10 +147,8 @@ const char *complaint(void);
 
 /* Replaces characters that could control the terminal, or break a table, in all texts of an answer. */
 void clean_texts(cJSON *answer);
-/* These read a member of an answer. They return "", 0 or false if it is missing or has another type. */
-const char *text_of(const cJSON *o, const char *name);
+/* Reads a number from an answer. Returns 0 if the member is missing or is not a number. */
 uint64_t number_of(const cJSON *o, const char *name);
-bool truth_of(const cJSON *o, const char *name);
 
 /* Formats a duration, such as "250ms", "3m12s" or "2d4h". The result stays valid for the next seven calls of
  * this function and count_text(). */
