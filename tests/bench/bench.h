@@ -7,6 +7,7 @@
 #include <stddef.h>
 
 #include "libtx/libtx.h"
+#include "tests/bench/bench_cpu.h"
 
 enum { BENCH_DATABASES = 16 };
 
@@ -36,6 +37,7 @@ struct bench_setup {
     unsigned branches; /* of a transfer: the first so many databases take part; 1 to `databases` */
     enum txn_return when;
     unsigned accounts;
+    bool prepared;       /* see the setting */
     unsigned statements; /* of a branch, through agents: all but the last one read */
     tx_client *client;   /* NULL where only floor, plain and journal run */
     tx_client *clear;    /* NULL where BENCH_CLEAR does not run */
@@ -59,6 +61,7 @@ struct bench_client {
     PGconn *conn[BENCH_DATABASES];
     tx_client *own; /* NULL where BENCH_APART does not run */
     unsigned id, seed;
+    unsigned n_prepared;      /* connections that have the prepared statement */
     unsigned long long count; /* transactions ever, for names */
     enum bench_step step;
     double since;              /* when it began */
@@ -82,6 +85,7 @@ struct bench_samples {
 
 struct bench_figures {
     double per_second, p50_ms, p99_ms;
+    struct bench_cpu cpu; /* per transaction */
 };
 
 bool bench_sample(struct bench_samples *s, double seconds);

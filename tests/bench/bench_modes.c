@@ -10,6 +10,8 @@
 #include "tests/bench/bench.h"
 #include "tests/bench/bench_journal.h"
 
+#define TRANSFER_SQL "UPDATE accounts SET balance = balance + $1 WHERE id = $2"
+
 enum { SQL_SIZE = 256 };
 
 typedef char statement[SQL_SIZE];
@@ -149,11 +151,25 @@ static struct transfer choose(struct bench_client *c)
     return t;
 }
 
+static bool work_prepared(struct bench_client *c, const struct transfer *t)
+{
+    statement sql[BENCH_DATABASES];
+
+    for (unsigned i = 0; i < c->setup->branches; i++)
+        snprintf(sql[i], SQL_SIZE, "BEGIN; %sEXECUTE transfer(%d, %u)",
+                 i < c->n_prepared ? "" : "PREPARE transfer AS " TRANSFER_SQL "; ", t->amount[i],
+                 t->account[i]);
+    c->n_prepared = c->setup->branches;
+    return send_all(c, sql);
+}
+
 static bool work(struct bench_client *c)
 {
     struct transfer t = choose(c);
     statement sql[BENCH_DATABASES];
 
+    if (c->setup->prepared)
+        return work_prepared(c, &t);
     for (unsigned i = 0; i < c->setup->branches; i++)
         snprintf(sql[i], SQL_SIZE, "UPDATE accounts SET balance = balance + %d WHERE id = %u", t.amount[i],
                  t.account[i]);
@@ -267,9 +283,7 @@ static bool remote_transfer_by(struct bench_client *c, tx_client *client)
         snprintf(accounts[i], sizeof *accounts, "%u", x.account[i]);
         values[i][0] = amounts[i];
         values[i][1] = accounts[i];
-        statements[i] = (struct txn_statement){c->setup->resource[i],
-                                               "UPDATE accounts SET balance = balance + $1 WHERE id = $2", 2,
-                                               values[i], NULL};
+        statements[i] = (struct txn_statement){c->setup->resource[i], TRANSFER_SQL, 2, values[i], NULL};
     }
     if (txn_begin(client, &t, &e) != TX_OK)
         return fail(c, "txn_begin", e.msg);

@@ -42,7 +42,7 @@ bool bench_peer_run(struct bench_peer *p, unsigned clients, unsigned seconds, st
 {
     char line[256] = "";
 
-    *out = (struct bench_figures){0, 0, 0};
+    *out = (struct bench_figures){.per_second = 0};
     fprintf(p->to, "%u %u\n", clients, seconds);
     if (fflush(p->to) == 0 && fgets(line, sizeof line, p->from) != NULL &&
         sscanf(line, "%lf %lf %lf", &out->per_second, &out->p50_ms, &out->p99_ms) == 3 && out->per_second > 0)

@@ -27,7 +27,7 @@ static int compare(const void *a, const void *b)
 
 struct bench_figures bench_figures_of(struct bench_samples *s, double elapsed)
 {
-    struct bench_figures f = {0, 0, 0};
+    struct bench_figures f = {.per_second = 0};
 
     if (s->n == 0)
         return f;

@@ -1,7 +1,7 @@
 /* txbench: what atomicity costs. Runs the same transfer in several modes, interleaved in one process and on one
  * set of connections, so that the ratios can be trusted where the absolute figures can't.
  */
-#include <cjson/cJSON.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -15,16 +15,17 @@
 #include "tests/bench/bench_large.h"
 #include "tests/bench/bench_peer.h"
 #include "tests/bench/bench_profile.h"
+#include "tests/bench/bench_table.h"
 
 #define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, apart, large, peer"
 
-enum { LIST_MAX = 16, ROUNDS_MAX = 99, CLIENTS_MAX = 1000 };
+enum { LIST_MAX = 16, CLIENTS_MAX = 1000 };
 
 static struct settings {
     char *coordinators, *clear_coordinators, *databases, *resources, *modes, *base, *clients, *when, *peer,
         *peer_name, *branches, *latency, *status;
-    unsigned seconds, rounds, accounts, think_ms, statements;
-    bool json, init, commit_alone, profile;
+    unsigned seconds, rounds, accounts, think_ms, statements, cpu_below;
+    bool json, init, commit_alone, profile, prepared;
 } set;
 
 static const struct conf_key keys[] = {
@@ -50,11 +51,17 @@ static const struct conf_key keys[] = {
      "command that starts another transaction manager, for the mode peer", 0, 0, NULL},
     {"peer_name", CONF_STRING, &set.peer_name, "peer", "NAME", "the peer's name in the results", 0, 0, NULL},
     {"seconds", CONF_UINT, &set.seconds, "3", "N", "length of one run", 1, 3600, NULL},
-    {"rounds", CONF_UINT, &set.rounds, "5", "N", "runs of each mode; their median is printed", 1, ROUNDS_MAX,
+    {"rounds", CONF_UINT, &set.rounds, "5", "N", "runs of each mode; their median is printed", 1, BENCH_ROUNDS,
      NULL},
     {"accounts", CONF_UINT, &set.accounts, "100000", "N", "rows of the table accounts", 2, 100000000, NULL},
     {"statements", CONF_UINT, &set.statements, "1", "N",
      "consecutive statements in each database, in the modes remote and apart", 1, 1000, NULL},
+    {"prepared", CONF_BOOL, &set.prepared, "false", "BOOL",
+     "on the program's own connections, use a prepared UPDATE and send BEGIN with it, as JDBC does", 0, 0,
+     NULL},
+    {"cpu_below", CONF_UINT, &set.cpu_below, "0", "PID",
+     "show the processor time of the servers and daemons that descend from this process; 1: all, 0: none", 0,
+     INT_MAX, NULL},
     {"think_time", CONF_DURATION, &set.think_ms, "0ms", "TIME", "pause between two transfers of a client", 0,
      60000, NULL},
     {"profile", CONF_BOOL, &set.profile, "false", "BOOL",
@@ -118,6 +125,7 @@ static bool run_clients(struct worker *workers, unsigned n, enum bench_mode mode
 {
     struct timespec length = {(time_t)set.seconds, 0};
     struct bench_samples all = {NULL, 0, 0};
+    struct bench_cpu before = bench_cpu_read((pid_t)set.cpu_below);
     double start = bench_now(), elapsed;
     int stop = 0;
     bool ok;
@@ -142,8 +150,20 @@ static bool run_clients(struct worker *workers, unsigned n, enum bench_mode mode
             ok = bench_sample(&all, workers[i].samples.items[k]) && ok;
     }
     *out = bench_figures_of(&all, elapsed);
+    out->cpu = bench_cpu_since((pid_t)set.cpu_below, &before, (double)all.n);
     free(all.items);
     return ok;
+}
+
+static bool run_peer(unsigned n, struct bench_figures *out)
+{
+    struct bench_cpu before = bench_cpu_read((pid_t)set.cpu_below);
+    double start = bench_now();
+
+    if (!bench_peer_run(&peer, n, set.seconds, out))
+        return false;
+    out->cpu = bench_cpu_since((pid_t)set.cpu_below, &before, out->per_second * (bench_now() - start));
+    return true;
 }
 
 static bool run(struct worker *workers, unsigned n, enum bench_mode mode, struct bench_figures *out)
@@ -151,52 +171,13 @@ static bool run(struct worker *workers, unsigned n, enum bench_mode mode, struct
     bool ok;
 
     if (mode == BENCH_PEER)
-        return bench_peer_run(&peer, n, set.seconds, out);
+        return run_peer(n, out);
     if (mode != BENCH_LARGE)
         return run_clients(workers, n, mode, out);
     if (!bench_large_begin(workers[0].client.setup, &secured))
         return false;
     ok = run_clients(workers, n, mode, out);
     return bench_large_end() && ok;
-}
-
-/* Medians of one mode over the rounds. */
-static struct bench_figures median_of(const struct bench_figures *rounds, size_t n)
-{
-    double v[3][ROUNDS_MAX];
-
-    for (size_t i = 0; i < n; i++) {
-        v[0][i] = rounds[i].per_second;
-        v[1][i] = rounds[i].p50_ms;
-        v[2][i] = rounds[i].p99_ms;
-    }
-    return (struct bench_figures){bench_median(v[0], n), bench_median(v[1], n), bench_median(v[2], n)};
-}
-
-struct row {
-    unsigned clients, branches;
-    enum bench_mode mode;
-    struct bench_figures figures;
-    double ratio_throughput, ratio_p50,
-        ratio_p99; /* to the base of the same rounds: medians of the ratios; 0 without one */
-};
-
-/* The median of round-by-round ratios: what shakes the machine in one round shakes both. */
-static void ratios(struct row *row, struct bench_figures figures[BENCH_MODES][ROUNDS_MAX], int base)
-{
-    double throughput[ROUNDS_MAX], p50[ROUNDS_MAX], p99[ROUNDS_MAX];
-
-    row->figures = median_of(figures[row->mode], set.rounds);
-    if (base < 0)
-        return;
-    for (unsigned r = 0; r < set.rounds; r++) {
-        throughput[r] = figures[row->mode][r].per_second / figures[base][r].per_second;
-        p50[r] = figures[row->mode][r].p50_ms / figures[base][r].p50_ms;
-        p99[r] = figures[row->mode][r].p99_ms / figures[base][r].p99_ms;
-    }
-    row->ratio_throughput = bench_median(throughput, set.rounds);
-    row->ratio_p50 = bench_median(p50, set.rounds);
-    row->ratio_p99 = bench_median(p99, set.rounds);
 }
 
 static void tell_progress(unsigned n, unsigned round, const char *mode)
@@ -208,7 +189,7 @@ static void tell_progress(unsigned n, unsigned round, const char *mode)
 /* All modes with n clients, interleaved round by round. What compiles itself as it runs has a run before that
  * is not counted. */
 static bool run_rounds(struct worker *workers, unsigned n, const enum bench_mode *modes, size_t n_modes,
-                       struct bench_figures figures[BENCH_MODES][ROUNDS_MAX])
+                       struct bench_figures figures[BENCH_MODES][BENCH_ROUNDS])
 {
     bool ok = true;
 
@@ -230,9 +211,9 @@ static bool run_rounds(struct worker *workers, unsigned n, const enum bench_mode
 }
 
 static bool measure(const struct bench_setup *setup, unsigned n, const enum bench_mode *modes, size_t n_modes,
-                    struct row *rows)
+                    struct bench_row *rows)
 {
-    static struct bench_figures figures[BENCH_MODES][ROUNDS_MAX];
+    static struct bench_figures figures[BENCH_MODES][BENCH_ROUNDS];
     struct worker *workers = calloc(n, sizeof *workers);
     bool ok = workers != NULL;
     int base = -1;
@@ -246,8 +227,9 @@ static bool measure(const struct bench_setup *setup, unsigned n, const enum benc
     for (size_t m = 0; m < n_modes; m++)
         base = strcmp(name_of(modes[m]), set.base) == 0 ? (int)modes[m] : base;
     for (size_t m = 0; ok && m < n_modes; m++) {
-        rows[m] = (struct row){n, setup->branches, modes[m], {0, 0, 0}, 0, 0, 0};
-        ratios(&rows[m], figures, base);
+        rows[m] = (struct bench_row){
+            .clients = n, .branches = setup->branches, .mode = modes[m], .name = name_of(modes[m])};
+        bench_row_condense(&rows[m], figures[modes[m]], base >= 0 ? figures[base] : NULL, set.rounds);
     }
     for (unsigned i = 0; workers != NULL && i < n; i++) {
         bench_client_close(&workers[i].client);
@@ -255,68 +237,6 @@ static bool measure(const struct bench_setup *setup, unsigned n, const enum benc
     }
     free(workers);
     return ok;
-}
-
-/* Whether the ratio of the 99th percentiles is printed: it is what large rows are about. */
-static bool has_large(const struct row *rows, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (rows[i].mode == BENCH_LARGE)
-            return true;
-    }
-    return false;
-}
-
-static void print_text(const struct row *rows, size_t n)
-{
-    bool large = has_large(rows, n);
-    bool branches = strcmp(set.branches, "2") != 0; /* else nobody has asked */
-
-    printf("%7s  %s%-8s %10s %9s %9s %6s:%6s %6s:%6s", "clients", branches ? "branches " : "", "mode", "tx/s",
-           "p50 ms", "p99 ms", "tx/s ", set.base, "p50 ", set.base);
-    if (large)
-        printf(" %6s:%6s", "p99 ", set.base);
-    printf("\n");
-    for (size_t i = 0; i < n; i++) {
-        printf("%7u  ", rows[i].clients);
-        if (branches)
-            printf("%8u ", rows[i].branches);
-        printf("%-8s %10.0f %9.3f %9.3f", name_of(rows[i].mode), rows[i].figures.per_second,
-               rows[i].figures.p50_ms, rows[i].figures.p99_ms);
-        if (rows[i].ratio_throughput > 0)
-            printf(" %13.2f %13.2f", rows[i].ratio_throughput, rows[i].ratio_p50);
-        if (rows[i].ratio_throughput > 0 && large)
-            printf(" %13.2f", rows[i].ratio_p99);
-        printf("\n");
-    }
-}
-
-static void print_json(const struct row *rows, size_t n)
-{
-    cJSON *list = cJSON_CreateArray();
-    char *text;
-
-    for (size_t i = 0; i < n; i++) {
-        cJSON *o = cJSON_CreateObject();
-
-        cJSON_AddNumberToObject(o, "clients", rows[i].clients);
-        cJSON_AddNumberToObject(o, "branches", rows[i].branches);
-        cJSON_AddStringToObject(o, "mode", name_of(rows[i].mode));
-        cJSON_AddNumberToObject(o, "transactions_per_second", rows[i].figures.per_second);
-        cJSON_AddNumberToObject(o, "p50_ms", rows[i].figures.p50_ms);
-        cJSON_AddNumberToObject(o, "p99_ms", rows[i].figures.p99_ms);
-        if (rows[i].ratio_throughput > 0) {
-            cJSON_AddStringToObject(o, "base", set.base);
-            cJSON_AddNumberToObject(o, "throughput_to_base", rows[i].ratio_throughput);
-            cJSON_AddNumberToObject(o, "p50_to_base", rows[i].ratio_p50);
-            cJSON_AddNumberToObject(o, "p99_to_base", rows[i].ratio_p99);
-        }
-        cJSON_AddItemToArray(list, o);
-    }
-    text = cJSON_Print(list);
-    puts(text);
-    cJSON_free(text);
-    cJSON_Delete(list);
 }
 
 /* The names of a comma-separated list, as indexes of bench_mode_names. 0: a name is not one of them. */
@@ -457,7 +377,7 @@ struct plan {
 
 /* What was measured: `rows`, or with set.profile `profiles`. */
 static struct {
-    struct row rows[LIST_MAX * LIST_MAX * BENCH_MODES];
+    struct bench_row rows[LIST_MAX * LIST_MAX * BENCH_MODES];
     struct bench_profile profiles[LIST_MAX * BENCH_MODES];
     size_t n;
 } results;
@@ -500,7 +420,7 @@ static void print_results(void)
     if (set.profile)
         (set.json ? bench_profile_print_json : bench_profile_print)(results.profiles, results.n);
     else
-        (set.json ? print_json : print_text)(results.rows, results.n);
+        (set.json ? bench_table_print_json : bench_table_print)(results.rows, results.n, set.base);
 }
 
 static bool bench(struct bench_setup *setup, const struct plan *plan)
@@ -521,7 +441,7 @@ static bool parse_plan(struct plan *plan, size_t databases)
 {
     char branches[64];
 
-    snprintf(branches, sizeof branches, "%s", set.branches); /* the table looks at it again */
+    snprintf(branches, sizeof branches, "%s", set.branches); /* parsing cuts it apart */
     plan->n_modes = parse_modes(set.modes, plan->modes);
     plan->n_clients = parse_numbers("clients", set.clients, CLIENTS_MAX, plan->clients);
     plan->n_branches = parse_numbers("branches", branches, (unsigned)databases, plan->branches);
@@ -553,6 +473,7 @@ int main(int argc, char **argv)
         return 2;
     signal(SIGPIPE, SIG_IGN); /* a peer that has gone is told of by what it does not answer */
     setup.accounts = set.accounts;
+    setup.prepared = set.prepared;
     setup.statements = set.statements;
     setup.when = strcmp(set.when, "decision_logged") == 0 ? TXN_DECISION_LOGGED : TXN_COMPLETED;
     ok = bench(&setup, &plan);

@@ -130,8 +130,8 @@ static int take_options(int argc, char **argv, struct stage_options *o)
 
 int txbench_job(int argc, char **argv)
 {
-    char program[WORLD_PATH_SIZE], clear[WORLD_PATH_SIZE], detecting[WORLD_PATH_SIZE], connections[32];
-    const char **args = calloc((size_t)argc + 8, sizeof *args);
+    char program[WORLD_PATH_SIZE], clear[WORLD_PATH_SIZE], detecting[WORLD_PATH_SIZE], connections[32], cpu[32];
+    const char **args = calloc((size_t)argc + 9, sizeof *args);
     struct stage_options options = {.name = "bench", .databases = 2};
     int taken = take_options(argc, argv, &options), n = 0, code;
     bool compares_detection = taken < argc && strcmp(argv[taken], "--detection") == 0;
@@ -151,6 +151,8 @@ int txbench_job(int argc, char **argv)
     args[n++] = status = status_flag(&s);
     args[n++] = "--init=true";
     args[n++] = clear;
+    snprintf(cpu, sizeof cpu, "--cpu_below=%d", (int)getpid());
+    args[n++] = cpu;
     if (compares_detection)
         args[n++] = start_detecting(&s, detecting);
     for (int i = taken + compares_detection; i < argc; i++)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "tests/lib/kit.h"
 
@@ -169,6 +170,23 @@ static void test_lost_money_found(void **state)
     expect_failure(WORLD_ARGS("--modes=peer", peer("thief", deed, flag)), 1, "balances changed");
 }
 
+static void test_processor_time_by_process(void **state)
+{
+    char below[32];
+    cJSON *rows;
+    const cJSON *cpu;
+
+    (void)state;
+    snprintf(below, sizeof below, "--cpu_below=%d", (int)getpid());
+    rows = bench_rows(WORLD_ARGS("--modes=logged", "--prepared=true", below));
+    cpu = cJSON_GetObjectItem(find(rows, "logged", 2), "cpu_ms");
+    assert_true(number(cpu, "databases") > 0);
+    assert_true(number(cpu, "application") > 0);
+    assert_true(number(cpu, "coordinators") > 0);
+    assert_true(number(cpu, "agents") > 0);
+    cJSON_Delete(rows);
+}
+
 static void test_bad_peer(void **state)
 {
     char flag[2 * WORLD_PATH_SIZE];
@@ -203,9 +221,13 @@ static int open_world(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_modes_compared), cmocka_unit_test(test_profile),
-        cmocka_unit_test(test_commit_alone),   cmocka_unit_test(test_lost_money_found),
-        cmocka_unit_test(test_bad_peer),       cmocka_unit_test(test_wrong_settings),
+        cmocka_unit_test(test_modes_compared),
+        cmocka_unit_test(test_profile),
+        cmocka_unit_test(test_commit_alone),
+        cmocka_unit_test(test_lost_money_found),
+        cmocka_unit_test(test_bad_peer),
+        cmocka_unit_test(test_wrong_settings),
+        cmocka_unit_test(test_processor_time_by_process),
     };
 
     kit_main(argc, argv);
