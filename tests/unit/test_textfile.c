@@ -153,7 +153,7 @@ static void test_what_is_not_certain_is_refused(void **state)
         {"key = /x/data -- on the fast disk", "key: a comment begins with #"},
         {"key = \"/x/data", "key: the value has no closing quote"},
         {"key = '/x' /y", "key: unexpected text after the quoted value"},
-        {"key = “/x/data”", "key: a typographic quote"},
+        {"key = “/x/data”", "key: the value begins with a typographic quote"},
         {"key", "«key» is not «key = value»"},
     };
     char line[128], *key, *value;
