@@ -6,10 +6,13 @@
 #include <stdint.h>
 
 #include <cmocka.h>
+#include <errno.h>
+#include <signal.h>
 #include <sodium.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -104,6 +107,27 @@ static void test_a_secret_that_others_can_read_is_refused(void **state)
     }
     assert_int_equal(chmod(path_of("b.key"), 0400), 0);
     assert_int_equal(identity_load(&i, path_of("b.key"), &e), TX_OK);
+}
+
+/* A short write does not set errno. */
+static void test_a_partly_written_key_is_an_error(void **state)
+{
+    struct rlimit before;
+    struct identity i;
+    struct tx_error e;
+    int rc;
+
+    (void)state;
+    identity_generate(&i);
+    signal(SIGXFSZ, SIG_IGN);
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &before), 0);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){50, before.rlim_max}), 0);
+    errno = 0;
+    rc = identity_write(&i, path_of("short.key"), &e);
+    assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
+    assert_int_equal(rc, TX_EIO);
+    assert_non_null(strstr(e.msg, strerror(EFBIG)));
+    assert_int_equal(access(path_of("short.key"), F_OK), -1);
 }
 
 static void test_what_is_no_key_file(void **state)
@@ -400,6 +424,7 @@ int main(void)
         cmocka_unit_test(test_a_key_pair_comes_back),
         cmocka_unit_test(test_a_secret_that_was_edited),
         cmocka_unit_test(test_a_secret_that_others_can_read_is_refused),
+        cmocka_unit_test(test_a_partly_written_key_is_an_error),
         cmocka_unit_test(test_what_is_no_key_file),
         cmocka_unit_test(test_text_of_a_key),
         cmocka_unit_test(test_roles),

@@ -31,9 +31,12 @@ void identity_wipe(struct identity *i)
 
 static int write_all(int fd, const char *text)
 {
-    size_t len = strlen(text);
-
-    return write(fd, text, len) == (ssize_t)len && fsync(fd) == 0 ? 0 : -1;
+    for (ssize_t n; *text != '\0'; text += n) {
+        n = write(fd, text, strlen(text));
+        if (n < 0)
+            return -1;
+    }
+    return fsync(fd);
 }
 
 int identity_write(const struct identity *i, const char *path, struct tx_error *e)
