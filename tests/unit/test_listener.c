@@ -24,10 +24,9 @@ enum { LIMIT = 1 << 20 };
 static const struct {
     const char *name, *addresses[2];
 } names[] = {
-    {"both.example", {"127.0.0.1", "::1"}},
-    {"partly-here.example", {"192.0.2.1", "127.0.0.1"}},
-    {"elsewhere.example", {"192.0.2.1", NULL}},
-    {"localhost", {"192.0.2.1", NULL}}, /* it is not asked */
+    {"both.example", {"127.0.0.1", "::1"}},        {"partly-here.example", {"192.0.2.1", "127.0.0.1"}},
+    {"twice.example", {"127.0.0.1", "127.0.0.1"}}, /* as from two lines in /etc/hosts */
+    {"elsewhere.example", {"192.0.2.1", NULL}},    {"localhost", {"192.0.2.1", NULL}}, /* it is not asked */
 };
 
 static struct addrinfo *make_info(const char *text, struct addrinfo *next)
@@ -153,6 +152,7 @@ static void test_who_reaches_it(void **state)
         {"localhost", true, true},
         {"both.example", true, true},
         {"partly-here.example", true, false},
+        {"twice.example", true, false},
     };
     bool ipv6 = has_ipv6();
     char address[64];

@@ -126,13 +126,25 @@ struct look_up {
     int fd;
 };
 
+static bool endpoint_has_address(const struct endpoint *p, const union socket_address *a)
+{
+    for (size_t i = 0; i < p->n; i++) {
+        if (memcmp(&p->found[i], a, socket_address_size(a)) == 0)
+            return true;
+    }
+    return false;
+}
+
+/* Adds the addresses of one family. Skips duplicates, because a listener cannot bind an address twice. */
 static void add_family(struct endpoint *p, const struct addrinfo *list, int family)
 {
     for (const struct addrinfo *a = list; a != NULL && p->n < ENDPOINT_LIMIT; a = a->ai_next) {
         if (a->ai_family != family || a->ai_addrlen > sizeof p->found[0])
             continue;
         memcpy(&p->found[p->n], a->ai_addr, a->ai_addrlen);
-        set_port(&p->found[p->n++], p->port);
+        set_port(&p->found[p->n], p->port);
+        if (!endpoint_has_address(p, &p->found[p->n]))
+            p->n++;
     }
 }
 
