@@ -568,7 +568,7 @@ static void test_unfit_servers(void **state)
 
 static void test_settings(void **state)
 {
-    static const char *const cases[][2] = {{"host=x user=y hots=z", "«hots»"},
+    static const char *const cases[][2] = {{"host=x user=y hots=z", "\"hots\""},
                                            {"user=y", "host"},
                                            {"host=x", "user"},
                                            {"host=x user=y port=0", "port"},
