@@ -175,8 +175,8 @@ static int check_address(const struct admin_task *t, const char *address, struct
                        "«%s» is not an address; give the new node's peer address, tcp://host:port", address);
     if (t->with->keys == NULL && !security_is_local(address))
         return err_set(e, TX_EREFUSED,
-                       "insecure is for this machine alone, and «%s» is not a loopback address: give keys "
-                       "(txadmin keygen) and leave insecure out",
+                       "insecure works only on this machine, and «%s» is not a loopback address: create keys "
+                       "(txadmin keygen) and turn insecure off",
                        address);
     return TX_OK;
 }
