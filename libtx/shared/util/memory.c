@@ -56,7 +56,7 @@ void memory_trim_if_idle(uint64_t now_ms)
 
 void memory_exhausted(const char *what)
 {
-    /* log_line() would be silent in a program that has not called log_init(). */
+    /* Bypass the log, which is silent in a program that has not initialized it. */
     fprintf(stderr, "event=no_memory what=\"%s\"\n", what);
     abort();
 }
