@@ -74,9 +74,7 @@ static void finish_gather(struct pg_finish *f)
     }
 }
 
-/* One round trip is enough, even if the role must be changed and changed back. Each command is a transaction of
- * its own. If the connection goes on to another branch, it keeps the role, since that branch most likely has
- * the same owner. */
+/* One round trip is enough, even if the role must change. Each command is a transaction of its own. */
 static void finish_send_commands(struct pg_finish *f)
 {
     char set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][FINISH_SQL_SIZE];
@@ -85,7 +83,6 @@ static void finish_send_commands(struct pg_finish *f)
 
     f->phase = PG_FINISH_COMMAND;
     f->sets = strcmp(f->owner, f->conn->role) != 0;
-    f->resets = f->owner[0] != '\0' && f->rm->pool.queue.finishing == NULL;
     finish_format_role(f, set, sizeof set);
     if (f->sets)
         batch[n++] = set;
@@ -93,8 +90,6 @@ static void finish_send_commands(struct pg_finish *f)
         finish_format(i == 0 ? f : f->batched[i - 1], sql[i]);
         batch[n++] = sql[i];
     }
-    if (f->resets)
-        batch[n++] = "RESET ROLE";
     if (n == 1)
         rm_pg_send(f->conn, sql[0]);
     else
@@ -193,12 +188,10 @@ void rm_pg_command_refused(struct pg_finish *f, const PGresult *r)
 void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply)
 {
     struct pg_conn *c = f->conn;
-    int n = 1 + (int)f->n_batched + (f->sets ? 1 : 0) + (f->resets ? 1 : 0);
+    int n = 1 + (int)f->n_batched + (f->sets ? 1 : 0);
 
-    if (reply->n != n || (f->resets && !rm_pg_is_tag(reply->results[n - 1], "RESET")))
+    if (reply->n != n)
         c->base.broken = true;
     if (f->sets && rm_pg_is_tag(reply->results[0], f->owner[0] == '\0' ? "RESET" : "SET"))
         snprintf(c->role, sizeof c->role, "%s", f->owner);
-    if (f->resets)
-        c->role[0] = '\0';
 }

@@ -35,7 +35,7 @@ struct pg_finish {
     struct pg_conn *conn; /* NULL before start() */
     enum pg_finish_phase phase;
     bool commit, looked_up, by_application;
-    bool sets, resets;  /* SET ROLE was sent before the command, RESET ROLE after it */
+    bool sets;          /* SET ROLE or RESET ROLE was sent before the command */
     bool alone;         /* its batch failed, so it is retried alone */
     unsigned n_batched; /* branches that are sent together with this one; owned */
     struct pg_finish *batched[PG_BATCH - 1];

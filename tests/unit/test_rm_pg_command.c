@@ -84,21 +84,31 @@ static void test_a_role_is_kept_only_for_the_next_branch(void **state)
 {
     (void)state;
     begin(NULL);
-    kit_script(&k, "!42501", OWNED, "=SET", DONE, "=RESET");
-    assert_string_equal(commit("A"), "A??+A-.");
+    kit_script(&k, "!42501", OWNED, "=SET", DONE);
+    assert_string_equal(commit("A"), "A??+A.");
     k.answer = agree;
-    assert_string_equal(commit("AB"), "+A.B-.");
-    assert_string_equal(commit("Ab"), "+A.-b.");
-    kit_script(&k, "=SET", DONE, "=RESET", "(aborted|1)");
-    submit("A");
+    assert_string_equal(commit("AB"), "A.B.");
+    assert_string_equal(commit("Ab"), "A.-b.");
+    assert_string_equal(commit("A"), "+A.");
+    kit_script(&k, "=RESET", "(aborted|1)");
     kit_ops->status(k.rm, "xid=7", kit_answered, &k);
-    assert_string_equal(commit(""), "+A.-?!");
+    assert_string_equal(commit(""), "-?!");
     kit_pass(&k, 5000);
-    kit_script(&k, "=SET", "!42501", "=RESET", "(agent|7|9|t|f)", "(1)", DONE);
-    assert_string_equal(commit("A"), "+A-??A.");
+    kit_script(&k, "=SET", "!42501", "(agent|7|9|t|f)", "(1)", "=RESET", DONE);
+    assert_string_equal(commit("A"), "+A?\?-A.");
+    kit_end(&k);
+}
+
+static void test_an_idle_connection_loses_the_role_or_is_closed(void **state)
+{
+    (void)state;
+    begin(NULL);
+    kit_script(&k, "!42501", OWNED, "=SET", DONE, "=RESET", "=SET", DONE, "!57014");
+    assert_string_equal(commit("A"), "A??+A.");
+    kit_pass(&k, 500);
+    assert_string_equal(commit("A"), "-+A.");
     assert_true(db_mock_is_open(k.server, 1));
-    kit_script(&k, "=SET", DONE, "!57014");
-    assert_string_equal(commit("A"), "+A-.");
+    kit_pass(&k, 500);
     assert_false(db_mock_is_open(k.server, 1));
     kit_end(&k);
 }
@@ -107,10 +117,9 @@ static void test_a_remembered_owner_is_tried_once(void **state)
 {
     (void)state;
     begin(NULL);
-    kit_script(&k, "!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "=RESET", "!42501", "!42501",
-               "!42501", "=RESET");
-    assert_string_equal(commit("a"), "a??+a-!");
-    assert_string_equal(commit("b"), "b+b-!");
+    kit_script(&k, "!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "!42501", "!42501", "!42501");
+    assert_string_equal(commit("a"), "a??+a!");
+    assert_string_equal(commit("b"), "b+b!");
     kit_assert_has(k.text, "as a superuser");
     kit_end(&k);
 }
@@ -137,9 +146,9 @@ static void test_the_history_is_read_in_the_agents_role(void **state)
 
     (void)state;
     begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)");
-    kit_script(&k, "!42501", OWNED, "=SET", DONE, "=RESET");
+    kit_script(&k, "!42501", OWNED, "=SET", DONE);
     commit("A");
-    kit_script(&k, "=SET", "!42704", "!58P01", DONE, "=RESET");
+    kit_script(&k, "!42704", "!58P01", DONE);
     kit_ops->commit(k.rm, &gone, kit_answered, &k);
     commit("C");
     kit_assert_has(k.sql, "SET LOCAL role TO DEFAULT; SELECT assent.timeline_history()\n");
@@ -183,6 +192,7 @@ int main(void)
         cmocka_unit_test(test_a_batch_is_a_fair_share_of_like_branches),
         cmocka_unit_test(test_a_batch_that_fails_in_part),
         cmocka_unit_test(test_a_role_is_kept_only_for_the_next_branch),
+        cmocka_unit_test(test_an_idle_connection_loses_the_role_or_is_closed),
         cmocka_unit_test(test_a_remembered_owner_is_tried_once),
         cmocka_unit_test(test_facts_about_the_agents_role),
         cmocka_unit_test(test_the_history_is_read_in_the_agents_role),

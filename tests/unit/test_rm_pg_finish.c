@@ -48,23 +48,22 @@ static const struct kit_question situations[] = {
     {COMMIT, NULL, {"lost"}, COMMITS "UNKNOWN, why\n"},
     {COMMIT,
      NULL,
-     {"!42501", "(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET\n"},
-     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "RESET ROLE\nDONE xid=7 sys=71 tli=1\n"},
+     {"!42501", "(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED"},
+     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "DONE xid=7 sys=71 tli=1\n"},
     {COMMIT,
      NULL,
-     {"!42501", "(app|7|9|t|f)", "(1)", "!42501", "!42501", "=RESET\n"},
-     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS
-                        "RESET ROLE\nFAILED xid=7 sys=71 tli=1, as the server says\n"},
+     {"!42501", "(app|7|9|t|f)", "(1)", "!42501", "!42501"},
+     COMMITS ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "FAILED xid=7 sys=71 tli=1, as the server says\n"},
     {COMMIT,
      NULL,
-     {"!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501", "=RESET\n"},
-     COMMITS ASKS_OWNER "SET ROLE \"boss\"\n" COMMITS "RESET ROLE\nFAILED xid=7 sys=71 tli=1, why\n"},
+     {"!42501", "(boss|7|9|t|t)", "(1)", "!42501", "!42501"},
+     COMMITS ASKS_OWNER "SET ROLE \"boss\"\n" COMMITS "FAILED xid=7 sys=71 tli=1, why\n"},
     {COMMIT, NULL, {"!42501", "()", "(0)", "!42704"}, COMMITS ASKS_OWNER COMMITS "HAZARD, why\n"},
     {COMMIT, NULL, {"!42501", "!57014", "(0)"}, COMMITS ASKS_OWNER "FAILED, as the server says\n"},
     {COMMIT_APPLICATIONS,
      NULL,
-     {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED", "=RESET\n"},
-     ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "RESET ROLE\nDONE xid=7 sys=71 tli=1\n"},
+     {"(app|7|9|t|f)", "(1)", "=SET", "=COMMIT PREPARED"},
+     ASKS_OWNER "SET ROLE \"app\"\n" COMMITS "DONE xid=7 sys=71 tli=1\n"},
     {COMMIT_APPLICATIONS, "xid=7", {"=COMMIT PREPARED"}, COMMITS "DONE xid=7\n"},
     {ROLLBACK, NULL, {"=ROLLBACK PREPARED"}, ROLLS_BACK "DONE\n"},
     {ROLLBACK, NULL, {"~ROLLBACK PREPARED"}, ROLLS_BACK "DONE\n"},
@@ -231,7 +230,7 @@ static void test_the_only_owner_is_asked_for_once(void **state)
                                           "=COMMIT PREPARED",
                                           "=RESET",
                                           NULL};
-    static const char as_owner[] = "SET ROLE \"app\"\n" COMMITS "RESET ROLE\n";
+    static const char as_owner[] = "SET ROLE \"app\"\n" COMMITS;
     char expected[1024];
     struct kit k;
 
@@ -239,11 +238,13 @@ static void test_the_only_owner_is_asked_for_once(void **state)
     kit_begin(&k, &kit_pg, 4, answers);
     for (int i = 0; i < 4; i++) {
         kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g"}, kit_answered, &k);
-        kit_pass(&k, i == 1 ? 5000 : 100);
+        kit_pass(&k, i == 1 ? 5000 : 1000);
     }
     snprintf(expected, sizeof expected,
-             COMMITS ASKS_OWNER "%sDONE xid=7 sys=71 tli=1\n" COMMITS "%sDONE\n" COMMITS ASKS_OWNER
-                                "%sDONE xid=7 sys=71 tli=1\n" COMMITS ASKS_OWNER "%sDONE xid=7 sys=71 tli=1\n",
+             COMMITS ASKS_OWNER "%sDONE xid=7 sys=71 tli=1\nRESET ROLE\n" COMMITS
+                                "%sDONE\nRESET ROLE\n" COMMITS ASKS_OWNER
+                                "%sDONE xid=7 sys=71 tli=1\nRESET ROLE\n" COMMITS ASKS_OWNER
+                                "%sDONE xid=7 sys=71 tli=1\nRESET ROLE\n",
              as_owner, as_owner, as_owner, as_owner);
     assert_string_equal(k.log, expected);
     kit_end(&k);

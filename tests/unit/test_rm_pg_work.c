@@ -6,7 +6,8 @@
 #define PREPARED VOTE, "=PREPARE TRANSACTION", "=DISCARD ALL"
 
 /* What is sent and reported again and again. Of a long statement it is the beginning. */
-#define PREPARES "SELECT pg_catalog.pg_current_xact_id_if_assi\nPREPARE TRANSACTION 'g'\nDISCARD ALL\n"
+#define TRIES_PREPARE "SELECT pg_catalog.pg_current_xact_id_if_assi\nPREPARE TRANSACTION 'g'\n"
+#define PREPARES TRIES_PREPARE "DISCARD ALL\n"
 #define ASKS_WHAT_IT_HOLDS "SELECT (pg_catalog.pg_current_xact_id_if_ass\n"
 #define ASKS_XID "SELECT CASE WHEN true THEN pg_catalog.pg_cur\n"
 #define ASKS_XID_IF_IT_HOLDS "SELECT CASE WHEN (pg_catalog.pg_current_xact\n"
@@ -53,10 +54,10 @@ static const struct kit_situation situations[] = {
      "BEGIN\nUPDATE t\nerror -16, as the server says\nROLLBACK\nREFUSED, why\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), PREPARE},
      {"=BEGIN", "=UPDATE 3", VOTE, "!23503", "=DISCARD ALL"},
-     UPDATES PREPARES "REFUSED, as the server says\n"},
+     UPDATES TRIES_PREPARE "REFUSED, as the server says\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), PREPARE},
      {"=BEGIN", "=UPDATE 3", VOTE, "!0A000", "=DISCARD ALL"},
-     UPDATES PREPARES "REFUSED, as the server says\n"},
+     UPDATES TRIES_PREPARE "REFUSED, as the server says\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), PREPARE},
      {"=BEGIN", "=UPDATE 3", VOTE, "=ROLLBACK", "=DISCARD ALL"},
      UPDATES PREPARES "REFUSED, why\n"},
@@ -80,12 +81,10 @@ static const struct kit_situation situations[] = {
     {{EXEC("UPDATE t"), LAST("SELECT 1")},
      {"=BEGIN", "=UPDATE 3", "(1)", PREPARED},
      UPDATES "SELECT 1\n" PREPARES "rows 1, changed 0\nDONE xid=7 sys=71 tli=1 lsn=0/100\n"},
-    {{LAST("UPDATE t")},
-     {"=BEGIN", "!23505", "=DISCARD ALL"},
-     "BEGIN\nUPDATE t\nDISCARD ALL\nerror -16, as the server says\n"},
+    {{LAST("UPDATE t")}, {"=BEGIN", "!23505"}, "BEGIN\nUPDATE t\nerror -16, as the server says\n"},
     {{LAST("UPDATE t")},
      {"=BEGIN", "=UPDATE 3", VOTE, "!23503", "=DISCARD ALL"},
-     "BEGIN\nUPDATE t\n" PREPARES "rows 0, changed 3\nREFUSED, as the server says\n"},
+     "BEGIN\nUPDATE t\n" TRIES_PREPARE "rows 0, changed 3\nREFUSED, as the server says\nDISCARD ALL\n"},
     /* one phase */
     {{EXEC("UPDATE t"), PROVE, ONE_PHASE},
      {"=BEGIN", "=UPDATE 3", "(7|1.5/00000001)", "=COMMIT", "=DISCARD ALL"},
@@ -174,13 +173,13 @@ static const struct kit_situation situations[] = {
      "UPDATE t -- one,NULL,\nrows 0, changed 1\n\n"},
     {{EXEC("UPDATE t"), PREPARE, SAYS("in a transaction of its own")},
      {"=BEGIN", "=UPDATE 3", VOTE, "!0A000", "=DISCARD ALL"},
-     UPDATES PREPARES "REFUSED, as the server says\n"},
+     UPDATES TRIES_PREPARE "REFUSED, as the server says\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), PROVE},
      {"=BEGIN", "=UPDATE 3", "!57014"},
      UPDATES ASKS_XID "REFUSED, as the server says\n"},
     {{LAST("UPDATE t"), PREPARE, SAYS("had failed")},
-     {"=BEGIN", "!23505", "!25P02", "=ROLLBACK", "=DISCARD ALL"},
-     "BEGIN\nUPDATE t\nDISCARD ALL\nerror -16, as the server says\nROLLBACK\nREFUSED, why\nDISCARD ALL\n"},
+     {"=BEGIN", "!23505", "=ROLLBACK", "=DISCARD ALL"},
+     "BEGIN\nUPDATE t\nerror -16, as the server says\nROLLBACK\nREFUSED, why\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), HOLD, PREPARE, HANG_UP, LOOK_UP,
       SENT("WHERE pid OPERATOR(pg_catalog.=) 1 AND backend_start OPERATOR(pg_catalog.=) '2024-01-01'\n")},
      {"=BEGIN", "=UPDATE 3", PREPARED, "(0)", "()"},
@@ -191,8 +190,8 @@ static const struct kit_situation situations[] = {
      "BEGIN\nCOPY t TO STDOUT\nerror -11, why, lost\nclosed\n"},
     {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=BEGIN", "=UPDATE 3", "=BEGIN"}, UPDATES "ROLLBACK\nDONE\nclosed\n"},
     {{EXEC("UPDATE t"), PREPARE, SAYS("57014")},
-     {"=BEGIN", "=UPDATE 3", "!57014", "!25P02", "=ROLLBACK", "=DISCARD ALL"},
-     UPDATES "SELECT pg_catalog.pg_current_xact_id_if_assi\nDISCARD ALL\nROLLBACK\n"
+     {"=BEGIN", "=UPDATE 3", "!57014", "=ROLLBACK", "=DISCARD ALL"},
+     UPDATES "SELECT pg_catalog.pg_current_xact_id_if_assi\nROLLBACK\n"
              "REFUSED, as the server says\nDISCARD ALL\n"},
     {{EXEC("UPDATE t"), PROVE, SAYS("had failed")},
      {"=BEGIN", "=UPDATE 3", "!25P02"},

@@ -101,7 +101,7 @@ struct pg_request {
     bool begin;
     const struct rm_statement *statement; /* may be NULL */
     /* The gid, if the branch must be prepared. The request then also asks for PG_PROOF_COLUMNS, sends PREPARE
-     * TRANSACTION, and whatever its result, DISCARD ALL. NULL: the branch is not prepared. */
+     * TRANSACTION, and after it DISCARD ALL. NULL: the branch is not prepared. */
     const char *prepare;
 };
 

@@ -104,6 +104,19 @@ static bool conn_take(struct pg_conn *c)
     }
 }
 
+/* Takes every result that has arrived. Returns false if the reply is complete or the connection is gone. */
+static bool conn_take_all(struct pg_conn *c)
+{
+    if (PQisBusy(c->pg))
+        return true;
+    do {
+        if (!conn_take(c))
+            return false;
+    } while (!PQisBusy(c->pg));
+    rm_pg_flood_reset(c);
+    return true;
+}
+
 static void conn_read(struct pg_conn *c)
 {
     PGnotify *notify;
@@ -126,11 +139,8 @@ static void conn_read(struct pg_conn *c)
             rm_conn_lost(&c->base, "connection lost");
         return;
     }
-    while (!PQisBusy(c->pg)) {
-        if (!conn_take(c))
-            return;
-        rm_pg_flood_reset(c);
-    }
+    if (!conn_take_all(c))
+        return;
     if (rm_pg_flood_fills_memory(c))
         rm_conn_close(&c->base, TX_ETOOBIG, RM_MEMORY_TEXT);
 }
@@ -212,14 +222,15 @@ static int conn_put_statement(struct pg_conn *c, const struct rm_statement *s, b
     return ok == 1 && first ? PQsetSingleRowMode(c->pg) : ok;
 }
 
-/* DISCARD ALL must be alone in its transaction. */
+/* DISCARD ALL must be alone in its transaction. PREPARE TRANSACTION ends the previous one, so it needs no sync,
+ * which would cost another packet in each direction. */
 static int conn_put_prepare(struct pg_conn *c, const char *gid)
 {
     char sql[GID_SIZE + 32];
 
     snprintf(sql, sizeof sql, "PREPARE TRANSACTION '%s'", gid);
     return conn_put(c, "SELECT " PG_PROOF_COLUMNS ", " PG_SYNCHRONOUS) == 1 && conn_put(c, sql) == 1 &&
-           conn_put_sync(c) == 1 && conn_put(c, "DISCARD ALL") == 1;
+           conn_put(c, "DISCARD ALL") == 1;
 }
 
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
@@ -263,12 +274,15 @@ static void conn_clean(struct pg_conn *c, const char *sql)
     rm_pg_send(c, sql);
 }
 
-/* No connection may be idle with another role's rights, or give them to a job that doesn't expect them. */
+/* Only a job that sets its own role may get a connection with an application's role. An idle connection keeps
+ * that role for a moment, because the next branch probably has the same owner. */
 bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job)
 {
     struct pg_conn *c = (struct pg_conn *)conn;
+    bool may_keep_role = job != NULL ? ((const struct pg_job *)job)->sets_role
+                                     : rm_pool_now(conn->pool) - conn->since_ms < RM_TICK_MS;
 
-    if (c->role[0] == '\0' || (job != NULL && ((const struct pg_job *)job)->sets_role))
+    if (c->role[0] == '\0' || may_keep_role)
         return true;
     conn_clean(c, "RESET ROLE");
     return false;
