@@ -10,7 +10,9 @@ E2ES   := $(patsubst %.c,$(B)/%,$(LONG) $(filter-out $(LONG),$(wildcard tests/e2
 UPGRADES := $(patsubst %.c,$(B)/%,$(wildcard tests/upgrade/test_*.c))
 
 # The tests' own code compiles three times faster without optimization, and gold links three times faster than ld.
-$(UNITS:=.o) $(E2ES:=.o) $(UPGRADES:=.o): ALL_CFLAGS += -O0
+# A few tests compute so much that optimization pays.
+OPTIMIZED := %/test_record.o %/test_secure.o %/test_ledger_model.o %/test_fuzz_corpus.o
+$(filter-out $(OPTIMIZED),$(UNITS:=.o)) $(E2ES:=.o) $(UPGRADES:=.o): ALL_CFLAGS += -O0
 FAST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 $(UNITS) $(E2ES) $(UPGRADES): ALL_LDFLAGS += $(FAST_LINKER)
 

@@ -100,7 +100,7 @@ static void assert_transfer(tx_client *client)
 static void test_clear_text_to_secure_daemons(void **state)
 {
     struct tx_client_options options = {.insecure = 1};
-    char conninfo[WORLD_PATH_SIZE], resource[WORLD_PATH_SIZE + 32], path[WORLD_PATH_SIZE];
+    char conninfo[WORLD_PATH_SIZE], resource[WORLD_PATH_SIZE + 32], path[WORLD_PATH_SIZE], address[32];
     struct world_process *agent;
 
     (void)state;
@@ -109,15 +109,15 @@ static void test_clear_text_to_secure_daemons(void **state)
     assert_ends("txadmin", WORLD_ARGS("--insecure", "status"), 5, "it requires encryption; set an identity");
     snprintf(resource, sizeof resource, "--resource.bank_c=postgresql %s",
              world_server_conninfo(kit.bank[0], "assent_agent", conninfo));
+    snprintf(address, sizeof address, "tcp://127.0.0.1:%u", world_port(kit.world));
     agent = world_process_new(kit.world, "naked_agent",
                               WORLD_ARGS(world_program(kit.world, "txagentd", path), "--insecure=true",
-                                         "--name", "naked", "--listen", "ipc:///tmp/assent-naked",
-                                         "--coordinators", world_coordinators(kit.world), resource));
+                                         "--name", "naked", "--listen", address, "--coordinators",
+                                         world_coordinators(kit.world), resource));
     world_process_start(agent, NULL);
     world_process_await(agent, "it requires encryption; set an identity", AT_ONCE_MS);
     kit_assert_admin(&kit, WORLD_ARGS("resources"), 0, "bank_a");
     assert_int_equal(world_process_stop(agent), 0);
-    unlink("/tmp/assent-naked");
 }
 
 #define FAR "tcp://192.0.2.1:7401"
