@@ -1,6 +1,6 @@
 # Assent. `make` builds, `make test` passes all tests, `make demo` shows the main job; `make help` lists the rest.
 #
-# One build tree a variant under build/: release (what is installed), test (crash points compiled in), asan,
+# Each variant has its own tree under build/: release (what is installed), test (crash points compiled in), asan,
 # tsan, fuzz, cov.
 
 VERSION  := 0.2.0
@@ -18,7 +18,7 @@ obj = $(patsubst %.c,$(B)/%.o,$(1))
 # The objects of all C files below these folders.
 tree = $(call obj,$(sort $(shell find $(1) -name '*.c')))
 
-# What is a whole process's business is none of a library's.
+# Code that affects the whole process goes into the daemons only, never into the library.
 DAEMON := $(call tree,libtx/shared/daemon)
 SHARED := $(filter-out $(DAEMON),$(call tree,libtx/shared))
 # A program that embeds a participant has the agent inside, without the drivers. A client needs no JSON.
@@ -81,14 +81,14 @@ $(B)/libtx.so: $(LIBTX)
 	$(Q)$(CC) $(ALL_LDFLAGS) -shared -Wl,-soname,libtx.so.0 -Wl,-z,defs,-z,nodelete -o $@.0 $^ $(TX_LIBS)
 	$(Q)ln -sf libtx.so.0 $@
 
-# As a user's program: with the installed headers' names.
+# Examples include the headers by their installed names, as a user's program does.
 $(B)/examples/%.o: CPPFLAGS += -Ilibtx
 $(B)/examples/mariadb: TX_LIBS += $(MARIADB_LIBS)
 $(B)/examples/%: $(B)/examples/%.o $(B)/libtx.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ $(TX_LIBS)
 
-# How
+# Flags and libraries
 
 RAFT_MIN := 0.22.1
 PACKAGES := libpq libmariadb nanomsg libcjson libuv libsodium libmicrohttpd
@@ -111,16 +111,16 @@ MARIADB_LIBS := $(shell pkg-config --libs libmariadb 2>/dev/null)
 TX_LIBS  := $(PG_LIBS) -luv -lcjson $(MSG_LIBS)
 AGENT_LIBS := -lmicrohttpd $(MARIADB_LIBS) $(TX_LIBS)
 
-# A line a file; VERBOSE=1 shows the commands.
+# Prints one line per file; VERBOSE=1 shows the commands.
 Q    := $(if $(VERBOSE),,@)
 say  := $(if $(VERBOSE),@:,@printf '  %-4s %s\n')
 
-# Where it goes
+# Installation
 
-# There may be blanks in it.
+# This path may contain spaces.
 ROOT = $(DESTDIR)$(PREFIX)
 
-# A systemd unit, with what both have in common.
+# Prints a systemd unit, with the hardening settings that both daemons share.
 unit = sed -e '/@HARDENING@/{r libtx/shared/unit-hardening.in' -e 'd}' -e 's|@PREFIX@|$(PREFIX)|' $(1)
 UNIT_FILES := coordinator/txcoordd.service participant/txagentd.service
 
@@ -151,7 +151,7 @@ install: all
 	install -m644 libtx/shared/assent.sysusers "$(ROOT)/lib/sysusers.d/assent.conf"
 	@[ -n "$(DESTDIR)" ] || [ "$$(id -u)" != 0 ] || ldconfig
 
-# What install has put there, and no directory that others may use.
+# Removes the installed files, but no directory that other software may use.
 uninstall:
 	cd "$(ROOT)" && rm -f sbin/txcoordd sbin/txagentd bin/txadmin bin/txbench $(COMPLETIONS) \
 	  lib/libtx.so lib/libtx.so.0 lib/libtx.a lib/pkgconfig/libtx.pc share/doc/assent \

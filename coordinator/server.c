@@ -13,7 +13,7 @@ enum {
     /* The most requests to read in one loop turn, counting each part of a batch. The loop then wakes at once
      * for the rest. */
     SERVER_BATCH = 512,
-    SERVER_TICK_MS = 50,     /* between two calls of leader_tick() */
+    SERVER_TICK_MS = 50,     /* time between two calls of leader_tick() */
     SERVER_REPORT_MS = 1000, /* minimum time between log lines about malformed or refused requests */
 };
 

@@ -8,7 +8,7 @@
 #include "coordinator/access/advice.h"
 #include "coordinator/admin/admin_task.h"
 
-enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's ASK_LIMIT */ };
+enum { WITNESS_LIMIT = 200 /* most resources to ask; stays below the leader's PENDING_LIMIT */ };
 
 static cJSON *add_advice(cJSON *transaction, const char *action, const char *reason, const char *risk)
 {

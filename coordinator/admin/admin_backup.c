@@ -11,8 +11,8 @@
 #include "coordinator/points/point.h"
 
 enum {
-    BACKUP_PIECE = 192 << 10, /* in bytes; the answer has them in hexadecimal, twice as long */
-    POINT_PIECE = 64 << 10,   /* smaller, because the same answer also lists the resources */
+    BACKUP_PIECE = 192 << 10, /* bytes of a backup in one answer, before hexadecimal encoding doubles them */
+    POINT_PIECE = 64 << 10,   /* bytes of a restore point in one answer, which also lists the resources */
     LAG_ENTRIES = 1000,       /* a follower may be this far behind under load without a warning */
 };
 

@@ -24,7 +24,7 @@ struct group_options {
 
 struct group_node {
     uint64_t id;
-    char address[ADDRESS_LIMIT + 1]; /* for other nodes */
+    char address[ADDRESS_LIMIT + 1]; /* where other nodes reach this one */
     bool voter;
     bool moved;          /* this node has a new address, and the group's configuration still has the old one */
     uint64_t heard_ms;   /* uv_now() when it last sent anything; 0: never */

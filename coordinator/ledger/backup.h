@@ -20,7 +20,7 @@ struct backup {
     size_t len;
     const char *point;     /* the target of the restore point that it belongs to; NULL: none */
     uint64_t next_session; /* with `point`: all sessions with a branch before the point have lower numbers */
-    bool is_partial;       /* with `point`: it left a resource out */
+    bool is_partial;       /* the restore point left a resource out */
     struct buf file;
 };
 

@@ -54,7 +54,7 @@ struct decision_branch {
 
 /* Borrowed until the next ledger_apply(). */
 struct decision {
-    struct txid id;       /* with the group's number */
+    struct txid id;       /* the full id, including the group's number */
     enum verdict verdict; /* VERDICT_STAGED: no decision yet */
     enum origin origin;
     bool agents_finish;

@@ -33,7 +33,7 @@ enum {
 
 enum record_type {
     RECORD_OPEN_SESSION = 1,
-    RECORD_CLOSE_SESSION, /* by its client */
+    RECORD_CLOSE_SESSION, /* a client has closed its session */
     /* By the leader. After this record the session commits nothing more (the fence). */
     RECORD_EXPIRE_SESSION,
     RECORD_DROP_SESSION, /* by the leader: its retention time is over */
@@ -45,7 +45,7 @@ enum record_type {
     RECORD_ADD_RESOURCE, /* an agent serves it by its own configuration */
     RECORD_REMOVE_RESOURCE,
     RECORD_ADD_NODE,    /* where a coordinator of the group listens for clients */
-    RECORD_REMOVE_NODE, /* it is not a member any more */
+    RECORD_REMOVE_NODE, /* a node has left the group */
     RECORD_RESTORE,     /* a piece of a backup, for a group that has just begun */
     /* By an operator, for agents that take their settings from the registry. */
     RECORD_DECLARE_RESOURCE,
@@ -55,7 +55,7 @@ enum record_type {
     RECORD_REVOKE_KEY, /* for good; the sessions opened with it expire */
     RECORD_GRANT_KEY,  /* more resources for an agent, for all keys of its name */
     RECORD_LOCK,       /* a client's request for a named lock */
-    RECORD_BREAK_LOCK, /* by an operator */
+    RECORD_BREAK_LOCK, /* an operator takes a lock from its owners */
 };
 
 struct record {
@@ -104,16 +104,16 @@ struct record {
             const uint8_t *data;
         } restore;
         struct {
-            uint8_t key[KEY_SIZE]; /* not zeros */
+            uint8_t key[KEY_SIZE]; /* the public key; never all zeros */
             const char *name;      /* REVOKE: only used if the ledger does not know the key */
-            uint8_t roles;         /* ADD */
+            uint8_t roles;         /* used only by RECORD_ADD_KEY */
             /* ADD, GRANT: the resources, for grant_has(). ADD: may be empty. */
             const char *grant;
         } key;
         struct lock_request lock; /* with an op up to LOCK_WITHDRAW */
         struct {
             const char *name;
-            uint64_t token; /* owners with a greater one are spared */
+            uint64_t token; /* owners with a greater token keep the lock */
         } break_lock;
     };
 };
@@ -129,7 +129,7 @@ void record_append(struct buf *entry, const struct record *r);
  * TX_EPROTO: the entry's version is newer than this program's. */
 struct record_reader {
     struct cur cur;
-    uint8_t version; /* the entry's */
+    uint8_t version; /* format version of the entry that is being read */
     struct branch_ref branches[BRANCH_LIMIT];
     struct range ranges[RANGE_LIMIT];
 };

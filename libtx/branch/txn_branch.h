@@ -36,9 +36,9 @@ enum branch_op {
     OP_NONE,
     OP_LOOK,             /* checks that the connection still holds the branch */
     OP_ASK,              /* asks whether the branch has written, and fetches the proof */
-    OP_COMMIT_READ_ONLY, /* for a branch that has written nothing */
+    OP_COMMIT_READ_ONLY, /* commit a branch that has written nothing */
     OP_PREPARE,
-    OP_COMMIT, /* in one phase */
+    OP_COMMIT, /* commit in one phase */
     OP_STATUS, /* asks for the outcome of OP_COMMIT, on a new connection, until the deadline */
     OP_ROLLBACK,
     OP_COMMIT_PREPARED,
@@ -100,7 +100,7 @@ struct txn_branch {
     uint8_t kind; /* enum branch_kind */
     char resource[NAME_LIMIT + 1];
     enum branch_state state;
-    enum branch_op op; /* in progress */
+    enum branch_op op; /* the operation in progress, or OP_NONE */
     enum branch_answer answer;
     bool wrote;    /* after ASK and PREPARE: the branch has written */
     bool poisoned; /* can only be rolled back; `cause` says why */

@@ -21,7 +21,7 @@ enum {
     CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
     CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
     CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
-    CALL_ELECTION_MS = 40,      /* that pause doubles up to this value */
+    CALL_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
     CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
     CALL_DENIED_MS = 1200,      /* how long a call endures refusals if the key was accepted before */
     CALL_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */

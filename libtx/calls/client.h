@@ -21,7 +21,7 @@ struct resource_note {
     struct peer *agent;      /* the resource's agent; NULL: ask the coordinator */
     uint64_t mark;           /* the last mark that its agent gave out (struct wire_rows); 0: none */
     struct peer *marked;     /* the connection on which the mark arrived */
-    unsigned generation;     /* the generation of `marked` at that time */
+    unsigned generation;     /* the generation of `marked` when the mark arrived */
     uint64_t marked_ms;      /* when the mark came */
     struct peer *old_agent;  /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */
     unsigned old_generation; /* the generation of `old_agent` when it refused that message */

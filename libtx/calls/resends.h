@@ -19,7 +19,7 @@
 
 enum {
     RESENDS_LIMIT = 1024,    /* the most requests that are kept; beyond that, the oldest are dropped */
-    RESENDS_BYTES = 1 << 20, /* the same limit for their total size */
+    RESENDS_BYTES = 1 << 20, /* limit for the total size of the kept requests */
     RESENDS_MS = 250,        /* the time between two resends */
 };
 

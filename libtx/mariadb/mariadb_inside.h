@@ -34,7 +34,7 @@ struct mariadb_link {
     struct mariadb_origin origin;
     struct mariadb_counts begun; /* the session's counters when the branch began */
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
-    char identity[MARIADB_IDENTITY_SIZE]; /* of the server, see identity.h */
+    char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
     struct mariadb_status *status;        /* the look-up of OP_STATUS, or NULL */
 };
 

@@ -14,9 +14,9 @@
 #include "libtx/mariadb/mariadb_query.h"
 
 enum {
-    MARIADB_CONNECT_MS = 3000, /* for one attempt */
+    MARIADB_CONNECT_MS = 3000, /* time limit for one attempt to connect */
     MARIADB_PAUSE_MS = 100,    /* between attempts, and while the session still exists */
-    STATUS_UPTIME_SLACK = 2,   /* seconds */
+    STATUS_UPTIME_SLACK = 2,   /* tolerance for the server's uptime, in seconds */
     STATUS_MARK_SLACK = 60,    /* seconds, because the clocks of the two machines may differ */
 };
 

@@ -10,7 +10,7 @@
 #include "libtx/shared/databases/pg_xact.h"
 
 enum {
-    STATUS_CONNECT_MS = 3000, /* for one attempt */
+    STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect */
     STATUS_PAUSE_MS = 100,    /* between attempts, and while the transaction is still in progress */
     STATUS_OPTIONS = 64,      /* connection parameters that libpq can have */
 };

@@ -21,7 +21,7 @@
 enum {
     /* the wait for a rollback; after that the agent's timeout or the coordinator does it */
     REMOTE_ROLLBACK_MS = 2000,
-    REMOTE_STATUS_MS = 200, /* between questions for the outcome */
+    REMOTE_STATUS_MS = 200, /* pause between two requests for the outcome */
 };
 
 /* the branch */

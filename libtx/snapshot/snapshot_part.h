@@ -9,7 +9,7 @@
 enum snapshot_op {
     SNAPSHOT_IDENTIFY, /* asks which database this is */
     SNAPSHOT_BEGIN,    /* before the hold, so that a database that does not answer pauses no commits */
-    SNAPSHOT_TAKE,     /* during the hold */
+    SNAPSHOT_TAKE,     /* takes the snapshot while commits are held back */
     SNAPSHOT_END,
 };
 
@@ -19,8 +19,8 @@ struct snapshot_part {
     void *conn;  /* borrowed; NULL: start() has found it closed */
     void *query; /* driver->query_size bytes */
     bool is_running;
-    struct tx_error error;             /* of the last operation */
-    char identity[IDENTITY_LIMIT + 1]; /* after SNAPSHOT_IDENTIFY */
+    struct tx_error error;             /* why the last operation failed */
+    char identity[IDENTITY_LIMIT + 1]; /* the result of SNAPSHOT_IDENTIFY */
 };
 
 struct snapshot_driver {

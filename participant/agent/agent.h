@@ -39,7 +39,7 @@
 struct agent_options {
     const char *name, *coordinators;
     const char *listen;              /* address for statements; NULL: the agent only does recovery */
-    const char *advertise;           /* how applications reach that address; see address_advertised() */
+    const char *advertise;           /* the address that applications connect to; see address_advertised() */
     const struct security *security; /* borrowed; NULL: clear text */
     const struct named *named;       /* borrowed; the only statements that may run; NULL: any may */
     unsigned connections, scan_interval_ms;

@@ -40,8 +40,8 @@ struct branch_statements {
     bool ended;              /* the newest statement ended the branch; `reply` says why */
     bool unsure;             /* the resource did not answer the last statement, so the branch may be prepared */
     struct reply_to origin;  /* the client that sent the newest statement */
-    struct kept_reply reply; /* the encoded reply to it, for duplicates */
-    size_t size_bytes;       /* the size of its text and values */
+    struct kept_reply reply; /* the encoded reply to the newest statement, kept for duplicates */
+    size_t size_bytes;       /* size of the newest statement's text and values */
     bool finish_asked;       /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
     uint8_t finish;          /* enum wire_finish_op */
     struct reply_to finish_origin;
@@ -63,9 +63,9 @@ struct branch_share {
 
 /* Each branch is in one of these lists. */
 enum branch_list {
-    BRANCHES_OPEN,   /* not ended yet; oldest first */
-    BRANCHES_ENDED,  /* ended without statements here; oldest first; removed before the next list */
-    BRANCHES_SERVED, /* ended after statements here; oldest first */
+    BRANCHES_OPEN,   /* branches that have not ended; oldest first */
+    BRANCHES_ENDED,  /* ended branches in which this agent ran no statement; oldest first; evicted first */
+    BRANCHES_SERVED, /* ended branches in which this agent ran statements; oldest first */
     BRANCHES_LISTS
 };
 

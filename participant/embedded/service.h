@@ -36,8 +36,9 @@ struct service_job {
     uint64_t not_before_ms; /* in the loop's time */
     int answer;
     char text[SERVICE_TEXT];
-    char later_text[SERVICE_TEXT]; /* not in `text`, because a callback may be writing there */
-    char *statement;               /* SERVICE_EXEC: owned, and so are the values */
+    /* The text from tx_participant_answer(); a callback may still be writing to `text`. */
+    char later_text[SERVICE_TEXT];
+    char *statement; /* SERVICE_EXEC: owned, and so are the values */
     char **values;
     int n_values;
     struct rm_found *found; /* SERVICE_LIST: owned, and so are the gids in it */

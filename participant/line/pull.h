@@ -70,7 +70,7 @@ struct pull {
     uint64_t ready_ms, sent_ms, heard_ms, asked_ms;
     uint64_t worked_ms;             /* when the leader last sent work */
     uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */
-    size_t n_reports;               /* in the newest PULL */
+    size_t n_reports;               /* number of reports in the newest PULL */
     uint64_t refused_until_ms;      /* the last refusal counts until then */
     bool is_foreign;                /* the newest WORK came from another group */
     struct trusted_keys trusted;

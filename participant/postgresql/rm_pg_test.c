@@ -89,7 +89,7 @@ enum test_fact {
     TEST_SUPERUSER,
     TEST_MEMBER,     /* the agent is a member of some role that may be an application's */
     TEST_OWNERS,     /* ordinary roles whose prepared branches the agent cannot finish */
-    TEST_SUPERUSERS, /* the same for roles that may be superusers */
+    TEST_SUPERUSERS, /* possible superusers whose prepared branches the agent cannot finish */
     TEST_SLOTS,
     TEST_TAKEN,
     TEST_HISTORY, /* the agent may call assent.timeline_history() */

@@ -28,7 +28,7 @@ struct pg_work {
     struct pg_conn *conn; /* NULL: it has none */
     enum rm_work_phase phase;
     bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
-    bool prepared; /* that PREPARE succeeded, and prepare() has not been called yet */
+    bool prepared; /* the last statement has prepared the branch, and prepare() has not been called yet */
     bool undoes;   /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
     bool clean;    /* the session was cleaned */
     bool writes;   /* the present statement writes, judging by its text */

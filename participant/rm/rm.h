@@ -104,7 +104,7 @@ struct rm_look {
 
 struct rm_options {
     uv_loop_t *loop;
-    const char *name; /* of the resource */
+    const char *name; /* the resource's name */
     /* The connection settings, borrowed for the call of open(). NULL if the kind takes `context` instead. */
     const char *settings;
     void *context;

@@ -49,7 +49,7 @@ void rm_caller_release(struct rm_caller *c);
  * `code` and `text` are those of rm_job.dropped(). */
 void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int code, const char *text);
 
-/* exec() */
+/* Helpers for rm_ops.exec() */
 
 /* Copies the statement to c->statement, where it stays until it is answered. TX_ENOMEM. */
 int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, struct tx_error *e);
@@ -67,13 +67,13 @@ void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, boo
 /* The work has ended during the statement. Answers abandon(), too, if that was called. */
 void rm_caller_end_statement(struct rm_caller *c, int code, const char *text);
 
-/* prove() */
+/* Helpers for rm_ops.prove() */
 
 /* Returns the proof, or NULL if the work has written nothing. */
 const char *rm_caller_proof(const struct rm_caller *c);
 void rm_caller_answer_proof(struct rm_caller *c, enum rm_outcome outcome, const char *text);
 
-/* prepare(), one_phase(), abandon() */
+/* Helpers for rm_ops.prepare(), one_phase() and abandon() */
 
 void rm_caller_answer(struct rm_caller *c, enum rm_outcome outcome, const char *text, const char *proof);
 

@@ -22,9 +22,9 @@ enum {
     RM_BACKOFF_MAX_MS = 5000,
     RM_TICK_MS = 250,
     /* The pool closes a connection after these timeouts. */
-    RM_CONNECT_TIMEOUT_MS = 10000, /* opening or cleaning it */
-    RM_FINISH_TIMEOUT_MS = 60000,  /* any job except a branch's work */
-    RM_ABANDON_TIMEOUT_MS = 5000,  /* the rollback of a work */
+    RM_CONNECT_TIMEOUT_MS = 10000, /* for opening or cleaning a connection */
+    RM_FINISH_TIMEOUT_MS = 60000,  /* for any job except a branch's work */
+    RM_ABANDON_TIMEOUT_MS = 5000,  /* for rolling back a branch's work */
     RM_ADDRESS_LIMIT = 64,         /* addresses of one host name */
 };
 
@@ -143,7 +143,7 @@ void rm_socket_release(struct rm_conn *c);
 
 struct rm_addresses {
     const char *host;
-    unsigned n; /* at least 1 */
+    unsigned n; /* number of addresses; at least 1 */
     char numeric[RM_ADDRESS_LIMIT][INET6_ADDRSTRLEN];
 };
 typedef void (*rm_resolve_cb)(struct rm_conn *c, const struct rm_addresses *a);

@@ -5,12 +5,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-enum { RM_WAITING_LIMIT = 4096 }; /* works that wait for a connection */
+enum { RM_WAITING_LIMIT = 4096 }; /* limit of branches that wait for a connection */
 
 /* A task that needs exclusive use of a connection. It is the first member of each driver's job struct. */
 struct rm_job {
     struct rm_job *prev, *next;
-    const char *gid;      /* of a branch's work; otherwise NULL */
+    const char *gid;      /* the branch's name if the job is a branch's work; otherwise NULL */
     bool holds;           /* keeps its connection for long, so it must not take a reserved one */
     bool first;           /* urgent and short, so it goes ahead of the other waiting jobs */
     int code;             /* why it is rejected; 0: it is not */
@@ -24,8 +24,8 @@ struct rm_job {
 };
 
 struct rm_queue {
-    struct rm_job *waiting;    /* the jobs with `holds` */
-    struct rm_job *finishing;  /* all others */
+    struct rm_job *waiting;    /* jobs that keep their connection for long (`holds`) */
+    struct rm_job *finishing;  /* short jobs, which may use a reserved connection */
     struct rm_job *last_first; /* the last job in `finishing` that has `first` set; NULL: none */
     struct rm_job *rejected;
     unsigned n_waiting, n_finishing;

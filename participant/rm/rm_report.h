@@ -10,7 +10,7 @@
 /* Calls `done` with the answer and frees it. If `answer` is NULL, calls it with the error. */
 void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg);
 
-/* diagnose() */
+/* Helpers for rm_ops.diagnose() */
 
 /* Adds a finding. `level` is "ok", "warning" or "error"; `remedy` may be NULL. */
 void rm_report_finding(cJSON *answer, const char *level, const char *check, const char *text,
@@ -22,7 +22,7 @@ void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup
 /* `gids` lists the branches of other coordinator groups, and may be empty. `by_hand` is rm_ops.by_hand. */
 void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand);
 
-/* test() */
+/* Helpers for rm_ops.test() */
 
 /* Adds a check. It has passed if `remedy` is NULL. */
 void rm_report_check(cJSON *answer, const char *check, const char *text, const char *remedy);

@@ -12,9 +12,9 @@
 #include "participant/rm/rm_report.h"
 
 /* These limits are strings, so that they can be pasted into SQL. */
-#define RM_WAITS_LIMIT "512"  /* waiting sessions */
-#define RM_HOLDERS_LIMIT "64" /* holders for each of them */
-#define RM_QUERY_LIMIT "200"  /* characters of a statement */
+#define RM_WAITS_LIMIT "512"  /* most waiting sessions in a report */
+#define RM_HOLDERS_LIMIT "64" /* most lock holders reported for one waiting session */
+#define RM_QUERY_LIMIT "200"  /* most characters reported of a statement */
 
 enum { RM_WAIT_BACKEND, RM_WAIT_STATEMENT, RM_WAIT_QUERY, RM_WAIT_HOLDERS, RM_WAIT_COLUMNS };
 

@@ -1,6 +1,5 @@
-/* sim_check: what must hold (protocol.md, «What must hold, always»), looked at whenever something happens to
- * it: a branch changes in its resource, an application is told something, a record is applied, a leader gives
- * orders.
+/* sim_check: checks the guarantees (docs/proof.md) whenever a branch changes in its resource, an application
+ * gets an answer, a record is applied, or a leader hands out work.
  */
 #ifndef ASSENT_SIM_CHECK_H
 #define ASSENT_SIM_CHECK_H

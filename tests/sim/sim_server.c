@@ -499,7 +499,7 @@ static void comes_back(void *arg, uint64_t server)
     agent_server_changed((unsigned)server);
 }
 
-/* An xid of which nothing has reached the disk is handed out again (facts.md). */
+/* An xid of which nothing has reached the disk is handed out again. */
 static void forget_xids(unsigned server)
 {
     uint64_t last = servers[server].forced_xid;

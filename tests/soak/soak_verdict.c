@@ -1,6 +1,5 @@
-/* soak_verdict: the checks at the end of the endurance run, when everything is up again: the four properties of
- * protocol.md, by the clients' own records, the receipts in the banks and the coordinators' answers. See
- * soak.h.
+/* soak_verdict: checks the guarantees (docs/proof.md) at the end of a soak run, when everything is up again. It
+ * compares the clients' own records, the receipts in the banks and the coordinators' answers. See soak.h.
  */
 #include <cjson/cJSON.h>
 #include <signal.h>

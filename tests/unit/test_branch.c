@@ -1,4 +1,4 @@
-/* Unit tests of participant/branch: every row of its table, every pair that must not be in it, and a walk
+/* Unit tests of branches/branch.c: every row of its table, every pair that must not be in it, and a walk
  * through all that can happen to a branch: no operation begins while another is under way, no answer of the
  * resource comes where nothing is said about it, a decision is never turned round, and nothing stays without an
  * end.

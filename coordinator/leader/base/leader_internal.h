@@ -41,8 +41,8 @@ enum {
 
 /* Which agents of the resource may take the work. */
 enum work_for {
-    FOR_ANY,   /* the first one; after a failed try, any of them */
-    FOR_FIRST, /* the first one only */
+    FOR_ANY,   /* the resource's first agent; after a failed attempt, any of its agents */
+    FOR_FIRST, /* only the resource's first agent */
     /* The agent at the address in `who`, whose connection has the branch; if it is gone, the first one. */
     FOR_HOLDER,
     FOR_NAMED, /* only the agent whose name is in `who` */
@@ -97,7 +97,7 @@ struct flight {
     struct owner *owner; /* the client whose share it counts in */
     /* One bit for each branch that counts in its resource's share, see shares.h. */
     uint64_t counted;
-    bool ending_queued; /* it is in leader.ends */
+    bool ending_queued; /* the flight waits in leader.ends for its end record */
     bool seldom;        /* it is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
     struct flight_waiter *waiters;              /* at most WAITER_LIMIT */
@@ -130,7 +130,7 @@ struct lease {
     struct reply_to closer, heartbeat;
     /* The last request that was answered with a list of the coordinators; len 0: none. */
     struct reply_to listed;
-    bool listed_at_opening; /* that request opened the session */
+    bool listed_at_opening; /* the request in `listed` opened the session */
     struct lease *ack_prev, *ack_next;
     struct lease *beat_prev, *beat_next; /* in leader.sessions.heartbeats */
     UT_hash_handle hh;
@@ -244,12 +244,12 @@ struct group_member {
 struct leader_holds {
     struct commit_holder *holders;
     struct client_hold *of_clients;
-    size_t n_holders, n_of_clients; /* n_of_clients: without those that have ended */
+    size_t n_holders, n_of_clients; /* n_of_clients does not count holds that have ended */
     uint64_t last_id, applied_index;
     struct commit_pause *pauses;
     struct flight *kept;
     uint64_t paused_ms;      /* when the present pauses began */
-    bool has_delayed;        /* these pauses have delayed a commit */
+    bool has_delayed;        /* the present pauses have delayed a commit */
     uint64_t rest_until_ms;  /* no pause begins before this */
     uint64_t hurry_until_ms; /* until then, clients must report finished branches at once */
 };
@@ -313,7 +313,7 @@ struct leader {
         uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
         size_t n_node_keys;
         bool is_due;                        /* the ledger may lack keys from this node's keys file */
-        uint64_t first_ticket, last_ticket; /* the proposed entries with those keys; 0: none */
+        uint64_t first_ticket, last_ticket; /* the proposed entries that add the file's keys; 0: none */
     } trust;
     struct {
         struct pending_inquiry *inquiries;

@@ -10,10 +10,10 @@
 struct cycle_node {
     size_t first, next, end;  /* its edges; `next` is the first that was not followed yet */
     size_t order, low;        /* when it was visited, from 1; the earliest open node that it reaches */
-    size_t component;         /* 0: still open */
-    struct cycle_node *below; /* on the stack of open nodes */
+    size_t component;         /* its strongly connected component; 0: not assigned yet */
+    struct cycle_node *below; /* the next node on the stack of open nodes */
     struct cycle_node *parent;
-    bool is_reached; /* by the breadth-first search */
+    bool is_reached; /* the breadth-first search has reached this node */
 };
 
 struct cycle_search {

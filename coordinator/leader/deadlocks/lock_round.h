@@ -31,7 +31,7 @@ struct backend_key {
 
 struct lock_holder {
     uint64_t backend;     /* the holder's database session; 0: a prepared branch */
-    struct txid prepared; /* the transaction of that prepared branch */
+    struct txid prepared; /* the holder's transaction, if the holder is a prepared branch */
     uint64_t since_ms;    /* every round since this time has seen the holder */
 };
 

@@ -23,7 +23,7 @@ struct xid_horizon {
 
 struct later_txns {
     struct txid ids[LATER_LIMIT];
-    size_t n; /* how many were ever noted */
+    size_t n; /* number of transactions noted so far; may exceed LATER_LIMIT */
 };
 
 /* An older agent does not know this question, and some kinds of resources do not number their transactions.

@@ -45,8 +45,8 @@ static int leaves_operators(const struct leader *ld, const struct leader_revocat
 
 /* The nodes that could still take part after the key is revoked. */
 struct nodes_left {
-    uint64_t user; /* a node that uses it; 0: none */
-    size_t up;     /* nodes that are up and use another one */
+    uint64_t user; /* a node that uses the key; 0: none */
+    size_t up;     /* nodes that are up and use another key */
     /* The nodes in `up`, plus those that are down and could come back with a key that no other node uses. */
     size_t able;
 };

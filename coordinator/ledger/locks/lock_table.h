@@ -20,7 +20,7 @@ struct lock_claim {
     struct named_lock *lock;
     struct locker *locker;
     uint64_t request;  /* the number of the request that made it */
-    uint64_t token;    /* 0: it waits */
+    uint64_t token;    /* the fencing token; 0: the claim still waits */
     uint64_t since_ms; /* the leader's wall clock when it was queued or granted */
     bool is_shared;
     struct lock_claim *prev, *next;           /* in lock.owners or lock.waiters */
@@ -40,7 +40,7 @@ struct named_lock {
 struct locker {
     uint64_t session, sequence; /* the table's key */
     uint64_t request, thread;   /* of its last request; thread 0: it is decided, and needs no thread to end */
-    enum lock_state state;      /* the result of that request; LOCK_BROKEN is final */
+    enum lock_state state;      /* the result of the locker's last request; LOCK_BROKEN is final */
     bool is_handle;
     char broken[LOCK_NAME_LIMIT + 1]; /* LOCK_BROKEN: the first lock that it lost */
     struct lock_claim *claims;        /* ordered by request; with LOCK_QUEUED the last one waits */

@@ -37,7 +37,7 @@ struct replog_address {
 
 /* Records that another node considers this one a voter, although this one has no data. */
 struct replog_claim {
-    uint64_t by, group, heard_ms; /* heard_ms is 0 if no node has done so */
+    uint64_t by, group, heard_ms; /* heard_ms is 0 if no node has made this claim */
 };
 
 /* The snapshot that a follower is receiving. */
@@ -70,7 +70,7 @@ struct replog_change {
     char leaving_address[REPLOG_MESSAGE_ADDRESS + 1];
     uint64_t index;    /* the log entry that this stage waits for */
     uint64_t term;     /* the term in which the change takes place */
-    uint64_t heard_ms; /* when the stage began, or when the node that catches up was last heard */
+    uint64_t heard_ms; /* time of the joining node's last message, or of the start of the stage */
     bool stranger;     /* the node has the data of another log */
     bool emptied;      /* the node has lost data that it had acknowledged */
     int rc;            /* WITHDRAWING: the result of the change, and the reason */

@@ -7,7 +7,7 @@
 
 enum {
     MARIADB_DENIED = 1045,      /* wrong user or password */
-    MARIADB_INTERRUPTED = 1317, /* by KILL QUERY */
+    MARIADB_INTERRUPTED = 1317, /* KILL QUERY has ended the statement */
     MARIADB_NOTA = 1397,        /* XAER_NOTA: this session can find no such branch */
     MARIADB_RMFAIL = 1399,      /* XAER_RMFAIL: not allowed in this state of the branch */
     MARIADB_OUTSIDE = 1400,     /* XAER_OUTSIDE: the session is in another transaction */

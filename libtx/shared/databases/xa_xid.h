@@ -21,7 +21,7 @@ enum {
     XA_FORMAT_ID = 0x41535354,
     XA_GTRID_SIZE = 32,
     XA_BQUAL_SIZE = 2,
-    XA_KEY_SIZE = XA_GTRID_SIZE + XA_BQUAL_SIZE, /* of a receipt: gtrid and bqual */
+    XA_KEY_SIZE = XA_GTRID_SIZE + XA_BQUAL_SIZE, /* size of a receipt's key: gtrid and bqual */
     XA_XID_SQL_SIZE = 2 * XA_KEY_SIZE + 24,      /* X'…',X'…',1095979860 and NUL */
     XA_KEY_SQL_SIZE = 2 * XA_KEY_SIZE + 4,       /* X'…' and NUL */
     XA_RECEIPT_SQL_SIZE = 2 * XA_KEY_SIZE + 160,

@@ -26,7 +26,7 @@ struct channel_caller {
     uint64_t begun_ms;   /* start of the last handshake, or of its second half; 0: begin one at once */
     unsigned timeout_ms; /* timeout of the current handshake */
     uint64_t opened_ms;  /* when the current session was opened */
-    unsigned connection; /* the value of stream_connections() at that time */
+    unsigned connection; /* stream_connections() when the current session was opened */
     bool refused;        /* the last handshake ended with a refusal */
     unsigned lost;       /* number of sessions lost through a reset or a reconnect */
 };

@@ -62,7 +62,7 @@ struct channel_message {
     void *data;
     size_t len;
     uint32_t id;            /* caller: number of the request that this answers */
-    struct reply_to origin; /* server */
+    struct reply_to origin; /* server: where to send the reply */
     const uint8_t *key;     /* server: the caller's key, valid until the next message; NULL: insecure */
     void *chunk;            /* the memory that contains `data` */
     bool listened;          /* `chunk` belongs to nanomsg */

@@ -117,7 +117,7 @@ struct secure_limits {
     unsigned handshakes;     /* handshakes begun per second, in total [1000] */
     unsigned per_connection; /* handshakes begun per second on one connection [20] */
     unsigned sessions;       /* open sessions; beyond that, the one that was silent longest is closed [20000] */
-    unsigned per_key;        /* the same limit for the sessions of one key [1000] */
+    unsigned per_key;        /* limit of open sessions for one key [1000] */
 };
 
 struct secure_counts {

@@ -11,12 +11,12 @@
 enum { SECURE_VERSION = 1 };
 
 enum secure_kind {
-    SECURE_KIND_HELLO = 1, /* ephemeral key */
+    SECURE_KIND_HELLO = 1, /* contains the caller's ephemeral key */
     SECURE_KIND_WELCOME,   /* handshake, ephemeral key; encrypted: key, signature */
     SECURE_KIND_AUTH,      /* handshake; encrypted: key, signature, session to forget */
     SECURE_KIND_READY,     /* encrypted: enum secure_ready, and the session or the group that refuses */
     SECURE_KIND_DATA,      /* session, number; encrypted: content */
-    SECURE_KIND_RESET,     /* session */
+    SECURE_KIND_RESET,     /* contains the session's number */
     SECURE_KIND_MISMATCH,  /* one end uses encryption and the other does not; only channel.c sends this */
 };
 

@@ -26,7 +26,7 @@ enum {
 struct pending {
     uint64_t id;                        /* 0: the slot is free */
     uint8_t public_key[32], caller[32]; /* both ephemeral keys */
-    uint8_t rx[32], tx[32];             /* the keys that both ends derived from them */
+    uint8_t rx[32], tx[32];             /* the session keys, derived from both ephemeral keys */
 };
 
 /* A trusted key with its sessions. */

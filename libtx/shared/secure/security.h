@@ -14,7 +14,7 @@
 
 struct security_options {
     const char *identity; /* file of the program's own key pair; NULL: none */
-    const char *keys;     /* keys file [SECURITY_KEYS_FILE] */
+    const char *keys;     /* path of the keys file; the default is SECURITY_KEYS_FILE */
     bool insecure;        /* no encryption, and no check of identities */
     const char *purpose;  /* the program's name for messages, such as "txagentd" */
 };

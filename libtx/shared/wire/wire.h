@@ -128,7 +128,7 @@ struct wire_heartbeat_ok {
 
 /* Says when the coordinator answers a WIRE_DECIDE. */
 enum wire_wait {
-    WAIT_DECIDED,   /* as soon as the decision is in the log */
+    WAIT_DECIDED,   /* answer as soon as the decision is in the log */
     WAIT_COMPLETED, /* when every remote branch is finished too */
 };
 
@@ -183,7 +183,7 @@ struct wire_locate {
 
 struct wire_located {
     const char *address; /* where a live agent of the resource listens */
-    const uint8_t *key;  /* the only key to trust at that address, KEY_SIZE bytes; NULL: insecure */
+    const uint8_t *key;  /* the only key to trust for this agent, KEY_SIZE bytes; NULL: insecure */
 };
 
 struct wire_identity {
@@ -255,7 +255,7 @@ struct wire_resource {
     uint64_t oldest_ms; /* age of the oldest branch in doubt */
     /* The progress of the current recovery. All three are 0 if none is running. */
     uint32_t found;    /* overdue branches discovered since the recovery began */
-    uint32_t resolved; /* how many of them are finished */
+    uint32_t resolved; /* overdue branches finished since the recovery began */
     uint32_t rate;     /* recent rate, in branches finished per second */
     const char *error; /* why it is down, or what is wrong with its definition; may be NULL */
 };

@@ -50,8 +50,8 @@
 
 enum {
     MARIA_RESULTS = 10,            /* statements in one request */
-    MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a work waits for a connection */
-    MARIA_PRUNE_MS = 60000,        /* between two searches for old receipts */
+    MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
+    MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
     MARIA_PRUNE_BATCH = 500,
     MARIA_EVIDENCE = 5, /* number of statements in rm_mariadb_evidence_sql() */
     MARIA_EVIDENCE_SIZE = 512,
@@ -281,12 +281,12 @@ void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 
 /* What the server knows of a branch. */
 struct maria_evidence {
-    bool listed;     /* in XA RECOVER */
+    bool listed;     /* XA RECOVER lists the branch */
     bool written;    /* its receipt exists, committed or not */
     bool committed;  /* its receipt is committed */
     bool connected;  /* the session that wrote the receipt still exists */
-    bool own;        /* that session belongs to the agent's user */
-    uint64_t thread; /* of that session; 0: not known */
+    bool own;        /* the session that wrote the receipt belongs to the agent's user */
+    uint64_t thread; /* id of the session that wrote the receipt; 0: not known */
 };
 
 /* A pause between the end of a session and XA COMMIT or XA ROLLBACK of the branch that it prepared. After a

@@ -106,8 +106,8 @@ static void prune_start(struct maria_job *job, struct maria_conn *c)
     rm_mariadb_send(c, batch, 2, false);
 }
 
-/* The join in this order makes the server find each row by its key, whatever the optimizer thinks. A scan would
- * wait for the receipts of branches in doubt. */
+/* The fixed join order forces the server to look up each row by its key. A table scan would wait
+ * for the receipts of branches in doubt. */
 static const char delete[] = "DELETE r FROM (SELECT NULL AS gid";
 static const char delete_end[] = ") k STRAIGHT_JOIN assent.receipt r ON r.gid = k.gid";
 

@@ -124,7 +124,7 @@ struct pg_rm {
      * application's branch that was finished last. */
     char user[PG_USER_SIZE], owner[PG_USER_SIZE];
     char sole_owner[PG_USER_SIZE]; /* the only other role with prepared transactions here; "": not known */
-    bool by_superuser;             /* that role may be a superuser */
+    bool by_superuser;             /* `sole_owner` may be a superuser */
     uint64_t sole_owner_ms;        /* when `sole_owner` was read */
     bool superuser, reads_history, skips_standby; /* see PG_READS_HISTORY, PG_SKIPS_STANDBY */
     enum pg_pooler pooler; /* valid while there are connections; UNKNOWN also if there is no pooler */
