@@ -269,7 +269,7 @@ void sessions_open(struct leader *ld, const struct caller *caller, const struct 
         lease->heard_ms = ld->now;
         reply_session(ld, from, lease->id);
     } else if (o != NULL) {
-        o->to = *from; /* the answer to the first request goes to this one */
+        o->to = *from; /* a duplicate of a pending request: answer only the newest */
     } else if (m->session_timeout_ms == 0 || m->transaction_timeout_ms == 0) {
         leader_reply_error(ld, from, TX_EINVAL, "a session's timeouts must not be 0");
     } else if (!refuse_at_limit(ld, caller, from)) {

@@ -33,8 +33,8 @@ static bool locker_is_over(const struct ledger *l, const struct locker *k)
     return e != NULL ? e->d.ended : !is_number_open(l, k->session, k->sequence);
 }
 
-/* The group may have been restored from a backup that is older than its first lock. Session numbers have then
- * jumped beyond every token of the lost log. */
+/* Returns the fencing token for the first lock. After a restore, the lost log may have issued tokens already.
+ * The next session number is then a safe start, because the restore has moved it beyond all those tokens. */
 static uint64_t first_token(const struct ledger *l)
 {
     return l->lost.n > 0 ? l->next_session : 1;

@@ -67,7 +67,7 @@ size_t txn_rows_length(const txn_rows *rows, int row, int column)
     if (value == NULL)
         return 0;
     cur_init(&c, value - sizeof(uint32_t), sizeof(uint32_t));
-    return cur_u32(&c) - 1; /* includes the final NUL */
+    return cur_u32(&c) - 1; /* the stored length includes the final NUL */
 }
 
 long long txn_rows_affected(const txn_rows *rows)

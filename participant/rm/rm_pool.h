@@ -111,7 +111,7 @@ void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job);
 void rm_conn_ready(struct rm_conn *c);
 /* Starts the job now, on an idle or parked connection. */
 void rm_conn_start(struct rm_conn *c, struct rm_job *job);
-/* Makes the connection idle, cleaning or parked, and takes it away from its job. */
+/* Detaches the connection from its job and sets its state: idle, cleaning or parked. */
 void rm_conn_enter(struct rm_conn *c, enum rm_conn_state state);
 /* Closes and frees the connection, and drops its job with this code. */
 void rm_conn_close(struct rm_conn *c, int code, const char *why);

@@ -1,5 +1,5 @@
 /* fuzz_admin_group: the log and the group of the admin target, in the place of replog.h and group.h (ld --wrap:
- * FUZZ_WRAP in the Makefile) between its beginning and its end. */
+ * FUZZ_WRAP in tests.mk) between its beginning and its end. */
 #ifndef ASSENT_TESTS_FUZZ_ADMIN_GROUP_H
 #define ASSENT_TESTS_FUZZ_ADMIN_GROUP_H
 

@@ -1,6 +1,6 @@
 /* fuzz_net: the network, the loop and the clock of a target that drives a whole agent or client: in the place
  * of channel.c, of as much of libuv as the agent uses, and of poll(), clock_gettime() and threads (ld --wrap:
- * FUZZ_WRAP in the Makefile). So a message costs a call, time passes when the input says so, and an input does
+ * FUZZ_WRAP in tests.mk). So a message costs a call, time passes when the input says so, and an input does
  * the same every time. Outside of fuzz_net_begin() and fuzz_net_end() everything is the real one.
  *
  * Keys are not proved here, they are as the message says (fuzz_secure.c is about proofs).

@@ -22,7 +22,7 @@ void connections_exempt(int listener);
 void connections_watch(uv_loop_t *loop);
 /* Returns the loop time at which a refused connection was last logged, or 0 if none was. */
 uint64_t connections_refused_ms(void);
-/* Stops logging refused connections. It is safe to call even if connections_watch() was not. */
+/* Stops logging refused connections. It is safe to call without connections_watch(). */
 void connections_unwatch(void);
 
 #endif
