@@ -56,17 +56,24 @@ static enum bench_process classify(pid_t pid, const char *name, pid_t root)
     return strcmp(name, "txagentd") == 0 ? BENCH_AGENTS : BENCH_PROCESSES;
 }
 
-/* Reads the process's clock, because /proc rounds to ticks of 10 ms. */
+static double clock_ms(clockid_t clock)
+{
+    struct timespec t;
+
+    return clock_gettime(clock, &t) == 0 ? (double)t.tv_sec * 1e3 + (double)t.tv_nsec / 1e6 : 0;
+}
+
+/* Reads the process's clock, because /proc rounds to ticks of 10 ms. The calling thread does not count, since
+ * it only measures. */
 static void add_process(struct bench_cpu *cpu, pid_t pid, pid_t root)
 {
     struct process_stat s;
     enum bench_process kind = read_stat(pid, &s) ? classify(pid, s.name, root) : BENCH_PROCESSES;
-    struct timespec t;
     clockid_t clock;
 
-    if (kind == BENCH_PROCESSES || clock_getcpuclockid(pid, &clock) != 0 || clock_gettime(clock, &t) != 0)
+    if (kind == BENCH_PROCESSES || clock_getcpuclockid(pid, &clock) != 0)
         return;
-    cpu->ms[kind] += (double)t.tv_sec * 1e3 + (double)t.tv_nsec / 1e6;
+    cpu->ms[kind] += clock_ms(clock) - (pid == getpid() ? clock_ms(CLOCK_THREAD_CPUTIME_ID) : 0);
     cpu->ms[kind] += (double)(s.children_user + s.children_system) * 1e3 / (double)sysconf(_SC_CLK_TCK);
 }
 

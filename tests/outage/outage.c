@@ -54,11 +54,12 @@ static struct world *world;
 static struct world_server *banks[BANKS_MAX];
 static struct world_process *coordinator, *agent;
 
+/* Avoids checkpoints, because they block PREPARE TRANSACTION while they write a file for each branch. */
 static void stage_open(void)
 {
     struct world_options options = {.name = "outage", .no_fsync = !set.fsync};
     struct world_server_options server = {.max_prepared_transactions = set.transactions + 500,
-                                          .settings = WORLD_ARGS("max_wal_size=8GB")};
+                                          .settings = WORLD_ARGS("max_wal_size=8GB", "checkpoint_timeout=1d")};
     static char connections[32], transactions[48];
 
     snprintf(connections, sizeof connections, "--connections=%u", set.connections);
