@@ -2,19 +2,19 @@
  * happen to it. README.md says what is left out and why; `check` runs every configuration.
  *
  *   -DN=2|3       branches
- *   -DREMOTE=n    the last n of them are worked in through an agent; the others are direct
+ *   -DREMOTE=n    the last n branches run through an agent; the others are direct
  *   -DPARALLEL    parallel commit: stage while preparing
  *   -DSTALE       a node that lags behind answers, too: a follower, or a leader that does not know it was deposed
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
- *   -DRESTORED    the log is lost once, and the group begins anew from a backup that is older than the decision
+ *   -DRESTORED    the log is lost once, and the group restarts from a backup that is older than the decision
  *   -DHOLD        somebody makes restore points; with -DSNAPSHOT, snapshots (N=2)
- *   -DLIVE        for liveness: what was told is lost with the process that heard it, until crashes stop
- *   -DFORGETFUL_CLIENT  in doubt it has no memory to go on asking with: then only timeouts settle its branches
+ *   -DLIVE        for liveness: a message is lost when its receiver crashes, until crashes stop
+ *   -DFORGETFUL_CLIENT  a client in doubt stops asking, so only timeouts settle its branches
  *   -DBREAK_x     breaks rule x, with -DBROKEN
  *   -DWITHOUT_4   does not check property 4, to see what else breaks
  *
- * Messages are facts. Once sent, one may be taken at any later time, any number of times, by whoever leads, or
- * never. So loss, delay, reordering and doubles need no code of their own.
+ * Messages are facts. Once sent, one may be received at any later time, any number of times, by any leader, or
+ * never. So loss, delay, reordering and duplicates need no code of their own.
  */
 #ifndef N
 #define N 2
@@ -34,41 +34,43 @@ hidden byte k;
 #define EACH(set) k = 0; do :: k < N -> set; k++ :: else -> break od; k = 0
 
 mtype = { NONE, COMMIT, ABORT, STAGED,                                         /* records and verdicts */
-          OPEN, CLOSED, EXPIRED, FORGOTTEN,                                    /* sessions, and what is known */
+          OPEN, CLOSED, EXPIRED, FORGOTTEN,                                    /* sessions and lookups */
           ACTIVE, PREPARING, PREPARED, COMMITTED, ROLLED_BACK, EMPTY,          /* a branch in its database */
           YES, NO, LOST,                                                       /* votes */
           VOTING, ASKING, CARRYING_OUT, ROLLING_BACK, OVER, IN_DOUBT, TOO_LATE, DEAD,    /* the client */
-          VOTES, DECIDING, RESOLVING };                                        /* the leader's flight */
+          VOTES, DECIDING, RESOLVING };                                        /* the transaction at the leader */
 
-/* The ledger: what the applied log amounts to (coordinator/ledger/ledger.c). `known`: the session is there and its retention
- * time is not over (ledger_known_session). */
+/*
+ * The ledger: the state of the applied log (coordinator/ledger/ledger.c). `log_known` means that the session
+ * exists and its retention time is not over (ledger_known_session).
+ */
 mtype log_record = NONE;
 mtype log_session = OPEN;
 bool log_ended, log_acknowledged;
 bool log_known = true;
-#ifdef STALE /* a prefix of it */
+#ifdef STALE /* the ledger of a lagging node */
 mtype stale_record = NONE;
 mtype stale_session = OPEN;
 bool stale_acknowledged;
 bool stale_known = true;
 #endif
-bool heuristic; /* of a branch; the record then waits for an operator */
+bool heuristic; /* a branch had a heuristic outcome, so the record waits for an operator */
 #ifdef RESTORED
 bool restored;
-bool asked_lost;  /* the client had asked the lost group: it may have decided */
-bool began_later; /* than the restore; the databases prove it (coordinator/leader/flights/horizons.c) */
+bool asked_lost;  /* the client had asked the lost group, which may have decided */
+bool began_later; /* the databases prove that the transaction began after the restore (horizons.c) */
 #else
 #define restored false
 #endif
 #ifdef BY_HAND
-bool named[N]; /* the record of an ABORT names the branch, with its vote's proof */
-bool by_scan;  /* an ABORT was proposed that names what scans had found, and no more */
+bool named[N]; /* the ABORT record lists the branch with the proof from its vote */
+bool by_scan;  /* a proposed ABORT lists only the branches that scans discovered */
 #endif
 
-/* In the log of some nodes, not yet committed. */
+/* Proposals that are in the log of some nodes, but not yet committed. */
 bool propose_commit, propose_abort, propose_end;
 #ifdef PARALLEL
-bool propose_timeout; /* an ABORT of the leader's own: the transaction's timeout, or what it cannot grant */
+bool propose_timeout; /* the leader's own ABORT, after a timeout or a request that it refuses */
 #else
 #define propose_timeout propose_abort
 #endif
@@ -77,9 +79,9 @@ bool propose_timeout; /* an ABORT of the leader's own: the transaction's timeout
 mtype flight = NONE;
 bool asked_votes;
 
-/* The databases, what the agents' scans saw, what agents were told, and what they told. */
+/* The state of each branch in its database, and the agents' scan results, orders and reports. */
 mtype db[N] = PREPARING;
-mtype vote[N] = NONE; /* a direct branch's at its client, a remote one's at its agent */
+mtype vote[N] = NONE; /* kept by the client for a direct branch, by the agent for a remote one */
 bool seen[N], do_commit[N], do_rollback[N], reported[N];
 
 /* The client, and its messages. */
@@ -88,19 +90,19 @@ bool ask_commit, ask_abort, tell_acknowledged, tell_resolved, tell_close;
 
 #ifdef PARALLEL
 bool tell_stage, client_staged;
-bool settling;               /* agents were told to settle its branches */
-bool is_there[N], is_not[N]; /* told by them: prepared; not, and never will be */
+bool settling;               /* the leader has asked the agents to settle the staged branches */
+bool is_there[N], is_not[N]; /* the agents' answers: prepared; not prepared and never will be */
 #endif
 
 #ifdef HOLD
 bool marking;          /* the holder takes the marks */
 bool holding;          /* the node that really leads holds commits back */
 mtype backup = NONE;   /* the record in the ledger's backup */
-mtype mark[N] = NONE;  /* the branch at its database's mark */
+mtype mark[N] = NONE;  /* the branch's state at its database's mark */
 bool promised;         /* the application had been told COMMIT before the marks */
 #endif
 
-/* pauses_keep() */
+/* A hold delays STAGED and COMMIT records (pauses_keep()). */
 #if !defined(HOLD) || defined(BREAK_NO_HOLD)
 #define MAY_STAGE true
 #else
@@ -112,9 +114,9 @@ bool promised;         /* the application had been told COMMIT before the marks 
 #define MAY_COMMIT MAY_STAGE
 #endif
 
-/* For the properties only. */
-mtype told = NONE;  /* the application, or who comes back for it */
-mtype stood = NONE; /* the first verdict that stood */
+/* These variables exist only to state the properties. */
+mtype told = NONE;  /* the outcome reported to the application, or to a later lookup */
+mtype stood = NONE; /* the first verdict that the ledger recorded */
 bool by_hand;
 bool calm; /* no more crashes */
 
@@ -145,7 +147,7 @@ bool calm; /* no more crashes */
     ((restored || !l##_known || l##_acknowledged) -> NOT_KNOWN : (l##_session == OPEN -> NOT_YET : ABORT))
 #define outcome(l) (l##_record == STAGED -> STAGED_OUTCOME(l) : (l##_record != NONE -> l##_record : without_record(l)))
 
-/* Properties 1 and 2, after every change of a branch or of what was told. */
+/* Checks properties 1 and 2. It runs whenever a branch or the reported outcome changes. */
 #define IS_COMMITTED(i)   (db[i] == COMMITTED)
 #define IS_ROLLED_BACK(i) (db[i] == ROLLED_BACK)
 inline properties()
@@ -155,7 +157,10 @@ inline properties()
     assert(by_hand || !(told == ABORT && SOME(IS_COMMITTED)))
 }
 
-/* Holds besides; a broken rule has to break a property. */
+/*
+ * An extra assertion. It is off when a rule is broken, because that must violate one of the numbered
+ * properties.
+ */
 #ifdef BROKEN
 #define PRESUMABLY(what) skip
 #else
@@ -185,7 +190,7 @@ inline tell(v)
 #endif
 #define NAMED_COMMITTED(i) (NAMED(i) && IS_COMMITTED(i))
 
-/* ledger_decision_may_go(), and what follows from it */
+/* The conditions for dropping a record (ledger_decision_may_go()). */
 #ifdef BREAK_DROP_UNRESOLVED
 #define MAY_GO_RESOLVED true
 #else
@@ -205,7 +210,7 @@ inline settle()
 {
     if
     :: (log_record == COMMIT || log_record == ABORT) && MAY_GO_RESOLVED && MAY_GO_ANSWERED && !heuristic ->
-        /* What is wrong though nobody broke the protocol stays visible. */
+        /* A record must not be dropped while it shows the damage from a manual commit or rollback. */
         assert(!by_hand || (log_record == COMMIT -> ALL(IS_COMMITTED) : !SOME(NAMED_COMMITTED)));
         log_record = NONE;
         log_ended = false;
@@ -216,7 +221,7 @@ inline settle()
 
 inline make_record(v)
 {
-    SAME(stood, v); /* the register is written once */
+    SAME(stood, v); /* a decision never changes */
     stood = v;
     log_record = v
 #ifdef BY_HAND
@@ -231,7 +236,7 @@ inline make_record(v)
 #define FENCED (log_session != OPEN)
 #endif
 
-/* What agents have found matters only to who has yet to decide. */
+/* The agents' answers about staged branches matter only until the decision. */
 #ifdef PARALLEL
 #define LOOKS          (settling && log_record == STAGED)
 #define forget_looks() EACH(is_there[k] = false); EACH(is_not[k] = false)
@@ -271,7 +276,7 @@ inline ledger_decide(v)
     settle()
 }
 
-/* flights_session_over(): what waits for votes is presumed aborted. */
+/* flights_session_over(): a transaction that still waits for votes is presumed aborted. */
 inline session_over()
 {
     flight = (flight == VOTES -> NONE : flight);
@@ -279,8 +284,10 @@ inline session_over()
 }
 
 #ifdef PARALLEL
-/* The leader proposed it when no stage stood. One may stand by now, and the application have been told COMMIT: then only
- * the client, or who has looked at the branches, may still abort. */
+/*
+ * The leader proposed this ABORT before the transaction was staged. It may be staged by now, and reported as
+ * committed. Then only the client, or a leader that has inspected the branches, may abort it.
+ */
 inline apply_timeout()
 {
     if
@@ -310,7 +317,7 @@ end:
             settle() }
     :: d_step { tell_acknowledged && log_known && !log_acknowledged -> log_acknowledged = true; settle() }
     :: d_step { tell_close && log_session == OPEN -> log_session = CLOSED; session_over() }
-    /* It needs no proof that the client is dead; for liveness, a client that lives is heard in the end. */
+    /* A session may expire while its client lives. For liveness, that stops when the crashes stop. */
 #ifndef BREAK_NEVER_EXPIRES
     :: d_step { log_session == OPEN && (!calm || client == DEAD) -> log_session = EXPIRED; session_over() }
 #endif
@@ -364,20 +371,20 @@ end:
     :: d_step { ask_abort && (flight == NONE || flight == VOTES) &&
                 (ledger_status(log) == OPEN || ledger_status(log) == STAGED) ->
             flight = DECIDING; propose_abort = true }
-    /* commit_vote(), and COMMIT_OVERDUE: no vote in time counts as no. */
+    /* commit_vote() and COMMIT_OVERDUE: a vote that does not arrive in time counts as a no. */
     :: d_step { MAY_COMMIT && flight == VOTES && ALL(VOTED_YES) -> flight = DECIDING; propose_commit = true }
 #ifdef BREAK_SILENCE_IS_YES
     :: d_step { flight == VOTES && !SOME(VOTED_NO) -> flight = DECIDING; propose_commit = true }
 #else
     :: d_step { flight == VOTES && (SOME(VOTED_NO) || !calm) -> flight = DECIDING; propose_abort = true }
 #endif
-    /* recovery.c, abort_old(): prepared for longer than the transaction's timeout. */
+    /* recovery.c, abort_old(): a branch has been prepared for longer than the transaction's timeout. */
 #ifndef BREAK_NO_TIMEOUT
     :: d_step { SOME(SEEN) && flight == NONE && ledger_status(log) == OPEN ->
             flight = DECIDING; BY_SCAN; propose_timeout = true }
 #endif
 #ifdef RESTORED
-    /* recovery.c, abort_later(): nobody can have asked the lost group to commit it. */
+    /* recovery.c, abort_later(): the lost group cannot have committed a transaction that began later. */
 #ifdef BREAK_LOST_IS_ABORTED
     :: d_step { restored && SOME(SEEN) && flight == NONE && log_record == NONE ->
 #else
@@ -390,14 +397,17 @@ end:
     :: d_step { flight == NONE && (log_record == COMMIT || log_record == ABORT) && !log_ended -> flight = RESOLVING }
 #endif
     :: d_step { flight == RESOLVING && ALL(RESOLVED) && !propose_end -> propose_end = true }
-    /* The record of an abort may name fewer branches: those that scans had found. */
+    /* An ABORT record may list only the branches that scans discovered. */
     :: d_step { flight == RESOLVING && log_record == ABORT && ALL(NAMED_RESOLVED) && !propose_end && !calm ->
             propose_end = true }
 #ifdef PARALLEL
-    /* decide.c, refuse(): it does not know a resource, or takes it so. */
+    /* decide.c, refuse(): the leader refuses to stage, for example because it does not know a resource. */
     :: d_step { !calm && tell_stage && flight == NONE && ledger_status(log) == OPEN ->
             flight = DECIDING; propose_timeout = true }
-    /* staged.c. The client lives or not: the session is over, or the transaction's timeout, which may come at any time. */
+    /*
+     * staged.c: settling starts when the session ends or the transaction times out. That can happen at any
+     * time, even while the client lives.
+     */
 #ifndef BREAK_NO_RECOVERY
     :: d_step { ledger_status(log) == STAGED && !settling -> settling = true }
 #ifdef BREAK_SOME_PREPARED
@@ -440,13 +450,16 @@ proctype Database(byte i)
 {
 end:
     do
-    /* A PREPARE on its way succeeds or fails, whoever has given up on it; its answer may be lost. */
+    /* A pending PREPARE succeeds or fails even if its sender has given up. Its answer may be lost. */
     :: d_step { db[i] == PREPARING ->
             db[i] = PREPARED; vote[i] = (vote[i] == NONE && !(DIRECT(i) && client == DEAD) -> YES : vote[i]) }
     :: d_step { db[i] == PREPARING ->
             vote[i] = (vote[i] == NONE && !(DIRECT(i) && client == DEAD) -> NO : vote[i]); roll_back(i) }
     :: d_step { DIRECT(i) && vote[i] == NONE && client == VOTING && !calm -> vote[i] = LOST }
-    /* A remote branch: its agent prepares it, or takes the application for gone. After a restart it looks. */
+    /*
+     * The agent prepares a remote branch, or rolls it back if the application seems dead. After a restart, the
+     * agent gets its vote from the database.
+     */
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && asked_votes -> db[i] = PREPARING }
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && (!calm || client != VOTING && client != ASKING) ->
             vote[i] = NO; roll_back(i) }
@@ -473,8 +486,10 @@ end:
     od
 }
 
-/* A branch is committed against ABORT (reports.c, apply_heuristic()). That is the third writer of the register, after
- * ledger_decide() and what is staged: where nothing stands ABORT is written, unless the outcome is forgotten. */
+/*
+ * A branch has committed despite ABORT (reports.c, apply_heuristic()). Besides deciding and staging, this is
+ * the third way to create a record: it writes ABORT if there is none, unless the outcome is forgotten.
+ */
 inline note_heuristic()
 {
     if
@@ -495,7 +510,7 @@ inline note_heuristic()
 #define SCANS(i) true
 #endif
 
-/* do_commit, do_rollback: the leader, or who thinks that he leads, tells agents what stands. */
+/* do_commit and do_rollback are the orders that an agent has received from the leader or from a deposed one. */
 proctype Agent(byte i)
 {
 end:
@@ -512,7 +527,7 @@ end:
     :: d_step { seen[i] && ledger_status(stale) == COMMIT && !do_commit[i] -> do_commit[i] = true }
     :: d_step { seen[i] && ledger_status(stale) == ABORT && !do_rollback[i] -> do_rollback[i] = true }
 #endif
-    /* COMMIT PREPARED; not found: pg_xact_status() tells what became of it (rm_pg_finish.c). */
+    /* COMMIT PREPARED. If the branch is not found, pg_xact_status() gives its outcome (rm_pg_finish.c). */
     :: d_step { do_commit[i] && db[i] == PREPARED -> commit_prepared(i); reported[i] = true; FORGET(i) }
     :: d_step { do_commit[i] && db[i] == COMMITTED && (!reported[i] || seen[i]) -> reported[i] = true; FORGET(i) }
     :: d_step { do_commit[i] && db[i] == ROLLED_BACK && !reported[i] ->
@@ -524,11 +539,11 @@ end:
 #ifdef BREAK_PREPARE_EMPTY
     :: d_step { do_commit[i] && db[i] == EMPTY -> db[i] = ROLLED_BACK; properties(); reported[i] = true }
 #endif
-    /* ROLLBACK PREPARED; not found: never prepared, rolled back, or its PREPARE is still on its way. */
+    /* ROLLBACK PREPARED. A missing branch was never prepared, is finished, or has a PREPARE still pending. */
     :: d_step { do_rollback[i] && (db[i] == PREPARED || db[i] == ACTIVE) ->
             roll_back(i); reported[i] = true; FORGET(i) }
     :: d_step { do_rollback[i] && db[i] != PREPARED && db[i] != ACTIVE && (!reported[i] || seen[i]) ->
-            /* A commit of which the record has gone may be found to be over (reports.c, was_forgotten()). */
+            /* The branch may belong to a commit whose record was dropped (reports.c, was_forgotten()). */
             PRESUMABLY(db[i] != COMMITTED || by_hand || restored || !log_known || log_acknowledged);
 #ifndef BREAK_NOT_FOUND_IS_ROLLED_BACK
             if
@@ -538,8 +553,10 @@ end:
 #endif
             reported[i] = true; FORGET(i) }
 #ifdef PARALLEL
-    /* WORK_SETTLE. First the backend is ended, if it has not prepared by then, and be it that all is over and this work was
-     * late; then the agent looks. What scans find prepared is told the same way. */
+    /*
+     * WORK_SETTLE. The agent first terminates the backend if it has not prepared, even if the order arrives
+     * after the decision. Then it looks for the branch. Scans report prepared branches in the same way.
+     */
     :: d_step { LOOKS && db[i] == PREPARED && !is_there[i] -> is_there[i] = true }
     :: d_step { LOOKS && (db[i] == COMMITTED || db[i] == ROLLED_BACK) && !is_not[i] -> is_not[i] = true }
 #ifdef BREAK_BACKEND_LIVES
@@ -571,7 +588,7 @@ end:
 #endif
 #define NOT_NO(i)         (!DIRECT(i) || vote[i] == YES || vote[i] == LOST)
 
-/* What it need not remember any more: fewer states. */
+/* Clears the votes that the client no longer needs, to reduce the number of states. */
 inline client_over(state)
 {
     client = state;
@@ -612,14 +629,16 @@ end:
             client = ROLLING_BACK; ask_abort = SOME(DIRECT_LOST); tell(ABORT) }
 #else
     :: d_step { client == VOTING && !client_staged && IS_STAGED -> client_staged = true }
-    /* Staged and all branches prepared = committed. It acknowledges that, and agents do the rest. */
+    /*
+     * A staged transaction is committed once all branches are prepared. The client acknowledges; agents finish.
+     */
 #ifdef BREAK_TELL_UNSTAGED
     :: d_step { client == VOTING && ALL(DIRECT_YES) ->
 #else
     :: d_step { client == VOTING && client_staged && ALL(DIRECT_YES) ->
 #endif
             ask_commit = true; tell(COMMIT); acknowledge(false) }
-    /* One no, and it can never be committed. A vote that is lost may have been a yes: the log tells. */
+    /* A single no rules out a commit. A lost vote may have been a yes, so the log must decide. */
     :: d_step { client == VOTING && SOME(DIRECT_NO) -> client = ROLLING_BACK; ask_abort = true; tell(ABORT) }
 #ifdef BREAK_LOST_IS_NO
     :: d_step { client == VOTING && SOME(DIRECT_LOST) -> client = ROLLING_BACK; ask_abort = true; tell(ABORT) }
@@ -634,7 +653,7 @@ end:
     :: d_step { client == ASKING && propose_commit -> client = CARRYING_OUT; tell(COMMIT) }
 #endif
 #ifdef RESTORED
-    /* finish_was_taken(): the restored group does not know the session, and has taken nothing. */
+    /* finish_was_taken(): the restored group does not know the session, so it has accepted no request. */
 #ifdef BREAK_REFUSED_IS_ABORT
     :: d_step { client == ASKING && restored -> client = ROLLING_BACK; tell(ABORT) }
 #else
@@ -651,10 +670,10 @@ end:
     :: d_step { client == CARRYING_OUT -> acknowledge(ALL(DIRECT_DONE)) }
     :: d_step { client == ROLLING_BACK ->
             acknowledge(!SOME(DIRECT_UNDONE) && !SOME(DIRECT_LOST) && !SOME(DIRECT_GONE)) }
-    /* ROLLBACK PREPARED found nothing (finish_refused()): hands ABORT over. */
+    /* ROLLBACK PREPARED found nothing (finish_refused()), so the client asks the leader to record ABORT. */
     :: d_step { client == ROLLING_BACK && SOME(DIRECT_GONE) && !ask_abort -> ask_abort = true }
     :: d_step { client == OVER && !tell_close -> tell_close = true }
-    /* Asks twice: on any node, after any failover, or as another process after a crash. */
+    /* The client asks again: on any node, after any failover, or as another process after a crash. */
     :: d_step { (client == OVER || client == IN_DOUBT || client == DEAD) && told != COMMIT && ANSWERED(COMMIT) ->
             tell(COMMIT) }
     :: d_step { (client == OVER || client == IN_DOUBT || client == DEAD) && told != ABORT && ANSWERED(ABORT) ->
@@ -684,7 +703,7 @@ end:
 #define MARKED(i)          (mark[i] != NONE)
 #define MARKED_PREPARED(i) (mark[i] == PREPARED)
 #define AT_MARK(i)         (db[i] == COMMITTED || db[i] == PREPARED -> db[i] : ROLLED_BACK)
-/* A reader sees the branch; or it is committed after the restore and recovery. */
+/* INCLUDED: a snapshot's reader sees the branch, or the branch is committed after a restore and recovery. */
 #ifdef SNAPSHOT
 #define INCLUDED(i) (mark[i] == COMMITTED)
 #else
@@ -692,7 +711,7 @@ end:
     (mark[i] == COMMITTED || mark[i] == PREPARED && (BACKUP == COMMIT || BACKUP == STAGED && ALL(MARKED_PREPARED)))
 #endif
 
-/* The last mark, the confirmation, and property 5. */
+/* Takes the last mark, confirms the hold and checks property 5. */
 inline confirm(i)
 {
     mark[i] = AT_MARK(i);
@@ -705,7 +724,7 @@ active proctype Holder()
 {
 end:
     do
-    /* The cut. Holding commits before it only delays steps, as the model may do anyway. */
+    /* The hold takes effect. Holding commits earlier would only delay steps, which the model allows anyway. */
     :: d_step { !marking && APPLIED && FINISHED ->
             marking = true; holding = true;
             promised = told == COMMIT; backup = (log_record == ABORT -> NONE : log_record) }
@@ -715,7 +734,7 @@ end:
     :: d_step { marking && !SOME(MARKED) -> mark[1] = AT_MARK(1) }
     :: d_step { MARKED(1) -> confirm(0) }
 #endif
-    /* The limit is over, or another node leads, and the holder does not know it. Such a hold is never confirmed, so
+    /* The hold has expired, or another node leads, and the holder does not know it. Such a hold is never confirmed, so
      * its marks matter only if that rule is broken. */
 #ifdef BREAK_HOLD_UNCONFIRMED
     :: d_step { holding -> holding = false }
@@ -724,7 +743,7 @@ end:
 }
 #endif
 
-/* What goes wrong */
+/* Faults */
 
 inline restart_agent(i)
 {
@@ -748,7 +767,8 @@ inline failover()
 #if defined(BREAK_DOUBT_WAITS) || defined(FORGETFUL_CLIENT)
     ask_commit = ask_commit && client == ASKING;
 #else
-    ask_commit = ask_commit && (client == ASKING || client == IN_DOUBT); /* who has no answer asks again */
+    /* a client without an answer retries */
+    ask_commit = ask_commit && (client == ASKING || client == IN_DOUBT);
 #endif
     ask_abort = ask_abort && (client == ASKING || client == ROLLING_BACK);
     EACH(reported[k] = false);
@@ -787,7 +807,7 @@ end:
 #endif
     :: d_step { !calm && propose_end -> propose_end = false; PROPOSAL_LOST }
 #ifndef LIVE
-    /* Agents: what else they have in memory may be told twice in any case. */
+    /* An agent restarts. Only the loss of its vote matters, since its other messages may be repeated anyway. */
     :: d_step { !calm && !DIRECT(N - 1) && (vote[N - 1] == YES || vote[N - 1] == NO) -> restart_agent(N - 1) }
 #else
     :: d_step { !calm && (seen[0] || do_commit[0] || do_rollback[0] || reported[0]) -> restart_agent(0) }
@@ -803,7 +823,9 @@ end:
 #ifdef RESTORED
 #define IS_NEW(i) (db[i] == PREPARING || db[i] == ACTIVE)
 
-/* What agents were told stays with them, and what was on its way to the lost group is refused. */
+/*
+ * The group is restored. Agents keep their orders, and requests that were sent to the lost group are refused.
+ */
 active proctype Restore()
 {
 end:
@@ -821,7 +843,7 @@ end:
     }
 }
 
-/* What began before is an operator's. */
+/* A transaction that began before the restore is left to an operator. */
 #define OPERATORS (restored && !began_later)
 #else
 #define OPERATORS false
@@ -834,18 +856,20 @@ active proctype Calm()
 {
     calm = true;
     do
-    :: timeout /* what has come to rest stays so for ever */
+    :: timeout /* repeats the final state forever */
     od
 }
 
 /* Property 3. */
 ltl settled { <> ALL(IS_SETTLED) }
-/* The client, if it stays, has an answer; and the ledger is empty in the end, unless a client neither acknowledges
- * nor goes, or a hazard waits for an operator. */
+/*
+ * A live client eventually gets an answer. The ledger eventually becomes empty, unless a client neither
+ * acknowledges nor exits, or a hazard waits for an operator.
+ */
 ltl answered { <> (told != NONE || client == DEAD || client == TOO_LATE) }
 ltl forgotten { <> (client == IN_DOUBT || [] (log_record == NONE)) }
 #else
-/* Nothing left to do, and still in doubt? */
+/* Checks that no branch is in doubt when no process can take another step. */
 active proctype Stuck()
 {
 end:

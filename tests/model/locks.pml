@@ -14,7 +14,7 @@ byte owner = NOBODY;
 bool known[N];  /* the locker exists */
 bool queued[N];
 bool broken[N];
-bool closed[N]; /* its session has ended, or its number is acknowledged */
+bool closed[N]; /* the transaction's session has ended, or its number is acknowledged */
 bool ended[N];
 byte verdict[N];
 
@@ -72,7 +72,7 @@ end:
 #endif
 }
 
-/* Any waiter may come next, which includes the order of the queue. */
+/* Any waiter may get the lock next. That covers the product's queue order. */
 proctype group(byte t) {
 end:
     do

@@ -1,15 +1,14 @@
-/* sim: a whole group with its agents, resources and applications in one process, under one seed.
+/*
+ * sim: runs coordinators, agents, resources and applications in one process. One seed determines the whole run.
  *
- * The programs are the product's own object files. What is simulated is what lies below them, and it takes the
- * place of the real thing when the simulator is linked: the event loop (sim_uv: libuv's functions), the
- * connections (sim_net: channel.h's functions), files, clocks, random numbers and threads (sim_disk, sim_posix:
- * the C library's functions, by ld's --wrap). A process is one or more fibers (sim_os). It dies at any point at
- * which it touches its world, and what it had in memory is gone with it.
+ * The simulator links the product's own object files and replaces the layers below them: libuv, channel.h and
+ * parts of the C library. README.md lists the replacements. A simulated process consists of one or more fibers.
+ * It can die at any I/O operation, and then loses its memory.
  *
- *   sim_main    options, one child process a seed     sim_world    who is there, faults, the end
- *   sim_node    a coordinator                         sim_check    what must hold
- *   sim_agent   an agent, on the real agent.c         sim_cover    rows of the tables of transitions
- *   sim_app     applications, on the real libtx       sim_server   the resources
+ *   sim_main    options; a child process per seed     sim_world   processes, faults, phases of a run
+ *   sim_node    a coordinator                         sim_check   the guarantees
+ *   sim_agent   an agent, on the real agent.c         sim_cover   coverage of the transition tables
+ *   sim_app     applications, on the real libtx       sim_server  the resources
  */
 #ifndef ASSENT_SIM_H
 #define ASSENT_SIM_H
@@ -22,7 +21,7 @@
 #include <ucontext.h>
 
 enum {
-    SIM_NODES = 6,   /* places for coordinators, a spare one among them */
+    SIM_NODES = 6,   /* slots for coordinators, including a spare one */
     SIM_AGENTS = 4,  /* two of them serve the first resource */
     SIM_SERVERS = 3, /* resources */
     SIM_APPS = 4,
@@ -78,7 +77,9 @@ enum sabotage {
         SABOTAGE_COUNT
 };
 
-/* X(name): counted, and injected in the first part of a run; the last ones are what came of them. */
+/*
+ * X(name): the faults that are injected in the first part of a run, followed by other events that are counted.
+ */
 #define FAULT_LIST(X)    \
     X(drop)              \
     X(delay)             \
@@ -139,17 +140,17 @@ enum fault {
 enum outcome {
     OUTCOME_COMMITTED,
     OUTCOME_ROLLED_BACK,
-    OUTCOME_LATE,  /* TX_ETIMEOUT: committed, and not everywhere yet */
+    OUTCOME_LATE,  /* TX_ETIMEOUT: committed, but some branches are unfinished */
     OUTCOME_DOUBT, /* TX_EINDOUBT */
     OUTCOME_HEURISTIC,
-    OUTCOME_FAILED, /* before its end */
-    OUTCOME_UNTOLD, /* the application died */
+    OUTCOME_FAILED, /* any other error */
+    OUTCOME_UNTOLD, /* the application died before it got the outcome */
     OUTCOME_COUNT
 };
 
 enum { COVER_ROWS = 512 };
 
-/* What the child that runs a seed leaves to its parent. */
+/* The results of a seed, which the child process passes to its parent. */
 struct tally {
     uint64_t seeds, steps, simulated_ms, messages, forced_writes, transactions;
     uint64_t groups[SIM_NODES + 1]; /* seeds, by the number of nodes */
@@ -162,10 +163,10 @@ struct tally {
 
 struct options {
     uint64_t seed;
-    unsigned nodes; /* 0: drawn */
+    unsigned nodes; /* 0: chosen at random */
     enum sabotage sabotage;
-    bool trace;        /* every line, not the last ones alone */
-    const char *story; /* file of a failed seed's last lines; NULL: none */
+    bool trace;        /* print every event */
+    const char *story; /* the file for a failed seed's last events, or NULL */
 };
 
 extern struct options sim_options;
@@ -186,10 +187,10 @@ struct fiber {
     struct fiber_place place;
     struct proc *proc;
     void *stack;
-    void *fake; /* of the address sanitizer */
+    void *fake; /* AddressSanitizer's fake stack */
     void (*entry)(void *arg);
     void *arg;
-    uint64_t waits; /* how often it has waited: an old wake-up is none */
+    uint64_t waits; /* counts the waits, so that a stale wake-up can be ignored */
     bool waiting, ended;
     struct fiber *next;
 };
@@ -198,62 +199,62 @@ enum proc_kind { PROC_NODE, PROC_AGENT, PROC_APP };
 
 struct proc {
     enum proc_kind kind;
-    unsigned number; /* of its kind, from 0 */
+    unsigned number; /* index among the processes of this kind */
     char name[16];
     bool up;
     unsigned incarnation;
-    unsigned crash_in;  /* dies at the so-manieth point from here; 0: not */
-    bool power_cut;     /* when it died last; of one that runs: when it dies next */
-    bool trips;         /* has died with its machine up, and when it is back the power fails */
-    bool falls;         /* the power fails at its next sync behind recovery */
-    bool disk_failed;   /* and so it will stop by itself */
-    uint64_t paused_us; /* until then none of its fibers runs */
+    unsigned crash_in;  /* the process dies after this many calls of sim_point(); 0: never */
+    bool power_cut;     /* the next crash is a power failure; while down: the last one was */
+    bool trips;         /* the process crashed, and the power will fail after its restart */
+    bool falls;         /* the power fails at the first sync after recovery */
+    bool disk_failed;   /* a disk error was injected, so the process may exit */
+    uint64_t paused_us; /* the process is frozen until this time */
     void (*main)(void *arg);
     struct fiber *fibers;
     struct loop *loop;
-    void *data; /* of its kind */
+    void *data; /* private state; its type depends on `kind` */
 };
 
-extern uint64_t sim_now_us; /* since 1970, and since its machine was started, too */
+extern uint64_t sim_now_us; /* virtual time; serves as both the wall clock and the monotonic clock */
 extern struct proc sim_procs[SIM_PROCS];
 
 uint64_t sim_random(uint64_t below);
-/* So many in ten thousand. */
+/* Returns true with a probability of per_10000 / 10,000. */
 bool sim_chance(unsigned per_10000);
 void sim_at(uint64_t delay_us, void (*fn)(void *arg, uint64_t x), void *arg, uint64_t x);
-/* Runs the next event; false: there is none before `until_us`. */
+/* Runs the next event. Returns false if there is none before `until_us`. */
 bool sim_step(uint64_t until_us);
 void sim_start(uint64_t seed);
 
 struct fiber *fiber_new(struct proc *p, void (*entry)(void *arg), void *arg);
 struct fiber *fiber_current(void);
-/* NULL: the simulator itself runs. */
+/* Returns the running process, or NULL if the simulator itself is running. */
 struct proc *sim_self(void);
-/* Waits until fiber_wake(), or until then. */
+/* Suspends the current fiber until fiber_wake() or `until_us`, whichever comes first. */
 void fiber_wait(uint64_t until_us);
 void fiber_wake(struct fiber *f);
 void fiber_sleep(uint64_t us);
 
 void proc_start(struct proc *p);
-/* From outside, or by itself: then it does not return. */
+/* Does not return if a process kills itself. */
 void proc_kill(struct proc *p);
-/* A point at which the process touches the world: it may die here. */
+/* Marks an I/O operation, at which the running process may crash. */
 void sim_point(const char *what);
 
-/* One line of the story. */
+/* Adds a line to the story, which is the event log of the run. */
 void sim_tell(const char *who, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* The story that is saved next is about this transaction. */
+/* Chooses the transaction whose lines are highlighted when the story is saved. */
 void sim_about(uint64_t session, uint64_t sequence);
-/* What must hold does not: ends the run of this seed. */
+/* Reports a failed check and ends the run of this seed. */
 void sim_fail(const char *format, ...) __attribute__((format(printf, 1, 2), noreturn));
 void sim_count(enum fault f);
-/* Into the digest of the run. */
+/* Mixes `x` into the digest that --twice compares. */
 void sim_mix(uint64_t x);
 
 /* sim_uv */
 
 void loop_new(struct proc *p, void *uv_loop);
-/* Runs fn(arg) in the process's loop, if it is still the same incarnation then. */
+/* Runs fn(arg) in the process's loop after the delay, unless the process has died in the meantime. */
 void loop_post(struct proc *p, uint64_t delay_us, void (*fn)(void *arg), void *arg);
 void loop_wake(struct proc *p);
 
@@ -264,7 +265,7 @@ bool net_readable(int fd);
 void net_cut(unsigned from, unsigned to, bool cut);
 void net_heal(void);
 bool net_is_cut(const struct proc *from, const struct proc *to);
-/* How rough it is: in ten thousand. */
+/* The rates of network faults, per 10,000 packets. */
 struct net_weather {
     unsigned drop, duplicate, slow, replay;
 };
@@ -275,26 +276,24 @@ extern struct net_weather net_weather;
 enum { SIM_FD = 100000, SIM_FD_SOCKET = 0, SIM_FD_EVENT = 100000, SIM_FD_FILE = 200000 };
 
 bool event_readable(int fd);
-/* The process ends, the machine does not; or it loses power. */
+/* disk_close_all() simulates the end of a process, and disk_crash() a power failure. */
 void disk_close_all(unsigned node);
 void disk_crash(unsigned node);
-/* The next write or sync fails. */
+/* Makes the next write or sync fail. */
 void disk_break(unsigned node);
 void disk_wipe(unsigned node);
-extern bool disk_recovers[SIM_NODES]; /* its log is being recovered */
+extern bool disk_recovers[SIM_NODES]; /* true while the node recovers its log */
 void posix_proc_gone(struct proc *p);
 
 /* sim_world */
 
 void world_run(void);
-bool world_calm(void); /* no faults any more */
+bool world_calm(void); /* true while no faults are injected */
 void world_proc_gone(struct proc *p);
-/* By chance it dies here, with what it has written and not forced, is back at once, and then loses its power.
- */
+/* Sometimes kills the process before it has synced its writes. It restarts at once and then loses power. */
 void world_trip(struct proc *p);
 
-/* sim_cover*: print the rows of a table that are not as they should be, and give their number: see
- * sim_cover_judge.h */
+/* sim_cover*: each calls cover_judge() for one transition table and returns its result. */
 
 unsigned cover_print(FILE *out, const struct tally *t, bool all);
 unsigned cover_print_agent(FILE *out, const struct tally *t, bool all);

@@ -1,4 +1,4 @@
-/* sim_agent: an agent: the real agent.c with all its parts, over a simulated resource (struct rm_ops). */
+/* sim_agent: runs the real agent on a simulated resource (struct rm_ops). */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -27,7 +27,7 @@ struct rm_work {
 
 enum { LIST_MOST = 64 };
 
-/* A list that was asked for. */
+/* A pending request for the list of prepared branches. */
 struct listing {
     struct rm *rm;
     char prefix[GID_SIZE], after[GID_SIZE];
@@ -40,7 +40,7 @@ struct listing {
 };
 
 static struct rm *open_rms[SIM_AGENTS];
-static struct rm_work *works; /* of all agents, alive or not */
+static struct rm_work *works; /* the branches of all agents, including dead agents */
 
 /* answers */
 
@@ -88,7 +88,7 @@ static void rows_answered(struct server_request *r)
     ((rm_rows_cb)r->callback)(r->arg, &rows, lost);
 }
 
-/* operations on a work */
+/* operations on an open branch */
 
 static struct rm_work *sim_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                  void *arg)
@@ -159,7 +159,7 @@ static void answer_pending(void *arg)
         answered(r);
 }
 
-/* What is under way is answered first. */
+/* A pending request is cancelled and answered first. */
 static void sim_abandon(struct rm_work *w, rm_answer_cb done, void *arg)
 {
     struct server_request *r = server_ask(w->rm->server, SERVER_ABANDON, w->work, NULL, NULL);
@@ -233,7 +233,7 @@ static void list_figures(const struct listing *l, struct rm_list *out)
     }
 }
 
-/* At the server. The answer may be old when it comes. */
+/* Runs at the server, so the list may be stale when it reaches the agent. */
 static void list_make(struct server_request *r)
 {
     struct listing *l = r->arg;
@@ -284,7 +284,7 @@ static void sim_list(struct rm *rm, const char *prefix, const char *after, unsig
     server_send(r);
 }
 
-/* the resource comes and goes */
+/* availability of the resource */
 
 static void tell_status(void *arg)
 {

@@ -1,5 +1,6 @@
-/* sim_app: an application on the real libtx: a client, a thread or two, transactions over one to three
- * resources, direct and remote. It dies where the world lets it, and another one comes in its place.
+/*
+ * sim_app: an application on the real libtx. It has one client and one or two threads, which run transactions
+ * with direct and remote branches in up to three resources. It is restarted after a crash.
  */
 #include "tests/sim/sim_app.h"
 
@@ -17,7 +18,7 @@
 
 enum { DOUBTS = 256 };
 
-/* Transactions whose outcome is to be asked for. */
+/* An application. `doubts` lists the transactions whose outcome it still has to ask for. */
 struct app {
     struct proc *proc;
     tx_client *client;
@@ -31,21 +32,21 @@ struct app {
 struct worker {
     struct app *app;
     struct connection {
-        struct backend *backend; /* NULL: none */
-        bool known;              /* it has prepared once, and so its text is known */
+        struct backend *backend; /* NULL if not connected */
+        bool known;              /* libtx knows the backend's identity from an earlier PREPARE */
     } connections[SIM_SERVERS];
 };
 
 /* the driver of direct branches */
 
 struct direct {
-    struct connection *connection; /* of the worker's */
+    struct connection *connection; /* owned by the worker */
     struct work_item *work;
     struct server_request *request;
     struct txn_branch *branch;
     bool over, lost;
-    bool doubtful; /* the application has ended it, or may have */
-    int ended;     /* what that came to: TX_OK: it is held; TX_EROLLBACK, TX_EHEURISTIC, TX_EHAZARD */
+    bool doubtful; /* the application may have ended the branch behind libtx's back */
+    int ended;     /* TX_OK if the branch is still open; else TX_EROLLBACK, TX_EHEURISTIC or TX_EHAZARD */
 };
 
 static void direct_answered(struct server_request *r)
@@ -89,7 +90,7 @@ static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
 
     (void)deadline_ms;
     if (d->request != NULL)
-        d->request->arg = NULL; /* a statement that was not answered in time may be yet */
+        d->request->arg = NULL; /* ignore a late answer to a statement that timed out */
     d->over = op == OP_LOOK;
     if (d->over)
         return;
@@ -104,7 +105,7 @@ static enum branch_answer direct_answer(struct txn_branch *b, const struct serve
     const struct direct *d = b->link;
     bool reads = b->op == OP_ASK || b->op == OP_PREPARE;
 
-    /* The transaction's id may have come before the connection was lost. */
+    /* The xid may have arrived before the connection was lost. */
     if (r->outcome == RM_UNKNOWN && b->op == OP_PREPARE && d->work->wrote && sim_chance(7000))
         snprintf(b->proof, sizeof b->proof, "x%llu", (unsigned long long)r->xid);
     if (r->outcome == RM_UNKNOWN)
@@ -203,7 +204,7 @@ static const struct branch_driver direct_driver = {
     .holds = direct_holds,
 };
 
-/* Sends it on the connection, and waits for the answer; false: none came. */
+/* Sends a request on the branch's connection and waits. Returns false if no answer arrives in time. */
 static bool direct_send(struct direct *d, enum server_op op, const char *statement)
 {
     struct server_request *r = server_ask(d->work->server, op, d->work, statement, NULL);
@@ -218,7 +219,7 @@ static bool direct_send(struct direct *d, enum server_op op, const char *stateme
     return d->over;
 }
 
-/* The application commits the branch or rolls it back by itself; or it only looks as if it had. */
+/* Commits or rolls back the branch behind libtx's back. Sometimes it only raises that suspicion. */
 static void direct_take(struct direct *d)
 {
     bool commits = sim_chance(5000);
@@ -236,7 +237,7 @@ static void direct_take(struct direct *d)
         direct_lose(d);
 }
 
-/* Statements on a connection of the application's. */
+/* Adds a direct branch and runs a statement in it. Returns false if the statement failed. */
 static bool direct_enlist(struct worker *w, struct txn *t, unsigned server, bool writes)
 {
     struct direct *d = calloc(1, sizeof *d);
@@ -279,7 +280,7 @@ static enum outcome outcome_of(int code)
     }
 }
 
-/* How it is done: direct branches alone, which write, can be staged. */
+/* The options of a transaction. Parallel commit needs all branches to be direct and to write. */
 struct manner {
     bool direct, logged;
 };
@@ -331,7 +332,7 @@ static void tell_result(struct app *a, struct txn *t, int code, const char *what
     check_told(&t->id, code);
 }
 
-/* By chance the application ends a branch by itself. What it must be told then; TX_OK: nothing of it. */
+/* Sometimes ends a branch behind libtx's back. Returns the error that libtx must report, or TX_OK for none. */
 static int take_a_branch(struct txn *t)
 {
     const struct txn_branch *b = t->branches[sim_random(t->n_branches)];
@@ -342,7 +343,7 @@ static int take_a_branch(struct txn *t)
     return ((struct direct *)b->link)->ended;
 }
 
-/* The part that was taken is the application's business; the others are rolled back. */
+/* Ends a transaction in which the application has ended a branch itself, and checks libtx's result. */
 static int end_taken(struct txn *t, int want, struct tx_error *e)
 {
     bool commits = sim_chance(7000);
@@ -368,7 +369,7 @@ static void one_transaction(struct worker *w)
         return;
     }
     sim_tally->transactions++;
-    sim_tally->outcomes[OUTCOME_UNTOLD]++; /* until it is told */
+    sim_tally->outcomes[OUTCOME_UNTOLD]++; /* undone when the application gets the outcome */
     sim_tell(a->proc->name, "%llu/%llu begins", (unsigned long long)t->id.session,
              (unsigned long long)t->id.sequence);
     sim_lock_take(t);
@@ -394,7 +395,7 @@ static void one_transaction(struct worker *w)
     txn_free(t);
 }
 
-/* Outcomes that were in doubt, asked for until they are known. */
+/* Asks for the outcome of an in-doubt transaction. Returns false if the application must ask again. */
 static bool ask_doubt(struct app *a, size_t i)
 {
     enum tx_outcome outcome;
@@ -428,7 +429,7 @@ static void ask_doubts(struct app *a)
     a->asking = false;
 }
 
-/* What became of another one's transaction. */
+/* Asks for the outcome of a random transaction of any application, and checks the answer. */
 static void ask_other(struct app *a)
 {
     char text[TXID_TEXT_SIZE];
@@ -443,7 +444,7 @@ static void ask_other(struct app *a)
         check_outcome(&id, outcome == TX_OUTCOME_COMMITTED);
 }
 
-/* life */
+/* main loop */
 
 static void *work_loop(void *arg)
 {

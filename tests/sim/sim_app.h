@@ -1,4 +1,4 @@
-/* sim_app: what an application is told, for sim_check. */
+/* sim_app: the checks of the results that applications get. */
 #ifndef ASSENT_SIM_APP_H
 #define ASSENT_SIM_APP_H
 
@@ -7,21 +7,27 @@
 #include "libtx/libtx.h"
 #include "libtx/shared/util/txid.h"
 
-/* What txn_commit() or txn_rollback() returned, or tx_client_outcome(): TX_OK everywhere, TX_ETIMEOUT
- * committed, TX_EROLLBACK, TX_EINDOUBT, … */
+/*
+ * Checks a result of txn_commit(), txn_rollback() or tx_client_outcome(). TX_OK means committed in every
+ * branch; TX_ETIMEOUT means committed, but possibly unfinished.
+ */
 void check_told(const struct txid *id, int code);
-/* The application has just been told that it is committed; completed: in every branch. */
+/*
+ * Checks a commit that was just reported to the application. If `completed`, every branch must have committed.
+ */
 void check_committed(const struct txid *id, bool completed);
-/* What its client owed the group about it is lost: nobody has to decide it before the session's end. */
+/*
+ * Notes that the client's final request was lost, so the transaction may stay undecided until its session ends.
+ */
 void check_untold(const struct txid *id);
-/* The faults are long over, and the application that asks is still not told what became of it. */
+/* Called when the application is still in doubt long after the faults have stopped. */
 void check_doubt_ends(const struct txid *id);
-/* It is no longer known. */
+/* Checks that the group was allowed to answer that it has forgotten the transaction. */
 void check_forgotten(const struct txid *id);
 
-/* A transaction that is decided, of any application; false: none. */
+/* Picks a decided transaction of any application. Returns false if there is none. */
 bool check_pick_asked(struct txid *id);
-/* What whoever asked for it was told. */
+/* Checks an outcome that any application has looked up. */
 void check_outcome(const struct txid *id, bool committed);
 
 #endif

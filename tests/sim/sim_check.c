@@ -15,26 +15,26 @@ enum { BRANCHES = 4, DECISIONS_MOST = 400, RETENTION_US = 3500000, RECENT = 64 }
 
 struct branch_truth {
     bool wrote, rolled_back; /* rolled_back: after it was prepared */
-    bool named;              /* with its xid by the record of an ABORT; and not prepared anew since */
-    const struct work_item *work, *done; /* the newest; the one that wrote and is committed */
+    bool named;              /* an ABORT record lists the branch's xid, and it was not prepared again since */
+    const struct work_item *work, *done; /* the newest attempt; the attempt that wrote and committed */
 };
 
-/* What really happened to a transaction, and what was said of it. */
+/* What really happened to a transaction, and what was reported about it. */
 struct truth {
     UT_hash_handle hh;
     struct {
         uint64_t session, sequence;
     } key;
-    struct branch_truth branches[BRANCHES]; /* by number */
-    struct txid id;                         /* once a branch of it is known */
+    struct branch_truth branches[BRANCHES]; /* indexed by branch number */
+    struct txid id;                         /* set when the first branch is seen */
     enum verdict stands;
     uint64_t promised; /* the step at which told_commit was set */
     bool meddled, heuristic;
     bool told_commit, told_rollback, told_doubt;
-    bool untold; /* what its client owed about it is lost */
+    bool untold; /* the client's final request was lost */
 };
 
-/* Sessions that are over, and since when. */
+/* The time at which each session ended, indexed by session id. It is 0 for an open session. */
 static struct {
     uint64_t *ended_us;
     size_t n;
@@ -42,13 +42,13 @@ static struct {
 
 static struct truth *truths;
 
-/* The last ones that were decided. */
+/* A ring of the most recently decided transactions. */
 static struct {
     struct truth *list[RECENT];
     size_t n;
 } decided;
 
-/* Of the state at an index: what the first node had there. */
+/* The ledger's digest at each log index, from the first node that applied the entry. */
 static struct {
     uint64_t *digests;
     size_t n;
@@ -79,7 +79,7 @@ static void fail_of(const struct truth *t, const char *property, const char *wha
              (unsigned long long)t->key.sequence, what);
 }
 
-/* 1 and 2 */
+/* Claims 1 and 2: the branches agree with each other and with the reported outcome */
 
 static bool any_committed(const struct truth *t)
 {
@@ -140,7 +140,7 @@ void check_work(const struct work_item *w)
     assert(w->number < BRANCHES);
     t->id = w->id;
     if (w->taken)
-        return; /* it is its application's business; the others must be rolled back */
+        return; /* the application ended this branch itself; the others must be rolled back */
     b->work = w;
     b->named = b->named && w->state != WORK_PREPARED;
     b->wrote = b->wrote || (w->wrote && w->state != WORK_ROLLED_BACK);
@@ -213,7 +213,7 @@ const struct work_item *check_pick_undecided(void)
     return w != NULL && truth_of(w->id.session, w->id.sequence)->stands == VERDICT_NONE ? w : NULL;
 }
 
-/* A client that was left in doubt has not acknowledged it, so it must be known for the time of retention. */
+/* A client in doubt has not acknowledged the outcome, so the group must keep it for the retention time. */
 void check_forgotten(const struct txid *id)
 {
     struct truth *t = truth_of(id->session, id->sequence);
@@ -245,7 +245,7 @@ void check_outcome(const struct txid *id, bool committed)
                           : "somebody was told «rolled back», and COMMIT stands");
 }
 
-/* As the leader that proposed it noted; it may be applied much later. */
+/* `at_ms` is the time at which the leader proposed the record, which may be applied much later. */
 static void session_ended(uint64_t session, uint64_t at_ms)
 {
     size_t n = sessions.n;
@@ -260,7 +260,7 @@ static void session_ended(uint64_t session, uint64_t at_ms)
         sessions.ended_us[session] = at_ms * 1000;
 }
 
-/* 4: the first decision, in the order of the log, for ever and on every node */
+/* Claim 4: the first decision in the log is final, on every node */
 
 static void check_decide(const struct record *r, const struct ledger_result *result)
 {
@@ -280,13 +280,17 @@ static void check_decide(const struct record *r, const struct ledger_result *res
     look(t);
 }
 
-/* A vote's proof. What a client says of a remote branch that has not voted yet is none. */
+/*
+ * Returns whether `proof` came from a vote. A client's value for a remote branch that has not voted is no xid.
+ */
 static bool is_xid(const char *proof)
 {
     return proof != NULL && *proof == 'x';
 }
 
-/* By the first node that applies it. */
+/*
+ * Notes which branches an ABORT record lists with an xid. Only the first node that applies the record counts.
+ */
 static void note_named(const struct record *r, const struct ledger_result *result)
 {
     struct truth *t = truth_of(r->session, r->sequence);
@@ -326,8 +330,10 @@ void check_record(const struct record *r, const struct ledger_result *result)
     }
 }
 
-/* An order to roll back what was committed, ended and acknowledged may be late: the resource has nothing to
- * roll back any more, and what it does roll back is looked at there. */
+/*
+ * Checks only orders to commit. A late order to roll back may name a transaction that has committed and was
+ * forgotten, but then nothing is left to roll back. check_work() checks the actual rollbacks.
+ */
 void check_orders(const char *node, const struct wire_work *work)
 {
     for (size_t i = 0; i < work->n_items; i++) {
@@ -345,14 +351,14 @@ void check_orders(const char *node, const struct wire_work *work)
     }
 }
 
-/* elections: Raft's own rules, at the points where a node would break them */
+/* Raft elections: one vote per node and one leader in each term */
 
 static struct {
-    uint64_t *votes; /* by term, node and VOTERS */
+    uint64_t *votes; /* indexed by term * VOTERS + node */
     size_t n;
 } elections;
 
-enum { VOTERS = 64 }; /* numbers of nodes in a run */
+enum { VOTERS = 64 }; /* the limit on node ids in a run */
 
 static uint64_t *election(uint64_t term, uint64_t node)
 {
@@ -379,7 +385,7 @@ void check_vote(uint64_t node, uint64_t term, uint64_t vote)
     *before = vote;
 }
 
-/* In the place of node 0, which is none. */
+/* No node has id 0, so that slot stores the term's leader. */
 void check_leader(uint64_t term, uint64_t node)
 {
     uint64_t *before = election(term, 0);
@@ -416,7 +422,7 @@ void check_bounds(const struct ledger *l)
         sim_fail("bounds: %zu decisions are kept", c.decisions);
 }
 
-/* 3: the end */
+/* Claim 3: every transaction is eventually resolved */
 
 static bool count_unfinished(void *arg, const struct decision *d)
 {
@@ -436,7 +442,9 @@ static const char *check_ledger_rest(const struct ledger *l)
     return unfinished > 0 ? text : NULL;
 }
 
-/* Committed by hand against a record that knows how to find out, and the server still tells. */
+/*
+ * Returns whether a manual commit is detectable: the ABORT record has the xid, and the server still knows it.
+ */
 static bool commit_can_be_seen(const struct truth *t)
 {
     for (size_t i = 0; i < BRANCHES; i++) {

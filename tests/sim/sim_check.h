@@ -10,22 +10,25 @@
 
 struct work_item;
 
-/* An operator has acted on it: its branches may differ, and somebody must be told of it. */
+/*
+ * Notes that an operator has interfered with the transaction. Its branches may differ, but that must be
+ * reported.
+ */
 void check_meddled(const struct txid *id);
 bool check_is_meddled(const struct txid *id);
-/* Returns whether it was reported as committed before this step. */
+/* Returns whether the transaction was reported as committed before `step`. */
 bool check_promised_before(const struct txid *id, uint64_t step);
-/* What a leader tells an agent to do. */
+/* Checks the work that a leader sends to an agent. */
 void check_orders(const char *node, const struct wire_work *work);
-/* The ledger is no larger than what is in flight. */
+/* Checks that the ledger does not keep growing. */
 void check_bounds(const struct ledger *l);
-/* A transaction that is decided, by chance; false: none. */
+/* Picks a decided transaction at random. Returns false if there is none. */
 bool check_pick_decided(uint64_t *session, uint64_t *sequence, enum verdict *stands);
-/* A prepared branch of a transaction for which no decision stands; NULL: none. */
+/* Returns a prepared branch of an undecided transaction, or NULL. */
 const struct work_item *check_pick_undecided(void);
-/* A record was applied, on any node. */
+/* Checks a record that a node has just applied. */
 void check_record(const struct record *r, const struct ledger_result *result);
-/* A node votes for another one, or leads. */
+/* These check that a node votes only once in a term, and that a term has only one leader. */
 void check_vote(uint64_t node, uint64_t term, uint64_t vote);
 void check_leader(uint64_t term, uint64_t node);
 

@@ -1,4 +1,4 @@
-/* sim_cover: rows of coordinator/leader/base/commit.c's table. */
+/* sim_cover: coverage of the transition table in coordinator/leader/base/commit.c. */
 #include "tests/sim/sim_cover.h"
 
 #include "tests/sim/sim_cover_judge.h"
@@ -7,7 +7,7 @@ static const char *const event_names[] = {"asked",   "stage",    "chosen", "vote
                                           "overdue", "doubted",  "held",   "stands", "presumed",
                                           "lost",    "reported", "ended"};
 
-/* Who asks commit.c what, in coordinator/. */
+/* The reasons why the callers of commit.c never reach certain rows. */
 static const char by_reports[] = "reports.c passes on what agents have finished only where a decision stands";
 static const char by_votes[] = "flights.c looks for missing votes only while they are awaited";
 static const char by_first[] = "flights.c passes on the first decision in the log, and no later one";
@@ -42,8 +42,7 @@ unsigned __wrap_commit_report(struct commit *c, struct commit_branch *b);
 unsigned __real_commit_report_direct(struct commit *c);
 unsigned __wrap_commit_report_direct(struct commit *c);
 
-/* A vote or a report may come through as another event than it was called with; state and reason tell the row.
- */
+/* commit.c may treat a vote as a report, so the states and the reason identify the row in that case. */
 void cover_commit(enum commit_state before, enum commit_event event, const struct commit *c)
 {
     struct commit_row row;

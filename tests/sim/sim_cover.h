@@ -1,12 +1,11 @@
-/* sim_cover: rows of coordinator/leader/base/commit.c's table that a run has come through; sim_cover_judge.h
- * says more. */
+/* sim_cover: records which rows of the leader's transition table a run reaches. See sim_cover_judge.h. */
 #ifndef ASSENT_SIM_COVER_H
 #define ASSENT_SIM_COVER_H
 
 #include "coordinator/leader/base/commit.h"
 #include "tests/sim/sim.h"
 
-/* It has just taken a step. */
+/* Records the transition that `c` has just made. */
 void cover_commit(enum commit_state before, enum commit_event event, const struct commit *c);
 
 #endif

@@ -1,10 +1,12 @@
-/* sim_cover_agent: rows of participant/branches/branch.c's table. */
+/* sim_cover_agent: coverage of the transition table in participant/branches/branch.c. */
 #include "participant/branches/branch.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
 
-/* A leader hears only the newest start of an agent, so only one that has just come to lead counts the vote of
- * an earlier start after it has asked the next one for a vote, too. */
+/*
+ * A leader listens only to an agent's newest incarnation. So only a new leader can count the vote of an earlier
+ * incarnation after it has also asked the next one to vote.
+ */
 static const char late_vote[] = "a vote of an earlier start, counted by a new leader";
 
 static const char settled_late[] = "decided by a new leader while the agent looks for an earlier one";

@@ -1,4 +1,4 @@
-/* sim_cover_client: rows of libtx/branch/txn_branch.c's table. */
+/* sim_cover_client: coverage of the transition table in libtx/branch/txn_branch.c. */
 #include "libtx/branch/txn_branch.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/sim_cover_judge.h"
@@ -13,7 +13,7 @@ enum {
     LOST = 1 << ANSWER_LOST,
 };
 
-/* The table's rows: what each operation may be answered. */
+/* The possible answers to each operation. Each pair is a row of the table. */
 static const unsigned answers[OPS] = {[OP_LOOK] = YES | NO,
                                       [OP_ASK] = YES | READ_ONLY | NO | LOST,
                                       [OP_COMMIT_READ_ONLY] = YES | NO | LOST,

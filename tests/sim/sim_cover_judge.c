@@ -18,7 +18,7 @@ static const struct cover_never *find_never(const struct cover_table *t, const s
     return NULL;
 }
 
-/* The list must not outlive the table's rows. */
+/* Prints and counts the exceptions that match no row of the table. */
 static unsigned judge_never(FILE *out, const struct cover_table *t, const struct cover_row *rows, size_t n)
 {
     unsigned wrong = 0;
@@ -46,7 +46,7 @@ static void print_row(FILE *out, const struct cover_table *t, const struct cover
             never != NULL ? never->because : "", never != NULL ? ")" : "");
 }
 
-/* Whether the row is not as it should be. */
+/* Returns true if the row fails the coverage check. */
 static bool judge_row(FILE *out, const struct cover_table *t, const struct cover_row *row, bool all)
 {
     const struct cover_never *never = find_never(t, row);

@@ -1,6 +1,6 @@
-/* sim_cover_judge: which rows of the tables of transitions a run has come through. Each is reached in a long
- * run, or it is listed with the reason why the parts as they are joined cannot reach it; and then it must not
- * be reached.
+/*
+ * sim_cover_judge: checks the coverage of the transition tables. A long run must reach every row, except those
+ * that are listed with a reason. Reaching a row that is listed as unreachable is a failure too.
  */
 #ifndef ASSENT_SIM_COVER_JUDGE_H
 #define ASSENT_SIM_COVER_JUDGE_H
@@ -14,8 +14,10 @@ struct cover_row {
     bool reached;
 };
 
-/* Rows of this state and event, and of this reason where it is not NULL, are not reached, because; or, for
- * `rare`, it takes so much to come there that a night may pass without. */
+/*
+ * An exception for the rows with this state, event and reason (NULL matches any reason). They are unreachable
+ * or, with `rare`, so unlikely that a nightly run may miss them. `because` explains why.
+ */
 struct cover_never {
     const char *state, *event, *reason, *because;
     bool rare;
@@ -27,8 +29,10 @@ struct cover_table {
     size_t n_never;
 };
 
-/* Prints the table's rows that are not as they should be, and gives their number. `all`: what was not reached
- * is among them. */
+/*
+ * Prints the rows whose coverage is unexpected, and returns the number of failures. A row that was not reached
+ * is a failure only with `all`.
+ */
 unsigned cover_judge(FILE *out, const struct cover_table *t, const struct cover_row *rows, size_t n, bool all);
 
 #endif

@@ -1,6 +1,6 @@
-/* sim_disk: the coordinators' data directories, in memory: /sim/<place>. What was written and not forced is
- * lost in a crash, or is there, or in part; changes of the directory take place in their order, but maybe not
- * all.
+/*
+ * sim_disk: keeps the coordinators' data directories (/sim/<slot>) in memory. A power failure loses, keeps or
+ * tears each write that was not synced. Changes to a directory keep their order, but the last ones may be lost.
  */
 #include <assert.h>
 #include <dirent.h>
@@ -21,7 +21,7 @@ enum { NAMES = 64, OPEN = 512, NAME_SIZE = 48, SECTOR = 512 };
 struct write_op {
     struct write_op *next;
     size_t offset, len;
-    bool truncates; /* to `len` */
+    bool truncates; /* the operation truncates the file to `len` */
     uint8_t data[];
 };
 
@@ -32,13 +32,13 @@ struct inode {
 };
 
 struct name {
-    char name[NAME_SIZE]; /* "": none */
+    char name[NAME_SIZE]; /* empty if the entry is free */
     struct inode *inode;
 };
 
 struct directory {
     struct name now[NAMES];
-    struct name *history; /* NAMES entries for each state since it was forced, the forced one first */
+    struct name *history; /* each state from the last sync on, oldest first; NAMES entries per state */
     size_t n_history, cap_history;
 };
 
@@ -79,7 +79,7 @@ static void directory_force(struct directory *d)
 
 static void directory_changed(struct directory *d)
 {
-    if (d->n_history == 0) { /* what there was before anything was forced: nothing */
+    if (d->n_history == 0) { /* before its first sync, the directory on disk is empty */
         struct name now[NAMES];
 
         memcpy(now, d->now, sizeof now);
@@ -148,7 +148,7 @@ static void inode_force(struct inode *n)
     inode_drop_ops(n);
 }
 
-/* How much of a write is there after a crash. */
+/* Returns how many bytes of a write survive a power failure. */
 static size_t survives(const struct write_op *op, unsigned how, bool *lost)
 {
     uint64_t fate = how == 0 ? 1 : sim_random(how == 1 && !*lost ? 6 : 3);
@@ -164,8 +164,10 @@ static size_t survives(const struct write_op *op, unsigned how, bool *lost)
     return op->len > SECTOR && sim_chance(5000) ? bytes - bytes % SECTOR : bytes;
 }
 
-/* Nothing that was not forced is there, or all up to one that is lost or torn, or each is there, or not, or in
- * part. */
+/*
+ * Simulates a power failure in one of three ways: all unsynced writes are lost, a prefix of them survives, or
+ * each is kept, lost or torn independently.
+ */
 static void inode_crash(struct inode *n)
 {
     unsigned how = (unsigned)sim_random(3);
@@ -289,7 +291,7 @@ int disk_close(int fd)
     return 0;
 }
 
-/* A disk that is full, or fails: until the process has gone. */
+/* Injects the ENOSPC or EIO that disk_break() asked for. Returns true if the operation must fail. */
 static bool fails(const struct open_file *f)
 {
     struct proc *p = sim_self();
@@ -308,7 +310,7 @@ void disk_break(unsigned node)
     broken[node] = true;
 }
 
-/* SABOTAGE_UNFORCED_TAIL: recovery leaves what it has read as it is. */
+/* With SABOTAGE_UNFORCED_TAIL, recovery does not sync the log tail that it has read. */
 static bool leaves_tail(const struct open_file *f)
 {
     return sim_options.sabotage == SABOTAGE_UNFORCED_TAIL && disk_recovers[f->node];
@@ -372,7 +374,7 @@ int __wrap_fsync(int fd)
     return file_of(fd) == NULL ? __real_fsync(fd) : force(file_of(fd), false);
 }
 
-/* The log's entries are forced by this one. */
+/* The log syncs its entries with fdatasync(). */
 int __wrap_fdatasync(int fd)
 {
     if (leaves_tail(file_of(fd)))

@@ -12,7 +12,7 @@
 
 struct sim_cut {
     uint64_t begun, marks[SIM_SERVERS]; /* mark 0: the database takes no part, or not yet */
-    /* Of a restore point: */
+    /* These fields are used only for a restore point. */
     uint64_t hold;
     unsigned n_marks;
     struct buf backup;
@@ -26,7 +26,7 @@ static bool has_holds(void)
     return sim_options.seed % 3 == 0;
 }
 
-/* Sometimes longer than a hold lasts. */
+/* Returns a random time for taking a mark. It sometimes exceeds the hold's time limit. */
 static uint64_t draw_mark_us(void)
 {
     return sim_random(sim_chance(500) ? 1500000 : sim_chance(2000) ? 300000 : 10000);

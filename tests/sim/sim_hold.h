@@ -6,7 +6,7 @@
 #include "libtx/libtx.h"
 #include "tests/sim/sim.h"
 
-/* By chance, each does so. `leader` may be NULL. */
+/* Each of these acts only on a random fraction of its calls. `leader` may be NULL. */
 void sim_hold_make_point(struct proc *leader);
 void sim_hold_read_snapshot(tx_client *client);
 

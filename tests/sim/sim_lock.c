@@ -1,4 +1,4 @@
-/* sim_lock: see sim_lock.h. The locks' rules are broken on purpose here too. */
+/* sim_lock: see sim_lock.h. This file also has the sabotage switches for locks. */
 #include "tests/sim/sim_lock.h"
 
 #include <inttypes.h>
@@ -20,7 +20,7 @@ static struct seen_grant {
     const char *name;
     enum tx_lock_mode mode;
     uint64_t step, token; /* token 0: unknown */
-    uint64_t committed;   /* the step of its last commit; 0: none */
+    uint64_t committed;   /* the step at which the transaction's last branch committed, or 0 */
 } grants[GRANT_LIMIT];
 static size_t n_grants;
 
@@ -154,7 +154,10 @@ void __wrap_ledger_settle_locks(struct ledger *l, const struct record *r)
     __real_ledger_settle_locks(l, r);
 }
 
-/* The leader applies an entry first. The answer is kept, so that all nodes make the same mistake. */
+/*
+ * Returns whether the leader has changed since the previous call with a new index. The leader applies an entry
+ * first; its answer is cached so that all nodes make the same mistake.
+ */
 static bool follows_failover(uint64_t index)
 {
     static bool follows[INDEX_LIMIT];

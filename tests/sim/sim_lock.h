@@ -6,7 +6,7 @@
 #include "libtx/libtx.h"
 #include "tests/sim/sim.h"
 
-/* By chance, each does so. `leader` may be NULL. */
+/* Each of these acts only on a random fraction of its calls. `leader` may be NULL. */
 void sim_lock_take(txn *t);
 void sim_lock_break(struct proc *leader);
 /* Of two committed transactions with conflicting locks, one was committed everywhere before the other got its

@@ -1,4 +1,4 @@
-/* sim: runs seeds, each in a child process of its own, and tells what they came through. See sim.h. */
+/* sim: runs each seed in a child process and prints what the seeds covered. See sim.h. */
 #include <errno.h>
 #ifdef ASSENT_COVERAGE
 #include <gcov.h>
@@ -14,7 +14,7 @@
 
 #include "tests/sim/sim.h"
 
-/* So many seeds must have come through every kind of fault, and through every row of the tables. */
+/* A run of FAULT_SEEDS seeds must see every kind of fault. One of ROW_SEEDS must reach every transition. */
 enum { SEED_SECONDS = 120, FAULT_SEEDS = 300, ROW_SEEDS = 20000 };
 
 static const struct sabotage_row {
@@ -55,12 +55,12 @@ static void child(uint64_t seed)
     sim_tally->seeds = 1;
     fflush(stdout);
 #ifdef ASSENT_COVERAGE
-    __gcov_dump(); /* _exit() leaves without it */
+    __gcov_dump(); /* _exit() does not write the coverage data */
 #endif
     _exit(0);
 }
 
-/* True: it held. */
+/* Returns true if the seed passed. */
 static bool run_seed(uint64_t seed, struct tally *t)
 {
     int status;
@@ -112,7 +112,7 @@ static double seconds(void)
     return (double)t.tv_sec + (double)t.tv_nsec / 1e9;
 }
 
-/* what is told */
+/* the report */
 
 static void print_counts(const struct tally *sum, double took)
 {
@@ -132,7 +132,10 @@ static void print_counts(const struct tally *sum, double took)
         printf("  %-30s %llu\n", fault_names[i], (unsigned long long)sum->faults[i]);
 }
 
-/* What a run of so many seeds should have had, and has not: a part of the simulator does nothing. */
+/*
+ * Counts the faults and group sizes that never occurred. Each means that a part of the simulator is not
+ * working.
+ */
 static unsigned judge_faults(const struct tally *sum)
 {
     unsigned missing = 0;
@@ -186,7 +189,7 @@ static bool same_twice(uint64_t seed, struct tally *t)
     return false;
 }
 
-/* The seed that failed; 0: none. */
+/* Returns the first seed that fails, or 0. */
 static uint64_t run_seeds(struct tally *sum, uint64_t seeds)
 {
     double end = seconds() + run.minutes * 60;
@@ -266,7 +269,7 @@ static void usage(int status)
     exit(status);
 }
 
-/* Of the option at hand. */
+/* Parses optarg as a number, or exits with an error. */
 static uint64_t whole_number(const char *option)
 {
     unsigned long long n;

@@ -1,7 +1,7 @@
-/* sim_net: connections, in the place of channel.c. Requests and replies are packets, each with a fate of its
- * own: lost, late, doubled, or kept and delivered again long after. A connection to a process that listens
- * comes up after a moment; a cut loses what is sent and tells nobody, the death of the process ends the
- * connection.
+/*
+ * sim_net: replaces channel.c. Each request or reply is a packet that may be lost, delayed, duplicated, or
+ * replayed much later. A connection to a listening process comes up after a short delay. A partition drops
+ * packets silently, while the death of a process closes its connections.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -18,8 +18,7 @@ struct packet {
     uint64_t to; /* socket's serial number */
     uint64_t from;
     uint32_t id;
-    char address[ADDRESS_SIZE]; /* where a late double of a request goes when the process is another one by
-                                   then; "" */
+    char address[ADDRESS_SIZE]; /* lets a replayed request reach a restarted process; may be empty */
     size_t len;
     uint8_t data[];
 };
@@ -28,7 +27,7 @@ struct socket_end {
     bool open, listens;
     struct proc *proc;
     char address[ADDRESS_SIZE];
-    uint64_t peer, up_us; /* the listener that it is connected to, since then */
+    uint64_t peer, up_us; /* the listener that this socket is connected to, and since when */
     struct packet *first, **last;
 };
 
@@ -121,7 +120,7 @@ bool net_readable(int fd)
     return s != NULL && s->first != NULL;
 }
 
-/* the weather */
+/* network faults */
 
 static unsigned index_of(const struct proc *p)
 {
@@ -188,7 +187,10 @@ static void post(const struct packet *p, uint64_t delay, bool twice)
     sim_at(delay, arrive, copy, 0);
 }
 
-/* Whoever is connected to a process that comes back sends again what it has no answer to. */
+/*
+ * The latest requests to each process. They are replayed after its restart, as peers resend unanswered
+ * requests.
+ */
 static struct {
     struct packet *recent[ECHOES];
     size_t n;

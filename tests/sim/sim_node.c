@@ -1,5 +1,7 @@
-/* sim_node: a coordinator: what main.c does, for many of them in one process: log, leader, server and the line
- * to the others are the daemon's own. */
+/*
+ * sim_node: replaces txcoordd's main.c, so that several coordinators run in one process. The log, the leader,
+ * the server and the connections between nodes are the daemon's own code.
+ */
 #include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -31,7 +33,7 @@ struct node {
 struct place places[SIM_NODES];
 int node_change_rc = TX_OK;
 
-/* what the log calls */
+/* callbacks of the log */
 
 static struct node *self(void)
 {
@@ -115,7 +117,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     leader_set_role(n->leader, uv_now(&n->loop), server_wall_ms(), n->leading, leader_id);
 }
 
-/* It may stop for its disk, and for nothing else. */
+/* A node may stop only after an injected disk error. Any other cause fails the seed. */
 static void stop(const char *what, const struct tx_error *e)
 {
     struct proc *p = sim_self();
@@ -132,7 +134,7 @@ static void on_fatal(void *ctx, const struct tx_error *e)
     stop("has lost its log", e);
 }
 
-/* what the leader calls */
+/* callbacks of the leader */
 
 static void on_proposed(void *arg, enum replog_result result, uint64_t index)
 {
@@ -245,7 +247,7 @@ void node_main(void *arg)
     uv_run(&n->loop, UV_RUN_DEFAULT);
 }
 
-/* for the world */
+/* the functions of sim_world.h */
 
 static struct node *node_of(const struct proc *p)
 {
@@ -295,7 +297,7 @@ bool node_has_member(const struct proc *leader, uint64_t id, bool voter)
     return member != NULL && (member->voter || !voter);
 }
 
-/* Orders are given in the leader's loop. */
+/* A membership change, which is posted to the leader's loop. */
 struct order {
     struct proc *proc;
     bool add;
@@ -357,7 +359,7 @@ void node_transfer(struct proc *leader)
     loop_post(leader, 0, run_transfer, leader);
 }
 
-/* An operator decides what is in doubt. */
+/* Picks a random undecided transaction for an operator to resolve. */
 static bool pick_doubt(void *arg, const struct leader_transaction *t)
 {
     struct txid *id = arg;
@@ -400,7 +402,7 @@ static void ignore_end(void *arg, enum replog_result result, uint64_t index)
     (void)index;
 }
 
-/* What recovery may propose at any time, an abort with a branch that its agent has found. */
+/* Builds an ABORT for a branch that an agent has discovered. Recovery may propose this at any time. */
 static bool pick_found(struct record *r)
 {
     static struct branch_ref found;
@@ -418,7 +420,9 @@ static bool pick_found(struct record *r)
     return true;
 }
 
-/* That, or either verdict for what is decided. */
+/*
+ * Builds a late proposal: an ABORT from recovery, or either verdict for a transaction that is already decided.
+ */
 static bool pick_late(struct record *r)
 {
     enum verdict stands;

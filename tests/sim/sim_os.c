@@ -1,5 +1,5 @@
-/* sim_os: the machine: time, events in their order, fibers and processes. See sim.h. */
-#undef _FORTIFY_SOURCE /* its longjmp() refuses to jump to another stack */
+/* sim_os: virtual time, the event queue, fibers and processes. See sim.h. */
+#undef _FORTIFY_SOURCE /* the fortified longjmp() refuses to jump to another stack */
 #include <assert.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -41,7 +41,7 @@ static struct {
     void *spare[64];
     size_t n_spare;
     char (*story)[STORY_WIDTH];
-    char about[48], about_id[48]; /* a transaction, as lines name it; "": none */
+    char about[48], about_id[48]; /* the two spellings of the highlighted transaction's id; may be empty */
     uint64_t lines;
 } os;
 
@@ -199,7 +199,7 @@ static void fiber_run(void)
     to_machine(f, true);
 }
 
-/* What ended, or was killed, is freed when it does not run any more. */
+/* Releases the stack of a fiber that has ended or was killed. The fiber must not be running. */
 static void fiber_free(struct fiber *f)
 {
     if (os.n_spare < sizeof os.spare / sizeof *os.spare)
@@ -307,7 +307,9 @@ void proc_start(struct proc *p)
     p->up = true;
     p->incarnation++;
     p->disk_failed = false;
-    /* What the kernel still has of a process that died is not on the disk yet: the power may fail right behind.
+    /*
+     * The writes of a crashed process may still be in the page cache, so sometimes cut the power soon after the
+     * restart.
      */
     p->power_cut = p->kind == PROC_NODE && !world_calm() && (p->trips || (!p->power_cut && sim_chance(2500)));
     p->falls = p->trips && p->power_cut && sim_chance(7000);
@@ -356,9 +358,9 @@ void sim_point(const char *what)
     proc_kill(p);
 }
 
-/* the story */
+/* the story (event log) */
 
-/* The last lines, but for those of the transaction that it is about as far back as there are any. */
+/* Prints the last STORY_SHOWN lines, plus the earlier lines of the highlighted transaction. */
 static void story_print(FILE *out)
 {
     uint64_t first = os.lines > STORY_LINES ? os.lines - STORY_LINES : 0;
@@ -426,7 +428,7 @@ void sim_fail(const char *format, ...)
     _exit(1);
 }
 
-/* The product has found a fault of its own, or the simulator has one: a core is worth having. */
+/* Saves the story after a crash or failed assert, then raises the signal again to get a core dump. */
 static void on_signal(int number)
 {
     sim_tell("CHECK", "%s in %s", strsignal(number), sim_self() != NULL ? sim_self()->name : "the simulator");

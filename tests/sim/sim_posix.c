@@ -1,5 +1,6 @@
-/* sim_posix: clocks, random numbers, poll and threads for what is simulated. A thread is a fiber; it gives way
- * only where it would sleep, so that a mutex is never found taken.
+/*
+ * sim_posix: simulated clocks, random numbers, poll() and threads. A thread is a fiber that yields only when it
+ * would sleep, so a mutex is never contended.
  */
 #include <assert.h>
 #include <errno.h>
@@ -20,7 +21,7 @@ static struct {
 
 static struct sleeper {
     const pthread_cond_t *on;
-    struct fiber *fiber; /* NULL: free */
+    struct fiber *fiber; /* NULL if the slot is free */
 } sleepers[SLEEPERS];
 
 struct thread {
@@ -29,7 +30,7 @@ struct thread {
     struct fiber *fiber, *joiner;
 };
 
-/* time and chance */
+/* clocks and random numbers */
 
 int __wrap_clock_gettime(clockid_t clock, struct timespec *t)
 {

@@ -1,5 +1,6 @@
-/* sim_sabotage: functions of the product, seen from outside (--wrap): what the checks and the coverage learn
- * from them, and the rules that are broken on purpose. The product itself has no switch for it.
+/*
+ * sim_sabotage: wraps functions of the product (ld --wrap) to feed the checks and the coverage, and to break
+ * rules on purpose. The product itself has no such switches.
  */
 #include <string.h>
 
@@ -59,7 +60,7 @@ static void end_all(struct ledger *l, uint64_t index, const struct record *ackno
     }
 }
 
-/* Numbers whose records have gone are not kept either. */
+/* Makes the session forget the acknowledged sequence numbers whose records were dropped. */
 static void forget_numbers(struct ledger *l, uint64_t session)
 {
     struct session_entry *s = ledger_find_session(l, session);
@@ -74,7 +75,7 @@ static void forget_numbers(struct ledger *l, uint64_t session)
     }
 }
 
-/* A record that gets past the rule at hand: what is applied in its place. */
+/* Returns the record to apply instead of `r`, altered to bypass the sabotaged rule. */
 static struct record break_decide(struct ledger *l, const struct record *r)
 {
     struct session_entry *s = ledger_find_session(l, r->session);
@@ -94,7 +95,7 @@ static struct record break_decide(struct ledger *l, const struct record *r)
     return other;
 }
 
-/* Without the fence: a COMMIT that comes behind its session's end finds it open. */
+/* Bypasses the fence: applies a COMMIT as if its session were still open. */
 static int apply_unfenced(struct ledger *l, uint64_t index, const struct record *r,
                           struct ledger_result *result)
 {
@@ -191,13 +192,13 @@ int __wrap_wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_e
 
     if (rc == TX_OK)
         check_vote(places[sim_self()->number].id, term, vote);
-    /* Who crashes now, and is back before the election is over, shows whether it knows what it has voted. */
+    /* A crash and restart during the election tests whether the node remembers its vote. */
     if (vote != 0 && !world_calm() && sim_chance(2500))
         world_stumble(sim_self());
     return rc;
 }
 
-/* What is there already is not written again, and nothing is forced: see sim_disk. */
+/* Lets sim_disk distinguish the syncs of recovery from later ones. */
 int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recover_cb each, void *ctx,
                        struct wal_log *log, struct tx_error *e)
 {

@@ -1,5 +1,6 @@
-/* sim_sabotage_client: the rules of libtx that are broken on purpose. (Its branches have states of their own,
- * so this cannot stand with the coordinator's in sim_sabotage.c.)
+/*
+ * sim_sabotage_client: breaks libtx's rules on purpose. It is separate from sim_sabotage.c because libtx and
+ * the coordinator each define their own branch states.
  */
 #include <stddef.h>
 #include <stdio.h>
@@ -34,7 +35,7 @@ int __wrap_call_result(struct call *c, const struct wire_message **reply, struct
     return rc;
 }
 
-/* Proofs of branches whose vote is not known go with the request, too. */
+/* Adds the proofs of all branches to the request, even of those whose vote is unknown. */
 static void add_proofs(const struct finish *f, const struct wire_message *m, struct branch_ref *refs)
 {
     memcpy(refs, m->decide.branches, m->decide.n_branches * sizeof *refs);
@@ -48,7 +49,7 @@ static void add_proofs(const struct finish *f, const struct wire_message *m, str
     }
 }
 
-/* What nobody waits for is told to nobody, and not kept either: as if there were no memory for it. */
+/* Sometimes drops a request that nobody waits for, as if the client had no memory to queue it. */
 static bool tell_lost(const struct waiter *w)
 {
     if (w != NULL || world_calm() || !sim_chance(1000))
@@ -87,7 +88,7 @@ void __wrap_finish_enter(struct finish *f, enum finish_phase phase)
     __real_finish_enter(f, phase);
 }
 
-/* Its branches are not left to agents, which would wait for the decision. */
+/* PHASE_TWO_EARLY makes the client commit the branches itself, because agents would wait for the decision. */
 void __wrap_finish_obey(struct finish *f, int rc, const char *reason, const struct tx_error *e)
 {
     if (sim_options.sabotage == SABOTAGE_PHASE_TWO_EARLY && f->phase == PHASE_CONFIRM)

@@ -1,5 +1,6 @@
-/* sim_sabotage_staged: the coordinator's rules for what is staged that are broken on purpose. Those of the
- * ledger's register are in sim_sabotage.c, the client's in sim_sabotage_client.c.
+/*
+ * sim_sabotage_staged: breaks the coordinator's rules for staged transactions on purpose. sim_sabotage.c breaks
+ * the ledger's rules for decisions, and sim_sabotage_client.c the client's.
  */
 #include "coordinator/leader/flights/staged.h"
 #include "coordinator/ledger/ledger.h"
@@ -16,7 +17,7 @@ void __wrap_staged_vote(struct leader *d, struct flight *f, struct commit_branch
 void __real_staged_settle(struct leader *d, struct flight *f);
 void __wrap_staged_settle(struct leader *d, struct flight *f);
 
-/* As if there were no record. */
+/* With STAGED_IS_PRESUMED, answers as if a staged transaction had no record. */
 static enum ledger_status presume(const struct ledger *l, const struct txid *id, enum ledger_status status)
 {
     const struct session *s = ledger_session(l, id->session);

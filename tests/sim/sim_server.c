@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { SERVICE = 0 }; /* a service of the user's, with two agents; the others are databases */
+enum { SERVICE = 0 }; /* this server is a custom service with two agents; the others are databases */
 
 static struct {
     bool down;
-    uint64_t epoch, xid, forced_xid; /* the last one that was handed out, and that has reached the disk */
+    uint64_t epoch, xid, forced_xid; /* xid: the last one assigned; forced_xid: the last one on disk */
     struct work_item *works;
     struct backend *backends;
     unsigned pid;
@@ -54,7 +54,7 @@ static struct backend *find_backend(unsigned server, const char *text)
     return b;
 }
 
-/* works */
+/* transactions */
 
 const struct work_item *server_works(unsigned server)
 {
@@ -130,7 +130,7 @@ static void do_work(struct server_request *r)
         r->work->wrote = true;
 }
 
-/* As it may, until it has promised: what it has read cannot be serialized. */
+/* Sometimes rolls back with a serialization failure, as a server may do until the transaction is prepared. */
 static bool refuses(struct work_item *w, unsigned per_10000)
 {
     if (world_calm() || !sim_chance(per_10000))
@@ -154,7 +154,7 @@ static void do_prepare(struct server_request *r)
         move(w, WORK_ROLLED_BACK, "its name is taken");
         return;
     }
-    /* An agent looks first whether it has written anything; the plain command prepares in any case. */
+    /* An agent first checks whether the branch wrote. A client's plain PREPARE prepares it in any case. */
     r->outcome = w->wrote || r->from->loop == NULL ? RM_DONE : RM_READ_ONLY;
     if (r->outcome == RM_DONE)
         put_proof(r, w);
@@ -188,8 +188,7 @@ static const struct work_item *find_committed(unsigned server, const char *gid)
     return NULL;
 }
 
-/* A service has one branch of a name, so it tells a double from that, and does not roll back what is prepared.
- */
+/* A service has one branch per gid. So it recognizes a duplicate, and does not roll back a prepared branch. */
 static void do_abandon(struct server_request *r)
 {
     struct work_item *w = r->work;
@@ -204,7 +203,7 @@ static void do_abandon(struct server_request *r)
         r->outcome = RM_HEURISTIC_COMMIT;
 }
 
-/* With the connection that prepared it: that is ended first, so that nothing is on the way any more. */
+/* Checks whether a branch is prepared. If not, ends its connection so that no PREPARE can still arrive. */
 static void do_look(struct server_request *r)
 {
     struct work_item *w = find_prepared(r->server, r->gid);
@@ -219,7 +218,9 @@ static void do_look(struct server_request *r)
         put_proof(r, w);
 }
 
-/* Whatever it works in by now; true: it is gone. */
+/*
+ * Terminates a session, whichever transaction it is running by now. Returns false if a PREPARE keeps it alive.
+ */
 static bool end_backend(unsigned server, struct backend *b)
 {
     bool gone = true;
@@ -236,8 +237,7 @@ static bool end_backend(unsigned server, struct backend *b)
     return gone;
 }
 
-/* As where its role may not finish other roles' branches any more, or end their sessions; or another session
- * holds the branch. */
+/* Sometimes fails the request, as if the role lacked a privilege or another session held the branch. */
 static bool is_forbidden(struct server_request *r)
 {
     if (world_calm() || !sim_chance(150))
@@ -247,7 +247,10 @@ static bool is_forbidden(struct server_request *r)
     return true;
 }
 
-/* The session is made to go first, where the branch is not prepared: what is not there then never will be. */
+/*
+ * If the branch is not prepared, terminates its session first. A branch that is missing then can never be
+ * prepared.
+ */
 static void do_settle(struct server_request *r)
 {
     struct backend *b = find_backend(r->server, r->proof);
@@ -298,8 +301,10 @@ static void do_rollback(struct server_request *r)
     r->outcome = w != NULL && w->state == WORK_COMMITTED ? RM_HEURISTIC_COMMIT : RM_NOT_FOUND;
 }
 
-/* The xid was not on record when it was told: after a crash it may be another's, and then says «committed» of
- * that. */
+/*
+ * The xid was not yet durable when the client read it. After a crash it may belong to another transaction, so
+ * "committed" proves nothing.
+ */
 static void do_status(struct server_request *r)
 {
     struct work_item *w = find_xid(r->server, r->proof);
@@ -343,7 +348,7 @@ static void answer(void *arg, uint64_t x)
         r->done(r);
 }
 
-/* On the way there, or on the way back, when what it says may be old. */
+/* Returns a random extra delay for a request or its answer. A delayed answer may be stale. */
 static uint64_t lateness(const struct server_request *r)
 {
     static const unsigned chances[] = {
@@ -356,7 +361,7 @@ static uint64_t lateness(const struct server_request *r)
     return sim_random(2500000);
 }
 
-/* False: the server is gone, or has ended the session with which the request came. */
+/* Returns false if the server has crashed, or has ended the session that sent the request. */
 static bool is_alive(const struct server_request *r)
 {
     bool by_session = r->work != NULL && r->work->backend != NULL && r->op != SERVER_STATUS;
@@ -370,7 +375,7 @@ static void send_answer(struct server_request *r, bool alive)
     if (r->answer_lost)
         return;
     if (!alive)
-        r->outcome = r->op == SERVER_ABANDON ? RM_DONE : RM_UNKNOWN; /* its connection's end does it */
+        r->outcome = r->op == SERVER_ABANDON ? RM_DONE : RM_UNKNOWN; /* a disconnect rolls back too */
     sim_at(50 + sim_random(300) + lateness(r), answer, r, 0);
 }
 
@@ -383,7 +388,10 @@ static void prepare_slowly(void *arg, uint64_t x)
     send_answer(r, is_alive(r));
 }
 
-/* The application may stand still meanwhile, so that its session with the coordinator ends. */
+/*
+ * Starts a slow PREPARE. The application may freeze meanwhile, so that its session with the coordinator
+ * expires.
+ */
 static void begin_slowly(struct server_request *r)
 {
     sim_count(FAULT_slow_prepare);
@@ -393,7 +401,7 @@ static void begin_slowly(struct server_request *r)
     sim_at(sim_random(sim_chance(5000) ? 4000000 : 300000), prepare_slowly, r, 0);
 }
 
-/* It waits for the disk, and whoever ends its session waits with it. */
+/* Decides whether a PREPARE stalls on the disk. Its session cannot be terminated during that time. */
 static bool is_slow(const struct server_request *r)
 {
     return r->op == SERVER_PREPARE && r->work->backend != NULL && r->work->state == WORK_ACTIVE &&
@@ -411,7 +419,7 @@ static void execute(void *arg, uint64_t x)
     bool alive;
 
     (void)x;
-    /* With xids that were handed out and are not on the disk. */
+    /* Sometimes crash here, while assigned xids are not yet on disk. */
     if (r->op == SERVER_PREPARE && !world_calm() && sim_chance(50))
         server_crash(r->server, 1000 + sim_random(100000));
     alive = is_alive(r);
@@ -442,8 +450,10 @@ struct server_request *server_ask(unsigned server, enum server_op op, struct wor
     return r;
 }
 
-/* The connection breaks: the request is executed, at once or late, or not; the answer is «unknown». A work that
- * was not prepared by it is rolled back when the server notices. */
+/*
+ * The server notices a broken connection and rolls back its transaction, unless a PREPARE has begun. The last
+ * request may have run at once, late or never; its sender gets "unknown".
+ */
 static void connection_ends(void *arg, uint64_t x)
 {
     struct work_item *w = arg;
@@ -489,7 +499,7 @@ void server_send(struct server_request *r)
     sim_at(delay + lateness(r), execute, r, 0);
 }
 
-/* what goes wrong */
+/* faults */
 
 static void comes_back(void *arg, uint64_t server)
 {
@@ -499,7 +509,7 @@ static void comes_back(void *arg, uint64_t server)
     agent_server_changed((unsigned)server);
 }
 
-/* An xid of which nothing has reached the disk is handed out again. */
+/* After a crash, the server reuses the xids that never reached the disk. */
 static void forget_xids(unsigned server)
 {
     uint64_t last = servers[server].forced_xid;
@@ -550,7 +560,7 @@ bool server_meddle(void)
         w->by_hand = true;
         move(w, sim_chance(7000) ? WORK_ROLLED_BACK : WORK_COMMITTED, "by hand");
         if (sim_chance(3000))
-            w->xid = 0; /* and nothing tells it any more */
+            w->xid = 0; /* the server no longer knows the outcome */
         return true;
     }
     return false;
@@ -559,7 +569,7 @@ bool server_meddle(void)
 bool server_set_back(void)
 {
     unsigned s = (unsigned)sim_random(SIM_SERVERS);
-    bool by_hand = sim_chance(5000); /* what somebody had finished so */
+    bool by_hand = sim_chance(5000); /* whether to pick a branch that was finished by hand */
 
     for (struct work_item *w = servers[s].works; w != NULL; w = w->next) {
         if (w->state < WORK_COMMITTED || w->prepared_us == 0 || w->one_phase || !w->wrote ||
@@ -583,7 +593,7 @@ const struct work_item *server_pick_prepared(void)
     return NULL;
 }
 
-/* There may be several works of one name: doubles of a request. */
+/* Checks all transactions with this gid, because duplicate requests can create several. */
 static bool is_kept(const struct work_item *of, bool prepared)
 {
     for (const struct work_item *w = servers[of->server].works; w != NULL; w = w->next) {

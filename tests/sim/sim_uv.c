@@ -1,6 +1,7 @@
-/* sim_uv: as much of libuv as the daemons use, under virtual time. A turn of the loop is as libuv's: timers,
- * idle, prepare, then what has come in, check, closing (libuv's design overview). Work for the thread pool runs
- * at a time of its own between two turns, as a disk is slow now and then.
+/*
+ * sim_uv: the part of libuv that the daemons use, under virtual time. A loop iteration follows libuv's design
+ * overview: timers, idle, prepare, I/O, check, closing. Thread pool work runs between two iterations after a
+ * random delay, which simulates a disk that is sometimes slow.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -291,7 +292,7 @@ static struct handle *next_timer(const struct loop *l)
 static void run_timers(struct loop *l)
 {
     struct handle *h;
-    uint64_t last = l->order; /* what is started now waits for the next turn */
+    uint64_t last = l->order; /* timers that are started now wait for the next iteration */
 
     while ((h = next_timer(l)) != NULL && h->due <= l->now && h->order < last) {
         h->active = h->repeat != 0;
@@ -362,7 +363,7 @@ static void loop_sleep(struct loop *l)
     struct handle *timer = next_timer(l);
 
     if (!is_idle(l))
-        fiber_wait(sim_now_us + 1); /* a turn takes its time */
+        fiber_wait(sim_now_us + 1); /* each iteration must advance the clock */
     else if (timer == NULL)
         fiber_wait(UINT64_MAX);
     else

@@ -1,5 +1,7 @@
-/* sim_world: who is in the world, what goes wrong in it, and its end: a group is formed, agents and
- * applications work while faults are drawn, then there are none any more and everything must come to rest. */
+/*
+ * sim_world: drives a run. It forms a group, injects random faults while agents and applications work, and then
+ * stops the faults. After that, every transaction must be resolved.
+ */
 #include "tests/sim/sim_world.h"
 
 #include <stdio.h>
@@ -20,10 +22,10 @@ static struct {
     uint64_t restart_us[SIM_PROCS];
     uint64_t next_id, next_fault_us, heal_us;
     enum { STABLE, ADDING, REMOVING } change;
-    unsigned changing; /* the place */
-    unsigned leaving;  /* whose place the one that is added takes; NOBODY */
-    bool asked;        /* of a leader */
-    uint64_t ask_us;   /* not again before */
+    unsigned changing; /* the slot of the node that is being added or removed */
+    unsigned leaving;  /* the slot of the node that the new one replaces, or NOBODY */
+    bool asked;        /* the change was requested from a leader */
+    uint64_t ask_us;   /* the earliest time to repeat the request */
 } world;
 
 bool world_calm(void)
@@ -78,7 +80,7 @@ void world_proc_gone(struct proc *p)
         sim_count(FAULT_app_death);
 }
 
-/* processes come back */
+/* restarts */
 
 static void want(struct proc *p)
 {
@@ -122,7 +124,7 @@ void world_trip(struct proc *p)
     proc_kill(p);
 }
 
-/* membership: a spare node comes in, another one goes and is wiped */
+/* membership: a spare node joins, and another one leaves and is wiped */
 
 static bool is_member_place(unsigned place)
 {
@@ -173,7 +175,7 @@ static void end_removal(void)
     disk_wipe(world.changing);
 }
 
-/* An operator believes what the leader has answered, not what is on its way. */
+/* Like an operator, trusts only the leader's answer, not a change that is still in progress. */
 static bool change_done(const struct proc *l)
 {
     bool adds = world.change == ADDING, there = node_has_member(l, places[world.changing].id, adds);
@@ -193,7 +195,7 @@ static void end_change(void)
     end_removal();
 }
 
-/* As txadmin has it: who is to go hands the lead over first. */
+/* Like txadmin, transfers the leadership first if the leader is the node to leave. */
 static void ask_for_change(struct proc *l)
 {
     bool adds = world.change == ADDING;
@@ -216,7 +218,7 @@ static void drive_change(void)
     if (change_done(l))
         end_change();
     else if (!world.asked || (node_change_rc != 1 && sim_now_us >= world.ask_us) ||
-             sim_chance(300)) /* whom it was asked of may be dead */
+             sim_chance(300)) /* the leader that was asked may have died */
         ask_for_change(l);
 }
 
@@ -386,7 +388,7 @@ static void make_procs(void)
     }
 }
 
-/* The first node begins the group, the others join it, one after the other. */
+/* The first node bootstraps the group, and the others join one at a time. */
 static void form_group(void)
 {
     uint64_t end = sim_now_us + SETUP_US;
@@ -453,7 +455,7 @@ static void come_to_rest(void)
 
 void __wrap_crash_point(enum crash_site point);
 
-/* The product's own points: where a process is at something that only its memory knows. */
+/* Sometimes crashes at the product's own crash points, where a process has state that exists only in memory. */
 void __wrap_crash_point(enum crash_site point)
 {
     struct proc *p = sim_self();
@@ -462,7 +464,7 @@ void __wrap_crash_point(enum crash_site point)
     if (p != NULL && !world.calm && sim_chance(chance)) {
         sim_count(FAULT_stumble);
         world_stumble(p);
-        p->crash_in = sim_chance(5000) ? 1 : p->crash_in; /* there, or a few steps behind */
+        p->crash_in = sim_chance(5000) ? 1 : p->crash_in; /* crash here, or a few steps later */
     }
     sim_point("a crash point");
 }
@@ -477,7 +479,7 @@ void world_run(void)
     sim_tally->groups[world.nodes]++;
     world.election_ms = sim_chance(3000) ? 60 : 300;
     make_procs();
-    world.calm = true; /* until all are there */
+    world.calm = true; /* no faults until the group is formed */
     form_group();
     world.calm = false;
     for (unsigned i = SIM_NODES; i < SIM_PROCS; i++)

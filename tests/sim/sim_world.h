@@ -1,4 +1,4 @@
-/* sim_world: who is in the world; see sim.h. */
+/* sim_world: the simulated processes and the functions that control them. See sim.h. */
 #ifndef ASSENT_SIM_WORLD_H
 #define ASSENT_SIM_WORLD_H
 
@@ -10,37 +10,39 @@ void node_main(void *arg);
 void agent_main(void *arg);
 void app_main(void *arg);
 
-/* It crashes in a moment, and comes back at once. */
+/* Makes the process crash within a few steps and restart at once. */
 void world_stumble(struct proc *p);
-/* Of this seed; small: many nodes stand for election at the same time. */
+/* Returns this seed's election timeout. A short one causes competing candidates. */
 unsigned world_election_ms(void);
 
-/* «address,…» of all nodes' places */
+/* Returns the addresses of all coordinator slots, separated by commas. */
 const char *world_coordinators(void);
 
-/* A coordinator's place. The node in it has a number of its own, another one after it was wiped. */
+/* A slot for a coordinator. Its node gets a new id after each wipe. */
 struct place {
     uint64_t id;
     bool founds;
 };
 extern struct place places[SIM_NODES];
 
-/* sim_node. Of a node that is not up: nothing. */
+/* sim_node. These return false or NULL for a node that is down. */
 bool node_leads(const struct proc *p);
 const struct ledger *node_ledger(const struct proc *p);
-/* Only in the node's own loop. */
+/* Call these only in the node's own loop. */
 struct leader *node_leader(const struct proc *p);
 uint64_t node_now_ms(const struct proc *p);
-/* 0 if it is not up. */
+/* Returns the node's applied index, or 0 if it is down. */
 uint64_t node_applied(const struct proc *p);
-/* Asks the leader, in its loop; replaces: the number of a node whose place it takes, or 0. The newest result: 1
- * while it is under way. */
+/*
+ * Asks the leader to add or remove a node. `replaces` is the id of the node to replace, or 0. node_change_rc is
+ * 1 while the newest change is in progress, and then holds its result.
+ */
 void node_change(struct proc *leader, bool add, unsigned place, uint64_t replaces);
 void node_transfer(struct proc *leader);
 void node_resolve(struct proc *leader);
-/* What another leader, or recovery, may have proposed before it knew: the other verdict for what is decided. */
+/* Proposes a conflicting verdict, as an uninformed leader or recovery might. */
 void node_propose_late(struct proc *leader);
-/* Whether the leader takes this node for a member, with a vote where that is asked for. */
+/* Returns whether the leader counts node `id` as a member. With `voter`, the node must also have a vote. */
 bool node_has_member(const struct proc *leader, uint64_t id, bool voter);
 extern int node_change_rc;
 
@@ -48,7 +50,7 @@ extern int node_change_rc;
 bool app_finished(const struct proc *p);
 
 /* sim_check */
-/* Everything has come to its end; NULL, or what has not. */
+/* Returns NULL if everything has finished, or else a description of what has not. */
 const char *check_rest(const struct ledger *leader);
 void check_applied(uint64_t index, uint64_t digest);
 

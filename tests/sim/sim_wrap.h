@@ -1,5 +1,6 @@
-/* sim_wrap: what ld's --wrap puts in the place of the C library's functions and of a few of the product's. The
- * real ones are for descriptors that are not simulated.
+/*
+ * sim_wrap: the functions that ld --wrap substitutes for those of the C library. The real ones serve the
+ * descriptors that are not simulated.
  */
 #ifndef ASSENT_SIM_WRAP_H
 #define ASSENT_SIM_WRAP_H
