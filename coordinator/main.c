@@ -32,8 +32,8 @@
 
 enum {
     TRANSFER_MS = 1000, /* how long a stopping leader waits for another node to take over */
-    REDIRECT_MS = 50,   /* how long it keeps answering after that, to redirect clients */
-    IN_LOOP_US = 500,   /* see wal_options.in_loop_us; an SSD is faster than this, a hard disk slower */
+    REDIRECT_MS = 50,   /* how long a stopping leader redirects clients after the handover */
+    IN_LOOP_US = 500,   /* the event loop does forced writes itself if they are this fast, as on an SSD */
 };
 
 static const struct node_settings *settings;
@@ -58,7 +58,7 @@ static struct this_node {
     struct replog *replog;
     struct leader *leader;
     struct admin *admin;
-    struct buf snapshot; /* replog_open() delivers it before the leader exists; leader_open() restores it */
+    struct buf snapshot; /* keeps the snapshot from replog_open() until leader_open() can restore it */
     bool has_snapshot;
 } node;
 
@@ -96,8 +96,8 @@ static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, str
     return leader_apply(node.leader, uv_now(&node.loop), index, data, len, e);
 }
 
-/* replog_open() calls this for the first time, when the leader does not exist yet: the leader needs the group's
- * number, which is known only after replog_open(). So that snapshot is kept until leader_open(). */
+/* Restores the ledger from a snapshot. The first call comes from replog_open(), before the leader exists,
+ * because the leader needs the group's number from the log. That snapshot is kept until leader_open(). */
 static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *e)
 {
     (void)ctx;

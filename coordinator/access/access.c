@@ -89,7 +89,8 @@ bool access_owns(const struct ledger *l, const struct caller *c, const struct se
     return owner != NULL && strcmp(owner->name, c->name) == 0;
 }
 
-/* Allows a session that the ledger does not know: it has nothing that the request could reveal or change. */
+/* Checks that the caller may use the session. An unknown session passes, since a request can reveal or change
+ * nothing in it. */
 static int check_session(const struct ledger *l, const struct caller *c, uint64_t session, const char *act,
                          struct tx_error *e)
 {

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* Facts that the rules look for. */
+/* Facts about a transaction that the advice rules test for, as bits. */
 enum sign {
     PREPARED = 1 << 0,    /* a branch is prepared and waits for the decision */
     COMMITTED = 1 << 1,   /* a resource proves that its branch is committed */
@@ -20,8 +20,8 @@ static const char splits_commit[] = "abort would undo a part of what is committe
 static const char splits_abort[] = "commit would keep a part of what is rolled back";
 static const char splits[] = "the wrong decision leaves one part committed and another rolled back";
 
-/* The first rule whose signs are all present counts. A reason, with a resource's name and an agent's error in
- * it, fits into ADVICE_TEXT. */
+/* A row of the advice table; the first row whose signs are all present applies. Its reason must fit into
+ * ADVICE_TEXT together with a resource's name and an agent's error. */
 struct advice_rule {
     unsigned signs; /* the rule applies if all of these signs are present */
     enum advice_action action;

@@ -33,7 +33,7 @@ enum advice_action {
  * (number - 1). */
 struct advice_witness {
     const char *resource;
-    const char *unanswered; /* why it cannot be asked now; NULL: it has answered */
+    const char *unanswered; /* why the resource cannot be asked now; NULL if it has answered */
     uint64_t prepared, committed;
     uint64_t begun;    /* branches that its agent remembers starting */
     enum verdict told; /* the decision that its agent got from the lost group; NONE: the agent remembers none */
@@ -42,7 +42,7 @@ struct advice_witness {
 struct advice_case {
     const struct advice_witness *witnesses;
     size_t n;
-    uint64_t staged; /* all branches in its staged record in the backup; 0: there is no such record */
+    uint64_t staged; /* one bit for each branch of the staged record in the backup; 0 without such a record */
     uint64_t age_ms; /* time since the last branch was prepared */
 };
 

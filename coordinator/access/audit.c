@@ -21,7 +21,7 @@ enum {
         AUDIT_REPEATS / 2, /* counters that unknown keys may use, so that some remain for known ones */
 };
 
-/* Lines */
+/* Formatting an audit line */
 
 struct audit_line {
     char *out;
@@ -111,18 +111,18 @@ void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE])
     put_pair(&l, "error", entry->error);
 }
 
-/* Files */
+/* The audit file */
 
 /* Counts repetitions of one denial: the same act, tried with the same key. */
 struct repeat {
     bool used, known, has_key;
     uint8_t key[KEY_SIZE];
     char name[NAME_LIMIT + 1], act[32], error[TEXT_LIMIT + 1];
-    uint64_t since, count; /* since: time of the last line about it; count: denials since that line */
+    uint64_t since, count; /* when the denial was last logged, and how often it has recurred since */
 };
 
 struct audit {
-    char *path; /* owned; NULL: the daemon's log */
+    char *path; /* the audit file, owned; NULL if the lines go to the daemon's log */
     int fd;
     bool torn;                        /* the last line was written only in part */
     struct repeat firsts[AUDIT_KEYS]; /* for each known key, the first act that it was denied */

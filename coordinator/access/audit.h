@@ -19,14 +19,14 @@
 
 enum {
     AUDIT_LINE = 4096,      /* bytes of a line, including its NUL */
-    AUDIT_MORE = 3,         /* additional pairs that an act can have */
+    AUDIT_MORE = 3,         /* most extra key=value pairs in an audit line */
     AUDIT_WINDOW_MS = 1000, /* time between two lines about the same denial */
     AUDIT_KEYS = 64,        /* counters reserved for known keys, one for each key's first denied action */
     AUDIT_REPEATS = 16,     /* counters for all other denials; a denial without a free one counts as "others" */
 };
 
 enum audit_outcome {
-    AUDIT_BEGUN,   /* another line will report the end */
+    AUDIT_BEGUN,   /* the action has started; a later audit line reports its result */
     AUDIT_OK,      /* the action succeeded */
     AUDIT_UNKNOWN, /* the action started, and this node does not know how it ended */
     AUDIT_REFUSED, /* the caller had permission, but the action was invalid or failed */

@@ -112,7 +112,7 @@ static bool add_witness(void *arg, const struct leader_resource *r)
     cJSON_AddItemToArray(witnesses, item);
     if (cJSON_GetArraySize(witnesses) <= WITNESS_LIMIT)
         return true;
-    /* The remaining resources may have branches too, so the first of them counts as unanswered. */
+    /* Resources beyond the limit are not asked but may have branches, so report the first as unanswered. */
     snprintf(why, sizeof why, "only %d resources can be asked; resolve or forget each transaction by its id",
              WITNESS_LIMIT);
     cJSON_AddStringToObject(item, "unanswered", why);

@@ -33,7 +33,7 @@ static int make_node_backup(struct admin_task *t, struct kept_backup *b, struct 
     replog_get_status(t->with->replog, &log);
     buf_release(&b->file);
     buf_init(&b->file);
-    b->number = random_48_bits(); /* so that it matches no backup of another node */
+    b->number = random_48_bits(); /* random, so that backups of different nodes get different numbers */
     b->index = log.applied_index;
     backup_make(leader_ledger(t->with->leader), b->index, &b->file);
     return b->file.failed ? err_set(e, TX_ENOMEM, "no memory for a backup") : TX_OK;
@@ -117,7 +117,8 @@ int admin_backup(struct admin_task *t, struct tx_error *e)
 
 /* Restore points and snapshots */
 
-/* Adds the first piece to the answer, and keeps the file if there are more. */
+/* Adds the first piece of a restore point's backup to the answer, and keeps the backup if it has more
+ * pieces. */
 static void add_point_backup(struct admin_task *t, struct buf *file)
 {
     const struct kept_backup b = {.file = *file, .number = random_48_bits()};
@@ -144,8 +145,8 @@ static void on_point_done(void *arg, const struct tx_error *e, struct buf *backu
     admin_task_release(t);
 }
 
-/* ◆ Each attempt gets a unique name, its target. A failed one leaves its marks in some databases, and
- * PostgreSQL's recovery stops at the first mark of a name. */
+/* ◆ Starts an attempt under a unique name, its target. A name must not be reused: a failed attempt leaves
+ * restore points in some databases, and PostgreSQL's recovery stops at the first one with that name. */
 static int run_point(struct admin_task *t, enum point_step step, struct tx_error *e)
 {
     bool is_new = step == POINT_CHECK || step == POINT_RESERVE;

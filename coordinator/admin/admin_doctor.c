@@ -16,9 +16,9 @@
 #include "libtx/shared/util/utf8.h"
 
 enum {
-    STALE_MS = 60000,        /* reports unfinished transactions that are older than this */
-    DISK_FREE_PERCENT = 5,   /* warns if a smaller share of the disk is free */
-    DISK_FREE_LOGS = 2,      /* warns if the free space is below this multiple of the log's size */
+    STALE_MS = 60000,        /* doctor reports unfinished transactions that are older than this */
+    DISK_FREE_PERCENT = 5,   /* doctor warns if less than this share of the disk is free */
+    DISK_FREE_LOGS = 2,      /* doctor warns if the free space is below this multiple of the log's size */
     DOCTOR_RESOURCES = 1000, /* most resources that one run examines */
     LIMIT_RECENT_MS = 600000,
 };

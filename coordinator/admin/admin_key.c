@@ -9,7 +9,7 @@
 
 struct key_walk {
     struct admin_list list;
-    const char *after; /* skip all keys up to this one; NULL: no key left to skip */
+    const char *after; /* the page starts after this key; NULL once the walk has passed it */
     uint64_t wall;
 };
 

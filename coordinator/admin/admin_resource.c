@@ -283,7 +283,7 @@ int admin_remove_resource(struct admin_task *t, struct tx_error *e)
 /* test_resource: {name} -> resource, agents: [{agent, tested: {checks: [{check, ok, text, remedy}]} |
  * unanswered}], failed: the number of failed checks and of agents without an answer */
 
-enum { TEST_MS = 9000 /* longer than an agent's test takes */ };
+enum { TEST_MS = 9000 /* timeout for an agent's answer; longer than its test takes */ };
 
 struct test_walk {
     struct admin_task *task;

@@ -36,7 +36,7 @@ struct admin_verb {
     admin_run run;
     bool by_leader;      /* only the leader can answer */
     unsigned roles;      /* the caller needs one of these roles; see also admin_task_is_act() */
-    const char *act;     /* follows "may not" in a denial, as in "may not add a node" */
+    const char *act;     /* the action, as a denial names it: "add a node" in "may not add a node" */
     const char *subject; /* field of the question that names what a change acts on; NULL: none */
 };
 
@@ -50,7 +50,7 @@ struct admin_asker {
 
 struct admin_task {
     struct admin *admin;
-    const struct admin_options *with; /* the parts that verbs read and control */
+    const struct admin_options *with; /* the node's leader, log and other parts that the verbs work on */
     const struct admin_verb *verb;
     struct admin_asker asker;
     cJSON *audit_pairs; /* key=value pairs for this task's audit lines */
@@ -117,7 +117,7 @@ int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *
 struct admin_list {
     struct buf text;
     uint64_t limit, taken, total;
-    bool first;                /* the first page, which counts all items */
+    bool first;                /* this is the first page, the only one that reports the total */
     char next[TXID_TEXT_SIZE]; /* key of the last item in the list */
 };
 

@@ -55,7 +55,7 @@ struct walk {
     bool in_doubt;
     bool left_to_operator;
     uint64_t older_ms;
-    const char *resource; /* NULL: any */
+    const char *resource; /* list only transactions in this resource; NULL lists all */
 };
 
 /* In X/Open's terms a branch is in doubt from its prepare until it is finished. If its agent or resource is

@@ -16,7 +16,7 @@
 
 #include "coordinator/ledger/ledger.h"
 
-/* Limit per message. The rest follow once the ledger has these. */
+/* The most operators in one message. The rest are sent once the ledger has these. */
 enum { FILE_OPERATORS = 8 };
 
 /* Appends the list to `out` and returns its length. Writes nothing if there are none. */

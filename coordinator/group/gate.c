@@ -8,8 +8,9 @@
 #include "coordinator/group/keys_ahead.h"
 
 enum {
-    SETTLE_MS = 1000, /* within this time, a follower learns what is committed */
-    /* A younger group may have replaced the one that a refused program is looking for. */
+    SETTLE_MS = 1000, /* time that a follower gets to learn the newest keys from its leader */
+    /* A group counts as new up to this age. A new group may have replaced the one that a refused program is
+     * looking for. */
     YOUNG_S = 86400,
 };
 

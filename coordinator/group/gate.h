@@ -21,13 +21,14 @@ struct gate {
     struct security security;
     struct channel_security everybody; /* for the clients' socket: accepts every known key */
     struct channel_security nodes;     /* for the nodes' socket: accepts only coordinators */
-    const struct leader *leader;       /* NULL: not opened yet, so only the keys file counts */
+    const struct leader *leader; /* NULL until the leader is opened; meanwhile only the keys file counts */
     struct audit *audit;
     uv_loop_t *loop;
     struct relayed_keys relayed; /* the newest list of coordinators' keys that another node has sent */
-    struct ledger *ahead; /* decides about nodes' keys instead of the leader's ledger; NULL: not in use */
-    uint64_t ahead_last;  /* last log entry that `ahead` contains */
-    uint64_t version;     /* version of the ledger's keys when gate_drop_revoked() last checked them */
+    /* The keys including unapplied log entries; if not NULL, it decides which nodes to trust. */
+    struct ledger *ahead;
+    uint64_t ahead_last; /* last log entry that `ahead` contains */
+    uint64_t version;    /* version of the ledger's keys when gate_drop_revoked() last checked them */
     /* Until this uv_now(), an unknown key gets no answer. Later it is refused with a reason. */
     uint64_t settled_ms;
 };

@@ -27,9 +27,9 @@ struct group_node {
     char address[ADDRESS_LIMIT + 1]; /* where other nodes reach this one */
     bool voter;
     bool moved;          /* this node has a new address, and the group's configuration still has the old one */
-    uint64_t heard_ms;   /* uv_now() when it last sent anything; 0: never */
-    bool greeted;        /* it has sent a greeting, so `last_index` is valid */
-    uint64_t last_index; /* end of its log, from its last greeting */
+    uint64_t heard_ms;   /* uv_now() when the node last sent anything; 0: never */
+    bool greeted;        /* the node has sent a greeting, so `last_index` is valid */
+    uint64_t last_index; /* the node's last log index, from its latest greeting */
 };
 
 /* Opens the socket for other nodes. TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
@@ -48,7 +48,7 @@ void group_members(void *group, const struct replog_member *members, size_t n);
 
 /* Returns false if no peer_listen is set, so that no node can join. */
 bool group_is_listening(const struct group *g);
-/* See peers_refusal(). */
+/* Returns why the node was recently unreachable, or ""; see peers_refusal(). */
 const char *group_refusal(const struct group *g, uint64_t id);
 struct peer_traffic group_traffic(const struct group *g);
 /* The members, including this node. Borrowed until the next turn of the loop. */

@@ -21,7 +21,7 @@ struct relayed_key {
     char name[NAME_LIMIT + 1];
 };
 
-/* All zeros: no list received yet. */
+/* The coordinators' keys as another node has sent them. All zeros until a list arrives. */
 struct relayed_keys {
     uint64_t version;     /* ledger_keys_version() of the sender's ledger */
     uint8_t by[KEY_SIZE]; /* the sender's key */

@@ -57,7 +57,7 @@ static enum commit_event event_of(const struct wire_decide *m)
     return m->verdict == VERDICT_ABORT ? COMMIT_CHOSEN : COMMIT_ASKED;
 }
 
-/* A stage has no branches to finish, so there is no completion to wait for. */
+/* Returns what the request waits for. Staging finishes no branches, so it waits only for the log. */
 static uint8_t wait_of(const struct wire_decide *m)
 {
     return m->verdict == VERDICT_STAGED ? WAIT_DECIDED : m->wait;
@@ -168,8 +168,8 @@ static void decide_check_resources(struct leader *ld, struct flight *f, const st
     }
 }
 
-/* The proofs that come with a stage only name database sessions. They prove no outcome, so the record of the
- * abort must not have them. */
+/* Turns the requested verdict into ABORT. Drops the proofs of a staging request, because they only name
+ * database sessions and prove no outcome. */
 static void decide_refuse(struct flight *f)
 {
     for (size_t i = 0; f->commit.verdict == VERDICT_STAGED && i < f->commit.n; i++)

@@ -302,7 +302,7 @@ static void count_as_leader(struct leader *ld, const struct record *r, const str
     ld->counters.led.sessions_expired += r->type == RECORD_EXPIRE_SESSION;
     if (r->type != RECORD_DECIDE || !result->first)
         return;
-    if (result->verdict != r->decide.verdict) /* the ledger aborted it because it lost a lock */
+    if (result->verdict != r->decide.verdict) /* the ledger aborted the transaction because it lost a lock */
         ld->counters.led.aborts[CAUSE_REFUSED]++;
     else if (result->verdict == VERDICT_COMMIT)
         ld->counters.led.commits[cause_of_decision(ld, r)]++;
@@ -374,7 +374,8 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         break;
     case RECORD_RESTORE:
         trust_restored(ld);
-        /* This node took the lead with an empty ledger. */
+        /* Resume the backup's decisions after its last piece: the ledger was still empty when this node took
+         * the lead. */
         if (r->restore.at + r->restore.len == r->restore.total && ld->flights == NULL)
             ledger_each_decision(ld->ledger, adopt_one, ld);
         break;

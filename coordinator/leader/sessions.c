@@ -465,7 +465,7 @@ void sessions_lost(struct leader *ld, uint64_t ticket)
 
 struct session_sweep {
     struct leader *ld;
-    size_t excess; /* ended sessions above the limit */
+    size_t excess; /* how many more ended sessions there are than the limit allows */
 };
 
 /* Drops a session whose retention time is over. If more sessions have ended than may be open, it also drops

@@ -18,7 +18,7 @@ struct backup {
     uint64_t group, index;
     const uint8_t *ledger; /* borrowed from `file` */
     size_t len;
-    const char *point;     /* the target of the restore point that it belongs to; NULL: none */
+    const char *point;     /* the unique name of the backup's restore point; NULL for a plain backup */
     uint64_t next_session; /* with `point`: all sessions with a branch before the point have lower numbers */
     bool is_partial;       /* the restore point left a resource out */
     struct buf file;

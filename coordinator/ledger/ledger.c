@@ -123,7 +123,7 @@ static int apply_end_session(struct ledger *l, const struct record *r)
     return 0;
 }
 
-/* Does nothing if the session is unknown, open, or dropped already. */
+/* Applies RECORD_DROP_SESSION. Does nothing if the session is unknown, open, or dropped already. */
 static int apply_drop_session(struct ledger *l, const struct record *r)
 {
     struct session_entry *s = ledger_find_session(l, r->session);
@@ -163,7 +163,8 @@ static void acknowledge_range(struct ledger *l, struct session_entry *s, const s
     }
 }
 
-/* Does nothing if the session is not known any more: its numbers cannot be decided again anyway. */
+/* Applies a client's acknowledgements. Does nothing if the session is not known any more: its numbers cannot be
+ * decided again anyway. */
 static int apply_acknowledge(struct ledger *l, const struct record *r)
 {
     struct session_entry *s = ledger_known_session(l, r->session);
@@ -183,7 +184,7 @@ static int apply_acknowledge(struct ledger *l, const struct record *r)
     return 0;
 }
 
-/* Does nothing if there is no record, or if the transaction is only staged. */
+/* Marks a decision as carried out. Does nothing if the transaction has no record, or is only staged. */
 static int apply_end(struct ledger *l, const struct record *r)
 {
     struct decision_entry *e = ledger_find_decision(l, r->session, r->sequence);

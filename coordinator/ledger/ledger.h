@@ -31,17 +31,17 @@ struct ledger;
 
 enum session_state { SESSION_OPEN, SESSION_CLOSED, SESSION_EXPIRED };
 
-/* Borrowed until the next ledger_apply(). */
+/* A client's session in the ledger. Pointers to it are valid until the next ledger_apply(). */
 struct session {
     uint64_t id, nonce;
     enum session_state state;
     uint32_t session_timeout_ms, transaction_timeout_ms;
-    /* The leader's wall clock. ended_ms: when it was closed or expired. */
+    /* When the session was opened, and when it was closed or expired, by the leader's wall clock. */
     uint64_t opened_ms, ended_ms;
     bool retention_over;
     const char *name;
     uint8_t owner[KEY_SIZE]; /* its client's key; zeros: opened without a key */
-    size_t n_decisions;      /* how many records it has */
+    size_t n_decisions;      /* how many decisions of this session the ledger holds */
     const struct ranges *acknowledged;
 };
 
@@ -52,24 +52,24 @@ struct decision_branch {
     const char *resource, *proof, *heuristic_text; /* proof and heuristic_text may be NULL */
 };
 
-/* Borrowed until the next ledger_apply(). */
+/* A transaction's record in the ledger. Pointers to it are valid until the next ledger_apply(). */
 struct decision {
     struct txid id;       /* the full id, including the group's number */
     enum verdict verdict; /* VERDICT_STAGED: no decision yet */
     enum origin origin;
     bool agents_finish;
     bool ended, acknowledged;
-    uint64_t at_ms, index;    /* when it was decided or staged, and the log index of that entry */
+    uint64_t at_ms, index;    /* when the transaction was decided or staged, and the log index of that entry */
     const char *reason;       /* may be NULL */
-    enum heuristic heuristic; /* the worst one of all branches */
+    enum heuristic heuristic; /* the worst heuristic outcome among the branches */
     size_t n_branches;
     const struct decision_branch *branches;
 };
 
 struct ledger_resource {
     const char *name, *kind;
-    const char *settings; /* what agents open it with; "" if it was not declared */
-    /* An operator declared it. Otherwise an agent registered it. */
+    const char *settings; /* what agents open the resource with; "" unless an operator declared it */
+    /* True if an operator declared the resource, false if an agent registered it. */
     bool declared;
     uint64_t added_ms, altered_ms; /* altered_ms: 0 if never */
 };
@@ -85,7 +85,7 @@ struct ledger_key {
     uint8_t key[KEY_SIZE];
     const char *name;
     const char *grant; /* the resources that an agent may serve, for grant_has(); "": none */
-    unsigned roles;    /* 0: revoked without ever being added */
+    unsigned roles;    /* 0 if the key was revoked without ever being added */
     bool revoked;
     uint64_t added_ms, revoked_ms; /* wall clock; 0: never */
 };
@@ -104,8 +104,8 @@ struct ledger_result {
      * is a late duplicate, or the retention time is over. */
     enum verdict verdict;
     bool first; /* DECIDE: this record has set the verdict */
-    /* DECIDE: it wanted COMMIT or STAGED, but the session is over, so the result is ABORT. No record was
-     * made. */
+    /* DECIDE: the record asked for COMMIT or STAGED, but the session is over, so the result is ABORT. No record
+     * was made. */
     bool fenced;
     size_t n_expired; /* REVOKE_KEY: how many sessions expired with the key */
 };
@@ -120,16 +120,17 @@ enum ledger_status {
     /* The record has the verdict ABORT. Or there is no record, and the session is over or the number
      * acknowledged: then abort is presumed. */
     STATUS_ABORT,
-    STATUS_OPEN, /* there is no record and the session is open, so it may still commit or abort */
-    /* It may still commit or abort. Neither its age nor the end of its session aborts it. */
+    STATUS_OPEN, /* there is no record and the session is open, so the transaction may still commit or abort */
+    /* The transaction is staged, and may still commit or abort. Neither its age nor the end of its session
+     * aborts it. */
     STATUS_STAGED,
     /* Finished and acknowledged, or past the retention time. Only ledger_outcome() returns this. */
     STATUS_FORGOTTEN,
     /* Another group, a session that was never opened, or a wrong nonce. Its branches must not be touched. */
     STATUS_FOREIGN,
-    /* It may have been decided after the backup from which this ledger was restored. An operator must decide,
-     * unless it is proved that the transaction began after the restore. Only ledger_branch_status() returns
-     * this. */
+    /* The transaction may have been decided after the backup from which this ledger was restored. An operator
+     * must decide, unless it is proved that the transaction began after the restore. Only
+     * ledger_branch_status() returns this. */
     STATUS_LOST,
 };
 
@@ -155,13 +156,13 @@ const struct ledger_node *ledger_get_node(const struct ledger *l, uint64_t id);
 const struct ledger_resource *ledger_get_resource(const struct ledger *l, const char *name);
 /* NULL if the ledger does not know the key. */
 const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
-/* Changes with every change of the keys, is the same on all nodes, and is never 0. */
+/* Returns a number that changes whenever the keys do. It is the same on all nodes, and never 0. */
 uint64_t ledger_keys_version(const struct ledger *l);
 /* Returns whether all active keys of this name have these roles and this grant. */
 bool ledger_key_fits(const struct ledger *l, const char *name, unsigned roles, const char *grant);
 bool ledger_session_owned(const struct session *s);
 
-/* See locks/lock_table.h. Borrowed until the next ledger_apply(). */
+/* Returns the table of named locks, valid until the next ledger_apply(). */
 const struct lock_table *ledger_locks(const struct ledger *l);
 /* Returns whether the group has ever used a lock. Then its log and snapshots have version RECORD_LOCKS. */
 bool ledger_uses_locks(const struct ledger *l);

@@ -109,7 +109,7 @@ int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms)
         old = *l;
         *l = *fresh;
         *fresh = old;
-        /* The caller still reads the incoming bytes, and releases them. */
+        /* Keep the buffer with the backup's bytes: the caller still reads it, and releases it later. */
         l->incoming = old.incoming;
         buf_init(&fresh->incoming);
     }

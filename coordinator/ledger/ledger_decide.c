@@ -7,7 +7,7 @@
 
 #include "coordinator/ledger/ledger_table.h"
 
-/* The result borrows from the record and from `branches`. */
+/* Builds the decision for a DECIDE record. The result borrows from the record and from `branches`. */
 static struct decision decision_of(uint64_t index, const struct record *r,
                                    struct decision_branch branches[BRANCH_LIMIT])
 {
@@ -60,7 +60,7 @@ static bool decides_staged(const struct record *r)
     return r->decide.verdict == VERDICT_COMMIT;
 }
 
-/* The decision replaces the stage, and brings its own branches and their proofs. */
+/* Replaces a staged record by the decision, which has its own branches and proofs. */
 static int decide_staged(struct ledger *l, uint64_t index, const struct record *r, struct decision_entry *e,
                          struct ledger_result *result)
 {

@@ -43,7 +43,7 @@ void ledger_remove_key(struct ledger *l, struct known_key *e)
     free(e);
 }
 
-/* The rules */
+/* Adding, extending and revoking keys */
 
 /* The version rises with every change. That must also be true after a restore, when the log begins at index 1
  * again (see ledger_adopt()). */
@@ -113,7 +113,7 @@ int ledger_revoke_key(struct ledger *l, uint64_t index, const struct record *r)
     return 0;
 }
 
-/* Questions */
+/* Looking up keys */
 
 const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE])
 {

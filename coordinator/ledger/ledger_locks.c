@@ -61,7 +61,7 @@ static struct lock_claim *breakable_owner(const struct ledger *l, const char *na
     return NULL;
 }
 
-/* Spares later owners, so that a duplicate breaks nothing. */
+/* Owners with a newer token than the record's keep the lock, so a duplicate record does no harm. */
 int ledger_apply_break(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
 {
     struct lock_claim *c;

@@ -11,7 +11,8 @@ static enum ledger_status status_of_verdict(enum verdict v)
     return v == VERDICT_COMMIT ? STATUS_COMMIT : STATUS_ABORT;
 }
 
-/* The nonce of a session that is gone is not known any more, so every nonce is accepted. */
+/* Returns whether this group never issued the id. For a session that is gone any nonce passes, because its
+ * nonce is no longer known. */
 static bool foreign(const struct ledger *l, const struct txid *id)
 {
     const struct session_entry *s = ledger_find_session(l, id->session);

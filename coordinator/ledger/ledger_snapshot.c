@@ -233,7 +233,8 @@ static bool get_branches(struct cur *c, struct decision *d, struct decision_bran
     return !c->bad;
 }
 
-/* Checks the same as record.c. A staged transaction also has not ended, and has no heuristic outcome. */
+/* Validates a staged transaction as record.c does. In addition, it must not have ended or have a heuristic
+ * outcome. */
 static bool staged_plausible(const struct decision *d)
 {
     for (size_t i = 0; i < d->n_branches; i++) {
@@ -355,7 +356,7 @@ static bool owner_revoked(const struct ledger *l, const struct session *s)
     return k != NULL && k->revoked;
 }
 
-/* Returns whether nothing is left that the rules would have removed. */
+/* Returns whether the ledger is free of entries that applying the log would already have removed. */
 static bool settled(const struct ledger *l)
 {
     for (const struct decision_entry *e = l->decisions; e != NULL; e = e->hh.next) {

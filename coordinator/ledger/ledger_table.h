@@ -25,8 +25,8 @@ struct session_entry {
      * afterwards, which needs a session. It is CLOSED with its retention over, and is removed with its last
      * record. The nonce is not known any more (s.nonce is 0), so every nonce is accepted. */
     bool gone;
-    struct decision_entry *decisions; /* its records, in the order in which they were added */
-    UT_hash_handle hh, hh_nonce;      /* by s.id; by s.nonce while it is open */
+    struct decision_entry *decisions; /* the session's records, in the order in which they were added */
+    UT_hash_handle hh, hh_nonce;      /* keyed by s.id, and by s.nonce while the session is open */
     char name[];
 };
 
@@ -37,27 +37,28 @@ struct decision_entry {
      * it does not answer look-ups. */
     bool presumed;
     struct decision_entry *prev, *next;
-    UT_hash_handle hh; /* by d.id.session, d.id.sequence */
+    UT_hash_handle hh; /* keyed by d.id.session and d.id.sequence */
     struct decision_branch branches[];
 };
 
 struct resource_entry {
     struct ledger_resource r;
     char name[NAME_LIMIT + 1], kind[NAME_LIMIT + 1], settings[SETTINGS_LIMIT + 1];
-    size_t n_heuristic; /* branches in it with a heuristic outcome */
+    size_t n_heuristic; /* branches in this resource with a heuristic outcome */
     UT_hash_handle hh;
 };
 
 struct node_entry {
     struct ledger_node n;
     char address[ADDRESS_LIMIT + 1];
-    UT_hash_handle hh; /* by n.id */
+    UT_hash_handle hh; /* keyed by n.id */
 };
 
 struct known_key {
-    /* Its strings are in this allocation. An agent's key has room for the longest grant. */
+    /* The key's strings are part of this allocation. An agent's key has room for the longest list of
+     * resources. */
     struct ledger_key k;
-    UT_hash_handle hh; /* by k.key */
+    UT_hash_handle hh; /* keyed by k.key */
     char text[];
 };
 
@@ -105,7 +106,7 @@ int ledger_make_record(struct ledger *l, struct session_entry *s, const struct d
  * NULL: out of memory, and e may be gone. */
 struct decision_entry *ledger_replace_decision(struct ledger *l, struct decision_entry *e,
                                                const struct decision *d);
-/* Removes the heuristic outcomes of all its branches. */
+/* Removes the heuristic outcomes of all the decision's branches. */
 void ledger_clear_heuristic(struct ledger *l, struct decision_entry *e);
 void ledger_remove_decision(struct ledger *l, struct decision_entry *e);
 

@@ -64,8 +64,8 @@ static bool ranges_valid(const struct range *ranges, size_t n)
     return true;
 }
 
-/* Without branches, "all are prepared" would always be true. For a remote branch, recovery could not establish
- * whether it is prepared. */
+/* A staged record needs at least one branch, or "all are prepared" would always be true. Its branches must be
+ * direct, because recovery could not establish whether a remote one is prepared. */
 static bool staged_valid(const struct record *r)
 {
     for (size_t i = 0; i < r->decide.n_branches; i++) {

@@ -24,7 +24,7 @@
  * older node would read or apply something differently, make it a new type of record, never a new field of an
  * old one. */
 enum {
-    RECORD_COMMON = 4, /* the previous release can read it */
+    RECORD_COMMON = 4, /* the newest version that the previous release can read */
     RECORD_GRANTS = 5,
     RECORD_REWIND = 6,
     RECORD_LOCKS = 7,
@@ -34,26 +34,27 @@ enum {
 enum record_type {
     RECORD_OPEN_SESSION = 1,
     RECORD_CLOSE_SESSION, /* a client has closed its session */
-    /* By the leader. After this record the session commits nothing more (the fence). */
+    /* The leader has expired a session. After this record the session commits nothing more (the fence). */
     RECORD_EXPIRE_SESSION,
-    RECORD_DROP_SESSION, /* by the leader: its retention time is over */
+    RECORD_DROP_SESSION, /* an ended session's retention time is over */
     RECORD_DECIDE,
     RECORD_ACKNOWLEDGE,
     RECORD_END,          /* every branch of a decided transaction is finished */
     RECORD_HEURISTIC,    /* a branch ended against the decision, or may have */
     RECORD_FORGET,       /* an operator has seen the heuristic outcome */
-    RECORD_ADD_RESOURCE, /* an agent serves it by its own configuration */
+    RECORD_ADD_RESOURCE, /* an agent registers a resource from its own configuration */
     RECORD_REMOVE_RESOURCE,
     RECORD_ADD_NODE,    /* where a coordinator of the group listens for clients */
     RECORD_REMOVE_NODE, /* a node has left the group */
     RECORD_RESTORE,     /* a piece of a backup, for a group that has just begun */
-    /* By an operator, for agents that take their settings from the registry. */
+    /* An operator defines a resource, for agents that take their settings from the registry. */
     RECORD_DECLARE_RESOURCE,
-    /* New settings. A resource that an agent registered counts as declared from then on. */
+    /* An operator changes a resource's settings. A resource that an agent registered counts as declared from
+     * then on. */
     RECORD_ALTER_RESOURCE,
     RECORD_ADD_KEY,
-    RECORD_REVOKE_KEY, /* for good; the sessions opened with it expire */
-    RECORD_GRANT_KEY,  /* more resources for an agent, for all keys of its name */
+    RECORD_REVOKE_KEY, /* revokes a key for good, and expires the sessions opened with it */
+    RECORD_GRANT_KEY,  /* lets all keys of an agent's name serve more resources */
     RECORD_LOCK,       /* a client's request for a named lock */
     RECORD_BREAK_LOCK, /* an operator takes a lock from its owners */
 };
@@ -92,7 +93,8 @@ struct record {
         } heuristic;
         struct {
             const char *name, *kind;
-            const char *settings; /* DECLARE, ALTER: without secrets; may be empty */
+            /* For DECLARE_RESOURCE and ALTER_RESOURCE; has no secrets, and may be empty. */
+            const char *settings;
         } resource;
         struct {
             uint64_t id;
@@ -105,12 +107,13 @@ struct record {
         } restore;
         struct {
             uint8_t key[KEY_SIZE]; /* the public key; never all zeros */
-            const char *name;      /* REVOKE: only used if the ledger does not know the key */
-            uint8_t roles;         /* used only by RECORD_ADD_KEY */
-            /* ADD, GRANT: the resources, for grant_has(). ADD: may be empty. */
+            const char *name; /* RECORD_REVOKE_KEY uses the name only if the ledger does not know the key */
+            uint8_t roles;    /* used only by RECORD_ADD_KEY */
+            /* The resources that the key may serve, in the format of grant_has(). May be empty in
+             * RECORD_ADD_KEY, but not in RECORD_GRANT_KEY. */
             const char *grant;
         } key;
-        struct lock_request lock; /* with an op up to LOCK_WITHDRAW */
+        struct lock_request lock; /* the op is LOCK_ACQUIRE, LOCK_TRY, LOCK_REQUIRE or LOCK_WITHDRAW */
         struct {
             const char *name;
             uint64_t token; /* owners with a greater token keep the lock */

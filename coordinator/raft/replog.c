@@ -415,7 +415,8 @@ static void on_wal_closed(void *arg)
     closed(closed_arg);
 }
 
-/* The loop calls this, so no function of replog or wal is on the stack, wherever replog_close() was called. */
+/* Closes the wal after the last handle. This runs from the event loop, so it is safe even if replog_close() was
+ * called from a callback of replog or the wal. */
 static void on_handle_closed(uv_handle_t *handle)
 {
     struct replog *r = handle->data;

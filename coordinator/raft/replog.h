@@ -40,7 +40,7 @@ struct replog_status {
     uint64_t forced_ns;                         /* total time of the forced writes */
     uint64_t installs;                          /* snapshots received from a leader since start */
     uint64_t strangers;                         /* refused messages that belong to another log, since start */
-    uint64_t log_bytes;                         /* on disk, both used and spare segments */
+    uint64_t log_bytes;                         /* size of the log on disk, including spare segments */
 };
 
 /* Opens the log in data_dir. If the directory is empty, begins a group or waits to be added to one; otherwise
@@ -80,7 +80,7 @@ bool replog_receive(struct replog *r, const void *data, size_t len);
 struct replog_newcomer {
     uint64_t id;
     const char *address;
-    uint64_t replaces; /* the voter whose place it takes; 0: none */
+    uint64_t replaces; /* the voter whose place the new node takes; 0: none */
 };
 /* Adds a node with an empty data directory. The node first catches up from a snapshot and the log, and then
  * becomes a voter. It starts over if an interrupted addition has left it as a non-voter, or if it loses its

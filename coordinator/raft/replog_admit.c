@@ -8,7 +8,8 @@
 #include "coordinator/raft/replog_disk.h"
 #include "libtx/shared/log/log.h"
 
-enum { CLAIM_MS = 10000 /* how long being addressed as a voter keeps a node from creating a group */ };
+/* A node refuses to create a group for this long after it was addressed as a voter. */
+enum { CLAIM_MS = 10000 };
 
 static void die_emptied(struct replog *r, const struct replog_message *m)
 {

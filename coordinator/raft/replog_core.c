@@ -221,7 +221,7 @@ static int add_entries(struct replog *r, const struct raft_entry *entries, size_
         }
     }
     for (; i < n && !r->receiving; i++)
-        free(entries[i].buf.base); /* memory ran out before the log took it */
+        free(entries[i].buf.base); /* memory ran out before the log took the entry */
     return rc;
 }
 

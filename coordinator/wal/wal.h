@@ -30,7 +30,8 @@ struct wal;
 struct wal_options {
     const char *dir;
     uint64_t node_id;
-    /* WAL_FORMAT_MIN_SEGMENT to WAL_FORMAT_MAX_SEGMENT; rounded down to a multiple of 4096. */
+    /* The size of a log file, from WAL_FORMAT_MIN_SEGMENT to WAL_FORMAT_MAX_SEGMENT. It is rounded down to a
+     * multiple of 4096. */
     size_t segment_bytes;
     /* If forced writes take no longer than this many microseconds on average, the event loop performs them
      * itself at the end of its turn. Waking a thread and being woken by it would take as long. 0: never. */

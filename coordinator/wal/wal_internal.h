@@ -50,7 +50,7 @@ struct snapshot_job {
 
 struct install_job {
     uv_work_t req;
-    bool wanted, running; /* wanted: waits until the other work has ended */
+    bool wanted, running; /* `wanted` is set while the installation waits for other jobs to end */
     uint64_t index;
     struct buf file;
     struct wal_segment segment;

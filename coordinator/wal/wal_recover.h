@@ -27,7 +27,7 @@ struct wal_log {
     struct wal_segment current; /* new frames go here, at `offset` */
     uint64_t offset;
     struct wal_segment next; /* preallocated and still empty */
-    /* Without entries: first_index is 0, last_index is meta->base_index. */
+    /* The range of the log's entries. In an empty log, first_index is 0 and last_index is meta->base_index. */
     uint64_t first_index, last_index;
 };
 

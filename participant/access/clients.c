@@ -34,7 +34,7 @@ static void free_table(struct client_key **table)
     }
 }
 
-/* False: out of memory. */
+/* Adds a client's key to the table. Returns false if memory runs out. */
 static bool clients_add(struct client_key **table, const struct wire_client_key *from)
 {
     struct client_key *k;

@@ -12,7 +12,7 @@ struct denial {
     const char *name;     /* the client's name; NULL: unknown */
     const uint8_t *key;   /* NULL: the message came in clear text */
     const char *act;      /* "handshake", "exec", "finish" */
-    const char *resource; /* NULL: none */
+    const char *resource; /* NULL if the refusal concerns no resource */
     const char *why;
 };
 

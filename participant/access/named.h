@@ -16,7 +16,7 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/words.h"
 
-enum { NAMED_LIMIT = 4096 /* statements in a file */ };
+enum { NAMED_LIMIT = 4096 /* most statements in a file */ };
 
 struct named_statement {
     char name[NAME_LIMIT + 1];

@@ -88,7 +88,8 @@ static void agent_take_item(struct agent *a, const struct wire_work_item *item)
         branches_set_text(&branch->text, "the branch was begun by another client than the transaction's");
         agent_log(branch, LOG_WARN, "audit", branch->text);
         agent_event(branch, ON_INCOMPLETE);
-        branch->asked = false; /* its last statement may still prepare it, but that is not a vote */
+        /* The last statement may still prepare the branch, which must not be reported as a vote. */
+        branch->asked = false;
         return;
     }
     if (item->kind == WORK_PREPARE && !statements_complete(branch, item->proof)) {
@@ -187,7 +188,7 @@ static void agent_met(void *arg)
 {
     struct agent *a = arg;
 
-    a->must_report_resources = true; /* saves the coordinator from asking for them */
+    a->must_report_resources = true; /* so that the coordinator need not ask for the resources */
     for (size_t i = 0; i < a->n_resources; i++)
         scan_request(&a->resources[i], false);
 }

@@ -80,9 +80,9 @@ struct agent {
     void *stopped_arg;
 };
 
-/* TX_EINVAL: wrong options, the message says what to write; TX_EREFUSED: clear text, but an address is not on
- * this machine; TX_EIO: cannot listen; TX_ENOMEM. After an error the caller must still call agent_stop() and
- * agent_release(), for what was opened before. */
+/* Starts the agent. TX_EINVAL: wrong options, the message says what to write; TX_EREFUSED: clear text, but an
+ * address is not on this machine; TX_EIO: cannot listen; TX_ENOMEM. After an error the caller must still call
+ * agent_stop() and agent_release(), for what was opened before. */
 int agent_open(struct agent *a, uv_loop_t *loop, const struct agent_options *options, struct tx_error *e);
 /* Rolls active branches back, leaves prepared ones, closes all handles, then calls `stopped`. */
 void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg);
@@ -92,7 +92,7 @@ void agent_release(struct agent *a);
 /* The functions below are for the agent's parts. */
 
 uint64_t agent_now(const struct agent *a);
-/* NULL: the agent doesn't serve this resource, or it is not open. */
+/* Returns the resource with this name, or NULL if the agent doesn't serve it or it is not open. */
 struct resource *agent_resource(struct agent *a, const char *name);
 /* Adds a branch of this resource in state NONE. Returns NULL if the table is full, or memory runs out. */
 struct agent_branch *agent_add_branch(struct resource *r, const struct txid *id, uint16_t number);

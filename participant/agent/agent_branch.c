@@ -167,7 +167,8 @@ const struct branch_rule *agent_event(struct agent_branch *branch, enum branch_e
 
     if (rule == NULL) {
         assert(branch_event_is_foreign(event));
-        if (event <= ON_WORK_SETTLE) /* applications get an error instead */
+        /* Log only the coordinator's requests; an application gets an error reply. */
+        if (event <= ON_WORK_SETTLE)
             agent_log(branch, LOG_WARN, "refused", branch_event_name(event));
         return NULL;
     }

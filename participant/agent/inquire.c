@@ -16,20 +16,20 @@
 enum {
     INQUIRIES_LIMIT = 64,
     WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
-    WAITS_PAUSE_MS = 1000, /* each further failure lengthens the pause by this much */
+    WAITS_PAUSE_MS = 1000, /* each further failure delays the next reading of lock waits by this much more */
     WAITS_PAUSES_MOST = 60,
 };
 
 struct agent_inquiry {
-    struct agent_inquiry *prev, *next; /* in agent->inquiries */
+    struct agent_inquiry *prev, *next; /* links in agent->inquiries */
     struct agent *agent;
     struct txid id; /* id.sequence is the inquiry's number */
     char resource[NAME_LIMIT + 1];
-    char target[NAME_LIMIT + 1]; /* repeated in the answer; "": none */
+    char target[NAME_LIMIT + 1]; /* the name of a restore point or snapshot, echoed in the answer; "" if none */
     bool diagnose;
     bool is_about_waits;
     const char *member; /* the JSON member for the answer of inquire_text() */
-    uint64_t scan;      /* the number of the scan that it waits for; 0: none */
+    uint64_t scan;      /* the number of the scan that the inquiry waits for; 0: none */
 };
 
 static void inquire_report(struct agent *a, const struct txid *id, const char *resource, const char *json)
@@ -111,8 +111,8 @@ static bool inquiry_known(const struct agent *a, const struct txid *id)
     return false;
 }
 
-/* A resource may hold only as many places for questions as remain free. So a resource that does not answer
- * cannot block questions to the others. */
+/* Returns whether the resource may get another question. It may use only as many slots as remain free, so one
+ * that does not answer cannot block questions to the others. */
 static bool inquiry_has_room(const struct agent *a, const struct resource *r)
 {
     const struct agent_inquiry *q;
@@ -353,8 +353,8 @@ static void inquire_waits(struct agent *a, const struct txid *id, struct resourc
 /* A kind of question. The agent recognises it by the JSON member `name`. */
 struct inquiry_kind {
     const char *name;
-    const char *resource; /* the member that names the resource */
-    bool unopened;        /* can also be answered if the resource is not open */
+    const char *resource; /* the JSON member that names the resource */
+    bool unopened;        /* the question can be answered even if the resource is not open */
     void (*answer)(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question);
 };
 

@@ -13,7 +13,7 @@
 
 struct rm_instance {
     struct resource *resource;
-    bool current; /* false: it is being closed, and its status is ignored */
+    bool current; /* false while this instance is closing; its status is then ignored */
 };
 
 static void resource_log(const struct resource *r, enum log_level level, const char *state, const char *error)
@@ -187,7 +187,7 @@ static bool resource_follow(struct resource *r, const struct wire_definition *d)
     struct tx_error e;
 
     if (r->rm != NULL && (ops == NULL || ops != r->ops)) {
-        /* It was removed, and added again as another kind. The old one must be finished first. */
+        /* The resource was removed and added again as another kind. The old one must close first. */
         resource_leave(r);
         return false;
     }

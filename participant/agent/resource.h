@@ -39,18 +39,18 @@ struct resource {
     struct agent *agent;
     char name[NAME_LIMIT + 1];
     bool by_registry;
-    const struct rm_ops *ops; /* of the newest resource manager; NULL: none was ever opened */
+    const struct rm_ops *ops; /* the operations of the newest resource manager; NULL if none was ever opened */
     struct rm *rm;            /* NULL: not open */
     struct rm_instance *instance;
     bool up;
     bool leaving;                 /* removed from the registry, but not closed yet */
-    char error[TEXT_LIMIT + 1];   /* why it is down */
-    char problem[TEXT_LIMIT + 1]; /* what is wrong with its definition; "": nothing */
+    char error[TEXT_LIMIT + 1];   /* why the resource is down */
+    char problem[TEXT_LIMIT + 1]; /* what is wrong with the resource's definition; "" if nothing */
     uint64_t definition;          /* identifies the registry's newest definition; 0: none yet */
-    struct branch_share share;    /* its part of the table of branches */
+    struct branch_share share;    /* the resource's part of the table of branches */
     unsigned asked;               /* FINISH_STATUS requests under way */
-    unsigned waits_failures;      /* failures in a row to read its lock waits */
-    uint64_t waits_retry_ms;      /* its lock waits are not read before this time */
+    unsigned waits_failures;      /* consecutive failures to read the resource's lock waits */
+    uint64_t waits_retry_ms;      /* after failures, the earliest time to read the lock waits again */
     struct resource_scan scan;
     struct recovery recovery;
     struct resource_meters meters;

@@ -47,7 +47,7 @@ static bool scan_may_go_on(const struct resource *r)
 {
     bool idle = r->share.n - r->share.n_paused < SCAN_IDLE;
 
-    /* If the next scan is already due, this one must end soon. */
+    /* If the next scan is already due, skip the pause between pages so that this one ends soon. */
     return r->agent->outbox.received >= r->scan.mark &&
            (idle || r->scan.due || scan_may_look(r, r->scan.asked_ms));
 }
@@ -119,7 +119,7 @@ static void scan_see(struct resource *r, const struct rm_found *f)
         (branch_is_final(branch->state) && branch->ended_ms >= r->scan.asked_ms))
         return;
     if (branch->state == AT_ACTIVE && branch->statements != NULL && branch->statements->last)
-        return; /* its last statement has just prepared it, or still waits for a standby */
+        return; /* the branch's last statement has just prepared it, or still waits for a standby */
     if (branch->proof == NULL)
         branches_set_text(&branch->proof, f->proof);
     if (branch_on(branch->state, ON_FOUND) == NULL)
@@ -156,7 +156,7 @@ static void scan_end(struct resource *r, bool complete)
         return;
     }
     scan_forget(r);
-    s->all = s->all && s->due; /* a request during this scan applies to the next one */
+    s->all = s->all && s->due; /* keep `all` only if another scan was requested meanwhile */
     s->clear = s->fresh && s->in_doubt == 0;
     s->strange = s->strange_seen;
     crash_point(CRASH_AGENT_SCANNED);

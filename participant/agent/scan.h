@@ -26,17 +26,18 @@ struct scan_strange {
 
 struct resource_scan {
     bool due, running, waiting; /* waiting: the coordinator has not received the reports about this page yet */
-    bool all;                   /* also reports young branches, because nobody else may know of them */
+    bool all;                   /* the scan also reports branches that were prepared only a moment ago */
     uint64_t next_ms, asked_ms, mark;
     uint64_t began_ms; /* when the first page was requested */
     uint64_t begun;    /* number of scans that have begun */
     uint64_t look_ms;  /* how long the last listing took */
     bool fresh;        /* a scan has begun since the resource was removed from the registry */
-    bool clear;        /* such a scan has completed, and saw no branch of this group */
+    bool clear;        /* a scan that began after the resource's removal saw no branch of this group */
     char after[GID_SIZE];
     uint32_t in_doubt; /* the number of this group's prepared branches in the last listing */
     uint64_t oldest_ms;
-    struct scan_strange strange, strange_seen; /* from the newest complete scan, and from the present one */
+    /* Invalid names seen by the last complete scan, and by the running one. */
+    struct scan_strange strange, strange_seen;
 };
 
 /* Scans this resource soon. `all`: also reports branches that were prepared only a moment ago. */

@@ -14,8 +14,9 @@ enum {
     REPLY_SMALL = 1 << 10,
     REPLY_MEDIUM = 64 << 10,
     REPLY_LARGE = 1 << 20,
-    STATEMENT_SMALL = 4 << 10,    /* a statement up to this size is never refused for lack of memory */
-    STATEMENTS_RESERVE = 1 << 20, /* nor is any statement while its resource has fewer bytes under way */
+    STATEMENT_SMALL = 4 << 10, /* a statement up to this size is never refused for lack of memory */
+    /* A resource with fewer bytes of statements under way is never refused one for lack of memory. */
+    STATEMENTS_RESERVE = 1 << 20,
     EXPIRY_MS = 1000,
     TIMEOUT_MIN_MS = 1000,
     TIMEOUT_MAX_MS = 86400000,

@@ -29,7 +29,7 @@ struct statements {
     struct channel_security security;
     uv_poll_t poll;
     struct depot depot;
-    uv_timer_t expiry; /* runs while the depot has messages */
+    uv_timer_t expiry; /* runs while the depot holds messages, to drop idle ones */
     bool listening;
     /* The key and the name of the client whose message is being handled. NULL: the message came in clear text,
      * or the request comes from this program itself. */

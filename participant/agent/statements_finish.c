@@ -7,7 +7,7 @@
 #include "participant/agent/agent.h"
 #include "participant/agent/statements.h"
 
-/* The limit on FINISH_STATUS requests under way. A resource may hold only as many places as remain free. */
+/* The limit on FINISH_STATUS requests under way. A resource may use only as many slots as remain free. */
 enum { ASKING_LIMIT = 1024 };
 
 static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
@@ -175,7 +175,7 @@ static struct agent_branch *statements_find_to_end(struct statements *s, const s
         branch->statements = calloc(1, sizeof *branch->statements);
     if (branch == NULL || branch->statements == NULL)
         return NULL;
-    branches_resume(branch); /* the application waits for it, so the table must keep it */
+    branches_resume(branch); /* the application waits for the branch, so the table must keep it */
     statements_own(s, branch);
     return branch;
 }

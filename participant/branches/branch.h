@@ -33,14 +33,14 @@
 #include <stddef.h>
 
 #define BRANCH_STATE_LIST(X)                                                                     \
-    X(NONE)              /* the agent knows nothing of it */                                     \
-    X(ACTIVE)            /* statements run on its connection */                                  \
-    X(LEAVING)           /* its connection is rolling back */                                    \
+    X(NONE)              /* the agent knows nothing of the branch */                             \
+    X(ACTIVE)            /* statements run on the branch's connection */                         \
+    X(LEAVING)           /* the branch's connection is rolling back */                           \
     X(DOUBLE)            /* a duplicate is rolling back; the branch itself was found prepared */ \
     X(ONE_PHASE)         /* a commit in one phase is under way */                                \
-    X(ONE_PHASE_UNKNOWN) /* the result of that commit is unknown; the proof will show it */      \
-    X(PREPARING)         /* the resource is preparing it */                                      \
-    X(LOOKING)           /* the agent asks the resource whether it is prepared */                \
+    X(ONE_PHASE_UNKNOWN) /* a one-phase commit has an unknown result; the proof will show it */  \
+    X(PREPARING)         /* the resource is preparing the branch */                              \
+    X(LOOKING)           /* the agent asks the resource whether the branch is prepared */        \
     X(SETTLING)          /* like LOOKING, but also ends the session that may prepare it */       \
     X(PREPARED)          /* voted yes, or a scan found it prepared */                            \
     X(ROLLBACK_PENDING)  /* will be rolled back when the current operation has answered */       \
@@ -64,27 +64,27 @@ enum agent_branch_state {
 };
 
 /* X(name, source). The source is W for work from the coordinator, A for the application, I for internal. */
-#define BRANCH_EVENT_LIST(X)                                                          \
-    X(WORK_PREPARE, W)                                                                \
-    X(WORK_COMMIT, W)                                                                 \
-    X(WORK_ROLLBACK, W)                                                               \
-    X(WORK_SETTLE, W) /* asks for the final vote of a staged transaction's branch */  \
-    X(STATEMENT, A)                                                                   \
-    X(FINISH_ROLLBACK, A)                                                             \
-    X(FINISH_ONE_PHASE, A)                                                            \
-    X(TIMEOUT, I)    /* the application was silent for too long */                    \
-    X(INCOMPLETE, I) /* statements are missing, or another client began the branch */ \
-    X(LOST, I)       /* the connection broke outside prepare and commit */            \
-    X(RETRY, I)      /* the pause after DO_RETRY_LATER is over */                     \
-    X(FOUND, I)      /* a scan saw it prepared; outdated pages do not count */        \
-    X(DONE, I)       /* this and the rest are the resource's answers: rm_outcome */   \
-    X(ANSWERED_READ_ONLY, I)                                                          \
-    X(ANSWERED_REFUSED, I)                                                            \
-    X(ANSWERED_NOT_FOUND, I)                                                          \
-    X(ANSWERED_HEURISTIC_COMMIT, I)                                                   \
-    X(ANSWERED_HEURISTIC_ROLLBACK, I)                                                 \
-    X(ANSWERED_HAZARD, I)                                                             \
-    X(UNKNOWN, I)                                                                     \
+#define BRANCH_EVENT_LIST(X)                                                           \
+    X(WORK_PREPARE, W)                                                                 \
+    X(WORK_COMMIT, W)                                                                  \
+    X(WORK_ROLLBACK, W)                                                                \
+    X(WORK_SETTLE, W) /* asks for the final vote of a staged transaction's branch */   \
+    X(STATEMENT, A)                                                                    \
+    X(FINISH_ROLLBACK, A)                                                              \
+    X(FINISH_ONE_PHASE, A)                                                             \
+    X(TIMEOUT, I)    /* the application was silent for too long */                     \
+    X(INCOMPLETE, I) /* statements are missing, or another client began the branch */  \
+    X(LOST, I)       /* the connection broke outside prepare and commit */             \
+    X(RETRY, I)      /* the pause after DO_RETRY_LATER is over */                      \
+    X(FOUND, I)      /* a scan saw the branch prepared; outdated pages do not count */ \
+    X(DONE, I)       /* from here on: the resource's answers (enum rm_outcome) */      \
+    X(ANSWERED_READ_ONLY, I)                                                           \
+    X(ANSWERED_REFUSED, I)                                                             \
+    X(ANSWERED_NOT_FOUND, I)                                                           \
+    X(ANSWERED_HEURISTIC_COMMIT, I)                                                    \
+    X(ANSWERED_HEURISTIC_ROLLBACK, I)                                                  \
+    X(ANSWERED_HAZARD, I)                                                              \
+    X(UNKNOWN, I)                                                                      \
     X(FAILED, I)
 
 enum branch_event {

@@ -10,7 +10,7 @@ enum { BRANCHES_LIMIT = 32768 };
 void branches_init(struct branches *t, uint64_t mark)
 {
     memset(t, 0, sizeof *t);
-    t->first = t->entered = t->forgotten = mark / 2 + 1; /* leaves room to count up */
+    t->first = t->entered = t->forgotten = mark / 2 + 1; /* halved, so that counting up cannot overflow */
 }
 
 uint64_t branches_mark(const struct branches *t)

@@ -78,13 +78,13 @@ struct agent_branch {
     UT_hash_handle hh;
     struct branch_key key;
     uint64_t entry;   /* number of this entry in the table */
-    uint64_t age_ms;  /* how long it had been prepared when the newest scan saw it */
-    uint64_t seen_ms; /* when its state last changed, or a scan last saw it prepared */
+    uint64_t age_ms;  /* how long the branch had been prepared when the newest scan saw it */
+    uint64_t seen_ms; /* when the branch's state last changed, or a scan last saw it prepared */
     struct agent *agent;
     struct resource *resource;
     struct branch_share *share;                   /* points to resource->share */
-    enum branch_list list;                        /* the list that it is in */
-    struct agent_branch *prev, *next;             /* neighbours in that list */
+    enum branch_list list;                        /* the list that the branch is in */
+    struct agent_branch *prev, *next;             /* neighbours in the list that `list` names */
     struct agent_branch *pause_prev, *pause_next; /* neighbours in share->paused */
     bool paused;
     enum agent_branch_state state;
@@ -92,8 +92,8 @@ struct agent_branch {
     bool asked;           /* the coordinator knows of the branch, so the agent reports how it ends */
     bool by_application;  /* a direct branch, prepared on the application's own connection */
     struct rm_work *work;
-    uint64_t touched_ms; /* when the application was last active in it */
-    uint64_t called_us;  /* when the resource was last asked about it */
+    uint64_t touched_ms; /* when the application was last active in the branch */
+    uint64_t called_us;  /* when the resource was last asked about the branch */
     uint64_t ended_ms;
     uint64_t retry_ms; /* when RETRY is due; 0: never */
     unsigned backoff_ms;

@@ -11,7 +11,7 @@ void meters_note_fault(struct resource_meters *r, enum resource_fault kind)
 void meters_note_answer(struct agent_meters *a, struct resource_meters *r, const struct agent_branch *branch,
                         enum rm_outcome outcome)
 {
-    /* A last statement may have prepared the branch already, so that nothing is left to time. */
+    /* Do not time the prepare of a branch whose last statement may have prepared it already. */
     if (branch->state == AT_PREPARING && (branch->statements == NULL || !branch->statements->last))
         histogram_add(&a->prepare, histogram_now_us() - branch->called_us);
     if (branch->state != AT_COMMITTING && branch->state != AT_ROLLING_BACK)

@@ -26,7 +26,7 @@ static void replies_count(struct replies *all, struct reply_share *share, struct
     all->bytes += reply->len;
 }
 
-/* If no share is larger than `largest`, returns that one. */
+/* Returns the share that holds the most bytes, or `largest` if none holds more than that. */
 static struct reply_share *replies_find_largest(const struct replies *all, struct reply_share *largest)
 {
     for (struct reply_share *share = all->shares; share != NULL; share = share->next) {

@@ -13,9 +13,9 @@
 enum { REPLIES_BYTES = 128 << 20 };
 
 struct kept_reply {
-    uint8_t *data; /* owned; NULL: not kept */
+    uint8_t *data; /* the encoded reply, owned; NULL if none is kept */
     size_t len;
-    struct reply_share *share; /* NULL: it does not count toward the limit */
+    struct reply_share *share; /* NULL if the reply does not count toward REPLIES_BYTES */
     struct kept_reply *prev, *next;
 };
 
@@ -23,10 +23,10 @@ struct kept_reply {
 struct reply_share {
     struct kept_reply *oldest;
     size_t bytes;
-    struct reply_share *prev, *next; /* in replies.shares; `prev` is NULL before the first reply */
+    struct reply_share *prev, *next; /* links in replies.shares; `prev` is NULL before the first reply */
 };
 
-/* A zeroed struct is empty. */
+/* The kept replies of all resources. A zeroed struct is empty. */
 struct replies {
     struct reply_share *shares;
     size_t bytes;

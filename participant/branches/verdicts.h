@@ -13,9 +13,9 @@ enum { VERDICTS_LIMIT = 1 << 17 /* entries of 24 bytes each; a new one replaces 
 
 struct verdict_entry;
 
-/* A zeroed struct is empty. */
+/* The agent's memory of recent decisions and begun branches. A zeroed struct is empty. */
 struct verdicts {
-    struct verdict_entry *ring; /* owned; a ring */
+    struct verdict_entry *ring; /* a ring buffer of VERDICTS_LIMIT entries; owned */
     size_t n;                   /* number of all entries that were ever noted */
 };
 

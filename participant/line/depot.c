@@ -23,7 +23,7 @@ static struct depot_item **depot_find(struct depot *d, const char *owner, const 
     return link;
 }
 
-/* Returns the message's memory, which the caller must free(). */
+/* Removes the item from the depot. Returns its message's bytes, which the caller must free(). */
 static uint8_t *depot_remove(struct depot *d, struct depot_item **link)
 {
     struct depot_item *item = *link;

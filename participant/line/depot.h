@@ -19,7 +19,7 @@ enum {
     DEPOT_IDLE_MS = 60000, /* a message is dropped if its client has not asked about it for so long */
 };
 
-/* All zero means empty. */
+/* The large messages that are in transit. A zeroed struct is empty. */
 struct depot {
     struct depot_item *items;
     size_t bytes;
@@ -41,7 +41,7 @@ bool depot_offer(struct depot *d, const char *owner, const struct part_key *key,
 bool depot_get(struct depot *d, const char *owner, struct wire_part *p, uint64_t now_ms);
 
 void depot_drop(struct depot *d, const char *owner, const struct part_key *key);
-/* Drops the idle messages; with UINT64_MAX, all. */
+/* Drops the messages that have been idle for DEPOT_IDLE_MS. A `now_ms` of UINT64_MAX drops all. */
 void depot_expire(struct depot *d, uint64_t now_ms);
 
 #endif

@@ -10,14 +10,15 @@
 
 enum {
     OUTBOX_LIMIT = 8192,
-    OUTBOX_BYTES = 8 << 20,             /* this much because answers to inquiries can be long */
-    PULL_BYTES = MESSAGE_LIMIT - 65536, /* for the reports in one message; the rest is for the resources */
-    REPORT_OVERHEAD = 96,               /* size of an encoded report without its texts */
+    OUTBOX_BYTES = 8 << 20, /* size limit of the queue; large, because answers to inquiries can be long */
+    /* Room for reports in one PULL; the rest is for the list of resources. */
+    PULL_BYTES = MESSAGE_LIMIT - 65536,
+    REPORT_OVERHEAD = 96, /* size of an encoded report without its texts */
 };
 
 struct queued_report {
     struct queued_report *prev, *next;
-    uint64_t serial, pull; /* pull: number of the first PULL that carried it; 0: none yet */
+    uint64_t serial, pull; /* pull: number of the first PULL that carried the report; 0: none yet */
     size_t bytes;
     struct wire_report report; /* its strings are in `text` */
     char text[];
@@ -154,7 +155,7 @@ bool outbox_refused(struct outbox *r, size_t n, const char *why)
     outbox_search(r, n / 2);
     DL_FOREACH(r->list, h)
     {
-        h->pull = 0; /* the leader has not accepted the PULL that carried it */
+        h->pull = 0; /* the leader has not accepted the PULL that carried this report */
     }
     return true;
 }

@@ -9,14 +9,15 @@
 
 enum {
     PULL_TICK_MS = 50,
-    PULL_RENEW_MS = 2000,    /* longest pause between two PULLs; the leader waits for 10 s at most */
-    PULL_WORKING_MS = 5000,  /* the agent counts as busy for this long after its last work */
-    PULL_ASK_MS = 200,       /* a busy agent probes a leader that is silent for this long */
-    PULL_ASK_IDLE_MS = 1200, /* an idle agent waits longer; the leader writes to it once a second */
-    PULL_DOUBT_MS = 100,     /* if the probe takes this long, the agent probes the others too */
+    PULL_RENEW_MS = 2000,   /* longest pause between two PULLs; the leader waits for 10 s at most */
+    PULL_WORKING_MS = 5000, /* the agent counts as busy for this long after its last work */
+    PULL_ASK_MS = 200,      /* a busy agent probes a leader that is silent for this long */
+    /* An idle agent probes a leader that is silent for this long; the leader writes once a second. */
+    PULL_ASK_IDLE_MS = 1200,
+    PULL_DOUBT_MS = 100,     /* if the leader takes this long to answer a probe, the agent probes all nodes */
     PULL_SILENCE_MS = 2000,  /* the agent leaves a leader that is silent for this long */
     PULL_ALONE_MS = 8000,    /* replaces PULL_SILENCE_MS if there is no other coordinator */
-    PULL_FIRST_PAUSE_MS = 5, /* the pause between rounds of the search; it doubles up to the next value */
+    PULL_FIRST_PAUSE_MS = 5, /* first pause in the search for a leader; doubles up to PULL_PAUSE_MS */
     PULL_PAUSE_MS = 40,
     PULL_LONG_PAUSE_MS = 500, /* the pause after nobody has led for PULL_LONG_MS */
     PULL_LONG_MS = 3000,
@@ -34,7 +35,8 @@ static void pull_refused(struct pull *p, const char *why)
         pull_wake(p);
 }
 
-/* TX_EBUSY: not connected, or the channel is busy; or the errors of wire_encode(). */
+/* Sends a message to one coordinator. Returns TX_EBUSY if the channel is not connected or busy, or an error of
+ * wire_encode(). */
 static int pull_send_message(struct pull *p, struct pull_line *l, const struct wire_message *m)
 {
     int rc;
@@ -105,7 +107,8 @@ bool pull_connected(const struct pull *p)
     return p->leader != NULL;
 }
 
-/* Each PULL postpones the empty WORK of an idle leader, so a lack of WORK proves nothing. */
+/* This does not require a recent WORK message, because every PULL postpones the empty WORK that an idle leader
+ * sends. */
 bool pull_is_served(const struct pull *p)
 {
     return pull_connected(p) && !p->is_foreign && pull_now(p) >= p->refused_until_ms;
@@ -151,7 +154,8 @@ static void pull_search(uv_timer_t *timer)
     p->pause_ms = p->pause_ms * 2 < PULL_PAUSE_MS ? p->pause_ms * 2 : PULL_PAUSE_MS;
 }
 
-/* Asks at once, and soon again, because another coordinator may be about to lead. */
+/* Starts to search for the leader. Asks at once and again soon, because another coordinator may be about to
+ * lead. */
 static void pull_begin_search(struct pull *p)
 {
     p->pause_ms = PULL_FIRST_PAUSE_MS;

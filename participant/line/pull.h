@@ -27,7 +27,7 @@ struct pull_options {
     const char *coordinators;        /* "tcp://host:port[,…]" */
     const struct security *security; /* NULL: clear text */
     const char *probe;               /* name of a resource, for WIRE_LOCATE */
-    /* Fills in everything except `number`. */
+    /* Fills in the next PULL, except for its `number`. */
     void (*fill)(void *arg, struct wire_pull *pull);
     /* The PULL that was just filled in has been handed over for sending. */
     void (*sent)(void *arg, const struct wire_pull *pull);
@@ -48,8 +48,8 @@ struct pull_line {
     struct contact contact;
     struct channel channel;
     bool has_left;       /* the coordinator has left the group, so the next tick frees this struct */
-    uint64_t heard_ms;   /* when its last message arrived */
-    char said[64];       /* why it does not lead, according to its newest answer */
+    uint64_t heard_ms;   /* when the coordinator's last message arrived */
+    char said[64];       /* why the coordinator does not lead, according to its newest answer */
     bool refusal_logged; /* the log already says that the handshake was refused */
     uv_poll_t *poll;     /* NULL: not connected */
 };
@@ -58,7 +58,7 @@ struct pull {
     struct pull_options options;
     struct pull_line *lines[COORDINATOR_LIMIT]; /* owned */
     size_t n_lines;
-    struct pull_line *leader; /* NULL: the agent is looking for it */
+    struct pull_line *leader; /* NULL while the agent searches for the leader */
     uv_poll_cb on_readable;   /* for every connection; the handle's data is its struct pull_line */
     uv_timer_t tick, search;
     uv_prepare_t turn;
@@ -71,16 +71,16 @@ struct pull {
     uint64_t worked_ms;             /* when the leader last sent work */
     uint32_t request, pull_request; /* numbers of the newest request and of the newest PULL */
     size_t n_reports;               /* number of reports in the newest PULL */
-    uint64_t refused_until_ms;      /* the last refusal counts until then */
+    uint64_t refused_until_ms;      /* after a refused PULL, pull_is_served() is false until this time */
     bool is_foreign;                /* the newest WORK came from another group */
     struct trusted_keys trusted;
     struct buf out;
     struct wire_scratch *scratch;
-    char reason[TEXT_LIMIT + 1]; /* why the agent left the last leader, or why it refuses the agent */
+    char reason[TEXT_LIMIT + 1]; /* why the agent left the last leader, or why the leader refuses it */
 };
 
-/* TX_EINVAL: `coordinators` is empty, too long, or contains something that is not an address; TX_ENOMEM. The
- * strings in `options` are borrowed until pull_release(). */
+/* Connects to the coordinators. TX_EINVAL: `coordinators` is empty, too long, or contains something that is not
+ * an address; TX_ENOMEM. The strings in `options` are borrowed until pull_release(). */
 int pull_open(struct pull *p, const struct pull_options *options, struct tx_error *e);
 /* Sends a PULL at the end of this turn of the loop. */
 void pull_wake(struct pull *p);

@@ -93,8 +93,8 @@ static void pass_crash_points(const struct wire_work_item *items, size_t n)
     }
 }
 
-/* Returns whether the agent lacks the clients' newest keys and has not been sent them. If it was sent them
- * and still reports an older version, it gets them again with its next answer. */
+/* Returns whether the agent lacks the clients' newest keys and has not been sent them yet. If they were sent
+ * but lost, they go out again with the agent's next answer. */
 static bool keys_due(const struct leader *ld, const struct known_agent *a)
 {
     uint64_t version = ledger_keys_version(ld->ledger);

@@ -7,7 +7,7 @@
 
 /* Returns the leader's state for the resource, or NULL. */
 struct served_resource *bindings_find_resource(const struct leader *ld, const char *name);
-/* Returns the same, but creates it if necessary. */
+/* Returns the leader's state for the resource, and creates it if necessary. */
 struct served_resource *bindings_get_resource(struct leader *ld, const char *resource);
 /* Returns the binding of the agent that gets the resource's work first; NULL if none of its agents is alive. An
  * agent that listens for statements comes before one that does not, because only that one can prepare a

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-/* Marks are hashes of definitions. This one means that there is no definition. */
+/* A definition is identified by its hash. This value stands for "no definition". */
 enum { DEFINITION_NONE = 1 };
 
 /* FNV-1a (Fowler, Noll, Vo), 64 bits. */

@@ -8,7 +8,7 @@
 #include "coordinator/access/access.h"
 
 enum {
-    /* Limit of recorded denials. Only the agent learns of further ones. */
+    /* The most denials that the leader records. Further ones are reported only to the agent. */
     DENIAL_LIMIT = 256,
     DENIAL_LIST = 120, /* bytes for resources' names in a message */
 };

@@ -11,7 +11,7 @@ struct denied_resource {
     char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1], key_name[NAME_LIMIT + 1], text[TEXT_LIMIT + 1];
     uint8_t key[KEY_SIZE];
     uint64_t heard_ms;
-    bool is_unlogged; /* leader_take_denial() has not returned it yet */
+    bool is_unlogged; /* leader_take_denial() has not returned this denial yet */
     UT_hash_handle hh;
 };
 

@@ -12,7 +12,7 @@
 enum {
     /* Messages of an ended instance may still arrive this long after the first one of its successor. */
     NAME_CLASH_LATE_MS = 2000,
-    /* Two agents count as running until the older one was silent for this long. */
+    /* A name clash counts as over when the older agent has been silent for this long. */
     NAME_CLASH_HEARD_MS = 60000,
 };
 

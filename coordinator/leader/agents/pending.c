@@ -13,7 +13,8 @@ enum {
 
 struct pending_inquiry {
     uint64_t number, since_ms;
-    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1]; /* agent "": the resource's first one */
+    /* An empty `agent` selects the resource's first agent. */
+    char resource[NAME_LIMIT + 1], agent[NAME_LIMIT + 1];
     unsigned timeout_ms;
     char *question;
     leader_answer_cb answer;

@@ -20,7 +20,7 @@ void pending_answered(struct leader *ld, const struct known_agent *a, const stru
 /* Repeats questions, and gives up those that are too old. */
 void pending_tick(struct leader *ld);
 
-/* Removes everything. Calls the callbacks if `notify` is set. */
+/* Drops all pending proposals and inquiries. Calls their callbacks if `notify` is set. */
 void pending_clear(struct leader *ld, bool notify);
 
 #endif

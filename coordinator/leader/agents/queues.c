@@ -9,8 +9,7 @@ enum {
     /* How much work of one resource is under way at a time. An agent finishes a few thousand branches a
      * second, so this is a fraction of a second's work. Work that was tried before gets at most half of it. */
     UNDER_WAY_LIMIT = 512,
-    /* Work stops counting as under way after this time. If it is still needed, its owner has queued it
-     * again. */
+    /* Sent work stops counting as under way after this time, unless its owner has queued it again. */
     UNWANTED_MS = 3 * RESEND_MS,
     /* After this time, stuck work is sent again even to the agent that keeps trying it. */
     STUCK_MS = 30000,

@@ -262,7 +262,7 @@ unsigned commit_vote(struct commit *c, struct commit_branch *b, enum commit_bran
 {
     assert(vote == BRANCH_VOTED_YES || vote == BRANCH_VOTED_READ_ONLY || vote == BRANCH_VOTED_NO);
     if (c->state == COMMIT_RESOLVING && c->verdict == VERDICT_ABORT && vote != BRANCH_VOTED_YES)
-        return commit_report(c, b); /* the branch holds nothing any more */
+        return commit_report(c, b); /* the branch has ended, so it counts as finished */
     if (c->state == COMMIT_PREPARING || commit_staged(c)) {
         if (b->state != BRANCH_VOTING)
             return 0; /* a duplicate; the first vote counts */

@@ -41,10 +41,10 @@ enum commit_event {
     COMMIT_HELD,
     /* The ledger has a decision. The caller has copied the record's branches. */
     COMMIT_STANDS,
-    COMMIT_PRESUMED, /* there is no decision and never will be one: it is aborted */
+    COMMIT_PRESUMED, /* no decision can be logged any more, so abort is presumed */
     COMMIT_LOST,     /* it is unknown whether a proposal reached the log */
     COMMIT_REPORTED, /* a branch is finished, in whatever way */
-    COMMIT_ENDED,    /* the end is logged */
+    COMMIT_ENDED,    /* the transaction's end record is logged */
 };
 
 enum { COMMIT_STATES = COMMIT_OVER + 1, COMMIT_EVENTS = COMMIT_ENDED + 1 };
@@ -62,12 +62,12 @@ enum commit_action {
 };
 
 enum commit_branch_state {
-    BRANCH_VOTING,          /* its vote is missing; it is remote, or the transaction is staged */
+    BRANCH_VOTING,          /* the branch has not voted yet; it is remote, or the transaction is staged */
     BRANCH_VOTED_YES,       /* prepared by its client (direct), or voted yes (remote) */
-    BRANCH_VOTED_READ_ONLY, /* it wrote nothing and has ended */
-    BRANCH_VOTED_NO,        /* it voted no and has rolled back */
+    BRANCH_VOTED_READ_ONLY, /* the branch wrote nothing and has ended */
+    BRANCH_VOTED_NO,        /* the branch voted no and has rolled back */
     BRANCH_FINISHING,       /* the decision is logged and must be carried out */
-    BRANCH_DONE,            /* carried out, or ended against the decision (heuristic) */
+    BRANCH_DONE,            /* the branch is finished, as decided or heuristically */
 };
 
 /* The strings are borrowed from the caller as long as the branch exists. */
@@ -90,7 +90,7 @@ struct commit {
     const char *why; /* the reason for the last step, a string constant */
 };
 
-/* The caller has filled in branches[0..n). */
+/* Initializes the state machine. The caller must have filled in branches[0..n). */
 void commit_init(struct commit *c, enum verdict verdict, bool agents_finish, struct commit_branch *branches,
                  size_t n);
 void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, enum commit_branch_state state);

@@ -125,9 +125,9 @@ struct leader_branch {
     /* "preparing", "voted yes", "read-only", "prepared" (an agent has seen it so), "committing", "committed",
      * "rolling back", "rolled back", "heuristic …" */
     const char *state;
-    /* The last error that an agent reported for it; may be NULL. */
+    /* The last error that an agent reported for the branch; may be NULL. */
     const char *problem;
-    /* How long it has been prepared, by its agent's last scan; 0: no scan has seen it. */
+    /* How long the branch had been prepared at its agent's last scan; 0 if no scan has seen it. */
     uint64_t prepared_ms;
 };
 
@@ -143,7 +143,7 @@ struct leader_transaction {
     enum origin origin;
     enum heuristic heuristic;
     uint64_t age_ms;
-    const char *reason;      /* why it was aborted; may be NULL */
+    const char *reason;      /* why the transaction was aborted; may be NULL */
     const char *application; /* the name that its client gave; may be NULL */
     const char *label;       /* from txn_set_name(); NULL: none, or not known */
     enum session_state session_state;
@@ -168,14 +168,14 @@ bool leader_show(struct leader *ld, uint64_t now, uint64_t wall, const struct tx
 struct leader_resource {
     /* `agent` is NULL if no agent has reported this resource to the present leader. */
     const char *name, *kind, *settings, *agent, *address, *error;
-    /* listed: it is in the ledger. declared: an operator added or altered it. */
+    /* `listed` is true if the resource is in the ledger, `declared` if an operator added or altered it. */
     bool listed, declared;
-    /* The agent opened it with the settings from the registry, not with its own. */
+    /* The agent opened the resource with the settings from the registry, not with its own. */
     bool by_registry;
-    /* Wall clock; altered_ms is 0 if it was never altered. */
+    /* When the resource was added and last altered, by the wall clock; altered_ms is 0 if it never was. */
     uint64_t added_ms, altered_ms;
     bool alive, up;
-    /* How many live agents serve it; `agent` is the first of them. */
+    /* How many live agents serve the resource; `agent` is the first of them. */
     uint32_t agents;
     uint32_t in_doubt;
     /* heard_ms: time since the agent's last message. */
@@ -193,7 +193,7 @@ const char *leader_server_of(const char *kind);
 /* The name of an agent that two running agents use; NULL if there is none. */
 const char *leader_clashing_name(struct leader *ld, uint64_t now);
 struct leader_name_clash {
-    /* These belong to the agent that started later. Valid until the next call of the leader. */
+    /* The name and address of the agent that started later. Valid until the next call into the leader. */
     const char *name, *address;
 };
 /* Returns the next duplicate name to log, or false. Each name is returned once, and again only if a single
@@ -201,7 +201,7 @@ struct leader_name_clash {
 bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out);
 /* A resource that an agent offers although its key does not permit it. */
 struct leader_denial {
-    /* Valid until the next call of the leader. */
+    /* These strings are valid until the next call into the leader. */
     const char *resource, *key_name, *text;
     const uint8_t *key;
 };
@@ -242,8 +242,8 @@ const char *leader_limit_reached(const struct leader *ld, uint64_t now, uint64_t
 typedef void (*leader_done_cb)(void *arg, int rc, enum verdict stands);
 int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, enum verdict verdict,
                    leader_done_cb done, void *arg, struct tx_error *e);
-/* Takes a lock from its owners up to this token. TX_ENOTFOUND: it has none. TX_EREFUSED: all of them are
- * decided transactions. Also TX_EBUSY, TX_ENOTLEADER. */
+/* Takes a lock away from the owners whose fencing token is at most `token`. TX_ENOTFOUND: there is no such
+ * owner. TX_EREFUSED: all of them are decided transactions. Also TX_EBUSY, TX_ENOTLEADER. */
 int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char *name, uint64_t token,
                       leader_done_cb done, void *arg, struct tx_error *e);
 /* Deletes the record of a heuristic outcome. TX_EREFUSED: the transaction has no heuristic outcome. Also
@@ -251,12 +251,12 @@ int leader_break_lock(struct leader *ld, uint64_t now, uint64_t wall, const char
 int leader_forget(struct leader *ld, uint64_t now, uint64_t wall, const struct txid *id, leader_done_cb done,
                   void *arg, struct tx_error *e);
 
-/* The registry of resources. The declaration is borrowed for the call; the caller has checked its strings. */
+/* An operator's definition of a resource. It is borrowed for the call; the caller has checked its strings. */
 struct leader_declaration {
     /* `kind` is only used by leader_add_resource(). */
     const char *name, *kind, *settings;
 };
-/* TX_EREFUSED: a resource of this name exists. */
+/* Adds a resource to the registry. TX_EREFUSED: a resource of this name exists. */
 int leader_add_resource(struct leader *ld, uint64_t now, uint64_t wall,
                         const struct leader_declaration *declaration, leader_done_cb done, void *arg,
                         struct tx_error *e);
@@ -308,8 +308,8 @@ int leader_revoke_key(struct leader *ld, uint64_t now, uint64_t wall,
 typedef void (*leader_answer_cb)(void *arg, const char *json);
 struct leader_inquiry {
     const char *resource, *question;
-    const char *agent;   /* its name; NULL: the resource's first agent */
-    unsigned timeout_ms; /* 0: 3 s */
+    const char *agent;   /* the agent to ask; NULL selects the resource's first agent */
+    unsigned timeout_ms; /* 0 selects the default of 3 seconds */
 };
 int leader_inquire(struct leader *ld, uint64_t now, const struct leader_inquiry *q, leader_answer_cb answer,
                    void *arg, struct tx_error *e);
@@ -341,7 +341,7 @@ struct leader_counters {
     uint64_t answers;
     /* The part of `requests` and `answers` that concerns PULL and LOCATE. */
     uint64_t agent_requests, agent_answers;
-    /* Counted only while this node leads, so a sum over all nodes has no record twice. */
+    /* These count only while this node leads, so a sum over all nodes counts nothing twice. */
     struct {
         uint64_t commits[DECISION_CAUSES], aborts[DECISION_CAUSES], heuristic, sessions_expired;
     } led;

@@ -85,7 +85,7 @@ uint64_t leader_barrier(struct leader *ld)
 void leader_propose_soon(struct leader *ld)
 {
     if (ld->lazy_since == 0)
-        ld->lazy_since = ld->now + 1; /* because 0 means that nothing waits */
+        ld->lazy_since = ld->now + 1; /* + 1 avoids 0, which means that nothing waits */
 }
 
 const char *leader_address(const struct leader *ld)

@@ -31,7 +31,7 @@
 enum {
     PENDING_LIMIT = 256,   /* operators' proposals and questions to agents, together */
     ENTRY_LIMIT = 1 << 17, /* bytes in the gathered entry after which it is proposed at once */
-    /* How long ends and acknowledgements wait for an entry that is proposed anyway. */
+    /* How long end records and acknowledgements wait to share a log entry with other records. */
     LAZY_MS = 100,
     RESEND_MS = 1000, /* work without a report is handed out again after this time */
     /* An agent that has sent no PULL for this long gets no more work. A healthy one renews it every 2 s. */
@@ -43,7 +43,7 @@ enum {
 enum work_for {
     FOR_ANY,   /* the resource's first agent; after a failed attempt, any of its agents */
     FOR_FIRST, /* only the resource's first agent */
-    /* The agent at the address in `who`, whose connection has the branch; if it is gone, the first one. */
+    /* The agent at the address in `who`, which holds the branch. If it is gone, the resource's first agent. */
     FOR_HOLDER,
     FOR_NAMED, /* only the agent whose name is in `who` */
 };
@@ -54,22 +54,22 @@ enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLAC
 /* One piece of work for an agent. It waits in its resource's queue and is sent; if no report comes, its owner
  * queues it again. The owner also owns the strings. */
 struct work {
-    struct work *prev, *next; /* in served->work[place] */
-    /* The resource whose list contains it; NULL if it is neither queued nor under way. */
+    struct work *prev, *next; /* links in the list served->work[place] */
+    /* The resource whose list contains this work; NULL if it is neither queued nor under way. */
     struct served_resource *served;
     const char *resource;
     const char *who; /* an agent's address or name, depending on `for_whom`; may be NULL */
     /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
      * ledger. */
     struct wire_work_item (*item)(const struct leader *ld, const struct work *w);
-    uint64_t sent_ms, sent_to; /* when it was last sent, and to which agent's instance */
-    uint32_t sent_for;         /* the number of the PULL that it was sent in answer to (the low bits) */
-    unsigned tries;            /* how often it was sent */
+    uint64_t sent_ms, sent_to; /* when the work was last sent, and to which agent's instance */
+    uint32_t sent_for;         /* low bits of the number of the PULL whose answer carried the work */
+    unsigned tries;            /* how often the work was sent */
     uint8_t for_whom;          /* enum work_for */
     enum work_place place;
-    bool urgent; /* somebody waits for it */
-    bool stuck;  /* its agent last reported that it cannot finish it now */
-    bool silent; /* it waits to be sent again because no report came */
+    bool urgent; /* a caller waits for the result */
+    bool stuck;  /* the agent has reported that it cannot finish the work now */
+    bool silent; /* the work is queued again because no report came */
 };
 
 struct flight_key {
@@ -81,30 +81,31 @@ struct flight {
     /* The table's key is the session and the sequence number, which are adjacent in memory. */
     struct txid id;
     struct commit commit;
-    /* One for each branch; NULL as long as agents have nothing to do (flight.h). */
+    /* The agents' work, one item for each branch; NULL as long as agents have nothing to do. */
     struct branch_work *works;
     enum origin origin;
     /* Set if a vote, or the lack of one, made the leader propose ABORT. */
     enum decision_cause cause;
     char *reason;        /* why an abort is proposed; may be NULL */
-    char *label;         /* see naming.h; may be NULL */
-    uint64_t started_ms; /* on the clock of `now` */
+    char *label;         /* the transaction's business name; may be NULL */
+    uint64_t started_ms; /* when the flight was created, on the monotonic clock */
     /* When the request arrived. Reset when this leader applies the decision or the staged record. */
     uint64_t since_ms;
-    uint64_t due_ms;     /* when to check its timers again */
-    uint64_t ticket;     /* identifies the log entry with its last proposal */
+    uint64_t due_ms;     /* when to check the flight's timers again */
+    uint64_t ticket;     /* identifies the log entry with the flight's last proposal */
     struct lease *lease; /* NULL if its session has ended */
-    struct owner *owner; /* the client whose share it counts in */
+    struct owner *owner; /* the client whose share of max_transactions the flight uses */
     /* One bit for each branch that counts in its resource's share, see shares.h. */
     uint64_t counted;
     bool ending_queued; /* the flight waits in leader.ends for its end record */
-    bool seldom;        /* it is in leader.due_seldom instead of leader.due */
+    bool seldom;        /* the flight is in leader.due_seldom instead of leader.due */
     size_t n_waiters;
-    struct flight_waiter *waiters;              /* at most WAITER_LIMIT */
-    struct flight *prev, *next;                 /* in leader.due or leader.due_seldom */
-    struct flight *end_prev, *end_next;         /* in leader.ends */
-    struct flight *sibling_prev, *sibling_next; /* in lease.flights */
-    struct flight *kept_prev, *kept_next;       /* in leader.holds.kept; kept_prev is NULL otherwise */
+    struct flight_waiter *waiters;              /* callers that await an answer; at most WAITER_LIMIT */
+    struct flight *prev, *next;                 /* links in leader.due or leader.due_seldom */
+    struct flight *end_prev, *end_next;         /* links in leader.ends */
+    struct flight *sibling_prev, *sibling_next; /* links in lease.flights */
+    /* Links in leader.holds.kept; kept_prev is NULL unless a pause delays the flight. */
+    struct flight *kept_prev, *kept_next;
     UT_hash_handle hh;
 };
 
@@ -115,24 +116,24 @@ struct lease {
     uint32_t timeout_ms;
     /* ledger_keys_version() when the client was last sent the coordinators' keys; 0: not yet. */
     uint64_t node_keys_sent;
-    struct owner *owner; /* NULL: opened without a key */
+    struct owner *owner; /* the session's client; NULL if it has no key */
     struct flight *flights;
-    struct wire_label *labels; /* from its last heartbeat; owned */
+    struct wire_label *labels; /* transactions' business names from the last heartbeat; owned */
     size_t n_labels;
-    struct open_txn *open; /* belongs to open_txns.c */
-    /* Numbers that the client has acknowledged and that are not proposed for the log yet. */
+    struct open_txn *open; /* the old transactions that the client has reported; open_txns.c manages the list */
+    /* Transaction numbers that the client has acknowledged and that are not proposed for the log yet. */
     struct ranges acks;
-    bool has_acks; /* it is in leader.sessions.with_acks */
+    bool has_acks; /* the lease is in leader.sessions.with_acks */
     bool expiring, closing, heartbeat_waits, heartbeat_sent;
-    uint64_t ticket; /* identifies the log entry with its EXPIRE or CLOSE */
-    /* If heartbeat_sent: the entry with the acknowledgements that came with the heartbeat. */
+    uint64_t ticket; /* identifies the log entry that expires or closes the session */
+    /* Identifies the log entry with the heartbeat's acknowledgements. Valid only if heartbeat_sent is set. */
     uint64_t heartbeat_ticket;
     struct reply_to closer, heartbeat;
     /* The last request that was answered with a list of the coordinators; len 0: none. */
     struct reply_to listed;
     bool listed_at_opening; /* the request in `listed` opened the session */
     struct lease *ack_prev, *ack_next;
-    struct lease *beat_prev, *beat_next; /* in leader.sessions.heartbeats */
+    struct lease *beat_prev, *beat_next; /* links in leader.sessions.heartbeats */
     UT_hash_handle hh;
 };
 
@@ -150,17 +151,18 @@ struct binding {
     struct known_agent *agent;
     struct served_resource *served;
     bool up, is_listed;        /* is_listed: the agent's newest list of resources contains this one */
-    bool by_registry;          /* the agent opened it with the settings from the registry */
-    bool fit;                  /* the agent opened it as the kind of resource that the registry says it is */
+    bool by_registry;          /* the agent opened the resource with the settings from the registry */
+    bool fit;                  /* the agent opened the resource as the kind that the registry names */
     bool define;               /* the agent must be sent the registry's definition */
-    char kind[NAME_LIMIT + 1]; /* the kind that the agent opened it as; "": not open */
+    char kind[NAME_LIMIT + 1]; /* the resource's kind at the agent; "" if it is not open */
     uint64_t definition;       /* the hash of the definition that the agent has */
     uint32_t in_doubt;
     uint64_t oldest_ms;
     uint32_t found, resolved, rate; /* progress of the running recovery, see struct wire_resource */
     char error[TEXT_LIMIT + 1];
-    struct binding *prev, *next;                 /* in agent.bindings */
-    struct binding *sibling_prev, *sibling_next; /* in served.bindings, in the order in which the agents came */
+    struct binding *prev, *next; /* links in agent.bindings */
+    /* Links in served.bindings, in the order in which the agents connected. */
+    struct binding *sibling_prev, *sibling_next;
 };
 
 enum { NAME_CLASH_LIMIT = 4 };
@@ -170,23 +172,23 @@ struct name_clash {
     /* Instances that used the name before, the newest first; 0: none. */
     uint64_t earlier[NAME_CLASH_LIMIT];
     uint64_t since_ms; /* when the present instance took the name */
-    uint64_t heard_ms; /* when an earlier one was last heard; 0: never */
-    /* An earlier one was heard, and leader_take_name_clash() has not returned that yet. */
+    uint64_t heard_ms; /* when an earlier instance was last heard; 0: never */
+    /* An earlier instance is still running, and leader_take_name_clash() has not reported the clash yet. */
     bool is_unlogged;
 };
 
 struct known_agent {
     char name[NAME_LIMIT + 1], address[ADDRESS_LIMIT + 1];
-    uint64_t instance, number; /* number: of its newest PULL */
-    bool has_key;              /* it identified itself by a key */
+    uint64_t instance, number; /* identify the agent's process and its newest PULL */
+    bool has_key;              /* the agent authenticated with a key */
     uint8_t key[KEY_SIZE];
-    char key_name[NAME_LIMIT + 1]; /* "" if it has no key */
+    char key_name[NAME_LIMIT + 1]; /* "" if the agent has no key */
     /* Versions of the clients' keys: the one that the agent says it has, and the one that it was last sent. */
     uint64_t keys_version, keys_sent;
-    uint64_t node_keys_sent; /* version of the coordinators' keys that it was last sent */
+    uint64_t node_keys_sent; /* version of the coordinators' keys that the agent was last sent */
     uint64_t heard_ms;
-    bool introduced; /* it has sent its resources */
-    bool parked;     /* its PULL waits for work */
+    bool introduced; /* the agent has sent its list of resources */
+    bool parked;     /* the agent's PULL waits for work */
     struct reply_to to;
     uint64_t due_ms; /* when the waiting PULL is answered even without work */
     struct binding *bindings;
@@ -202,21 +204,22 @@ struct served_resource {
     struct binding *bindings;
     struct work *work[WORK_PLACES];
     size_t n_under_way, n_silent;
-    size_t unfinished;                /* unfinished branches; counted anew for each view */
-    size_t n_discovered;              /* branches that scans have discovered in it */
-    size_t flights;                   /* flights with an unfinished branch in it */
-    unsigned changes;                 /* counts changes of its agents and of what they serve */
-    uint64_t waits_asked_ms;          /* belongs to detector.c */
-    struct served_identity *identity; /* belongs to identities.c; NULL: nobody has asked */
-    struct xid_horizon *horizon;      /* belongs to horizons.c; NULL: it was not asked for */
+    size_t unfinished;                /* unfinished branches; recounted whenever resources are listed */
+    size_t n_discovered;              /* branches that scans have discovered in the resource */
+    size_t flights;                   /* flights with an unfinished branch in the resource */
+    unsigned changes;                 /* counts changes of the resource's agents and of what they serve */
+    uint64_t waits_asked_ms;          /* when the deadlock detector last asked for the lock waits */
+    struct served_identity *identity; /* which database this is; NULL until a client asks */
+    /* The database's xid after a restore (horizons.h); NULL until the leader asks. */
+    struct xid_horizon *horizon;
     UT_hash_handle hh;
 };
 
 /* A transaction with prepared branches that scans have discovered. */
 struct discovered_txn {
     struct txid id;
-    uint64_t since_ms; /* when this leader first heard of it */
-    char *label;       /* see naming.h; may be NULL. This copy outlives the session */
+    uint64_t since_ms; /* when this leader first heard of the transaction */
+    char *label;       /* the business name, or NULL; a copy, since it must outlive the session */
     struct discovered_branch *branches;
     UT_hash_handle hh;
 };
@@ -236,7 +239,7 @@ struct pending_proposal {
 /* A node of the group, whether it is up or not. */
 struct group_member {
     uint64_t id;
-    /* The newest version of log records that it can read; 0: it has not reported that yet. */
+    /* The newest version of log records that the node can read; 0: it has not reported that yet. */
     unsigned reads;
 };
 
@@ -256,7 +259,8 @@ struct leader_holds {
 
 /* Unanswered requests about named locks; see lock_calls.h. */
 struct leader_locks {
-    struct lock_call *logged, *watches; /* both in the order of their arrival */
+    /* Requests that wait for the log, and for a lock to change; oldest first. */
+    struct lock_call *logged, *watches;
     size_t n_calls;
     uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
 };
@@ -282,19 +286,21 @@ struct leader {
 
     struct buf entry; /* the log entry that is being gathered */
     size_t n_records;
-    uint64_t ticket;     /* the ticket that `entry` will get */
-    uint64_t lazy_since; /* since when ends or acknowledgements wait for an entry; 0: none wait */
+    uint64_t ticket; /* the ticket that `entry` will get */
+    /* When end records or acknowledgements began to wait for a log entry; 0 if none wait. */
+    uint64_t lazy_since;
 
     struct flight *flights, *due, *due_seldom, *ends;
     struct lease *leases;
     struct owner *owners;
-    /* These own the flights that recovery began, and those of clients without a key. */
+    /* Stand-in owners: `recovery` for flights that recovery began, `nobody` for clients without a key. */
     struct owner recovery, nobody;
     struct known_agent *agents;
     struct served_resource *served;
     bool work_dirty; /* there is new work, or a new PULL that waits for it */
     struct denied_resource *denials;
-    /* The second list has the same branches, ordered by their latest report. */
+    /* The prepared branches that scans have discovered. discovered_by_age orders them by their latest
+     * report. */
     struct discovered_branch *discovered, *discovered_by_age;
     struct discovered_txn *discovered_txns;
     struct pending_proposal *proposals;
@@ -302,11 +308,11 @@ struct leader {
     struct leader_holds holds;
     struct record_reader reader;
 
-    /* Each of the following is private to the file or folder of its name. */
+    /* Each struct below is private to the file or folder that it is named after. */
     struct {
         struct opening *openings;
-        struct lease *with_acks;  /* their acknowledgements are not proposed yet */
-        struct lease *heartbeats; /* their heartbeats wait for the log */
+        struct lease *with_acks;  /* sessions whose acknowledgements are not proposed yet */
+        struct lease *heartbeats; /* sessions whose heartbeat waits for the log */
         uint64_t retention_checked_ms;
     } sessions;
     struct {
@@ -324,7 +330,7 @@ struct leader {
         size_t n;
     } lookups;
     struct {
-        struct later_txns *later; /* may be NULL */
+        struct later_txns *later; /* transactions aborted because they began after the restore; may be NULL */
     } horizons;
     struct {
         size_t n_open_branches;

@@ -32,7 +32,7 @@ void nodes_begin(struct leader *ld)
         leader_set_node_address(ld, ld->now, ld->options.node_id, ld->options.address);
 }
 
-/* Keeps what the node has reported, if it was a member before. */
+/* Returns the node's existing entry if it is a member already, otherwise a new one. */
 static struct group_member member_make(const struct leader *ld, uint64_t id)
 {
     for (size_t i = 0; i < ld->n_members; i++) {

@@ -6,7 +6,7 @@
 
 /* Returns the client that this key belongs to; NULL if it has no sessions or flights. */
 struct owner *owners_find(const struct leader *ld, const uint8_t key[KEY_SIZE]);
-/* Likewise, but creates the client if it is new. */
+/* Returns the client that this key belongs to, and creates it if it is new. */
 struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE]);
 /* Frees the client if it has no sessions or flights left. */
 void owners_free_if_unused(struct leader *ld, struct owner *o);

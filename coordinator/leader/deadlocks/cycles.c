@@ -8,9 +8,9 @@
 #include "libtx/shared/util/memory.h"
 
 struct cycle_node {
-    size_t first, next, end;  /* its edges; `next` is the first that was not followed yet */
-    size_t order, low;        /* when it was visited, from 1; the earliest open node that it reaches */
-    size_t component;         /* its strongly connected component; 0: not assigned yet */
+    size_t first, next, end;  /* the range of the node's edges; `next` is the first one not followed yet */
+    size_t order, low;        /* Tarjan's index (from 1) and lowlink */
+    size_t component;         /* the node's strongly connected component; 0: not assigned yet */
     struct cycle_node *below; /* the next node on the stack of open nodes */
     struct cycle_node *parent;
     bool is_reached; /* the breadth-first search has reached this node */

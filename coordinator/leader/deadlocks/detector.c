@@ -78,7 +78,8 @@ static void detector_begin_round(struct leader *ld)
         detector_evaluate(ld);
 }
 
-/* A database with long queues is slow to list them. It spends at most a third of its time on that. */
+/* Returns whether the next round must wait. Listing long lock queues is slow, so the pause keeps a database
+ * from spending more than a third of its time on it. */
 static bool detector_pauses(const struct leader *ld, const struct lock_round *last)
 {
     uint64_t paused_ms = ld->now - last->ended_ms;

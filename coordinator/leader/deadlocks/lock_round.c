@@ -10,13 +10,13 @@
 
 enum {
     VICTIM_GRACE_MS = 2000, /* how long a victim's client gets to end the wait */
-    VICTIM_CHOICES = 3,     /* after this many tries, another transaction becomes the victim */
+    VICTIM_CHOICES = 3,     /* how often one transaction is chosen as the victim before another one is */
 };
 
 /* The branch that works in a database session. */
 struct backend_owner {
     struct backend_key key;
-    struct open_txn *txn; /* NULL: not reported, or disputed */
+    struct open_txn *txn; /* NULL if no client has reported the transaction, or two claim the session */
     uint16_t branch;
     bool is_proved; /* the claim comes from an agent, not from a client */
     UT_hash_handle hh;
@@ -34,7 +34,7 @@ static struct backend_key backend_of(const struct waits_question *q, const cJSON
     return (struct backend_key){q->server, json_number(cJSON_GetObjectItem(o, "backend"), 0)};
 }
 
-/* Owners */
+/* Which transaction owns a database session */
 
 static struct backend_owner *backend_owner_find(const struct lock_round *round, const struct backend_key *key)
 {
@@ -44,7 +44,8 @@ static struct backend_owner *backend_owner_find(const struct lock_round *round, 
     return o;
 }
 
-/* Agents' claims must come first. A session that two clients claim belongs to neither. */
+/* Records which transaction works in a database session. Add agents' claims before clients' claims. A session
+ * that two clients claim belongs to neither. */
 static void backend_owner_add(struct lock_round *round, const struct backend_owner *claim)
 {
     struct backend_owner *o = backend_owner_find(round, &claim->key);
@@ -83,8 +84,8 @@ static void claim_direct(struct lock_round *round, struct open_txn *t, const str
     }
 }
 
-/* A connection goes from one transaction to the next. So a report counts only if it came after the wait was
- * first seen. */
+/* Returns `t` if its client reported it after `since_ms`, otherwise NULL. An older report may be outdated,
+ * because connections are reused for other transactions. */
 static struct open_txn *if_reported_since(struct open_txn *t, uint64_t since_ms)
 {
     return t != NULL && t->heard_ms > since_ms ? t : NULL;
@@ -116,7 +117,8 @@ static void lock_wait_read_holders(struct lock_wait *w, const char *text)
     }
 }
 
-/* Several agents, and several resources in one server, report the same wait. */
+/* Adds a lock wait to the round. Duplicates are normal: several agents, or several resources in one server,
+ * report the same wait. */
 static void lock_wait_add(struct lock_round *round, const struct waits_question *q, const cJSON *o)
 {
     struct backend_key key = backend_of(q, o);
@@ -187,7 +189,8 @@ static void read_waits_answer(const struct leader *ld, struct lock_round *round,
 
 /* Edges */
 
-/* A transaction that is a victim already comes first, then the youngest. The id breaks ties. */
+/* Ranks a transaction as a victim. One that was chosen before ranks highest, then the youngest. The id breaks
+ * ties. */
 static uint64_t victim_rank(const struct leader *ld, const struct open_txn *t)
 {
     uint64_t age_ms = t->age_ms + (ld->now - t->heard_ms);

@@ -45,22 +45,22 @@ struct lock_wait {
     /* Valid only while the round is evaluated. */
     struct open_txn *txn; /* NULL: the session belongs to no reported transaction */
     uint16_t branch;
-    struct lock_wait *sibling; /* in txn.waits */
+    struct lock_wait *sibling; /* link in the list txn.waits */
     UT_hash_handle hh;
 };
 
 struct waits_question {
     struct leader *leader;
     char resource[NAME_LIMIT + 1];
-    cJSON *answer;   /* owned; NULL: none */
-    uint64_t server; /* see struct backend_key; 0: unknown */
+    cJSON *answer;   /* the agent's answer, owned; NULL if none came */
+    uint64_t server; /* a hash of the server's name; 0 if unknown */
 };
 
 struct lock_round {
     struct waits_question questions[ROUND_QUESTIONS];
     size_t n_questions, n_unanswered;
     uint64_t begun_ms, ended_ms;
-    uint64_t slowest_ms; /* how long its last answer took */
+    uint64_t slowest_ms; /* how long the round's slowest answer took */
     struct backend_owner *owners;
     struct lock_wait *waits, *nodes[ROUND_WAITS];
     struct cycle_graph graph;

@@ -56,7 +56,8 @@ static void open_txn_set_branches(struct leader *ld, struct open_txn *t, const s
     }
 }
 
-/* A delayed report makes a transaction look younger, so the highest age counts. */
+/* Adds or updates a reported transaction. Keeps the highest age, because a delayed report makes it look
+ * younger. */
 static void open_txn_take(struct leader *ld, struct lease *lease, const struct wire_open *o)
 {
     const struct txid id = {ld->group, lease->id, o->sequence, lease->nonce};

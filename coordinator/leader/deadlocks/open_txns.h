@@ -7,7 +7,7 @@
 
 struct open_branch {
     char resource[NAME_LIMIT + 1];
-    uint64_t backend; /* its database session, according to the client; 0: a remote branch */
+    uint64_t backend; /* the branch's database session, according to the client; 0: a remote branch */
     uint16_t number;
 };
 
@@ -15,16 +15,16 @@ struct open_txn {
     struct txid id;
     char name[NAME_LIMIT + 1];
     enum open_state state;
-    uint64_t heard_ms, age_ms; /* age_ms: as it was at heard_ms */
+    uint64_t heard_ms, age_ms; /* when the transaction was last reported, and its age then */
     size_t n_branches;
     struct open_branch *branches;
-    unsigned choices;   /* how often this leader has chosen it as a victim */
-    uint64_t chosen_ms; /* when it was last chosen */
+    unsigned choices;   /* how often this leader has chosen the transaction as a victim */
+    uint64_t chosen_ms; /* when the transaction was last chosen as a victim */
     struct wire_victim victim;
     char reason[TEXT_LIMIT + 1];  /* the text that `victim` points to */
-    struct lock_wait *waits;      /* valid only while a round is evaluated */
-    bool is_listed;               /* the report that is being read contains it */
-    struct open_txn *prev, *next; /* in lease.open */
+    struct lock_wait *waits;      /* the transaction's lock waits; valid only while a round is evaluated */
+    bool is_listed;               /* the client's newest report lists this transaction */
+    struct open_txn *prev, *next; /* links in lease.open */
     UT_hash_handle hh;
 };
 

@@ -7,7 +7,7 @@
 
 #include "libtx/shared/util/utf8.h"
 
-enum { ROUND_VICTIMS = 64 /* further cycles wait for the next round */ };
+enum { ROUND_VICTIMS = 64 /* most victims in one round; further cycles wait for the next */ };
 
 const struct deadlock *victims_history(const struct leader *ld)
 {

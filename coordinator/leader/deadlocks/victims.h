@@ -21,11 +21,12 @@ struct deadlock {
     uint64_t number; /* counts this node's deadlocks, from 1 */
     uint64_t at_ms;  /* wall clock */
     size_t length, n_waits;
-    struct deadlock_wait waits[DEADLOCK_WAITS_KEPT]; /* the victim's first; each waits for the next */
+    /* The cycle, starting at the victim; each waits for the next. */
+    struct deadlock_wait waits[DEADLOCK_WAITS_KEPT];
     struct deadlock *prev, *next;
 };
 
-/* The victims' clients learn of it in the answer to their next report. */
+/* Chooses a victim for each cycle in the round. Its client finds out from the answer to its next report. */
 void victims_choose(struct leader *ld, struct lock_round *round);
 /* Returns the list of the deadlocks that this leader keeps, the newest first. */
 const struct deadlock *victims_history(const struct leader *ld);

@@ -8,7 +8,7 @@
 #include "coordinator/leader/shares/shares.h"
 
 enum {
-    /* Requests that wait for the same transaction; a newer one replaces the oldest. */
+    /* The most requests that may wait for one transaction. A further one replaces the oldest. */
     WAITER_LIMIT = 4,
 };
 

@@ -19,7 +19,7 @@ struct branch_work {
     char *problem; /* the last error that an agent reported; may be NULL */
     char *proof;   /* from the branch's vote; may be NULL */
     uint8_t kind;  /* enum work_kind */
-    /* A heuristic outcome is proposed for the log. This is not repeated until the work is handed out again. */
+    /* A heuristic outcome was proposed for this branch. It is not proposed again until the work is resent. */
     bool noted;
 };
 

@@ -85,7 +85,7 @@ struct flight *flights_add(struct leader *ld, const struct flight_start *start)
     if (lease != NULL)
         DL_APPEND2(lease->flights, f, sibling_prev, sibling_next);
     shares_join(ld, f);
-    if (start->origin != ORIGIN_CLIENT) /* a client's request brings the label */
+    if (start->origin != ORIGIN_CLIENT) /* a client's own request already carries the label */
         naming_keep(ld, &f->id, &f->label);
     return f;
 }
@@ -219,7 +219,7 @@ void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b,
     branch_work->kind = (uint8_t)kind;
     w->urgent = f->n_waiters > 0;
     w->for_whom = FOR_ANY;
-    if (kind == WORK_PREPARE) /* that agent's connection has the branch */
+    if (kind == WORK_PREPARE) /* only the agent that holds the branch can prepare it */
         w->for_whom = w->who != NULL ? FOR_HOLDER : FOR_FIRST;
     w->resource = b->resource;
     w->item = branch_work_item;
@@ -308,7 +308,7 @@ static void queue_end(struct leader *ld, struct flight *f)
     DL_APPEND2(ld->ends, f, end_prev, end_next);
     leader_propose_soon(ld);
     if (locker_find(ledger_locks(ld->ledger), f->id.session, f->id.sequence) != NULL)
-        (void)leader_barrier(ld); /* the end releases locks, so it must not wait */
+        (void)leader_barrier(ld); /* the end record releases locks, so propose it at once */
 }
 
 void flights_flush(struct leader *ld)
@@ -442,7 +442,7 @@ void flights_decided(struct leader *ld, const struct record *r, const struct led
         return;
     }
     if (result->verdict == VERDICT_NONE)
-        flight_keep_waiters(f, 0); /* its client has acknowledged it, so nobody waits */
+        flight_keep_waiters(f, 0); /* the client has acknowledged the transaction, so nobody waits */
     if (result->verdict == VERDICT_NONE || decision == NULL) {
         flights_step(ld, f, COMMIT_PRESUMED);
         return;

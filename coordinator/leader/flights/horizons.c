@@ -26,8 +26,8 @@ struct later_txns {
     size_t n; /* number of transactions noted so far; may exceed LATER_LIMIT */
 };
 
-/* An older agent does not know this question, and some kinds of resources do not number their transactions.
- * Then the answer has no field "moment". */
+/* Takes the agent's answer with the current xid. The field "moment" is missing if the agent is too old, or if
+ * this kind of resource does not number its transactions. */
 static void horizon_answered(void *arg, const char *json)
 {
     struct xid_horizon *m = arg;

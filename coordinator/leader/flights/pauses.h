@@ -11,20 +11,20 @@ struct commit_pause {
     size_t n_resources; /* 0: the pause covers all resources */
     char (*resources)[NAME_LIMIT + 1];
     bool staged_may_commit; /* transactions that the ledger has as staged need not wait */
-    bool overruled;         /* set if an operator's COMMIT has passed */
+    bool overruled;         /* an operator's COMMIT has bypassed the pause */
     struct commit_pause *prev, *next;
 };
 
 bool pauses_covers(const struct commit_pause *p, const char *resource);
 void pauses_begin(struct leader *ld, struct commit_pause *p);
-/* The caller must follow up with pauses_review(). */
+/* Ends the pause. The caller must follow up with pauses_review(). */
 void pauses_end(struct leader *ld, struct commit_pause *p);
-/* Proposes the verdicts of the kept flights that need not wait any more. */
+/* Proposes the verdicts of the delayed flights that no pause covers any more. */
 void pauses_review(struct leader *ld);
 
 /* The flight is about to propose its verdict. Returns true if it must wait. */
 bool pauses_keep(struct leader *ld, struct flight *f);
-/* Removes the flight from the waiting ones. Call it before freeing the flight. */
+/* Removes the flight from those that a pause delays. Call it before freeing the flight. */
 void pauses_forget(struct leader *ld, struct flight *f);
 
 #endif

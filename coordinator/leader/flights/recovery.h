@@ -17,13 +17,13 @@ struct discovered_key {
 struct discovered_branch {
     struct discovered_key key;
     struct discovered_txn *parent;
-    struct discovered_branch *prev, *next;             /* in parent.branches */
-    struct discovered_branch *heard_prev, *heard_next; /* in leader.discovered_by_age */
-    uint64_t age_ms, heard_ms;                         /* age_ms: as it was at heard_ms */
+    struct discovered_branch *prev, *next;             /* links in parent.branches */
+    struct discovered_branch *heard_prev, *heard_next; /* links in leader.discovered_by_age */
+    uint64_t age_ms, heard_ms; /* the branch's age at its latest report, and the time of that report */
     char *problem;
     uint8_t began; /* enum began; only for a session from before a restore */
     uint8_t kind;  /* enum work_kind */
-    /* A copy for the work, because the ledger's record may be gone when the work is sent. */
+    /* A copy of the branch's proof, because the ledger's record may be gone when the work is sent. */
     char proof[PROOF_LIMIT + 1];
     struct work work; /* used if no flight handles the branch */
     UT_hash_handle hh;

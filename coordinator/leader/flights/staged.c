@@ -7,8 +7,8 @@
 
 /* The log */
 
-/* The copies have no proofs. In a staged record that field only names a database session for
- * staged_settle(). */
+/* Copies the staged record's branches into the flight, without their proofs. In a staged record a proof only
+ * names the database session for staged_settle(). */
 static void staged_load_record(struct leader *ld, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -29,7 +29,7 @@ static void staged_load_record(struct leader *ld, struct flight *f, const struct
 void staged_resume(struct leader *ld, struct flight *f)
 {
     staged_load_record(ld, f, ledger_decision(ld->ledger, f->id.session, f->id.sequence));
-    flight_set_text(&f->reason, NULL); /* the reason for an abort that did not happen */
+    flight_set_text(&f->reason, NULL); /* drop the reason of an abort that the ledger refused */
     flights_step(ld, f, COMMIT_HELD);
     if (f->lease == NULL)
         flights_step(ld, f, COMMIT_DOUBTED);
@@ -46,7 +46,7 @@ void staged_applied(struct leader *ld, struct flight *f, const struct record *r)
     if (f->commit.state == COMMIT_STAGING)
         crash_point(CRASH_COORD_STAGED);
     else
-        flights_ask_again(ld, f); /* this is not what they requested */
+        flights_ask_again(ld, f); /* the callers asked for a verdict, not for staging */
     staged_resume(ld, f);
 }
 

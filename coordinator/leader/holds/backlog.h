@@ -9,7 +9,7 @@
 /* The result of the last search. The next one begins there, so that it rarely walks through all flights. */
 struct backlog {
     struct txid id;
-    char resource[NAME_LIMIT + 1]; /* "": none */
+    char resource[NAME_LIMIT + 1]; /* the resource that the transaction holds up; "" if none */
 };
 
 /* Returns such a transaction that was decided or staged at `until_ms` or earlier; NULL if there is none. */

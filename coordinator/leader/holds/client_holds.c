@@ -6,7 +6,7 @@
 #include "coordinator/leader/holds/hold.h"
 
 enum {
-    CLIENT_HOLD_LIMIT = HOLD_LIMIT / 2, /* the rest is for operators */
+    CLIENT_HOLD_LIMIT = HOLD_LIMIT / 2, /* most holds for clients; the other half is kept for operators */
     /* Ended holds stay until there are this many, so that a late duplicate does not pause commits again. */
     CLIENT_HOLD_MEMORY = 1024,
 };
@@ -14,9 +14,9 @@ enum {
 struct client_hold {
     uint64_t token;
     struct leader *leader;
-    uint64_t id; /* from hold_begin(); 0: it has ended with `result` */
-    /* ◆ The last log index when it became ready; 0: not yet. A duplicate request can begin a second hold under
-     * the same token at another leader. That one has another index, so it cannot confirm the first. */
+    uint64_t id; /* from hold_begin(); 0 once the hold has ended with `result` */
+    /* ◆ The last log index when the hold became ready; 0: not yet. A duplicate request can begin a second hold
+     * under the same token at another leader. That one has another index, so it cannot confirm the first. */
     uint64_t index;
     bool is_released;
     struct tx_error result;
@@ -104,7 +104,7 @@ static void client_hold_begin(struct leader *ld, const struct reply_to *from, co
         forget_oldest_ended(ld);
 }
 
-/* The client has given up, or has used another leader's hold. c may be NULL. */
+/* Cancels the hold of a client that has given up or has used another leader's hold. `c` may be NULL. */
 static void client_hold_cancel(struct leader *ld, struct client_hold *c, const struct reply_to *from)
 {
     struct tx_error e;

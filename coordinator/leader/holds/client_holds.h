@@ -6,7 +6,7 @@
 
 void client_holds_request(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                           const struct wire_hold *m);
-/* Must follow holds_clear(). */
+/* Frees the clients' holds. Call it after holds_clear(). */
 void client_holds_clear(struct leader *ld);
 
 #endif

@@ -10,19 +10,20 @@
 enum {
     /* Clients report finished branches at once for this long after a snapshot, since another may follow. */
     HOLD_HURRY_MS = 1000,
-    /* After this much of a pause, agents finish the branches of a client that has not reported them. */
+    /* When a pause has lasted this long, agents take over the branches that clients have not reported as
+     * finished. */
     HOLD_GRACE_MS = 100,
 };
 
 /* Commits pause from HOLDER_APPLYING to HOLDER_MARKING. */
 enum holder_state {
-    /* Waits for the transactions that were decided before it. Their clients report lazily, and their databases
-     * may be down; neither must pause commits. */
+    /* The hold waits for transactions decided earlier to finish. Commits go on meanwhile, because a slow client
+     * or a database that is down can make this take long. */
     HOLDER_ANNOUNCED,
     HOLDER_QUEUED,     /* waits for the next pause */
     HOLDER_APPLYING,   /* waits for a log entry that follows all earlier proposals */
     HOLDER_FINISHING,  /* waits for the branches of the last decisions */
-    HOLDER_MARKING,    /* waits for the release */
+    HOLDER_MARKING,    /* the holder marks the databases, until it calls hold_release() */
     HOLDER_CONFIRMING, /* waits for a log entry that was proposed after the release */
     HOLDER_GONE,       /* freed by the next holds_flush() */
 };
@@ -32,16 +33,16 @@ enum holder_entry { HOLDER_ENTRY_OPEN, HOLDER_ENTRY_COMMITTED, HOLDER_ENTRY_LOST
 struct commit_holder {
     uint64_t id;
     enum holder_state state;
-    struct hold_request request; /* its resources are in `pause` */
+    struct hold_request request; /* the request's list of resources is kept in `pause` */
     uint64_t asked_ms;
-    uint64_t ticket; /* identifies the log entry that it waits for */
+    uint64_t ticket; /* identifies the log entry that the hold waits for */
     enum holder_entry entry;
     struct commit_pause pause;
     struct backlog backlog;
     struct commit_holder *prev, *next;
 };
 
-/* Control tests leave the hold out, to show that their checks can fail. */
+/* Returns whether a test has disabled holds, to prove that its checks fail without them. */
 static bool is_left_out(void)
 {
 #ifdef ASSENT_CRASH_POINTS
@@ -223,7 +224,8 @@ static void holder_step(struct leader *ld, struct commit_holder *h)
         holder_notify(ld, h, HOLD_CONFIRMED, NULL);
 }
 
-/* Nobody joins a pause that has begun. Otherwise overlapping holds could keep commits waiting forever. */
+/* Starts one pause for the queued holds. Later holds cannot join it, or overlapping holds could keep commits
+ * waiting forever. */
 static void begin_pause(struct leader *ld)
 {
     ld->holds.paused_ms = ld->now;

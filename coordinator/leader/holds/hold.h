@@ -19,14 +19,15 @@ enum {
     HOLD_LIMIT = 256, /* holds at a time, including those that wait */
     HOLD_DEFAULT_MS = 1000,
     HOLD_MOST_MS = 5000,
-    /* How long HOLD_FINISHED waits for transactions that were decided before it. Commits go on meanwhile. */
+    /* How long a HOLD_FINISHED hold waits for transactions decided earlier to finish. Commits go on
+     * meanwhile. */
     HOLD_BACKLOG_MS = 3000,
 };
 
 /* The guarantee that lasts from HOLD_READY until the release. */
 enum hold_strength {
     HOLD_APPLIED,  /* every COMMIT is applied to this node's ledger */
-    HOLD_FINISHED, /* also, their branches are committed, and no transaction is staged */
+    HOLD_FINISHED, /* every COMMIT is applied and carried out, and no transaction is staged */
 };
 
 enum hold_event {
@@ -42,16 +43,19 @@ enum hold_event {
 struct hold_request {
     enum hold_strength strength;
     unsigned limit_ms; /* the longest pause; 0: HOLD_DEFAULT_MS */
-    /* The hold covers transactions with a branch in one of these resources; none: all. They are copied. */
+    /* The hold covers transactions with a branch in one of these resources, or all transactions if the list is
+     * empty. The names are copied. */
     size_t n_resources;
     const char *const *resources;
-    /* Never called from inside the functions below, and may call them. After HOLD_CONFIRMED or HOLD_FAILED the
-     * hold is gone. `e` is NULL except for HOLD_FAILED. leader_free() does not call it. */
+    /* Reports the hold's progress. It is never called from inside hold_begin(), hold_release() or
+     * hold_cancel(), and may call them. After HOLD_CONFIRMED or HOLD_FAILED the hold is gone. `e` is NULL
+     * except for HOLD_FAILED. leader_free() does not call it. */
     void (*on_event)(void *arg, enum hold_event event, const struct tx_error *e);
     void *arg;
 };
 
-/* Sets *id, which is never 0. TX_ENOTLEADER; TX_EBUSY: HOLD_LIMIT; TX_EINVAL: more than HOLD_MOST_MS. */
+/* Requests a hold and sets *id, which is never 0. Returns TX_ENOTLEADER, TX_EBUSY if there are HOLD_LIMIT holds
+ * already, or TX_EINVAL if limit_ms exceeds HOLD_MOST_MS. */
 int hold_begin(struct leader *ld, uint64_t now, const struct hold_request *request, uint64_t *id,
                struct tx_error *e);
 /* Lets commits go on at once, and begins the confirmation. Does nothing unless the hold is ready. */

@@ -15,9 +15,10 @@ struct lock_call {
     struct reply_to to;
     uint64_t session, sequence, number;
     enum lock_op op;
-    uint64_t ticket;                   /* in locks.logged: the entry that it waits for */
-    uint64_t due_ms;                   /* in locks.watches: when to answer even without a change */
-    char claimed[LOCK_NAME_LIMIT + 1]; /* in locks.logged: the lock whose limit it counts for; "": none */
+    uint64_t ticket; /* for a logged request: the log entry that it waits for */
+    uint64_t due_ms; /* for a watch: when to answer even if the lock has not changed */
+    /* The lock that a logged request will claim, for counting against the limits; "" if none. */
+    char claimed[LOCK_NAME_LIMIT + 1];
     struct lock_call *prev, *next;
 };
 
@@ -69,7 +70,7 @@ void lock_calls_proposed(struct leader *ld, uint64_t ticket, bool committed)
 {
     struct lock_call *c, *next;
 
-    lock_calls_flush(ld); /* answers the next owner before the last one */
+    lock_calls_flush(ld); /* answer the lock's new owner before the one that released it */
     DL_FOREACH_SAFE(ld->locks.logged, c, next)
     {
         if (c->ticket != ticket)
@@ -160,7 +161,8 @@ static bool adds_nothing(const struct leader *ld, const struct lock_call *c)
     return k != NULL && (c->number <= k->request || c->op == LOCK_WITHDRAW);
 }
 
-/* A full queue does not stop the transactions of the handle that owns the lock. */
+/* Checks a request against the limits on locks. Transactions of the handle that owns the lock pass even if its
+ * queue is full. */
 static int admit_lock_call(const struct leader *ld, struct lock_call *c, const char *name, struct tx_error *e)
 {
     const struct lock_usage used = count_lock_usage(ld, c->session, name);

@@ -6,8 +6,8 @@
 
 #include "libtx/shared/util/utf8.h"
 
-/* Every reason begins with the leader's own words, and none with these. A label contains no newline (wire.h).
- */
+/* Marks a label at the start of a decision's text. This is unambiguous, because no abort reason begins this way
+ * and a label contains no newline (wire.h). */
 #define LABEL_PREFIX "name: "
 
 static bool has_label(const struct decision *decision)

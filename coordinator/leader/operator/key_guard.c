@@ -23,8 +23,8 @@ size_t key_guard_count(const struct leader *ld, unsigned role, const uint8_t *ex
     return c.n;
 }
 
-/* A request with another key proves that an operator keeps access. A key in the ledger does not, because its
- * private half may be lost. */
+/* Checks that an operator keeps access after the revocation. Only a request made with another key proves that,
+ * since the private half of any other key in the ledger may be lost. */
 static int leaves_operators(const struct leader *ld, const struct leader_revocation *r, const char *name,
                             struct tx_error *e)
 {
@@ -73,12 +73,12 @@ static struct nodes_left count_nodes(const struct leader *ld, const struct leade
     down = ld->n_members - (r->n_live_nodes < ld->n_members ? r->n_live_nodes : ld->n_members);
     left.able = left.up + (down < spare ? down : spare);
     if (r->n_live_nodes == 0)
-        left.up = left.able; /* which nodes are up is not known */
+        left.up = left.able; /* it is unknown which nodes are up, so count all that could be */
     return left;
 }
 
-/* If no majority of the nodes can connect to each other, nothing can be committed any more, not even a new
- * key. */
+/* Checks that a majority of the nodes can still connect after the revocation. Otherwise the group could commit
+ * nothing, not even a new key. */
 static int leaves_coordinators(const struct leader *ld, const struct leader_revocation *r, const char *name,
                                struct tx_error *e)
 {

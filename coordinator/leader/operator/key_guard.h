@@ -8,9 +8,8 @@
 
 /* Counts the active keys with this role, except `except` (NULL: all count). */
 size_t key_guard_count(const struct leader *ld, unsigned role, const uint8_t *except);
-/* TX_EREFUSED: without this key no majority of the nodes could connect to each other; `force` does not help
- * then. Without `force` also: one node could not connect to the others, or perhaps no operator would be
- * left. */
+/* Checks whether the key may be revoked. Returns TX_EREFUSED if no majority of the nodes could connect without
+ * it. Unless `force` is set, also refuses if one node would be cut off, or if no operator might be left. */
 int key_guard(const struct leader *ld, const struct ledger_key *key, const struct leader_revocation *revocation,
               struct tx_error *e);
 

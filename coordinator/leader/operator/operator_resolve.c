@@ -7,7 +7,7 @@
 #include "coordinator/leader/operator/operator.h"
 #include "coordinator/leader/sessions.h"
 
-/* Resolve */
+/* Resolving a transaction */
 
 /* The client may already have told the application that the transaction is committed. If the client is gone,
  * agents inspect the branches. An operator may decide only during that inspection. */
@@ -82,7 +82,7 @@ int leader_resolve(struct leader *ld, uint64_t now, uint64_t wall, const struct 
     return 0;
 }
 
-/* Forget */
+/* Forgetting a transaction */
 
 /* Returns whether the transaction was staged in the backup and has no prepared branch any more. Then it was
  * finished in the part of the log that is lost. */

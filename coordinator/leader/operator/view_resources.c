@@ -76,7 +76,7 @@ static bool view_emit_resource(const struct resource_walk *w, struct leader_reso
     r->unfinished = s->unfinished;
     binding = bindings_first_of(w->ld, s);
     if (binding == NULL)
-        binding = s->bindings; /* no agent is alive and fit, so this shows the one that came first */
+        binding = s->bindings; /* no agent is usable, so show the one that connected first */
     if (binding != NULL) {
         r->agent = binding->agent->name;
         r->address = binding->agent->address[0] != '\0' ? binding->agent->address : NULL;

@@ -9,8 +9,8 @@
 #include "coordinator/leader/base/owners.h"
 
 enum {
-    RESOURCE_PART = 3, /* a resource may have this many times the number of free slots */
-    /* In each resource, a client may always have the free slots divided by this. */
+    RESOURCE_PART = 3, /* one resource's flights may number up to this multiple of the free slots */
+    /* A client that has used up its share may still take 1/SMALL_PART of the free slots in each resource. */
     SMALL_PART = 16,
 };
 
@@ -18,13 +18,13 @@ enum {
 struct share {
     const char *name; /* the resource's name */
     struct served_resource *served;
-    size_t n; /* flights with an unfinished branch there; never 0 */
+    size_t n; /* the client's flights with an unfinished branch in the resource; never 0 */
     UT_hash_handle hh;
 };
 
 _Static_assert(BRANCH_LIMIT <= 64, "flight.counted has a bit for each branch");
 
-/* One resource */
+/* A client's share of one resource */
 
 static struct share *share_find(const struct owner *o, const char *resource)
 {
@@ -57,7 +57,7 @@ static void share_release(struct owner *o, struct share *s)
     free(s);
 }
 
-/* One flight */
+/* Counting a flight in the shares */
 
 static bool shares_is_unfinished(const struct commit_branch *b)
 {
@@ -100,7 +100,8 @@ void shares_forget(struct flight *f)
             shares_uncount_branch(f, i);
 }
 
-/* One branch in the resource is finished; if another one is not, it counts instead. */
+/* After a counted branch has finished, counts another unfinished branch of the flight in that resource, if
+ * there is one. */
 static void count_another(struct leader *ld, struct flight *f, const char *resource)
 {
     for (size_t i = 0; i < f->commit.n; i++)
@@ -161,8 +162,9 @@ static size_t share_size(const struct leader *ld, const struct owner *o, const c
     return s != NULL ? s->n : 0;
 }
 
-/* The client's own flights count several times here. So another client always finds room, even if all together
- * have used up the resource's part. A client that is alone may have half of all slots. */
+/* Checks whether the resource has room for another flight of this client. The client's own flights count
+ * RESOURCE_PART times, so a busy client is refused before a new one is. A client that is alone may have half of
+ * all slots. */
 static int shares_check_resource(struct leader *ld, const struct owner *o, const char *resource,
                                  struct tx_error *e)
 {

@@ -104,7 +104,8 @@ static bool follow_owner(const struct lock_table *t, const struct locker *owner,
 
 static bool closes_cycle(struct lock_table *t, const struct lock_claim *c)
 {
-    const struct locker *upgrader = c->locker; /* it does not wait for itself, but others may wait for it */
+    /* A locker that upgrades does not wait for itself, but others may wait for it. */
+    const struct locker *upgrader = c->locker;
     struct named_lock *todo = c->lock;
 
     t->searches++;

@@ -63,7 +63,8 @@ static int get_locker(struct lock_table *t, struct cur *c)
     return 0;
 }
 
-/* `lock` is NULL for its first claim. */
+/* Returns whether a claim comes in the order in which snapshots are written: grouped by lock, owners first.
+ * `lock` is NULL for a lock's first claim. */
 static bool is_in_written_order(const struct named_lock *lock, bool is_owner)
 {
     return lock == NULL ? is_owner : lock->hh.next == NULL && (!is_owner || lock->waiters == NULL);

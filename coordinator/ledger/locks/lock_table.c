@@ -114,7 +114,8 @@ static struct lock_claim **list_of_claim(const struct lock_claim *c)
     return c->token != 0 ? &c->lock->owners : &c->lock->waiters;
 }
 
-/* Only a snapshot brings claims out of order. Then the later ones move behind the new one. */
+/* Inserts the claim into the locker's list, sorted by request number. Claims arrive out of order only from a
+ * snapshot. */
 static void insert_by_request(struct locker *k, struct lock_claim *c)
 {
     struct lock_claim *next;

@@ -19,19 +19,19 @@
 struct lock_claim {
     struct named_lock *lock;
     struct locker *locker;
-    uint64_t request;  /* the number of the request that made it */
+    uint64_t request;  /* the number of the request that made the claim */
     uint64_t token;    /* the fencing token; 0: the claim still waits */
-    uint64_t since_ms; /* the leader's wall clock when it was queued or granted */
+    uint64_t since_ms; /* the leader's wall clock when the claim was queued or granted */
     bool is_shared;
-    struct lock_claim *prev, *next;           /* in lock.owners or lock.waiters */
-    struct lock_claim *mate_prev, *mate_next; /* in locker.claims */
+    struct lock_claim *prev, *next;           /* links in lock.owners or lock.waiters */
+    struct lock_claim *mate_prev, *mate_next; /* links in locker.claims */
 };
 
 /* A lock exists only while it has an owner. */
 struct named_lock {
     struct lock_claim *owners, *waiters;
     size_t n_claims;
-    uint64_t search; /* the last search for a deadlock that reached it */
+    uint64_t search; /* the last deadlock search that visited this lock */
     struct named_lock *search_next;
     UT_hash_handle hh;
     char name[];
@@ -39,14 +39,16 @@ struct named_lock {
 
 struct locker {
     uint64_t session, sequence; /* the table's key */
-    uint64_t request, thread;   /* of its last request; thread 0: it is decided, and needs no thread to end */
-    enum lock_state state;      /* the result of the locker's last request; LOCK_BROKEN is final */
+    /* The number and thread of the locker's last request. `thread` is 0 once the transaction is decided, since
+     * it then ends without its thread. */
+    uint64_t request, thread;
+    enum lock_state state; /* the result of the locker's last request; LOCK_BROKEN is final */
     bool is_handle;
-    char broken[LOCK_NAME_LIMIT + 1]; /* LOCK_BROKEN: the first lock that it lost */
+    char broken[LOCK_NAME_LIMIT + 1]; /* in state LOCK_BROKEN, the first lock that the locker lost */
     struct lock_claim *claims;        /* ordered by request; with LOCK_QUEUED the last one waits */
     struct lock_session *home;
-    struct locker *prev, *next;           /* in home.lockers */
-    struct locker *wait_prev, *wait_next; /* in home.waiting, with LOCK_QUEUED */
+    struct locker *prev, *next;           /* links in home.lockers */
+    struct locker *wait_prev, *wait_next; /* links in home.waiting, while the state is LOCK_QUEUED */
     UT_hash_handle hh;
 };
 
@@ -57,7 +59,7 @@ struct lock_session {
     UT_hash_handle hh;
 };
 
-/* All zeros is an empty table. */
+/* All named locks and their lockers. A zeroed struct is an empty table. */
 struct lock_table {
     struct named_lock *locks;
     struct locker *lockers;
@@ -76,19 +78,19 @@ struct lock_session *lock_table_session(const struct lock_table *t, uint64_t id)
 struct locker *locker_find(const struct lock_table *t, uint64_t session, uint64_t sequence);
 struct locker *locker_add(struct lock_table *t, uint64_t session, uint64_t sequence);
 void locker_set_state(struct locker *k, enum lock_state state);
-/* Returns its newest claim; NULL: it has none. */
+/* Returns the locker's newest claim, or NULL if it has none. */
 struct lock_claim *locker_last_claim(const struct locker *k);
 /* Frees the locker, which must have no claims. */
 void locker_remove(struct lock_table *t, struct locker *k);
 /* Adds a copy of *from as the last owner, or without a token as the last waiter. */
 struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from);
-/* Returns the claim's lock, or NULL if this was its last claim. */
+/* Removes the claim. Returns its lock, or NULL if the lock had no other claim and is gone. */
 struct named_lock *lock_claim_remove(struct lock_table *t, struct lock_claim *c);
 void lock_table_clear(struct lock_table *t);
 
 /* lock_rules.c */
 
-/* Applies a request with an op up to LOCK_WITHDRAW. Returns 0 or TX_ENOMEM. */
+/* Applies a LOCK_ACQUIRE, LOCK_TRY, LOCK_REQUIRE or LOCK_WITHDRAW request. Returns 0 or TX_ENOMEM. */
 int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence, const struct lock_request *r);
 /* Takes the lock away from this owner, and passes it on. */
 void lock_rules_break(struct lock_table *t, struct lock_claim *c);

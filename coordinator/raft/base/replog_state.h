@@ -73,7 +73,7 @@ struct replog_change {
     uint64_t heard_ms; /* time of the joining node's last message, or of the start of the stage */
     bool stranger;     /* the node has the data of another log */
     bool emptied;      /* the node has lost data that it had acknowledged */
-    int rc;            /* WITHDRAWING: the result of the change, and the reason */
+    int rc;            /* in the stage WITHDRAWING, the result to report once the node is removed */
     const char *why;
     replog_change_cb done;
     void *arg;
@@ -100,7 +100,7 @@ struct replog {
     size_t batch_cap;                  /* capacity of `batch` and `wal_batch` */
 
     enum replog_role role;
-    uint64_t leader_id;    /* as last reported to the `role` callback */
+    uint64_t leader_id;    /* the leader that was last reported to the `role` callback */
     uint64_t leading_term; /* the term in which this node leads; 0: it does not lead */
     uint64_t noop_index;   /* first entry of this term if this node leads; 0: none */
     uint64_t announced_committed,

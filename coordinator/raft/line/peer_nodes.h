@@ -25,7 +25,7 @@ struct peer_node {
     size_t waiting;                    /* total bytes of the queued messages */
     uint8_t newest; /* newest version that the node speaks; 0: not heard since the last new connection */
     bool has_key;
-    uint8_t key[KEY_SIZE]; /* the key with which it was last heard */
+    uint8_t key[KEY_SIZE]; /* the key of the node's last message */
     char address[ADDRESS_LIMIT + 1];
 };
 

@@ -19,7 +19,7 @@ enum {
     ENTRY_MIN = 8 + 1 + 4,
 };
 
-#define NUMBER_LIMIT (UINT64_C(1) << 60) /* for terms and indexes, so that sums cannot overflow */
+#define NUMBER_LIMIT (UINT64_C(1) << 60) /* upper bound for terms and indexes, so that sums cannot overflow */
 
 /* Encoding */
 

@@ -24,7 +24,7 @@ struct locked_run {
     const struct arguments *a;
     tx_client *client;
     tx_lock *lock;
-    struct tx_error error; /* belongs to the thread until it is joined */
+    struct tx_error error; /* the second thread's result; read it only after joining that thread */
     pthread_t thread;
     sigset_t awaited, inherited;
     pid_t child, target; /* kill() gets `target`: the child, its negated process group, or 0 if gone */
@@ -134,7 +134,7 @@ static bool start_command(struct locked_run *r)
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     r->child = fork();
     if (r->child >= 0 && is_group)
-        (void)setpgid(r->child, 0); /* in both processes, since either may come first */
+        (void)setpgid(r->child, 0); /* parent and child both call this, since either may run first */
     if (r->child == 0)
         exec_command(r, parent);
     r->target = is_group ? -r->child : r->child;

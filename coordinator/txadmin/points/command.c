@@ -35,7 +35,7 @@ static int command_set_environment(const cJSON *resource)
         if (setenv(command_values[i].variable, value, 1) < 0)
             return errno;
     }
-    /* These two would override PGHOST. */
+    /* PGHOSTADDR and PGSERVICE would override PGHOST. */
     unsetenv("PGHOSTADDR");
     unsetenv("PGSERVICE");
     return 0;

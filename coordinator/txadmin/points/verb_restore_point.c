@@ -36,8 +36,8 @@ static const char *without_text(const cJSON *point)
     return or_dash(text);
 }
 
-/* Prints the position to which one database must be restored. A table could cut it on a narrow terminal, and
- * the operator has to copy it. */
+/* Prints the position to which one database must be restored. It uses no table, which could cut off text that
+ * the operator must copy. */
 static void position_print(const cJSON *point, const cJSON *r)
 {
     if (cJSON_HasObjectItem(r, "gtid"))

@@ -177,7 +177,7 @@ static int start_background(const struct setup *s, const char *daemon, bool rest
     snprintf(b.config, sizeof b.config, "%s/%s.conf", s->directory, daemon);
     snprintf(b.log, sizeof b.log, "%s/%s.log", s->directory, daemon);
     snprintf(pid_path, sizeof pid_path, "%s/%s.pid", s->directory, daemon);
-    b.pid_file = open(pid_path, O_RDWR | O_CREAT, 0600); /* the daemon inherits it */
+    b.pid_file = open(pid_path, O_RDWR | O_CREAT, 0600); /* the daemon inherits this descriptor */
     if (b.pid_file < 0)
         return err_set(e, TX_EIO, "cannot write %s: %s", pid_path, strerror(errno));
     b.ready_socket = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);

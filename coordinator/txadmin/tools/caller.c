@@ -19,9 +19,9 @@ enum {
     AHEAD_MS = 100,    /* replaces CONNECT_MS if another node is already connected */
     ANSWER_MS = 5000,  /* the wait for an answer; the leader itself may wait 3 s for agents */
     PAUSE_MS = 20,     /* pause between two attempts to send */
-    KEEP_MS = 100,     /* between two checks of the connection while it waits for an answer */
-    PROBE_MS = 1000,   /* between two probes of a node whose answer may take minutes */
-    AGAIN_MS = 200,    /* before it repeats a question that was refused for the moment */
+    KEEP_MS = 100,     /* interval between checks of the connection while txadmin awaits an answer */
+    PROBE_MS = 1000,   /* interval between probes of a node whose answer may take minutes */
+    AGAIN_MS = 200,    /* pause before repeating a question that was temporarily refused */
 };
 
 struct asked_node {

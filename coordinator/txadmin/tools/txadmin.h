@@ -124,7 +124,7 @@ void credentials_close(void);
  * caller frees *answer; unless --json was given, its texts are safe to print on a terminal. After any other
  * status the error is already printed, with --json as an answer with "ok": false. */
 enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **answer);
-/* Does the same for a verb with --json: prints the answer unchanged. */
+/* Like caller_ask(), but prints the answer unchanged, for a verb that runs with --json. */
 enum exit_status caller_print(const struct arguments *a, cJSON *question);
 /* Prints an answer as JSON and frees it. Returns the exit status that follows from the answer. */
 enum exit_status caller_print_answer(cJSON *answer);

@@ -17,7 +17,7 @@
 #define SNAPSHOT_INCOMING_PREFIX "incoming-"
 
 struct snapshot {
-    uint64_t index, term;  /* of the last entry that the snapshot covers; index 0: no snapshot */
+    uint64_t index, term;  /* identify the last entry that the snapshot covers; index 0: no snapshot */
     uint64_t config_index; /* the log index of the group's configuration */
     struct buf config;     /* the group's configuration, as the replicated log encodes it */
     struct buf data;       /* the serialized ledger */

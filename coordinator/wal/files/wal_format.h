@@ -70,7 +70,7 @@ enum wal_frame_kind {
 struct wal_frame {
     uint64_t first_index;
     uint32_t count;
-    uint64_t size;       /* including the header */
+    uint64_t size;       /* the frame's size in bytes, including its header */
     const uint8_t *next; /* the next entry; wal_format_next() moves it */
 };
 

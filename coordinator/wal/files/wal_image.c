@@ -11,7 +11,8 @@
 
 enum {
     READ_AHEAD = 256 << 10,
-    /* The range that is searched exhaustively. It exceeds the largest write, and the default segment size. */
+    /* How many bytes are searched exhaustively for valid frames. This exceeds the largest write, and the
+     * default segment size. */
     NEAR = 16 << 20,
     SAMPLE = 128 << 10,
     SAMPLE_EVERY = 8 << 20,

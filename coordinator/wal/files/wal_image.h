@@ -11,7 +11,7 @@ struct wal_image {
     const struct wal_dir *d;
     char name[WAL_DIR_NAME_SIZE];
     int fd;
-    /* Owned; as large as the file, and filled up to `read`. NULL: there is no such file. */
+    /* The file's content, owned. Only the first `read` bytes are loaded. NULL if there is no such file. */
     uint8_t *data;
     uint64_t size, read;              /* the file's size, and how much of it is in `data` */
     struct wal_segment_header header; /* the caller parses it after wal_image_open() */
