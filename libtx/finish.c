@@ -9,7 +9,7 @@ enum {
     BUSY_MS = 1000, /* a branch that stays busy this long is left to its agents */
 };
 
-/* branches */
+/* Running operations on branches */
 
 /* The prepared branch is busy: another session, usually an agent's, works on it at this moment. Tries again
  * soon, and leaves the branch to the agents after BUSY_MS. */
@@ -37,7 +37,8 @@ static void finish_settle(struct finish *f, struct txn_branch *b)
     finish_note_ended(f, b);
     if (b->answer == ANSWER_BUSY)
         finish_busy(b, op);
-    /* At once, because this COMMIT is part of the vote: the server can still refuse it (40001). */
+    /* Commit a read-only branch now, as part of its vote, because the server can still refuse the COMMIT with a
+     * serialization failure (40001). */
     if (op == OP_ASK && b->answer == ANSWER_READ_ONLY)
         finish_start(f, b, OP_COMMIT_READ_ONLY);
     if ((op == OP_ASK || op == OP_PREPARE) && (b->answer == ANSWER_YES || b->answer == ANSWER_READ_ONLY))
@@ -48,9 +49,8 @@ static void finish_settle(struct finish *f, struct txn_branch *b)
         crash_point(CRASH_CLIENT_ONE_COMMITTED);
 }
 
-/* Ends the operation at its deadline. The driver may close the connection for this, and would then blame the
- * connection. So the timeout replaces its error text. A COMMIT in doubt keeps that text, because it says what
- * to do. */
+/* Ends the operation at its deadline, and reports a timeout instead of the driver's error, which would only
+ * blame the closed connection. A COMMIT in doubt keeps the driver's text, because that says what to do. */
 static void finish_abandon(struct finish *f, struct txn_branch *b)
 {
     bool votes = f->phase == PHASE_VOTE || f->phase == PHASE_STAGE;
@@ -133,8 +133,8 @@ static bool finish_refused(const struct finish *f)
     return false;
 }
 
-/* If a coordinator may have taken a request but no ABORT is logged, that request staged the transaction. The
- * staged record may be in the log, so an ABORT must replace it. */
+/* After the rollback, decides whether to ask the coordinator to log an ABORT. That is needed if a branch could
+ * not be rolled back, or if an earlier request may have left a "staged" record in the log. */
 static bool finish_step_rollback(struct finish *f)
 {
     size_t lost = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) + finish_count(f, BRANCH_DIRECT, BRANCH_UNKNOWN) +
@@ -145,8 +145,9 @@ static bool finish_step_rollback(struct finish *f)
     return true;
 }
 
-/* If a server has refused a rollback, it is up, and its agents can soon report what became of the branch. So
- * the client waits for their report. */
+/* Asks the coordinator to abort, so that agents finish the remaining branches. If a server has refused a
+ * rollback, it is up and its agent can soon report the branch's outcome, so the client waits for that
+ * report. */
 static void finish_enter_hand_over(struct finish *f)
 {
     enum wire_wait wait = finish_refused(f) ? WAIT_COMPLETED : WAIT_DECIDED;
@@ -178,9 +179,9 @@ static void finish_not_handed_over(struct finish *f, const struct tx_error *e)
                           e->msg);
 }
 
-/* The outcome is an abort, whether a coordinator answered or not. Either nobody ever asked for a commit, or the
- * ABORT is logged, or the transaction was staged and one branch will never be prepared. The one exception: an
- * operator may have forced a commit in the meantime. */
+/* Waits for the answer to the ABORT request. The outcome is an abort, whether a coordinator answered or not.
+ * Either nobody ever asked for a commit, or the ABORT is logged, or the transaction was staged and one branch
+ * will never be prepared. The one exception: an operator may have forced a commit in the meantime. */
 static bool finish_step_hand_over(struct finish *f)
 {
     char reason[TEXT_LIMIT + 1];
@@ -330,7 +331,8 @@ static void finish_let_go(struct finish *f)
     }
 }
 
-/* A snapshot may keep all commits waiting until the leader knows that the branches are finished. */
+/* Reports at once that the direct branches are finished, because a snapshot may hold up all commits until the
+ * leader knows this. */
 static void finish_report_resolved(struct finish *f)
 {
     const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {f->txn->id}};
@@ -339,7 +341,8 @@ static void finish_report_resolved(struct finish *f)
         call_end(&f->call);
 }
 
-/* The acknowledgement would release the locks too, but later, and a change of leaders can lose it. */
+/* Releases the transaction's named locks. Its acknowledgement would do that too, but later, and a change of
+ * leaders can lose it. */
 static void finish_unlock(struct finish *f, bool resolved)
 {
     const struct wire_message m = {.type = WIRE_LOCK,

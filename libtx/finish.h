@@ -11,10 +11,11 @@
 /* The phases, in the order in which a commit passes them. A phase (except the first) begins only when
  * everything that the previous phase started has ended. Each phase has one deadline. */
 enum finish_phase {
-    PHASE_LOOK,      /* check that each connection still holds its branch */
-    PHASE_VOTE,      /* direct branches report whether they wrote, and prepare; those that only read commit */
-    PHASE_STAGE,     /* parallel commit: branches prepare while the coordinator logs "staged" */
-    PHASE_CONFIRM,   /* all branches are prepared: wait for "staged", which makes it a commit */
+    PHASE_LOOK,  /* check that each connection still holds its branch */
+    PHASE_VOTE,  /* direct branches report whether they wrote, and prepare; those that only read commit */
+    PHASE_STAGE, /* parallel commit: branches prepare while the coordinator logs "staged" */
+    /* All branches are prepared: wait until the "staged" record is logged, which commits the transaction. */
+    PHASE_CONFIRM,
     PHASE_UNSTAGE,   /* a vote was lost: the coordinator must log an abort before any branch is rolled back */
     PHASE_SINGLE,    /* only one branch wrote: it commits in one phase, without a logged decision */
     PHASE_DECIDE,    /* ask the coordinator to log the decision */
@@ -35,7 +36,7 @@ struct finish {
     enum finish_phase phase;
     bool is_entering; /* `phase` is chosen, and has not begun yet */
     enum txn_return when;
-    bool commits; /* false: it rolls back */
+    bool commits; /* true for a commit, false for a rollback */
     uint64_t deadline_ms;
     int code; /* what txn_commit() returns */
     struct tx_error error;
@@ -46,7 +47,7 @@ struct finish {
     bool probed;              /* PHASE_SINGLE: the branch was already asked for the outcome of its commit */
     bool asked;               /* a coordinator may have taken a request to decide or to stage */
     bool completed;           /* the coordinator has reported that all branches are finished */
-    bool report_at_once;      /* see struct wire_decided */
+    bool report_at_once;      /* the leader wants WIRE_RESOLVED as soon as the direct branches are finished */
     bool calling;             /* `call` is open */
     enum wire_wait wait;      /* what the open call waits for */
     uint64_t again_ms;        /* PHASE_AWAIT: when to ask again; 0: never */

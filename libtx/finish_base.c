@@ -5,9 +5,10 @@
 #include "libtx/finish_inside.h"
 
 enum {
-    CONFIRM_MS = 250, /* the wait for "staged"; then the client asks for the decision instead of resending */
+    CONFIRM_MS = 250, /* how long to wait for the "staged" record before asking for an ordinary decision */
     EXPLAIN_MS = 500,
-    HAND_OVER_MS = 5000, /* the wait for the ABORT; without it, agents' scans discover the branches later */
+    /* How long to wait for the ABORT to be logged; if it is not, agents' scans discover the branches later. */
+    HAND_OVER_MS = 5000,
 };
 
 /* phases */
@@ -31,7 +32,7 @@ uint32_t finish_timeout_ms(const struct finish *f, enum finish_phase phase)
         return client->transaction_timeout_ms;
     case PHASE_CARRY_OUT:
     case PHASE_AWAIT:
-        return client->commit_timeout_ms / 2; /* the two phases follow each other */
+        return client->commit_timeout_ms / 2; /* these two phases share the commit timeout */
     case PHASE_EXPLAIN:
         return EXPLAIN_MS;
     case PHASE_HAND_OVER:

@@ -5,7 +5,9 @@
 #include "libtx/shared/log/crash.h"
 
 enum {
-    DECIDED_MS = 1000, /* time kept back to ask for the decision alone, if completion takes too long */
+    /* The last part of the commit timeout, reserved to ask only for the decision if the branches are slow to
+     * finish. */
+    DECIDED_MS = 1000,
     AWAIT_PAUSE_MS = 100,
 };
 
@@ -18,17 +20,17 @@ static bool finish_was_prepared(const struct txn_branch *b)
                                         b->state == BRANCH_COMMITTED || b->state == BRANCH_LEFT);
 }
 
-/* A proof is valid only together with a vote. After a crash, the transaction id of an unknown branch may belong
- * to another transaction. */
+/* Returns the branch's proof, or NULL if it has none or its vote was lost. Such a branch may never have been
+ * prepared, so after a crash its xid may belong to another transaction. */
 static const char *finish_proof(const struct txn_branch *b)
 {
     return b->state == BRANCH_UNKNOWN || *b->proof == '\0' ? NULL : b->proof;
 }
 
-/* A request to stage lists all branches, which are about to be prepared, and the sessions that work in them. A
- * request to abort lists the direct branches that may be prepared, and the remote ones with `untold` set. The
- * client has already asked the agents of the other remote branches, and an agent rolls back a branch that it
- * hears nothing about. */
+/* Lists the branches for a request to the coordinator. A request to stage lists all branches, which are about
+ * to be prepared, and the sessions that work in them. A request to abort lists the direct branches that may be
+ * prepared, and the remote ones with `untold` set. The client has already asked the agents of the other remote
+ * branches, and an agent rolls back a branch that it hears nothing about. */
 static size_t finish_refs(const struct finish *f, enum verdict verdict, struct branch_ref *refs)
 {
     bool stage = verdict == VERDICT_STAGED;
@@ -78,8 +80,9 @@ int finish_ask(struct finish *f, enum verdict verdict, enum wire_wait wait, bool
     return rc;
 }
 
-/* ◆ A group that does not know the session has not taken the request. But it may have been restored from a
- * backup. So if the request had been sent earlier too, the lost group may have taken it. */
+/* Returns whether a coordinator may have accepted the request. ◆ A group that answers TX_ESESSION has not. But
+ * it may have been restored from a backup, so the group from before the restore may have accepted an earlier
+ * attempt. */
 static bool finish_was_taken(const struct finish *f, int rc)
 {
     return rc == TX_ESESSION ? f->call.sent_before : f->call.sent;
@@ -136,8 +139,8 @@ bool finish_unanswered(int rc)
 
 /* PHASE_DECIDE */
 
-/* With direct branches the request waits only for the decision, because this client commits them. Without any,
- * one request returns both decision and completion. */
+/* Asks the coordinator to commit. If there are direct branches, the request waits only for the decision,
+ * because this client commits them. Otherwise one request can return both decision and completion. */
 void finish_enter_decide(struct finish *f)
 {
     bool direct = finish_count(f, BRANCH_DIRECT, BRANCH_PREPARED) > 0;
@@ -191,8 +194,8 @@ static void finish_undecided(struct finish *f, int rc, const struct tx_error *e)
 
 /* PHASE_EXPLAIN */
 
-/* A coordinator answers a commit only after the agents have prepared their branches, but it answers a question
- * for the outcome at once. So an answer now means that an agent is late. */
+/* Asks for the outcome, to find out who caused the timeout. A coordinator answers this question at once, but a
+ * commit only after the agents have prepared. So an answer now means that an agent is late. */
 void finish_enter_explain(struct finish *f)
 {
     struct wire_message m = {.type = WIRE_OUTCOME, .outcome = {f->txn->id}};
@@ -234,7 +237,8 @@ bool finish_step_explain(struct finish *f)
     return true;
 }
 
-/* The resource may have a different agent by now. The next transaction asks the coordinator for it. */
+/* Drops the cached agents of the remote branches, which may have been replaced. The next transaction asks the
+ * coordinator for them. */
 static void finish_forget_agents(struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {
@@ -315,7 +319,8 @@ bool finish_step_carry_out(struct finish *f)
     return true;
 }
 
-/* Keeps the call that PHASE_CARRY_OUT began, unless agents must now finish direct branches too. */
+/* Starts waiting for the agents to finish their branches. Keeps the call that PHASE_CARRY_OUT began, unless
+ * agents must now finish direct branches too. */
 void finish_enter_await(struct finish *f)
 {
     bool left = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) > 0;
@@ -328,7 +333,8 @@ void finish_enter_await(struct finish *f)
     (void)finish_ask(f, VERDICT_COMMIT, WAIT_COMPLETED, left, f->deadline_ms, NULL);
 }
 
-/* The commit is certain, but the time is up, or a restored group has lost the decision. */
+/* Reports TX_ETIMEOUT: the transaction is committed, but a branch is unfinished, because time ran out or a
+ * restored group has lost the decision. */
 static void finish_unfinished(struct finish *f, int rc)
 {
     const char *resource = "another resource";

@@ -8,7 +8,7 @@
 
 #include "libtx/finish.h"
 
-/* finish_base.c */
+/* Defined in finish_base.c */
 
 /* Sets the next phase and its deadline. Every change of phase goes through here. The caller returns to
  * finish_step(), which begins the phase. */
@@ -32,21 +32,21 @@ void finish_fail_branch(struct finish *f, const struct txn_branch *b);
 /* Keeps the first certain heuristic outcome, or else the first possible one. */
 void finish_note_ended(struct finish *f, const struct txn_branch *b);
 
-/* finish_look.c */
+/* Defined in finish_look.c */
 
 /* Chooses the first phase. That is PHASE_LOOK if a connection may no longer hold its branch. */
 void finish_begin(struct finish *f);
 void finish_enter_look(struct finish *f);
 bool finish_step_look(struct finish *f);
 
-/* finish_vote.c */
+/* Defined in finish_vote.c */
 
 void finish_enter_vote(struct finish *f);
 bool finish_step_vote(struct finish *f);
 void finish_enter_single(struct finish *f);
 bool finish_step_single(struct finish *f);
 
-/* finish_stage.c */
+/* Defined in finish_stage.c */
 
 /* Returns whether the transaction can use parallel commit. */
 bool finish_can_stage(struct finish *f);
@@ -57,19 +57,19 @@ bool finish_step_confirm(struct finish *f);
 void finish_enter_unstage(struct finish *f);
 bool finish_step_unstage(struct finish *f);
 
-/* finish_decide.c */
+/* Defined in finish_decide.c */
 
 /* Builds a WIRE_DECIDE message with all branches that the verdict concerns, but without acknowledgements
  * (session.h). The message borrows `refs`, an array of BRANCH_LIMIT. */
 void finish_request(struct finish *f, enum verdict verdict, enum wire_wait wait, bool agents_finish,
                     struct branch_ref *refs, struct wire_message *m);
-/* Sends the request. If it returns an error, nothing was sent. */
+/* Sends WIRE_DECIDE with this verdict to the coordinator. After an error nothing was sent. */
 int finish_ask(struct finish *f, enum verdict verdict, enum wire_wait wait, bool agents_finish,
                uint64_t deadline_ms, struct tx_error *e);
 /* Takes the answer: sets verdict, completed, heuristic and `reason` (TEXT_LIMIT + 1 bytes), and ends the call.
  */
 int finish_answer(struct finish *f, char *reason, struct tx_error *e);
-/* Ends the call, whose result is rc. */
+/* Ends the call that finish_ask() began. `rc` is the call's result. */
 void finish_asked(struct finish *f, int rc);
 /* Resends this verdict in the background until a coordinator answers it, because the application gets its
  * result now (resends.h). */

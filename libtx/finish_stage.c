@@ -50,7 +50,8 @@ static struct txn_branch *finish_find(const struct finish *f, enum branch_state 
     return NULL;
 }
 
-/* Takes the answer if it has arrived, and stops waiting for it. */
+/* Takes the coordinator's answer to the staging request if it has arrived, and otherwise stops waiting for
+ * it. */
 static void finish_stop_staging(struct finish *f)
 {
     char reason[TEXT_LIMIT + 1];
@@ -84,7 +85,7 @@ bool finish_step_stage(struct finish *f)
 
 /* PHASE_CONFIRM */
 
-/* If the request could not even be sent, asks for the decision. */
+/* If the staging request could not be sent, falls back to asking for an ordinary decision. */
 void finish_enter_confirm(struct finish *f)
 {
     if (!f->calling)
@@ -101,7 +102,8 @@ static void finish_tell(struct finish *f)
     f->verdict = VERDICT_COMMIT;
 }
 
-/* Without a useful answer, asks for the decision as if nothing had been staged. */
+/* Waits for the "staged" record to be logged. Without a useful answer, falls back to asking for an ordinary
+ * decision. */
 bool finish_step_confirm(struct finish *f)
 {
     char reason[TEXT_LIMIT + 1];
@@ -145,8 +147,9 @@ bool finish_step_unstage(struct finish *f)
     rc = finish_answer(f, reason, &e);
     if (finish_unanswered(rc) && f->asked)
         finish_keep_resending(f, VERDICT_ABORT);
+    /* The branch's own error is clearer than the reason in the coordinator's log. */
     if (rc == TX_OK && f->verdict == VERDICT_ABORT)
-        finish_fail_branch(f, finish_find(f, BRANCH_UNKNOWN)); /* clearer than the logged reason */
+        finish_fail_branch(f, finish_find(f, BRANCH_UNKNOWN));
     finish_obey(f, rc, reason, &e);
     return true;
 }

@@ -156,13 +156,13 @@ struct tx_stats {
     uint64_t begun;
     uint64_t rolled_back; /* by txn_rollback() or txn_free() */
     /* Calls of txn_commit() that ended a transaction, by their result: */
-    uint64_t committed;                   /* TX_OK */
-    uint64_t unfinished;                  /* TX_ETIMEOUT: committed too, and agents finish it */
-    uint64_t aborted;                     /* TX_EROLLBACK */
-    uint64_t in_doubt;                    /* TX_EINDOUBT */
-    uint64_t heuristic;                   /* TX_EHEURISTIC */
-    uint64_t hazard;                      /* TX_EHAZARD */
-    uint64_t commit_us;                   /* total duration of these calls */
+    uint64_t committed;  /* txn_commit() returned TX_OK */
+    uint64_t unfinished; /* txn_commit() returned TX_ETIMEOUT: committed, and agents finish the branches */
+    uint64_t aborted;    /* txn_commit() returned TX_EROLLBACK */
+    uint64_t in_doubt;   /* txn_commit() returned TX_EINDOUBT */
+    uint64_t heuristic;  /* txn_commit() returned TX_EHEURISTIC */
+    uint64_t hazard;     /* txn_commit() returned TX_EHAZARD */
+    uint64_t commit_us;  /* total duration of the counted txn_commit() calls */
     struct tx_bucket latency[TX_BUCKETS]; /* sorted by bound; the last bound is UINT64_MAX */
 };
 
@@ -282,7 +282,7 @@ TX_API TX_MUST_USE int txn_exec_all(txn *t, const struct txn_statement *statemen
 
 TX_API int txn_rows_count(const txn_rows *rows);
 TX_API int txn_rows_columns(const txn_rows *rows);
-/* Returns NULL if `column` is out of range. The text belongs to `rows`. */
+/* Returns a column's name, or NULL if `column` is out of range. The text belongs to `rows`. */
 TX_API const char *txn_rows_name(const txn_rows *rows, int column);
 /* Returns the value, NUL-terminated; NULL for an SQL null and if an index is out of range. The text belongs to
  * `rows`. */

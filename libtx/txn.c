@@ -34,7 +34,7 @@ int tx_client_stats(tx_client *client, struct tx_stats *stats, size_t size)
     return TX_OK;
 }
 
-/* begin */
+/* Beginning a transaction */
 
 int txn_begin(tx_client *client, txn **out, struct tx_error *error)
 {
@@ -75,7 +75,7 @@ int txn_set_name(txn *t, const char *name)
     return name != NULL && strlen(name) > NAME_LIMIT ? TX_ETOOBIG : TX_OK;
 }
 
-/* end */
+/* Ending a transaction */
 
 /* Sleeps until finish_step() has something to do. Polls the channels only while the transaction waits for an
  * answer from a coordinator or an agent. */
@@ -165,7 +165,8 @@ void txn_free(txn *t)
     if (!t->over)
         (void)txn_rollback(t, NULL);
     roster_remove(&t->listed);
-    labels_set(&t->client->session.labels, &t->label, &t->id, ""); /* the rollback may have lacked memory */
+    /* Remove the label here too, in case the rollback ran out of memory. */
+    labels_set(&t->client->session.labels, &t->label, &t->id, "");
     for (size_t i = 0; i < t->n_branches; i++) {
         t->branches[i]->driver->release(t->branches[i]);
         free(t->branches[i]);

@@ -79,7 +79,8 @@ static struct resource_config *resource_place(const char *name, struct tx_error 
     return &resources.list[i];
 }
 
-/* Takes --resource.NAME="KIND SETTINGS". The last one of a name counts, so that a flag overrides the file. */
+/* Parses --resource.NAME="KIND SETTINGS". If a name is given twice the last value wins, so a flag overrides the
+ * file. */
 static int resource_configure(void *target, const char *name, const char *value, struct tx_error *e)
 {
     struct resource_config *r = resource_place(name, e);
@@ -207,13 +208,13 @@ static const struct conf_key txagentd_keys[] = {
     {.name = NULL},
 };
 
-/* running */
+/* Running the agent */
 
 struct run {
     struct agent agent;
     struct security security;
     struct named named;
-    struct http *http; /* NULL: no http_listen */
+    struct http *http; /* NULL unless http_listen is set */
     struct agent_metrics metrics;
     uv_signal_t term, interrupt;
     bool watching;

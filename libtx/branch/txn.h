@@ -12,16 +12,16 @@ struct txn {
     struct txid id;
     char text[TXID_TEXT_SIZE];
     struct label label;
-    bool logged;   /* after txn_id() or a lock: the ledger must have the outcome */
-    bool unlogged; /* it ended without a record in the ledger, so there is no outcome to look up */
+    bool logged;   /* the coordinator must log the outcome, for example after txn_id() or a lock */
+    bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
     bool over;
     uint64_t begun_ms;
     struct waiter *waiter; /* set while the transaction ends */
     struct roster_entry listed;
-    uint64_t lock_requests;       /* how often it has asked for a lock */
-    struct tx_error lock_failure; /* why it must not commit; code 0: it may */
+    uint64_t lock_requests;       /* number of lock requests that the transaction has sent */
+    struct tx_error lock_failure; /* a lock error that forbids the commit; code 0: none */
     size_t n_branches;
-    struct txn_branch *branches[BRANCH_LIMIT]; /* owned */
+    struct txn_branch *branches[BRANCH_LIMIT]; /* the transaction owns its branches */
 };
 
 /* Adds a branch. On success the branch owns `link`, the driver's data. TX_EINVAL: the transaction is over, the

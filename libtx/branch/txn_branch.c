@@ -10,7 +10,7 @@ static const struct {
     enum branch_state next;
 } branch_transitions[] = {
     {OP_LOOK, ANSWER_YES, BRANCH_ACTIVE},
-    {OP_LOOK, ANSWER_NO, BRANCH_REFUSED}, /* somebody else has ended it, or it can only be rolled back */
+    {OP_LOOK, ANSWER_NO, BRANCH_REFUSED}, /* ended by somebody else, or unable to commit */
 
     {OP_ASK, ANSWER_YES, BRANCH_WRITER},
     {OP_ASK, ANSWER_READ_ONLY, BRANCH_ACTIVE}, /* OP_COMMIT_READ_ONLY follows at once */
@@ -39,12 +39,12 @@ static const struct {
 
     {OP_COMMIT_PREPARED, ANSWER_YES, BRANCH_COMMITTED},
     {OP_COMMIT_PREPARED, ANSWER_BUSY, BRANCH_PREPARED},
-    {OP_COMMIT_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* also "not found". An agent can find out more */
+    {OP_COMMIT_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* includes "not found", which an agent investigates */
     {OP_COMMIT_PREPARED, ANSWER_LOST, BRANCH_LEFT},
 
     {OP_ROLLBACK_PREPARED, ANSWER_YES, BRANCH_ROLLED_BACK},
     {OP_ROLLBACK_PREPARED, ANSWER_BUSY, BRANCH_PREPARED},
-    {OP_ROLLBACK_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* also "not found". It may have been committed by hand */
+    {OP_ROLLBACK_PREPARED, ANSWER_NO, BRANCH_LEFT}, /* includes "not found": perhaps committed by hand */
     {OP_ROLLBACK_PREPARED, ANSWER_LOST, BRANCH_LEFT},
 };
 

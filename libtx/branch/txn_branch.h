@@ -19,8 +19,8 @@ struct txn;
 struct txn_branch;
 
 enum branch_state {
-    BRANCH_ACTIVE,    /* the application works in it; if its connection ends, the server rolls it back */
-    BRANCH_WRITER,    /* like ACTIVE, but it has written, so it must be prepared, or committed in one phase */
+    BRANCH_ACTIVE, /* open for the application's statements; the server rolls it back if the connection ends */
+    BRANCH_WRITER, /* like ACTIVE, but it has written, so it must be prepared, or committed in one phase */
     BRANCH_PREPARED,  /* voted yes: only the decision ends it; it survives the loss of its connection and its
                          server */
     BRANCH_UNKNOWN,   /* the connection was lost during PREPARE: it is prepared, will be, or is rolled back */
@@ -28,7 +28,7 @@ enum branch_state {
     BRANCH_READ_ONLY, /* wrote nothing: committed and over, whatever happens to the others */
     BRANCH_COMMITTED,
     BRANCH_ROLLED_BACK,
-    BRANCH_LEFT,     /* prepared, but this client could not finish it: the agents do it */
+    BRANCH_LEFT,     /* prepared, but this client could not finish it, so an agent will */
     BRANCH_IN_DOUBT, /* a one-phase COMMIT was sent, but its answer was lost */
 };
 
@@ -46,11 +46,12 @@ enum branch_op {
 };
 
 enum branch_answer {
-    ANSWER_YES,       /* done. ASK: the branch has written. STATUS: it is committed */
+    ANSWER_YES,       /* success; for OP_ASK the branch has written, for OP_STATUS it is committed */
     ANSWER_READ_ONLY, /* ASK: the branch has written nothing */
-    ANSWER_NO,        /* refused, see `cause`. STATUS, COMMIT: the branch is rolled back */
-    ANSWER_BUSY,      /* *_PREPARED: another session works on the branch; try again soon */
-    ANSWER_LOST,      /* the operation may or may not have happened. STATUS: the outcome is unknown */
+    /* The server refused, and `cause` says why; for OP_STATUS and OP_COMMIT, the branch is rolled back. */
+    ANSWER_NO,
+    ANSWER_BUSY, /* another session is working on the prepared branch; try again soon */
+    ANSWER_LOST, /* the operation may or may not have happened. STATUS: the outcome is unknown */
 };
 
 struct branch_driver {
@@ -65,7 +66,7 @@ struct branch_driver {
     /* Says what step() waits for: fills in at most one descriptor, lowers *until_ms, and returns the number of
      * descriptors. */
     size_t (*wants)(struct txn_branch *b, struct pollfd *fd, uint64_t *until_ms);
-    /* The deadline is over: ends the operation at once, with an answer (mostly LOST). */
+    /* Ends the operation at once because its deadline has passed, and sets an answer (usually ANSWER_LOST). */
     void (*abandon)(struct txn_branch *b);
     void (*release)(struct txn_branch *b);
     /* Only for databases in which the session that prepared a branch must finish it or end. Called when the
@@ -88,7 +89,7 @@ struct branch_driver {
      * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the
      * driver must handle a wrong guess. */
     bool (*writes)(struct txn_branch *b);
-    /* The transaction is over, and other threads may use the connection from now on. NULL: nothing to do. */
+    /* Called when the transaction is over; from then on other threads may use the connection. May be NULL. */
     void (*let_go)(struct txn_branch *b);
     /* Cancels the statement of a deadlock's victim; see struct roster_branch. */
     void (*cancel)(void *link, uint64_t statement);
@@ -104,13 +105,14 @@ struct txn_branch {
     enum branch_answer answer;
     bool wrote;    /* after ASK and PREPARE: the branch has written */
     bool poisoned; /* can only be rolled back; `cause` says why */
-    bool untold;   /* remote: its agent has not heard of the rollback */
+    bool untold;   /* the agent of this remote branch has not heard of the rollback */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
     struct tx_error cause;
     char proof[PROOF_LIMIT + 1];
-    const char *session;     /* for parallel commit: the session, owned by the driver; NULL: not asked */
+    /* For parallel commit, the result of the driver's session(); NULL until that is called. */
+    const char *session;
     const char *agent;       /* remote: address of the agent that has the connection; NULL: none yet */
     enum branch_op again_op; /* the operation to repeat after ANSWER_BUSY */
     uint64_t again_ms;       /* when to repeat again_op; 0: nothing to repeat */

@@ -19,12 +19,12 @@ struct resource_note {
     char resource[NAME_LIMIT + 1];
     bool wrote;              /* the last branch on this resource wrote */
     struct peer *agent;      /* the resource's agent; NULL: ask the coordinator */
-    uint64_t mark;           /* the last mark that its agent gave out (struct wire_rows); 0: none */
+    uint64_t mark;           /* the last wire_rows.mark from the resource's agent; 0: none */
     struct peer *marked;     /* the connection on which the mark arrived */
     unsigned generation;     /* the generation of `marked` when the mark arrived */
     uint64_t marked_ms;      /* when the mark came */
     struct peer *old_agent;  /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */
-    unsigned old_generation; /* the generation of `old_agent` when it refused that message */
+    unsigned old_generation; /* the generation of `old_agent` when it refused WIRE_EXEC_BINARY */
 };
 
 struct client_memory;
@@ -73,7 +73,8 @@ void client_note_mark(struct tx_client *client, const char *resource, struct pee
 bool client_agent_is_old(struct tx_client *client, const char *resource, struct peer *agent);
 void client_note_old_agent(struct tx_client *client, const char *resource, struct peer *agent,
                            unsigned generation);
-/* The noted agent does not answer: the next transaction asks the coordinator for the agent. */
+/* Drops the cached agent of a resource after it failed to answer. The next transaction asks the coordinator
+ * again. */
 void client_forget_agent(struct tx_client *client, const char *resource);
 /* Call this if the agent denied a call. Returns true if the agent was restarted with another key, which the
  * coordinator has reported or will report soon: then repeat the same request. `since_ms` is the time of the

@@ -45,7 +45,8 @@ static int session_ask(struct app_session *s, uint64_t *nonce, struct wire_sessi
     return rc;
 }
 
-/* A new session begins without acknowledgements, because the end of the old session has settled everything. */
+/* Switches to a new session. Pending acknowledgements are dropped, because the end of the old session has made
+ * them unnecessary. */
 static void session_adopt(struct app_session *s, const struct wire_session *w, uint64_t nonce)
 {
     s->group = w->group;
@@ -126,7 +127,7 @@ void session_doubt(struct app_session *s, uint64_t session)
     pthread_mutex_lock(&s->mutex);
     if (session == s->id)
         s->doubt = true;
-    session_wake(s); /* there may be an unanswered verdict */
+    session_wake(s); /* the background thread may have a verdict to resend */
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -161,7 +162,7 @@ void session_over(struct app_session *s, const struct txid *id, bool resolved)
             (void)ranges_add(&s->resolved, id->sequence, id->sequence);
         session_has_acks(s);
     }
-    session_wake(s); /* there may be an unanswered verdict, even if the session is lost */
+    session_wake(s); /* a verdict may need resending, even if the session is lost */
     pthread_mutex_unlock(&s->mutex);
 }
 
@@ -204,7 +205,7 @@ static void acks_remove(struct ranges *from, const struct range *reported, size_
 {
     for (size_t i = 0; i < n; i++)
         (void)ranges_remove(from, reported[i].from,
-                            reported[i].to); /* if memory runs out, they are sent once more */
+                            reported[i].to); /* if memory runs out, the range is sent again */
 }
 
 void session_acks_delivered(struct app_session *s, const struct session_acks *n)
@@ -384,7 +385,8 @@ int session_open(struct app_session *s, struct tx_error *e)
     return rc;
 }
 
-/* If there are more ranges than one message can carry, sends the first ones in heartbeats. */
+/* Sends the remaining acknowledgements, in extra heartbeats if one message cannot carry them. Then closes the
+ * session, unless a transaction ended in doubt. */
 static void session_send_last(struct app_session *s, uint64_t deadline)
 {
     while (s->acknowledged.n > RANGE_LIMIT || s->resolved.n > RANGE_LIMIT) {

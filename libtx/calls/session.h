@@ -42,15 +42,16 @@ struct app_session {
     pthread_cond_t changed;
     pthread_t keeper;
     bool opening, lost, closing;
-    bool doubt;  /* a transaction of this session ended in doubt */
-    bool dozing; /* the keeper sleeps for longer than acknowledgements may wait */
+    bool doubt; /* a transaction of this session ended in doubt */
+    /* The background thread sleeps longer than ACK_DELAY_MS, so a new acknowledgement must wake it. */
+    bool dozing;
     uint64_t group, id, nonce, sequence;
     struct tx_error failure; /* why the last attempt to open a session failed */
     uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */
     uint64_t acks_ms;  /* when the oldest unsent acknowledgement was added; 0: there is none */
     uint64_t retry_ms; /* no heartbeat before this time */
     struct ranges acknowledged, resolved;
-    struct ranges over; /* all transactions that have ended; needs about one range per open one */
+    struct ranges over; /* the sequence numbers of ended transactions; each open one leaves a gap */
 };
 
 /* Opens the first session and starts the keeper. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM;
@@ -66,8 +67,8 @@ void session_abandon(struct app_session *s);
 /* Issues the id of a new transaction. If the last session was lost, opens a new one first. Errors are those of
  * session_open(). */
 int session_begin(struct app_session *s, struct txid *id, struct tx_error *e);
-/* The transaction is over, and the caller knows its outcome. resolved: the coordinator knows its direct
- * branches, and this client has finished all of them. */
+/* Acknowledges a transaction that is over and whose outcome the caller knows. Set `resolved` if the coordinator
+ * knows its direct branches, and this client has finished all of them. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved);
 
 /* Returns whether session_over() was called for this transaction, in the present session. */

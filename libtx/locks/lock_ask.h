@@ -10,7 +10,7 @@ enum { LOCK_UNDO_MS = 1000 /* how long the caller waits for the leader to withdr
 /* A handle never changes after tx_lock_acquire(), so threads can share it without a mutex. */
 struct tx_lock {
     struct tx_client *client;
-    struct wire_lock granted; /* the request; it borrows `name` */
+    struct wire_lock granted; /* the request that obtained the lock; it borrows `name` */
     uint64_t token;
     char name[LOCK_NAME_LIMIT + 1];
 };

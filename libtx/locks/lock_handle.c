@@ -29,7 +29,7 @@ static int handle_take(struct tx_lock *lock, uint64_t until_ms, struct tx_error 
     return rc;
 }
 
-/* If the session has expired, asks again in a new one. */
+/* Takes the lock. If the session has expired, asks again in a new session. */
 static int handle_take_anew(struct tx_lock *lock, uint64_t until_ms, struct tx_error *e)
 {
     int rc = handle_take(lock, until_ms, e);

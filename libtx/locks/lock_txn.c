@@ -21,7 +21,7 @@ static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_m
     uint64_t until_ms = lock_ask_until(wait_ms);
     int rc;
 
-    t->logged = true; /* ◆ a commit in one phase would bypass the ledger's check */
+    t->logged = true; /* ◆ a one-phase commit would bypass the ledger's check for lost locks */
     m.request.number = ++t->lock_requests;
     rc = lock_ask_take(t->client, &m, MIN(until_ms, t->begun_ms + t->client->transaction_timeout_ms), NULL, e);
     if (rc == TX_ELOCKED && r->op == LOCK_ACQUIRE)
@@ -29,7 +29,8 @@ static int txn_take_lock(struct txn *t, const struct lock_request *r, int wait_m
     return lock_ask_result(rc, r->name, e);
 }
 
-/* A program that overlooks the error must not commit without its lock. */
+/* Returns the lock error. Any error but TX_ELOCKED also forbids the commit, so that a program that overlooks it
+ * cannot commit without its lock. */
 static int txn_lock_failed(struct txn *t, const struct tx_error *e, struct tx_error *out)
 {
     if (e->code != TX_ELOCKED)

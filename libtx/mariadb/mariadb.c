@@ -44,7 +44,8 @@ static bool mariadb_has_reconnected(const struct mariadb_link *l)
     return mysql_thread_id(l->conn) != l->origin.thread;
 }
 
-/* Stores the application's last error, because it may be the reason for the server's next answer. */
+/* Checks that the connection is usable and has not reconnected. Also saves the application's last error, which
+ * may explain why the server refuses the branch. */
 static bool mariadb_ready(struct txn_branch *b)
 {
     struct mariadb_link *l = b->link;
@@ -186,8 +187,8 @@ static bool mariadb_send_next(struct txn_branch *b)
     return true;
 }
 
-/* If the commit failed and the branch was rolled back, the answer is NO. Otherwise the outcome is unknown, and
- * the receipt will show it when the session is gone. */
+/* Interprets the reply to a one-phase commit. If the commit failed and the branch was rolled back, the answer
+ * is NO. Otherwise the outcome is unknown, and the receipt will show it when the session is gone. */
 static void mariadb_take_commit(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_link *l = b->link;
@@ -303,7 +304,7 @@ static void mariadb_abandon(struct txn_branch *b)
     if (b->op == OP_STATUS) {
         mariadb_status_free(l->status);
         l->status = NULL;
-        b->answer = ANSWER_LOST; /* the cause remains that of the commit */
+        b->answer = ANSWER_LOST; /* b->cause keeps the error of the lost commit */
         return;
     }
     mariadb_query_abandon(&l->query);

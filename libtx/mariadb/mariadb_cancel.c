@@ -20,8 +20,8 @@ MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls)
     return login;
 }
 
-/* The numbers of both session and statement must match. So nothing happens if the statement is over, or if the
- * new connection leads to another server. */
+/* Kills the statement if both its thread id and its query id match. So nothing happens if the statement is
+ * over, or if the new connection leads to another server. */
 static void cancel_send(MYSQL *conn, unsigned long thread, uint64_t statement)
 {
     char sql[MARIADB_SQL_SIZE];

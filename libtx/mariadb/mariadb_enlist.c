@@ -77,8 +77,8 @@ static void mariadb_identify(struct mariadb_link *l, const struct mariadb_reply 
     identity_format_mariadb(columns, l->identity);
 }
 
-/* The server describes itself in the answer to the statement that begins the branch. So this data is right even
- * if the connection was reset or reconnected before. */
+/* Sends XA START. The same statement returns the server's identity and settings, so they are current even if
+ * the connection was reset or reconnected. */
 static int mariadb_begin(struct mariadb_link *l, struct tx_error *e)
 {
     const struct mariadb_reply *r = &l->query.reply;
@@ -98,8 +98,8 @@ static int mariadb_begin(struct mariadb_link *l, struct tx_error *e)
     return mariadb_check_durable(r, e);
 }
 
-/* The branch's name contains its number, so it joins the transaction before it begins on the server. If that
- * fails, the branch is removed again. */
+/* Adds the branch to the transaction first, because its name contains its number, and then begins it on the
+ * server. If that fails, removes the branch again. */
 static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link *l, struct tx_error *e)
 {
     char sql[MARIADB_SQL_SIZE];

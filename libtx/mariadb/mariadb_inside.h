@@ -20,7 +20,7 @@ struct mariadb_counts {
 
 struct mariadb_link {
     MYSQL *conn;      /* the application's connection */
-    MYSQL *login;     /* see mariadb_copy_login(); may be NULL */
+    MYSQL *login;     /* login data for a second connection that cancels statements; may be NULL */
     bool no_binlog;   /* the server writes no binary log */
     bool over;        /* the answer is known without asking the server */
     unsigned tries;   /* further statements that this operation tried after the first one failed */
@@ -35,10 +35,10 @@ struct mariadb_link {
     struct mariadb_counts begun; /* the session's counters when the branch began */
     char xid[XA_XID_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE], key[XA_KEY_SQL_SIZE];
     char identity[MARIADB_IDENTITY_SIZE]; /* identifies the server; see identity.h */
-    struct mariadb_status *status;        /* the look-up of OP_STATUS, or NULL */
+    struct mariadb_status *status;        /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };
 
-/* mariadb.c */
+/* Defined in mariadb.c */
 
 extern const struct branch_driver mariadb_driver;
 
@@ -47,10 +47,10 @@ extern const struct branch_driver mariadb_driver;
 /* The columns that mariadb_sql_begin() returns after the two for mariadb_read_counts(). */
 enum begun_column {
     BEGUN_SERVER_ID = 2,
-    BEGUN_FORCES_LOG, /* see mariadb_server.h */
+    BEGUN_FORCES_LOG, /* the value of MARIADB_FORCES_LOG */
     BEGUN_FORCES_BINLOG,
     BEGUN_NO_BINLOG,
-    BEGUN_LOCATION, /* see identity.h */
+    BEGUN_LOCATION, /* the first column of MARIADB_LOCATION */
 };
 
 void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
@@ -58,13 +58,13 @@ void mariadb_sql_begin(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 void mariadb_sql_operation(const struct mariadb_link *l, enum branch_op op, char sql[MARIADB_SQL_SIZE]);
 /* Prepares a branch that has written, or that must be prepared anyway. */
 void mariadb_sql_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
-/* The server returns the counts, whether the branch began in this session, and whether the session is in a
- * transaction. */
+/* Writes a query for the session's counters, whether the branch began in this session, and whether the session
+ * is in a transaction. */
 void mariadb_sql_ask(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE]);
 
 struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r);
 
-/* mariadb_cancel.c */
+/* Defined in mariadb_cancel.c */
 
 /* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
  * Another thread cannot read them from `from` itself: mysql_change_user() and a reconnect free them. */
@@ -72,7 +72,7 @@ MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls);
 /* Kills the statement with this query id, from a second connection. Another thread calls this. */
 void mariadb_cancel_statement(void *link, uint64_t statement);
 
-/* mariadb_ended.c */
+/* Defined in mariadb_ended.c */
 
 /* Call this if the session is not in the branch. The reply to mariadb_sql_ask() shows what became of the data
  * that was written on the connection. Sets b->cause accordingly. */

@@ -69,7 +69,7 @@ bool mariadb_query_step(struct mariadb_query *q)
     struct pollfd fd;
 
     if (q->reply.error != 0)
-        return true; /* it could not be sent */
+        return true; /* the statement could not be sent */
     mariadb_query_wants(q, &fd);
     if (fd.fd >= 0 && poll(&fd, 1, 0) <= 0)
         return false;

@@ -25,8 +25,8 @@ void mariadb_query_start(struct mariadb_query *q, MYSQL *conn, const char *sql);
 bool mariadb_query_step(struct mariadb_query *q);
 /* Returns the socket and events to poll before the next mariadb_query_step(). */
 void mariadb_query_wants(const struct mariadb_query *q, struct pollfd *fd);
-/* Breaks the connection, because its answer could come at any later time and be taken for another one's.
- * Afterwards the state is the same as when mariadb_query_step() has returned true. */
+/* Gives up on the query and breaks the connection, because a late answer could be mistaken for that of the next
+ * query. Afterwards the state is the same as when mariadb_query_step() has returned true. */
 void mariadb_query_abandon(struct mariadb_query *q);
 
 /* Sends the statement and waits for the answer. */

@@ -21,7 +21,7 @@ enum {
 };
 
 struct mariadb_reply {
-    unsigned error; /* 0: none */
+    unsigned error; /* the error code; 0: success */
     bool rows;      /* a row arrived; `column` has its first values, with "" for null */
     char column[MARIADB_COLUMNS][MARIADB_COLUMN_SIZE];
     char text[160]; /* the error's text */

@@ -7,9 +7,9 @@
 #include "libtx/mariadb/mariadb_inside.h"
 #include "libtx/shared/databases/mariadb_server.h"
 
-/* Two columns: the sum of everything that the session has written or an engine has undone, and the undone part
- * alone. Internal temporary tables have separate counters. Except for the commit, reading these counters takes
- * most of the server's time for a branch. Each further CAST or IF adds a tenth. */
+/* SQL for the session's counters, in two columns: writes plus rollbacks, and rollbacks alone. Internal
+ * temporary tables have separate counters. Keep it short: apart from the commit, reading the counters takes
+ * most of the server's time for a branch, and each further CAST or IF adds a tenth. */
 #define UNDONE "SUM(IF(VARIABLE_NAME = 'HANDLER_ROLLBACK', VARIABLE_VALUE, 0))"
 #define COUNTS "SUM(VARIABLE_VALUE), " UNDONE
 #define COUNTERS                                                     \
@@ -19,7 +19,8 @@
 /* Fails unless the session is in exactly this branch; otherwise changes nothing. Takes the xid twice. */
 #define WHILE_IN_THIS_BRANCH "XA END %s; XA START %s RESUME; "
 
-/* A session that was reset or reconnected lacks this variable. */
+/* A user variable that libtx sets when a branch begins. If it is missing later, the session was reset or
+ * reconnected. */
 #define MARKER "@assent_branch"
 
 struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r)
@@ -50,7 +51,7 @@ void mariadb_sql_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE
              l->receipt, l->xid, l->xid);
 }
 
-/* Before it prepares, the server checks whether a statement has failed, and whether the branch wrote. */
+/* Writes a statement that prepares the branch only if it has written and none of its statements has failed. */
 static void sql_look_and_prepare(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     snprintf(sql, MARIADB_SQL_SIZE,
@@ -64,11 +65,10 @@ static void sql_look_and_prepare(const struct mariadb_link *l, char sql[MARIADB_
              l->receipt, l->xid, l->xid);
 }
 
-/* For the application this is a commit in one phase. But if the server would not force such a commit to disk,
- * the statement prepares the branch first. With a binary log, that depends on a setting that can change at any
- * time. The statement continues if the application dies. If the server dies between the two steps, the branch
- * is prepared but the coordinator has no record of it, so its agent rolls it back. No receipt then says that it
- * is committed. */
+/* Writes the statement for a one-phase commit. If the server would not force such a commit to disk, the
+ * statement prepares the branch first; with a binary log, that depends on a setting that can change at any
+ * time. The statement continues if the application dies. If the server dies between the two steps, the
+ * coordinator has no record of the prepared branch, so its agent rolls it back together with its receipt. */
 static void sql_commit(const struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     int n = snprintf(sql, MARIADB_SQL_SIZE, "BEGIN NOT ATOMIC " WHILE_IN_THIS_BRANCH "%s; XA END %s; ", l->xid,

@@ -15,9 +15,10 @@
 
 enum {
     MARIADB_CONNECT_MS = 3000, /* time limit for one attempt to connect */
-    MARIADB_PAUSE_MS = 100,    /* between attempts, and while the session still exists */
+    MARIADB_PAUSE_MS = 100,    /* pause before reconnecting, or before checking again for the old session */
     STATUS_UPTIME_SLACK = 2,   /* tolerance for the server's uptime, in seconds */
-    STATUS_MARK_SLACK = 60,    /* seconds, because the clocks of the two machines may differ */
+    /* Tolerance for a receipt's age, in seconds, because the two machines' clocks may differ. */
+    STATUS_MARK_SLACK = 60,
 };
 
 enum status_phase {
@@ -29,11 +30,12 @@ enum status_phase {
 };
 
 struct mariadb_status {
-    MYSQL *lost, *conn; /* conn: NULL unless connected or connecting */
+    /* `lost` is the application's broken connection; `conn` is the new one, or NULL between attempts. */
+    MYSQL *lost, *conn;
     const struct mariadb_origin *origin;
     enum status_phase phase;
     int waits;         /* the MYSQL_WAIT_* events that connecting waits for */
-    uint64_t again_ms; /* start of the next attempt or question, or end of this one */
+    uint64_t again_ms; /* when the current pause ends, or the current attempt times out */
     struct mariadb_query query;
     char key[XA_KEY_SQL_SIZE];
 };
@@ -164,9 +166,10 @@ static void mariadb_status_continue_connect(struct mariadb_status *s, uint64_t n
         mariadb_status_connected(s, connected, now);
 }
 
-/* answers */
+/* Handling replies */
 
-/* If the server has restarted since, the session's number may belong to another session. */
+/* Returns whether the session that sent the commit is gone. After a server restart it is, even if another
+ * session has the same id. */
 static bool mariadb_status_is_gone(const struct mariadb_status *s, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;
@@ -175,8 +178,8 @@ static bool mariadb_status_is_gone(const struct mariadb_status *s, uint64_t now)
     return strcmp(r->column[1], "0") == 0 || strtoull(r->column[2], NULL, 10) + STATUS_UPTIME_SLACK < elapsed;
 }
 
-/* The row with the empty key is written by the job that deletes old receipts. Receipts older than that row may
- * have been deleted. Normally these are days old, but a wrong clock can make a receipt look old at once. */
+/* Asks whether the receipt exists, and whether it may have been pruned. Pruning records its cut-off time in the
+ * row with the empty key. That time is normally days ago, but a wrong clock can make a new receipt look old. */
 static void mariadb_status_ask_receipt(struct mariadb_status *s, uint64_t now)
 {
     unsigned long long elapsed = (now - s->origin->enlisted_ms) / 1000 + STATUS_MARK_SLACK;

@@ -11,13 +11,14 @@ enum {
     IDENTIFY_WAIT_MS = 1000,
     IDENTIFY_FRESH_MS = 60000,
     IDENTIFY_AGAIN_MS = 1000, /* the shortest pause after a question that got no answer */
-    IDENTIFY_PAUSE = 50, /* that pause grows by this multiple of the question's duration, so a hanging agent
-                            costs little time */
+    /* The pause after an unanswered question grows by this multiple of its duration, so a hanging agent costs
+     * little time. */
+    IDENTIFY_PAUSE = 50,
 };
 
 struct known_identity {
     char resource[NAME_LIMIT + 1];
-    char identity[IDENTITY_LIMIT + 1]; /* "": nobody could answer */
+    char identity[IDENTITY_LIMIT + 1]; /* the database that the agent serves; "": unknown */
     uint64_t until_ms;
 };
 
@@ -79,7 +80,8 @@ static void identify_note(struct tx_client *client, const char *resource, const 
     pthread_mutex_unlock(&client->mutex);
 }
 
-/* A coordinator that is too old for this question answers with TX_EPROTO. */
+/* Asks which database the resource's agent serves, and caches the answer. A coordinator that is too old for
+ * this question answers with TX_EPROTO. */
 static void identify_ask(struct tx_client *client, const char *resource)
 {
     const struct wire_message m = {.type = WIRE_IDENTIFY, .locate = {resource}};
@@ -100,7 +102,7 @@ static void identify_ask(struct tx_client *client, const char *resource)
 void identify_resources(struct txn *t)
 {
     if (t->n_branches < 2 && !t->logged)
-        return; /* commits in one phase, on its own connection */
+        return; /* a one-phase commit never involves the agent */
     for (size_t i = 0; i < t->n_branches; i++) {
         const struct txn_branch *b = t->branches[i];
 

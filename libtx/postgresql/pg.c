@@ -32,7 +32,8 @@ static const char *pg_advice(const char *sqlstate)
     return remedy != NULL ? remedy : "";
 }
 
-/* At this point the connection holds the branch (pg_holds()), or is lost. */
+/* Checks that the connection is alive and that no statement has failed. An earlier step has made sure that it
+ * still holds the branch (pg_holds()). */
 static bool pg_ready(struct txn_branch *b)
 {
     const struct pg_track *t = &((struct pg_link *)b->link)->watch->track;
@@ -208,7 +209,7 @@ static void pg_abandon(struct txn_branch *b)
     if (b->op == OP_STATUS) {
         pg_status_free(l->status);
         l->status = NULL;
-        b->answer = ANSWER_LOST; /* the cause remains that of the COMMIT */
+        b->answer = ANSWER_LOST; /* b->cause keeps the error of the lost COMMIT */
         return;
     }
     pg_query_abandon(&l->query);

@@ -46,7 +46,7 @@ static void pg_quiesce(PGconn *conn)
     }
     (void)PQpipelineSync(conn);
     while (PQexitPipelineMode(conn) == 0 && PQstatus(conn) == CONNECTION_OK)
-        PQclear(PQgetResult(conn)); /* everything up to the synchronisation point */
+        PQclear(PQgetResult(conn)); /* discards the results up to the synchronisation point */
 }
 
 /* If the connection is busy, interrupts it, sets the branch's cause and returns true. */

@@ -16,17 +16,19 @@
 #define PG_MARKER "assent.branch"
 
 struct pg_link {
-    struct pg_watch *watch; /* of the application's connection; NULL: the transaction is over */
+    struct pg_watch *watch; /* tracks the application's connection; NULL once the transaction is over */
     bool over;              /* the answer is known without asking the server */
     bool gone;              /* the connection no longer holds the branch; libtx leaves it alone */
     bool interrupted;       /* the connection was busy at commit or rollback */
-    PGcancel *cancel; /* made at enlisting, because no other thread may read the connection; may be NULL */
+    /* Created when the connection is enlisted, because the cancelling thread must not read the PGconn; may be
+     * NULL. */
+    PGcancel *cancel;
     struct pg_query query;
     bool confirming; /* OP_COMMIT: committed, but the synchronous standby may not have it yet */
     bool unheard; /* COMMIT PREPARED would not wait for the synchronous standby, or nobody would see the warning
                      that the server stopped waiting */
     char incarnation[PG_COLUMN_SIZE]; /* the server's incarnation when it issued the xid, see pg_proof.h */
-    struct pg_status *status;         /* the look-up of OP_STATUS, or NULL */
+    struct pg_status *status;         /* the look-up of a lost commit's outcome (OP_STATUS), or NULL */
 };
 
 extern const struct branch_driver pg_driver;
@@ -39,9 +41,9 @@ PGconn *pg_branch_conn(const struct txn_branch *b);
 /* Sets the branch's cause to `why` and returns false. */
 bool pg_refuse(struct txn_branch *b, const char *why);
 
-/* pg_sql.c */
+/* Defined in pg_sql.c */
 
-/* Returns what is known about the connection's server. Drops it first if it is too old. */
+/* Returns the cached facts about the connection's server, after clearing them if they have expired. */
 struct pg_system *pg_branch_system(const struct txn_branch *b);
 /* Writes the SQL of an operation. Not for OP_LOOK and OP_STATUS. */
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
@@ -49,7 +51,7 @@ void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]
  * server. */
 void pg_learn(struct txn_branch *b, const struct pg_response *r);
 
-/* pg_hold.c */
+/* Defined in pg_hold.c */
 
 /* Returns true if the connection is certainly in the branch's transaction, or was when it was lost. */
 bool pg_holds(struct txn_branch *b);

@@ -22,7 +22,8 @@
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
 #define PG_STANDBY "pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
 
-/* Columns of the SELECT before PREPARE: first the proof, then these. */
+/* The SELECT before PREPARE returns this many columns for the proof, and this many more if the server may have
+ * a synchronous standby. */
 enum { PROOF_COLUMNS = 3, CAREFUL_COLUMNS = 3 };
 
 struct pg_system *pg_branch_system(const struct txn_branch *b)
@@ -47,7 +48,8 @@ static const char *pg_unknown(const struct pg_system *system)
     return system->timeline == 0 ? ", " PG_PROOF_TIMELINE : "";
 }
 
-/* A prepared branch gets an xid if it has none; PREPARE would assign one too. */
+/* Writes the SQL that fetches the proof and prepares the branch. The query assigns an xid if there is none, as
+ * PREPARE would anyway. */
 static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out[PG_SQL_SIZE])
 {
     const struct pg_system *system = pg_branch_system(b);
@@ -57,9 +59,9 @@ static void pg_prepare_sql(const struct txn_branch *b, const char *gid, char out
              gid);
 }
 
-/* A branch with an xid has written. Some branches have no xid but still hold something, for example after a
- * write through a foreign table or a lock; they get one here. A standby cannot assign an xid. If the
- * transaction has only this branch, that does no harm, because the lock ends with the whole transaction. */
+/* Writes the query that asks whether the branch has written, that is, has an xid. A branch that holds a lock or
+ * wrote through a foreign table may lack one, and gets one here. A standby cannot assign an xid. That does no
+ * harm if this is the only branch, because the lock then ends with the whole transaction. */
 static void pg_ask_sql(const struct txn_branch *b, char out[PG_SQL_SIZE])
 {
     const struct pg_track *t = &((const struct pg_link *)b->link)->watch->track;

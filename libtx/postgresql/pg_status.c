@@ -11,18 +11,19 @@
 
 enum {
     STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect */
-    STATUS_PAUSE_MS = 100,    /* between attempts, and while the transaction is still in progress */
-    STATUS_OPTIONS = 64,      /* connection parameters that libpq can have */
+    STATUS_PAUSE_MS = 100, /* pause before reconnecting, or before asking again about a running transaction */
+    STATUS_OPTIONS = 64,   /* connection parameters that libpq can have */
 };
 
 struct pg_status {
     PQconninfoOption *options; /* owns the strings of `keywords` and `values` */
     const char *keywords[STATUS_OPTIONS + 1], *values[STATUS_OPTIONS + 1];
     char xid[PG_XID_SIZE], incarnation[PG_COLUMN_SIZE];
-    PGconn *conn;               /* NULL: between two attempts */
-    bool connected, confirming; /* confirming: committed, and waiting for the synchronous standby */
+    PGconn *conn; /* NULL: between two attempts */
+    /* `confirming`: the xid is committed, and libtx waits for the synchronous standby. */
+    bool connected, confirming;
     PostgresPollingStatusType polling;
-    uint64_t again_ms; /* start of the next attempt, or end of this one */
+    uint64_t again_ms; /* when the current pause ends, or the current attempt times out */
     struct pg_query query;
 };
 
@@ -113,8 +114,8 @@ static bool pg_status_ready(const struct pg_status *s)
     return poll(&fd, 1, 0) != 0;
 }
 
-/* The query is over. If the answer is "committed", the synchronous standby may still lack it, because the
- * server may have restarted instead of waiting. So libtx waits for the standby first. */
+/* Evaluates the finished query, and returns true if *answer is final. After "committed" it first waits for the
+ * synchronous standby, which may lack the commit if the server restarted instead of waiting. */
 static bool pg_status_settles(struct pg_status *s, enum branch_answer *answer, uint64_t now)
 {
     bool settled = s->confirming ? pg_query_has_confirmed(&s->query) : pg_status_judge(s, answer);

@@ -19,12 +19,13 @@
 #include "libtx/shared/wire/context.h"
 
 enum {
-    /* the wait for a rollback; after that the agent's timeout or the coordinator does it */
+    /* How long the client waits for an agent to roll back. After that it leaves the rollback to the agent's
+     * timeout or the coordinator. */
     REMOTE_ROLLBACK_MS = 2000,
     REMOTE_STATUS_MS = 200, /* pause between two requests for the outcome */
 };
 
-/* the branch */
+/* Beginning a branch and numbering its requests */
 
 static const struct branch_driver remote_driver;
 
@@ -132,7 +133,7 @@ void remote_abort_victim(struct txn_branch *b)
     call_end(&call);
 }
 
-/* the driver */
+/* The operations of struct branch_driver */
 
 static bool remote_ready(struct txn_branch *b)
 {
@@ -210,7 +211,8 @@ static void remote_commit(struct txn_branch *b)
     remote_send(b, FINISH_ONE_PHASE);
 }
 
-/* The call is over. A commit request that never left this process has had no effect. */
+/* Sets the branch's answer from the finished call. A commit request that was never sent counts as refused, not
+ * as lost. */
 static void remote_settle(struct txn_branch *b)
 {
     struct remote_link *l = b->link;

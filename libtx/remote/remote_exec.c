@@ -29,9 +29,10 @@ struct execution {
     bool begun; /* this call has begun the branch */
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
-    bool old;                      /* its agent does not know WIRE_EXEC_BINARY */
-    uint64_t deadline_ms, look_ms; /* look_ms: when to look for another agent if not yet sent */
-    uint64_t denied_ms;            /* when its agent first denied the call; 0: it has not */
+    bool old; /* the agent is too old for WIRE_EXEC_BINARY */
+    /* If the request is still unsent at `look_ms`, the client looks for another agent. */
+    uint64_t deadline_ms, look_ms;
+    uint64_t denied_ms; /* when the agent first answered TX_EDENIED; 0: never */
     struct waiter *waiter;
     struct wire_message request;
     struct buf cells;
@@ -105,8 +106,8 @@ static void exec_encode(struct execution *x)
 
 /* sending and waiting */
 
-/* If the transaction has other branches, this one must be prepared anyway, and its agent may do that at once.
- */
+/* Sets the request's mark, which lets the agent prepare the branch together with its last statement. It does so
+ * only if the transaction needs two phases anyway. */
 static void exec_mark(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -117,7 +118,7 @@ static void exec_mark(struct execution *x)
         mark = x->request.exec.number > 1 ? l->mark : client_agent_mark(b->txn->client, b->resource, l->agent);
     x->request.exec.mark = mark;
     l->prepares = mark != 0;
-    b->txn->logged = b->txn->logged || l->prepares; /* it can no longer commit in one phase */
+    b->txn->logged = b->txn->logged || l->prepares; /* a prepared branch cannot commit in one phase */
 }
 
 static void exec_send(struct execution *x)
@@ -183,7 +184,8 @@ static void exec_answered(struct execution *x)
                         rows->text != NULL ? rows->text : tx_strerror(rows->code));
 }
 
-/* The agent has refused the message type, so it has done nothing. */
+/* Resends the statement as WIRE_EXEC to an older agent, which has refused WIRE_EXEC_BINARY without executing
+ * it. */
 static void exec_send_plain(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -214,7 +216,7 @@ static bool exec_step(struct execution *x)
         return true;
     }
     call_end(&x->call);
-    if (late && x->call.sent) { /* it has left just now, so it must stay with this agent */
+    if (late && x->call.sent) { /* the request was sent after all, so it must stay with this agent */
         x->look_ms = UINT64_MAX;
         exec_send(x);
     } else if (x->rc == TX_EPROTO && !x->old) {

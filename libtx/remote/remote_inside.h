@@ -10,14 +10,14 @@ struct remote_link {
     uint32_t statements; /* number of statements and contexts */
     uint64_t mark;       /* the agent's mark from its first answer (struct wire_rows); 0: none yet */
     bool last;           /* the branch has had its last statement */
-    bool prepares; /* the agent may prepare it with its last statement, before the coordinator hears of it */
+    bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
     bool exported;
     struct call call; /* the request of the operation in progress */
     bool calling;
     bool proving;                   /* OP_COMMIT: the client has not yet asked for the commit itself */
     bool is_unknowable;             /* OP_STATUS: nobody will ever know the outcome */
-    uint64_t deadline_ms, again_ms; /* again_ms: when OP_STATUS asks again; 0: never */
-    uint64_t denied_ms;             /* when its agent first denied OP_STATUS; 0: it has not */
+    uint64_t deadline_ms, again_ms; /* OP_STATUS asks again at `again_ms`, unless that is 0 */
+    uint64_t denied_ms;             /* when the agent first denied OP_STATUS; 0: never */
 };
 
 /* Returns the transaction's branch on a resource for one more request, and begins it if necessary. TX_EINVAL:
@@ -26,8 +26,8 @@ struct remote_link {
 int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e);
 /* Returns the number of the branch's next request. */
 uint32_t remote_count(struct txn_branch *b);
-/* An answer came with this mark. Only the first mark is kept: after a restart of the agent, later answers may
- * come from a branch that a duplicate request has begun, which has its own mark. */
+/* Records the agent's mark (struct wire_rows) from an answer. Only the first mark is kept: after the agent
+ * restarts, later answers may come from a new branch that a duplicate request has begun. */
 void remote_marked(struct txn_branch *b, uint64_t mark);
 /* For a deadlock's victim: has the agent roll the branch back now, which releases its locks. The transaction's
  * end repeats the request, and handles its errors. Does nothing for a direct branch, on which the application's

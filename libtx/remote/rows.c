@@ -28,7 +28,7 @@ struct txn_rows *rows_take(const struct wire_rows *w, struct channel_message *me
     cur_init(&c, w->cells, w->cells_len);
     for (size_t i = 0; i < n; i++)
         rows->cells[i] = cur_value(&c, ROWS_LIMIT, &length);
-    /* Without columns the number of rows has no limit, because they take no space. */
+    /* Rows without columns take no space, so the message's size does not limit their number. */
     rows->n_rows = w->n_rows > INT_MAX ? INT_MAX : (int)w->n_rows;
     rows->n_columns = w->n_columns;
     rows->affected = w->affected > LLONG_MAX ? LLONG_MAX : (long long)w->affected;

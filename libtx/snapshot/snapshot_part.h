@@ -8,7 +8,7 @@
 
 enum snapshot_op {
     SNAPSHOT_IDENTIFY, /* asks which database this is */
-    SNAPSHOT_BEGIN,    /* before the hold, so that a database that does not answer pauses no commits */
+    SNAPSHOT_BEGIN,    /* runs before commits are paused, so that a database that hangs delays no commit */
     SNAPSHOT_TAKE,     /* takes the snapshot while commits are held back */
     SNAPSHOT_END,
 };
@@ -16,8 +16,8 @@ enum snapshot_op {
 struct snapshot_part {
     char resource[NAME_LIMIT + 1];
     const struct snapshot_driver *driver;
-    void *conn;  /* borrowed; NULL: start() has found it closed */
-    void *query; /* driver->query_size bytes */
+    void *conn;  /* borrowed; NULL once start() has found the connection closed */
+    void *query; /* the driver's query state, of driver->query_size bytes */
     bool is_running;
     struct tx_error error;             /* why the last operation failed */
     char identity[IDENTITY_LIMIT + 1]; /* the result of SNAPSHOT_IDENTIFY */

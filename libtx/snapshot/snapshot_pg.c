@@ -12,7 +12,7 @@ static const char *const pg_snapshot_sql[] = {
 };
 
 struct pg_snapshot_query {
-    struct pg_query query;  /* must be first */
+    struct pg_query query;  /* must be first: its address is cast to the enclosing struct */
     struct pg_watch *watch; /* from SNAPSHOT_BEGIN to SNAPSHOT_END */
 };
 
@@ -25,7 +25,8 @@ static int pg_snapshot_check(void *conn, struct tx_error *e)
     return pg_check_free(conn, e);
 }
 
-/* A pool or a language's driver may close the connection while the snapshot is open. Returns false then. */
+/* Tracks the connection while the snapshot is open. Returns false if a pool or a language's driver has closed
+ * it meanwhile. */
 static bool pg_snapshot_watch(struct snapshot_part *p, enum snapshot_op op)
 {
     struct pg_snapshot_query *q = p->query;

@@ -41,7 +41,7 @@ static int check_part_idle(const struct snapshot_part *p, struct tx_error *e)
     return rc == TX_OK ? rc : err_wrap(e, rc, "%s", p->resource);
 }
 
-/* adding */
+/* Adding connections */
 
 static int check_new_part(const tx_snapshot *s, const char *resource, const void *conn, struct tx_error *e)
 {
@@ -56,7 +56,8 @@ static int check_new_part(const tx_snapshot *s, const char *resource, const void
     return check_closed(s, e);
 }
 
-/* The hold covers resources by name. So it would not cover another database, nor a replica that lags. */
+/* Checks that the connection leads to the database that the resource's agent serves. Commits are paused by
+ * resource name, which would not protect another database or a lagging replica. */
 static int check_database(struct tx_client *client, struct snapshot_part *p, struct tx_error *e)
 {
     char served[IDENTITY_LIMIT + 1];

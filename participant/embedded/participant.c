@@ -26,14 +26,15 @@
 enum { PARTICIPANT_SCAN_MS = 5000 };
 
 struct tx_participant {
-    pid_t process;         /* the process that opened it */
+    pid_t process;         /* the process that opened the participant */
     pthread_mutex_t mutex; /* recursive, because options.log may be called while it is held */
     uv_loop_t loop;
     uv_async_t wake; /* ends a wait after another thread has changed something */
     struct agent agent;
     struct security security;
     struct resource_config resource;
-    char *coordinators, *name, *listen, *advertise; /* owned, and so is resource.name */
+    /* The participant owns these strings, and resource.name too. */
+    char *coordinators, *name, *listen, *advertise;
     struct service service;
     struct service_job *calling; /* the job whose callback is running */
     void (*log)(void *arg, const char *line);
@@ -42,7 +43,7 @@ struct tx_participant {
     bool threaded, stopping;
 };
 
-/* While the lock is held, the agent's log lines go to the program, if it wants them. */
+/* Takes the participant's lock. While it is held, the agent's log lines go to the program's options.log. */
 static void participant_lock(tx_participant *p)
 {
     pthread_mutex_lock(&p->mutex);
@@ -71,7 +72,7 @@ static int participant_check_process(const tx_participant *p, struct tx_error *e
         "the participant was opened before fork() and belongs to the parent process; open one in this process");
 }
 
-/* opening */
+/* Opening a participant */
 
 static void participant_wake(void *arg)
 {
@@ -255,7 +256,7 @@ int tx_participant_open(tx_participant **out, const struct tx_participant_option
     return TX_OK;
 }
 
-/* serving */
+/* Running the program's callbacks */
 
 static void participant_answered(tx_participant *p)
 {
@@ -383,7 +384,7 @@ void tx_participant_close(tx_participant *p)
     participant_end(p);
 }
 
-/* what the program calls */
+/* Joining transactions and answering callbacks */
 
 int tx_participant_join(tx_participant *p, const char *context, char branch[TX_BRANCH_SIZE],
                         struct tx_error *error)

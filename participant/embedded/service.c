@@ -115,8 +115,8 @@ uint64_t service_due_ms(const struct service *s)
     return due;
 }
 
-/* Ignores answers to SERVICE_LIST and SERVICE_NOTHING jobs. The program cannot answer those later, so such a
- * call is a mistake. */
+/* The program cannot answer SERVICE_LIST and SERVICE_NOTHING jobs later, so an answer to one of them is a
+ * mistake and is ignored. */
 void service_answer(struct service *s, const char *branch, int answer, const char *text)
 {
     struct service_job *job = service_find(s, branch);

@@ -30,23 +30,24 @@ enum service_op {
 struct service_job {
     TAILQ_ENTRY(service_job) link;
     enum service_op op;
-    char branch[GID_SIZE]; /* SERVICE_LIST: a prefix */
+    char branch[GID_SIZE]; /* the branch's gid; for SERVICE_LIST, the prefix of the gids to list */
     bool answered;
     bool later;             /* answered by tx_participant_answer() */
-    uint64_t not_before_ms; /* in the loop's time */
+    uint64_t not_before_ms; /* the earliest loop time at which the job may run */
     int answer;
     char text[SERVICE_TEXT];
     /* The text from tx_participant_answer(); a callback may still be writing to `text`. */
     char later_text[SERVICE_TEXT];
-    char *statement; /* SERVICE_EXEC: owned, and so are the values */
+    char *statement; /* the statement of a SERVICE_EXEC job; the job owns it and `values` */
     char **values;
     int n_values;
-    struct rm_found *found; /* SERVICE_LIST: owned, and so are the gids in it */
+    /* The branches that a SERVICE_LIST job has collected; the job owns the array and its gids. */
+    struct rm_found *found;
     size_t n_found, found_cap;
-    /* Turns the job's answer into that of the operation. */
+    /* Converts the program's answer into the result of the rm.h operation that queued the job. */
     void (*done)(struct service_job *job);
     struct service_rm *rm;
-    rm_answer_cb answer_cb; /* at most one of these four is set */
+    rm_answer_cb answer_cb; /* the agent's callback; at most one of the four *_cb fields is set */
     rm_rows_cb rows_cb;
     rm_list_cb list_cb;
     rm_json_cb json_cb;
@@ -61,8 +62,8 @@ TAILQ_HEAD(service_jobs, service_job);
  * service_init(). */
 struct service {
     struct tx_participant_callbacks callbacks;
-    struct service_rm *rm;       /* NULL: not open */
-    struct service_jobs waiting; /* in the order of their arrival */
+    struct service_rm *rm;       /* NULL while the resource is not open */
+    struct service_jobs waiting; /* jobs that have not run yet, oldest first */
     struct service_jobs running; /* handed to the program, which may have answered already */
     void (*wake)(void *arg);     /* called when a new job waits */
     void *wake_arg;

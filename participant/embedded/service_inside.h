@@ -9,7 +9,7 @@ struct service_work {
     LIST_ENTRY(service_work) link;
     struct service_rm *rm;
     char branch[GID_SIZE];
-    bool prepared; /* a one-phase commit has prepared it, and must still commit it */
+    bool prepared; /* a one-phase commit has prepared the branch, but not committed it yet */
 };
 
 LIST_HEAD(works, service_work);

@@ -6,7 +6,7 @@
 
 #include "participant/embedded/service_inside.h"
 
-/* lists */
+/* Listing prepared branches */
 
 static int compare_found(const void *a, const void *b)
 {
@@ -48,9 +48,9 @@ void service_rm_list(struct rm *rm, const char *prefix, const char *after, unsig
     snprintf(job->after, sizeof job->after, "%s", after);
 }
 
-/* for the operator */
+/* Answering the operator's questions */
 
-/* Frees `o`. */
+/* Sends `o` as the job's JSON answer, and frees `o`. */
 static void service_answer_json(const struct service_job *job, cJSON *o)
 {
     char *json = cJSON_PrintUnformatted(o);
@@ -84,7 +84,8 @@ void service_rm_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, voi
     service_queue((struct service_rm *)rm, SERVICE_NOTHING, prefix, arg, diagnosed)->json_cb = done;
 }
 
-/* The test of a service only calls list_in_doubt, because the other callbacks need a branch. */
+/* Reports the result of a service's self-test. The test calls only list_in_doubt, because the other callbacks
+ * need a branch. */
 static void tested(struct service_job *job)
 {
     cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();

@@ -10,7 +10,7 @@ enum { SERVICE_AGAIN_MS = 1000 /* the pause before a failed callback is retried 
 
 #define SERVICE_PROOF_PREFIX "branch="
 
-/* jobs */
+/* Queueing and retrying jobs */
 
 /* Queues a job that ends with an rm_answer. */
 static void job_ask(struct service_rm *rm, enum service_op op, const char *branch, rm_answer_cb cb, void *arg,
@@ -321,8 +321,8 @@ static void one_phase_committed(struct service_job *job)
         job_retry(job);
 }
 
-/* A program can't commit without preparing. If it dies between the two, a scan finds the branch in doubt. As
- * there is no decision about it, it is then rolled back. */
+/* Continues a one-phase commit after the prepare callback; a service must prepare even then. If the program
+ * dies before the commit, a scan discovers the branch, and it is rolled back because no decision was logged. */
 static void one_phase_prepared(struct service_job *job)
 {
     struct service_work *w = find_work(job->rm, job->branch);
@@ -359,8 +359,8 @@ static void abandoned(struct service_job *job)
         job_retry(job);
 }
 
-/* The program knows work only by its name. If a branch of this name is prepared, the work was a duplicate, and
- * the coordinator decides what becomes of the branch. */
+/* Rolls back abandoned work, unless the program lists a prepared branch of the same name. In that case the work
+ * came from a duplicate request, and a rollback by name would undo the prepared branch. */
 static void abandon_listed(struct service_job *job)
 {
     if (job->answer != TX_OK)
@@ -378,7 +378,7 @@ static void work_abandon(struct rm_work *handle, rm_answer_cb done, void *arg)
     job_ask(w->rm, SERVICE_LIST, w->branch, done, arg, abandon_listed);
 }
 
-/* prepared branches, by gid */
+/* Operations on prepared branches */
 
 static void looked(struct service_job *job)
 {

@@ -9,7 +9,7 @@
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/mariadb/points/rm_mariadb_point.h"
 
-/* for the pool */
+/* Callbacks for the connection pool */
 
 /* The pool should open one connection for each waiting job. */
 static unsigned rm_mariadb_wanted(struct rm_pool *p, unsigned works)

@@ -29,7 +29,8 @@ void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key)
     q->sql[AT_COMMITTED] = q->committed;
 }
 
-/* After a restart of the server, the thread's number may be that of another session. */
+/* Reads which session wrote the receipt, and whether it is still connected. A receipt from before the server's
+ * restart has no live session, even if its thread id is in use again. */
 static void evidence_session(const struct maria_conn *c, const struct maria_reply *reply, unsigned i,
                              struct maria_evidence *v)
 {

@@ -28,23 +28,23 @@ enum { UPTIME_SLACK = 1 };
 
 enum maria_finish_phase {
     MARIA_FINISH_PARKED,  /* finishes the branch on the connection that prepared it */
-    MARIA_FINISH_BEFORE,  /* reads the receipt before the command */
+    MARIA_FINISH_BEFORE,  /* reads the receipt before XA COMMIT or XA ROLLBACK */
     MARIA_FINISH_KILL,    /* ends the session that holds the branch */
     MARIA_FINISH_COMMAND, /* XA COMMIT or XA ROLLBACK is sent */
-    MARIA_FINISH_AFTER,   /* reads the receipt after the command */
+    MARIA_FINISH_AFTER,   /* reads the receipt after XA COMMIT or XA ROLLBACK */
     MARIA_FINISH_RECOVER, /* reads the receipt together with XA RECOVER */
     MARIA_FINISH_LOOK,    /* only checks whether the branch is prepared */
 };
 
 struct maria_finish {
     struct maria_job job;    /* must be first, because it is cast to this struct */
-    struct maria_conn *conn; /* NULL before start() */
+    struct maria_conn *conn; /* NULL until the pool starts the job */
     enum maria_finish_phase phase;
     bool commit, tried, settles;
-    bool receipt;    /* the branch had a receipt before the command */
-    unsigned error;  /* the answer to XA COMMIT or XA ROLLBACK */
+    bool receipt;    /* the branch had a receipt before XA COMMIT or XA ROLLBACK */
+    unsigned error;  /* the error code of XA COMMIT or XA ROLLBACK; 0: success */
     uint64_t thread; /* the session that may still hold the branch; 0: none */
-    uint64_t since;  /* the server's start time when that session was opened */
+    uint64_t since;  /* the server's start time when session `thread` was opened */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE];
@@ -56,7 +56,8 @@ static struct maria_finish *maria_finish_of(struct maria_job *job)
     return (struct maria_finish *)job;
 }
 
-/* After MARIA_FINISH_PARKED the session must be cleaned, because a branch has worked in it. */
+/* Releases the connection, reports the outcome and frees `f`. A connection that was parked needs a reset,
+ * because the branch's statements ran in it. */
 static void maria_finish_end(struct maria_finish *f, enum rm_outcome outcome, const char *text)
 {
     struct rm_answer a = {outcome, text, f->proof[0] == '\0' ? NULL : f->proof};
@@ -76,7 +77,7 @@ static void maria_finish_dropped(struct rm_job *job, int code, const char *text)
     maria_finish_end(f, RM_UNKNOWN, text);
 }
 
-/* sending */
+/* Sending requests */
 
 static void maria_finish_send_command(struct maria_finish *f, enum maria_finish_phase phase, const char *pause)
 {
@@ -92,8 +93,8 @@ static void maria_finish_send_command(struct maria_finish *f, enum maria_finish_
         rm_mariadb_send(f->conn, batch, 2, false);
 }
 
-/* XA RECOVER lists everything that is prepared, so the agent asks for it only if the receipt doesn't give the
- * answer. */
+/* Queries the branch's receipt. XA RECOVER lists every prepared branch and can be slow, so it is added only if
+ * the receipt alone gave no answer. */
 static void maria_finish_send_evidence(struct maria_finish *f, enum maria_finish_phase phase)
 {
     unsigned skip = phase == MARIA_FINISH_RECOVER ? 0 : 1;
@@ -152,10 +153,11 @@ static void maria_finish_start(struct maria_job *job, struct maria_conn *c)
     }
 }
 
-/* answers */
+/* Handling replies */
 
-/* The session that prepared the branch has answered. After some errors the outcome is unknown, and the evidence
- * must show it. After all others the branch stays prepared, and the session keeps it. */
+/* Handles the reply to XA COMMIT or XA ROLLBACK in the session that prepared the branch. If the error says that
+ * the branch is missing or rolled back, the outcome is reported as unknown. After any other error the branch
+ * stays prepared in that session. */
 static void maria_finish_own_done(struct maria_finish *f, const struct maria_reply *reply)
 {
     const struct maria_result *failed = rm_mariadb_failure(reply);
@@ -244,7 +246,7 @@ static void maria_finish_checked(struct maria_finish *f, const struct maria_repl
         maria_finish_send_evidence(f, MARIA_FINISH_RECOVER);
 }
 
-/* XA RECOVER lists the branch, and it is not committed. */
+/* Chooses the next step for a branch that XA RECOVER still lists as prepared. */
 static void maria_finish_is_listed(struct maria_finish *f, const struct maria_evidence *v)
 {
     if (!v->written && f->commit)
@@ -334,9 +336,10 @@ static void maria_finish_replied(struct maria_job *job, struct maria_conn *c, co
     }
 }
 
-/* beginning */
+/* Starting a job */
 
-/* If memory runs out, the agent ends. Whatever is prepared stays so, and the next start finds it. */
+/* Allocates a job, and aborts the agent if memory runs out. That is safe: prepared branches stay prepared, and
+ * the agent discovers them after its restart. */
 static struct maria_finish *maria_finish_new(enum maria_finish_phase phase, const char *gid, rm_answer_cb done,
                                              void *arg)
 {

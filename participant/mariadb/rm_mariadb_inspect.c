@@ -26,7 +26,7 @@ struct maria_inspect {
     void *arg;
     cJSON *answer;
     bool evidence_known;
-    char name[GID_SIZE]; /* gid, or the group's prefix */
+    char name[GID_SIZE]; /* the gid to inspect, or the group's gid prefix for diagnose() */
 };
 
 static void inspect_end(struct maria_inspect *i, const char *error)
@@ -56,7 +56,7 @@ static struct maria_inspect *inspect_new(struct rm *rm, const char *name, rm_jso
     return i;
 }
 
-/* a branch */
+/* Inspecting one branch */
 
 static void branch_dropped(struct rm_job *job, int code, const char *text)
 {
@@ -83,7 +83,7 @@ static void branch_start(struct maria_job *job, struct maria_conn *c)
         "SELECT DATE_FORMAT(CONVERT_TZ(at, @@time_zone, '+00:00'), '%%Y-%%m-%%dT%%T.%%fZ') FROM assent.receipt"
         " WHERE gid = %s",
         key);
-    sql[MARIA_EVIDENCE] = sql[1]; /* READ UNCOMMITTED again */
+    sql[MARIA_EVIDENCE] = sql[1]; /* repeats the statement that selects READ UNCOMMITTED */
     sql[MARIA_EVIDENCE + 1] = since;
     rm_mariadb_send(c, sql, MARIA_EVIDENCE + 2, false);
 }
@@ -189,7 +189,7 @@ void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *a
     rm_pool_submit(&maria_rm_of(rm)->pool, &i->job.base);
 }
 
-/* the resource */
+/* Diagnosing the resource */
 
 /* Lists the first few branches of other groups if `foreign` is set, and otherwise this group's old ones. */
 static const char *format_branches(const struct rm_list *list, const char *prefix, bool foreign,
@@ -242,9 +242,9 @@ static void diagnose_forced_logs(struct maria_inspect *i, const struct maria_rep
         rm_report_finding(i->answer, "ok", "sync_binlog", "the binary log is off", NULL);
 }
 
-/* The server writes an XA statement into the binary log before its engine executes it. If it crashes in
- * between, a replica has executed a statement that this server has not. Then the branch stays prepared on the
- * replica, or the statement arrives there a second time (MDEV-21469, MDEV-33168). */
+/* Checks for a risk to replicas. The server writes an XA statement to the binary log before its engine executes
+ * it. After a crash in between, a replica has executed a statement that this server has not. The branch then
+ * stays prepared on the replica, or the statement arrives there twice (MDEV-21469, MDEV-33168). */
 static void diagnose_replicas(struct maria_inspect *i, const struct maria_reply *reply)
 {
     const char *n = rm_mariadb_text(reply, 0, 6);

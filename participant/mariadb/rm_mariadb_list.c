@@ -20,7 +20,8 @@ enum { LIST_OLD_MS = 3600000, LIST_SPARE = 1000 };
 struct list_entry {
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
     uint64_t age_ms;
-    bool written, listed; /* its receipt exists; the second XA RECOVER still lists it */
+    /* `written`: the branch's receipt exists. `listed`: a second XA RECOVER still shows the branch. */
+    bool written, listed;
 };
 
 struct maria_list {

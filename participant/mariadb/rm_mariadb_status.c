@@ -14,7 +14,7 @@
 
 struct maria_status {
     struct maria_job job;    /* must be first, because it is cast to this struct */
-    struct maria_conn *conn; /* NULL before start() */
+    struct maria_conn *conn; /* NULL until the pool starts the job */
     bool committing;         /* the request in flight is XA COMMIT */
     bool tried;              /* this job has already sent XA COMMIT once */
     uint64_t written_at;     /* when the receipt was written, in the server's unix time */
@@ -43,8 +43,8 @@ static void maria_status_dropped(struct rm_job *job, int code, const char *text)
     maria_status_end(s, RM_UNKNOWN, text);
 }
 
-/* Reads the receipt, and then the mark of deleted receipts (rm_mariadb_receipt.c). The order matters, because
- * the mark moves before receipts are deleted. */
+/* Reads the receipt, and then the time up to which old receipts were deleted (rm_mariadb_receipt.c). The order
+ * matters, because that time is advanced before each deletion. */
 static void maria_status_ask(struct maria_status *s)
 {
     struct maria_evidence_sql q;
@@ -65,8 +65,8 @@ static void maria_status_start(struct maria_job *job, struct maria_conn *c)
     maria_status_ask(s);
 }
 
-/* The branch's session is gone. If the branch was not prepared, the server is rolling it back, and XA COMMIT
- * does nothing to it. */
+/* Sends XA COMMIT for a branch whose session is gone. If the branch was never prepared, the server is rolling
+ * it back, and the command has no effect. */
 static void maria_status_commit(struct maria_status *s)
 {
     char sql[XA_XID_SQL_SIZE + 16];

@@ -126,7 +126,8 @@ static bool find_failure(const struct maria_reply *reply, const enum test_statem
     return false;
 }
 
-/* If a receipt seems older than it is, it is deleted too early, and with it the proof of a commit. */
+/* Checks that applications cannot backdate a receipt with SET timestamp. A backdated receipt is deleted too
+ * early, and with it the proof of a commit. */
 static void check_clock(struct maria_test *t, const struct maria_reply *reply)
 {
     if (rm_mariadb_is_true(reply, MARIA_TEST_IN_CLOCK, 0))
@@ -161,7 +162,7 @@ static void test_replied(struct maria_job *job, struct maria_conn *c, const stru
 
     check_server(t, reply);
     check_branch(t, reply);
-    rm_mariadb_conn_release(c, false); /* not clean, because its counters show writes */
+    rm_mariadb_conn_release(c, false); /* the session needs a reset, because its counters show writes */
     test_end(t);
 }
 

@@ -18,7 +18,7 @@ void rm_mariadb_work_over(struct maria_work *w)
         rm_mariadb_conn_release(c, false);
 }
 
-/* sending: all commands that name the xid */
+/* Sending XA commands */
 
 /* Sends XA END and the command that ends the branch. */
 static void maria_work_send_end(struct maria_work *w, enum rm_work_phase phase, bool commit)
@@ -98,9 +98,9 @@ static bool maria_work_is_rolled_back(const struct maria_reply *reply)
     return mariadb_is_rolled_back(error) || error == MARIADB_NOTA;
 }
 
-/* If XA ROLLBACK fails, the server rolls the branch back when the session ends, unless the branch is
- * prepared. After XA PREPARE was sent, XAER_NOTA can mean that the branch is prepared and no longer belongs to
- * this session. */
+/* Reports a failed prepare or commit once XA ROLLBACK has answered. Even if that failed, the server rolls an
+ * unprepared branch back when the session ends. But if XA PREPARE was sent, an error leaves the outcome
+ * unknown: even XAER_NOTA can mean that the branch is prepared and detached from this session. */
 static void maria_work_refused(struct maria_work *w, const struct maria_reply *reply)
 {
     bool ended = maria_work_is_rolled_back(reply),
@@ -119,7 +119,7 @@ static void maria_work_abandoned(struct maria_work *w, const struct maria_reply 
     rm_caller_answer(&w->caller, RM_DONE, NULL, NULL);
 }
 
-/* prepare */
+/* Preparing */
 
 void rm_mariadb_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg)
 {
@@ -186,7 +186,7 @@ static void maria_work_read_committed(struct maria_work *w, const struct maria_r
     rm_caller_answer(&w->caller, RM_READ_ONLY, NULL, NULL);
 }
 
-/* one phase */
+/* Committing in one phase */
 
 void rm_mariadb_work_prove(struct rm_work *work, rm_answer_cb done, void *arg)
 {
@@ -292,7 +292,7 @@ static void maria_work_one_committed(struct maria_work *w, const struct maria_re
     rm_caller_answer(&w->caller, RM_DONE, NULL, rm_caller_proof(&w->caller));
 }
 
-/* abandoning */
+/* Rolling back abandoned work */
 
 void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
 {
@@ -312,7 +312,7 @@ void rm_mariadb_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_mariadb_conn_cancel(w->conn);
         return;
-    case RM_WORK_CHECKING: /* the server answers soon, or is gone */
+    case RM_WORK_CHECKING: /* a short query is in flight, so there is no need to cancel it */
     case RM_WORK_COUNTING:
     case RM_WORK_PROVING:
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;

@@ -10,7 +10,7 @@ static struct maria_work *maria_work_of(struct maria_job *job)
     return (struct maria_work *)job;
 }
 
-/* statements */
+/* Executing statements */
 
 static void maria_work_columns(struct maria_job *job, const MYSQL_FIELD *fields, unsigned n)
 {
@@ -21,8 +21,8 @@ static void maria_work_columns(struct maria_job *job, const MYSQL_FIELD *fields,
         buf_put_str(&caller->cells, fields[i].name);
 }
 
-/* If the rows no longer fit into a message, or into memory, the others are read and dropped, and the server is
- * asked to stop. */
+/* Collects one result row. Once the rows no longer fit into a message or into memory, the rest are dropped, and
+ * the server is asked to stop. */
 static void maria_work_row(struct maria_job *job, const char *const *values, const unsigned long *lengths,
                            unsigned n)
 {
@@ -80,7 +80,8 @@ static void maria_work_not_begun(struct maria_work *w, const struct maria_result
     maria_work_gone(w, TX_EROLLBACK, w->text);
 }
 
-/* The statement is over, and the branch still exists. */
+/* Reports the result of a statement that has left the branch open, or rolls back if the work was abandoned
+ * meanwhile. */
 static void maria_work_statement_over(struct maria_work *w)
 {
     if (w->caller.abandoned) {
@@ -123,7 +124,7 @@ static void maria_work_checked(struct maria_work *w, const struct maria_reply *r
     struct maria_counters now;
 
     if (failed != NULL &&
-        failed->error == MARIADB_INTERRUPTED) { /* the KILL QUERY was meant for the statement */
+        failed->error == MARIADB_INTERRUPTED) { /* a late KILL QUERY hit this check, so repeat it */
         rm_mariadb_work_count(w, RM_WORK_CHECKING);
     } else if (!rm_mariadb_counters(reply, 0, &now) || now.xa_ends != w->conn->before.xa_ends) {
         w->conn->base.broken = true; /* later statements would not belong to this branch */
@@ -173,7 +174,7 @@ int rm_mariadb_work_exec(struct rm_work *work, const struct rm_statement *s, rm_
     return TX_OK;
 }
 
-/* the job */
+/* Callbacks for the connection pool */
 
 static void maria_work_dropped(struct rm_job *job, int code, const char *text)
 {
@@ -182,8 +183,8 @@ static void maria_work_dropped(struct rm_job *job, int code, const char *text)
 
     w->conn = NULL;
     w->phase = RM_WORK_OVER;
-    /* XA PREPARE or XA COMMIT can take effect despite an error. Only the lost rollback would have shown that.
-     */
+    /* XA PREPARE or XA COMMIT can take effect despite an error. The answer to XA ROLLBACK would have shown
+     * whether it did, but that answer is lost. */
     if (phase == RM_WORK_REFUSING)
         rm_caller_answer(&w->caller,
                          w->sent && (w->caller.proof[0] != '\0' || !w->caller.proved) ? RM_UNKNOWN : RM_REFUSED,

@@ -22,21 +22,22 @@
 struct maria_work {
     struct maria_job job; /* must be first, because it is cast to this struct */
     struct maria_rm *rm;
-    struct maria_conn *conn; /* NULL: it has none */
+    struct maria_conn *conn; /* NULL while the work has no connection */
     enum rm_work_phase phase;
     bool failed;   /* a statement has failed */
     bool sent;     /* XA PREPARE or XA COMMIT may have taken effect */
     bool prepares; /* one phase: the branch must be prepared first, or a crash could undo its commit */
     struct rm_caller caller;
-    /* These outlive the connection, so that look() can ask whether the session still exists. */
+    /* The session's id and the server's start time. They are kept after the connection is gone, so that look()
+     * can ask whether the session still exists. */
     uint64_t thread, since;
     char gid[GID_SIZE], xid[XA_XID_SQL_SIZE], key[MARIA_RECEIPT_SIZE];
     char text[TEXT_LIMIT + 1];
-    struct maria_result result;   /* of the last statement */
+    struct maria_result result;   /* the result of the last statement */
     char failure[TEXT_LIMIT + 1]; /* the error of the statement that set `failed` */
 };
 
-/* rm_mariadb_vote.c */
+/* Defined in rm_mariadb_vote.c */
 
 /* Ends the work, and gives its connection back. */
 void rm_mariadb_work_over(struct maria_work *w);

@@ -9,7 +9,7 @@
 #include "libtx/shared/conf/textfile.h"
 #include "participant/postgresql/points/rm_pg_point.h"
 
-/* for the pool */
+/* Callbacks for the connection pool */
 
 static uint64_t rm_pg_waited_ms(const struct rm_pool *p, const struct rm_job *first)
 {

@@ -35,7 +35,7 @@ void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r)
         rm_pg_proof_of_prepared(f->conn, rm_pg_value(r, 1), rm_pg_value(r, 2), f->proof);
 }
 
-/* sending */
+/* Sending requests */
 
 static void finish_format_role(const struct pg_finish *f, char *out, size_t size)
 {
@@ -74,7 +74,8 @@ static void finish_gather(struct pg_finish *f)
     }
 }
 
-/* One round trip is enough, even if the role must change. Each command is a transaction of its own. */
+/* Sends the batch's commands, and any change of role, in one round trip. Each command is a transaction of its
+ * own. */
 static void finish_send_commands(struct pg_finish *f)
 {
     char set[2 * PG_USER_SIZE + 16], sql[PG_BATCH][FINISH_SQL_SIZE];
@@ -96,8 +97,8 @@ static void finish_send_commands(struct pg_finish *f)
         rm_pg_send_batch(f->conn, batch, n);
 }
 
-/* Assumes that the owner is that of the last branch. This happens only when the branch gets a connection. So if
- * thousands are queued at once, each can use what the ones before it have found out. */
+/* Guesses that this branch has the same owner as the one finished last. The guess is made only when the branch
+ * gets a connection, so that thousands of queued branches benefit from the first one's look-up. */
 static void finish_guess_owner(struct pg_finish *f)
 {
     if (f->by_application && !f->rm->superuser)
@@ -111,7 +112,7 @@ void rm_pg_command_send(struct pg_finish *f)
     finish_send_commands(f);
 }
 
-/* the role */
+/* Finding the role that owns a branch */
 
 void rm_pg_command_ask_owner(struct pg_finish *f)
 {
@@ -125,8 +126,8 @@ void rm_pg_command_ask_owner(struct pg_finish *f)
     rm_pg_send_batch(f->conn, batch, 2);
 }
 
-/* If there is only one owner, the agent remembers it. Otherwise it might read pg_prepared_xacts for each of
- * thousands of refused branches, and that view is slow when it is long. */
+/* Caches the owner if it is the only other role with prepared transactions. Otherwise the agent might read
+ * pg_prepared_xacts for each of thousands of refused branches, and that view is slow when it is long. */
 static void finish_note_sole_owner(struct pg_rm *rm, const char *owner, bool by_superuser, const char *others)
 {
     bool sole = owner != NULL && others != NULL && strcmp(others, "1") == 0 && strcmp(owner, rm->user) != 0;

@@ -24,7 +24,7 @@ static void finish_dropped(struct rm_job *job, int code, const char *text)
     rm_pg_finish_end(f, RM_UNKNOWN, text);
 }
 
-/* sending */
+/* Sending requests */
 
 static void finish_ask_proof(struct pg_finish *f)
 {
@@ -37,7 +37,8 @@ static void finish_ask_proof(struct pg_finish *f)
     rm_pg_send_statement(f->conn, &s);
 }
 
-/* The connection may still have an application's role, and only the agent's own may read the history. */
+/* Queries the timeline history. Only the agent's own role may read it, so the query first leaves any
+ * application role that is still set. */
 static void finish_ask_history(struct pg_finish *f)
 {
     char question[96], sql[128];
@@ -101,7 +102,7 @@ static void finish_send_first(struct pg_job *job, struct pg_conn *c)
     }
 }
 
-/* answers */
+/* Handling replies */
 
 /* The branch is not prepared, and nothing proves what became of it. */
 static void finish_without_proof(struct pg_finish *f, const char *why)
@@ -112,7 +113,7 @@ static void finish_without_proof(struct pg_finish *f, const char *why)
         rm_pg_finish_end(f, RM_NOT_FOUND, NULL);
 }
 
-/* 42704: the branch is gone, or was never there. */
+/* Handles SQLSTATE 42704: the branch is finished already, or was never prepared. */
 static void finish_not_there(struct pg_finish *f)
 {
     bool ask = false;
@@ -336,9 +337,10 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
     }
 }
 
-/* beginning */
+/* Starting a job */
 
-/* If memory runs out, the agent ends. Whatever is prepared stays so, and the next start finds it. */
+/* Allocates a job, and aborts the agent if memory runs out. That is safe: prepared branches stay prepared, and
+ * the agent discovers them after its restart. */
 static struct pg_finish *finish_new(struct pg_rm *rm, enum pg_finish_phase phase, const char *gid,
                                     rm_answer_cb done, void *arg)
 {
@@ -358,9 +360,9 @@ static struct pg_finish *finish_new(struct pg_rm *rm, enum pg_finish_phase phase
     return f;
 }
 
-/* Reading pg_prepared_xacts is slow if many branches are prepared, so the agent avoids it. It assumes that the
- * owner is that of the last branch, and the error 42501 shows if not. But a commit without a proof needs the
- * row, for its xid. */
+/* Queues a commit or rollback. Reading pg_prepared_xacts is slow if many branches are prepared, so the agent
+ * guesses the owner instead; error 42501 reveals a wrong guess. Only a commit without a proof reads that view
+ * first, to get the branch's xid. */
 static void finish_submit(struct pg_rm *rm, const struct rm_finish *what, bool commit, rm_answer_cb done,
                           void *arg)
 {

@@ -20,10 +20,11 @@
 #include "participant/postgresql/connection/rm_pg.h"
 
 enum pg_finish_phase {
-    PG_FINISH_OWNER,      /* asks which role owns the branch */
-    PG_FINISH_COMMAND,    /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
-    PG_FINISH_HISTORY,    /* not found after a failover: asks whether the xid is still the branch's own */
-    PG_FINISH_XID_STATUS, /* not found: asks what became of the xid */
+    PG_FINISH_OWNER,   /* asks which role owns the branch */
+    PG_FINISH_COMMAND, /* COMMIT PREPARED or ROLLBACK PREPARED is sent */
+    /* The branch is missing after a failover: asks whether its xid still means the same transaction. */
+    PG_FINISH_HISTORY,
+    PG_FINISH_XID_STATUS, /* the branch is missing: asks what became of its xid */
     PG_FINISH_LOOK,       /* only checks whether the branch is prepared */
     PG_FINISH_ONE_PHASE,  /* only asks for the outcome of a commit in one phase */
     PG_FINISH_STANDBY,    /* waits until the standby has the result, too */
@@ -32,24 +33,24 @@ enum pg_finish_phase {
 struct pg_finish {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
-    struct pg_conn *conn; /* NULL before start() */
+    struct pg_conn *conn; /* NULL until the pool starts the job */
     enum pg_finish_phase phase;
     bool commit, looked_up, by_application;
     bool sets;          /* SET ROLE or RESET ROLE was sent before the command */
-    bool alone;         /* its batch failed, so it is retried alone */
-    unsigned n_batched; /* branches that are sent together with this one; owned */
+    bool alone;         /* the branch failed in a batch, so it is retried alone */
+    unsigned n_batched; /* number of branches that are sent together with this one, which owns them */
     struct pg_finish *batched[PG_BATCH - 1];
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
-    char owner[PG_USER_SIZE];        /* the role to take on; "": none */
+    char owner[PG_USER_SIZE];        /* the role for SET ROLE; "": the agent's own */
     bool by_superuser;               /* the owner may be a superuser */
     char backend[PG_CONDITION_SIZE]; /* PG_FINISH_LOOK: the backend that may still be preparing the branch */
     struct pg_proof vote;            /* PG_FINISH_HISTORY, PG_FINISH_XID_STATUS: the contents of `proof` */
     char xid[PG_XID_SIZE], epoch[PG_EPOCH_SIZE]; /* PG_FINISH_ONE_PHASE: the contents of `proof` */
 };
 
-/* rm_pg_command.c */
+/* Defined in rm_pg_command.c */
 
 /* Gives the connection back, answers, and frees `f`. */
 void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *text);
@@ -61,8 +62,8 @@ void rm_pg_command_send(struct pg_finish *f);
 void rm_pg_command_ask_owner(struct pg_finish *f);
 /* Takes the reply to rm_pg_command_ask_owner(), and sends the command as that owner. */
 void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply);
-/* The server refuses because of a missing right. Tries again as the branch's owner, and then reports what would
- * help; but never advises to make the agent a superuser. */
+/* Handles a command that was denied for lack of a privilege. Retries as the branch's owner, and if that fails
+ * too, reports the remedy. It never advises making the agent a superuser. */
 void rm_pg_command_refused(struct pg_finish *f, const PGresult *r);
 /* Notes which role the connection has now. If that is uncertain, the connection is not used again. */
 void rm_pg_command_note_role(struct pg_finish *f, const struct pg_reply *reply);

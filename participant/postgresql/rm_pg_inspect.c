@@ -21,7 +21,7 @@ struct pg_inspect {
     enum inspect_what what;
     rm_json_cb done;
     void *arg;
-    char name[GID_SIZE]; /* gid, or the group's prefix */
+    char name[GID_SIZE]; /* the gid to inspect, or the group's gid prefix for diagnose() */
 };
 
 /* inspect_start() puts "WITH given(name) AS (…)," in front of this query. */
@@ -58,7 +58,7 @@ enum resource_fact {
     FACT_READ_STATS,
     FACT_MAY_END,
     FACT_FOREIGN_OWNERS,
-    FACT_SUPERUSERS, /* like FACT_FOREIGN_OWNERS, but these may be superusers */
+    FACT_SUPERUSERS, /* owners of branches that the agent cannot finish, who may be superusers */
     FACT_OLD,
     FACT_ORPHANS,
     FACT_DATABASE,
@@ -86,7 +86,7 @@ static const char resource_query[] =
     " current_database(),"
     " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS;
 
-/* findings */
+/* Diagnosing the resource */
 
 static void diagnose_slots(cJSON *answer, const PGresult *r)
 {
@@ -209,7 +209,7 @@ static cJSON *findings_of(const PGresult *r)
     return answer;
 }
 
-/* the job */
+/* Callbacks for the connection pool */
 
 static void inspect_start(struct pg_job *job, struct pg_conn *c)
 {

@@ -26,7 +26,8 @@ static void list_dropped(struct rm_job *job, int code, const char *text)
     free(l);
 }
 
-/* Leaves out the empty branches that only wait for a standby, because they end by themselves. */
+/* Queries pg_prepared_xacts. It omits the empty branches that agents prepare in order to wait for a standby,
+ * because those need no recovery. */
 static void list_start(struct pg_job *job, struct pg_conn *c)
 {
     struct pg_list *l = (struct pg_list *)job;

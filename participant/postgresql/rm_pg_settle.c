@@ -44,7 +44,8 @@ static const char *const settle_pauses[] = {
 
 enum { SETTLE_ROUNDS = sizeof settle_pauses / sizeof *settle_pauses };
 
-/* Even an honest client names a wrong session if its pid was reused, but that is rare. */
+/* The limit on requests per minute that name a session wrongly. Even an honest client does so if the pid was
+ * reused, but that is rare. */
 enum { WRONG_NAMES_A_MINUTE = 20, MINUTE_MS = 60000 };
 
 enum settle_column {
@@ -72,13 +73,13 @@ enum settle_column {
 struct pg_settle {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
-    struct pg_conn *conn; /* NULL before start() */
+    struct pg_conn *conn; /* NULL until the pool starts the job */
     bool named;           /* `backend` is valid */
     struct pg_backend backend;
     unsigned round;
     bool prepared;           /* the branch is prepared, and the agent waits for the standby */
     unsigned facts;          /* index of the session's row in the reply; the branch's row follows */
-    char role[PG_USER_SIZE]; /* the session's role, which the agent takes on; "": its own */
+    char role[PG_USER_SIZE]; /* the session's role, for SET ROLE; "": the agent's own */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
@@ -108,7 +109,7 @@ static void settle_dropped(struct rm_job *job, int code, const char *text)
     settle_end(s, RM_UNKNOWN, text);
 }
 
-/* sessions that were named wrongly */
+/* Limiting requests that name a session wrongly */
 
 static void settle_count_wrong(struct pg_rm *rm)
 {
@@ -134,7 +135,7 @@ static bool settle_is_paused(const struct pg_settle *s)
     return true;
 }
 
-/* sending */
+/* Sending requests */
 
 static void settle_format_role(const struct pg_settle *s, char *out, size_t size)
 {
@@ -158,7 +159,8 @@ static void settle_format_facts(const struct pg_settle *s, char *out, size_t siz
              s->backend.start, s->backend.pid);
 }
 
-/* Ends the session, but not if the branch is prepared, because then the session can't change that any more. */
+/* Writes the SQL that ends the session. It spares the session if the branch is prepared by then, because the
+ * vote is then certain. */
 static void settle_format_end(const struct pg_settle *s, char *out, size_t size)
 {
     snprintf(out, size,
@@ -209,9 +211,10 @@ static void settle_start(struct pg_job *job, struct pg_conn *c)
         settle_send(s);
 }
 
-/* answers */
+/* Handling replies */
 
-/* Rights are missing. Tries again with the role of the session, or reports what is missing. */
+/* Handles a missing privilege: retries in the session's own role, or reports which privilege the agent
+ * needs. */
 static void settle_denied(struct pg_settle *s, const PGresult *facts)
 {
     const char *role = rm_pg_value(facts, SETTLE_ROLE), *super = rm_pg_value(facts, SETTLE_SUPERUSER);
@@ -343,7 +346,8 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
     }
 }
 
-/* If memory runs out, the agent ends. It has not voted yet, so it will be asked again. */
+/* Aborts the agent if memory runs out. That is safe: it has not voted yet, so the coordinator will ask
+ * again. */
 void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
     struct pg_settle *s = calloc(1, sizeof *s);

@@ -127,6 +127,6 @@ bool rm_pg_tag_ends(enum pg_statement statement, const char *tag)
         if (strcmp(tag, tags[i]) == 0)
             return true;
     }
-    /* the tag is the same for the whole transaction and for a savepoint */
+    /* ROLLBACK and ROLLBACK TO SAVEPOINT have the same command tag. */
     return strcmp(tag, "ROLLBACK") == 0 && statement != PG_STATEMENT_SAVEPOINT;
 }

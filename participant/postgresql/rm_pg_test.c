@@ -22,7 +22,7 @@ struct pg_test {
     char gid[GID_SIZE];
     rm_json_cb done;
     void *arg;
-    /* used by the thread */
+    /* The test's thread uses the following fields. */
     struct pg_blocking conn;
     cJSON *answer;
 };
@@ -82,7 +82,7 @@ static bool test_connect(struct pg_test *t)
     return false;
 }
 
-/* rights, slots, history */
+/* Checking privileges, max_prepared_transactions and the timeline history */
 
 enum test_fact {
     TEST_USER,
@@ -97,7 +97,7 @@ enum test_fact {
     TEST_DATABASE,
     TEST_MAY_END,
     TEST_PID,
-    TEST_NO_HISTORY, /* the setup script could not create that function */
+    TEST_NO_HISTORY, /* the setup script could not create assent.timeline_history() */
 };
 
 static PGresult *test_facts(struct pg_test *t)
@@ -190,7 +190,8 @@ static void check_slots(struct pg_test *t, const PGresult *r)
             : "raise it and restart the server; look in pg_prepared_xacts for abandoned transactions");
 }
 
-/* A missing history file (58P01) is fine, because the first timeline has none. */
+/* Checks that the agent can read the timeline history. A missing history file (58P01) is fine, because the
+ * first timeline has none. */
 static void try_history(struct pg_test *t, const char *remedy)
 {
     PGresult *r = rm_pg_blocking_exec(&t->conn, "SELECT assent.timeline_history()");
@@ -305,7 +306,7 @@ static void test_all(struct pg_test *t)
     PQclear(r);
 }
 
-/* the thread */
+/* Running the test in a worker thread */
 
 static void test_run(uv_work_t *work)
 {

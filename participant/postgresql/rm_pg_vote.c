@@ -43,8 +43,8 @@ static void work_refuse(struct pg_work *w, const PGresult *r, const char *text)
     rm_caller_answer(&w->caller, RM_REFUSED, w->text, NULL);
 }
 
-/* PREPARE or COMMIT has succeeded on the server. Its standby has the result, too, unless the server stopped
- * waiting for it; then look() or status() finds out. */
+/* Reports a successful PREPARE or COMMIT. If the server stopped waiting for its synchronous standby, the result
+ * is RM_UNKNOWN, and look() or status() must confirm it. */
 static void work_done(struct pg_work *w, const char *proof)
 {
     bool gave_up = rm_pg_standby_gave_up(w->conn);
@@ -53,7 +53,7 @@ static void work_done(struct pg_work *w, const char *proof)
     rm_caller_answer(&w->caller, gave_up ? RM_UNKNOWN : RM_DONE, gave_up ? PG_STANDBY_LACKS_TEXT : NULL, proof);
 }
 
-/* prepare */
+/* Preparing */
 
 /* Explains a failed PREPARE TRANSACTION, or returns NULL if the server's message is enough. Error 0A000
  * (feature cannot be prepared) does not arise in a transaction with a single branch, so the text recommends
@@ -72,8 +72,8 @@ static const char *work_refusal(const PGresult *r, char text[TEXT_LIMIT + 1])
     return text;
 }
 
-/* Votes yes only if the tag is exactly this one. In a failed transaction PREPARE also succeeds, but with the
- * tag ROLLBACK. */
+/* Votes yes only if the command tag is "PREPARE TRANSACTION". In a failed transaction the command also
+ * succeeds, but with the tag ROLLBACK. */
 static void work_prepared(struct pg_work *w, const struct pg_reply *reply)
 {
     const PGresult *r = rm_pg_vote_result(reply, VOTE_PREPARE), *proof = rm_pg_vote_result(reply, VOTE_PROOF);
@@ -103,7 +103,8 @@ void rm_pg_work_prepare(struct rm_work *work, const char *gid, rm_answer_cb done
     w->caller.done = done;
     w->caller.arg = arg;
     if (w->votes) {
-        w->phase = RM_WORK_PREPARING; /* work_executed() will answer */
+        /* PREPARE was sent with the last statement, so work_executed() reports the vote. */
+        w->phase = RM_WORK_PREPARING;
         return;
     }
     /* A failed transaction answers everything except ROLLBACK with an error, so there is no point in asking. */
@@ -144,7 +145,7 @@ static void work_read_committed(struct pg_work *w, const PGresult *r)
     rm_caller_answer(&w->caller, RM_READ_ONLY, NULL, NULL);
 }
 
-/* one phase, and abandoning */
+/* Committing in one phase, and rolling back abandoned work */
 
 /* If the work has locks or foreign writes but no xid, it gets one here, so that the outcome of its COMMIT can
  * be looked up. */
@@ -220,7 +221,7 @@ void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         rm_pg_conn_cancel(w->conn);
         return;
-    case RM_WORK_PROVING: /* the server answers soon, or is gone */
+    case RM_WORK_PROVING: /* a short query is in flight, so there is no need to cancel it */
         w->job.base.deadline_ms = rm_pool_now(&w->rm->pool) + RM_ABANDON_TIMEOUT_MS;
         return;
     default:
@@ -228,7 +229,8 @@ void rm_pg_work_abandon(struct rm_work *work, rm_answer_cb done, void *arg)
     }
 }
 
-/* A cancel request that was meant for the statement can hit ROLLBACK PREPARED. */
+/* Reports the rollback of abandoned work. ROLLBACK PREPARED can fail if a late cancel request hits it; the
+ * result is then RM_UNKNOWN. */
 static void work_abandoned(struct pg_work *w, const PGresult *r)
 {
     bool done = !w->undoes || rm_pg_is_tag(r, "ROLLBACK PREPARED") || rm_pg_is_sqlstate(r, "42704");

@@ -11,7 +11,7 @@ static struct pg_work *work_of(struct pg_job *job)
     return (struct pg_work *)job;
 }
 
-/* statements */
+/* Executing statements */
 
 static void work_names(struct pg_work *w, const PGresult *r)
 {
@@ -80,7 +80,8 @@ static bool work_ended(const struct pg_work *w, const PGresult *r, bool open)
 
 static void work_ended_by_statement(struct pg_work *w)
 {
-    w->conn->base.broken = true; /* closing it rolls back any transaction that the statement began */
+    /* Closing the connection rolls back any transaction that the statement began. */
+    w->conn->base.broken = true;
     rm_pg_work_over(w);
     rm_caller_end_statement(&w->caller, TX_EHEURISTIC, RM_ENDED_TEXT);
 }
@@ -170,7 +171,7 @@ int rm_pg_work_exec(struct rm_work *work, const struct rm_statement *s, rm_rows_
     return TX_OK;
 }
 
-/* the job */
+/* Callbacks for the connection pool */
 
 static void work_dropped(struct rm_job *job, int code, const char *text)
 {

@@ -25,7 +25,7 @@
 struct pg_work {
     struct pg_job job; /* must be first, because it is cast to this struct */
     struct pg_rm *rm;
-    struct pg_conn *conn; /* NULL: it has none */
+    struct pg_conn *conn; /* NULL while the work has no connection */
     enum rm_work_phase phase;
     bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
     bool prepared; /* the last statement has prepared the branch, and prepare() has not been called yet */
@@ -36,7 +36,8 @@ struct pg_work {
     enum pg_statement statement; /* the kind of the present statement */
     struct rm_caller caller;
     char gid[GID_SIZE], text[TEXT_LIMIT + 1];
-    /* Outlives the connection, so that look() can ask whether the backend still exists. */
+    /* The SQL condition that identifies the work's backend. It is kept after the connection is gone, so that
+     * look() can ask whether the backend still exists. */
     char backend[PG_CONDITION_SIZE];
 };
 
@@ -48,7 +49,7 @@ static inline const PGresult *rm_pg_vote_result(const struct pg_reply *reply, in
     return rm_pg_result(reply, reply->n - 1 - from_last);
 }
 
-/* rm_pg_vote.c */
+/* Defined in rm_pg_vote.c */
 
 /* Ends the work, and gives its connection back. */
 void rm_pg_work_over(struct pg_work *w);

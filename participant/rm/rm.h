@@ -27,12 +27,14 @@ struct rm;
 struct rm_work;
 
 enum rm_outcome {
-    RM_DONE,      /* done for certain. look: the branch is prepared. status: it is committed */
+    RM_DONE,      /* success; from look() it means "prepared", and from status() "committed" */
     RM_READ_ONLY, /* prepare: the branch wrote nothing, and is already committed */
-    RM_REFUSED,   /* prepare, one_phase: rolled back for certain. status: the branch is rolled back */
-    RM_NOT_FOUND, /* look: not prepared, and can no longer be. rollback: there was nothing to roll back */
-    RM_HEURISTIC_COMMIT,   /* rollback: the branch is committed */
-    RM_HEURISTIC_ROLLBACK, /* commit: the branch is rolled back */
+    RM_REFUSED,   /* from prepare(), one_phase() or status(): the branch is certainly rolled back */
+    /* From look(): the branch is not prepared and never will be; from rollback(): there was nothing to roll
+     * back. */
+    RM_NOT_FOUND,
+    RM_HEURISTIC_COMMIT,   /* rollback() found the branch committed */
+    RM_HEURISTIC_ROLLBACK, /* commit() found the branch rolled back */
     RM_HAZARD,             /* commit, status: the branch is gone, and nothing proves how it ended */
     RM_UNKNOWN,            /* a temporary failure, and the outcome is unknown: ask again later */
     RM_FAILED, /* the resource refuses, and will do so until somebody acts; `text` says what to do */
@@ -41,7 +43,7 @@ enum rm_outcome {
 struct rm_answer {
     enum rm_outcome outcome;
     const char *text;  /* a human-readable reason; may be NULL */
-    const char *proof; /* may be NULL */
+    const char *proof; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
 typedef void (*rm_answer_cb)(void *arg, const struct rm_answer *a);
 
@@ -67,12 +69,12 @@ typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 struct rm_found {
     const char *gid;
     uint64_t age_ms;
-    const char *proof; /* may be NULL */
+    const char *proof; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
 /* A part of the list of prepared branches. The totals cover the list from the beginning of this part. */
 struct rm_list {
     const struct rm_found *found;
-    int n;              /* < 0: the list could not be read */
+    int n;              /* number of branches in this part; negative if the list could not be read */
     uint32_t total;     /* number of branches */
     uint32_t in_doubt;  /* branches that have been prepared for RM_YOUNG_MS or longer */
     uint64_t oldest_ms; /* age of the oldest branch */
@@ -87,9 +89,10 @@ typedef void (*rm_text_cb)(void *arg, const char *text, const char *error);
 /* A prepared branch that must be committed or rolled back. */
 struct rm_finish {
     const char *gid;
-    const char *proof;   /* from the branch's vote; may be NULL */
-    bool by_application; /* the application prepared it on its own connection, so perhaps as another role */
-    bool awaited;        /* an application waits for it, so it goes before recovered branches */
+    const char *proof; /* from the branch's vote; may be NULL */
+    /* The application prepared the branch on its own connection, so another role may own it. */
+    bool by_application;
+    bool awaited; /* an application is waiting, so the branch goes ahead of those from recovery */
 };
 
 /* The branch that look() asks about. Everything is borrowed for the call. */
@@ -108,7 +111,7 @@ struct rm_options {
     /* The connection settings, borrowed for the call of open(). NULL if the kind takes `context` instead. */
     const char *settings;
     void *context;
-    unsigned connections; /* upper limit; a few of them are reserved for finishing branches */
+    unsigned connections; /* the pool's maximum size; a few connections are reserved for finishing branches */
     /* Called whenever the resource becomes reachable or unreachable, and when the reason changes (`error`,
      * borrowed). Before the first call the resource counts as down. */
     void (*status)(void *arg, bool up, const char *error);

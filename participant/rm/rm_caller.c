@@ -5,8 +5,8 @@
 #include <string.h>
 
 enum {
-    ROWS_KEPT = 64 << 10,            /* bytes; a branch does not keep a larger buffer until its end */
-    CELLS_LIMIT = ROWS_LIMIT - 1024, /* bytes; leaves room for the rest of the message */
+    ROWS_KEPT = 64 << 10,            /* a row buffer of more bytes than this is freed after its statement */
+    CELLS_LIMIT = ROWS_LIMIT - 1024, /* maximum bytes of rows; leaves room for the rest of the message */
 };
 
 void rm_caller_release(struct rm_caller *c)
@@ -102,13 +102,14 @@ void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, boo
     caller_answer_statement(c, &(struct wire_rows){.code = code, .text = text}, lost);
 }
 
-/* If the connection broke (TX_EUNKNOWN), the server rolls the open transaction back. */
+/* TX_EUNKNOWN (a broken connection) is reported as TX_EROLLBACK, because the server then rolls the open
+ * transaction back. */
 void rm_caller_end_statement(struct rm_caller *c, int code, const char *text)
 {
     bool abandoned = c->abandoned;
 
     rm_caller_answer_error(c, code == TX_EUNKNOWN ? TX_EROLLBACK : code, text, !abandoned);
-    if (abandoned) /* otherwise `c` is freed by now */
+    if (abandoned) /* if the work was not abandoned, the callback has freed `c` */
         rm_caller_answer(c, RM_DONE, NULL, NULL);
 }
 

@@ -31,12 +31,13 @@ enum rm_work_phase {
 struct rm_caller {
     void (*lost)(void *arg, const char *why);
     rm_rows_cb rows_done;
-    rm_answer_cb done, proved_done; /* separate, because abandon() can interrupt prove() */
+    /* Two callbacks, because abandon() can be called while prove() is under way. */
+    rm_answer_cb done, proved_done;
     void *lost_arg, *rows_arg, *arg, *proved_arg;
     bool abandoned; /* abandon() was called; the rollback follows the request under way */
     bool proved;    /* `proof` is valid for a commit in one phase */
     char proof[PROOF_LIMIT + 1];
-    struct rm_statement statement; /* see rm_caller_keep_statement() */
+    struct rm_statement statement; /* the copy that rm_caller_keep_statement() made */
     void *statement_memory;
     struct buf cells; /* the names of the columns, then the values of each row */
     uint32_t n_rows;
@@ -45,8 +46,8 @@ struct rm_caller {
 };
 
 void rm_caller_release(struct rm_caller *c);
-/* The work has lost its connection in this phase, or gets none. Answers the calls under way, or calls `lost`.
- * `code` and `text` are those of rm_job.dropped(). */
+/* Call this if the work has lost its connection in `phase`, or cannot get one. It answers the calls under way,
+ * or calls `lost`. `code` and `text` are those of rm_job.dropped(). */
 void rm_caller_answer_dropped(struct rm_caller *c, enum rm_work_phase phase, int code, const char *text);
 
 /* Helpers for rm_ops.exec() */
@@ -57,14 +58,15 @@ int rm_caller_keep_statement(struct rm_caller *c, const struct rm_statement *s, 
 void rm_caller_free_statement(struct rm_caller *c);
 /* Clears the previous rows, and stores the callback of the next statement. */
 void rm_caller_expect_rows(struct rm_caller *c, rm_rows_cb done, void *arg);
-/* The driver has added a row to `cells`. Refuses the rows if they no longer fit into a message. */
+/* Counts a row that the driver has added to `cells`. Refuses the rows if they no longer fit into a message. */
 void rm_caller_count_row(struct rm_caller *c);
 /* Drops the rows collected so far, and all further ones. `why` must be a constant. */
 void rm_caller_refuse_rows(struct rm_caller *c, const char *why);
-/* Answer with the rows, or with an error. */
+/* These complete exec(), with the collected rows or with an error. */
 void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, bool lost);
 void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, bool lost);
-/* The work has ended during the statement. Answers abandon(), too, if that was called. */
+/* Completes exec() with an error when the work has ended during the statement. Also completes abandon(), if
+ * that was called. */
 void rm_caller_end_statement(struct rm_caller *c, int code, const char *text);
 
 /* Helpers for rm_ops.prove() */

@@ -24,7 +24,7 @@ static void pool_kick(struct rm_pool *p)
         uv_timer_start(&p->kick, pool_turn, 0, 0);
 }
 
-/* up and down */
+/* Tracking whether the resource is reachable */
 
 /* Reports the resource as down, or as up if `error` is NULL. */
 static void pool_report(struct rm_pool *p, const char *error)
@@ -51,7 +51,7 @@ static void pool_failed(struct rm_pool *p, const char *why)
     rm_queue_reject_all(&p->queue, TX_EUNREACHABLE);
 }
 
-/* one connection */
+/* Changing the state of a connection */
 
 static bool conn_is_held(const struct rm_conn *c)
 {
@@ -157,7 +157,7 @@ void rm_pool_submit(struct rm_pool *p, struct rm_job *job)
 
 void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job)
 {
-    if (job->code == 0) /* otherwise it is rejected already, and no longer waits */
+    if (job->code == 0) /* a job with an error code has been rejected already */
         rm_queue_reject(&p->queue, job, TX_EROLLBACK);
     pool_kick(p);
 }
@@ -193,7 +193,7 @@ static struct rm_conn *pool_idle(struct rm_pool *p, const struct rm_job *job)
     return c;
 }
 
-/* How many more works may have a connection. */
+/* Returns how many more branches may get a connection without using the reserved ones. */
 static unsigned pool_holdable(const struct rm_pool *p)
 {
     unsigned most = p->options.connections - RM_RESERVED;
@@ -215,7 +215,7 @@ static void pool_start_jobs(struct rm_pool *p)
         conn_offer(c, NULL);
 }
 
-/* all connections */
+/* Growing and shrinking the pool */
 
 /* Returns how many connections to open. An empty pool wants at least one, and an unreachable server gets one
  * attempt at a time. */

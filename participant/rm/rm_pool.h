@@ -15,7 +15,7 @@
 #include "participant/rm/rm_queue.h"
 
 enum {
-    RM_RESERVED = 2, /* connections for finishing branches; the work of a branch can't hold them */
+    RM_RESERVED = 2, /* connections kept for finishing branches; applications' statements cannot use them */
     RM_CONNECTIONS_MIN = 4,
     RM_CONNECTIONS_MAX = 256,
     RM_BACKOFF_MS = 250,
@@ -31,7 +31,7 @@ enum {
 enum rm_conn_state {
     RM_CONN_OPENING,
     RM_CONN_IDLE,
-    RM_CONN_WORKING, /* a job is using it */
+    RM_CONN_WORKING, /* a job is using the connection */
     RM_CONN_CLEANING,
     RM_CONN_PARKED, /* its session has a prepared branch, which no other session can finish */
 };
@@ -41,29 +41,30 @@ struct rm_conn {
     struct rm_conn *prev, *next;
     struct rm_pool *pool;
     enum rm_conn_state state;
-    uint64_t since_ms;           /* when it entered this state */
-    struct rm_job *job;          /* NULL unless it is working */
-    bool broken;                 /* the pool closes it in the next loop iteration */
+    uint64_t since_ms;           /* when the connection entered its current state */
+    struct rm_job *job;          /* the job that uses the connection; NULL unless RM_CONN_WORKING */
+    bool broken;                 /* the pool closes the connection in the next loop iteration */
     uv_poll_t *poll;             /* allocated separately, because libuv closes it asynchronously */
     int fd, events;              /* what `poll` watches */
-    struct rm_name_query *query; /* the DNS look-up that it waits for, or NULL */
+    struct rm_name_query *query; /* the DNS look-up that the connection waits for, or NULL */
 };
 
 /* What the pool needs from a driver. */
 struct rm_pool_ops {
     size_t conn_size;      /* size of the driver's connection struct, which the pool allocates */
-    unsigned wait_ms;      /* a work that has waited so long for a connection gets TX_EBUSY; 0: no limit */
+    unsigned wait_ms;      /* a branch that waits this long for a connection gets TX_EBUSY; 0: no limit */
     const char *busy_text; /* the reason that comes with TX_EBUSY */
     /* Begins to connect. Later the driver calls rm_conn_ready() or rm_conn_lost(). */
     void (*connect)(struct rm_conn *c);
     /* Releases what the driver holds for the connection. If it knows a better reason, it overwrites `why`. */
     void (*disconnect)(struct rm_conn *c, char why[TEXT_LIMIT + 1]);
-    /* Whether this idle connection can go to the job as it is, or stay idle (`job` NULL). If not, the driver
-     * has begun to clean it. NULL: always. */
+    /* Returns whether the job can use this idle connection as it is; with `job` NULL, whether it can stay idle
+     * as it is. If not, the driver has begun to clean it. If this pointer is NULL, every connection suits. */
     bool (*suits)(struct rm_conn *c, const struct rm_job *job);
     /* Starts c->job, which has just been given this connection. */
     void (*start)(struct rm_conn *c);
-    /* Returns how many more connections to open. `works` is the number of waiting works that may have one. */
+    /* Returns how many more connections to open. `works` counts the waiting branches that the pool's limit
+     * allows to get one. */
     unsigned (*wanted)(struct rm_pool *p, unsigned works);
     /* Called every RM_TICK_MS. */
     void (*tick)(struct rm_pool *p);
@@ -107,7 +108,7 @@ void rm_pool_submit(struct rm_pool *p, struct rm_job *job);
 /* Takes a waiting work out of the queue. Its dropped() is called in the next loop iteration. */
 void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job);
 
-/* The connection is open, and jobs may use it. */
+/* Reports that a new connection is open, so that jobs may use it. */
 void rm_conn_ready(struct rm_conn *c);
 /* Starts the job now, on an idle or parked connection. */
 void rm_conn_start(struct rm_conn *c, struct rm_job *job);

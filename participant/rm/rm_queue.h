@@ -11,11 +11,11 @@ enum { RM_WAITING_LIMIT = 4096 }; /* limit of branches that wait for a connectio
 struct rm_job {
     struct rm_job *prev, *next;
     const char *gid;      /* the branch's name if the job is a branch's work; otherwise NULL */
-    bool holds;           /* keeps its connection for long, so it must not take a reserved one */
-    bool first;           /* urgent and short, so it goes ahead of the other waiting jobs */
-    int code;             /* why it is rejected; 0: it is not */
-    uint64_t queued_ms;   /* in loop time */
-    uint64_t deadline_ms; /* in loop time; its connection is closed then; 0: never */
+    bool holds;           /* the job keeps its connection for long, so it must not take a reserved one */
+    bool first;           /* the job is urgent and short, so it goes ahead of other waiting jobs */
+    int code;             /* the error with which the job was rejected; 0: not rejected */
+    uint64_t queued_ms;   /* the loop time at which the job was queued */
+    uint64_t deadline_ms; /* the loop time at which the pool closes the job's connection; 0: never */
     /* The job has lost its connection, or gets none.
      *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
      *   TX_ETOOBIG: the same, because the agent closed the connection: it has no room for the rows.
@@ -29,12 +29,13 @@ struct rm_queue {
     struct rm_job *last_first; /* the last job in `finishing` that has `first` set; NULL: none */
     struct rm_job *rejected;
     unsigned n_waiting, n_finishing;
-    bool works_turn; /* the next connection goes to `waiting` */
+    bool works_turn; /* the next free connection goes to a job in `waiting`, not one in `finishing` */
 };
 
-/* Queues the job. If too many works wait already, another one is rejected with TX_EBUSY. */
+/* Queues the job. Rejects a branch's job with TX_EBUSY if RM_WAITING_LIMIT of them wait already. */
 void rm_queue_add(struct rm_queue *q, struct rm_job *job);
-/* Returns the next job without removing it, or NULL. Works are skipped unless `may_hold` is set. */
+/* Returns the next job without removing it, or NULL. Skips jobs that keep their connection for long, unless
+ * `may_hold` is set. */
 struct rm_job *rm_queue_next(const struct rm_queue *q, bool may_hold);
 /* Removes a job, which must be in `waiting` or at the head of `finishing`. */
 void rm_queue_remove(struct rm_queue *q, struct rm_job *job);

@@ -16,10 +16,11 @@ void rm_report_send(cJSON *answer, const char *error, rm_json_cb done, void *arg
 void rm_report_finding(cJSON *answer, const char *level, const char *check, const char *text,
                        const char *remedy);
 void rm_report_unreachable(cJSON *answer, const char *why);
-/* `gids` lists the branches that have been prepared for more than an hour, and may be empty. `cleanup` is the
- * database's name for removing old row versions. */
+/* Adds the finding about old branches. `gids` lists the branches that have been prepared for more than an hour,
+ * and may be empty. `cleanup` is the database's name for removing old row versions. */
 void rm_report_old_branches(cJSON *answer, const char *gids, const char *cleanup);
-/* `gids` lists the branches of other coordinator groups, and may be empty. `by_hand` is rm_ops.by_hand. */
+/* Adds the finding about other groups' branches. `gids` lists the branches of other coordinator groups, and may
+ * be empty. `by_hand` is rm_ops.by_hand. */
 void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand);
 
 /* Helpers for rm_ops.test() */

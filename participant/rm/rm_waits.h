@@ -20,7 +20,7 @@ enum { RM_WAIT_BACKEND, RM_WAIT_STATEMENT, RM_WAIT_QUERY, RM_WAIT_HOLDERS, RM_WA
 
 cJSON *rm_waits_new(const char *server);
 void rm_waits_add_branch(cJSON *answer, uint64_t backend, const char *gid);
-/* No column may be NULL. */
+/* Adds one waiting session to the report. No column of `row` may be NULL. */
 void rm_waits_add(cJSON *answer, const char *const row[RM_WAIT_COLUMNS]);
 
 #endif

@@ -91,7 +91,8 @@ void roster_remove(struct roster_entry *t)
 
 /* reports */
 
-/* An old transaction without a branch has nothing to report yet, but may get a branch at any moment. */
+/* Returns when the first transaction is old enough to report. One that is old but has no branch is checked
+ * again soon, because it may get a branch at any moment. */
 static uint64_t roster_first_due_ms(const struct roster *r, uint64_t session, uint64_t now)
 {
     uint64_t due = now + r->timeout_ms;
@@ -161,7 +162,8 @@ static void *roster_run_cancel(void *arg)
     return NULL;
 }
 
-/* If the cancel request fails, the deadlock remains, and the leader chooses a victim again. */
+/* Starts a thread that cancels the victim's statement. If that fails, the deadlock remains, and the leader
+ * chooses a victim again. */
 static void roster_cancel(struct roster_entry *t, const struct roster_branch *b, uint64_t statement)
 {
     roster_join_canceller(t);

@@ -28,7 +28,7 @@ struct roster_branch {
 
 /* A transaction's entry. It starts zeroed, and only roster.c uses the fields. */
 struct roster_entry {
-    struct roster *roster; /* NULL: not listed */
+    struct roster *roster; /* NULL while the transaction is not in a roster */
     struct roster_entry *prev, *next;
     struct txid id;
     uint64_t begun_ms;
@@ -36,9 +36,10 @@ struct roster_entry {
     struct roster_branch *branches;
     bool is_ending;
     atomic_bool is_victim;
-    char reason[TEXT_LIMIT + 1];           /* never changes once is_victim is set */
-    uint64_t choice, statement;            /* see struct wire_victim */
-    const struct roster_branch *cancelled; /* not NULL: `canceller` must be joined */
+    char reason[TEXT_LIMIT + 1]; /* never changes once is_victim is set */
+    uint64_t choice, statement;  /* copied from the leader's struct wire_victim */
+    /* The branch whose statement `canceller` cancels; if it is set, that thread must be joined. */
+    const struct roster_branch *cancelled;
     pthread_t canceller;
     atomic_bool is_cancelling;
 };
@@ -63,12 +64,13 @@ void roster_set_name(struct roster_entry *t, const char *name);
 const char *roster_victim(const struct roster_entry *t);
 /* Returns whether the transaction may become a victim while it waits. */
 bool roster_is_watched(const struct roster_entry *t);
-/* From now on the transaction cannot become a victim. Waits for a cancel request that is under way. */
+/* Marks the start of commit or rollback, after which the transaction cannot become a deadlock's victim. Waits
+ * for a cancel request that is under way. */
 void roster_begin_end(struct roster_entry *t);
-/* Includes roster_begin_end(). It may be called twice. */
+/* Calls roster_begin_end(), and removes the transaction from the roster. A second call is harmless. */
 void roster_remove(struct roster_entry *t);
 
-/* The session's keeper calls these. */
+/* The session's background thread calls the following functions. */
 
 /* Returns when the next report is due, or when to call again; UINT64_MAX: never. A transaction that begins
  * later is never due earlier, so txn_begin() need not wake the keeper. */

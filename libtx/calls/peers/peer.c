@@ -11,10 +11,12 @@
 #include <string.h>
 
 enum {
-    PEER_DOUBT_MS = 750,         /* how long the client avoids a coordinator that did not answer */
-    PEER_REDIAL_AGENT_MS = 5000, /* longer than for a coordinator, because a statement may take a while */
-    PEER_KEEP_MS = 100,          /* how often the client checks a connection that is not ready */
-    PEER_KEEP_FRESH_MS = 2,      /* how often it does so in the first PEER_FRESH_MS */
+    PEER_DOUBT_MS = 750, /* how long the client avoids a coordinator that did not answer */
+    /* An agent may stay silent longer than a coordinator before the client reconnects, because statements take
+     * time. */
+    PEER_REDIAL_AGENT_MS = 5000,
+    PEER_KEEP_MS = 100,     /* how often the client checks a connection that is not ready */
+    PEER_KEEP_FRESH_MS = 2, /* the shorter interval for checking a connection during its first PEER_FRESH_MS */
     PEER_FRESH_MS = 100,
     /* How long a rejection must last before it counts. A coordinator that has just started may not yet know a
      * key that the group knows, and an agent may be about to learn the client's key. */
@@ -122,8 +124,7 @@ int calls_dial(struct calls *cs, const char *coordinators, struct tx_error *e)
     return rc;
 }
 
-/* From now on, only the process with this key counts as the agent. If there was no key before, there is no need
- * to reconnect. */
+/* Makes `key` the only key trusted for this agent. Reconnects if it replaces an earlier key. */
 static void peer_trust_key(struct calls *cs, struct peer *p, const uint8_t key[KEY_SIZE])
 {
     static const uint8_t nobody[KEY_SIZE];
@@ -255,8 +256,8 @@ struct peer *calls_turn(struct calls *cs, uint64_t now)
 
 /* reconnecting */
 
-/* Requests that were sent on the old connection are resent on the new one and answered there. An agent then
- * continues the statement that it is working on. */
+/* Reconnecting loses no request: those sent on the old connection are resent and answered on the new one, and
+ * an agent continues the statement that it is executing. */
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
 {
     unsigned timeout_ms = p->kind == PEER_AGENT ? PEER_REDIAL_AGENT_MS : COORDINATOR_REDIAL_MS;
@@ -270,7 +271,7 @@ void peer_unheard(struct calls *cs, struct peer *p, uint64_t now)
     waiter_look_again(cs);
 }
 
-/* A peer that cannot be dialled keeps its mark, so the next poll tries again. */
+/* If dialling fails, `redial` stays set, so the next poll tries again. */
 void calls_redial(struct calls *cs)
 {
     for (size_t i = 0; i < cs->n_peers; i++) {

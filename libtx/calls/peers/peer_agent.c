@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-enum { CONNECTIONS_LIMIT = 16 /* of one client to one agent */ };
+enum { CONNECTIONS_LIMIT = 16 /* the most connections from one client to one agent */ };
 
 /* Returns the connection with the fewest branches; *n is the number of connections. */
 static struct peer *least_used(const struct calls *cs, struct peer *agent, size_t *n)
@@ -27,7 +27,8 @@ static struct peer *least_used(const struct calls *cs, struct peer *agent, size_
     return least;
 }
 
-/* Returns NULL if no other connection is possible; then the branches share the existing ones. */
+/* Opens a further connection to the agent. Returns NULL if it cannot; the branches then share the existing
+ * ones. */
 static struct peer *open_another(struct calls *cs, const struct peer *agent)
 {
     struct peer *p;

@@ -45,8 +45,8 @@ static void pg_take(struct pg_response *r, PGresult *res)
     PQclear(res);
 }
 
-/* libpq does not return the argument with which it calls a notice receiver. So a receiver that the application
- * has set could not be restored, and is not replaced. libpq's own receiver has no argument. */
+/* libpq's default notice receiver, the only one that libtx replaces during a query. An application's receiver
+ * could not be restored, because libpq does not return its argument. */
 static PQnoticeReceiver own_receiver;
 
 static void find_own_receiver(void)

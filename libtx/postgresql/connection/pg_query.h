@@ -29,8 +29,8 @@ bool pg_query_has_confirmed(const struct pg_query *q);
 bool pg_query_step(struct pg_query *q);
 /* Returns the socket and events to poll before the next pg_query_step(). */
 void pg_query_wants(const struct pg_query *q, struct pollfd *fd);
-/* Breaks the connection, because its answer could come at any later time and be taken for another one's.
- * Afterwards the state is the same as when pg_query_step() has returned true. */
+/* Gives up on the query and breaks the connection, because a late answer could be mistaken for that of the next
+ * query. Afterwards the state is the same as when pg_query_step() has returned true. */
 void pg_query_abandon(struct pg_query *q);
 
 /* Returns whether the notice says that the server has stopped waiting for its synchronous standby. */

@@ -12,14 +12,15 @@
 enum { PG_COLUMNS = 12, PG_COLUMN_SIZE = 64 };
 
 struct pg_response {
-    bool lost;    /* the connection is lost */
-    bool unheard; /* the application receives the notices itself, so `early` is unknown */
-    bool early;   /* the server stopped waiting for its synchronous standby: the operation is done, but the
-                     standby may lack it */
-    bool rows;    /* a row arrived; `column` has its first values, with "" for null */
+    bool lost; /* the connection is lost */
+    /* The application has its own notice receiver, so libtx cannot see the warning that sets `early`. */
+    bool unheard;
+    bool early; /* the server stopped waiting for its synchronous standby: the operation is done, but the
+                   standby may lack it */
+    bool rows;  /* a row arrived; `column` has its first values, with "" for null */
     char column[PG_COLUMNS][PG_COLUMN_SIZE];
-    char tag[32];     /* of the last successful command, for example "PREPARE TRANSACTION" */
-    char sqlstate[6]; /* of the first error; "" for none */
+    char tag[32];     /* the tag of the last successful command, such as "PREPARE TRANSACTION" */
+    char sqlstate[6]; /* the SQLSTATE of the first error; "" for none */
     char text[160];   /* the error's message */
 };
 

@@ -21,10 +21,10 @@ enum { PG_SYSTEM_MS = 60000 };
 
 struct pg_system {
     uint64_t until_ms;               /* when this data expires */
-    char system[PG_SYSTEM_SIZE];     /* "": unknown */
-    char identity[PG_IDENTITY_SIZE]; /* of the database, identity.h; "": unknown */
-    char backend[PG_BACKEND_SIZE];   /* pg_backend.h; "": unknown, or a pooler's */
-    bool standby;                    /* the server has synchronous standbys; only valid if `system` is known */
+    char system[PG_SYSTEM_SIZE];     /* the server's system identifier; "": unknown */
+    char identity[PG_IDENTITY_SIZE]; /* identifies the database (identity.h); "": unknown */
+    char backend[PG_BACKEND_SIZE]; /* identifies the backend (pg_backend.h); "": unknown, or behind a pooler */
+    bool standby;                  /* the server has synchronous standbys; only valid if `system` is known */
     uint32_t timeline; /* constant for the life of a backend on a primary; 0: unknown, or behind a pooler */
 };
 

@@ -55,7 +55,8 @@ static bool track_writes(const char *tag)
     return false;
 }
 
-/* The connection has another transaction now, or nobody knows what the present one has done. */
+/* Clears what is known about the connection's current transaction, because that has ended or its effects are
+ * unknown. */
 static void track_forget(struct pg_track *t)
 {
     t->in_block = t->savepoint = t->wrote = t->notified = false;

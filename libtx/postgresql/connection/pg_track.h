@@ -16,10 +16,10 @@
 
 enum pg_fate {
     PG_HELD,        /* the connection is in the transaction, which may have failed */
-    PG_DOUBTFUL,    /* somebody sent ROLLBACK, perhaps to a savepoint: only the marker shows which */
-    PG_ROLLED_BACK, /* nothing of it is left; the connection may be in another transaction */
-    PG_COMMITTED,   /* somebody committed it; the connection may be in another transaction */
-    PG_UNKNOWN,     /* it has ended, but libtx cannot find out how */
+    PG_DOUBTFUL,    /* somebody sent ROLLBACK or ROLLBACK TO SAVEPOINT; only PG_MARKER shows which */
+    PG_ROLLED_BACK, /* the transaction was rolled back; the connection may be in another one */
+    PG_COMMITTED,   /* somebody committed the transaction; the connection may be in another one */
+    PG_UNKNOWN,     /* the transaction has ended, but libtx cannot find out how */
 };
 
 struct pg_track {
@@ -31,7 +31,7 @@ struct pg_track {
     bool notified;  /* NOTIFY was sent; it writes only at the commit */
 
     bool uses_savepoints; /* the connection has set a savepoint at any time */
-    bool begun_again;     /* BEGIN came after the doubtful ROLLBACK */
+    bool begun_again;     /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
     bool unmarked; /* the transaction may lack a marker: it got none, or lost it by RESET ALL, or by ROLLBACK to
                       a savepoint from before it was enlisted */
     bool failed;   /* a statement failed; `sqlstate` and `text` have its error */
@@ -41,13 +41,14 @@ struct pg_track {
 /* Returns whether a transaction that the application itself has begun needs a marker, which costs a round trip.
  * It does so only if the connection uses savepoints. */
 bool pg_track_needs_marker(const struct pg_track *t);
-/* A transaction was enlisted. in_block: the application had begun it. */
+/* Starts tracking a transaction that was just enlisted. Set `in_block` if the application had sent BEGIN
+ * itself. */
 void pg_track_begin(struct pg_track *t, bool in_block);
-/* A command succeeded with this tag ("": none). */
+/* Records that a command succeeded with this tag, which may be "". */
 void pg_track_command(struct pg_track *t, const char *tag);
-/* The server answered with an error. */
+/* Records that the server answered with an error. */
 void pg_track_error(struct pg_track *t, const char *sqlstate, const char *text);
-/* The connection was closed, or now leads to another session. */
+/* Records that the connection was closed, or now leads to another session. */
 void pg_track_lost(struct pg_track *t);
 
 /* Returns the transaction's fate, given the connection's present status (idle, in a transaction, or in a failed

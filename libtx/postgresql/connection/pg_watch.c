@@ -16,7 +16,7 @@ static void watch_result(struct pg_watch *w, const PGresult *res)
         pg_track_command(&w->track, PQcmdStatus((PGresult *)(uintptr_t)res));
         break;
     case PGRES_FATAL_ERROR:
-        sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE); /* NULL: libpq's own error */
+        sqlstate = PQresultErrorField(res, PG_DIAG_SQLSTATE); /* NULL if the error comes from libpq itself */
         if (sqlstate != NULL)
             pg_track_error(&w->track, sqlstate, PQresultErrorField(res, PG_DIAG_MESSAGE_PRIMARY));
         break;
@@ -83,7 +83,7 @@ struct pg_watch *pg_watch_of(PGconn *conn)
     if (w == NULL)
         return NULL;
     w->conn = conn;
-    w->track.savepoint = true; /* unknown, so assume the worst */
+    w->track.savepoint = true; /* earlier commands were not seen, and may have set a savepoint */
     if (PQregisterEventProc(conn, watch_event, "libtx", NULL) && PQsetInstanceData(conn, watch_event, w))
         return w;
     free(w);

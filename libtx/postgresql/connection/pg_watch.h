@@ -17,10 +17,11 @@
 
 struct pg_watch {
     _Atomic bool has_left;           /* for other threads: the connection is no longer in the branch */
-    PGconn *conn;                    /* NULL: the application has closed it */
-    const struct txn_branch *branch; /* the branch that is enlisted with it; NULL: none */
-    bool in_snapshot;                /* an open tx_snapshot uses it */
-    bool wait_has_ended; /* the application has forwarded a notice for which pg_is_ended_wait() holds */
+    PGconn *conn;                    /* NULL after the application has closed the connection */
+    const struct txn_branch *branch; /* the branch that is enlisted on this connection, or NULL */
+    bool in_snapshot;                /* an open tx_snapshot uses the connection */
+    /* The application has forwarded the server's warning that it stopped waiting for its standby. */
+    bool wait_has_ended;
     struct pg_track track;
     struct pg_system system;
 };

@@ -20,7 +20,7 @@ struct conf_entry {
     const struct conf_key *key;
     char *rest;        /* CONF_EACH: the part after the dot; else NULL; owned */
     const char *value; /* borrowed; for a file's entry it is valid only while its line is read */
-    unsigned line;     /* in the file; 0 for a flag */
+    unsigned line;     /* the line number in the file; 0 for a flag */
 };
 
 struct conf_entries {
@@ -32,14 +32,14 @@ struct conf_run {
     const struct conf_key *keys;
     const char *program, *summary, *default_file;
     bool is_option;   /* the rules of conf_read_option() apply */
-    const char *file; /* from --config; else NULL */
+    const char *file; /* the path given with --config, or NULL */
     struct conf_entries flags;
     struct conf_entries lines; /* the file's settings so far, to detect duplicates */
     int fd;                    /* the file's descriptor, while it is being read */
     struct tx_error *e;
 };
 
-/* names */
+/* Looking up a setting by its name */
 
 /* Flags may use - instead of _. */
 static bool same_letter(char want, char have, bool is_flag)
@@ -186,7 +186,7 @@ static void entries_release(struct conf_entries *list)
     free(list->items);
 }
 
-/* flags */
+/* Reading flags */
 
 /* Returns the value of argv[*at]: after its =, or in the next argument. In the second case it moves *at there.
  */
@@ -279,7 +279,8 @@ static bool print_if_asked(const struct conf_run *c, const char *flag)
     return true;
 }
 
-/* A sample is usually redirected to a file, so a full disk must not look like success. */
+/* Exits, with a failure if the output could not be written. A sample is usually redirected to a file, and a
+ * full disk must not look like success. */
 static _Noreturn void exit_after_printing(const char *program)
 {
     if (fflush(stdout) == 0 && !ferror(stdout))
@@ -325,7 +326,7 @@ static int apply_flags(const struct conf_run *c)
     return 0;
 }
 
-/* file */
+/* Reading the settings file */
 
 static bool is_utf8(const char *text)
 {

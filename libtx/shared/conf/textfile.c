@@ -90,7 +90,7 @@ int textfile_each_line(FILE *f, const char *path, textfile_line_cb take, void *a
     if (rc == TX_OK && c.text != NULL)
         rc = each_line(&c, path, take, arg, e);
     if (c.text != NULL)
-        explicit_bzero(c.text, c.len); /* there may be passwords in it */
+        explicit_bzero(c.text, c.len); /* the file may contain passwords */
     free(c.text);
     return rc;
 }

@@ -42,7 +42,8 @@ int address_list_parse(struct address_list *list, const char *text, struct tx_er
     return TX_OK;
 }
 
-/* Another process may answer from now on, and it may be of a newer version. */
+/* Starts a new generation, and forgets the negotiated protocol version, because a newer process may answer from
+ * now on. */
 static void contact_next_generation(struct contact *c)
 {
     c->generation++;

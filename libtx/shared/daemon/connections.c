@@ -34,9 +34,9 @@ enum {
     GREETING = 8,         /* size of nanomsg's greeting, which precedes our handshake */
     COUNT_MS = 20,        /* minimum time between recounts, which check every connection */
     ROOM_MS = 500,        /* minimum time between searches for silent connections */
-    /* At the limit, a connection is closed after this much silence. The first time applies if the caller has
-     * sent only the greeting, the second otherwise. Agents, nodes and clients with a session send more often
-     * than that. */
+    /* At the connection limit, a silent connection is closed: after GREETING_ONLY_MS if the caller has sent
+     * only the greeting, and otherwise after SILENT_MS. Agents, nodes and clients with a session send more
+     * often than that. */
     GREETING_ONLY_MS = 2000,
     SILENT_MS = 60000,
 };
@@ -137,7 +137,7 @@ static bool is_time(atomic_uint_fast64_t *last, uint_fast64_t pause_ms)
     return now - before >= pause_ms && atomic_compare_exchange_strong(last, &before, now);
 }
 
-/* Counting */
+/* Counting open connections */
 
 static void recount_connections(void)
 {
@@ -156,7 +156,7 @@ static bool may_accept(void)
     return n_taken < connection_limit;
 }
 
-/* Making room */
+/* Closing silent connections to make room */
 
 /* Returns whether the connection may be closed because it is silent. A Unix socket is always kept: the kernel
  * does not report its idle time, and its caller is local. */
@@ -197,7 +197,7 @@ __attribute__((visibility("default"))) int accept4(int listener, struct sockaddr
     if (fd < 0 || connection_limit == 0)
         return fd;
     if (fd < descriptor_limit && atomic_exchange(&taken[fd], 0) != 0)
-        n_taken--; /* that connection is gone, because its descriptor was reused */
+        n_taken--; /* the connection that had this descriptor before must have been closed */
     if (fd < descriptor_limit && listener == exempt)
         return fd;
     if (fd < descriptor_limit && may_accept()) {

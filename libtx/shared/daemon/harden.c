@@ -48,8 +48,8 @@ static int capabilities_keep(uint64_t kept)
     return (int)syscall(SYS_capset, &header, half);
 }
 
-/* Without CAP_SETPCAP the process cannot change the bounding set. That does no harm, because exec cannot gain
- * rights. */
+/* Drops all capabilities but `kept` from the bounding set. A process without CAP_SETPCAP cannot do this, which
+ * does no harm, because exec cannot gain rights. */
 static int bounding_drop(uint64_t kept)
 {
     for (unsigned long cap = 0; prctl(PR_CAPBSET_READ, cap, 0, 0, 0) >= 0; cap++) {

@@ -5,7 +5,8 @@
 #ifndef ASSENT_MARIADB_SERVER_H
 #define ASSENT_MARIADB_SERVER_H
 
-/* When the server answers, a prepared branch is on the disk, and so is the commit of a prepared branch. */
+/* SQL: whether the server flushes XA PREPARE, and the commit of a prepared branch, to disk before it
+ * answers. */
 #define MARIADB_FORCES_LOG "@@innodb_flush_log_at_trx_commit IN (1, 3)"
 #define MARIADB_FORCES_BINLOG "(NOT @@log_bin OR @@sync_binlog = 1)"
 /* When the server answers, a commit in one phase is on the disk too. With the binary log on, InnoDB skips this

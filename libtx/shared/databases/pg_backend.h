@@ -27,7 +27,7 @@
 enum { PG_BACKEND_SIZE = 48 };
 
 struct pg_backend {
-    int32_t pid;   /* > 0 */
+    int32_t pid;   /* always positive */
     int64_t start; /* microseconds since 1970, > 0 */
 };
 

@@ -35,12 +35,14 @@ enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
     "pg_catalog.pg_current_xact_id_if_assigned(), pg_catalog.pg_current_xact_id(), " \
     "pg_catalog.pg_current_wal_insert_lsn()"
 
-/* Columns to select with them. They make the session wait for the synchronous standby until its transaction
- * ends, so PREPARE waits too. They also make the server send its warning if it stops waiting early. */
+/* Columns to select with PG_PROOF_COLUMNS. They make the session wait for the synchronous standby until its
+ * transaction ends, so PREPARE waits too. They also make the server send its warning if it stops waiting
+ * early. */
 #define PG_SYNCHRONOUS                                          \
     "pg_catalog.set_config('synchronous_commit', 'on', true), " \
     "pg_catalog.set_config('client_min_messages', 'warning', true)"
-/* PG_DIAG_SOURCE_FUNCTION of that warning. (The warning's text depends on the server's language.) */
+/* The PG_DIAG_SOURCE_FUNCTION of the warning that the server has stopped waiting for its synchronous standby.
+ * The warning's text cannot be used, because it may be translated. */
 #define PG_SYNCHRONOUS_WAIT "SyncRepWaitForLSN"
 
 /* A boolean column: whether the transaction holds something that must end together with the other branches.
@@ -73,10 +75,11 @@ const char *pg_incarnation(int version);
 enum { PG_INCARNATION_SIZE = 40 };
 
 struct pg_proof {
-    char xid[PG_XID_SIZE];       /* decimal, 64 bits; "": none */
-    char system[PG_SYSTEM_SIZE]; /* decimal; "": unknown, and then so are the next two */
-    uint32_t timeline;           /* 0: unknown */
-    uint64_t lsn;                /* PREPARE's record comes after this position; 0: unknown */
+    char xid[PG_XID_SIZE]; /* decimal, 64 bits; "": none */
+    /* The system identifier in decimal; if it is "", `timeline` and `lsn` are unknown too. */
+    char system[PG_SYSTEM_SIZE];
+    uint32_t timeline; /* 0: unknown */
+    uint64_t lsn;      /* PREPARE's record comes after this position; 0: unknown */
 };
 
 /* Writes "xid=… sys=… tli=… lsn=…" without the unknown fields; "" without an xid. */

@@ -5,7 +5,7 @@
 #define ASSENT_POINT_STEP_H
 
 enum point_step {
-    POINT_CHECK,   /* fails if POINT_MARK is not possible */
+    POINT_CHECK,   /* checks that POINT_MARK would work, without changing anything */
     POINT_MARK,    /* marks the database's log, and returns the position */
     POINT_RESERVE, /* takes a connection for POINT_EXPORT, which must not wait for one while commits are held */
     POINT_EXPORT,  /* exports a snapshot, and returns its name and the database's address */

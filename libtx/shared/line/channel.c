@@ -126,7 +126,7 @@ void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE])
         secure_server_drop(c->server, key);
 }
 
-/* Counting */
+/* Counting traffic */
 
 static _Thread_local struct channel_traffic traffic;
 
@@ -156,7 +156,8 @@ static int channel_reply_clear(struct channel *c, const struct reply_to *to, con
     return count_sent(listener_send(c->socket, to->header, to->len, chunk), len);
 }
 
-/* The top bit marks the last entry in the header's stack (nanomsg RFC, sp-request-reply-01). */
+/* Sends a request with its id as the header. The id's top bit marks the last entry in the header's stack
+ * (nanomsg RFC, sp-request-reply-01). */
 static int channel_request(struct channel *c, uint32_t id, const void *data, size_t len)
 {
     const uint8_t header[STREAM_HEADER] = {(uint8_t)(id >> 24 | 0x80), (uint8_t)(id >> 16), (uint8_t)(id >> 8),
@@ -259,9 +260,9 @@ static void caller_lost_session(struct channel_caller *k)
     k->begun_ms = 0;
 }
 
-/* A new connection may lead to another process, which does not know the session. Messages in that session would
- * be lost, and the sender could not distinguish this from a lost answer. So the session ends with its
- * connection. */
+/* Ends the encrypted session if the stream has reconnected. The new connection may lead to another process,
+ * which does not know the session. Requests would then be lost, and the sender could not distinguish this from
+ * a lost answer. */
 static void caller_keep_session(struct channel *c)
 {
     struct channel_caller *k = c->caller;
@@ -409,7 +410,8 @@ int channel_receive(struct channel *c, struct channel_message *m)
     return 0;
 }
 
-/* While no session is open, only handshake messages can arrive. */
+/* Receives and processes handshake messages. No answer can be lost here, because none arrives while no session
+ * is open. */
 static void take_handshake(struct channel *c)
 {
     struct channel_message m;

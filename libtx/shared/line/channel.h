@@ -39,18 +39,18 @@ struct channel_security {
 
 struct channel {
     int socket;                              /* the listener, or the stream's descriptor; -1: closed */
-    struct stream *stream;                   /* caller's end */
+    struct stream *stream;                   /* set only at the caller's end */
     const struct channel_security *security; /* NULL: no encryption */
     struct secure_server *server;            /* server's end; NULL: no encryption */
     struct channel_caller *caller;           /* caller's end; NULL: no encryption */
     bool mismatch;                           /* one end uses encryption, and the other does not */
-    int pid;                                 /* the process that opened it */
+    int pid;                                 /* the process that opened the channel */
 };
 
 /* Identifies a request for its answer: nanomsg's header, unchanged. Plain data that may be copied and stored.
  */
 struct reply_to {
-    uint64_t session; /* 0: no encryption */
+    uint64_t session; /* the encrypted session that carried the request; 0: no encryption */
     uint32_t part;    /* the request's number in a batch (wire_many.h); 0: it came alone */
     uint8_t version;  /* protocol version of the answer (wire_version.h); 0: the newest */
     uint8_t len;
@@ -104,7 +104,7 @@ struct channel_state {
     bool refused;    /* one end rejects the other, and no new handshake has begun; see channel_why() */
     unsigned lost;   /* number of sessions that the server has forgotten; requests sent in them get no answer */
     bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
-    bool moving;     /* a message is partly transferred and making progress; a new channel would restart it */
+    bool moving;     /* a message is partly transferred and making progress; reconnecting would restart it */
 };
 struct channel_state channel_get_state(const struct channel *c);
 /* Server's end: ends all sessions of this key. */

@@ -25,7 +25,8 @@ union control {
     uint8_t bytes[128];
 };
 
-/* nanomsg's threads do not exist in a forked child, so its first call there would never return. */
+/* Returns false in a child that was forked after nanomsg was used. nanomsg's threads do not exist there, so its
+ * first call would never return. */
 static bool nanomsg_is_usable(void)
 {
     static pid_t first;

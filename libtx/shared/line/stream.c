@@ -39,7 +39,7 @@ static const uint8_t reply_greeting[GREETING_SIZE] = {0, 'S', 'P', 0, 0, 49, 0, 
 
 enum stream_state {
     STREAM_PAUSED,     /* waits until due_ms before it reconnects */
-    STREAM_LOOKING_UP, /* `socket` will return the name's addresses */
+    STREAM_LOOKING_UP, /* `socket` is the descriptor that delivers the result of the DNS look-up */
     STREAM_CONNECTING,
     STREAM_GREETING, /* has sent its greeting and waits for the other end's */
     STREAM_CONNECTED,
@@ -103,8 +103,8 @@ static bool stream_watch(struct stream *s, int operation, uint32_t events)
     return epoll_ctl(s->epoll, operation, s->socket, &event) == 0;
 }
 
-/* A child that was forked in the meantime also holds the socket. Closing it here would then neither remove it
- * from epoll nor end the connection. So this does both explicitly. */
+/* Removes the socket from epoll, shuts it down and closes it. close() alone would do neither of the first two
+ * if a forked child also holds the socket. */
 static void stream_hang_up(struct stream *s)
 {
     if (s->socket >= 0) {
@@ -376,8 +376,8 @@ bool stream_is_looking_up(const struct stream *s)
     return s->state == STREAM_LOOKING_UP;
 }
 
-/* The kernel accepts some megabytes long before they have left on a slow connection. So this counts what the
- * kernel still has. */
+/* Checks the kernel's send queue to see whether a large message is making progress. On a slow connection the
+ * kernel accepts megabytes long before it has sent them. */
 static void stream_count_unsent(struct stream *s)
 {
     int unsent = 0;
@@ -385,7 +385,7 @@ static void stream_count_unsent(struct stream *s)
     if (s->unsent == 0)
         return;
     if (ioctl(s->socket, SIOCOUTQ, &unsent) == 0 && unsent < s->unsent)
-        s->sent_ms = stream_now_ms(); /* other messages add to the count */
+        s->sent_ms = stream_now_ms(); /* only a shrinking queue is progress; new messages make it grow */
     s->unsent = unsent;
 }
 

@@ -15,18 +15,20 @@ enum lock_op {
     LOCK_REQUIRE,  /* a transaction shares the lock of a handle */
     LOCK_WITHDRAW, /* undoes the request with the same number, even if it was granted */
     /* The following operations appear only in messages, never in the log. */
-    LOCK_CHECK,       /* asks for the state */
+    LOCK_CHECK,       /* asks for the request's lock_state */
     LOCK_AWAIT_GRANT, /* the leader delays its answer while the state is QUEUED */
     LOCK_AWAIT_LOSS,  /* the leader delays its answer while the state is GRANTED */
-    LOCK_RELEASE,     /* acknowledges the locker's sequence number; needs no other field */
-    LOCK_FINISHED,    /* like RELEASE, and the client has finished the direct branches */
+    /* Releases the locks of a transaction or handle by acknowledging its sequence number; needs no other
+     * field. */
+    LOCK_RELEASE,
+    LOCK_FINISHED, /* like RELEASE, and the client has finished the direct branches */
 };
 
 enum lock_state {
     LOCK_GONE, /* withdrawn, released or unknown */
     LOCK_QUEUED,
     LOCK_GRANTED,
-    LOCK_TAKEN, /* LOCK_TRY would have had to wait */
+    LOCK_TAKEN, /* others hold the lock, so LOCK_TRY failed */
     LOCK_DEADLOCK,
     LOCK_BROKEN, /* an operator has broken one of the locker's locks */
     LOCK_FULL,   /* only in messages: a limit is reached */

@@ -11,7 +11,7 @@
 
 #include "libtx/shared/util/utf8.h"
 
-/* The line */
+/* Appending to the line */
 
 static const char ellipsis[] = "…\""; /* marks a value that did not fit */
 
@@ -75,12 +75,12 @@ static void end_line(struct line *l)
     l->out[l->len] = '\0';
 }
 
-/* The conversions */
+/* Parsing printf conversions */
 
 enum length { LENGTH_INT, LENGTH_LONG, LENGTH_LONG_LONG, LENGTH_SIZE };
 
 struct conversion {
-    int width, precision; /* precision -1: there is none */
+    int width, precision; /* `precision` is -1 if the format gives none */
     enum length length;
     char type;
 };

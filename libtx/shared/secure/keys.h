@@ -44,7 +44,8 @@ struct identity {
 void identity_generate(struct identity *i);
 /* Creates the file with mode 0600. TX_EIO: cannot write it, or it already exists. */
 int identity_write(const struct identity *i, const char *path, struct tx_error *e);
-/* TX_EREFUSED: other users may read the file; TX_EIO; TX_EINVAL: not a key file. */
+/* Reads a key pair from a file. TX_EREFUSED: other users may read the file; TX_EINVAL: not a key file;
+ * TX_EIO. */
 int identity_load(struct identity *i, const char *path, struct tx_error *e);
 /* Overwrites the secret key in memory. */
 void identity_wipe(struct identity *i);

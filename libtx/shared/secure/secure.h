@@ -72,7 +72,7 @@ struct secure_caller {
     const struct identity *self; /* borrowed */
     bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]);
     void *ctx;
-    bool greeting, authenticating; /* waiting for WELCOME; waiting for READY */
+    bool greeting, authenticating; /* `greeting`: waits for WELCOME. `authenticating`: waits for READY */
     bool open;
     bool has_old; /* `old` is valid: it decrypts answers to requests of the previous session */
     struct secure_link link, old;

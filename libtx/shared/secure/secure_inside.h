@@ -12,12 +12,15 @@ enum { SECURE_VERSION = 1 };
 
 enum secure_kind {
     SECURE_KIND_HELLO = 1, /* contains the caller's ephemeral key */
-    SECURE_KIND_WELCOME,   /* handshake, ephemeral key; encrypted: key, signature */
-    SECURE_KIND_AUTH,      /* handshake; encrypted: key, signature, session to forget */
-    SECURE_KIND_READY,     /* encrypted: enum secure_ready, and the session or the group that refuses */
-    SECURE_KIND_DATA,      /* session, number; encrypted: content */
-    SECURE_KIND_RESET,     /* contains the session's number */
-    SECURE_KIND_MISMATCH,  /* one end uses encryption and the other does not; only channel.c sends this */
+    /* Contains the handshake's id, the server's ephemeral key, and its encrypted key and signature. */
+    SECURE_KIND_WELCOME,
+    /* Contains the handshake's id and, encrypted, the caller's key, its signature and a session to drop. */
+    SECURE_KIND_AUTH,
+    /* Contains, encrypted, an enum secure_ready and the id of the session or of the refusing group. */
+    SECURE_KIND_READY,
+    SECURE_KIND_DATA,     /* contains the session's id, the message's number and the encrypted content */
+    SECURE_KIND_RESET,    /* contains the session's number */
+    SECURE_KIND_MISMATCH, /* one end uses encryption and the other does not; only channel.c sends this */
 };
 
 /* Older callers treat everything except READY_OPEN as a refusal, and ignore the group. */
@@ -25,7 +28,7 @@ enum secure_ready { READY_REFUSED = 0, READY_OPEN = 1, READY_REFUSED_YOUNG = 2 }
 
 /* Sizes in bytes. */
 enum {
-    HEAD = 4, /* 'S', version, kind, 0 */
+    HEAD = 4, /* the header's bytes: 'S', version, kind, 0 */
     EPHEMERAL = crypto_kx_PUBLICKEYBYTES,
     SIGNATURE = crypto_sign_BYTES,
     TAG = crypto_aead_xchacha20poly1305_ietf_ABYTES,

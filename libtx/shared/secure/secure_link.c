@@ -4,7 +4,7 @@
 #include "libtx/shared/secure/secure_inside.h"
 #include "libtx/shared/util/buf.h"
 
-/* Bytes */
+/* Encoding numbers and headers */
 
 void secure_put_u64(uint8_t *out, uint64_t v)
 {

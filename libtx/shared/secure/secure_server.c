@@ -378,7 +378,7 @@ static enum secure_event admit_caller(struct secure_server *s, uint64_t now_ms,
     return SECURE_ANSWER;
 }
 
-/* A handshake accepts only one valid AUTH message. */
+/* Handles an AUTH message. A handshake accepts only one valid AUTH, so it cannot be replayed. */
 static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, const uint8_t *message,
                                    struct secure_result *r)
 {
@@ -404,7 +404,7 @@ static enum secure_event take_auth(struct secure_server *s, uint64_t now_ms, con
     return event;
 }
 
-/* Data */
+/* DATA messages */
 
 static enum secure_event write_reset(uint64_t id, struct secure_result *r)
 {

@@ -10,8 +10,8 @@ enum {
     BLOCK_REUSED = 32 << 20, /* smaller blocks come from the heap; the most that glibc accepts */
     FREE_MOST = 128 << 20,   /* malloc() returns the free end of the heap at once above this size */
     TRIM_MS = 1000,          /* time from the last large row to the first malloc_trim() */
-    /* Trimming repeats, because answers that were still being sent free their memory later. The interval
-     * doubles up to this. */
+    /* The longest interval between two calls of malloc_trim(). Trimming repeats at doubling intervals, because
+     * answers that were still being sent free their memory later. */
     TRIM_MAX_MS = 600000,
 };
 

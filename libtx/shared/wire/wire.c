@@ -12,7 +12,7 @@
 
 enum { HEADER_SIZE = 4 };
 
-/* application and coordinator */
+/* Messages between application and coordinator */
 
 static void encode_open_session(struct wire_writer *w, const struct wire_message *m)
 {
@@ -242,7 +242,7 @@ static void decode_locked(struct wire_reader *r, struct wire_message *m)
     m->locked.text = wire_get_optional(r, "text", TEXT_LIMIT);
 }
 
-/* agent and coordinator */
+/* Messages between agent and coordinator */
 
 static void encode_resource(struct wire_writer *w, const struct wire_resource *p)
 {
@@ -433,7 +433,7 @@ static void decode_work(struct wire_reader *r, struct wire_message *m)
         wire_reject_field(r, "keys' version");
 }
 
-/* operator */
+/* Messages between txadmin and coordinator */
 
 static void encode_admin(struct wire_writer *w, const struct wire_message *m)
 {
@@ -445,7 +445,7 @@ static void decode_admin(struct wire_reader *r, struct wire_message *m)
     m->admin.json = wire_get_str(r, "json", JSON_LIMIT);
 }
 
-/* application and agent */
+/* Messages between application and agent */
 
 static void encode_exec(struct wire_writer *w, const struct wire_message *m)
 {
@@ -573,7 +573,7 @@ static void decode_nothing(struct wire_reader *r, struct wire_message *m)
     (void)m;
 }
 
-/* the table, and the functions that use it */
+/* The table of message types, and the functions that use it */
 
 struct wire_codec {
     const char *name;

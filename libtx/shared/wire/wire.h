@@ -129,7 +129,7 @@ struct wire_heartbeat_ok {
 /* Says when the coordinator answers a WIRE_DECIDE. */
 enum wire_wait {
     WAIT_DECIDED,   /* answer as soon as the decision is in the log */
-    WAIT_COMPLETED, /* when every remote branch is finished too */
+    WAIT_COMPLETED, /* answer when the decision is logged and every remote branch is finished */
 };
 
 struct wire_decide {
@@ -144,7 +144,7 @@ struct wire_decide {
      * FINISH_PROOF request. */
     const struct branch_ref *branches;
     struct wire_acks acks;
-    const char *label; /* see struct wire_label */
+    const char *label; /* the name from txn_set_name(); may be NULL */
 };
 
 struct wire_decided {
@@ -214,22 +214,22 @@ struct wire_lock {
 struct wire_locked {
     uint8_t state;    /* enum lock_state */
     uint64_t token;   /* the fencing token of the requester's first lock; 0: it holds none */
-    const char *text; /* BROKEN: the lock's name; FULL: the limit; otherwise NULL */
+    const char *text; /* the lock's name for LOCK_BROKEN, the exceeded limit for LOCK_FULL; otherwise NULL */
 };
 
 /* Messages between agent and coordinator */
 
 enum report_kind {
-    REPORT_PREPARED = 1, /* vote yes; with the proof */
-    REPORT_READ_ONLY,    /* vote read-only: committed, and the agent has forgotten it */
+    REPORT_PREPARED = 1, /* votes yes; the report carries the branch's proof */
+    REPORT_READ_ONLY,    /* votes read-only: the agent has committed and forgotten the branch */
     REPORT_REFUSED,      /* vote no: rolled back; text says why */
-    REPORT_COMMITTED,    /* after a request to commit: it is certainly committed */
-    REPORT_ROLLED_BACK,  /* after a request to roll back: it is rolled back, or was never prepared */
+    REPORT_COMMITTED,    /* answers a request to commit: the branch is certainly committed */
+    REPORT_ROLLED_BACK,  /* answers a request to roll back: the branch is rolled back, or was never prepared */
     REPORT_FOUND,        /* a scan discovered the branch, prepared age_ms ago; the agent asks what to do */
     REPORT_HEURISTIC_COMMIT,
     REPORT_HEURISTIC_ROLLBACK,
     REPORT_HAZARD, /* the branch to commit is missing, and its outcome cannot be established */
-    REPORT_STUCK,  /* the agent cannot finish it and keeps trying; text says why */
+    REPORT_STUCK,  /* the agent cannot finish the branch and keeps trying; text says why */
     REPORT_ANSWER, /* answers WORK_INQUIRE: its number in id.sequence, JSON in text (up to MESSAGE_LIMIT / 2) */
 };
 
@@ -249,7 +249,7 @@ struct wire_resource {
     const char *name;
     const char *kind;    /* the kind in use, as in rm_find(); NULL if a registry resource is not open */
     uint8_t by_registry; /* 1: the registry defines it; 0: the agent's own configuration does */
-    uint64_t definition; /* mark of the last definition that the agent has received; 0: none yet */
+    uint64_t definition; /* the wire_definition.mark that the agent received last; 0: none yet */
     uint8_t up;
     uint32_t in_doubt;  /* prepared branches of this group at the last scan */
     uint64_t oldest_ms; /* age of the oldest branch in doubt */
@@ -257,7 +257,7 @@ struct wire_resource {
     uint32_t found;    /* overdue branches discovered since the recovery began */
     uint32_t resolved; /* overdue branches finished since the recovery began */
     uint32_t rate;     /* recent rate, in branches finished per second */
-    const char *error; /* why it is down, or what is wrong with its definition; may be NULL */
+    const char *error; /* why the resource is down, or what is wrong with its definition; may be NULL */
 };
 
 /* Asks for work, and reports finished work. An agent's newest PULL replaces its older ones, which never get an
@@ -293,14 +293,14 @@ struct wire_work_item {
     const char *proof; /* from the vote; may be NULL */
     const char *text;  /* WORK_INQUIRE: the question as JSON; else NULL */
     const char *owner; /* WORK_PREPARE: the client that owns the session; NULL: insecure, any client */
-    const char *label; /* see struct wire_label */
+    const char *label; /* the name from txn_set_name(); may be NULL */
 };
 
 /* The registry's entry for a resource that the agent serves. The agent may serve it as the registry defines it,
  * or by its own configuration as another kind. */
 struct wire_definition {
     const char *name;
-    uint64_t mark;    /* differs for each definition; never 0 */
+    uint64_t mark;    /* identifies this version of the definition; never 0 */
     const char *kind; /* NULL: the registry has no such resource, or an agent's own configuration defines it */
     const char *settings; /* NULL if and only if `kind` is NULL */
 };
@@ -316,8 +316,9 @@ struct wire_work {
     uint64_t received; /* number of the newest PULL whose reports the leader has processed */
     uint8_t introduce; /* 1: the leader does not know this agent; send the resources */
     size_t n_items;
-    const struct wire_work_item *items; /* repeated until reported, so expect duplicates */
-    size_t n_definitions;               /* at most RESOURCE_LIMIT */
+    /* The leader resends each item until it gets a report, so expect duplicates. */
+    const struct wire_work_item *items;
+    size_t n_definitions; /* at most RESOURCE_LIMIT */
     const struct wire_definition *definitions;
     struct wire_nodes nodes;
     uint64_t keys_version; /* version of `clients`, which is the complete list; 0: unchanged */
@@ -349,7 +350,7 @@ struct wire_exec {
     uint16_t n_values;
     const uint8_t *values; /* n_values strings as buf_put_str() writes them; NULL for an SQL null */
     size_t values_len;
-    const char *label; /* see struct wire_label */
+    const char *label; /* the name from txn_set_name(); may be NULL */
 };
 
 struct wire_rows {
@@ -368,7 +369,9 @@ enum wire_finish_op {
     FINISH_ROLLBACK = 1,
     FINISH_ONE_PHASE, /* commits the transaction's only branch; no decision is logged */
     FINISH_STATUS,    /* asks for the outcome of a one-phase commit whose answer was lost, with the proof */
-    FINISH_PROOF, /* before ONE_PHASE: asks for the proof that later shows its outcome if the answer is lost */
+    /* Precedes FINISH_ONE_PHASE: fetches the proof for looking up the outcome if the commit's answer is
+     * lost. */
+    FINISH_PROOF,
 };
 
 /* The parts of the proof in a FINISH_PROOF request; see `proof` below. */

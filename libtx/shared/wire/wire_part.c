@@ -38,7 +38,8 @@ int part_encode(uint8_t version, const struct wire_part *p, struct buf *out)
     return out->failed ? TX_ENOMEM : TX_OK;
 }
 
-/* The mark must fit the kind. Otherwise a client could read a statement's unfilled memory as a reply. */
+/* Checks a part's sizes, and that only parts of a reply have a mark. Otherwise a client could fetch the
+ * unfilled buffer of a statement as if it were a reply. */
 static bool part_is_valid(const struct wire_part *p)
 {
     bool of_reply = p->kind == PART_OFFER || p->kind == PART_GET || p->kind == PART_DATA;

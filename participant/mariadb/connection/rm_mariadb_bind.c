@@ -67,7 +67,7 @@ void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n)
     }
 }
 
-/* Fetches a value that did not fit. */
+/* Fetches a column's value that was too long for its bound buffer. */
 static bool bind_fetch_big(struct maria_bind *b, MYSQL_STMT *stmt, unsigned i)
 {
     unsigned long length = b->lengths[i];

@@ -17,7 +17,7 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* for the pool */
+/* Connecting and disconnecting */
 
 /* Makes sure that the agent notices a silently dead server within half a minute. */
 static void maria_conn_keep_alive(const struct maria_conn *c)
@@ -83,8 +83,8 @@ static void maria_conn_connect_to(struct maria_conn *c, const char *host)
     rm_mariadb_io_connect(c, host);
 }
 
-/* Each attempt uses the next address. To verify a certificate, however, the client library needs the host name.
- * It then repeats the look-up, which has just succeeded. */
+/* Connects after the DNS look-up, to a different address at each attempt. If the certificate must be verified,
+ * the client library gets the host name instead, and repeats the look-up that has just succeeded. */
 static void maria_conn_resolved(struct rm_conn *conn, const struct rm_addresses *a)
 {
     struct maria_conn *c = (struct maria_conn *)conn;
@@ -121,7 +121,7 @@ void rm_mariadb_conn_start(struct rm_conn *conn)
     c->job->start(c->job, c);
 }
 
-/* giving back, parking, cancelling */
+/* Releasing and parking a connection, and cancelling its statement */
 
 static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, const struct maria_reply *reply)
 {
@@ -133,8 +133,9 @@ static void maria_clean_replied(struct maria_job *job, struct maria_conn *c, con
     rm_conn_enter(&c->base, RM_CONN_IDLE);
 }
 
-/* Variables, temporary tables, locks and the database of one application must not reach the next one. If the
- * settings name no database, nothing can undo a USE, so the connection is closed instead. */
+/* Resets the session, so that one application's variables, temporary tables, locks and current database do not
+ * reach the next. If the settings name no database, nothing can undo a USE, so the connection is closed
+ * instead. */
 static void maria_conn_clean(struct maria_conn *c)
 {
     char use[272];

@@ -63,9 +63,9 @@ struct maria_conn;
 
 /* The result of one statement. */
 struct maria_result {
-    unsigned error; /* the server's code; 0: none */
+    unsigned error; /* the server's error code; 0: success */
     char text[TEXT_LIMIT + 1];
-    MYSQL_RES *rows; /* NULL: none */
+    MYSQL_RES *rows; /* NULL if the statement returned no result set */
     uint64_t affected;
 };
 
@@ -88,7 +88,7 @@ struct maria_job {
 /* settings: rm_mariadb_settings.c */
 
 struct maria_settings {
-    char *host, *user, *password, *passfile, *dbname, *unix_socket; /* NULL: not in the settings */
+    char *host, *user, *password, *passfile, *dbname, *unix_socket; /* each is NULL if the settings omit it */
     char *ssl_ca, *ssl_cert, *ssl_key;
     unsigned port;
     bool tls, ssl_verify; /* TLS is required if the settings ask for it or name a certificate */
@@ -141,8 +141,9 @@ struct maria_request {
     bool reset;
     bool tolerant; /* continues after a statement that failed */
     unsigned n_sql, next;
-    char *sql[MARIA_RESULTS];             /* owned */
-    const struct rm_statement *statement; /* borrowed until replied() or dropped(); NULL: none */
+    char *sql[MARIA_RESULTS]; /* the agent's own statements; the request owns the strings */
+    /* The application's statement, or NULL; borrowed until replied() or dropped(). */
+    const struct rm_statement *statement;
     bool statement_sent;
     unsigned sets; /* result sets that the statement has returned so far */
 };
@@ -170,11 +171,11 @@ struct maria_conn {
     struct maria_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
     struct maria_job own;  /* the job that opens or cleans the connection */
     bool in_flight;
-    char why[TEXT_LIMIT + 1]; /* why it broke; "": not known */
+    char why[TEXT_LIMIT + 1]; /* why the connection broke; "" if unknown */
     bool cancelled;           /* KILL QUERY may still be on its way, and must not hit another job */
     struct maria_request request;
     enum maria_op op;
-    int status; /* the result of the library's call */
+    int status; /* the return value of the client library's last call */
     my_bool flag;
     MYSQL *connected;
     /* The client library keeps pointers to these while it connects. */
@@ -187,7 +188,7 @@ struct maria_conn {
     uint64_t thread;              /* the server's number for this session */
     uint64_t server_since;        /* when the server started, in its own unix time */
     struct maria_counters before; /* the session's counters before the present work */
-    char gid[GID_SIZE];           /* RM_CONN_PARKED: the prepared branch */
+    char gid[GID_SIZE];           /* the prepared branch that a parked connection holds */
 };
 
 /* These implement struct rm_pool_ops. */
@@ -195,9 +196,10 @@ void rm_mariadb_conn_connect(struct rm_conn *conn);
 void rm_mariadb_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 void rm_mariadb_conn_start(struct rm_conn *conn);
 
-/* The job no longer needs its connection. `clean`: it has changed nothing in the session. */
+/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session. */
 void rm_mariadb_conn_release(struct maria_conn *c, bool clean);
-/* The job has prepared the branch. Its connection waits for rm_mariadb_conn_unpark(). */
+/* Keeps the connection that has prepared `gid` out of use, until rm_mariadb_conn_unpark() takes it to finish
+ * that branch. */
 void rm_mariadb_conn_park(struct maria_conn *c, const char *gid);
 /* Starts the job on the connection that is parked for this gid. False: there is none. */
 bool rm_mariadb_conn_unpark(struct maria_rm *rm, const char *gid, struct maria_job *job);
@@ -223,7 +225,7 @@ void rm_mariadb_io_release(struct maria_conn *c);
 
 /* Binds a prepared statement's parameters, as strings. The values are borrowed from `s`. */
 void rm_mariadb_bind_values(struct maria_bind *b, const struct rm_statement *s);
-/* Binds the columns of its rows, which are fetched as strings. */
+/* Binds a prepared statement's result columns, which are fetched as strings. */
 void rm_mariadb_bind_columns(struct maria_bind *b, unsigned n);
 /* Returns the row that was just fetched, borrowed until the next one. NULL: the statement has an error. */
 const char *const *rm_mariadb_bind_row(struct maria_bind *b, MYSQL_STMT *stmt);
@@ -282,8 +284,8 @@ void rm_mariadb_key(const char *gid, char key[XA_KEY_SQL_SIZE]);
 /* What the server knows of a branch. */
 struct maria_evidence {
     bool listed;     /* XA RECOVER lists the branch */
-    bool written;    /* its receipt exists, committed or not */
-    bool committed;  /* its receipt is committed */
+    bool written;    /* the branch's receipt row exists, committed or not */
+    bool committed;  /* the branch's receipt row is committed */
     bool connected;  /* the session that wrote the receipt still exists */
     bool own;        /* the session that wrote the receipt belongs to the agent's user */
     uint64_t thread; /* id of the session that wrote the receipt; 0: not known */
@@ -303,8 +305,8 @@ struct maria_evidence_sql {
  * listed nor has a receipt is not there. The caller may leave out the first statement, XA RECOVER, which is
  * slow if many branches are prepared; then `listed` is not known. `key`: as xa_xid_key() writes it. */
 void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key);
-/* Reads the results of those statements; the last of them is at `last`. `gid` NULL: the first statement was
- * left out. False: a statement has failed. */
+/* Reads the results of the statements from rm_mariadb_evidence_sql(); `last` is the index of the final one.
+ * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
 bool rm_mariadb_evidence(const struct maria_conn *c, const struct maria_reply *reply, unsigned last,
                          const char *gid, struct maria_evidence *v);
 
@@ -319,7 +321,7 @@ bool rm_mariadb_executes_others(const char *sql);
 
 /* Limits what the library reads into memory. Must be called before it connects. */
 void rm_mariadb_flood_limit(MYSQL *my);
-/* Whether the connection broke because a row exceeds that limit. */
+/* Whether the connection broke because a row exceeded the size set by rm_mariadb_flood_limit(). */
 bool rm_mariadb_flood_row_too_large(const struct maria_conn *c);
 /* Whether the library has allocated much memory for the connection. It keeps that until the connection is
  * closed. */
@@ -327,7 +329,7 @@ bool rm_mariadb_flood_is_bulky(const struct maria_conn *c);
 /* Whether the agent is too short of memory to go on reading a result of this size. */
 bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
 
-/* the operations */
+/* The operations of struct rm_ops */
 
 struct rm_work *rm_mariadb_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                       void *arg);
@@ -352,7 +354,7 @@ void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done,
 enum {
     MARIA_TOKEN_SIZE = 8,
     MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
-    MARIA_RECEIPT_SQL_SIZE = 256, /* size of the statement that writes it, without the key */
+    MARIA_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
 };
 /* Adds a random suffix to the branch's key, and makes the statement that writes the receipt. After a restart of
  * the agent, a duplicate request can begin another branch of the same name. The suffix keeps their

@@ -89,7 +89,7 @@ static int io_continue(struct maria_conn *c, int ready)
     return 0;
 }
 
-/* results */
+/* Reading results */
 
 static struct maria_result *io_result(struct maria_conn *c)
 {
@@ -134,7 +134,8 @@ static bool io_failed(struct maria_conn *c)
     return c->reply.n > 0 && io_result(c)->error != 0;
 }
 
-/* the chain: each function returns the next call; MARIA_NOTHING: the request is done */
+/* The steps of a request. Each returns the next library call to make, or MARIA_NOTHING if the request is
+ * done. */
 
 static enum maria_op io_next_statement(struct maria_conn *c)
 {
@@ -158,7 +159,7 @@ static enum maria_op io_next_statement(struct maria_conn *c)
     return MARIA_STMT_PREPARE;
 }
 
-/* One of the agent's own statements is done. */
+/* Frees the agent's own statement that has just ended, and moves on to the next statement. */
 static enum maria_op io_own_done(struct maria_conn *c)
 {
     free(c->request.sql[c->request.next]);
@@ -178,7 +179,7 @@ static enum maria_op io_more(struct maria_conn *c)
     return !io_failed(c) && mysql_more_results(c->my) ? MARIA_NEXT : MARIA_NOTHING;
 }
 
-/* The application's statement was executed, or returns a further result. */
+/* Begins to read the next result of the application's statement: its rows, or the number of affected rows. */
 static enum maria_op io_executed(struct maria_conn *c)
 {
     unsigned n = mysql_field_count(c->my);
@@ -295,7 +296,7 @@ static enum maria_op io_stmt_fetched(struct maria_conn *c)
     return MARIA_STMT_FETCH;
 }
 
-/* The present call has ended. Returns the one that follows. */
+/* Handles the result of the library call that has just ended, and returns the next call to make. */
 static enum maria_op io_ended(struct maria_conn *c)
 {
     switch (c->op) {
@@ -336,7 +337,7 @@ static enum maria_op io_ended(struct maria_conn *c)
     return MARIA_NOTHING;
 }
 
-/* running the chain on the loop */
+/* Running a request's steps on the event loop */
 
 static void io_ready(uv_poll_t *handle, int status, int events);
 
@@ -364,7 +365,8 @@ static void io_free_request(struct maria_conn *c)
     rm_mariadb_bind_release(&c->bind);
 }
 
-/* From inside replied() the job may send again, give the connection back or lose it. */
+/* Passes the complete reply to the job's replied(), which may send again, release the connection or close
+ * it. */
 static void io_complete(struct maria_conn *c)
 {
     struct maria_reply reply = c->reply;
@@ -429,7 +431,7 @@ static enum maria_op io_first(struct maria_conn *c)
     return c->request.reset ? MARIA_RESET : io_next_statement(c);
 }
 
-/* Continues as far as possible. If the socket has an error, the library finds out which. */
+/* Continues the request when its socket is ready. A socket error is left for the client library to report. */
 static void io_ready(uv_poll_t *handle, int status, int events)
 {
     struct maria_conn *c = handle->data;
@@ -448,7 +450,7 @@ static void io_ready(uv_poll_t *handle, int status, int events)
         io_advance(c, io_start(c, io_first(c)));
 }
 
-/* sending */
+/* Sending requests */
 
 static void io_send(struct maria_conn *c, const char *const *sql, unsigned n)
 {

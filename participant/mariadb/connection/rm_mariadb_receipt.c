@@ -21,7 +21,7 @@
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size)
 {
     unsigned char token[MARIA_TOKEN_SIZE];
-    char *tail = key + strlen(key) - 1; /* at the closing quote */
+    char *tail = key + strlen(key) - 1; /* points to the key's closing quote */
 
     if (getrandom(token, sizeof token, 0) != (ssize_t)sizeof token)
         abort();
@@ -31,7 +31,8 @@ void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_
     snprintf(sql, size, XA_RECEIPT_INSERT " RETURNING UNIX_TIMESTAMP(at), " MARIADB_FORCES_ONE_PHASE, key);
 }
 
-/* An invalid proof gives the SQL value NULL as its key. The empty key would match the mark's row. */
+/* For an invalid proof the key is the SQL value NULL, which matches no row. An empty key would match the row
+ * that records up to when receipts were deleted. */
 void rm_mariadb_receipt_parse(const char *proof, char key[PROOF_LIMIT], uint64_t *at)
 {
     char hex[97];

@@ -103,7 +103,7 @@ void rm_mariadb_settings_release(struct maria_settings *s)
         free(strings[i]);
 }
 
-/* The password is the first line. */
+/* Takes the first line of the password file as the password. */
 static int take_password(void *arg, char *line, unsigned number, struct tx_error *e)
 {
     char *out = arg;

@@ -43,11 +43,11 @@ extern const struct rm_ops rm_pg_ops;
 
 enum {
     PG_BATCH = 8,              /* branches that are finished in one round trip if many wait */
-    PG_RESULTS = PG_BATCH + 2, /* results that are kept of one request */
+    PG_RESULTS = PG_BATCH + 2, /* the most results that one request keeps */
     PG_ADDRESSES = 8,          /* addresses of a host name that are tried */
     PG_USER_SIZE = 64,
-    PG_VERSION_MIN = 130000, /* the first with pg_current_xact_id() and pg_xact_status(xid8) */
-    PG_CONDITION_SIZE = 128, /* of the SQL condition that identifies one backend */
+    PG_VERSION_MIN = 130000, /* the first version with pg_current_xact_id() and pg_xact_status(xid8) */
+    PG_CONDITION_SIZE = 128, /* size of the SQL condition that identifies one backend */
     PG_EPOCH_SIZE = PG_INCARNATION_SIZE,
 };
 
@@ -60,9 +60,10 @@ enum pg_pooler {
     PG_POOLER_SHARES, /* a connection has a session only for a transaction, or for a statement */
 };
 
-/* Counts how often in one minute clients named a session that does not match the server's (rm_pg_settle.c). */
+/* Counts, per minute, how often a client named a backend that did not match the server's session with that pid
+ * (rm_pg_settle.c). */
 struct pg_wrong_names {
-    uint64_t minute_ms; /* when the minute began */
+    uint64_t minute_ms; /* start of the current one-minute window */
     unsigned n;
     bool is_logged;
 };
@@ -87,8 +88,8 @@ struct pg_wrong_names {
     " database OPERATOR(pg_catalog.=) pg_catalog.current_database(), " PG_MAY_BE_SUPERUSER(     \
         "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
 
-/* The name of the empty branch that waits for the standby (rm_pg_standby.c) begins with the group's prefix and
- * this. It is a format that takes TXID_TRIAL. */
+/* A printf format, to be used with TXID_TRIAL. It follows the group's prefix in the gid of the empty branch
+ * that the agent prepares in order to wait for the standby (rm_pg_standby.c). */
 #define PG_WAIT_NAME "2-%" PRIu64 "-"
 
 /* The results of the last request, one for each statement, in order. They are cleared after replied(). */
@@ -99,7 +100,7 @@ struct pg_reply {
 
 struct pg_request {
     bool begin;
-    const struct rm_statement *statement; /* may be NULL */
+    const struct rm_statement *statement; /* the application's statement; may be NULL */
     /* The gid, if the branch must be prepared. The request then also asks for PG_PROOF_COLUMNS, sends PREPARE
      * TRANSACTION, and after it DISCARD ALL. NULL: the branch is not prepared. */
     const char *prepare;
@@ -107,7 +108,8 @@ struct pg_request {
 
 struct pg_job {
     struct rm_job base;
-    bool sets_role; /* accepts a connection with any role, and may leave it with any role */
+    /* The job runs SET ROLE itself, so it accepts a connection in any role, and may leave it in any role. */
+    bool sets_role;
     void (*start)(struct pg_job *job, struct pg_conn *c);
     void (*replied)(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply);
     /* Gets one row at a time, if the request asks for that. */
@@ -119,15 +121,18 @@ struct pg_rm {
     char *settings;      /* libpq's connection string; owned */
     struct pg_growth growth;
     struct pg_wrong_names wrong_names;
-    char prefix[GID_SIZE]; /* of the group's gids, from the newest list(); "": not known yet */
+    char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
     /* `user`: the agent's role, according to the newest connection. `owner`: the role that prepared the
      * application's branch that was finished last. */
     char user[PG_USER_SIZE], owner[PG_USER_SIZE];
-    char sole_owner[PG_USER_SIZE]; /* the only other role with prepared transactions here; "": not known */
-    bool by_superuser;             /* `sole_owner` may be a superuser */
-    uint64_t sole_owner_ms;        /* when `sole_owner` was read */
-    bool superuser, reads_history, skips_standby; /* see PG_READS_HISTORY, PG_SKIPS_STANDBY */
-    enum pg_pooler pooler; /* valid while there are connections; UNKNOWN also if there is no pooler */
+    /* The only role besides the agent's that has prepared transactions in this database; "": not known. */
+    char sole_owner[PG_USER_SIZE];
+    bool by_superuser;      /* `sole_owner` may be a superuser */
+    uint64_t sole_owner_ms; /* when `sole_owner` was read */
+    /* Properties of the agent's role; see PG_READS_HISTORY and PG_SKIPS_STANDBY. */
+    bool superuser, reads_history, skips_standby;
+    /* The pooler's mode, valid while a connection is open; PG_POOLER_UNKNOWN if there is no pooler. */
+    enum pg_pooler pooler;
     bool probes_pooler;    /* a thread is probing the pooler */
     uint64_t pooler_at_ms; /* when the last probe ended */
 };
@@ -149,15 +154,15 @@ struct pg_conn {
     char role[PG_USER_SIZE];    /* the role that is set; "": the agent's own */
     bool cancelled;             /* a cancel request may still be on its way, and must not hit another job */
     bool gave_up;               /* the server stopped waiting for its standby too early */
-    unsigned syncs, statements; /* how many of each the pipeline has yet to answer */
+    unsigned syncs, statements; /* sync points and statements that the server has not answered yet */
     struct pg_reply reply;
-    /* For rm_pg_flood.c: the bytes received when the statement began, at its last result, and so far. `waited`
-     * is kept only for a Unix socket. */
+    /* Counts of received bytes, from which rm_pg_flood.c measures a row: at the statement's start, at its last
+     * result, and up to now (`waited`, only for a Unix socket). */
     uint64_t statement_at, result_at, waited;
-    size_t blocks;   /* rm_pg_flood.c: memory in large blocks before input was read, plus 1; 0: not measured */
-    bool bulky;      /* libpq's input buffer has grown for a large row */
-    bool sent_large; /* libpq's output buffer has grown for a large statement */
-    bool awaits_probe;               /* waits until the agent knows what the pooler does */
+    size_t blocks;                   /* memory_large_blocks() before input was read, plus 1; 0: not measured */
+    bool bulky;                      /* libpq's input buffer has grown for a large row */
+    bool sent_large;                 /* libpq's output buffer has grown for a large statement */
+    bool awaits_probe;               /* the connection cannot be used until the pooler's mode is known */
     uint64_t pid;                    /* the backend's real pid; a pooler gives libpq another one */
     char backend[PG_CONDITION_SIZE]; /* SQL condition that identifies this backend by its pid and start */
     /* The server's system identifier and timeline. On a primary, both stay the same while the connection
@@ -171,10 +176,10 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1]);
 bool rm_pg_conn_suits(struct rm_conn *conn, const struct rm_job *job);
 void rm_pg_conn_start(struct rm_conn *conn);
 
-/* All facts about the session are known, so jobs may use the connection. */
+/* Makes a new connection available to jobs, after its session has been checked. */
 void rm_pg_conn_ready(struct pg_conn *c);
 
-/* If sending fails, the connection breaks at the next turn. */
+/* Sends SQL. If that fails, the connection is closed in the next loop iteration. */
 void rm_pg_send(struct pg_conn *c, const char *sql); /* uses the simple protocol */
 void rm_pg_send_statement(struct pg_conn *c, const struct rm_statement *s);
 /* Sends up to PG_RESULTS statements in one round trip. Each is a transaction of its own, since a sync follows
@@ -184,8 +189,8 @@ void rm_pg_send_batch(struct pg_conn *c, const char *const *sql, unsigned n);
  * rows come one at a time. */
 void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
 
-/* The job no longer needs its connection. `clean`: it has changed nothing in the session, except perhaps the
- * role. */
+/* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session, except
+ * perhaps the role. */
 void rm_pg_conn_release(struct pg_conn *c, bool clean);
 /* Asks the server to stop the present statement. This is done in a thread, because libpq blocks there. */
 void rm_pg_conn_cancel(struct pg_conn *c);
@@ -222,8 +227,8 @@ bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
 /* Finds out whether the pooler shares sessions, and describes the result in `text`. It blocks for a few seconds
  * at most. Unless `again` is set, it ends one of its own sessions. */
 enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size);
-/* Whether the connection may be used now. False: the agent is still finding out, and will call
- * rm_pg_conn_ready() or rm_conn_lost(). */
+/* Returns true if the connection may be used now. Returns false while the agent probes the pooler's mode;
+ * rm_pg_conn_ready() or rm_conn_lost() follows later. */
 bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid);
 /* Must be called several times a second. From time to time it examines the pooler again. If the pooler shares
  * sessions by now, all connections are closed. */
@@ -245,7 +250,7 @@ bool rm_pg_blocking_connect(struct pg_blocking *b, const char *settings, const c
 PGresult *rm_pg_blocking_exec(struct pg_blocking *b, const char *sql);
 /* Writes the error in `r`. If `r` is NULL, writes why the connection failed or timed out. */
 void rm_pg_blocking_why(const struct pg_blocking *b, const PGresult *r, char *out, size_t size);
-/* Writes libpq's message without newlines. `out` may be `said`. */
+/* Copies libpq's message `said` to `out` without newlines. Both may be the same buffer. */
 void rm_pg_one_line(const char *said, char *out, size_t size);
 
 /* questions that take one round trip: rm_pg_question.c */
@@ -280,7 +285,8 @@ void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PR
  * if `xid` is NULL the proof is empty. Prepared branches have other proofs: their xid is on the disk, and needs
  * no epoch. */
 void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[PROOF_LIMIT + 1]);
-/* Reads such a proof; `epoch` becomes empty if it has none. False: it is no such proof. */
+/* Parses a proof from rm_pg_proof_format_one_phase(). `epoch` is empty if the proof has none. Returns false for
+ * any other text. */
 bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
 /* Makes the proof for a row like PG_PREPARED_ROW. `snapshot_end` completes the 32-bit xid. The proof has no
  * LSN, because pg_prepared_xacts does not show one. */
@@ -295,13 +301,13 @@ void rm_pg_standby_notice(void *conn, const PGresult *r);
 bool rm_pg_standby_gave_up(struct pg_conn *c);
 
 enum pg_standby {
-    PG_STANDBY_ASKED, /* another reply will come */
+    PG_STANDBY_ASKED, /* a further query was sent; wait for its reply */
     PG_STANDBY_HAS,   /* the standby has caught up, or there is none */
     PG_STANDBY_LACKS, /* the standby has not confirmed */
 };
 #define PG_STANDBY_LACKS_TEXT "the server has it, but its synchronous standby may not have it yet"
-/* Finds out whether the standby has everything. The connection must not be in a transaction. The caller must
- * pass each reply to rm_pg_standby_replied(). */
+/* Asks whether the synchronous standby has all that the server has written so far. The connection must not be
+ * in a transaction. The caller must pass each reply to rm_pg_standby_replied(). */
 void rm_pg_standby_ask(struct pg_conn *c);
 enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *reply);
 
@@ -313,8 +319,8 @@ const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, 
                           char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */
 void rm_pg_lineage_question(const struct pg_conn *c, char sql[96]);
-/* Takes the answer, and returns the same as rm_pg_lineage(). *again: the server could not answer now, for the
- * reason in `text`. */
+/* Evaluates the reply to rm_pg_lineage_question(), with the same result as rm_pg_lineage(). Sets *again if the
+ * server could not answer now; `text` then says why. */
 const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1]);
 /* Finds the LSN at which a later timeline forked from `timeline`, given the later one's history (PostgreSQL 15
@@ -334,7 +340,7 @@ bool rm_pg_statement_writes(const char *sql);
 /* Whether the command tag shows that the statement ended the transaction, although its text looked harmless. */
 bool rm_pg_tag_ends(enum pg_statement statement, const char *tag);
 
-/* the operations */
+/* The operations of struct rm_ops */
 
 struct rm_work *rm_pg_work_begin(struct rm *rm, const char *gid, void (*lost)(void *arg, const char *why),
                                  void *arg);
@@ -349,7 +355,8 @@ void rm_pg_work_end(struct rm_work *work);
 const char *rm_pg_work_backend(const struct rm_work *work);
 
 void rm_pg_look(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
-/* The part of rm_pg_look() that settles a branch. */
+/* Implements rm_pg_look() for a branch of a staged transaction: it also ends a session that could still prepare
+ * the branch. */
 void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg);
 void rm_pg_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);
 void rm_pg_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg);

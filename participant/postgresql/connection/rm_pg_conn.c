@@ -8,7 +8,7 @@
 
 static void conn_poll(uv_poll_t *handle, int status, int events);
 
-/* for the pool */
+/* Entering and leaving the pool */
 
 void rm_pg_conn_ready(struct pg_conn *c)
 {
@@ -40,9 +40,9 @@ void rm_pg_conn_disconnect(struct rm_conn *conn, char why[TEXT_LIMIT + 1])
         c->rm->pooler = PG_POOLER_UNKNOWN; /* the next connection may meet another pooler, or another mode */
 }
 
-/* results */
+/* Reading results */
 
-/* All results have arrived. From inside replied() the job may send again, give the connection back or lose
+/* Passes the complete reply to the job's replied(), which may send again, release the connection or close
  * it. */
 static void conn_complete(struct pg_conn *c)
 {
@@ -166,7 +166,7 @@ static void conn_poll(uv_poll_t *handle, int status, int events)
         conn_read(c);
 }
 
-/* sending */
+/* Sending requests */
 
 static void conn_sent(struct pg_conn *c, int ok)
 {
@@ -252,7 +252,7 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
     conn_sent(c, ok);
 }
 
-/* giving back, cancelling */
+/* Releasing a connection, and cancelling its statement */
 
 static void clean_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
 {

@@ -4,10 +4,10 @@
 #include <stdbool.h>
 
 enum {
-    GROWTH_FEW = 4,          /* connections that are opened at once if connecting is fast */
-    GROWTH_SLOW_MS = 50,     /* connecting is slow if it takes this long */
-    GROWTH_START_PART = 3,   /* opening later ones takes a third of the time at most */
-    GROWTH_SAMPLE = 256,     /* the rate is measured over this many branches */
+    GROWTH_FEW = 4,        /* connections that are opened at once if connecting is fast */
+    GROWTH_SLOW_MS = 50,   /* connecting is slow if it takes this long */
+    GROWTH_START_PART = 3, /* beyond GROWTH_FEW, at most a third of the time is spent on opening connections */
+    GROWTH_SAMPLE = 256,   /* the rate is measured over this many branches */
     GROWTH_SAMPLE_MS = 1000, /* a measurement ends after this time, even with fewer branches */
     GROWTH_AGAIN_MS = 10000, /* after this time another connection is tried, even if the last did not help */
 };

@@ -14,14 +14,15 @@
 #include <stdint.h>
 
 struct pg_growth {
-    uint64_t connect_ms; /* how long the newest connection took until it could be used */
-    uint64_t since_ms;   /* when it could be used, or when branches began to wait */
-    uint64_t waited_ms;  /* when branches last had to wait */
-    unsigned finished;   /* branches that were finished since `since_ms` */
-    unsigned rate;       /* branches per second before the newest connection was opened; 0: not known */
+    uint64_t connect_ms; /* how long the newest connection took to open */
+    /* Start of the measurement: when the newest connection became usable, or branches began to wait. */
+    uint64_t since_ms;
+    uint64_t waited_ms; /* when branches last had to wait */
+    unsigned finished;  /* branches that were finished since `since_ms` */
+    unsigned rate;      /* branches per second before the newest connection was opened; 0: not known */
 };
 
-/* A new connection can be used; it took connect_ms to open. */
+/* Records that a new connection is usable, and took connect_ms to open. */
 void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms);
 /* Returns how many connections to open now. `have` are usable already. `waiting` branches need one, and the
  * oldest of them has waited for `wait_ms`. */

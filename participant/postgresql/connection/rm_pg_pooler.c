@@ -26,7 +26,7 @@ enum {
     POOLER_MS = 5000, /* time limit of the whole probe */
     POOLER_TRIES = 3,
     POOLER_NOTICES_MS = 500, /* how long a pooler may take to notice that a session has ended */
-    POOLER_AGAIN_MS = 10000, /* between two probes, since the mode of a running pooler can change */
+    POOLER_AGAIN_MS = 10000, /* time between two probes, since the mode of a running pooler can change */
 };
 
 /* SQL: this session's pid and start. The pid alone is not enough, because pids are given out again. */
@@ -41,8 +41,10 @@ struct pooler_session {
 
 struct pooler_probe {
     const char *settings;
-    bool again;      /* a repeated probe, which ends no session */
-    unsigned failed; /* tries in which only the next statement showed that the session had ended */
+    bool again; /* a repeated probe, which ends no session */
+    /* Counts the tries in which the connection stayed open after its session was ended, but its next statement
+     * failed. */
+    unsigned failed;
     struct pg_blocking b[2];
     struct pooler_session s[2]; /* the first session that each connection saw */
     char why[TEXT_LIMIT / 2];
@@ -81,8 +83,8 @@ static enum pg_pooler probe_session(struct pooler_probe *l, int i)
     return verdict;
 }
 
-/* Asks on both connections in an irregular order. A pooler that gives out its sessions in turn might match a
- * regular one. */
+/* Queries the session of both connections several times, in an irregular order. With a regular order, a
+ * round-robin pooler might always return the same session. */
 static enum pg_pooler probe_compare_sessions(struct pooler_probe *l)
 {
     static const unsigned char order[] = {0, 1, 1, 0, 1, 0, 0, 0, 1, 1};
@@ -93,8 +95,8 @@ static enum pg_pooler probe_compare_sessions(struct pooler_probe *l)
     return verdict;
 }
 
-/* Ends the first connection's session. That must be idle, like its client; if it isn't, somebody else is using
- * it. */
+/* Ends the first connection's session from the second connection. That session should be idle; if it is busy,
+ * the pooler has given it to another client. */
 static enum pg_pooler probe_end_session(struct pooler_probe *l)
 {
     enum pg_pooler verdict = PG_POOLER_KEEPS;
@@ -181,7 +183,7 @@ enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, 
     return verdict;
 }
 
-/* for the pool */
+/* Starting the probe from the event loop, and applying its result */
 
 struct pooler_task {
     uv_work_t work;
@@ -216,7 +218,7 @@ static void pooler_apply_verdict(struct pg_rm *rm, enum pg_pooler verdict, const
     struct pg_conn *c;
 
     rm->pooler_at_ms = rm_pool_now(&rm->pool);
-    if (verdict != PG_POOLER_UNKNOWN) /* otherwise the last verdict still holds */
+    if (verdict != PG_POOLER_UNKNOWN) /* a failed probe keeps the previous verdict */
         rm->pooler = verdict;
     while ((c = pooler_next_affected(rm)) != NULL) {
         c->awaits_probe = false;
@@ -229,7 +231,8 @@ static void pooler_apply_verdict(struct pg_rm *rm, enum pg_pooler verdict, const
 
 static void pooler_task_start(struct pg_rm *rm);
 
-/* If all connections were closed during a repeated probe, the new ones need a full probe. */
+/* Applies a probe's result on the event loop. If all connections were closed during a repeated probe, the new
+ * ones need a full probe. */
 static void pooler_task_done(uv_work_t *work, int status)
 {
     struct pooler_task *l = work->data;

@@ -44,8 +44,8 @@
     " AND has_function_privilege(n.nspowner, 'pg_read_file(text)', 'EXECUTE')"          \
     " AND has_function_privilege(p.proowner, 'pg_read_file(text)', 'EXECUTE')"          \
     " AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE'))"
-/* SQL, after PG_OWN_NAMES: whether the setup script ran but could not create that function, as on a managed
- * server. */
+/* SQL, after PG_OWN_NAMES: whether the setup script ran but could not create assent.timeline_history(), as on a
+ * managed server. */
 #define PG_HAS_NO_HISTORY                                                          \
     "EXISTS (SELECT FROM pg_namespace n WHERE n.nspname = 'assent' AND NOT EXISTS" \
     " (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'timeline_history'))"

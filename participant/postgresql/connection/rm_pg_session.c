@@ -114,7 +114,8 @@ static void session_connect_to(struct pg_conn *c, const char *hosts, const char 
         rm_conn_break(&c->base);
 }
 
-/* libpq tries the addresses in their order, and needs a host name for each. */
+/* Connects with the addresses from the DNS look-up. libpq tries them in order, and needs a host name for
+ * each. */
 static void session_resolved(struct rm_conn *conn, const struct rm_addresses *a)
 {
     char hosts[PG_ADDRESSES * PG_HOST_SIZE] = "", addresses[PG_ADDRESSES * INET6_ADDRSTRLEN] = "";

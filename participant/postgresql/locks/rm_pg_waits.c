@@ -44,7 +44,8 @@ static void pg_waits_add_branches(cJSON *answer, const struct rm_pool *pool)
     }
 }
 
-/* Copies of a server have the same system identifier, so its name includes the time of its start. */
+/* Builds the JSON report of lock waits. Copies of a server share its system identifier, so the report names the
+ * server by its start time too. */
 static cJSON *pg_waits_read(const struct pg_conn *c, const char *started, const PGresult *r)
 {
     const char *row[RM_WAIT_COLUMNS];

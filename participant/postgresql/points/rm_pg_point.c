@@ -107,7 +107,8 @@ static bool is_snapshot(const struct rm_job *job, const char *target)
            strcmp(((const struct pg_point *)job)->target, target) == 0;
 }
 
-/* Also ends a snapshot that is still busy with an earlier step, or waits for a connection. */
+/* Closes the snapshot named `target`, even if it is still busy with an earlier step or waits for a
+ * connection. */
 static void snapshot_close(struct pg_rm *rm, const char *target)
 {
     for (struct rm_job *job = rm->pool.queue.waiting, *next; job != NULL; job = next) {

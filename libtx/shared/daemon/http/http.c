@@ -35,7 +35,8 @@ struct http_visit {
     enum visit_state state;
     struct MHD_Connection *connection;
     int fd;
-    /* libmicrohttpd's own timeout restarts with every byte, so it would never end a very slow request. */
+    /* When the connection times out. libmicrohttpd's own timeout restarts with every byte, so it would never
+     * end a very slow request. */
     uint64_t deadline_ms;
     uint64_t ticket;
     char path[HTTP_PATH_LIMIT + 1];
@@ -130,7 +131,8 @@ static const char *http_header(struct MHD_Connection *c, const char *name)
     return value != NULL ? value : "";
 }
 
-/* A browser cannot ask its user for a bearer token, so the token also counts as the password of any user. */
+/* Checks the request's token. A browser cannot prompt for a bearer token, so the token is also accepted as the
+ * Basic password of any user. */
 static bool is_authorized(const struct http_guard *g, struct MHD_Connection *c)
 {
     const char *header = MHD_lookup_connection_value(c, MHD_HEADER_KIND, "Authorization");
@@ -224,7 +226,8 @@ static void visit_close(struct http_visit *v)
     *v = (struct http_visit){.state = VISIT_FREE};
 }
 
-/* libmicrohttpd closes a socket only after this call, so a visit never has a stale descriptor. */
+/* Called when a connection opens or closes. libmicrohttpd closes the socket only afterwards, so an http_visit
+ * never has a stale descriptor. */
 static void on_http_connection(void *arg, struct MHD_Connection *c, void **visit,
                                enum MHD_ConnectionNotificationCode code)
 {
@@ -344,7 +347,7 @@ static void on_http_sweep(uv_timer_t *sweep)
     http_expire(sweep->data, uv_now(sweep->loop));
 }
 
-/* This runs on the loop, so a daemon that hangs does not answer. */
+/* Answers /healthz. It runs on the daemon's loop, so a daemon that hangs does not answer. */
 static void serve_health(void *arg, const struct http_request *request)
 {
     (void)arg;

@@ -43,7 +43,7 @@ struct http_settings {
 
 struct http_request {
     struct http *http;
-    uint64_t ticket; /* for http_answer(); never 0 */
+    uint64_t ticket; /* identifies the request in http_answer(); never 0 */
     /* The decoded rest of the path after the route's prefix. It may contain any bytes, and is valid until the
      * route returns. */
     const char *rest;
