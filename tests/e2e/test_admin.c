@@ -1,5 +1,5 @@
-/* test_admin: txadmin against a transaction that is stuck, against one that an operator spoilt, and against
- * resources with something wrong: what it shows, what it does, what it refuses, and its exit codes. */
+/* test_admin: txadmin's output, actions, refusals and exit codes for a stuck transaction, a branch that was
+ * finished by hand, and faulty resources. */
 #include <cjson/cJSON.h>
 #include <pthread.h>
 #include <signal.h>
@@ -11,7 +11,7 @@
 
 #include "tests/e2e/banks_kit.h"
 
-/* txadmin's exit codes, as its manual page has them. */
+/* The exit codes from txadmin's manual page. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE };
 
 static int open_group(void **state)
@@ -23,7 +23,7 @@ static int open_group(void **state)
 
 /* Helpers */
 
-/* txadmin with these arguments ends with this code and says each of words, separated by «|». */
+/* Runs txadmin, and expects this exit code and each of `words` (separated by "|") in its output. */
 static void assert_admin(const char *const *args, int code, const char *words)
 {
     struct world_output o = world_admin(kit.world, args);
@@ -39,7 +39,7 @@ static void assert_admin(const char *const *args, int code, const char *words)
     world_output_release(&o);
 }
 
-/* Whether its --json output, on one line, has this text. */
+/* Returns whether txadmin's --json output, without formatting, contains `text`. */
 static bool json_has(const char *const *args, const char *text)
 {
     cJSON *json = world_admin_json(kit.world, args, NULL);
@@ -76,7 +76,7 @@ static void await_json(const char *const *args, const char *text)
         fail_msg("txadmin %s never has %s", args[0], text);
 }
 
-/* A transfer whose client died at the point and whose session lives on; its id. */
+/* Runs a transfer whose client dies at the crash point in `env`. Its session stays open. */
 static void leave_stuck(const char *env, char id[KIT_ID_SIZE])
 {
     static struct kit_account account;
@@ -89,7 +89,7 @@ static void leave_stuck(const char *env, char id[KIT_ID_SIZE])
     snprintf(id, KIT_ID_SIZE, "%s", account.told[0].id);
 }
 
-/* Undecided, both branches prepared, seen by both agents. */
+/* Leaves an undecided transaction with two prepared branches, and waits until both agents report it. */
 static void leave_in_doubt(char id[KIT_ID_SIZE])
 {
     leave_stuck("ASSENT_CRASH=client.all_prepared=kill", id);
@@ -97,7 +97,7 @@ static void leave_in_doubt(char id[KIT_ID_SIZE])
     await_json(WORLD_ARGS("transactions", "--in-doubt", "--resource", "bank_b"), id);
 }
 
-/* A decision of the operator's is a heuristic outcome, to be forgotten when it has been looked at. */
+/* An operator's decision counts as a heuristic outcome, so it stays listed until `txadmin forget`. */
 static void forget(const char *id)
 {
     struct expected e = {WORLD_ARGS("transactions"), id};
@@ -107,7 +107,7 @@ static void forget(const char *id)
     assert_true(world_wait(KIT_SETTLE_MS, disappears, &e));
 }
 
-/* Looking */
+/* Inspecting a group */
 
 static void test_looking_at_a_quiet_group(void **state)
 {
@@ -147,7 +147,7 @@ static void test_usage(void **state)
                  "127.0.0.1:1");
 }
 
-/* A device, say, which would be gone then. */
+/* A backup must not replace a special file, such as a device or a pipe. */
 static void test_a_backup_replaces_files_alone(void **state)
 {
     char path[WORLD_PATH_SIZE];
@@ -161,7 +161,6 @@ static void test_a_backup_replaces_files_alone(void **state)
     assert_true(S_ISFIFO(st.st_mode));
 }
 
-/* Whoever reads JSON gets it, however it ends. */
 static void test_a_failure_is_json_too(void **state)
 {
     int code;
@@ -221,7 +220,7 @@ static void test_resolve_commit(void **state)
     forget(id);
 }
 
-/* It asks; and where nobody can answer it does nothing. */
+/* `resolve` needs a confirmation. If it cannot ask for one, it changes nothing. */
 static void test_resolve_without_yes(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -269,7 +268,7 @@ static void test_nothing_known(void **state)
 
 /* A heuristic outcome */
 
-/* Somebody rolled a branch back by hand that was decided to commit. */
+/* Somebody rolls a branch back by hand after the decision to commit. */
 static void test_a_heuristic_outcome_stays_until_it_is_forgotten(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -290,11 +289,11 @@ static void test_a_heuristic_outcome_stays_until_it_is_forgotten(void **state)
     await_json(WORLD_ARGS("show", id), "heuristic rollback");
     assert_admin(WORLD_ARGS("show", id), DONE, "heuristic rollback|bank_b");
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "heuristic");
-    /* It survives the coordinator, too. */
+    /* The outcome survives a restart of the coordinator. */
     world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, NULL);
     assert_admin(WORLD_ARGS("transactions"), DONE, id);
-    /* Mended by hand, and then forgotten. */
+    /* The operator repairs the data, and then forgets the transaction. */
     kit_move(conn, id, 1);
     PQfinish(conn);
     forget(id);
@@ -320,7 +319,7 @@ static void *commit_by_hand(void *conn)
     return NULL;
 }
 
-/* Its PREPARE takes a while, and is then refused. */
+/* Makes the connection's PREPARE fail after two seconds. */
 static void refuse_late(PGconn *conn)
 {
     kit_exec(conn, "CREATE FUNCTION refuse_late() RETURNS trigger LANGUAGE plpgsql AS "
@@ -331,8 +330,8 @@ static void refuse_late(PGconn *conn)
     kit_exec(conn, "INSERT INTO refused VALUES (1)");
 }
 
-/* Somebody commits a branch by hand while another one has yet to vote, and that one votes no. To ROLLBACK
- * PREPARED the first one says what it says when an agent was faster: not found. */
+/* Somebody commits one branch by hand before the other votes no. ROLLBACK PREPARED then fails with "not found",
+ * just as if an agent had already rolled the branch back. */
 static void test_committed_by_hand_before_it_was_rolled_back(void **state)
 {
     PGconn *conn[2], *hand = kit_connect(&kit, 0);
@@ -354,7 +353,7 @@ static void test_committed_by_hand_before_it_was_rolled_back(void **state)
     assert_non_null(done);
     assert_admin(WORLD_ARGS("show", txn_id(t)), DONE, "heuristic commit|bank_a");
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "heuristic");
-    kit_move(conn[1], txn_id(t), 1); /* mended by hand */
+    kit_move(conn[1], txn_id(t), 1); /* repairs the data */
     forget(txn_id(t));
     txn_free(t);
     tx_client_close(client);
@@ -378,7 +377,7 @@ static void test_doctor_finds_an_orphan(void **state)
     kit_exec(conn, sql);
     assert_admin(WORLD_ARGS("doctor"), DONE, gid);
     assert_true(json_has(WORLD_ARGS("doctor"), gid));
-    /* Another group's: nobody here touches it. */
+    /* The branch belongs to another group, so the agent must leave it alone. */
     world_sleep_ms(1500);
     assert_int_equal(world_prepared_count(kit.bank[0]), 1);
     snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", gid);
@@ -386,9 +385,8 @@ static void test_doctor_finds_an_orphan(void **state)
     PQfinish(conn);
 }
 
-/* The disk of the only coordinator is gone, and it begins a new group on an empty directory: it says so, and
- * finds out from what the agents of the old one tell. Nothing prepared is touched, and all goes on when the
- * disk is back. */
+/* The only coordinator loses its disk and starts a new group in an empty directory. The old group's agents make
+ * it notice the mistake. Prepared branches stay untouched, and work resumes when the disk is back. */
 static void test_a_lost_data_directory_is_told(void **state)
 {
     char data[WORLD_PATH_SIZE], away[WORLD_PATH_SIZE], empty[WORLD_PATH_SIZE], id[KIT_ID_SIZE];
@@ -427,7 +425,8 @@ static void test_a_lost_data_directory_is_told(void **state)
     kit_assert_sound(&kit);
 }
 
-/* Of this group by its beginning, but of no transaction: nobody finishes it, so somebody has to be told. */
+/* The name has this group's prefix but no valid transaction id. No agent will finish it, so `doctor` must warn.
+ */
 static void test_doctor_finds_a_name_that_is_no_branch(void **state)
 {
     cJSON *status = world_admin_json(kit.world, WORLD_ARGS("status"), NULL);
@@ -443,7 +442,7 @@ static void test_doctor_finds_a_name_that_is_no_branch(void **state)
     kit_exec(conn, sql);
     await_json(WORLD_ARGS("doctor"), gid);
     assert_admin(WORLD_ARGS("doctor"), DONE, "warning|by hand|in-doubt-postgresql.sql");
-    /* It is no branch in doubt, and no recovery waits for it. */
+    /* The name does not count as a branch in doubt, so recovery does not wait for it. */
     assert_true(json_has(WORLD_ARGS("resources"), "\"recovery\":null"));
     assert_int_equal(world_prepared_count(kit.bank[0]), 1);
     snprintf(sql, sizeof sql, "ROLLBACK PREPARED '%s'", gid);
@@ -451,7 +450,7 @@ static void test_doctor_finds_a_name_that_is_no_branch(void **state)
     PQfinish(conn);
 }
 
-/* Each has what the other one needs, so neither may be silently in the other's place. */
+/* The two agents serve different resources, so one must not silently replace the other. */
 static void test_two_agents_of_one_name(void **state)
 {
     static const char *const same[] = {"--name", "agent_a", NULL};
@@ -464,10 +463,10 @@ static void test_two_agents_of_one_name(void **state)
     assert_admin(WORLD_ARGS("doctor"), FINDINGS, "two agents use the name agent_a|--name");
     assert_true(json_has(WORLD_ARGS("resources"), "\"agents\":2"));
     world_process_kill(other);
-    assert_int_equal(world_process_stop(kit.agent[0]), 0); /* has its name back by a start */
+    assert_int_equal(world_process_stop(kit.agent[0]), 0); /* a restart reclaims the name */
 }
 
-/* The reason is told as it is now, with what to do, and the agent is back when it has been mended. */
+/* txadmin shows the current cause with its remedy, and the agent reconnects once the cause is fixed. */
 static void test_a_wrong_password(void **state)
 {
     (void)state;
@@ -476,7 +475,7 @@ static void test_a_wrong_password(void **state)
     world_server_let_in(kit.bank[1], "host all assent_agent all scram-sha-256");
     world_server_stop(kit.bank[1]);
     world_process_start_ready(kit.agent[1], "PGPASSWORD=wrong");
-    await_json(WORLD_ARGS("resources"), "refused"); /* the connection */
+    await_json(WORLD_ARGS("resources"), "refused"); /* "Connection refused" */
     world_server_start(kit.bank[1]);
     await_json(WORLD_ARGS("resources"), "password authentication failed for user");
     assert_admin(WORLD_ARGS("resources"), DONE, "down|password authentication failed");
@@ -489,7 +488,7 @@ static void test_a_wrong_password(void **state)
     assert_int_equal(world_process_stop(kit.agent[1]), 0);
 }
 
-/* Without membership in the owner's role a branch cannot be finished, until somebody grants it. */
+/* The agent cannot finish a branch until it is granted the role that owns the branch. */
 static void test_a_missing_grant(void **state)
 {
     static const char grant[] = "GRANT \\\"app\\\" TO \\\"assent_agent\\\"";
@@ -509,7 +508,7 @@ static void test_a_missing_grant(void **state)
     assert_int_equal(kit_receipts(&kit, id), 2);
 }
 
-/* The statement that ends the branch, as txadmin show gives it. */
+/* Copies the COMMIT PREPARED statement from the output of `txadmin show`. */
 static void show_statement(const char *id, char out[256])
 {
     struct world_output o = world_admin(kit.world, WORLD_ARGS("show", id));
@@ -522,7 +521,7 @@ static void show_statement(const char *id, char out[256])
     world_output_release(&o);
 }
 
-/* A superuser has prepared it. Whoever gave the agent that role would make it a superuser, too. */
+/* txadmin must not advise a GRANT here, because the owner's role would make the agent a superuser. */
 static void test_a_superusers_branch(void **state)
 {
     char id[KIT_ID_SIZE], statement[256];

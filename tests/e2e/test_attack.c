@@ -1,6 +1,5 @@
-/* test_attack: a man in the middle of all traffic between the real programs (tests/lib/middle.h) replays what
- * he has recorded, and puts it where it does not belong: nothing comes of it.
- */
+/* test_attack: a man in the middle (tests/lib/middle.h) records all traffic between the real programs, and
+ * replays it to the same and to other receivers. The replay must have no effect. */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,10 +13,10 @@ static struct kit *const kit = &middle.kit;
 
 enum {
     RECORDED = 24,        /* transfers */
-    EXTRA_LINES = 12,     /* of a log, while it is flooded: those of refusals come once a second */
-    EXTRA_KIB = 32 << 10, /* of a daemon's memory */
-    ANSWER_MS = 30,       /* silence after which there is no more answer */
-    ANSWERS_MAX = 20000,  /* looked at */
+    EXTRA_LINES = 12,     /* allowed growth of a log; refusals are logged once a second */
+    EXTRA_KIB = 32 << 10, /* allowed growth of a daemon's memory */
+    ANSWER_MS = 30,       /* how long to wait for another answer */
+    ANSWERS_MAX = 20000,  /* the most answers to check */
     BODY_MAX = 1 << 20,
     SETTLED_MS = 10000,
 };
@@ -34,7 +33,7 @@ static int set_up(void **state)
 struct tally {
     int sessions;
     long long counts[5];
-    long long rows, money; /* each balance by its account's number */
+    long long rows, money; /* money: the sum of balance * account number */
     unsigned lines[MIDDLES];
     long kib[MIDDLES];
 };
@@ -51,14 +50,14 @@ static bool sessions_are(void *arg)
     return so;
 }
 
-/* When the sessions of the clients that have ended are over, and so many are open. */
+/* Waits until exactly `sessions` sessions are open, and then reads the figures. */
 static struct tally take_tally(int sessions)
 {
     struct tally t = {.sessions = sessions};
     cJSON *status, *in;
     int n = 0;
 
-    world_sleep_ms(200); /* a follower, who may be asked, knows what is committed with the next heartbeat */
+    world_sleep_ms(200); /* a follower may answer, and it lags by one heartbeat */
     if (!world_wait(SETTLED_MS, sessions_are, &sessions))
         fail_msg("there are not %d sessions", sessions);
     status = world_admin_json(kit->world, WORLD_ARGS("status"), NULL);
@@ -95,7 +94,7 @@ static void assert_unchanged(const struct tally *before, const char *after_what)
         if (now.lines[i] > before->lines[i] + EXTRA_LINES)
             fail_msg("%s: %u lines in the log of %s", after_what, now.lines[i] - before->lines[i],
                      world_process_name(middle_daemon(&middle, i)));
-#ifndef __SANITIZE_ADDRESS__ /* it keeps what was freed */
+#ifndef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to freed memory */
         if (now.kib[i] > before->kib[i] + EXTRA_KIB)
             fail_msg("%s: %s has taken %ld KiB", after_what, world_process_name(middle_daemon(&middle, i)),
                      now.kib[i] - before->kib[i]);
@@ -143,8 +142,8 @@ static bool recorded_enough(void)
     return true;
 }
 
-/* Sessions, commits, statements, pulls and Raft's messages, of connections that begin with their handshakes.
- * Where little was said on one of them, they are listened to for longer. */
+/* Records sessions, commits, statements, pulls and Raft messages, from each connection's handshake on. Tries
+ * again for longer if a relay saw too few messages. */
 static void record_session(void)
 {
     for (unsigned tries = 0; tries == 0 || !recorded_enough(); tries++) {
@@ -161,7 +160,7 @@ static void record_session(void)
     }
 }
 
-/* A handshake's beginning may be answered, and what belongs to no session; nothing else may. */
+/* A daemon may answer a replayed message only with WELCOME, RESET or MISMATCH. */
 static void assert_no_answer(struct sp *s)
 {
     static uint8_t body[BODY_MAX];
@@ -175,7 +174,7 @@ static void assert_no_answer(struct sp *s)
     }
 }
 
-/* All that callers have sent on this line, on a new connection somewhere. */
+/* Sends all that callers sent through relay `from` to relay `to`, on a new connection. */
 static void replay(int from, int to, bool backwards)
 {
     struct sp s;
@@ -185,7 +184,7 @@ static void replay(int from, int to, bool backwards)
         const struct relay_message *m = &recording[from][backwards ? n_recorded[from] - 1 - i : i];
 
         if (m->way == RELAY_TO_SERVER && !sp_send(&s, m->body, m->len))
-            break; /* closed: it was too much */
+            break; /* the daemon closed the connection */
     }
     assert_no_answer(&s);
     sp_close(&s);
@@ -199,7 +198,7 @@ static void replay_all(void)
     }
 }
 
-/* The majority has to be up before one of them is ready. */
+/* Starts all nodes before waiting for any, because a node is ready only when a majority is up. */
 static void restart(void)
 {
     for (unsigned id = 1; id <= MIDDLE_NODES; id++)
@@ -211,8 +210,7 @@ static void restart(void)
     kit_settle(kit);
 }
 
-/* On new connections, forwards and backwards, while the sessions are known and after every daemon has forgotten
- * them. */
+/* Replays on new connections, forwards and backwards, both before and after the coordinators restart. */
 static void test_replayed(void **state)
 {
     struct tally before;
@@ -230,7 +228,7 @@ static void test_replayed(void **state)
     run_transfers(KIT_REMOTE);
 }
 
-/* What was said to one daemon is said to all the others, and from their peers' ports to their callers'. */
+/* Replays each port's traffic to every other port, including peer traffic to client ports. */
 static void test_replayed_elsewhere(void **state)
 {
     struct tally before;
@@ -249,7 +247,7 @@ static void test_replayed_elsewhere(void **state)
     run_transfers(KIT_REMOTE);
 }
 
-/* Into connections that are at work, both ways: their own recordings, and others'. */
+/* Injecting recordings into live connections, in both directions */
 
 static void push_into(int relay, unsigned connection)
 {

@@ -1,5 +1,5 @@
-/* test_backup: a backup of a group of three coordinators, and a group that is restored from it beside one that
- * is left of the old group: what the backup is too old to know of is left to an operator. */
+/* test_backup: backs up a group of three coordinators, and restores it while one old node still runs. An
+ * operator must resolve the transactions whose outcome the backup cannot know. */
 #include <cjson/cJSON.h>
 #include <poll.h>
 #include <signal.h>
@@ -14,7 +14,7 @@
 
 enum { NODES = 3 };
 
-/* Prepared in both banks, and its client is gone for good; its session lasts for an hour. */
+/* Leaves a transfer prepared in both banks. Its client is dead, but the session lasts for an hour. */
 static void leave_in_doubt(char id[KIT_ID_SIZE])
 {
     static struct kit_account account;
@@ -47,7 +47,7 @@ static void make_mount_point(const char *dir)
     assert_int_equal(access(path, F_OK), 0);
 }
 
-/* At the address of node 1, where the agents look for it. */
+/* The restored node takes node 1's address, so that the agents find it. */
 static struct world_process *restored_node(const char *file)
 {
     static char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], listen[64];
@@ -64,7 +64,7 @@ static struct world_process *restored_node(const char *file)
                    world_identity(kit.world, "node_1", identity), "--keys", world_keys(kit.world, keys)));
 }
 
-/* Prepared in both banks without touching an account, in a session that lives for an hour. */
+/* Prepares a transaction in both banks without locking an account. Its session lasts for an hour. */
 static tx_client *prepare_by_hand(char id[KIT_ID_SIZE])
 {
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -85,12 +85,12 @@ static tx_client *prepare_by_hand(char id[KIT_ID_SIZE])
 
 static void assert_both_stay_prepared(void)
 {
-    world_sleep_ms(2000); /* scans of the agents go by */
+    world_sleep_ms(2000); /* lets the agents scan a few times */
     assert_int_equal(world_prepared_count(kit.bank[0]), 2);
     assert_int_equal(world_prepared_count(kit.bank[1]), 2);
 }
 
-/* A node of the lost majority's group, at an address that the restored group knows. */
+/* Node `id` survives from the old group. It can join the restored group only after its data is wiped. */
 static void assert_survivor_is_refused(struct world_process *restored, unsigned id)
 {
     char number[16];
@@ -105,7 +105,7 @@ static void assert_survivor_is_refused(struct world_process *restored, unsigned 
     kit_add_node(&kit, id);
 }
 
-/* Begins a backup at this node, and returns the number that the next pieces are asked for with. */
+/* Begins a backup at this node, and returns the number that identifies it in requests for further pieces. */
 static double begin_backup_at(unsigned id)
 {
     struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = "{\"verb\": \"backup\"}"}}, reply;
@@ -139,7 +139,7 @@ static double begin_backup_at(unsigned id)
     return number;
 }
 
-/* A backup comes in pieces, and the next may be asked of another node, which may hold a backup of its own. */
+/* txadmin fetches a backup in pieces, and may switch to a node that holds a different backup. */
 static void test_backups_of_two_nodes_are_not_mixed(void **state)
 {
     unsigned leader = kit_await_group(&kit), other = leader % NODES + 1;
@@ -155,7 +155,7 @@ static void test_backups_of_two_nodes_are_not_mixed(void **state)
     assert_true(begin_backup_at(other) != first);
 }
 
-/* The session's number, as its transactions' ids have it. */
+/* Extracts the client's session number from a transaction id. */
 static void session_number(tx_client *client, char out[32])
 {
     txn *t = kit_begin(client);
@@ -164,8 +164,8 @@ static void session_number(tx_client *client, char out[32])
     txn_free(t);
 }
 
-/* The numbers behind a restore go by its time, so they are long. One that ends in 0 is what a double is printed
- * for with an exponent, and there is one among ten. */
+/* Session numbers after a restore derive from the time, so they are long. If they were printed as doubles, a
+ * number that ends in 0 would get an exponent. One session in ten has such a number. */
 static void assert_sessions_are_exact(void)
 {
     tx_client *client = kit_client(&kit);
@@ -182,8 +182,8 @@ static void assert_sessions_are_exact(void)
     tx_client_close(client);
 }
 
-/* One in doubt at the time of the backup, and one that began after it: the ledger knows too little of either to
- * decide. Neither is touched until an operator says what to do. */
+/* One transaction is in doubt during the backup, and another begins after it. The restored ledger can decide
+ * neither, so both stay prepared until an operator resolves them. */
 static void test_backup_and_restore(void **state)
 {
     char file[WORLD_PATH_SIZE + 32], before[KIT_ID_SIZE], after[KIT_ID_SIZE];

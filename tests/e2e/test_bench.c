@@ -1,4 +1,4 @@
-/* test_bench: txbench against a small world: that it measures what it says, and notices when it can't. */
+/* test_bench: txbench measures what it claims to, and fails if it cannot. */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +11,7 @@ static struct kit kit;
 
 enum { MORE_LIMIT = 8 };
 
-/* txbench on the two banks, with one short round, and with these flags. */
+/* Runs one short round of txbench on the two banks, with the extra flags in `more`. */
 static struct world_output bench(const char *const *more)
 {
     char program[WORLD_PATH_SIZE], databases[2 * WORLD_PATH_SIZE + 32], a[WORLD_PATH_SIZE], b[WORLD_PATH_SIZE];
@@ -83,7 +83,7 @@ static void expect_near(const cJSON *row, const char *name, double value, double
                  cJSON_GetStringValue(cJSON_GetObjectItem(row, "mode")), number(row, "branches"), n, value);
 }
 
-/* A peer that does this for every line it is asked. */
+/* Writes a script that runs the shell command `deed` for each request. Returns the --peer flag for it. */
 static const char *peer(const char *name, const char *deed, char flag[2 * WORLD_PATH_SIZE])
 {
     char path[WORLD_PATH_SIZE];
@@ -119,8 +119,8 @@ static void test_modes_compared(void **state)
     cJSON_Delete(rows);
 }
 
-/* A decision is one forced write and one request, and only where two databases were written to. What is lost to
- * rounding is what the agents and the session say by themselves. */
+/* A decision costs one forced write and one request, and is needed only if two databases were written to. The
+ * tolerance covers the background traffic of the agents and the session. */
 static void test_profile(void **state)
 {
     char program[WORLD_PATH_SIZE], key[WORLD_PATH_SIZE], status[3 * WORLD_PATH_SIZE];
@@ -143,7 +143,7 @@ static void test_profile(void **state)
     cJSON_Delete(rows);
 }
 
-/* The commit alone takes less than the transaction that it ends. */
+/* The commit's latency must be below that of the whole transaction. */
 static void test_commit_alone(void **state)
 {
     cJSON *alone = bench_rows(WORLD_ARGS("--modes=floor", "--branches=1,2", "--latency=commit"));

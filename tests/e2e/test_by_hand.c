@@ -1,5 +1,5 @@
-/* test_by_hand: somebody finishes a prepared branch by hand while another one has yet to vote, and that one
- * votes no. To ROLLBACK PREPARED the first one then says what it says when an agent was faster: not found. */
+/* test_by_hand: somebody finishes one prepared branch by hand before the other votes no. ROLLBACK PREPARED then
+ * fails with "not found", just as if an agent had already rolled the branch back. */
 #include <pthread.h>
 #include <stdio.h>
 #include <unistd.h>
@@ -22,7 +22,7 @@ struct hand {
     bool done;
 };
 
-/* Whether the only prepared branch of bank_a could be finished. */
+/* Tries to finish the only prepared branch of bank_a, and returns whether that worked. */
 static bool finish_by_hand(const struct hand *hand)
 {
     PGresult *r = PQexec(hand->conn, "SELECT gid FROM pg_prepared_xacts WHERE database = current_database()");
@@ -48,7 +48,7 @@ static void *run_hand(void *arg)
     return NULL;
 }
 
-/* Its PREPARE takes a while, and is then refused. */
+/* Makes the connection's PREPARE fail after VOTE_S seconds. */
 static void refuse_late(PGconn *c)
 {
     char sql[256];
@@ -64,7 +64,7 @@ static void refuse_late(PGconn *c)
     kit_exec(c, "INSERT INTO refused VALUES (1)");
 }
 
-/* What the application was told of the transaction, whose branch in bank_a was finished by hand. */
+/* Calls txn_commit() while a thread finishes bank_a's branch with `verb`, and returns the result. */
 static int commit_against(const char *verb, txn *t)
 {
     struct hand hand = {verb, kit_connect(&kit, 0), false};
@@ -84,8 +84,8 @@ static int commit_against(const char *verb, txn *t)
     return rc;
 }
 
-/* One half is there and the other is not: the application is told, and operators see it until they have mended
- * it. */
+/* Only half of the transfer commits. The application gets an error, and txadmin lists the transaction until an
+ * operator forgets it. */
 static void test_committed_by_hand(void **state)
 {
     txn *t = kit_begin(client);

@@ -1,6 +1,5 @@
-/* test_catch_up: nodes that lag behind in a group of three whose log is short: away for longer than the log
- * reaches back; a new one whose data is lost on the way; and how much disk all of them take, however long the
- * load goes on. */
+/* test_catch_up: in a group of three with a short log, lagging nodes catch up from a snapshot, and a new node
+ * loses its data while it joins. Disk use stays bounded however long the load runs. */
 #include <cjson/cJSON.h>
 #include <errno.h>
 #include <pthread.h>
@@ -14,12 +13,11 @@
 
 enum {
     NODES = 3,
-    MANY = 200000, /* decisions: a log of twice the limit, had none of it been dropped */
-    SOME = 4000,   /* more than the log keeps */
+    MANY = 200000, /* decisions; untruncated, their log would be twice DISK_LIMIT */
+    SOME = 4000,   /* more decisions than the log keeps */
     OUTSTANDING = 128,
     SEGMENT = 2 << 20,
-    /* Segments in use and to come, and those kept ready; one that a snapshot lets go of a moment later; and
-     * small files. */
+    /* Allows for current and spare segments, one that a snapshot is about to release, and small files. */
     DISK_LIMIT = 6 * SEGMENT,
 };
 
@@ -76,11 +74,11 @@ static void test_disk_use_is_bounded(void **state)
            most[3], status_number("log", "snapshots"));
     for (unsigned id = 1; id <= NODES; id++)
         assert_true(most[id] <= DISK_LIMIT);
-    /* The log alone, had none of it been dropped, is larger. */
+    /* Without truncation, the log alone would have exceeded the limit. */
     assert_true(status_number("log", "snapshots") * (64 << 10) > DISK_LIMIT);
 }
 
-/* Away for longer than the log reaches back */
+/* A node that needs entries which the log has dropped */
 
 static void fall_behind(unsigned id)
 {
@@ -104,7 +102,7 @@ static void test_away_for_long(void **state)
     kit_load_end(&kit);
 }
 
-/* The disk is full of a snapshot from the leader: it dies with it, every time, until there is room. */
+/* The leader's snapshot does not fit on the disk, so the node exits after each start until there is room. */
 static void test_disk_full_of_a_snapshot_from_the_leader(void **state)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
@@ -135,7 +133,7 @@ static void restart_empty(unsigned id)
     world_process_start(kit.node[id], NULL);
 }
 
-/* txadmin node add, while other things happen. */
+/* Starts `txadmin node add` in the background. */
 static struct world_process *start_adding(unsigned id)
 {
     char program[WORLD_PATH_SIZE], number[16];
@@ -149,7 +147,7 @@ static struct world_process *start_adding(unsigned id)
     return p;
 }
 
-/* A node that was removed waits to be added again, for what it can only learn by a snapshot. */
+/* Removes the node and starts it again, after so many decisions that it will need a snapshot to join. */
 static void begin_newcomer(unsigned id)
 {
     kit_make_leader(&kit, id % NODES + 1);
@@ -168,7 +166,7 @@ static void assert_added(struct world_process *adding)
     (void)kit_await_group(&kit);
 }
 
-/* Whether a node that was started empty is taken in. */
+/* Returns whether the group accepts a node that was started without data. */
 static bool is_taken_in(unsigned id)
 {
     uint64_t end = world_now_ms() + KIT_SETTLE_MS;
@@ -179,8 +177,9 @@ static bool is_taken_in(unsigned id)
     return world_process_running(kit.node[id]);
 }
 
-/* While it is being added: the same command goes on with it. It has acknowledged the snapshot when it dies at
- * the first entry of its log. Where nothing came between the two it is a voter already, and is turned away. */
+/* The node dies at its first log entry, after acknowledging the snapshot, and comes back empty. The running
+ * `node add` then completes. If the snapshot alone brought the node up to date, it is already a voter, and the
+ * group refuses it. */
 static void test_newcomer_is_wiped_while_it_is_added(void **state)
 {
     struct world_process *adding;
@@ -212,8 +211,8 @@ static bool is_listed(void *arg)
     return found;
 }
 
-/* The leader is gone before it has caught up: it is a member without a vote, and nobody goes on with it until
- * it is added once more; whatever became of its data meanwhile. */
+/* The leader dies before the new node has caught up. The node stays a non-voting member until `node add` runs
+ * again, which works even if the node has lost its data. */
 static void test_newcomer_is_left_without_a_vote(void **state)
 {
     struct world_process *adding;

@@ -1,6 +1,5 @@
-/* test_causes: what takes too long is named, with the setting that ended the wait, and not what libtx has done
- * for it.
- */
+/* test_causes: a timeout's message names the slow step and the setting that ended the wait, rather than libtx's
+ * reaction to the timeout. */
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -45,7 +44,7 @@ static tx_client *open_client(unsigned transaction_ms, unsigned commit_ms)
     return client;
 }
 
-/* Ends the transaction and its client. */
+/* Commits, and expects the code `want` and all `words` in the error. Frees `t` and closes the client. */
 static void assert_told(tx_client *client, txn *t, int want, const char *const *words)
 {
     struct tx_error e = {.msg = ""};

@@ -1,5 +1,5 @@
-/* test_commit: what an application does every day, on two real servers: commit and roll back, direct, remote
- * and mixed branches, the short ways, and looking outcomes up. */
+/* test_commit: everyday use on two real servers: commit and rollback with direct, remote and mixed branches,
+ * the read-only and one-phase shortcuts, and outcome lookups. */
 #include <stdio.h>
 #include <string.h>
 
@@ -74,7 +74,7 @@ static void test_commits_direct_branches(void **state)
     kit_move(conn[0], "direct", -5);
     kit_move(conn[1], "direct", 5);
     commit(t, TXN_COMPLETED);
-    /* COMPLETED: it reads its own writes, at once. */
+    /* With TXN_COMPLETED, the writes are visible as soon as the call returns. */
     assert_int_equal(kit_receipts(&kit, "direct"), 2);
     kit_assert_usable(conn[0]);
     kit_assert_usable(conn[1]);
@@ -165,7 +165,7 @@ static void test_decision_logged_is_finished_by_agents(void **state)
     assert_int_equal(kit_receipts(&kit, "logged"), 2);
 }
 
-/* The short ways */
+/* Read-only and one-phase shortcuts */
 
 static void test_read_only_branch_is_not_prepared(void **state)
 {
@@ -315,7 +315,7 @@ static void test_a_refused_statement_leaves_only_rollback(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-/* Nothing of it stays: neither committed, as COMMIT would, nor prepared under the application's own name. */
+/* The statement is refused, so the work is neither committed nor prepared under the application's name. */
 static void test_a_statement_cannot_end_the_transaction(void **state)
 {
     static const char *const sql[] = {"COMMIT", "/* /* */ */ COMMIT AND CHAIN", "-- x\rCOMMIT",
@@ -364,7 +364,7 @@ static void test_outcomes(void **state)
     txn_free(t);
 }
 
-/* Once its client has acknowledged it, the record goes; nobody says «aborted» then. */
+/* The ledger drops the record once the client has acknowledged it. A lookup must not answer "aborted" then. */
 static void test_outcome_of_what_is_finished_and_acknowledged(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -381,9 +381,8 @@ static void test_outcome_of_what_is_finished_and_acknowledged(void **state)
     assert_outcome(id, TX_OUTCOME_FORGOTTEN);
 }
 
-/* What has left no record is not pending as soon as its call has returned, though the coordinators hear of that
- * later.
- */
+/* A transaction without a record stops being pending when its last call returns, although the coordinators
+ * learn of its end only later. */
 static void test_outcome_of_what_left_no_record(void **state)
 {
     char id[3][KIT_ID_SIZE];
@@ -419,7 +418,7 @@ static void test_outcome_of_what_never_was(void **state)
     (void)state;
     assert_int_equal(tx_client_outcome(client, "no id", &outcome, &e), TX_EINVAL);
     snprintf(id, sizeof id, "%s", txn_id(t));
-    id[0] = id[0] == 'a' ? 'b' : 'a'; /* another group's */
+    id[0] = id[0] == 'a' ? 'b' : 'a'; /* an id of another group */
     assert_int_equal(tx_client_outcome(client, id, &outcome, &e), TX_ENOTFOUND);
     snprintf(id, sizeof id, "%s", txn_id(t));
     id[strlen(id) - 1] = id[strlen(id) - 1] == 'a' ? 'b' : 'a'; /* a wrong nonce */

@@ -1,5 +1,5 @@
-/* test_config: how the daemons take their settings, and how they refuse: one line that names what is wrong, and
- * an exit code that is not 0. */
+/* test_config: how the daemons read their settings. For a wrong setting they print one line that names it, and
+ * exit with a nonzero code. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #include "libtx/libtx.h"
 #include "tests/lib/kit.h"
 
-static struct kit kit; /* its world alone */
+static struct kit kit; /* only kit.world is used */
 static unsigned refused_port;
 
 static int open_group(void **state)
@@ -26,7 +26,7 @@ static int open_group(void **state)
 
 /* Helpers */
 
-/* Each of words, separated by «|», stands in text. */
+/* Expects each of `words`, separated by "|", in `text`. */
 static void assert_says(const char *text, const char *words)
 {
     char copy[256], *rest = copy, *word;
@@ -44,9 +44,9 @@ static const char *in_world(const char *name, char out[2 * WORLD_PATH_SIZE])
     return out;
 }
 
-/* The program refuses, in one line that begins with its name and has these words. Of a flag given twice the
- * last counts, so `flags` can change the addresses and the directory, whose defaults may be in use on this
- * machine. */
+/* Expects the program to fail with one line that begins with its name and contains `words`. The default
+ * addresses and directory may be in use on this machine, so they are replaced. `flags` can override them,
+ * because the last of two equal flags wins. */
 static void assert_refuses(const char *program, const char *const *flags, const char *words)
 {
     const char *argv[32];
@@ -276,7 +276,7 @@ static void test_second_coordinator_on_one_directory(void **state)
     assert_int_equal(world_process_stop(p), 0);
     world_process_start_ready(p, NULL);
     world_process_kill(p);
-    world_process_start_ready(p, NULL); /* the lock of one that was killed holds nobody up */
+    world_process_start_ready(p, NULL); /* a killed process leaves no stale lock */
     world_process_kill(p);
 }
 

@@ -1,10 +1,8 @@
-/* test_crash: every crash point of libtx/shared/log/crash.h. The process that the point is in dies there,
- * during transfers, and is started again; then the four properties of the protocol must hold: both branches or
- * neither, what the client was told is what happened, nothing stays prepared, and asking again gives the same
- * answer.
+/* test_crash: kills a process at each crash point of libtx/shared/log/crash.h during transfers, and restarts
+ * it. Four properties must then hold: both branches commit or neither, the client's result matches what
+ * happened, nothing stays prepared, and a repeated lookup gives the same answer.
  *
- * The table has a row a point, so a point without a test does not compile into a passing one.
- */
+ * The table has one row for each point. A point without a row fails its test. */
 #include <cjson/cJSON.h>
 #include <signal.h>
 #include <stdio.h>
@@ -13,7 +11,7 @@
 #include "libtx/shared/log/crash.h"
 #include "tests/e2e/banks_kit.h"
 
-static bool mariadb; /* bank_b is, and its agent is the one that dies */
+static bool mariadb; /* bank_b is MariaDB, and its agent is the one to crash */
 
 enum load {
     A_FEW = 12,
@@ -23,12 +21,12 @@ enum load {
 
 struct crash_case {
     enum kit_mode mode;
-    int passage;      /* the n-th; never 0 */
+    int passage;      /* crash when the point is reached for the n-th time; never 0 */
     int count;        /* transfers; 0: A_FEW */
-    const char *lost; /* a client is killed besides, at this point, so that a session expires; or NULL */
+    const char *lost; /* if set, a client also dies at this point, so that its session expires */
 };
 
-/* A coordinator passes the points of its log at its start already, so a later passage is taken there. */
+/* A coordinator already passes the log's crash points while it starts, so those rows use a later passage. */
 static const struct crash_case cases[CRASH_POINT_COUNT] = {
     [CRASH_CLIENT_BEFORE_PREPARE] = {KIT_DIRECT, 3},
     [CRASH_CLIENT_ONE_PREPARED] = {KIT_DIRECT, 3},
@@ -79,7 +77,8 @@ static const char *const names[CRASH_POINT_COUNT] = {
 
 /* kill -9 at the point */
 
-/* One whose session will expire: it stays silent from now on. Its first transaction is not staged. */
+/* Kills a client at `point`, so that its session expires. It runs two transfers, because the first is never
+ * staged. */
 static void lose_a_client(const char *point)
 {
     enum kit_mode mode = strcmp(point, "client.stage_sent") == 0 ? KIT_PARALLEL : KIT_DIRECT;
@@ -98,11 +97,11 @@ static void crash_client(const struct crash_case *c, const char *point, const ch
     kit_await_crash(client, point);
 }
 
-/* Hears the client meanwhile: it would stop for a full pipe. */
+/* Reads the client's output while waiting, because a full pipe would block the client. */
 static void await_crash_of_daemon(struct world_process *daemon, const char *point, struct world_process *client,
                                   struct kit_account *account)
 {
-    uint64_t end = world_now_ms() + 4 * KIT_SETTLE_MS; /* some need many transfers */
+    uint64_t end = world_now_ms() + 4 * KIT_SETTLE_MS; /* some points need many transfers */
 
     while (world_process_running(daemon) && world_now_ms() < end) {
         kit_hear(client, account, 50);
@@ -138,7 +137,7 @@ static void test_kill(void **state)
     account.n = 0;
     assert_int_not_equal(c->passage, 0); /* a point without a row */
     snprintf(env, sizeof env, "ASSENT_CRASH=%s:%d=kill", point, c->passage);
-    /* What one has sent last may be lost with it. */
+    /* Kills several clients, because a client's last message may be lost when it dies. */
     for (int i = 0; c->lost != NULL && i < 3; i++)
         lose_a_client(c->lost);
     if (strncmp(point, "client", 6) == 0)
@@ -201,7 +200,7 @@ static void test_server_dies_between_commits(void **state)
     stop_and_kill_server("client.one_committed", KIT_DIRECT);
 }
 
-/* What is left after all this */
+/* Size of the ledger and the log after all crashes */
 
 static double status_of(const char *part, const char *name)
 {
@@ -212,7 +211,7 @@ static double status_of(const char *part, const char *name)
     return value;
 }
 
-/* The ledger's size follows what is in flight, and the disk's what has come since the snapshot: not history. */
+/* The ledger grows only with open transactions, and the log only with entries since the last snapshot. */
 static void test_ledger_and_disk_stay_small(void **state)
 {
     static struct kit_account account;
@@ -243,7 +242,7 @@ static int open_group(void **state)
     return 0;
 }
 
-/* Where the database makes a difference. None of it is staged. */
+/* Selects the cases in which the kind of database matters. MariaDB branches are never staged. */
 static bool is_for_mariadb(const struct crash_case *c)
 {
     bool coordinator = strncmp(names[c - cases], "coord", 5) == 0;

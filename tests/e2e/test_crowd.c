@@ -1,7 +1,5 @@
-/* test_crowd: ten thousand connections at once that say nothing, to a coordinator's port for clients, its port
- * for peers, and an agent's, all with the limits that they have by default. Whoever has a key is served
- * meanwhile, also where the strangers have taken every place that there is.
- */
+/* test_crowd: opens ten thousand silent connections to a coordinator's client port, its peer port, and an
+ * agent's port. Callers with a key are still served, even when all connection slots are taken. */
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -9,16 +7,15 @@
 
 enum {
     CROWD = 10000,
-    MAX_CONNECTIONS = 10100, /* of each daemon: others are there, too */
+    MAX_CONNECTIONS = 10100, /* per daemon; leaves room for the regular callers */
     BEYOND = 500,
     FILES = CROWD + BEYOND + 500,
-    GONE_MS =
-        5000, /* for a daemon to notice that thousands have left, or to end those that do not even greet */
+    GONE_MS = 5000, /* time for a daemon to drop thousands of closed or mute connections */
 };
 
 static struct sp crowd[CROWD + BEYOND];
 
-/* nanomsg ends what does not even say that it speaks nanomsg, after a second. */
+/* Connects without sending nanomsg's protocol header. nanomsg closes such a connection after a second. */
 static bool open_speechless(struct sp *s, const char *address)
 {
     uint8_t theirs[SP_HEAD];
@@ -62,7 +59,7 @@ static void leave(void)
 static int set_up(void **state)
 {
     (void)state;
-    leave(); /* of a test that failed */
+    leave(); /* cleans up after a failed test */
     kit_settle(&kit);
     look_at_targets();
     return 0;
@@ -102,7 +99,6 @@ static void test_ten_thousand_speechless(void **state)
     kit_assert_sound(&kit);
 }
 
-/* They have all the places that there are. */
 static void test_more_than_there_is_room_for(void **state)
 {
     tx_client *old = kit_client(&kit);
@@ -110,7 +106,7 @@ static void test_more_than_there_is_room_for(void **state)
     (void)state;
     for (int i = 0; i < TARGETS; i++) {
         come(&targets[i], CROWD + BEYOND, sp_open);
-        /* Where they take long to come the first ones have made room already. */
+        /* If connecting was slow, the daemon has already closed the first connections. */
         assert_in_range(held(), 1, MAX_CONNECTIONS + OWN_FILES);
         assert_served(old);
         world_process_await(targets[i].process, "event=connections", KIT_SETTLE_MS);

@@ -1,6 +1,5 @@
-/* test_daemons: what both daemons are to the system that they run on: without privileges, and a service that
- * tells how far it is (systemd's Type=notify).
- */
+/* test_daemons: both daemons drop their privileges, and report their state to the service manager (systemd's
+ * Type=notify). */
 #include <dirent.h>
 #include <signal.h>
 #include <stdio.h>
@@ -12,9 +11,9 @@
 
 #include "tests/lib/kit.h"
 
-static struct kit kit;  /* its world, two coordinators that may become a group, and an agent */
+static struct kit kit;  /* holds the world, two coordinators and an agent */
 static int manager;     /* the service manager's socket */
-static char told[4096]; /* what was told since the test began */
+static char told[4096]; /* the notifications received so far */
 
 static void open_manager(char env[2 * WORLD_PATH_SIZE])
 {
@@ -68,7 +67,7 @@ static void assert_not_told(const char *text)
         fail_msg("told: %s", told);
 }
 
-/* Nothing is left over from what ran before. */
+/* Discards all earlier notifications. */
 static void forget_told(void)
 {
     while (recv(manager, told, sizeof told, 0) >= 0)
@@ -76,7 +75,7 @@ static void forget_told(void)
     told[0] = '\0';
 }
 
-/* A node that waits for a command is started; the agent waits for a coordinator, and is not. */
+/* A node that waits to be added reports READY. An agent that waits for a coordinator does not. */
 static void test_a_service_is_ready(void **state)
 {
     struct world_process *agent = kit.agent[0], *node = kit.node[1];
@@ -104,7 +103,7 @@ static void test_a_service_is_ready(void **state)
     assert_int_equal(world_process_wait(agent, KIT_SETTLE_MS), 0);
 }
 
-/* Ready is who has a leader; one that has lost it says so, and stays ready. */
+/* A member becomes ready once it knows a leader. If it loses the leader, only its status text changes. */
 static void test_a_service_without_a_leader(void **state)
 {
     (void)state;
@@ -129,7 +128,7 @@ static void test_a_service_without_a_leader(void **state)
 
 /* Privileges */
 
-/* The value behind `name` in a file of /proc; owned by the caller. */
+/* Returns the value after `name` in /proc/PID/FILE. The caller frees it. */
 static char *proc_value(int pid, const char *file, const char *name)
 {
     char path[300], line[256], *value = NULL;
@@ -156,7 +155,7 @@ static void assert_proc(int pid, const char *file, const char *name, const char 
     free(value);
 }
 
-/* Every thread, for a capability is a thread's. Returns how many there are. */
+/* Checks every thread, because capabilities are per thread. Returns the number of threads. */
 static unsigned assert_threads_unprivileged(int pid)
 {
     static const char *const sets[] = {"CapInh", "CapPrm", "CapEff", "CapAmb"};

@@ -63,7 +63,7 @@ static int start_ring(const char *ring)
     return n;
 }
 
-/* The victim then runs again on the same connections. */
+/* Causes the deadlock that `ring` describes, and then retries the victim on the same connections. */
 static void play_ring(const char *ring, unsigned even_remote, unsigned odd_remote)
 {
     struct player *victim;
@@ -145,7 +145,7 @@ static void test_through_prepared_remote_branches(void **state)
     players_await(players, 2);
 }
 
-/* The younger one is prepared in bank_c, while its PREPARE in bank_a waits to check a constraint. */
+/* The younger transaction is prepared in bank_c, while its PREPARE in bank_a waits to check a constraint. */
 static void play_against_a_commit(int key)
 {
     char insert[64];
@@ -351,7 +351,7 @@ static void test_an_agent_says_why_it_cannot_read_waits(void **state)
 
 static uint64_t queue_ends_ms;
 
-/* All lock in the same order, and each waits for longer than deadlock_timeout. */
+/* All players lock in the same order, and each waits for longer than deadlock_timeout. */
 static void *stand_in_queue(void *arg)
 {
     struct player *p = arg;

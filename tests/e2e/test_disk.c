@@ -1,9 +1,8 @@
-/* test_disk: disks of a group of three that are full, or fail. The node stops, says which file, which error and
- * what to do, and exits with 1; the others go on without an error to any client. While the cause lasts a start
- * fails with one line; when it is gone the node starts, catches up and votes.
+/* test_disk: a node's disk fills up or fails in a group of three. The node logs the file, the error and the
+ * remedy, and exits with 1. The others go on, and no client sees an error. While the fault lasts, each start
+ * fails with one line. Afterwards the node starts, catches up and votes.
  *
- * Each node's data directory is a file system of its own, in memory.
- */
+ * Each node's data directory is a separate file system in memory. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,7 +33,6 @@ static size_t count_lines(const char *text)
     return n;
 }
 
-/* It said so in a line that an operator can act on, in these words. */
 static void assert_said(const struct world_process *p, const char *file, const char *error, const char *remedy)
 {
     char *log = world_process_output(p);
@@ -44,7 +42,7 @@ static void assert_said(const struct world_process *p, const char *file, const c
     free(log);
 }
 
-/* Ends by itself, for what is wrong with the disk, and the others go on. */
+/* Expects the node to exit with this message, while the others keep committing. */
 static void assert_stops(unsigned id, const char *file, const char *error, const char *remedy)
 {
     assert_int_equal(world_process_wait(kit.node[id], KIT_SETTLE_MS), 1);
@@ -54,7 +52,7 @@ static void assert_stops(unsigned id, const char *file, const char *error, const
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
 }
 
-/* As its supervisor would, while the cause lasts: one line, and no half-started node. */
+/* Restarts the node while the fault lasts, as a supervisor would. It must exit with one line of output. */
 static void assert_start_fails(unsigned id, const char *error, const char *remedy)
 {
     char *log;
@@ -68,7 +66,7 @@ static void assert_start_fails(unsigned id, const char *error, const char *remed
     free(log);
 }
 
-/* It is back, and votes: with another node down, nothing is decided without it. */
+/* Restarts the node, and proves that it votes: commits continue while another node is down. */
 static void assert_comes_back(unsigned id)
 {
     unsigned other;
@@ -151,7 +149,7 @@ static void test_disk_full_in_a_snapshot(void **state)
     fail_calls(pick(true), (struct world_fault){WORLD_WRITE, "/snapshot", ENOSPC}, "snapshot", make_room);
 }
 
-/* All of the disk fails, and goes on failing. */
+/* Every write and sync fails, even after a restart. */
 static void test_broken_disk(void **state)
 {
     unsigned id = pick(false);
@@ -159,7 +157,7 @@ static void test_broken_disk(void **state)
     (void)state;
     kit_load_begin(&kit, KIT_DIRECT);
     world_process_fault(kit.node[id], (struct world_fault){WORLD_WRITE | WORLD_SYNC, "/", EIO});
-    assert_stops(id, "", strerror(EIO), look); /* the log, or a snapshot */
+    assert_stops(id, "", strerror(EIO), look); /* the file may be the log or a snapshot */
     assert_start_fails(id, strerror(EIO), look);
     assert_start_fails(id, strerror(EIO), look);
     world_process_fault(kit.node[id], (struct world_fault){0});
@@ -168,7 +166,7 @@ static void test_broken_disk(void **state)
 
 /* Limits of the process */
 
-/* A coordinator of its own under `limits`, a shell's words. */
+/* Starts a separate coordinator after running the `ulimit` commands in `limits`. */
 static struct world_process *start_limited(const char *name, const char *limits)
 {
     char program[WORLD_PATH_SIZE], data[WORLD_PATH_SIZE + 32], listen[64], script[128];
@@ -213,8 +211,8 @@ static unsigned long open_files_limit(struct world_process *p)
     return soft;
 }
 
-/* Each connection takes one: what the process may have it takes, and too few are refused before they are short
- * in the middle of something. */
+/* Each connection needs a descriptor. The coordinator raises its soft limit to the hard limit, and refuses to
+ * start if that is too low. */
 static void test_open_files(void **state)
 {
     struct world_process *p;
@@ -227,7 +225,7 @@ static void test_open_files(void **state)
     assert_int_equal(world_process_stop(p), 0);
 }
 
-/* Where it is short nevertheless it is the log that cannot go on: the next file cannot be opened. */
+/* A node that runs out of descriptors stops when its log cannot open the next file. */
 static void use_up_files(bool leader)
 {
     unsigned id = pick(leader);
@@ -250,7 +248,7 @@ static void test_no_descriptor_on_the_leader(void **state)
     use_up_files(true);
 }
 
-/* Not a signal's end: a message. */
+/* The coordinator must exit with a message rather than die of SIGXFSZ. */
 static void test_file_size_limit(void **state)
 {
     struct world_process *p = start_limited("small_files", "ulimit -f 100");

@@ -1,6 +1,5 @@
-/* test_disorder: a group of three coordinators whose messages to each other come up to 100 ms late, twice, in
- * another order, or not at all (tests/lib/proxy.h), under load, while leaders are killed and frozen.
- */
+/* test_disorder: a proxy (tests/lib/proxy.h) delays the messages between three coordinators by up to 100 ms,
+ * and duplicates, reorders and drops them. Meanwhile leaders are killed and frozen under load. */
 #include <signal.h>
 #include <stdio.h>
 

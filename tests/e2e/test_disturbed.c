@@ -1,7 +1,6 @@
-/* test_disturbed: a man in the middle of all traffic between the real programs (tests/lib/middle.h), under
- * load: he flips bits, loses, doubles, delays and misplaces messages, and lets connections die without an end.
- * All or nothing it is, all the same, and nobody is told what is not so.
- */
+/* test_disturbed: under load, a man in the middle (tests/lib/middle.h) corrupts, drops, duplicates, delays and
+ * misroutes messages, and silences connections without closing them. Transactions must stay atomic, and every
+ * reported outcome must be true. */
 #include "tests/lib/middle.h"
 
 static struct middle middle;
@@ -9,7 +8,7 @@ static struct kit *const kit = &middle.kit;
 
 enum {
     DISTURBED_MS = 1000,
-    MISCHIEF = 2, /* messages in that time, to call it disturbed */
+    MISCHIEF = 2, /* at least this many messages must be disturbed in that time */
 };
 
 static int set_up(void **state)
@@ -19,7 +18,7 @@ static int set_up(void **state)
     return 0;
 }
 
-/* A relay's messages, in part, go another's way: into another connection of it. */
+/* Diverts every fifth message into another connection of the same relay. */
 static bool cross(void *ctx, struct relay *r, struct relay_message *m)
 {
     unsigned *count = ctx;
@@ -33,7 +32,8 @@ static bool cross(void *ctx, struct relay *r, struct relay_message *m)
     return true;
 }
 
-/* Everything that is between the first of the relays and the last, step 2: callers and agents, or peers. */
+/* Applies the plan to the relays from `first` to `last`, under load. The nodes' client and peer relays
+ * alternate, so it takes every second one of those. */
 static void disturb(const struct relay_plan *plan, int first, int last, enum kit_mode mode)
 {
     size_t before = middle_mischief(&middle);
@@ -48,9 +48,8 @@ static void disturb(const struct relay_plan *plan, int first, int last, enum kit
     kit_load_end_mixed(kit);
 }
 
-/* Of messages, and of the lengths that nanomsg puts before them. Not of those on a socket file: nanomsg 1.1.5
- * aborts the program that hears a wrong one there, so that who may write to the file may end the program.
- */
+/* `flips` corrupts messages and nanomsg's length prefixes. `flips_alone` spares the prefixes, for Unix sockets:
+ * nanomsg 1.1.5 aborts on a bad prefix there, so anyone who can write to the socket can end the program. */
 static const struct relay_plan flips = {.flip = 150, .break_frame = 30};
 static const struct relay_plan flips_alone = {.flip = 150};
 
@@ -72,7 +71,7 @@ static void test_bits_to_agents(void **state)
     disturb(&flips_alone, MIDDLE_FIRST_AGENT, MIDDLES - 1, KIT_REMOTE);
 }
 
-/* Established connections that pass nothing on any more, one way, and do not end; new ones do. */
+/* Existing connections stay open but drop all requests, while new connections work */
 
 static unsigned last[MIDDLES];
 
@@ -138,7 +137,7 @@ static void test_rough_to_agents(void **state)
     disturb(&plan, MIDDLE_FIRST_AGENT, MIDDLES - 1, KIT_REMOTE);
 }
 
-/* Answers under other questions, of which four are open at once. */
+/* Four requests are open at once, and answers arrive under the id of the wrong request. */
 static void test_answers_misplaced(void **state)
 {
     static const struct relay_plan plan = {.misplace = 500};

@@ -1,10 +1,8 @@
-/* test_doubles: requests that come twice to a service, with a restart of it in between: once for each way in,
- * by context and by statement. And what a restarted service says of its branches: an age of 0, an outcome that
- * is still to come.
+/* test_doubles: a service restarts and then receives a duplicate request, either as a context or as a
+ * statement. Also covers a restarted service whose branch has an age of 0 and no outcome yet.
  *
- * This program is two services, each with a store for one branch, which outlives its participant; so closing
- * one is a crash that can be placed.
- */
+ * This program runs two services. Each stores one branch, and the store outlives the participant, so closing a
+ * participant simulates a crash at a chosen moment. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +21,7 @@ struct service {
     const char *resource;
     char address[64];
     tx_participant *participant;
-    /* The store, and what becomes of it: guarded by the mutex. */
+    /* The mutex `store` guards the fields below. */
     enum state state;
     char branch[TX_BRANCH_SIZE];
     bool hold_vote, hold_commit;
@@ -85,7 +83,7 @@ static int on_rollback(void *arg, const char *branch)
     return rc;
 }
 
-/* It keeps no clock. */
+/* The service has no clock, so it always reports an age of 0. */
 static int on_list(void *arg, void (*found)(void *list, const char *branch, uint64_t age_ms), void *list)
 {
     struct service *s = arg;
@@ -169,7 +167,7 @@ static bool is_over(void *arg)
 
 /* The application */
 
-/* Until the participant has reached the coordinator, and has read what it has prepared, it takes nothing. */
+/* A participant refuses to join until it has reached the coordinator and listed its prepared branches. */
 struct joining {
     const struct service *service;
     const char *context;
@@ -232,7 +230,7 @@ static int commit_result(pthread_t thread)
     return (int)(intptr_t)rc;
 }
 
-/* The coordinator knows both. */
+/* Returns whether the coordinator sees both services as up. */
 static bool are_up(void *arg)
 {
     (void)arg;
@@ -266,7 +264,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* `one` is prepared and restarted, `other` has not voted yet. */
+/* Starts the commit in a thread, and restarts `one` after it has prepared. `other` withholds its vote. */
 static pthread_t prepared_and_restarted(txn *t, char context[TXN_CONTEXT_SIZE])
 {
     char unused[TXN_CONTEXT_SIZE];
@@ -291,14 +289,14 @@ static void assert_committed(pthread_t thread)
     tx_participant_answer(other.participant, other.branch, TX_OK, NULL);
     assert_int_equal(commit_result(thread), TX_OK);
     assert_true(world_wait(KIT_SETTLE_MS, is_over, &one));
-    world_sleep_ms(TRANSACTION_MS + 500); /* a double would be given up by now */
+    world_sleep_ms(TRANSACTION_MS + 500); /* a duplicate branch would time out by now */
     assert_int_equal(state_of(&one), COMMITTED);
     assert_int_equal(state_of(&other), COMMITTED);
 }
 
 /* Tests */
 
-/* The name is that of a prepared branch: what ends the double must not end that. */
+/* The duplicate has the name of a prepared branch. Discarding the duplicate must not roll that branch back. */
 static void a_context_after_a_restart(void **state)
 {
     char context[TXN_CONTEXT_SIZE], branch[TX_BRANCH_SIZE];
@@ -321,7 +319,7 @@ static bool is_dialled(void *arg)
     return channel_ready(&((struct kit_asker *)arg)->channel);
 }
 
-/* The code that the service answers the first statement of this context's branch with. */
+/* Sends the first statement of the context's branch to the service, and returns the answer's code. */
 static int execute(const struct service *s, const char *context)
 {
     struct wire_message m = {.type = WIRE_EXEC};
@@ -359,14 +357,14 @@ static void a_statement_after_a_restart(void **state)
     pthread_t thread = prepared_and_restarted(kit_begin(client), context);
 
     (void)state;
-    (void)join(&one, context, branch); /* it has reached the coordinator */
+    (void)join(&one, context, branch); /* waits until it has reached the coordinator */
     assert_int_equal(execute(&one, context), TX_EREFUSED);
     assert_committed(thread);
 }
 
-/* The only branch is prepared, and its commit was under way when the service ended. Nobody has decided, so it
- * is rolled back, however young the service says that it is; and whoever waits for the outcome is told that,
- * not «in doubt» at once. */
+/* The service dies while it commits the only branch, which is prepared. There is no decision, so the branch is
+ * rolled back, whatever age the service reports. txn_commit() waits for that outcome instead of returning "in
+ * doubt" at once. */
 static void the_outcome_is_waited_for(void **state)
 {
     struct tx_error e;
@@ -384,7 +382,7 @@ static void the_outcome_is_waited_for(void **state)
     }
     thread = commit_meanwhile(t);
     assert_true(world_wait(KIT_SETTLE_MS, is_prepared, &one));
-    world_sleep_ms(200); /* the commit is called, and not answered */
+    world_sleep_ms(200); /* the commit callback runs, but does not answer */
     close_service(&one);
     set(&one.hold_commit, false);
     open_service(&one);

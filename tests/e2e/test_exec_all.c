@@ -1,5 +1,5 @@
-/* test_exec_all: statements on several resources side by side, and the last ones, with which the branches are
- * prepared (txn_exec_all()). */
+/* test_exec_all: txn_exec_all() runs statements on several resources concurrently, and prepares the branches
+ * along with their last statements. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,7 +21,7 @@ static int open_group(void **state)
     "WITH moved AS (UPDATE accounts SET balance = balance + $1 WHERE id = 1 RETURNING balance), " \
     "written AS (INSERT INTO receipts VALUES ($2)) SELECT balance FROM moved"
 
-/* One side each. `rows`: of both, or NULL. */
+/* Debits bank_a and credits bank_b. `rows` receives both results, unless it is NULL. */
 static int transfer(txn *t, const char *receipt, int last, txn_rows *rows[2], struct tx_error *e)
 {
     const char *out[] = {"-5", receipt}, *in[] = {"5", receipt};
@@ -41,7 +41,7 @@ static txn *begin_transfer(const char *receipt, int last)
     return t;
 }
 
-/* Afterwards this client knows both agents, and they know that writes come. */
+/* Commits one transfer, so that the client knows both agents and expects both branches to write. */
 static void warm_up(void)
 {
     static unsigned n;
@@ -80,7 +80,7 @@ static void test_rows_of_all(void **state)
     assert_string_equal(txn_rows_value(rows[1], 0, 0), "1005");
     txn_rows_free(rows[0]);
     txn_rows_free(rows[1]);
-    assert_int_equal(transfer(t, "rows again", 0, NULL, &e), TX_OK); /* more may follow */
+    assert_int_equal(transfer(t, "rows again", 0, NULL, &e), TX_OK); /* more statements may follow */
     assert_int_equal(txn_exec(t, "bank_a", "SELECT 1", 0, NULL, NULL, &e), TX_OK);
     assert_int_equal(txn_exec_all(t, NULL, 0, 0, &e), TX_OK);
     assert_int_equal(prepared(), 0);
@@ -89,7 +89,7 @@ static void test_rows_of_all(void **state)
     assert_receipts("rows again", 2);
 }
 
-/* Also the first ones of this client, whose branches are prepared as all others. */
+/* Includes the client's first transaction, whose branches are prepared in the ordinary way. */
 static void test_last_and_commit(void **state)
 {
     (void)state;
@@ -113,7 +113,8 @@ static void test_last_and_commit(void **state)
     assert_receipts("more", 0);
 }
 
-/* Where the client has heard of the agents just before, which takes a machine that is not too slow. */
+/* Returns whether the last statements prepared both branches. They do so only if the client has just heard from
+ * the agents, so a slow machine may need several tries. */
 static bool is_prepared(void *arg)
 {
     txn *t;
@@ -170,8 +171,8 @@ static void *execute(void *arg)
     return NULL;
 }
 
-/* The server goes on with what it has got, and prepares it. A second execution would answer with other rows
- * than those that are committed. */
+/* The server still executes and prepares the statement. Executing it again would return rows that differ from
+ * the committed ones. */
 static void test_the_agent_dies_meanwhile(void **state)
 {
     struct job j = {.t = NULL};
@@ -195,7 +196,8 @@ static void test_the_agent_dies_meanwhile(void **state)
     kit_settle(&kit);
 }
 
-/* The first may have reached it. But nothing is left behind of branches that no agent has heard of. */
+/* The first transfer may have reached the agent, so it may stay listed. A branch that no agent received must
+ * leave nothing behind. */
 static void test_an_agent_is_gone(void **state)
 {
     struct world_output o;
@@ -221,7 +223,7 @@ static void test_an_agent_is_gone(void **state)
     assert_receipts("gone", 0);
 }
 
-/* The answer of one is there long before that of the other, and too large to be given twice. */
+/* One answer arrives long before the other, and is too large for the agent to send again. */
 static void test_long_ones(void **state)
 {
     txn_rows *rows[2];
@@ -240,7 +242,7 @@ static void test_long_ones(void **state)
     kit_commit(t, TXN_COMPLETED);
 }
 
-/* Nobody commits: what is prepared goes with the client's session. */
+/* The application never commits. The prepared branches must be gone after it closes its session. */
 static void test_last_and_no_more(void **state)
 {
     (void)state;
@@ -257,7 +259,7 @@ static bool none_is_prepared(void *arg)
     return prepared() == 0;
 }
 
-/* Nor does the session end: then the transaction's timeout holds. */
+/* The application neither commits nor closes its session, so the transaction's timeout ends the branches. */
 static void test_last_and_silence(void **state)
 {
     txn *t;
@@ -270,7 +272,7 @@ static void test_last_and_silence(void **state)
     assert_receipts("silence", 0);
 }
 
-/* It is in the server's list of what is prepared before the answer comes. */
+/* While PREPARE waits for a standby, the agent's scans already see the branch in pg_prepared_xacts. */
 static void test_last_waits_for_a_standby(void **state)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -286,7 +288,7 @@ static void test_last_waits_for_a_standby(void **state)
     world_sql(kit.bank[0], "SELECT pg_reload_conf()");
     j.t = kit_begin(client);
     assert_int_equal(pthread_create(&thread, NULL, execute, &j), 0);
-    world_sleep_ms(4000); /* some scans */
+    world_sleep_ms(4000); /* lets the agent scan a few times */
     world_sql(kit.bank[0], "ALTER SYSTEM RESET synchronous_standby_names");
     world_sql(kit.bank[0], "SELECT pg_reload_conf()");
     pthread_join(thread, NULL);
@@ -318,7 +320,7 @@ static void *ask(void *arg)
     return (void *)bad;
 }
 
-/* One of them reads for all, so an answer may be there before its thread has looked. */
+/* One thread reads for all, so an answer may arrive before its own thread waits for it. */
 static void test_many_threads(void **state)
 {
     pthread_t threads[THREADS];
@@ -357,7 +359,7 @@ static void test_one_that_fails(void **state)
     assert_receipts("failed", 0);
 }
 
-/* Nothing is done, and the transaction is as it was. */
+/* Invalid arguments execute nothing and leave the transaction usable. */
 static void test_refused_at_once(void **state)
 {
     const struct txn_statement twice[] = {{"bank_a", "SELECT 1", 0, NULL, NULL},
@@ -389,7 +391,7 @@ static void test_last_of_a_single_branch(void **state)
     t = kit_begin(client);
     assert_int_equal(txn_exec_all(t, &s, 1, 1, &e), TX_OK);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
-    assert_string_equal(txn_id(t), ""); /* in one phase */
+    assert_string_equal(txn_id(t), ""); /* committed in one phase */
     txn_free(t);
     kit_assert_sound(&kit);
 }
@@ -403,13 +405,13 @@ static void test_last_beside_others(void **state)
 
     (void)state;
     warm_up();
-    t = kit_begin(client); /* one reads */
+    t = kit_begin(client); /* one branch only reads */
     assert_int_equal(txn_exec(t, "bank_b", "UPDATE accounts SET balance = balance", 0, NULL, NULL, &e), TX_OK);
     assert_int_equal(txn_exec_all(t, read, 1, 1, &e), TX_OK);
     assert_int_equal(txn_exec(t, "bank_b", "INSERT INTO receipts VALUES ('x')", 0, NULL, NULL, &e), TX_OK);
     assert_int_equal(txn_exec(t, "bank_b", "DELETE FROM receipts WHERE name = 'x'", 0, NULL, NULL, &e), TX_OK);
     kit_commit(t, TXN_COMPLETED);
-    t = kit_begin(client); /* one is direct */
+    t = kit_begin(client); /* one branch is direct */
     kit_enlist(t, "bank_a", direct);
     kit_move(direct, "beside", -5);
     {

@@ -1,5 +1,5 @@
-/* test_finding: applications, agents and operators find the group's coordinators: those that were added while
- * they ran, and those that are left when the first ones named are gone. */
+/* test_finding: applications, agents and operators find coordinators that were added while they ran, and find
+ * the remaining ones when the first configured addresses are dead. */
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 #include "libtx/shared/secure/keys.h"
 #include "tests/lib/kit.h"
 
-enum { NODES = 3, STRANGER_MS = 500 /* the agent is up by then, and only its coordinator is not */ };
+enum { NODES = 3, STRANGER_MS = 500 /* enough for the agent to start while its coordinator is stopped */ };
 
 static struct kit kit;
 
@@ -22,7 +22,7 @@ static int open_node(void **state)
     return 0;
 }
 
-/* One that says nothing by itself for as long as this test lasts. */
+/* The long timeouts keep the client from sending heartbeats during the test. */
 static tx_client *open_client(const char *coordinators)
 {
     struct tx_client_options options = {.coordinators = coordinators,
@@ -37,7 +37,7 @@ static tx_client *open_client(const char *coordinators)
     return client;
 }
 
-/* Keys: rotate an agent's */
+/* Rotating an agent's key */
 
 struct work {
     txn *txn;
@@ -66,8 +66,8 @@ static void rotate_agent(void)
     assert_int_equal(world_process_stop(kit.agent[0]), 0);
 }
 
-/* The application knows the agent by its old key, and so does the coordinator when it is asked for the new one.
- */
+/* The application knows only the agent's old key. When it asks for the new one, the coordinator still has the
+ * old one too. */
 static void test_an_agent_has_a_new_key(void **state)
 {
     tx_client *client = open_client(world_node_address(kit.world, 1));
@@ -92,7 +92,7 @@ static void test_an_agent_has_a_new_key(void **state)
     tx_client_close(client);
 }
 
-/* An application that names one node hears of the others as soon as that one knows them. */
+/* An application that is configured with one node learns of the others from that node. */
 static void test_a_group_that_grows(void **state)
 {
     tx_client *client = open_client(world_node_address(kit.world, 1));
@@ -110,7 +110,7 @@ static void test_a_group_that_grows(void **state)
     tx_client_close(client);
 }
 
-/* Where the first ones named are gone, txadmin asks the next. */
+/* If the first addresses are dead, txadmin tries the next. */
 static void test_dead_addresses(void **state)
 {
     char coordinators[512];
@@ -126,7 +126,7 @@ static void test_dead_addresses(void **state)
                      "leader");
 }
 
-/* Keys that nobody uses do not make up for that of a node. */
+/* Unused coordinator keys do not count when txadmin checks whether a node's key may be revoked. */
 static void test_spare_keys(void **state)
 {
     static const char *const names[] = {"spare_1", "spare_2"};

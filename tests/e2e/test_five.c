@@ -1,6 +1,5 @@
-/* test_five: a group that grows from one coordinator to five and shrinks back to one, under load all the time.
- * Five survive the loss of two at once; a sixth is refused; two and four are steps on the way, and said to be.
- */
+/* test_five: a group grows from one coordinator to five and shrinks back to one, under load. Five nodes survive
+ * the loss of two at once, a sixth is refused, and txadmin warns about an even number. */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,7 +12,7 @@ enum { FIVE = 5, SIXTH = 6 };
 
 static const char even[] = "an even number of nodes survives no more failures than one node less";
 
-/* What list and doctor say about a group of this size whose nodes are all up. */
+/* `node list` and `doctor` must warn if, and only if, the number of nodes is even. */
 static void assert_told_of_size(void)
 {
     struct world_output list = world_admin(kit.world, WORLD_ARGS("node", "list"));
@@ -61,7 +60,7 @@ static void assert_sixth_is_refused(void)
     assert_int_equal(world_process_stop(kit.node[SIXTH]), 0);
 }
 
-/* The numbers are taken round and round. */
+/* Returns the id that comes `steps` after `id`, wrapping from 5 to 1. */
 static unsigned behind(unsigned id, unsigned steps)
 {
     return (id + steps - 1) % FIVE + 1;

@@ -1,8 +1,6 @@
-/* test_flood: callers who never say who they are, by the hundred, against a coordinator's port for clients, its
- * port for peers, and an agent's: silent, greeting without end, answering with garbage, sending garbage of all
- * sizes, or never ending what they have begun. Whoever has a key is served meanwhile, and the daemons' memory
- * and logs stay small.
- */
+/* test_flood: hundreds of unauthenticated callers flood a coordinator's client port, its peer port, and an
+ * agent's port. They stay silent, repeat handshakes, send garbage, or leave messages unfinished. Callers with a
+ * key are still served, and the daemons' memory and logs stay small. */
 #include <errno.h>
 #include <pthread.h>
 #include <sodium.h>
@@ -20,8 +18,8 @@ enum {
     SILENT = 1000,
     TOO_MANY = MAX_CONNECTIONS + 500,
     FILES = 3000, /* descriptors that this program needs at most */
-    FLOODERS = 2, /* threads, */
-    LINES = 50,   /* with so many connections each */
+    FLOODERS = 2, /* threads per target */
+    LINES = 50,   /* connections per thread */
     FLOOD_MS = 1500,
     GARBAGE_MAX = 1 << 16,
     UNFINISHED = 24,
@@ -30,7 +28,8 @@ enum {
 
 static struct sp silent[TOO_MANY];
 
-/* nanomsg ends what does not even say that it speaks nanomsg, after a second; so these do. */
+/* Opens connections that send only nanomsg's header, without which they would be closed after a second. Returns
+ * how many were accepted. */
 static int open_silent(const char *address, int n)
 {
     int taken = 0;
@@ -59,13 +58,13 @@ static void close_silent(int n)
 static int set_up(void **state)
 {
     (void)state;
-    close_silent(TOO_MANY); /* of a test that failed */
+    close_silent(TOO_MANY); /* cleans up after a failed test */
     kit_settle(&kit);
     look_at_targets();
     return 0;
 }
 
-/* Whoever has none */
+/* Callers without a key */
 
 enum kind { HELLOS, PROOFS, GARBAGE, STRAYS };
 
@@ -77,7 +76,7 @@ struct flooder {
     unsigned seed;
     unsigned long sent;
     struct sp lines[LINES];
-    uint64_t handshakes[LINES]; /* PROOFS */
+    uint64_t handshakes[LINES]; /* for PROOFS: each connection's handshake id */
     uint8_t bytes[GARBAGE_MAX];
 };
 
@@ -95,7 +94,7 @@ static size_t make_hello(struct flooder *f)
     return HELLO_BYTES;
 }
 
-/* Of a handshake that was begun, so that its keys have to be tried. */
+/* Makes a random proof for a real handshake, so that the daemon has to verify it. */
 static size_t make_proof(struct flooder *f, size_t line)
 {
     static _Thread_local uint8_t answer[SP_HEADER + SECURE_HANDSHAKE_MAX];
@@ -110,7 +109,7 @@ static size_t make_proof(struct flooder *f, size_t line)
     return AUTH_BYTES;
 }
 
-/* All sizes, the small ones more often; half of it looks like messages. */
+/* Makes random bytes of any size, mostly small. Half of the results have a message header. */
 static size_t make_garbage(struct flooder *f)
 {
     size_t n = (size_t)rand_r(&f->seed) % (1U << (rand_r(&f->seed) % 17));
@@ -121,14 +120,14 @@ static size_t make_garbage(struct flooder *f)
     return n;
 }
 
-/* Not even messages: nanomsg makes of it what it can. */
+/* Sends random bytes without nanomsg's framing. */
 static bool send_bytes(struct flooder *f, struct sp *s)
 {
     fill(f, 512);
     return sp_write(s, f->bytes, 1 + (size_t)rand_r(&f->seed) % 512);
 }
 
-/* Of sessions that nobody has. */
+/* Makes a data message for a session that does not exist. */
 static size_t make_stray(struct flooder *f)
 {
     fill(f, 200);
@@ -255,7 +254,8 @@ static void test_silent_connections(void **state)
     kit_assert_sound(&kit);
 }
 
-/* Nothing more is taken, but descriptors are left for everything else; and with room there is room again. */
+/* A full daemon refuses connections but keeps descriptors for its other work. It accepts again once there is
+ * room. */
 static void test_too_many_connections(void **state)
 {
     tx_client *old = kit_client(&kit);
@@ -278,8 +278,7 @@ static void test_too_many_connections(void **state)
     kit_assert_sound(&kit);
 }
 
-/* Not one descriptor more, for whatever it is: who is connected is served, who is not waits, and nobody ends.
- */
+/* A coordinator without free descriptors keeps running and serves its connections. New callers have to wait. */
 static void test_no_descriptors(void **state)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -302,7 +301,7 @@ static void test_no_descriptors(void **state)
     kit_assert_sound(&kit);
 }
 
-/* An agent loses its databases then, as it cannot connect anew; it says why, and finds them again. */
+/* An agent without free descriptors cannot reconnect to its database. It logs the cause, and recovers later. */
 static void test_no_descriptors_at_the_agent(void **state)
 {
     tx_client *old = kit_client(&kit);
@@ -326,7 +325,7 @@ static void test_no_descriptors_at_the_agent(void **state)
     kit_assert_sound(&kit);
 }
 
-/* A message that is nearly there takes its room: so much for each connection, and no more. */
+/* Each connection may hold memory for one unfinished message, and no more. */
 static void test_unfinished_messages(void **state)
 {
     static uint8_t part[UNFINISHED_BYTES];
@@ -352,7 +351,7 @@ static void test_unfinished_messages(void **state)
     kit_assert_sound(&kit);
 }
 
-/* Longer than any message may be: not even begun with. */
+/* A length prefix above the message limit closes the connection at once. */
 static void test_claims(void **state)
 {
     static const uint64_t lengths[] = {17 << 20, 1ULL << 31, 1ULL << 32, 1ULL << 63, UINT64_MAX};

@@ -1,5 +1,5 @@
-/* test_grants: an agent whose key names one of its two databases serves that one. Everybody is told of the
- * other, until an operator adds that to its key. */
+/* test_grants: an agent's key grants only one of its two databases. The agent serves that one, and the other is
+ * reported as refused until an operator adds it to the key. */
 #include <stdio.h>
 #include <string.h>
 

@@ -1,9 +1,8 @@
-/* test_group: a group of three coordinators under load: its leader is killed, restarted; nodes are
- * added, removed, replaced, wiped. No transaction may be rolled back or left in doubt for any of that, as long
- * as a majority is up; and without one, nothing is answered that is not so.
+/* test_group: a group of three coordinators runs under load while leaders are killed and restarted, and nodes
+ * are added, removed, replaced and wiped. As long as a majority is up, none of this may roll a transaction back
+ * or leave it in doubt. Without a majority, no answer may be wrong.
  *
- * What a failover takes is printed, not asserted.
- */
+ * Failover times are printed, not asserted. */
 #include <cjson/cJSON.h>
 #include <signal.h>
 #include <stdio.h>
@@ -18,7 +17,7 @@ enum {
     FAILOVERS = 5,
 };
 
-/* Asks this node alone. */
+/* Runs txadmin against this node only. */
 static void assert_admin_at(unsigned id, const char *const *args, int code, const char *part)
 {
     const char *all[9] = {"--coordinators", world_node_address(kit.world, id), "--timeout", "5s"};
@@ -30,7 +29,7 @@ static void assert_admin_at(unsigned id, const char *const *args, int code, cons
     kit_assert_admin(&kit, all, code, part);
 }
 
-/* Asks with this node named before all the others. */
+/* Runs txadmin with this node first in its list of coordinators. */
 static void assert_admin_first(unsigned id, const char *const *args, int code, const char *part)
 {
     char list[512];
@@ -58,8 +57,8 @@ static void test_doctor_examines_resources_whoever_is_named_first(void **state)
     assert_admin_at(follower, WORLD_ARGS("doctor"), 0, "Resources were not checked");
 }
 
-/* What it says of itself is no answer about the group; the others are asked, and where they cannot be, nothing
- * passes for the truth. */
+/* Node `id` is not a member, so txadmin must not take its answers for the group's. It asks the other nodes, and
+ * fails with `says` if they are silent. */
 static void assert_not_believed(unsigned id, const char *says)
 {
     unsigned a = id % NODES + 1, b = a % NODES + 1;
@@ -76,7 +75,7 @@ static void assert_not_believed(unsigned id, const char *says)
     assert_admin_first(id, WORLD_ARGS("transactions"), 0, "");
 }
 
-/* The leader goes */
+/* Losing the leader */
 
 static void kill_leader(enum kit_mode mode)
 {
@@ -127,7 +126,7 @@ static void test_rolling_restart(void **state)
     kit_load_end(&kit);
 }
 
-/* That a node was up a moment ago does not pass for its being up. */
+/* `node list --wait` must not count a node that was up a moment ago but has died since. */
 static void test_waiting_for_all(void **state)
 {
     unsigned dead = kit_await_group(&kit) % NODES + 1;
@@ -155,7 +154,8 @@ static void test_transfer(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("node", "transfer", "9"), 1, "not a member");
 }
 
-/* Makes it lead until that is its end. It may come to its crash point as soon as it leads. */
+/* Transfers leadership to the node until it crashes. The transfer's result is ignored, because the node may
+ * crash as soon as it leads. */
 static void lead_to_death(unsigned id)
 {
     uint64_t end = world_now_ms() + KIT_SETTLE_MS;
@@ -170,7 +170,7 @@ static void lead_to_death(unsigned id)
     }
 }
 
-/* The leader dies in the middle of a commit: the next one takes it up from the client's request. */
+/* The leader dies during a commit. The next leader completes it when the client resends the request. */
 static void leader_dies_at(const char *point, enum kit_mode mode)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
@@ -203,7 +203,7 @@ static void test_leader_dies_during_a_commit(void **state)
 
 /* Look-ups */
 
-/* How many a node has answered since it was started. */
+/* Returns how many lookups the node has answered since it started. */
 static double lookups_of(const char *address)
 {
     cJSON *answer = world_admin_json(kit.world, WORLD_ARGS("--coordinators", address, "status"), NULL);
@@ -213,7 +213,8 @@ static double lookups_of(const char *address)
     return n;
 }
 
-/* Of a commit whose client died before it heard of it: any node knows it, and each is asked in turn. */
+/* The client dies before acknowledging its commit, so every node keeps the outcome. Lookups go to each in turn.
+ */
 static void test_lookups_are_spread(void **state)
 {
     static struct kit_account account;
@@ -262,7 +263,7 @@ static void test_three_to_one_and_back(void **state)
     kit_load_end(&kit);
 }
 
-/* Its data is lost, and its vote with it: it must not simply take part again. */
+/* A node that lost its data has also forgotten its Raft vote, so it must not simply rejoin. */
 static void test_wiped_node_is_refused(void **state)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
@@ -282,8 +283,8 @@ static void test_wiped_node_is_refused(void **state)
     kit_load_end(&kit);
 }
 
-/* The disk of the node that began the group is replaced while the others are down: it waits for them, and
- * founds nothing of its own. */
+/* The founding node gets an empty disk while the others are down. It must wait for them, not start a new group.
+ */
 static void test_first_node_emptied(void **state)
 {
     (void)state;
@@ -306,7 +307,7 @@ static void test_first_node_emptied(void **state)
     kit_load_end(&kit);
 }
 
-/* By one with a number that nobody knew when the clients began. */
+/* The replacement has an id that was not in the group when the clients started. */
 static void test_dead_node_is_replaced(void **state)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
@@ -334,7 +335,7 @@ static void test_dead_node_is_replaced(void **state)
     kit_load_end(&kit);
 }
 
-/* It has answered the leader until then, so nobody may say that it is down. */
+/* A node that was just added has been answering the leader, so `node add` must not report it as down. */
 static void test_added_node_is_up(void **state)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
@@ -357,7 +358,7 @@ static void test_added_node_is_up(void **state)
     world_output_release(&o);
 }
 
-/* It may run on; who asks it is not told that others are down. */
+/* A removed node may keep running. It must report its removal rather than claim that the others are down. */
 static void test_removed_node_says_so(void **state)
 {
     unsigned id = kit_await_group(&kit) % NODES + 1;
@@ -380,7 +381,7 @@ static void test_removed_node_says_so(void **state)
     kit_add_node(&kit, id);
 }
 
-/* Nobody is put out for a number, an address or a node that is none. */
+/* `node replace` must not remove the old node if the new one is invalid, unreachable or already a member. */
 static void refused_replacements(unsigned id, unsigned other)
 {
     char old[16], new[16];
@@ -424,7 +425,7 @@ static void test_refused_changes(void **state)
     assert_admin_at(leader, WORLD_ARGS("backup", "stale.backup"), 0, "has no leader");
 }
 
-/* The first that txadmin knows stands still, and takes connections all the same. A change goes to the leader.
+/* The first node in txadmin's list is frozen but still accepts connections. The change must reach the leader.
  */
 static void test_change_past_frozen_node(void **state)
 {
@@ -432,7 +433,7 @@ static void test_change_past_frozen_node(void **state)
     kit_make_leader(&kit, 2);
     world_process_signal(kit.node[1], SIGSTOP);
     kit_assert_admin(&kit, WORLD_ARGS("--timeout", "30s", "node", "transfer", "3"), 0, "transferred");
-    /* Where nobody can lead, no longer than it was told to. */
+    /* Without a majority, txadmin gives up after --timeout. */
     world_process_signal(kit.node[2], SIGSTOP);
     kit_assert_admin(&kit, WORLD_ARGS("--timeout", "3s", "node", "transfer"), 4, "within 3s");
     world_process_signal(kit.node[1], SIGCONT);
@@ -442,7 +443,7 @@ static void test_change_past_frozen_node(void **state)
 
 /* No majority */
 
-/* Two of three are killed while a transaction is open. */
+/* Kills two of the three nodes while a transaction is open. */
 static void lose_majority(unsigned first, unsigned second)
 {
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -493,7 +494,7 @@ static void test_follower_left_alone(void **state)
     lose_majority(leader, leader % NODES + 1);
 }
 
-/* It leads nobody any more, and must not keep those who ask waiting. */
+/* A leader without followers must step down rather than keep its callers waiting. */
 static void test_leader_left_alone(void **state)
 {
     unsigned leader = kit_await_group(&kit);

@@ -21,7 +21,7 @@ static PGconn *conn[2];
 static tx_participant *participant;
 static char listen_address[64];
 
-/* A service that keeps nothing */
+/* A stateless service */
 
 static int on_branch(void *arg, const char *branch)
 {
@@ -101,7 +101,7 @@ static txn *begin_transfer(const char *receipt)
 
 /* Signals */
 
-/* The signals that this thread of the process blocks, as the kernel shows them. */
+/* Reads the thread's mask of blocked signals from /proc. */
 static unsigned long long blocked_by(const char *thread)
 {
     unsigned long long mask = 0;
@@ -134,8 +134,8 @@ static void assert_takes_no_signals(const char *thread)
     }
 }
 
-/* The kernel sends these to the thread at fault. If that blocks them, the process ends without the program's
- * handler. */
+/* The kernel sends these signals to the faulting thread. If it blocks them, the process dies without running
+ * the program's handler. */
 static bool takes_its_own_faults(const char *thread)
 {
     static const int faults[] = {SIGSEGV, SIGBUS, SIGFPE, SIGILL, SIGTRAP, SIGSYS};
@@ -147,7 +147,7 @@ static bool takes_its_own_faults(const char *thread)
     return takes;
 }
 
-/* Returns how many threads take the signals for faults of their own; nanomsg's do not. */
+/* Checks the signal masks of the library's threads. Returns how many accept fault signals; nanomsg's do not. */
 static unsigned check_threads(void)
 {
     DIR *tasks = opendir("/proc/self/task");
@@ -186,7 +186,7 @@ static void signals_are_the_programs(void **state)
     assert_mask_is(&before);
     kit_commit(begin_transfer("signals"), TXN_COMPLETED);
     assert_mask_is(&before);
-    assert_int_equal(check_threads(), 3); /* two clients' and the participant's */
+    assert_int_equal(check_threads(), 3); /* one per client, and the participant's */
     sigemptyset(&term);
     sigaddset(&term, SIGTERM);
     pthread_sigmask(SIG_BLOCK, &term, NULL);
@@ -197,7 +197,7 @@ static void signals_are_the_programs(void **state)
     assert_mask_is(&before);
 }
 
-/* Children. Their checks are return codes: cmocka would go on with the next test in the child. */
+/* Child processes. They report failures by exit code, because cmocka would run the next test in the child. */
 
 #define CHECK(condition)                                                   \
     do {                                                                   \
@@ -269,7 +269,7 @@ static void children_commit(void **state)
     assert_int_equal(kit_receipts(&kit, "child 1"), 2);
 }
 
-/* What a child inherits is its parent's: each call says so at once, or does nothing. */
+/* Inherited handles belong to the parent. In the child, each call fails at once or does nothing. */
 
 static txn *inherited;
 
@@ -338,7 +338,7 @@ static void inherited_handles_are_the_parents(void **state)
     assert_true(service_is_up("guest"));
 }
 
-/* nanomsg, which listens, has lost its threads. */
+/* A participant in a child cannot listen, because nanomsg's threads do not survive fork(). */
 static int take_part_in_child(int number)
 {
     struct tx_error e = {0};
@@ -360,7 +360,7 @@ static void a_child_takes_part(void **state)
     run_children(1, take_part_in_child);
 }
 
-/* A program's module can bring the library, and be unloaded while the program's connections live on. */
+/* A plugin may load libtx, and be unloaded while the program still uses its database connections. */
 #define FROM(library, name) ((__typeof__(&(name)))(uintptr_t)dlsym(library, #name))
 
 static int unload_in_child(int number)

@@ -1,7 +1,6 @@
-/* test_hostile: who has a key, and misuses it: a client that opens sessions or commits for ever, and an agent
- * that lies about its resource. What they may have is bounded, whoever else has a key is served, nobody's
- * transaction is torn apart, and the daemons' memory and logs stay small.
- */
+/* test_hostile: callers misuse a valid key. A client opens sessions or commits without end, and an agent lies
+ * about its resource. Their share is limited, other callers are served, transactions stay atomic, and the
+ * daemons' memory and logs stay small. */
 #include <poll.h>
 #include <signal.h>
 #include <sodium.h>
@@ -14,23 +13,23 @@
 #define TRANSACTIONS "2000"
 
 enum {
-    WINDOW = 64,     /* questions that are open at once */
-    LOST_MS = 2000,  /* silence after which what is open will not be answered */
-    KEPT = 300,      /* as above */
-    ENDED = 1000,    /* likewise: of sessions that are over, as many are kept as may be open */
-    FOREVER = 10000, /* far more */
+    WINDOW = 64,     /* requests in flight */
+    LOST_MS = 2000,  /* after this much silence, open requests count as lost */
+    KEPT = 300,      /* equals SESSIONS_PER_KEY */
+    ENDED = 1000,    /* equals SESSIONS, which also limits the ended sessions that are kept */
+    FOREVER = 10000, /* far more sessions than any limit allows */
     SHORT_MS = 100,
-    FLOOD = 3000, /* reports: more than may be noted of all resources */
+    FLOOD = 3000, /* more reports than the leader tracks for all resources together */
     ROUNDS_MS = 20000,
 };
 
-static struct line line; /* large */
+static struct line line; /* too large for the stack */
 
-/* Many questions, without waiting for each one's answer. */
+/* A series of pipelined requests. */
 struct many {
     unsigned asked, answered, done, busy;
     void (*make)(unsigned i, struct wire_message *m);
-    uint64_t sessions[WINDOW]; /* of the last answers */
+    uint64_t sessions[WINDOW]; /* the session ids from the latest answers */
 };
 
 static void take_answer(struct many *q, const struct channel_message *in)
@@ -48,10 +47,10 @@ static void take_answer(struct many *q, const struct channel_message *in)
     q->answered++;
 }
 
-static bool spoiled; /* what is asked is no message */
+static bool spoiled; /* if set, requests are sent malformed */
 
-/* Cut off, or random bytes. (Not such as begin like a message of an older version, whose sender would get an
- * answer in that version.) */
+/* Truncates the message or replaces it with random bytes. These never begin like a message of an older version,
+ * because the answer would then come in that version. */
 static void spoil(unsigned i, struct buf *out)
 {
     uint8_t bytes[2000];
@@ -130,7 +129,8 @@ static long long ledger_count_of(const char *what)
     return n;
 }
 
-/* Nor does an agent hold the work of a client that was killed, and with it the row that all transfers want. */
+/* Returns whether all sessions are closed and no agent still holds a killed client's branch, which would lock
+ * the row that all transfers update. */
 static bool nobody_is_there(void *arg)
 {
     long long at_work = 0;
@@ -170,7 +170,7 @@ static void test_sessions_are_kept(void **state)
     tx_client_close(old);
 }
 
-/* Each is over soon, so that there is room for the next. */
+/* The sessions expire quickly, which makes room for new ones. */
 static void test_sessions_for_ever(void **state)
 {
     tx_client *old = kit_client(&kit);
@@ -189,13 +189,13 @@ static void test_sessions_for_ever(void **state)
     }
     assert_served(old);
     line_close(&line);
-    world_sleep_ms(2500); /* sessions that are over are looked at once a second */
+    world_sleep_ms(2500); /* ended sessions are pruned once a second */
     assert_in_range(ledger_count_of("sessions"), 1, ENDED + KEPT);
     assert_bounded();
     tx_client_close(old);
 }
 
-/* Messages that are none */
+/* Malformed messages */
 
 static void test_malformed(void **state)
 {
@@ -203,7 +203,7 @@ static void test_malformed(void **state)
     struct many q;
 
     (void)state;
-    for (int i = 0; i < TARGETS; i += 2) { /* a node's port takes nodes alone */
+    for (int i = 0; i < TARGETS; i += 2) { /* skips the peer port, which accepts only nodes */
         assert_true(line_open_at(&line, "mallory", targets[i].address));
         spoiled = true;
         ask_many(&q, 3000, make_open);
@@ -220,7 +220,7 @@ static void test_malformed(void **state)
 
 static struct wire_report reports[REPORT_LIMIT];
 static uint64_t pulls;
-static struct txid over; /* of a session that is over */
+static struct txid over; /* an id from a session that has ended */
 
 static struct wire_message liars_pull(const struct wire_report *r, size_t n)
 {
@@ -237,7 +237,7 @@ static struct wire_message liars_pull(const struct wire_report *r, size_t n)
                                           .reports = r}};
 }
 
-/* Its own word on a branch; returns what it is to do, or why it is denied. */
+/* Sends one report as the lying agent. Returns the answer: work to do, or a denial. */
 static const struct wire_message *lie(enum report_kind kind, const struct txid *id, uint16_t branch,
                                       const char *resource)
 {
@@ -270,7 +270,7 @@ static void end_a_session(void)
     tx_client_close(client);
 }
 
-/* Prepared in its resource, it says, one after the other. */
+/* Makes a pull that reports invented branches as prepared in the liar's resource. */
 static void make_phantoms(unsigned i, struct wire_message *m)
 {
     (void)i;
@@ -288,7 +288,7 @@ static bool finished_meanwhile(void *arg)
     return world_prepared_count(kit.bank[0]) + world_prepared_count(kit.bank[1]) == 0;
 }
 
-/* What a client left behind is finished, though the liar finds more than there is room for. */
+/* A dead client's branches are finished even while the liar reports more branches than the leader can track. */
 static void test_phantoms(void **state)
 {
     tx_client *old = kit_client(&kit);
@@ -312,7 +312,7 @@ static void test_phantoms(void **state)
     kit_assert_sound(&kit);
 }
 
-/* A transaction of a branch that is prepared in bank_a, and one that the liar says it has. */
+/* A transaction with a real prepared branch in bank_a, and a branch that the liar claims to have */
 
 static struct line client;
 
@@ -342,7 +342,8 @@ static struct txid begin_with_liar(void)
     return id;
 }
 
-/* Whatever the liar has said, the vote of this transaction's other branch is its client's. */
+/* Commits, and has the liar report `finished` for its branch. No lie may affect the branch in bank_a. `seen`
+ * says whether a heuristic outcome must result. */
 static void commit_with_liar(const struct txid *id, uint64_t heuristic_before, enum report_kind finished,
                              bool seen)
 {
@@ -354,10 +355,10 @@ static void commit_with_liar(const struct txid *id, uint64_t heuristic_before, e
             .id = *id, .verdict = VERDICT_COMMIT, .agents_finish = 1, .n_branches = 2, .branches = branches}};
     const struct wire_message *m;
 
-    (void)line_ask(&client, &commit, 100); /* it waits for the liar's vote */
+    (void)line_ask(&client, &commit, 100); /* the leader waits for the liar's vote */
     (void)lie(REPORT_COMMITTED, id, 2, "bank_l");
     (void)lie(REPORT_COMMITTED, id, 1, "bank_l");
-    assert_int_equal(world_prepared_count(kit.bank[0]), 1); /* nothing is decided by that */
+    assert_int_equal(world_prepared_count(kit.bank[0]), 1); /* those reports decided nothing */
     (void)lie(REPORT_PREPARED, id, 2, "bank_l");
     m = line_ask(&client, &commit, LINE_MS);
     assert_true(m != NULL && m->type == WIRE_DECIDED && m->decided.verdict == VERDICT_COMMIT);
@@ -368,8 +369,7 @@ static void commit_with_liar(const struct txid *id, uint64_t heuristic_before, e
     assert_int_equal(ledger_count_of("heuristic") - (long long)heuristic_before, seen);
 }
 
-/* Committed where the decision is to commit, whatever becomes of the liar's branch; and what is no commit there
- * stays visible. */
+/* The honest branch commits whatever the liar reports. Any outcome but a commit is kept as a heuristic one. */
 static void test_lies_about_its_own(void **state)
 {
     static const struct {
@@ -395,7 +395,7 @@ static void test_lies_about_its_own(void **state)
     assert_bounded();
 }
 
-/* Of transactions that are under way, and that have no branch in its resource. */
+/* The liar reports on running transactions that have no branch in its resource. */
 static void test_lies_about_others(void **state)
 {
     uint64_t end = world_now_ms() + 2000;
@@ -421,7 +421,7 @@ static void test_lies_about_others(void **state)
     assert_bounded();
 }
 
-/* Transactions for ever, of which no branch was ever prepared */
+/* Endless commits of branches that were never prepared */
 
 static struct txid mallorys;
 static const char *where;
@@ -453,7 +453,7 @@ static void make_commit(unsigned i, struct wire_message *m)
                                           .branches = &branch}};
 }
 
-/* Where no agent ever looks. */
+/* The branches are in a resource whose agent never finishes them. */
 static void test_transactions_for_ever(void **state)
 {
     tx_client *old = kit_client(&kit);
@@ -472,7 +472,7 @@ static void test_transactions_for_ever(void **state)
     tx_client_close(old);
 }
 
-/* Where an agent looks for them in vain: each is a hazard that is kept for an operator. */
+/* A real agent fails to find the branches, so each becomes a hazard that is kept for an operator. */
 static void test_hazards_for_ever(void **state)
 {
     tx_client *old = kit_client(&kit);
@@ -488,7 +488,7 @@ static void test_hazards_for_ever(void **state)
         assert_served(old);
     } while (q.busy < 500 && world_now_ms() < end);
     assert_int_equal(q.busy, 500);
-    /* One resource has three quarters of them. Those that are on their way into the log are not counted yet. */
+    /* One resource may use three quarters of the limit. Hazards that are not yet logged can exceed that. */
     assert_in_range(ledger_count_of("heuristic"), atoi(TRANSACTIONS) * 3 / 4,
                     atoi(TRANSACTIONS) + REPORT_LIMIT);
     assert_served(old);

@@ -1,4 +1,4 @@
-/* test_http: whom the HTTP endpoint of a daemon answers, and its limits. */
+/* test_http: the access control and the limits of a daemon's HTTP endpoint. */
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>

@@ -1,6 +1,5 @@
-/* test_impostor: who is not who he seems: clear text where keys are wanted, and the other way round; a man in
- * the middle who answers for coordinators, in clear text or with keys of his own; and whoever was revoked.
- */
+/* test_impostor: callers and servers that must not be trusted: one side uses clear text and the other
+ * encryption, a man in the middle answers for the coordinators, or a key has been revoked. */
 #include <cjson/cJSON.h>
 #include <pthread.h>
 #include <sodium.h>
@@ -20,8 +19,8 @@ static struct kit kit;
 
 enum {
     NODES = 3,
-    OPEN_MS = 1500,    /* that a client has to open a session, or commit, where it must not come to that */
-    AT_ONCE_MS = 8000, /* more than a revocation takes to be known everywhere */
+    OPEN_MS = 1500,    /* timeout for an open or a commit that must fail */
+    AT_ONCE_MS = 8000, /* enough for a revocation to reach every process */
     AN_HOUR_MS = 3600000,
 };
 
@@ -45,7 +44,8 @@ static void assert_not_opened(const struct tx_client_options *options, int code,
         fail_msg("tx_client_open: %d «%s», not %d with «%s»", e.code, e.msg, code, part);
 }
 
-/* txadmin, or a daemon, that ends with this code and says so. */
+/* Runs the program, and expects `part` in its output and this exit code. A negative `code` means any failure.
+ */
 static void assert_ends(const char *program, const char *const *args, int code, const char *part)
 {
     const char *argv[16];
@@ -200,7 +200,7 @@ static void say_kind(struct relay *r, const struct relay_message *m, enum secure
                     SP_HEADER + (kind == SECURE_KIND_MISMATCH ? HEAD : HEAD + 8));
 }
 
-/* Nothing reaches the coordinators any more; whatever is asked, he answers what the asker would like. */
+/* Drops every request, and sends forged answers in clear text instead. */
 static bool forge(void *ctx, struct relay *r, struct relay_message *m)
 {
     const struct wire_message decided = {.type = WIRE_DECIDED,
@@ -233,7 +233,7 @@ static void test_answers_in_clear_text(void **state)
     static const struct relay_plan plan = {.hook = forge};
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                         .connect_timeout_ms = OPEN_MS,
-                                        .session_timeout_ms = 30000, /* it is to outlive all this */
+                                        .session_timeout_ms = 30000, /* must outlast the test */
                                         .transaction_timeout_ms = 8000,
                                         .commit_timeout_ms = OPEN_MS};
     enum tx_outcome outcome;
@@ -268,7 +268,7 @@ struct impostor {
     struct channel channel;
     pthread_t thread;
     atomic_bool ends;
-    atomic_int asked; /* requests that he could read */
+    atomic_int asked; /* requests that the impostor could decrypt */
     char address[64];
 };
 
@@ -295,7 +295,7 @@ static void *pose(void *arg)
     return NULL;
 }
 
-/* Whoever comes is let in. */
+/* Starts a false coordinator that accepts every caller's key. */
 static void impostor_open(struct impostor *i)
 {
     struct tx_error e;
@@ -339,17 +339,17 @@ static void test_keys_of_his_own(void **state)
     (void)state;
     identity_generate(&i.identity);
     assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
-    load_identity("client", &i.identity); /* another member of the group, but no coordinator */
+    load_identity("client", &i.identity); /* a known key without the coordinator role */
     assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
     load_identity("agent", &i.identity);
     assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
     load_identity("node_1", &node);
-    identity_generate(&i.identity); /* a coordinator's public key, which is no secret */
+    identity_generate(&i.identity); /* claims a coordinator's public key */
     memcpy(i.identity.public_key, node.public_key, KEY_SIZE);
     assert_nobody_believes(&i, "its signature is wrong: somebody may be intercepting");
 }
 
-/* Revoked */
+/* Revoked keys */
 
 static void key_add(const char *name, const char *role, const char *grant)
 {
@@ -386,7 +386,7 @@ static bool session_expired(void *arg)
     return expired;
 }
 
-/* He is at work, with branches prepared, and his session and transaction would last for an hour. */
+/* The client is revoked while it has prepared branches. Its session and transaction would last for an hour. */
 static void test_a_revoked_client(void **state)
 {
     char identity[WORLD_PATH_SIZE];
@@ -450,7 +450,7 @@ static struct world_process *third_agent(void)
                            WORLD_ARGS("--identity", world_identity(kit.world, "agent_c", identity), resource));
 }
 
-/* Work of a transaction at the agent that will be revoked, and at another resource. */
+/* Begins a transaction that writes to bank_b, and to bank_c through the agent that will be revoked. */
 static void begin_at_both(tx_client *client, PGconn *conn, txn **t)
 {
     struct tx_error e;
@@ -511,7 +511,7 @@ static bool node_is_out(void *arg)
     return out;
 }
 
-/* The last test: the group has two nodes left. It leads, and is at work, when it is revoked. */
+/* Revokes the leader under load. This test must run last, because it leaves only two nodes. */
 static void test_a_revoked_coordinator(void **state)
 {
     unsigned id = 3;

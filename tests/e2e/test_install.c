@@ -1,5 +1,4 @@
-/* test_install: what `make install` puts into a system, and that a program of a stranger's can be built against
- * it. */
+/* test_install: checks the files that `make install` installs, and builds programs against them. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,10 +6,10 @@
 
 #include "tests/lib/kit.h"
 
-static struct kit kit; /* its world alone */
+static struct kit kit; /* only kit.world is used */
 static char root[2 * WORLD_PATH_SIZE], source[WORLD_PATH_SIZE], variant[64];
 
-/* Runs a shell command to its success; its output, owned by the caller. */
+/* Runs a shell command that must succeed. Returns its output, which the caller frees. */
 static char *shell(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
 static char *shell(const char *format, ...)
@@ -29,7 +28,7 @@ static char *shell(const char *format, ...)
     return o.text;
 }
 
-/* The source tree and the variant, from the build tree <source>/build/<variant>. */
+/* Derives `source` and `variant` from the build directory, <source>/build/<variant>. */
 static void find_source(void)
 {
     char *slash;
@@ -98,7 +97,7 @@ static void test_man_pages_name_installed_files(void **state)
                root));
 }
 
-/* With a blank in the path; and afterwards there is no file left. */
+/* No file may be left, even if the path contains a space. */
 static void test_uninstall(void **state)
 {
     char *left;
@@ -113,7 +112,8 @@ static void test_uninstall(void **state)
     free(left);
 }
 
-/* Exactly the functions that the installed headers declare. The archive's private names have a suffix. */
+/* The libraries export exactly the functions of the installed headers. The archive's private names have a
+ * suffix. */
 static void test_exported_symbols(void **state)
 {
     char *declared =
@@ -140,7 +140,7 @@ static void test_pkg_config(void **state)
     free(version);
 }
 
-/* As libtx(3) prints them. */
+/* The flags that libtx(3) gives for static linking. */
 #define STATIC_FLAGS "-l:libtx.a -Wl,--as-needed $(pkg-config --static --cflags --libs libtx)"
 
 static void compile(const char *example, const char *output, const char *flags)
@@ -151,7 +151,7 @@ static void compile(const char *example, const char *output, const char *flags)
                root, sanitizer, root, output, source, example, flags));
 }
 
-/* With the shared library, and with the archive alone. */
+/* Links each example both dynamically and statically. */
 static void test_an_example_is_built_against_it(void **state)
 {
     static const char *const examples[] = {"transfer", "order", "service"};
@@ -165,7 +165,8 @@ static void test_an_example_is_built_against_it(void **state)
     free(shell("! ldd %s/static | grep libtx", root));
 }
 
-/* Every symbol is bound at its start. Without a database to reach it says so. */
+/* LD_BIND_NOW exposes missing symbols at the start. The program then finds no database, and fails with `says`.
+ */
 static void assert_runs(const char *program, const char *says)
 {
     free(shell(
@@ -173,7 +174,7 @@ static void assert_runs(const char *program, const char *says)
         root, root, program, root, root, says, root));
 }
 
-/* A program that knows PostgreSQL alone is neither linked with libmariadb nor needs it to run. */
+/* A program that uses only PostgreSQL needs libmariadb neither to link nor to run. */
 static void test_without_libmariadb(void **state)
 {
     (void)state;
@@ -219,8 +220,8 @@ static void test_headers_alone(void **state)
                root, root));
 }
 
-/* systemd takes the units without a word, and thinks them as safe as a daemon on a network can be: its score,
- * in tenths, of which a unit without any hardening has 92. */
+/* systemd must accept the units without a warning, and rate their exposure at SCORE tenths or less. A unit
+ * without hardening scores 92. */
 static void test_systemd_units(void **state)
 {
     enum { SCORE = 15 };
@@ -239,7 +240,7 @@ static void test_systemd_units(void **state)
     }
 }
 
-/* The users that the units name are those that are made. */
+/* sysusers.d creates exactly the users that the units run as. */
 static void test_systemd_users(void **state)
 {
     (void)state;

@@ -1,4 +1,4 @@
-/* test_ipv6: a group, its agents and their clients on IPv6 addresses alone; and a coordinator that listens on a
+/* test_ipv6: a group, its agents and their clients use only IPv6 addresses, and a coordinator listens on a host
  * name. */
 #include <netinet/in.h>
 #include <sys/socket.h>
@@ -74,7 +74,7 @@ static void open_participant(struct world *w)
     tx_participant_close(p);
 }
 
-/* In clear text, which never leaves the machine. */
+/* Uses clear text, which is allowed only on loopback addresses. */
 static void test_a_name(void **state)
 {
     const struct world_options options = {

@@ -1,11 +1,11 @@
-/* test_keys: the life of a key: made, added, used, changed for another, revoked; and who has none, a wrong one,
- * or none that the coordinator would have to believe. */
+/* test_keys: keys are generated, added, used, rotated and revoked. Callers and coordinators without a trusted
+ * key are refused. */
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "tests/e2e/keys_kit.h"
 
-static struct line line; /* large */
+static struct line line; /* too large for the stack */
 
 static int open_group(void **state)
 {
@@ -77,7 +77,7 @@ static void test_a_key_that_others_can_read(void **state)
     assert_admin(WORLD_ARGS("key", "show", file), REFUSED, "chmod 600");
 }
 
-/* Who is not let in */
+/* Keys that are refused */
 
 static void test_a_wrong_key(void **state)
 {
@@ -93,7 +93,7 @@ static void test_a_wrong_key(void **state)
     line_close(&line);
 }
 
-/* The other way round: whoever answers there has to prove that he is a coordinator. */
+/* Authentication is mutual: the server must prove that it is a coordinator. */
 static void test_a_coordinator_that_is_not_believed(void **state)
 {
     char keys[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE], entry[256];
@@ -106,7 +106,7 @@ static void test_a_coordinator_that_is_not_believed(void **state)
     fputs(entry, f);
     fclose(f);
     assert_admin(WORLD_ARGS("--keys", keys, "status"), DENIED, "is not in the keys file");
-    /* It is there, but as something else. */
+    /* Now the key is in the file, but with another role. */
     f = fopen(keys, "w");
     snprintf(entry, sizeof entry, "node_0 client %s\n", key_of("node_0", text));
     fputs(entry, f);
@@ -123,7 +123,7 @@ static void test_clear_text(void **state)
                  "loopback");
 }
 
-/* Added, and revoked */
+/* Adding and revoking keys */
 
 static void test_keys_from_a_file_have_a_plausible_age(void **state)
 {
@@ -151,7 +151,7 @@ static void test_a_key_is_added_while_it_runs(void **state)
     assert_admin(WORLD_ARGS("key", "list"), DONE, text);
     snprintf(words, sizeof words, "act=key_add what=guest public=%s roles=observer outcome=ok", text);
     assert_int_equal(audited(words), 1);
-    /* The same again, as somebody else, as something else. */
+    /* A key cannot be added twice, even with another name and role. */
     assert_admin(WORLD_ARGS("key", "add", "guest", "observer", text), REFUSED, "already exists");
     assert_admin(WORLD_ARGS("key", "add", "visitor", "operator", text), REFUSED, "already exists");
     assert_status_as("guest", DONE, "leader");
@@ -175,7 +175,7 @@ static void test_what_is_no_key(void **state)
     assert_admin(WORLD_ARGS("key", "dance"), USAGE, "help key");
 }
 
-/* As txadmin lists it. */
+/* Returns whether `txadmin sessions` lists the session in this state. */
 static bool session_is(uint64_t id, const char *state)
 {
     cJSON *answer = world_admin_json(world, WORLD_ARGS("sessions"), NULL), *s;
@@ -190,8 +190,8 @@ static bool session_is(uint64_t id, const char *state)
     return is;
 }
 
-/* At once: a session that is open expires, whatever comes on a line that is open is denied, and no other is let
- * in. */
+/* A revocation acts at once: sessions expire, requests on open connections are denied, and new connections
+ * fail. */
 static void test_a_key_is_revoked(void **state)
 {
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat = {.nonce = 41}};
@@ -210,7 +210,7 @@ static void test_a_key_is_revoked(void **state)
     line_close(&line);
     assert_false(line_open(&line, "shop"));
     line_close(&line);
-    snprintf(words, sizeof words, "name=shop key=%.8s act=", key_of("shop", text)); /* though it is revoked */
+    snprintf(words, sizeof words, "name=shop key=%.8s act=", key_of("shop", text)); /* the log still names it */
     assert_true(audited(words) > 1);
     assert_admin(WORLD_ARGS("key", "list"), DONE, "revoked");
     assert_admin(WORLD_ARGS("key", "add", "shop", "client", key_of("shop", text)), REFUSED, "revoked");
@@ -219,7 +219,7 @@ static void test_a_key_is_revoked(void **state)
     line_close(&line);
 }
 
-/* One that stands in the coordinator's own keys file. */
+/* A key stays revoked even if the coordinator's own keys file lists it. */
 static void test_a_file_does_not_bring_it_back(void **state)
 {
     (void)state;
@@ -230,7 +230,7 @@ static void test_a_file_does_not_bring_it_back(void **state)
     assert_status_as("observer", DENIED, "does not know");
 }
 
-/* As an operator's, in the file that the coordinator begins with. */
+/* Appends an operator key to the file that the coordinator reads when it starts. */
 static void write_down(const char *name, const char *key)
 {
     char keys[WORLD_PATH_SIZE];
@@ -241,7 +241,7 @@ static void write_down(const char *name, const char *key)
     fclose(f);
 }
 
-/* One that was stolen before anybody added it. */
+/* A key may be stolen before anybody has added it. */
 static void test_a_key_that_nobody_knows_is_revoked(void **state)
 {
     char text[KEY_TEXT_SIZE];
@@ -267,13 +267,13 @@ static void test_rotation(void **state)
     assert_admin(WORLD_ARGS("key", "revoke", key_of("watch_1", old), "--yes"), DONE, old);
     assert_status_as("watch_1", DENIED, "does not know");
     assert_status_as("watch_2", DONE, "leader");
-    /* A name is one caller: its keys may do the same. */
+    /* All keys of one name must have the same roles. */
     world_identity_make(world, "watch_3", text);
     assert_admin(WORLD_ARGS("key", "add", "watch", "operator", text), REFUSED, "other roles");
-    /* By its name all of it goes. */
+    /* Revoking a name revokes all of its keys. */
     assert_admin(WORLD_ARGS("key", "revoke", "watch", "--yes"), DONE, key_of("watch_2", text));
     assert_status_as("watch_2", DENIED, "does not know");
-    /* And the name is free. */
+    /* The name can then be used again. */
     assert_admin(WORLD_ARGS("key", "add", "watch", "operator", key_of("watch_3", text)), DONE, "watch");
     assert_admin(WORLD_ARGS("key", "revoke", "watch", "--yes"), DONE, text);
 }
@@ -298,7 +298,7 @@ static void test_doctor_on_keys(void **state)
     assert_int_equal(chmod(keys, 0644), 0);
 }
 
-/* Last of all: it locks the test out, and shows the way back in. */
+/* This test must run last, because it revokes the key that the others use. */
 static void test_the_last_operator(void **state)
 {
     char text[KEY_TEXT_SIZE];

@@ -1,7 +1,6 @@
-/* test_kinds: transactions over the three kinds of resources, PostgreSQL (bank_a), MariaDB (bank_b) and a
- * service (stock), with direct and remote branches mixed. Any of them refuses, and any of them is killed under
- * load: then what was told is what happened in all three, and nothing is left prepared in any.
- */
+/* test_kinds: transactions span PostgreSQL (bank_a), MariaDB (bank_b) and a service (stock), with direct and
+ * remote branches. Each resource in turn votes no, or is killed under load. The reported outcome must hold in
+ * all three, and nothing may stay prepared. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,9 +9,9 @@
 
 struct mix {
     const char *name;
-    bool direct[2]; /* the banks' branches; the service's are never */
+    bool direct[2]; /* per bank; the service's branch is never direct */
     enum kit_mode mode;
-    const char *crash; /* of a client that has one branch prepared, or has asked for it */
+    const char *crash; /* kills the client while its branches are being prepared */
 };
 
 static const struct mix mixes[] = {
@@ -60,9 +59,9 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* one transaction */
+/* One transaction */
 
-/* One statement in the bank's branch. */
+/* Runs one statement in the bank's branch. */
 static int run(const struct mix *m, txn *t, int bank, const char *sql)
 {
     static const char *const names[2] = {"bank_a", "bank_b"};
@@ -80,7 +79,7 @@ static int run(const struct mix *m, txn *t, int bank, const char *sql)
     return rc;
 }
 
-/* All three branches, with their work done. */
+/* Begins a transaction, and writes to all three resources. */
 static txn *begin_all(const struct mix *m)
 {
     struct tx_error e;
@@ -102,8 +101,8 @@ static txn *begin_all(const struct mix *m)
     return t;
 }
 
-/* One of the three will vote no: a constraint that is checked late, a statement that failed, a request that
- * never reached the service. */
+/* Makes one resource vote no: PostgreSQL for a deferred constraint, MariaDB for a failed statement, or the
+ * service for a request that never reached it. */
 static void refuse(const struct mix *m, txn *t, enum refuser who)
 {
     char context[TXN_CONTEXT_SIZE], sql[128];
@@ -118,7 +117,7 @@ static void refuse(const struct mix *m, txn *t, enum refuser who)
         assert_int_equal(txn_export(t, "stock", context, &e), TX_OK);
 }
 
-/* It is the same in all three. */
+/* Expects the transaction to be committed in all three resources if `done`, and in none otherwise. */
 static void assert_everywhere(const char *id, bool done)
 {
     char *journal;
@@ -149,7 +148,7 @@ static void commit(const struct mix *m, enum refuser who)
 static void test_commit(void **state)
 {
     (void)state;
-    for (int i = 0; i < 2 * MIXES; i++) /* what wrote before is prepared without being asked first */
+    for (int i = 0; i < 2 * MIXES; i++) /* after a first write, libtx skips the read-only check */
         commit(&mixes[i % MIXES], NOBODY);
 }
 
@@ -192,7 +191,7 @@ static void kill_process(struct world_process *p)
     world_process_start_ready(p, NULL);
 }
 
-/* Everything in turn, in the middle of the load of one client. */
+/* Kills each database, the service and each agent in turn, while one client runs transfers. */
 static void kill_all_under_load(const struct mix *m)
 {
     struct world_process *const victims[] = {kit.stock.process, kit.agent[0], kit.agent[1]};
@@ -228,8 +227,8 @@ static void test_killed_direct_and_remote(void **state)
     kill_all_under_load(&mixes[2]);
 }
 
-/* The transfer behind the first good one is left behind with one branch prepared; where all are remote, while
- * they are. (On a machine that has no time for it one may be rolled back before.) */
+/* After one successful transfer, the client dies with one branch prepared, or while the agents prepare if all
+ * branches are remote. On a busy machine, earlier transfers may be rolled back. */
 static void test_client_killed_between_the_prepares(void **state)
 {
     static struct kit_account account;

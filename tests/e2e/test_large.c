@@ -1,6 +1,5 @@
-/* test_large: statements and rows that are almost as large as a message may be: they arrive on a slow line, and
- * the agent does not keep their memory.
- */
+/* test_large: statements and rows near the message size limit arrive over a slow connection, and the agent
+ * releases their memory afterwards. */
 #include <netinet/in.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -12,21 +11,22 @@
 #include "tests/lib/kit.h"
 #include "tests/lib/slow.h"
 
-#ifdef __SANITIZE_ADDRESS__ /* it keeps 256 MiB of what was freed */
+#ifdef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to 256 MiB of freed memory */
 enum { PEAK_MIB = 512, RESTING_MIB = 512 };
 #else
-/* What a quick server has sent by the time the agent notices: the row once at most, and none of its copies. */
+/* A fast server may send a whole oversized row before the agent notices. The peak allows for that row, but no
+ * copy. */
 enum { PEAK_MIB = 400, RESTING_MIB = 40 };
 #endif
 
 enum {
     READERS = 3,
     LARGE = 3 << 20,
-    BYTES_PER_SECOND = 400000, /* so that it takes longer than an agent may be silent */
+    BYTES_PER_SECOND = 400000, /* a message then takes longer than an agent may stay silent */
 };
 
 static struct kit kit;
-static struct slow *lines[2]; /* to each agent */
+static struct slow *lines[2]; /* a throttled connection to each agent */
 
 static unsigned free_port(void)
 {
@@ -109,7 +109,7 @@ struct reader {
     tx_client *client;
     pthread_t thread;
     int rc;
-    struct tx_error error; /* checks belong to the main thread */
+    struct tx_error error; /* saved, because only the main thread may assert */
 };
 
 static void *read_row(void *arg)
@@ -129,7 +129,7 @@ static void *read_row(void *arg)
     return NULL;
 }
 
-/* The agent has the second answer while the first is still on its way on the same connection. */
+/* The second answer is ready while the agent still sends the first on the same connection. */
 static void test_answers_meet(void **state)
 {
     struct reader readers[READERS];
@@ -150,7 +150,8 @@ static void test_answers_meet(void **state)
     assert_memory_comes_back(kit.agent[1]);
 }
 
-/* A message of 16 MiB takes some copies; what is larger is not read to its end. n: values of the statement. */
+/* Expects the agent to refuse an oversized row within its memory limit. `n` is the number of parameters of
+ * `sql`. */
 static void refuse_row(int bank, const char *sql, int n)
 {
     const char *const values[] = {"300000000"};
@@ -204,7 +205,7 @@ int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_large_messages_take_their_time),
-        cmocka_unit_test(test_a_row_that_is_too_large), /* before others that take memory */
+        cmocka_unit_test(test_a_row_that_is_too_large), /* before other tests raise the peak memory */
         cmocka_unit_test(test_answers_meet),
     };
     int failed;

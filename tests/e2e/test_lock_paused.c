@@ -22,7 +22,7 @@ enum { LEASE_MS = 400, LANES_FEW = 4, LANES_MANY = 20 };
 struct adder {
     tx_client *client;
     PGconn *conn[2];
-    const char *etcd; /* its address; "": use Assent's lock */
+    const char *etcd; /* etcd's address, or "" to use Assent's lock */
     bool sleeps;
 };
 
@@ -100,7 +100,7 @@ static int increment_locked(const struct adder *a, const char *lane)
         else if ((rc = txn_lock(t, lane, TX_LOCK_EXCLUSIVE, TX_WAIT_FOREVER, NULL)) == TX_OK)
             rc = increment(a, t, lane, 0);
         txn_free(t);
-    } while (rc == TX_ELOCKLOST); /* it began in the session that has expired */
+    } while (rc == TX_ELOCKLOST); /* the transaction began in the expired session */
     return rc;
 }
 

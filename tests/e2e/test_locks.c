@@ -113,7 +113,7 @@ static void assert_exits(struct world_process *p, int status)
     assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), status);
 }
 
-/* Read-only, one branch, two branches, parallel commit, one remote branch. */
+/* The five rounds are: read-only, one branch, two branches, parallel commit, and one remote branch. */
 static void test_no_shortcut_bypasses_the_check(void **state)
 {
     (void)state;

@@ -1,6 +1,5 @@
-/* test_log: what a coordinator does about its log of decisions when it starts: a torn tail is cut; anything
- * else that is not as it was written stops the start, and says what to do. (Every record boundary is gone
- * through in tests/unit.) */
+/* test_log: how a coordinator checks its decision log when it starts. It cuts off a torn tail. For any other
+ * damage it refuses to start, and names the remedy. The unit tests cover every record boundary. */
 #include <errno.h>
 #include <glob.h>
 #include <pthread.h>
@@ -13,7 +12,7 @@
 #include "tests/lib/decisions.h"
 #include "tests/lib/kit.h"
 
-static struct kit kit; /* its world and one coordinator */
+static struct kit kit; /* holds only the world and one coordinator */
 
 enum {
     SESSIONS = 20,
@@ -66,7 +65,7 @@ static void *open_and_close(void *n)
     return NULL;
 }
 
-/* Makes log entries, in many threads where there are many to make. */
+/* Opens and closes sessions to fill the log. Uses several threads if `n` is large. */
 static void open_sessions(int n)
 {
     pthread_t threads[THREADS];
@@ -89,7 +88,7 @@ static void run_and_kill(int sessions)
     world_process_kill(kit.coordinator);
 }
 
-/* Numbers of the sessions ever opened, as the next one tells. */
+/* Opens a session and returns its number, which is higher than all earlier ones. */
 static unsigned long newest_session(void)
 {
     tx_client *client = kit_client(&kit);
@@ -104,7 +103,7 @@ static unsigned long newest_session(void)
     return session;
 }
 
-/* Offset of the last byte of a file that is not zero. */
+/* Returns the offset of the file's last nonzero byte. */
 static long last_byte(const char *name)
 {
     char path[2 * WORLD_PATH_SIZE];
@@ -142,7 +141,7 @@ static void remove_file(const char *name)
     assert_int_equal(unlink(in_data(name, path)), 0);
 }
 
-/* Refuses to start, for this file, and says what to do. */
+/* Expects the coordinator to refuse to start, naming this file and the remedy. */
 static void assert_refuses(const char *file)
 {
     world_process_start(kit.coordinator, NULL);
@@ -188,7 +187,7 @@ static void test_torn_tail_is_cut(void **state)
     world_process_start_ready(kit.coordinator, NULL);
     assert_true(world_process_logged(kit.coordinator, "event=log_tail_cut"));
     assert_true(newest_session() > SESSIONS - 2);
-    /* Once and for all. */
+    /* The next start finds nothing more to cut. */
     world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, NULL);
     assert_false(world_process_logged(kit.coordinator, "event=log_tail_cut"));
@@ -200,7 +199,7 @@ static void test_damage_in_the_middle(void **state)
     run_and_kill(SESSIONS);
     flip("log-00000001", 4096 + (last_byte("log-00000001") - 4096) / 2);
     assert_refuses("log-00000001");
-    assert_refuses("log-00000001"); /* and does not heal by asking again */
+    assert_refuses("log-00000001"); /* a second start fails too */
 }
 
 static void test_damage_in_a_header(void **state)
@@ -237,7 +236,7 @@ static void test_damaged_metadata(void **state)
     assert_refuses("meta");
 }
 
-/* Name of the one snapshot there is. */
+/* Copies the snapshot's file name to `out`. */
 static void find_snapshot(char out[64])
 {
     char pattern[2 * WORLD_PATH_SIZE];
@@ -271,7 +270,7 @@ static void test_snapshot_takes_the_place_of_the_log(void **state)
     assert_refuses(name);
 }
 
-/* Of the log's files, and of its snapshots. */
+/* Returns the total size of the files in the data directory. */
 static size_t bytes_of_data(void)
 {
     char pattern[2 * WORLD_PATH_SIZE];
@@ -297,7 +296,7 @@ static void decide(uint64_t count)
         fail_msg("%llu of %llu: %s", (unsigned long long)done, (unsigned long long)count, e.msg);
 }
 
-/* What is over leaves nothing behind, in memory or on the disk, however many there were. */
+/* Finished transactions use neither memory nor disk, however many there were. */
 static void test_history_takes_no_room(void **state)
 {
     struct tx_error e;
@@ -313,7 +312,7 @@ static void test_history_takes_no_room(void **state)
     bytes = bytes_of_data();
     printf("# %ld KiB, then %ld KiB; %zu KiB on the disk\n", peak_kib, world_process_peak_kib(kit.coordinator),
            bytes >> 10);
-#ifndef __SANITIZE_ADDRESS__ /* it keeps what was freed */
+#ifndef __SANITIZE_ADDRESS__ /* AddressSanitizer holds on to freed memory */
     assert_true(world_process_peak_kib(kit.coordinator) < peak_kib + peak_kib / 2); /* 25 bytes a transaction */
 #endif
     assert_true(bytes < HISTORY_BYTES);

@@ -1,8 +1,7 @@
-/* test_look_up: coordinators, agents and applications that know each other by host names, while the name server
- * does not answer: nobody waits for it. And a name with two addresses, of which the first is dead.
+/* test_look_up: coordinators, agents and applications use host names, and must not block on a silent name
+ * server. Also covers a name with two addresses, of which the first is dead.
  *
- * No time is measured: where a call has returned while the question that it asked is still without an answer,
- * it has not waited for one.
+ * The tests measure no time. A call that returns while its DNS query is unanswered cannot have waited for it.
  */
 #include <cjson/cJSON.h>
 #include <dirent.h>
@@ -21,7 +20,7 @@ enum { NODES = 3, CLIENTS = 5, CONNECT_MS = 300 };
 static const char known[] = "127.0.0.2 assent.test\n";
 
 static struct kit kit;
-static const char *why_not; /* this machine does not allow it; NULL: it does */
+static const char *why_not; /* why the tests cannot run on this machine, or NULL */
 
 static int begin(void **state)
 {
@@ -38,7 +37,7 @@ static int begin(void **state)
     return 0;
 }
 
-/* Entries of a directory of this process's own. */
+/* Returns the number of entries in the directory. */
 static unsigned count(const char *path)
 {
     DIR *d = opendir(path);
@@ -77,7 +76,7 @@ static int open_client(tx_client **client, const char *coordinators, struct tx_e
     return tx_client_open(client, &options, e);
 }
 
-/* Neither a call nor the end of a client waits for the name server. */
+/* Neither opening nor closing a client waits for the name server. */
 static void test_applications(void **state)
 {
     char both[256];
@@ -141,7 +140,7 @@ static double leaders_term(const char *coordinators)
     return n;
 }
 
-/* They look for a node that is gone, and forget it while they do. */
+/* A dead node is removed while the other nodes are still resolving its name. */
 static void test_coordinators(void **state)
 {
     char leader[64];
@@ -184,7 +183,8 @@ static int listen_silently(unsigned port)
     return s;
 }
 
-/* The resolver gives 127.0.0.1 first. There is nobody at first, and then somebody who says nothing. */
+/* The resolver returns 127.0.0.1 first. That address refuses connections in round one, and is silent in round
+ * two. */
 static void test_two_addresses(void **state)
 {
     const char *port = strrchr(world_node_address(kit.world, 1), ':') + 1;

@@ -1,7 +1,6 @@
-/* test_managed: PostgreSQL as a managed service offers it, without a superuser: an administrator who may create
- * databases and roles sets the agent up. What is claimed of the agent's rights is so, and what is advised can
- * be done. A superuser, where there is one, completes it.
- */
+/* test_managed: PostgreSQL as a managed service offers it, without a superuser. An administrator who may create
+ * databases and roles sets the agent up. The reports on the agent's rights must be true, and their advice must
+ * work. A superuser can complete the setup later. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,10 +9,10 @@
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
-static struct kit kit; /* its world, a coordinator and an agent */
+static struct kit kit; /* holds only the world, a coordinator and an agent */
 static struct world_server *server;
 
-/* The administrator's database, which is the resource shop. */
+/* Returns the conninfo of the administrator's database, the resource "shop". */
 static const char *shop(const char *user, char out[WORLD_PATH_SIZE])
 {
     char bank[WORLD_PATH_SIZE];
@@ -31,7 +30,8 @@ static void run_as(const char *user, const char *conninfo, const char *sql)
     PQfinish(conn);
 }
 
-/* What it says remains to be done has this text, or (NULL) nothing but the number of slots. */
+/* Runs the setup script, and expects `left` among the remaining steps that it prints. NULL expects only the
+ * step about the number of slots. */
 static void set_up_as(const char *user, const char *left)
 {
     char conninfo[WORLD_PATH_SIZE];
@@ -79,7 +79,7 @@ static void test_an_administrator_sets_it_up(void **state)
     kit_await_admin(&kit, WORLD_ARGS("doctor"), DONE, "the history of timelines cannot be read");
 }
 
-/* The agent finishes what the clerk has prepared. */
+/* The agent finishes a branch that the role "clerk" prepared. */
 static void test_its_agent_finishes_branches(void **state)
 {
     tx_client *client = kit_client(&kit);

@@ -1,7 +1,5 @@
-/* test_mariadb: transactions over PostgreSQL and MariaDB, bank_a and bank_b, whose branches in bank_b are
- * remote ones. What the resource manager does by itself stands in test_rm_mariadb, and the crash points in
- * test_crash; here is what takes the coordinator, too.
- */
+/* test_mariadb: transactions over PostgreSQL (bank_a) and remote branches in MariaDB (bank_b), with a
+ * coordinator. test_rm_mariadb covers the resource manager alone, and test_crash the crash points. */
 #include <cjson/cJSON.h>
 #include <mysql.h>
 #include <signal.h>
@@ -23,7 +21,7 @@ static int open_group(void **state)
     return 0;
 }
 
-/* helpers */
+/* Helpers */
 
 static void exec(txn *t, const char *bank, const char *sql)
 {
@@ -73,7 +71,7 @@ static long long proofs(void)
     return world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt");
 }
 
-/* both databases */
+/* Both databases */
 
 static void test_commit(void **state)
 {
@@ -94,7 +92,7 @@ static void test_rollback(void **state)
     assert_int_equal(kit_receipts(&kit, "none"), 0);
 }
 
-/* Both prepared together with their last statements. */
+/* Both branches are prepared along with their last statements. */
 static void test_last_statements(void **state)
 {
     char receipt[32];
@@ -185,8 +183,7 @@ static void test_values(void **state)
     txn_free(t);
 }
 
-/* Sessions are used again and again, and none takes a commit for done that is not. */
-/* Zero bytes, as numbers that are packed have them. Longer than 128 bytes a value is fetched on its own. */
+/* Values may contain zero bytes, as packed numbers do. A value over 128 bytes is fetched separately. */
 static void test_binary_values(void **state)
 {
     static const char sql[] =
@@ -197,7 +194,7 @@ static void test_binary_values(void **state)
     txn_rows *rows;
 
     (void)state;
-    for (int n = 0; n < 2; n++) { /* as the server's text, and of a prepared statement */
+    for (int n = 0; n < 2; n++) { /* as a plain query, then as a prepared statement */
         txn *t = kit_begin(client);
         char text[sizeof sql + 16];
 
@@ -217,7 +214,7 @@ static void test_binary_values(void **state)
     }
 }
 
-/* A program that is older than that gets what is in front of the first zero byte. */
+/* A program that predates binary values gets the bytes before the first zero byte. */
 static void test_binary_value_for_an_old_program(void **state)
 {
     uint64_t until_ms = call_now_ms() + KIT_SETTLE_MS;
@@ -249,6 +246,7 @@ static void test_binary_value_for_an_old_program(void **state)
     txn_free(t);
 }
 
+/* The agent reuses its sessions many times, and must never report a commit that did not happen. */
 static void test_many_at_once(void **state)
 {
     static struct kit_account account;
@@ -264,7 +262,7 @@ static void test_many_at_once(void **state)
     kit_assert_told(&kit, &account);
 }
 
-/* A procedure commits the branch by itself: whatever becomes of the transaction, the application is told. */
+/* A procedure commits the branch itself. Both txn_commit() and txn_rollback() must report that. */
 static void test_branch_that_a_procedure_commits(void **state)
 {
     (void)state;
@@ -289,7 +287,7 @@ static void test_branch_that_a_procedure_commits(void **state)
     }
 }
 
-/* one phase */
+/* One phase */
 
 static void test_one_phase(void **state)
 {
@@ -311,7 +309,8 @@ static void arm_agent(const char *env)
     kit_await_agents(&kit);
 }
 
-/* The agent dies in the commit, and its server, too; the next one tells by the receipt what became of it. */
+/* Kills the agent during the commit, and the server too if `with_server`. The restarted agent learns the
+ * outcome from the receipt. Returns the result of txn_commit(). */
 static int one_phase_dies(const char *env, bool with_server, const char *receipt)
 {
     struct commit c;
@@ -342,7 +341,7 @@ static void test_one_phase_and_the_agent_dies(void **state)
     world_sql(kit.bank[1], "DELETE FROM receipts");
 }
 
-/* The receipt outlives the server, so even then it is known. */
+/* The receipt survives a server crash. The result may be "in doubt", but never wrong. */
 static void test_one_phase_and_both_die(void **state)
 {
     int rc;
@@ -357,9 +356,9 @@ static void test_one_phase_and_both_die(void **state)
     world_sql(kit.bank[1], "DELETE FROM receipts");
 }
 
-/* recovery */
+/* Recovery */
 
-/* An acknowledged XA ROLLBACK is not forced to the disk: what reappears after a crash is rolled back again. */
+/* MariaDB does not flush XA ROLLBACK. A branch that reappears after a crash must be rolled back again. */
 static void test_rollback_is_not_durable(void **state)
 {
     static struct kit_account account;
@@ -376,7 +375,7 @@ static void test_rollback_is_not_durable(void **state)
     kit_assert_told(&kit, &account);
 }
 
-/* The agent is gone for good when the branches are decided; another finishes what it had prepared. */
+/* The agent dies after the decision, and its successor commits the prepared branch. */
 static void test_prepared_branch_of_a_dead_agent(void **state)
 {
     struct commit c;
@@ -392,7 +391,7 @@ static void test_prepared_branch_of_a_dead_agent(void **state)
     kit_assert_sound(&kit);
 }
 
-/* A session of somebody's with a prepared branch of a transaction that is over. */
+/* Prepares a branch of this transaction in a new MariaDB session, and returns the open connection. */
 static MYSQL *prepare_by_hand(const char *id_text, unsigned branch)
 {
     char xid[XA_XID_SQL_SIZE], sql[XA_RECEIPT_SQL_SIZE + XA_XID_SQL_SIZE];
@@ -416,7 +415,7 @@ static MYSQL *prepare_by_hand(const char *id_text, unsigned branch)
     return my;
 }
 
-/* While its session is connected nobody can finish it; afterwards the agent does, within its scans. */
+/* MariaDB lets nobody else finish a branch while its session is connected. Afterwards the agent's scan does. */
 static void test_branch_of_a_session_that_lives(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -427,7 +426,7 @@ static void test_branch_of_a_session_that_lives(void **state)
     world_process_stop(kit.agent[1]);
     snprintf(id, sizeof id, "%s", txn_id(t));
     txn_free(t);
-    tx_client_close(client); /* so nothing of this session can be committed any more */
+    tx_client_close(client); /* the session's transactions can no longer commit */
     client = kit_client(&kit);
     my = prepare_by_hand(id, 7);
     world_process_start_ready(kit.agent[1], NULL);
@@ -437,7 +436,7 @@ static void test_branch_of_a_session_that_lives(void **state)
     kit_assert_sound(&kit);
 }
 
-/* the operator */
+/* The operator */
 
 static cJSON *finding_of(cJSON *answer, const char *check)
 {
@@ -481,7 +480,8 @@ static void test_doctor(void **state)
     world_sql(kit.bank[1], "SET GLOBAL innodb_flush_log_at_trx_commit = 1");
 }
 
-/* txadmin resource test: all is well, the receipt may not be written, the server is down. */
+/* Runs `txadmin resource test` on a healthy server, without a grant, with unsafe flushing, and on a dead
+ * server. */
 static void test_resource_test(void **state)
 {
     const char *const *test = WORLD_ARGS("resource", "test", "bank_b");

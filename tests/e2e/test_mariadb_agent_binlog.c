@@ -1,6 +1,5 @@
-/* test_mariadb_agent_binlog: what an agent commits in a MariaDB server that writes its binary log. There InnoDB
- * leaves the flush of some commits to the recovery of that log, which knows nothing of XA.
- */
+/* test_mariadb_agent_binlog: an agent's commits must be durable in a MariaDB server with a binary log. InnoDB
+ * then skips the flush of some commits and relies on binary log recovery, which ignores XA. */
 #include <stdio.h>
 
 #include "tests/e2e/client_kit.h"
@@ -36,8 +35,7 @@ static void crash(struct world_server *s)
     kit_await_agents(&kit);
 }
 
-/* The server is killed behind the answer. `both`: the branch is prepared first and committed with another one.
- */
+/* Kills the server right after each commit returns. With `both`, a second branch forces two phases. */
 static void assert_commits_outlive_crashes(bool both)
 {
     for (int i = 0; i < CRASHES; i++) {
@@ -67,7 +65,7 @@ static void test_prepared_commit_outlives_a_crash(void **state)
     kit_assert_sound(&kit);
 }
 
-/* A session that reads the binary log as a replica does. */
+/* Starts reading the binary log as a replica does. */
 static MARIADB_RPL *read_binlog(MYSQL *my)
 {
     MARIADB_RPL *replica;
@@ -113,7 +111,8 @@ static bool old_receipt_is_gone(void *arg)
     return world_sql_number(kit.bank[1], "SELECT COUNT(*) FROM assent.receipt WHERE gid = 'old'") == 0;
 }
 
-/* The format refuses some statements at READ COMMITTED. An agent that starts looks for old receipts at once. */
+/* binlog_format = STATEMENT refuses some statements at READ COMMITTED. The restart makes the agent delete old
+ * receipts at once. */
 static void test_old_receipts_go_in_statement_format(void **state)
 {
     (void)state;

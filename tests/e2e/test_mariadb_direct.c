@@ -1,18 +1,17 @@
-/* test_mariadb_direct: transactions over PostgreSQL and MariaDB on the application's own connections.
- * Connections and servers that are lost stand in test_mariadb_direct_lost, branches that the application ends
- * in test_mariadb_direct_ended, the crash points of the client in test_crash.
- */
+/* test_mariadb_direct: transactions over PostgreSQL and MariaDB on the application's own connections. See
+ * test_mariadb_direct_lost for lost connections and servers, test_mariadb_direct_ended for branches that the
+ * application ends, and test_crash for the client's crash points. */
 #include "libtx/shared/databases/xa_xid.h"
 #include "tests/e2e/mariadb_direct_kit.h"
 
-/* commit and rollback */
+/* Commit and rollback */
 
 static void test_commit(void **state)
 {
     long long before = proofs();
 
     (void)state;
-    for (int i = 0; i < 3; i++) { /* the second is prepared without being asked first */
+    for (int i = 0; i < 3; i++) { /* later rounds skip the read-only check */
         char receipt[32];
 
         snprintf(receipt, sizeof receipt, "both %d", i);
@@ -33,7 +32,7 @@ static void test_decision_logged(void **state)
     (void)state;
     assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_OK);
     txn_free(t);
-    assert_usable(); /* its session has finished it */
+    assert_usable(); /* libtx has finished the branch on this connection */
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, "logged"), 2);
 }
@@ -49,7 +48,7 @@ static void test_rollback(void **state)
     assert_nothing_happened("none");
 }
 
-/* The other branch votes no, when this one is prepared. */
+/* PostgreSQL votes no while the MariaDB branch is prepared. */
 static void test_other_refuses(void **state)
 {
     txn *t = begin_both("refused");
@@ -61,7 +60,7 @@ static void test_other_refuses(void **state)
     assert_nothing_happened("refused");
 }
 
-/* A session may have autocommit off, as long as nothing is open. */
+/* A session may have autocommit off, as long as it has no open transaction. */
 static void test_autocommit_off(void **state)
 {
     (void)state;
@@ -91,7 +90,8 @@ static void test_read_only(void **state)
     kit_assert_sound(&kit);
 }
 
-/* Expected to write, and did not: prepared all the same. */
+/* libtx expects the branch to write as the previous one did, so it prepares the branch although it only read.
+ */
 static void test_read_only_against_expectation(void **state)
 {
     txn *t;
@@ -120,7 +120,7 @@ static void test_one_phase(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), 1);
 }
 
-/* examples/mariadb.c */
+/* Runs examples/mariadb.c. */
 static void test_example(void **state)
 {
     char program[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE], port[16];
@@ -137,9 +137,9 @@ static void test_example(void **state)
     kit_assert_sound(&kit);
 }
 
-/* votes */
+/* Votes */
 
-/* MariaDB itself would go on. */
+/* A failed statement rolls the transaction back, although MariaDB itself would let it commit. */
 static void test_failed_statement(void **state)
 {
     (void)state;
@@ -157,7 +157,8 @@ static void test_failed_statement(void **state)
     }
 }
 
-/* The documents warn of both. */
+/* Two documented limits: a statement on a missing table does not prevent the commit, and a write to a MyISAM
+ * table survives the rollback. */
 static void test_what_does_not_poison(void **state)
 {
     struct tx_error e;
@@ -186,7 +187,7 @@ static void test_deadlock(void **state)
     enlist(t, "bank_b", my);
     query(my, "UPDATE accounts SET balance = balance WHERE id = 1");
     query(other, "BEGIN");
-    for (int i = 10; i < 60; i++) { /* has changed more, so it is not the victim */
+    for (int i = 10; i < 60; i++) { /* `other` changes more rows, so it is not the victim */
         char sql[96];
 
         snprintf(sql, sizeof sql, "UPDATE accounts SET balance = balance + 1 WHERE id = %d", i);
@@ -212,7 +213,7 @@ static void test_busy_at_commit(void **state)
     assert_nothing_happened("busy");
 }
 
-/* No grant: told with what to do, and one phase does not commit without a receipt either. */
+/* Without the right to write receipts, even a one-phase commit fails. The error names the remedy. */
 static void test_no_grant(void **state)
 {
     (void)state;
@@ -226,7 +227,8 @@ static void test_no_grant(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), 0);
 }
 
-/* Each connection under the other one's name: an agent would look for its branch in the other server. */
+/* Each connection is enlisted under the other's name, so an agent would look for its branch in the wrong
+ * server. */
 static void test_swapped_names(void **state)
 {
     static const enum txn_return when[] = {TXN_COMPLETED, TXN_DECISION_LOGGED};
@@ -248,7 +250,7 @@ static void test_swapped_names(void **state)
     }
 }
 
-/* refusals */
+/* Refusals */
 
 static void assert_refused(txn *t, const char *resource, MYSQL *conn, const char *reason)
 {
@@ -285,7 +287,7 @@ static void test_refusals(void **state)
     assert_usable();
 }
 
-/* The name is taken: the connection stays as it was, and so does the transaction. */
+/* Another session uses the XID. Enlisting fails, and changes neither the connection nor the transaction. */
 static void test_refused_by_the_server(void **state)
 {
     MYSQL *other = kit_connect_mariadb(world_server_port(kit.bank[1]));
@@ -318,7 +320,7 @@ static void test_server_that_forgets(void **state)
     assert_usable();
 }
 
-/* A receipt that seems old is deleted early. */
+/* A receipt must not take its time from the session's clock, or it could look old and be deleted early. */
 static void test_clock_of_the_application(void **state)
 {
     static const char past[] = "SET timestamp = UNIX_TIMESTAMP() - 8 * 86400, time_zone = '-05:00'";

@@ -1,6 +1,5 @@
-/* test_mariadb_direct_binlog: direct branches in a MariaDB server that writes a binary log, which dies right
- * after it has answered, or in the middle. Without one it is test_mariadb_direct_lost.
- */
+/* test_mariadb_direct_binlog: direct branches in a MariaDB server with a binary log. The server dies during a
+ * commit or right after it. test_mariadb_direct_lost covers servers without a binary log. */
 #include "tests/e2e/mariadb_direct_kit.h"
 
 enum { ROUNDS = 4 };
@@ -28,7 +27,7 @@ static void restart_bank(void)
     connect_mariadb();
 }
 
-/* What txn_commit() has reported is there after a crash. */
+/* A commit that txn_commit() has reported survives a crash. */
 static void test_dies_after_the_answer(void **state)
 {
     (void)state;
@@ -51,7 +50,7 @@ static void test_dies_after_the_answer(void **state)
     assert_nothing_prepared();
 }
 
-/* With the value 3 it is committed in one phase. */
+/* With innodb_flush_log_at_trx_commit = 3, a single branch commits in one phase. */
 static void test_flushes_at_commit(void **state)
 {
     txn *t;
@@ -66,7 +65,7 @@ static void test_flushes_at_commit(void **state)
 }
 
 struct waiting {
-    const char *state, *statement; /* as the process list has them */
+    const char *state, *statement; /* prefixes of STATE and INFO in the process list */
 };
 
 static bool is_waiting(void *arg)
@@ -87,7 +86,7 @@ static void await(const char *state, const char *statement)
         fail_msg("%s: nobody is «%s»", statement, state);
 }
 
-/* Commits and prepares are held up at this point, for a replica that does not come. */
+/* Makes commits and prepares wait at `point` for a semi-synchronous replica that does not exist. */
 static void wait_for_replica(const char *point)
 {
     world_sql(kit.bank[1],
@@ -102,8 +101,8 @@ static void *run_block(void *arg)
     return NULL;
 }
 
-/* Returns when the branch is prepared and its XA COMMIT waits for a backup, which was let in between the two.
- * Closing the backup's connection lets the commit go on. */
+/* Returns when the branch is prepared and its XA COMMIT waits for a backup lock. Closing the returned
+ * connection releases the lock. */
 static MYSQL *start_held_commit(struct commit *c)
 {
     MYSQL *backup = connect_root();
@@ -122,7 +121,7 @@ static MYSQL *start_held_commit(struct commit *c)
     return backup;
 }
 
-/* Nobody has decided to commit it: the agent rolls it back, and that is what the application is told. */
+/* No decision was logged, so the agent rolls the branch back, and txn_commit() reports that. */
 static void test_dies_between_prepare_and_commit(void **state)
 {
     struct commit c;
@@ -136,7 +135,7 @@ static void test_dies_between_prepare_and_commit(void **state)
     assert_nothing_happened("alone");
 }
 
-/* It is committed, and the answer is lost: the receipt tells. */
+/* The answer to XA COMMIT is lost, but the receipt proves the commit. */
 static void test_dies_before_the_answer(void **state)
 {
     struct commit c;

@@ -1,7 +1,6 @@
 /* test_mariadb_direct_ended: the application, its driver or its pool ends the branch on an enlisted MariaDB
- * connection, and may go on to work there. Whatever is committed by that is reported; a ROLLBACK TO a savepoint
- * is legal.
- */
+ * connection, and may keep working on it. libtx must report any work that this commits. ROLLBACK TO a savepoint
+ * is allowed. */
 #include "libtx/shared/databases/xa_xid.h"
 #include "tests/e2e/mariadb_direct_kit.h"
 
@@ -30,9 +29,9 @@ static void reconnect(void)
 
 static const struct {
     const char *name;
-    const char *sql[3]; /* what follows */
-    int code;           /* of txn_commit() */
-    int committed;      /* rows */
+    const char *sql[3]; /* runs after the branch has ended */
+    int code;           /* the expected result of txn_commit() */
+    int committed;      /* the expected number of committed rows */
 } works[] = {
     {"nothing", {NULL}, TX_EROLLBACK, 0},
     {"a query", {"SELECT * FROM accounts"}, TX_EROLLBACK, 0},
@@ -57,7 +56,7 @@ static void end_and_work(void (*end)(void), size_t i, bool commits)
     if (rc != (commits || works[i].code != TX_EROLLBACK ? works[i].code : TX_OK))
         fail_msg("%s, %s: %d %s", works[i].name, commits ? "commit" : "rollback", rc, e.msg);
     assert_true(rc == TX_OK || strstr(e.msg, "bank_b") != NULL);
-    query(my, "DO 1"); /* it is left alone */
+    query(my, "DO 1"); /* libtx has left the connection open */
     mysql_close(my);
     connect_mariadb();
     assert_int_equal(kit_receipts(&kit, "afterwards"), works[i].committed);
@@ -65,7 +64,7 @@ static void end_and_work(void (*end)(void), size_t i, bool commits)
     assert_nothing_happened(commits ? "before" : "alone");
 }
 
-/* txn_rollback() cannot undo it either. */
+/* Like txn_commit(), txn_rollback() must report work that was committed after the session ended. */
 static void test_session_ended(void **state)
 {
     long long before = proofs();
@@ -78,10 +77,10 @@ static void test_session_ended(void **state)
         else
             end_and_work(reconnect, i, true);
     }
-    assert_int_equal(proofs(), before); /* none lies in another transaction */
+    assert_int_equal(proofs(), before); /* no receipt went into another transaction */
 }
 
-/* The branch is the only one: no coordinator has a say. */
+/* With a single branch, no coordinator is involved. */
 static void test_single_branch_ended(void **state)
 {
     struct tx_error e;
@@ -95,7 +94,7 @@ static void test_single_branch_ended(void **state)
     assert_nothing_happened("alone");
 }
 
-/* XA with the branch's name, which nobody but libtx should know. */
+/* Runs XA END and then XA `end` (unless NULL) behind libtx's back. Returns the result of txn_commit(). */
 static int end_by_hand(const char *end, struct tx_error *e)
 {
     txn *t = kit_begin(client);
@@ -125,7 +124,7 @@ static void test_ended_by_hand(void **state)
     assert_usable();
     assert_int_equal(end_by_hand("PREPARE", &e), TX_EROLLBACK);
     assert_usable();
-    assert_int_equal(end_by_hand("ROLLBACK", &e), TX_EHAZARD); /* what came behind it nobody knows */
+    assert_int_equal(end_by_hand("ROLLBACK", &e), TX_EHAZARD); /* libtx cannot know what ran next */
     assert_usable();
     assert_nothing_happened("by hand");
     assert_int_equal(end_by_hand("COMMIT", &e), TX_EHEURISTIC);
@@ -136,7 +135,7 @@ static void test_ended_by_hand(void **state)
     kit_assert_sound(&kit);
 }
 
-/* The server refuses them inside of a branch, and the branch goes on. */
+/* The server refuses these statements inside a branch, and the branch stays usable. */
 static void test_what_the_server_refuses(void **state)
 {
     static const char *const refused[] = {
@@ -170,7 +169,7 @@ static void test_savepoint(void **state)
     txn *t;
 
     (void)state;
-    for (int i = 0; i < 2; i++) { /* one phase, and two */
+    for (int i = 0; i < 2; i++) { /* commits in one phase, then in two */
         t = i == 0 ? begin_single() : begin_both("kept");
         query(my, "SAVEPOINT s");
         query(my, WORK);

@@ -1,11 +1,10 @@
-/* test_mariadb_direct_lost: what becomes of direct MariaDB branches when connection, server or coordinator fail
- * in the middle of a commit, which is held up in the server for that.
- */
+/* test_mariadb_direct_lost: the connection, the server or the coordinator fails while a direct MariaDB branch
+ * commits. The tests block the commit in the server to hit that moment. */
 #include <signal.h>
 
 #include "tests/e2e/mariadb_direct_kit.h"
 
-/* Holds up what is about to be committed or prepared, in the server; and lets it go. */
+/* Blocks all commits and prepares in the server until the returned connection is closed. */
 static MYSQL *block_commits(void)
 {
     MYSQL *blocker = connect_root();
@@ -25,7 +24,7 @@ static bool is_blocked(void *arg)
                             thread) > 0;
 }
 
-/* Commits, and is in the middle of it at the server's when it returns. */
+/* Starts the commit and waits until it blocks in the server. Returns the blocking connection. */
 static MYSQL *start_blocked_commit(struct commit *c, txn *t)
 {
     MYSQL *blocker = block_commits();
@@ -68,7 +67,7 @@ static void test_query_killed_while_preparing(void **state)
     assert_nothing_happened("killed");
 }
 
-/* The receipt tells what became of it. */
+/* libtx learns the outcome from the receipt. */
 static void test_killed_in_one_phase(void **state)
 {
     struct commit c;
@@ -83,7 +82,7 @@ static void test_killed_in_one_phase(void **state)
     assert_int_equal(kit_receipts(&kit, "alone"), rc == TX_OK);
 }
 
-/* Where receipts as old as its own may have been deleted, none tells nothing. */
+/* A missing receipt proves nothing if receipts of that age may already have been deleted. */
 static void test_killed_while_receipts_go(void **state)
 {
     struct commit c;
@@ -143,7 +142,7 @@ static void test_server_dies_while_preparing(void **state)
     assert_nothing_happened("dies");
 }
 
-/* It hangs: the deadline of the transaction ends it, and the session. */
+/* XA PREPARE hangs. At the transaction's deadline, libtx gives up and ends the MariaDB session. */
 static void test_preparing_takes_too_long(void **state)
 {
     struct commit c;
@@ -160,7 +159,7 @@ static void test_preparing_takes_too_long(void **state)
     assert_nothing_happened("hangs");
 }
 
-/* No decision can be had in time. The session ends, so that the agent can finish the branch. */
+/* No decision arrives in time. libtx ends the MariaDB session, so that the agent can finish the branch. */
 static void test_in_doubt(void **state)
 {
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -184,7 +183,7 @@ static void test_in_doubt(void **state)
     assert_true(receipts == 0 || receipts == 2);
 }
 
-/* The same with one phase: what the session still does must not be overlooked. */
+/* A one-phase commit that times out is in doubt, because the server may still complete it. */
 static void test_one_phase_takes_too_long(void **state)
 {
     struct tx_client_options options = {.coordinators = world_coordinators(kit.world),

@@ -1,7 +1,6 @@
-/* test_names: a function or an operator that somebody has created in the schema public never runs with the
- * rights of the agent, of the application or of whoever sets a database up, even where their roles look there
- * first. What the application's own statements find there is its own affair.
- */
+/* test_names: a function or operator planted in the schema "public" never runs with the rights of the agent,
+ * the application or the user who sets the database up, even if their search_path begins with "public". The
+ * application remains responsible for its own statements. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,7 +21,7 @@ static void run(const char *user, int bank, const char *file)
     world_output_release(&o);
 }
 
-/* From its next session on, what is in public hides what is PostgreSQL's. */
+/* In the role's future sessions, objects in "public" hide those in pg_catalog. */
 static void look_into_public_first(const char *role)
 {
     for (int i = 0; i < 2; i++)
@@ -50,7 +49,7 @@ static int open_group(void **state)
     return 0;
 }
 
-/* Otherwise the others would prove nothing. */
+/* This is the control: without it, the other tests would prove nothing. */
 static void test_what_is_planted_would_run(void **state)
 {
     struct world_server *bank = kit.bank[0];
@@ -65,7 +64,7 @@ static void test_what_is_planted_would_run(void **state)
     PQclear(PQexec(conn, "SELECT pg_backend_pid()"));
     assert_true(world_server_logged(bank, "planted: pg_backend_pid()"));
     PQfinish(conn);
-    world_server_stop(bank); /* its log is looked at from its start on */
+    world_server_stop(bank); /* only the log since the last start is searched */
     world_server_start(bank);
     assert_nothing_planted_ran();
 }
@@ -87,7 +86,7 @@ static void restart_agents(void)
     kit_await_agents(&kit);
 }
 
-/* A client that dies leaves work of each kind to the agents. */
+/* Kills a client at `point`, so that the agents must finish its transaction. */
 static void leave_behind(enum kit_mode mode, const char *point)
 {
     static struct kit_account account;
@@ -118,7 +117,7 @@ static void test_agents(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "bank_a");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "test", "bank_a"), 0, "ok");
     client = kit_client(&kit);
-    for (int banks = 1; banks <= 2; banks++) { /* in one phase, and in two */
+    for (int banks = 1; banks <= 2; banks++) { /* commits in one phase, then in two */
         t = kit_begin(client);
         for (int i = 0; i < banks; i++) {
             if (txn_exec(t, world_server_name(kit.bank[i]), sql, 0, NULL, NULL, &e) != TX_OK)

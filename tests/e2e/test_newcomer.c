@@ -1,5 +1,5 @@
-/* test_newcomer: who is not known to the group hears why: a node that is to be added, and those whose keys were
- * added to a group that has lost its data directory since. */
+/* test_newcomer: a caller with an unknown key learns why it is refused. The callers are a node that is being
+ * added, and programs whose keys were lost with the group's data directory. */
 #include "libtx/libtx.h"
 #include "tests/e2e/keys_kit.h"
 
@@ -49,7 +49,7 @@ static void lose_data(void)
     world_process_start_ready(coordinator, NULL);
 }
 
-/* The new group knows the keys of its node's file alone. */
+/* The new group knows only the keys in its node's keys file. */
 static void test_a_lost_data_directory(void **state)
 {
     static const char lost[] = "it now belongs to another group";

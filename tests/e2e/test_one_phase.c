@@ -1,13 +1,13 @@
-/* test_one_phase: a transaction whose only writer is a remote branch commits in one phase, with no decision in
- * the log. Whatever dies on the way, the client is told what is true: committed or rolled back where the agent
- * dies, and at worst «in doubt» where the server crashes with it. */
+/* test_one_phase: a transaction whose only writer is a remote branch commits in one phase, without a logged
+ * decision. If the agent dies, the client still learns the true outcome. If the server crashes too, the result
+ * is at worst "in doubt". */
 #include <signal.h>
 
 #include "tests/e2e/one_phase_kit.h"
 
 /* Helpers */
 
-/* One statement in bank_a; the value that it gives goes into `out`, where that is not NULL. */
+/* Runs one statement in bank_a, and copies its first value to `out` unless that is NULL. */
 static void exec(txn *t, const char *sql, char *out, size_t size)
 {
     struct tx_error e;
@@ -20,7 +20,7 @@ static void exec(txn *t, const char *sql, char *out, size_t size)
     txn_rows_free(rows);
 }
 
-/* Whoever does not ask for its id gets a transaction that is not logged. */
+/* Does not call txn_id(), because asking for the id would force a logged, two-phase commit. */
 static txn *begin(const char *receipt)
 {
     txn *t = kit_begin(client);
@@ -77,7 +77,7 @@ static void test_agent_dies_when_committed(void **state)
     assert_int_equal(kit_receipts(&kit, "after"), 1);
 }
 
-/* It has not even given a proof, so nothing was committed. */
+/* The agent has not sent a proof yet, so it cannot have committed. */
 static void test_agent_dies_before_it_is_asked(void **state)
 {
     txn *t = begin("unasked");
@@ -127,7 +127,7 @@ static void test_agent_dies_in_a_branch_that_read(void **state)
     assert_told(&c, TX_EROLLBACK);
 }
 
-/* The server crashes with it */
+/* The server crashes together with the agent */
 
 static void test_both_die_before_commit(void **state)
 {
@@ -151,7 +151,8 @@ static void test_both_die_when_committed(void **state)
     assert_int_equal(kit_receipts(&kit, "both after"), 1);
 }
 
-/* The agent stands before COMMIT; the server crashes, and the xid is another transaction's. */
+/* Crashes the server while the agent is stopped before COMMIT. Returns whether another transaction got the same
+ * xid. */
 static bool crash_and_reuse(struct commit *c, bool kill_agent)
 {
     char xid[BACKEND_SIZE];
@@ -177,7 +178,7 @@ static bool crash_and_reuse(struct commit *c, bool kill_agent)
     return reused;
 }
 
-/* The log may have come to the disk by chance, so the crash is tried a few times. */
+/* The xid is not reused if its WAL happened to reach the disk, so this tries a few times. */
 static void check_reuse(bool kill_agent)
 {
     struct commit c;
@@ -219,7 +220,7 @@ static void test_commit_is_refused(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-/* The branch's backend stands still, so that FINISH_PROOF is under way until it goes on. */
+/* Stops the branch's backend, so that FINISH_PROOF hangs until SIGCONT. Returns the backend's pid. */
 static pid_t stop_backend(txn *t)
 {
     char pid[BACKEND_SIZE];
@@ -251,7 +252,7 @@ static void rolls_back_while_proving(bool terminate)
     t = begin("proving");
     backend = stop_backend(t);
     start_commit(&c, t);
-    world_sleep_ms(1000); /* longer than a commit: the client asks to roll back by now */
+    world_sleep_ms(1000); /* exceeds the commit timeout, so the client asks to roll back */
     if (terminate)
         world_sql(kit.bank[0], "SELECT pg_terminate_backend(%d)", (int)backend);
     kill(backend, SIGCONT);
@@ -284,7 +285,7 @@ static void test_connection_lost_while_proving(void **state)
     world_sql(kit.bank[0], "SELECT pg_terminate_backend(%d)", (int)backend);
     kill(backend, SIGCONT);
     end_commit(&c);
-    /* The backend may have answered before it went, and COMMIT may have reached it. */
+    /* The backend may have answered, and even received COMMIT, before it exited. */
     if (c.rc != TX_OK)
         assert_told(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "lost"), c.rc == TX_OK);

@@ -1,11 +1,11 @@
-/* test_one_phase_direct: the application's own connection, whose only branch commits in one phase, breaks in
- * the middle of COMMIT. The application is told what is true. */
+/* test_one_phase_direct: the application's own connection breaks during a one-phase COMMIT. The result that the
+ * application gets must be true. */
 #include <signal.h>
 
 #include "tests/e2e/one_phase_kit.h"
 #include "tests/lib/cable.h"
 
-/* What PostgreSQL's protocol has for it, with the zero bytes. */
+/* COMMIT and its answer in PostgreSQL's wire protocol. The terminating zero bytes are part of both. */
 static const char request[] = "COMMIT", answer[] = "C\0\0\0\x0b"
                                                    "COMMIT";
 
@@ -46,7 +46,7 @@ static bool is_broken(void *arg)
     return cable_is_broken(arg);
 }
 
-/* Returns when the connection has broken on these bytes; nobody can reach the server by it until it is mended.
+/* Starts the commit, and returns when the cable has broken at these bytes. It stays broken until cable_mend().
  */
 static void break_commit(struct commit *c, txn *t, const void *bytes, size_t n)
 {
@@ -98,7 +98,7 @@ static bool answers(void *arg)
     return PQping(arg) == PQPING_OK;
 }
 
-/* One process dies, and the postmaster starts all others anew. */
+/* Kills one backend, which makes the postmaster restart all the others. */
 static void crash_in_place(void)
 {
     PGconn *victim = kit_connect(&kit, 0), *witness = kit_connect(&kit, 0);
@@ -112,7 +112,8 @@ static void crash_in_place(void)
         world_wait(KIT_SETTLE_MS, answers, (void *)world_server_conninfo(kit.bank[0], "app", conninfo)));
 }
 
-/* The server crashes meanwhile, and the xid is another transaction's, which has committed. */
+/* Loses the COMMIT and crashes the server. Returns whether another transaction then committed with the same
+ * xid. */
 static bool lose_and_reuse(struct commit *c, void (*crash)(void))
 {
     PGconn *conn = connect_by_cable();
@@ -135,7 +136,7 @@ static bool lose_and_reuse(struct commit *c, void (*crash)(void))
     return reused;
 }
 
-/* The log may have come to the disk by chance, so the crash is tried a few times. */
+/* The xid is not reused if its WAL happened to reach the disk, so this tries a few times. */
 static void check_reuse(void (*crash)(void))
 {
     struct commit c;

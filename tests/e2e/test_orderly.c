@@ -1,7 +1,5 @@
-/* test_orderly: the whole of it from its start to an orderly end, in which every program of ours ends by itself
- * or is stopped, and says that all was well. So it can be run under valgrind (make memcheck), which has its say
- * at a program's end: what it finds is the program's exit code.
- */
+/* test_orderly: runs the whole system from its start to a clean shutdown, and checks each program's exit code.
+ * `make memcheck` runs this under valgrind, which reports its findings through the exit code. */
 #include "tests/lib/kit.h"
 
 static struct kit kit;
@@ -48,7 +46,7 @@ static bool has_stopped(void *arg)
     return world_process_stopped(arg);
 }
 
-/* Killed in the middle of its second phase. */
+/* Runs a client and kills it after the decision, before it commits its branches. */
 static void run_victim(void)
 {
     struct world_process *client = kit_start_transfers(&kit, KIT_DIRECT, 1, "ASSENT_CRASH=client.decided=stop");
@@ -73,8 +71,8 @@ static void start_daemons(void)
         world_process_start_ready(kit.agent[i], NULL);
 }
 
-/* What a client left prepared is finished by daemons that have just started; and so on with one that did not
- * end in order. */
+/* Restarted daemons finish the branches that a client left prepared. Transfers also work after the coordinator
+ * was killed. */
 static void test_restarts(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* test_outages: what is down when it is needed, and comes back or does not; and the fence that keeps a client
- * which was taken for dead from committing. */
+/* test_outages: the coordinator, an agent or a database is down when it is needed. Also covers the fence that
+ * keeps a client with an expired session from committing. */
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -71,7 +71,7 @@ static void test_no_coordinator_at_open(void **state)
     assert_non_null(strstr(e.msg, "127.0.0.1:1"));
 }
 
-/* It is down when commit is asked, and comes back: the caller notices a delay. */
+/* The coordinator is down during the commit and comes back. The caller notices only a delay. */
 static void test_commit_waits_for_the_coordinator(void **state)
 {
     struct world_process *client;
@@ -94,7 +94,7 @@ static void test_commit_waits_for_the_coordinator(void **state)
     kit_assert_told(&kit, &account);
 }
 
-/* It is gone before it was asked: nothing can have been decided, and everything is rolled back. */
+/* The coordinator dies before the request is sent. No decision can exist, so libtx rolls back. */
 static void test_coordinator_gone_before_commit(void **state)
 {
     tx_client *client = open_client(700);
@@ -114,8 +114,8 @@ static void test_coordinator_gone_before_commit(void **state)
     tx_client_close(client);
 }
 
-/* It was asked and does not answer: in doubt, with the id to ask with later. Then the agents finish what is
- * prepared. */
+/* The coordinator does not answer the request. The result is "in doubt", with the id for a later lookup, and
+ * the agents finish the prepared branches. */
 static void test_in_doubt_when_no_answer_comes(void **state)
 {
     tx_client *client = open_client(700);
@@ -244,7 +244,7 @@ static void test_agents_survive_a_restart_of_postgresql(void **state)
     kit_assert_told(&kit, &account);
 }
 
-/* A server is away when its branches are to be committed, and comes back after all others are through. */
+/* A server is down when its branch must commit, and returns after the other branch has finished. */
 static void test_server_away_in_phase_two(void **state)
 {
     static struct kit_account account;
@@ -264,8 +264,8 @@ static void test_server_away_in_phase_two(void **state)
 
 /* The fence */
 
-/* Stopped for longer than its session lives, with everything prepared: what it asks then is refused, for others
- * have been told already that it was rolled back. */
+/* The client is stopped with all branches prepared, until its session expires and they are rolled back. Its
+ * request to commit must then be refused. */
 static void test_expired_session_cannot_commit(void **state)
 {
     enum { TRANSFERS = 50 };
@@ -284,7 +284,7 @@ static void test_expired_session_cannot_commit(void **state)
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, TRANSFERS);
     assert_int_equal(account.told[0].rc, TX_EROLLBACK);
-    /* On a new session, opened by itself when a heartbeat has told that the old one is over. */
+    /* libtx opened a new session when a heartbeat showed that the old one had expired. */
     assert_int_equal(account.told[TRANSFERS - 1].rc, TX_OK);
     kit_assert_told(&kit, &account);
 }

@@ -1,8 +1,6 @@
-/* test_parallel: parallel commit, and whatever can die in it: the client between staging and telling, a
- * database, the coordinator that has staged, those who find out what became of a staged transaction. After
- * each: both branches or neither, what the client was told is what happened, nothing stays prepared; and where
- * the rules leave one outcome alone, it is that one.
- */
+/* test_parallel: the client, a database, the coordinator or an agent dies during a parallel commit or its
+ * recovery. Afterwards both branches are committed or neither, the client's result matches what happened, and
+ * nothing stays prepared. If the protocol allows only one outcome, the test expects it. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -44,7 +42,7 @@ static int rc_of(const char *id)
 struct death {
     const char *name, *point;
     int passage;
-    int receipts; /* of the transfer in which it dies; ANY */
+    int receipts; /* expected for the interrupted transfer, or ANY */
 };
 
 static const struct death deaths[] = {
@@ -54,8 +52,8 @@ static const struct death deaths[] = {
     {"client dies when it has told of its commit", "client.parallel_told", 3, BOTH},
 };
 
-/* Nobody else could tell of its last transfer: agents find its branches prepared, or see to it that they will
- * not be. */
+/* Only the client knew the votes of its last transfer. The agents either find the branches prepared, or ensure
+ * that they never will be. */
 static void test_client_dies(void **state)
 {
     const struct death *d = *state;
@@ -71,7 +69,7 @@ static void test_client_dies(void **state)
         assert_int_equal(kit_receipts(&kit, last_id()), d->receipts);
 }
 
-/* Before that it is not known which backend works for a connection, nor what the branches will do. */
+/* Before the first commit, libtx knows neither a connection's backend nor whether its branch will write. */
 static void test_second_transaction_is_the_first_to_be_staged(void **state)
 {
     struct world_process *client =
@@ -85,7 +83,7 @@ static void test_second_transaction_is_the_first_to_be_staged(void **state)
     kit_assert_told(&kit, &account);
 }
 
-/* A client stands still for longer than its session lasts, its backends alive */
+/* A client is stopped until its session expires, while its backends stay alive */
 
 static struct world_process *start_and_stop_at(const char *point)
 {
@@ -128,7 +126,7 @@ static enum tx_outcome await_outcome(const char *id)
     return q.outcome;
 }
 
-/* Wakes it, and hears the rest. */
+/* Resumes the client, waits for its exit, and checks its results. */
 static void go_on(struct world_process *client)
 {
     world_process_signal(client, SIGCONT);
@@ -137,7 +135,7 @@ static void go_on(struct world_process *client)
     kit_assert_told(&kit, &account);
 }
 
-/* Its backends could still prepare, so they are ended before anybody says «not prepared»; and it obeys. */
+/* The client's backends could still prepare, so the agents end them before reporting "not prepared". */
 static void test_backends_of_a_client_that_stands_still_are_ended(void **state)
 {
     struct world_process *client = start_and_stop_at("client.stage_sent");
@@ -154,7 +152,7 @@ static void test_backends_of_a_client_that_stands_still_are_ended(void **state)
     assert_int_equal(rc_of(id), TX_EROLLBACK);
 }
 
-/* The session's end does not undo what is staged and prepared. */
+/* A transaction that is staged and prepared commits even if its session expires. */
 static void test_commit_of_a_client_that_stands_still_stands(void **state)
 {
     struct world_process *client = start_and_stop_at("client.staged");
@@ -186,7 +184,7 @@ static void test_server_dies(void **state)
 struct fall {
     const char *name, *point;
     bool coordinator;
-    bool lost; /* it takes a client that died before its branches were prepared */
+    bool lost; /* the point is reached only if a client is lost before it prepares */
 };
 
 static const struct fall falls[] = {
@@ -195,7 +193,7 @@ static const struct fall falls[] = {
     {"agent dies when it is to settle a branch", "agent.settling", false, true},
 };
 
-/* A lost client first only stands still. Killing it at once would reset its connection, and the coordinator
+/* A lost client is only stopped at first. Killing it at once would reset its connection, and the coordinator
  * could then drop the request to stage before reading it. */
 static void test_daemon_dies(void **state)
 {
@@ -208,7 +206,7 @@ static void test_daemon_dies(void **state)
     world_process_start_ready(daemon, env);
     client =
         f->lost ? start_and_stop_at("client.stage_sent") : kit_start_transfers(&kit, KIT_PARALLEL, A_FEW, NULL);
-    if (!f->coordinator) /* the other's no would be enough, and may come first */
+    if (!f->coordinator) /* the other agent's "no" could come first and decide the outcome */
         world_process_signal(kit.agent[0], SIGSTOP);
     for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; world_process_running(daemon);) {
         if (world_now_ms() > end)
@@ -229,7 +227,7 @@ static void test_daemon_dies(void **state)
         assert_int_equal(kit_receipts(&kit, last_id()), NONE);
 }
 
-/* In this process */
+/* Clients in the test's own process */
 
 static tx_client *open_client(void)
 {
@@ -256,7 +254,7 @@ static txn *begin_move(tx_client *client, PGconn *conn[2], const char *receipt)
     return t;
 }
 
-/* What makes the next one a parallel one. */
+/* Opens a client and commits once, so that its next commit is parallel. */
 static tx_client *open_practised_client(PGconn *conn[2])
 {
     tx_client *client = open_client();
@@ -291,9 +289,8 @@ static void test_a_refused_branch_rolls_back_all(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), NONE);
 }
 
-/* All is rolled back at once, the coordinator has just staged it, and is away for longer than
- * commit_timeout_ms. The application was told, and works on, on the same connections: they are left alone when
- * it would have been inspected. */
+/* The client rolls back, but the coordinator dies right after staging and stays down beyond commit_timeout_ms.
+ * The application keeps using the connections. Recovery of the staged transaction must not end them. */
 static void test_an_abort_that_did_not_get_through_costs_nobody_his_session(void **state)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
@@ -346,7 +343,7 @@ static void test_a_lost_connection_rolls_back_all(void **state)
     assert_int_equal(kit_receipts(&kit, "lost"), NONE);
 }
 
-/* Whoever ends right behind the commit has told of it. */
+/* A client that closes right after a commit still reports that commit to the coordinator. */
 static void test_closing_at_once_loses_nothing(void **state)
 {
     char receipt[24];
@@ -367,7 +364,7 @@ static void test_closing_at_once_loses_nothing(void **state)
     }
 }
 
-/* A group: the leader dies when it has staged, and the next one takes over what it finds */
+/* In a group, the leader dies after staging, and the next leader takes over */
 
 static void test_leader_dies_when_it_has_staged(void **state)
 {

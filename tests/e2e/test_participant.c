@@ -1,7 +1,6 @@
-/* test_participant: this program as a participant, on libtx's own thread, beside two PostgreSQL databases and a
- * group of three coordinators. Statements come by txn_exec(), calls are answered LATER by threads of its own,
- * and its store outlives the participant, so that closing it in the middle is a crash that can be placed.
- */
+/* test_participant: this program is a participant on libtx's own thread, beside two PostgreSQL databases and
+ * three coordinators. Statements arrive through txn_exec(), and worker threads answer the callbacks later. The
+ * store outlives the participant, so closing the participant simulates a crash at a chosen moment. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -42,7 +41,7 @@ static char address[64];
 static pthread_mutex_t store = PTHREAD_MUTEX_INITIALIZER;
 static struct branch branches[BRANCHES];
 static long total, commits, rollbacks;
-static int fail_commits, prepare_answer, leave_commits, forgetful; /* the last two: or not */
+static int fail_commits, prepare_answer, leave_commits, forgetful; /* the last two are booleans */
 static pthread_t workers[WORKERS];
 static unsigned n_workers, n_lines;
 
@@ -171,7 +170,7 @@ static int on_prepare(void *arg, const char *branch)
     struct tx_error e;
 
     (void)arg;
-    tx_participant_dispatch(participant); /* does nothing, from here */
+    tx_participant_dispatch(participant); /* does nothing inside a callback */
     if (tx_participant_join(participant, "nonsense", name, &e) != TX_EINVAL)
         abort();
     if (read_answer() == REFUSE_AT_ONCE)
@@ -185,7 +184,7 @@ static int on_commit(void *arg, const char *branch)
     return later("commit", branch, 0);
 }
 
-/* At once: the last ones come from tx_participant_close(), which waits for no answer. */
+/* Answers at once, because tx_participant_close() also rolls back, and does not wait for late answers. */
 static int on_rollback(void *arg, const char *branch)
 {
     struct call c = {.what = "rollback"};
@@ -211,7 +210,7 @@ static int on_list(void *arg, void (*found)(void *list, const char *branch, uint
     return TX_OK;
 }
 
-static int ready; /* it knows its group */
+static int ready; /* set when the participant has logged event=ready */
 
 static void on_line(void *arg, const char *line)
 {
@@ -220,9 +219,9 @@ static void on_line(void *arg, const char *line)
     ++*(unsigned *)arg;
 }
 
-/* What tests ask of it */
+/* Helpers */
 
-/* A coordinator may still take the one before for this one. */
+/* Also checks `ready`, because the coordinator may still list the previous participant as up. */
 static bool is_up(void *arg)
 {
     (void)arg;
@@ -259,7 +258,7 @@ static void open_participant(void)
         fail_msg("no coordinator knows the service");
 }
 
-/* libtx's thread makes new workers as long as there are calls, so it ends first. */
+/* Stops libtx's thread before joining the workers, because its callbacks start new ones. */
 static void close_participant(void)
 {
     tx_participant_stop(participant);
@@ -302,7 +301,7 @@ static bool rolled_back_more(void *arg)
     return read_count(&rollbacks) > *(long *)arg;
 }
 
-/* For its threads, which look at it under the lock. */
+/* Takes the mutex, because the service's threads read these settings. */
 static void set(int *what, int value)
 {
     pthread_mutex_lock(&store);
@@ -325,7 +324,7 @@ static void add(txn *t, int amount, long sum)
     txn_rows_free(rows);
 }
 
-/* The service, and a receipt in each bank: one direct, one remote. */
+/* Begins a transaction that writes to the service, directly to bank_a, and remotely to bank_b. */
 static txn *begin_all(const char *receipt)
 {
     struct tx_error e;
@@ -381,7 +380,7 @@ static void three_resources(void **state)
     assert_true(n_lines > 0);
 }
 
-/* The participant is told to prepare as soon as it has executed them. */
+/* The participant prepares as soon as it has executed its last statement. */
 static void last_statements(void **state)
 {
     const char *one[] = {"1"};
@@ -420,7 +419,7 @@ static void two_at_once(void **state)
     add(one, 1, 1);
     add(two, 10, 10);
     add(one, 1, 2);
-    assert_int_equal(txn_export(two, "shop", context, &e), TX_OK); /* both ways in one branch */
+    assert_int_equal(txn_export(two, "shop", context, &e), TX_OK); /* one branch, by statement and context */
     assert_int_equal(tx_participant_join(participant, context, name, &e), TX_OK);
     assert_int_equal(tx_participant_join(participant, context, name, &e), TX_EREFUSED);
     add(two, 10, 20);
@@ -467,8 +466,8 @@ static void assert_refused(txn *t, const char *reason)
         fail_msg("the application reads: %s", e.msg);
 }
 
-/* The service says why it votes no, and the application and the operator read it: at once, by an answer that
- * comes LATER, and where the service is alone in the transaction. */
+/* The service's reason for voting no reaches the application and the operator. This holds for immediate and
+ * late answers, and if the service has the only branch. */
 static void refused_with_a_reason(void **state)
 {
     static const int answers[] = {TX_EROLLBACK, REFUSE_AT_ONCE};
@@ -500,7 +499,7 @@ static void commit_fails_for_a_while(void **state)
     assert_int_equal(commit(t), TX_OK);
     assert_int_equal(read_count(&total), 1);
     assert_int_equal(kit_receipts(&kit, "slow"), 2);
-    t = kit_begin(client); /* the only branch */
+    t = kit_begin(client); /* now the service has the only branch */
     add(t, 5, 5);
     set(&fail_commits, 2);
     assert_int_equal(commit(t), TX_OK);
@@ -516,7 +515,7 @@ static bool shows_the_disk(void *id)
     return shown;
 }
 
-/* The operator reads what keeps a service from committing. */
+/* txadmin shows why a service cannot commit. */
 static void stuck_with_a_reason(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -547,7 +546,8 @@ static void nothing_known_is_a_hazard(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("forget", id, "--yes"), 0, "");
 }
 
-/* Decided, and the service died before it heard of it; it names all of them when it is back. */
+/* The service dies before it commits several decided branches. After its restart, it lists and commits them
+ * all. */
 static void many_in_doubt_at_start(void **state)
 {
     struct tx_error e;
@@ -587,7 +587,7 @@ static tx_client *impatient(void)
     return c;
 }
 
-/* The only branch, prepared and never committed: the coordinator knows nothing of it, so it is rolled back. */
+/* The only branch is prepared but never committed. The coordinator has no decision, so it is rolled back. */
 static void lost_between_the_phases(void **state)
 {
     tx_client *c = impatient();
@@ -628,7 +628,7 @@ static void the_leader_dies_meanwhile(void **state)
     assert_int_equal(read_count(&total), 4);
 }
 
-/* The application says nothing more. */
+/* The application goes silent after its first statement. */
 static void idle_branches_are_rolled_back(void **state)
 {
     tx_client *c = impatient();

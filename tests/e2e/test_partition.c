@@ -1,11 +1,10 @@
-/* test_partition: a group of three coordinators whose network fails: cuts between nodes, in both directions or
- * in one, clients and agents that reach a minority only, lost packets; and a leader that stands still. Every
- * daemon has a host of its own (world_net.h).
+/* test_partition: the network of three coordinators fails. Links are cut in one or both directions, clients and
+ * agents reach only a minority, packets are lost, and a leader freezes. Every daemon has its own host
+ * (world_net.h).
  *
- * While a majority is together and can be reached, no transaction may be rolled back or left in doubt. In every
- * case: what was told is what happened, a node that lost touch gives no wrong answer, and everything is settled
- * when the network is whole again.
- */
+ * While a connected majority is reachable, no transaction may be rolled back or left in doubt. In every case,
+ * reported outcomes are true, an isolated node gives no wrong answer, and all transactions finish once the
+ * network heals. */
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,12 +14,12 @@
 #include "tests/lib/world_net.h"
 
 static struct kit kit;
-static struct world_host *edge; /* of a client that is cut off */
+static struct world_host *edge; /* the host for clients that will be cut off */
 
 enum {
     NODES = 3,
     FREEZES = 2,
-    QUESTIONS = 10, /* asked at a node that lost touch */
+    QUESTIONS = 10, /* lookups sent to an isolated node */
     LOSS_MS = 5000, /* how long the network is bad */
     LOSS_PERCENT = 20,
 };
@@ -49,7 +48,7 @@ static void from_peers(unsigned id, cut *how)
     }
 }
 
-/* What operators are told */
+/* txadmin's output */
 
 struct saying {
     const char *const *args;
@@ -66,7 +65,7 @@ static bool admin_says(void *arg)
     return said;
 }
 
-/* Nodes do not notice at once that they hear nothing any more. */
+/* Retries, because nodes take a while to notice that they are cut off. */
 static void await_admin(const char *const *args, const char *part)
 {
     struct saying s = {.args = args, .part = part};
@@ -75,7 +74,7 @@ static void await_admin(const char *const *args, const char *part)
         fail_msg("txadmin %s does not say «%s»", args[0], part);
 }
 
-/* Asked itself, it says so. */
+/* Waits until the node itself reports that it is a follower. */
 static void await_stepped_down(unsigned id)
 {
     char part[32];
@@ -84,9 +83,9 @@ static void await_stepped_down(unsigned id)
     await_admin(WORLD_ARGS("--coordinators", world_node_address(kit.world, id), "status"), part);
 }
 
-/* Answers of a node that lost touch */
+/* Answers of an isolated node */
 
-/* About the newest transfers, from number `first` on, that were told committed. Returns how many. */
+/* Sends lookups for the newest committed transfers, from number `first` on. Returns how many it sent. */
 static uint32_t send_questions(struct kit_asker *a, size_t first)
 {
     size_t last = kit_load_told(&kit);
@@ -98,7 +97,7 @@ static uint32_t send_questions(struct kit_asker *a, size_t first)
     return (uint32_t)(last - first);
 }
 
-/* It may know of them, or decline to answer. (FORGOTTEN: it has learned that all of it is over.) */
+/* The node may answer COMMITTED, or FORGOTTEN for a finished transfer, or decline to answer. */
 static void assert_no_wrong_answer(struct kit_asker *a, uint32_t n)
 {
     struct kit_answer answer;
@@ -116,7 +115,7 @@ static void assert_no_wrong_answer(struct kit_asker *a, uint32_t n)
 
 /* The leader */
 
-/* It wakes up believing that it leads, alone in its network, and questions wait for it. */
+/* The old leader wakes up cut off from its peers, with lookups waiting, and still assumes that it leads. */
 static void test_leader_frozen(void **state)
 {
     struct kit_asker asker;
@@ -194,7 +193,7 @@ static void test_leader_speaks_and_cannot_hear(void **state)
 
 /* A minority */
 
-/* Without an answer in this time the client of the load goes on to the next transfer. */
+/* Starts a load whose client gives up on a transfer after 1.5 seconds without an answer. */
 static void begin_impatient_load(enum kit_mode mode, struct world_host *at)
 {
     setenv("KIT_ANSWER_MS", "1500", 1);
@@ -228,7 +227,7 @@ static void await_told(int rc)
     }
 }
 
-/* Every node is alone. What was asked for after that is not committed, whoever asks. */
+/* Every node is isolated, so no later commit may succeed. */
 static void test_no_majority(void **state)
 {
     size_t before;
@@ -245,15 +244,14 @@ static void test_no_majority(void **state)
     await_admin(WORLD_ARGS("node", "list"), "no majority");
     await_admin(WORLD_ARGS("status"), "no leader is known");
     await_admin(WORLD_ARGS("doctor"), "bring a majority of the group's nodes up");
-    assert_false(admin_says(&(struct saying){WORLD_ARGS("doctor"), "start txagentd"})); /* it runs */
+    assert_false(admin_says(&(struct saying){WORLD_ARGS("doctor"), "start txagentd"})); /* agents are up */
     await_admin(WORLD_ARGS("--timeout", "1s", "transactions"), "majority");
     world_heal(kit.world);
     (void)kit_await_group(&kit);
     kit_load_end_mixed(&kit);
 }
 
-/* A client that reaches one node only. Its transactions stay undecided, until recovery rolls them back; those
- * of another client go on. */
+/* Lets a client reach only `node`. It must get "in doubt" and log `complaint`. */
 static void client_reaches(unsigned node, const char *complaint)
 {
     begin_impatient_load(KIT_CROWD, edge);
@@ -269,7 +267,7 @@ static void client_reaches(unsigned node, const char *complaint)
     kit_load_end_mixed(&kit);
 }
 
-/* The node is fine, but it is not the one that decides. */
+/* The client reaches only a healthy follower. Its error must name the leader. */
 static void test_client_reaches_no_leader(void **state)
 {
     unsigned leader = kit_await_group(&kit);
@@ -289,7 +287,7 @@ static void test_client_reaches_minority(void **state)
     client_reaches(leader, "for want of a majority");
 }
 
-/* An agent that reaches one node only: what it has prepared waits. */
+/* Lets an agent reach only `node`, and expects `complaints` in its log. Its prepared branches have to wait. */
 static void agent_reaches(unsigned node, const char *const *complaints)
 {
     struct world_host *h = world_process_host(kit.agent[1]);

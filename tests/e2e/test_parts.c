@@ -99,8 +99,7 @@ static void test_rows_of_last_statements(void **state)
     kit_commit(t, TXN_COMPLETED);
 }
 
-/* Calls of its own let a test stop between two parts. They have their own connection, which no other thread
- * polls. */
+/* A fetch has its own connection, which no other thread polls, so a test can pause between two parts. */
 struct fetch {
     struct calls *calls;
     struct peer *agent;
@@ -174,7 +173,7 @@ static void test_a_small_request_waits_for_one_part(void **state)
                      TX_OK);
     assert_int_equal(m->rows.code, TX_ENOTFOUND);
     call_end(&small);
-    /* The second part was asked for before. The third may be read together with the answer. */
+    /* The second part was already requested. The third may be read together with the answer. */
     assert_in_range(f.call.part.offset / PART_BYTES, 1, 3);
     fetch_end(&f, TX_OK);
 }

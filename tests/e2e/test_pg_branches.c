@@ -1,5 +1,4 @@
-/* test_pg_branches: what a branch of PostgreSQL has besides rows: what it leaves in the log for consumers of
- * logical decoding. */
+/* test_pg_branches: what consumers of PostgreSQL's logical decoding see of a branch. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -29,7 +28,7 @@ static void transfer(enum kit_mode mode)
     kit_assert_told(&kit, &account);
 }
 
-/* What test_decoding shows of all that was written since the last time. */
+/* Returns test_decoding's output for all changes since the previous call. */
 static char *consume(void)
 {
     return world_sql_text(kit.bank[1],
@@ -53,7 +52,7 @@ static void test_consumers_receive_rows_alone(void **state)
             fail_msg("mode %d: %s", modes[i], changes);
         free(changes);
     }
-    /* By this the agent asks whether a synchronous standby has everything. */
+    /* The agent uses such an empty transaction to check that a synchronous standby has caught up. */
     world_sql(kit.bank[1], "BEGIN; PREPARE TRANSACTION 'empty'");
     world_sql(kit.bank[1], "ROLLBACK PREPARED 'empty'");
     nothing = consume();

@@ -1,6 +1,6 @@
-/* test_pg_holds: what a direct PostgreSQL branch holds decides how it ends, and nothing that ran before it on
- * the same resource: writes without a transaction id, locks, reads that cannot be prepared, a hot standby.
- */
+/* test_pg_holds: how a direct PostgreSQL branch ends depends only on what it holds, not on earlier branches of
+ * the resource. Covers writes without a transaction id, locks, reads that cannot be prepared, and a hot
+ * standby. */
 #include <stdio.h>
 #include <string.h>
 
@@ -42,7 +42,7 @@ static int set_up(void **state)
     return 0;
 }
 
-/* bank_a writes, bank_b does this. */
+/* Writes to bank_a, runs `sql` in bank_b, and returns the result of txn_commit(). */
 static int commit_beside_a_writer(const char *sql, struct tx_error *e)
 {
     txn *t = kit_begin(client);
@@ -70,7 +70,8 @@ static int commit_alone(const char *sql, struct tx_error *e)
     return rc;
 }
 
-/* What cannot end with the others is refused before anything commits; alone it commits. */
+/* Work that cannot commit atomically with another branch is refused before anything commits. Alone, it commits.
+ */
 static void test_holds_decide(void **state)
 {
     static const struct {
@@ -105,13 +106,13 @@ static void test_holds_decide(void **state)
         assert_int_equal(world_sql_number(kit.bank[0], COUNT), before + (rc == TX_OK));
         if (commit_alone(rows[i].sql, &e) != TX_OK)
             fail_msg("%s alone: %s", rows[i].sql, e.msg);
-        /* So that the next one stands behind a writer on the same resource. */
+        /* Makes the next case follow a writing branch on the same resource. */
         assert_int_equal(commit_beside_a_writer(WRITES, &e), TX_OK);
     }
     assert_int_equal(world_sql_number(kit.bank[0], "SELECT count(*) FROM held WHERE name = 'far'"), 1);
 }
 
-/* It is not given back before the others are decided. */
+/* The lock must be held until the transaction is decided. */
 static void test_a_lock_is_prepared_with_the_others(void **state)
 {
     txn *t = kit_begin(client);

@@ -13,10 +13,10 @@
 enum { COMMIT_MS = 3000 };
 
 static struct kit kit;
-static struct world_server *standby; /* of bank_b */
+static struct world_server *standby; /* bank_b's standby */
 static tx_client *client;
 static PGconn *conn[2];
-static pid_t receiver; /* of the standby, while it is held up */
+static pid_t receiver; /* the standby's WAL receiver, while it is stopped */
 
 static bool is_synchronous(void *arg)
 {
@@ -105,7 +105,7 @@ static void end_commit(struct commit *c, int want, const char *says)
     txn_free(c->t);
 }
 
-/* The connection's statement that begins so waits for the standby. */
+/* Returns whether conn[1] waits for the standby in a statement that contains `query`. */
 static bool waits(void *query)
 {
     return world_sql_number(kit.bank[1],
@@ -120,7 +120,7 @@ static void await_wait(const char *query)
         fail_msg("«%s» does not wait for the standby", query);
 }
 
-/* The branch may be lost in a failover, so this was no vote. */
+/* A failover could lose a branch that the standby lacks, so this PREPARE does not count as a yes vote. */
 static void test_prepare_that_stops_waiting_is_no_vote(void **state)
 {
     struct commit c;
@@ -141,7 +141,8 @@ static bool is_prepared(void *server)
     return world_prepared_count(server) == 1;
 }
 
-/* It is committed there, and is no more on record if nobody makes sure that the standby has it. */
+/* The branch is committed only on the primary. The decision must stay on record until an agent confirms that
+ * the standby has it. */
 static void test_commit_that_stops_waiting_is_left_to_agents(void **state)
 {
     struct commit c;
@@ -190,7 +191,7 @@ static void test_a_standby_that_never_answers_leaves_it_in_doubt(void **state)
     end_commit(&c, TX_EINDOUBT, "synchronous standby");
 }
 
-/* For itself it may do without; its distributed transactions don't. */
+/* A session may turn off waiting for the standby, but its distributed transactions still wait. */
 static void waits_in_spite_of(const char *setting)
 {
     struct commit c;
@@ -219,7 +220,7 @@ static void count_notice(void *arg, const PGresult *res)
     ++*(int *)arg;
 }
 
-/* Nobody but it hears what the server says. */
+/* The application has its own notice receiver, which must keep getting the server's notices. */
 static void test_a_receiver_of_the_application(void **state)
 {
     struct commit c;

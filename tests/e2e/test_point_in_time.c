@@ -141,7 +141,7 @@ static struct world_server *restore_bank(const cJSON *point, int i)
         replay_binary_log(s, bank_field(point, i, "gtid"));
     } else {
         assert_true(world_wait(KIT_SETTLE_MS, is_promoted, s));
-        world_sql(s, GRANT_APP); /* one point is taken without it */
+        world_sql(s, GRANT_APP); /* one point is taken while this grant is revoked */
     }
     memcpy(s->name, kit.bank[i]->name, sizeof s->name); /* the agent takes the resource's name from here */
     return s;
@@ -236,7 +236,8 @@ static long long assert_restores(const cJSON *point, long long receipts_before, 
 static cJSON *points[POINTS], *control, *in_recovery, *partial;
 static long long receipts_before[POINTS];
 
-/* Before each point a client dies at another step. Those that die after the first point have committed. */
+/* Before each restore point, a client dies at a different step. The transfers of all but the first client
+ * commit. */
 static void crash_client(int i)
 {
     static const char *const crashes[POINTS] = {"ASSENT_CRASH=client.stage_sent=kill",
@@ -260,7 +261,8 @@ static bool has_finished_all(void *bank)
     return world_prepared_count(bank) == 0;
 }
 
-/* Recovery has committed a parallel commit in bank_a, and may not in bank_b. Its proofs have no LSN. */
+/* Takes a point when recovery has finished a parallel commit in bank_a, but lacks the right to do so in bank_b.
+ * The transaction's proofs have no LSN. */
 static void take_point_in_recovery(void)
 {
     do {

@@ -1,7 +1,5 @@
-/* test_pooler: PgBouncer between the programs and PostgreSQL. An agent takes a pool that leaves it its
- * sessions, and refuses one that hands them out by the transaction or the statement; an application can have
- * either of the first two.
- */
+/* test_pooler: PgBouncer stands between the programs and PostgreSQL. An agent accepts session pooling, and
+ * refuses transaction and statement pooling. An application can use session or transaction pooling. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +8,7 @@
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
-static struct kit kit; /* its world, a coordinator and an agent */
+static struct kit kit; /* holds only the world, a coordinator and an agent */
 static struct world_server *bank, *other;
 
 static void add(const char *name, const struct world_server *s)
@@ -40,7 +38,7 @@ static int open_group(void **state)
     return 0;
 }
 
-/* The agent reaches its database by these settings. */
+/* Makes the agent connect to "bank" with these settings. */
 static void serve(const char *settings)
 {
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", "bank", settings), DONE, "");
@@ -65,14 +63,14 @@ static void test_agents_refuse_statement_pooling(void **state)
     assert_refused("statement", 1);
 }
 
-/* Each of the two processes has one session for whoever comes, so two connections may see two. */
+/* Each of two PgBouncer processes shares one session, so two connections may still see different sessions. */
 static void test_agents_refuse_transaction_pooling(void **state)
 {
     (void)state;
     assert_refused("transaction", 2);
 }
 
-/* One more for the account in each bank. `conn`: to bank; NULL: its branch works at the agent, too. */
+/* Adds 1 to the account in each bank. The branch in "bank" is direct on `conn`, or remote if that is NULL. */
 static void pay(tx_client *client, PGconn *conn, enum txn_return when)
 {
     static const char sql[] = "UPDATE accounts SET balance = balance + 1";
@@ -91,7 +89,8 @@ static void pay(tx_client *client, PGconn *conn, enum txn_return when)
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
 }
 
-/* With TXN_DECISION_LOGGED the agent finishes the branches: the application's as the application's role. */
+/* With TXN_DECISION_LOGGED the agent finishes the branches, and uses the application's role for the direct one.
+ */
 static void assert_pays(const char *conninfo)
 {
     long long before = world_sum_balances(kit.world);

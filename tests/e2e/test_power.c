@@ -1,9 +1,6 @@
-/* test_power: a group that was powered off comes back, whichever of its nodes are started, and in whatever
- * order.
- *
- * It is set up as the manual says: a node's keys file has what there was when the node was made, and the key of
- * each node that came later was added by an operator.
- */
+/* test_power: a group recovers from a power failure, whichever majority starts, and in any order. It is set up
+ * as in the manual: a node's keys file lists the keys that existed when the node was created, and an operator
+ * added those of later nodes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -40,7 +37,7 @@ static bool admin_succeeds(void *args)
     return ok;
 }
 
-/* A new leader writes down the keys of its own file first, and takes no others meanwhile. */
+/* Retries, because a new leader refuses key changes until it has logged the keys from its own file. */
 static void await_admin(const char *const *args)
 {
     if (!world_wait(COME_BACK_MS, admin_succeeds, (void *)(uintptr_t)args))
@@ -92,8 +89,7 @@ static bool has_leader(void *n)
     return world_group_leader(world, *(unsigned *)n) != 0;
 }
 
-/* Starts these nodes, numbers as digits in this order, `apart_ms` after each other, and waits for their leader.
- */
+/* Starts the nodes whose ids are the digits of `order`, `apart_ms` apart, and waits for a leader. */
 static void power_on(const char *order, unsigned apart_ms)
 {
     unsigned n = (unsigned)strlen(order);
@@ -107,7 +103,7 @@ static void power_on(const char *order, unsigned apart_ms)
         fail_msg("nodes %s were started, and none leads", order);
 }
 
-/* A key that comes and goes puts records behind the snapshot. */
+/* Adds and revokes a key, to append records to the log. */
 static void change_keys(void)
 {
     static unsigned n;
@@ -119,7 +115,7 @@ static void change_keys(void)
     assert_admin(WORLD_ARGS("key", "revoke", "--yes", text));
 }
 
-/* apart_ms: in the first of the orders. */
+/* `apart_ms` applies only to the first order. */
 static void go_through_every_order(unsigned apart_ms)
 {
     static const char *const orders[] = {"123", "132", "213", "231", "312", "321"};
@@ -155,7 +151,7 @@ static bool all_have_snapshots(void *arg)
     return true;
 }
 
-/* The peers' keys stand in the snapshot then, and no longer in the log. */
+/* After a snapshot, the peers' keys are no longer in the log. */
 static void test_after_a_snapshot(void **state)
 {
     (void)state;
@@ -164,7 +160,7 @@ static void test_after_a_snapshot(void **state)
     go_through_every_order(0);
 }
 
-/* As the manual says: one node begins anew from the backup, and the others join it with empty directories. */
+/* Follows the manual: one node starts from the backup, and the others join it with empty directories. */
 static void test_after_a_restore(void **state)
 {
     char file[WORLD_PATH_SIZE + 16];
@@ -205,7 +201,8 @@ static bool says_how_to_move(void *arg)
     return says;
 }
 
-/* Nodes that all have new addresses can't find each other, and say so. At the old ones they can. */
+/* If all nodes change address at once, they cannot find each other, and `doctor` names the remedy. They recover
+ * at their old addresses. */
 static void test_all_get_new_addresses(void **state)
 {
     struct world_process *old[NODES + 1];
@@ -243,7 +240,7 @@ static void make_leader(unsigned id, unsigned nodes)
     assert_int_equal(world_group_leader(world, nodes), id);
 }
 
-/* Node 1 is away while node 4 takes node 3's place, and then the lead: it has never heard of that key. */
+/* Node 1 is down while node 4 replaces node 3 and becomes leader, so node 1 does not know the leader's key. */
 static void test_one_was_away_when_another_came(void **state)
 {
     unsigned all = NODES;

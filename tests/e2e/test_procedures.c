@@ -1,11 +1,10 @@
-/* test_procedures: the manual's procedures for keys, groups and backups, on a group under load. If a page has
- * commands for a procedure, the test runs them (manual.h), without sudo and in its own directory. The tests
- * about haste and mishaps take the same steps in another order.
+/* test_procedures: follows the manual's procedures for keys, groups and backups, on a group under load. If a
+ * page has commands for a procedure, the test runs them (manual.h), without sudo and in its own directory. The
+ * tests about haste and mishaps take the same steps in another order.
  *
- * Each node's keys file has what there was when the node was made. One application makes transfers all the
- * time: what it was told is compared with the databases in the end. Another one hears from the coordinators
- * only every three seconds, which is longer than a restart takes.
- */
+ * Each node's keys file lists the keys that existed when the node was created. One application makes transfers
+ * all the time, and its results are compared with the databases at the end. Another hears from the coordinators
+ * only every three seconds, which is longer than a restart takes. */
 #include <cjson/cJSON.h>
 #include <signal.h>
 #include <stdio.h>
@@ -37,7 +36,7 @@ static void move_identity(const char *from, const char *to)
                      0);
 }
 
-/* ssh node$id txadmin keygen: to be its identity from the next start on. */
+/* Stands in for `txadmin keygen` on the node, which uses the new identity from its next start. */
 static void make_identity(unsigned id, char text[KEY_TEXT_SIZE])
 {
     char name[16];
@@ -47,7 +46,7 @@ static void make_identity(unsigned id, char text[KEY_TEXT_SIZE])
     world_identity_make(kit.world, name, text);
 }
 
-/* The line for the keys files of applications, agents and operators. */
+/* Appends a key to a keys file. */
 static void write_line(const char *file, const char *name, const char *role, const char *key)
 {
     FILE *f = fopen(file, "a");
@@ -85,15 +84,15 @@ static int open_as(const char *name)
     return rc;
 }
 
-/* systemctl restart txcoordd */
+/* Stands in for `systemctl restart txcoordd`. */
 static void restart(unsigned id)
 {
     assert_int_equal(world_process_stop(kit.node[id]), 0);
     world_process_start(kit.node[id], NULL);
 }
 
-/* systemctl start txcoordd. The nodes here get their settings as flags, so this passes on the page's `restore`.
- */
+/* Stands in for `systemctl start txcoordd`. These nodes take their settings as flags, so this passes on the
+ * `restore` setting that the page wrote to the file. */
 static void start_node(unsigned id)
 {
     char path[WORLD_PATH_SIZE + 16], backup[WORLD_PATH_SIZE];
@@ -112,7 +111,7 @@ static void start_node(unsigned id)
         world_process_start(kit.node[id], NULL);
 }
 
-/* What the page says beside its commands, or has done by others. */
+/* Performs the steps that the page describes in prose or leaves to systemctl. */
 static void act(void *arg, const char *host, const char *request)
 {
     unsigned id = *(unsigned *)arg;
@@ -137,7 +136,7 @@ static void act(void *arg, const char *host, const char *request)
     }
 }
 
-/* What the page does with node 1 is done with node `id`. */
+/* Follows the procedure under `heading`, with node `id` in place of the page's node 1. */
 static void follow(const char *page, const char *heading, unsigned id)
 {
     char name[16], directory[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
@@ -175,7 +174,7 @@ static void await_all(void)
     kit_assert_admin(&kit, WORLD_ARGS("node", "list", "--wait", "--timeout", "30s"), 0, "leader");
 }
 
-/* The group at work */
+/* The group under load */
 
 static void assert_at_work(void)
 {
@@ -208,7 +207,7 @@ static void end_work(void)
     kit_load_end_mixed(&kit);
 }
 
-/* Keys: an application's */
+/* Adding and rotating an application's key */
 
 static void test_add_and_rotate_a_key(void **state)
 {
@@ -220,7 +219,7 @@ static void test_add_and_rotate_a_key(void **state)
     end_work();
 }
 
-/* Keys: rotate a coordinator's */
+/* Rotating a coordinator's key */
 
 static void test_rotate_node_by_node(void **state)
 {
@@ -234,7 +233,7 @@ static void test_rotate_node_by_node(void **state)
     end_work();
 }
 
-/* The node has been started with it by mistake, or somebody else has it. */
+/* A node starts with its revoked key, as it would after a mistake or a theft. */
 static void test_a_revoked_key_stays_out(void **state)
 {
     char refused[32];
@@ -289,9 +288,9 @@ static void test_power_fails_while_keys_are_rotated(void **state)
     end_work();
 }
 
-/* Keys: the last operator's is lost */
+/* Losing the last operator key */
 
-/* One node is enough, whichever it is, and whoever leads. */
+/* The procedure works on any single node, whether or not it leads. */
 static void test_the_last_operators_key_is_lost(void **state)
 {
     char path[WORLD_PATH_SIZE];
@@ -301,20 +300,20 @@ static void test_the_last_operators_key_is_lost(void **state)
         follow("docs/keys.md", "## Replace a lost operator key", id);
         kit_await_admin(&kit, WORLD_ARGS("key", "list", "--identity", world_identity(kit.world, "ops2", path)),
                         0, "ops2");
-        assert_int_equal(unlink(path), 0); /* it is lost, too */
+        assert_int_equal(unlink(path), 0); /* loses the new key for the next round */
     }
     end_work();
 }
 
-/* An application that hangs, and whose session lasts for an hour. No key is added after this test: that would
- * wait for it, too. */
+/* `key add` names a hung application that has not received the key. Its session lasts for an hour, so later
+ * tests must not add keys: they would wait for it too. */
 static void test_who_has_not_heard_of_a_key(void **state)
 {
     struct world_process *hangs = kit_start_patient(&kit, "KIT_PAUSE_MS=600000");
     char line[WORLD_LINE_SIZE], text[KEY_TEXT_SIZE];
 
     (void)state;
-    assert_true(world_client_hear(hangs, line, KIT_SETTLE_MS)); /* what it tries, and then how that ended */
+    assert_true(world_client_hear(hangs, line, KIT_SETTLE_MS)); /* the attempt; its result comes next */
     assert_true(world_client_hear(hangs, line, KIT_SETTLE_MS));
     assert_memory_equal(line, "told 0 ", 7);
     world_process_signal(hangs, SIGSTOP);
@@ -333,7 +332,7 @@ static void test_restart_one_after_the_other(void **state)
     end_work();
 }
 
-/* The data of every node is gone. */
+/* All nodes lose their data. */
 static void test_restore_from_a_backup(void **state)
 {
     (void)state;
