@@ -1,9 +1,9 @@
-# What tests and measures the product. Included by the Makefile, whose variables and rules it uses.
+# The targets for tests and benchmarks. The Makefile includes this file and provides its variables and rules.
 
 TLIB   := $(call obj,$(wildcard tests/lib/*.c))
 FUZZ   := $(call obj,$(filter-out tests/fuzz/libfuzzer.c,$(wildcard tests/fuzz/*.c)))
 UNITS  := $(patsubst %.c,$(B)/%,$(wildcard tests/unit/test_*.c))
-# The longest first, so that none of them is left running alone at the end.
+# The slowest programs start first, so that none of them is left running alone at the end.
 LONG   := $(patsubst %,tests/e2e/test_%.c,group crash standby procedures partition soak disk disturbed deadlock kinds disorder \
             large parallel restore admin point_in_time hostile)
 E2ES   := $(patsubst %.c,$(B)/%,$(LONG) $(filter-out $(LONG),$(wildcard tests/e2e/test_*.c)))
@@ -16,8 +16,8 @@ $(filter-out $(OPTIMIZED),$(UNITS:=.o)) $(E2ES:=.o) $(UPGRADES:=.o): ALL_CFLAGS 
 FAST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 $(UNITS) $(E2ES) $(UPGRADES): ALL_LDFLAGS += $(FAST_LINKER)
 
-# A test is linked with everything but the mains, from archives, so that it takes just what it uses.
-# (q, not r: some files of different directories have one name.)
+# Tests link against archives of everything except the main programs, so each takes only the objects it uses.
+# ar gets q instead of r because some files in different directories have the same name.
 PRODUCT := $(sort $(COORD) $(AGENT) $(LIBTX) $(filter-out %/connections.o,$(DAEMON)) $(filter-out %/txadmin.o,$(ADMIN)))
 $(B)/tests/all.a: $(PRODUCT) $(TLIB) $(FUZZ)
 $(B)/tests/lib.a: $(TLIB) $(FUZZ)
@@ -29,7 +29,7 @@ $(E2ES) $(UPGRADES): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/all.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^ -lcmocka -lraft $(AGENT_LIBS)
 
-# What a unit test has of the product allocates by functions that can fail when they are told to (tests/unit/countdown.h).
+# Unit tests link a copy of the product whose allocations can be made to fail (tests/unit/countdown.h).
 $(B)/tests/counted.a: $(B)/tests/product.a tests/unit/countdown.names
 	$(say) AR $@
 	$(Q)objcopy --redefine-syms=tests/unit/countdown.names $< $@
@@ -39,10 +39,10 @@ FUZZ_WRAP := channel_dial channel_listen channel_close channel_fd channel_connec
              clock_gettime poll pthread_create pthread_join pthread_cond_wait pthread_cond_timedwait replog_get_status replog_group \
              replog_bootstrap replog_add replog_remove replog_transfer group_is_listening group_refusal group_traffic group_nodes group_find \
              group_voters group_live_nodes group_alive group_state group_describe
-# Whole agents, clients and operators' questions are fuzzed without a network, a clock and a group: tests/fuzz/fuzz_net.h.
+# The fuzz targets replace the network, the clock and the group: see tests/fuzz/fuzz_net.h.
 $(B)/tests/unit/test_fuzz_corpus: ALL_LDFLAGS += $(FUZZ_WRAP:%=-Wl$(comma)--wrap=%)
 COUNTDOWN_WRAP := _cmocka_run_group_tests memory_exhausted abort
-# Their failures say what was compared, and who asked for it.
+# compare.h makes a failed assertion print the compared values and the callers.
 $(B)/tests/unit/%.o: CPPFLAGS += -include tests/unit/compare.h
 $(UNITS): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/unit/countdown.o $(B)/tests/unit/compare.o $(B)/tests/lib.a $(B)/tests/counted.a
 	$(say) LINK $@
@@ -50,7 +50,7 @@ $(UNITS): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/unit/countdown.o $(B)/tests/un
 
 build-tests: all $(UNITS) $(E2ES) $(B)/tests/soak/soak $(B)/tests/sim/sim
 
-# Tests run in a make of their own, which has the variant, all cores to build with, and the libraries just installed.
+# A recursive make selects the variant, builds on all cores and sees the libraries that were just installed.
 JOBS ?= $(shell nproc)
 build-test build-asan: build-%: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=$* build-tests
 test asan: %: build-% ; @$(MAKE) --no-print-directory V=$* run-tests
@@ -59,13 +59,13 @@ run-tests run-mallocs: export ASAN_OPTIONS := detect_leaks=1:detect_stack_use_af
 run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
 # These unit tests take as long as an e2e program, so they start early too.
 LONGEST := $(patsubst %,$(B)/tests/unit/test_%,sim finish_stage call)
-# PART=2/3: of the e2e programs the second of three parts.
+# PART=2/3 runs the second third of the e2e programs.
 PARTED = $(if $(PART),$(shell echo $(E2ES) | tr ' ' '\n' | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(E2ES))
 run-tests:
 	@tests/lib/run-tests $(B)/log $(LONGEST) $(filter-out $(LONGEST),$(PARTED) $(UNITS))
-# What speaks with PostgreSQL itself, against other versions than the machine's. In short: direct branches, the agent's
-# driver, the set-up without a superuser, and answers that are lost; TESTS=all has every program in which the version may
-# matter. The others are about coordinators, the network, MariaDB or the installation, with any PostgreSQL.
+# Runs the tests that depend on PostgreSQL's version against other versions. By default they cover direct
+# branches, the agent's driver, the set-up without a superuser, and lost answers. TESTS=all runs every program
+# in which the version may matter.
 POSTGRESQL ?= 13 16 17 18
 TESTS ?= commit one_phase_direct rm_pg managed
 TESTS_all := deadlock standby point_in_time one_phase parallel taken names commit statements exec_all resource refusals crash outages recovery \
@@ -74,8 +74,8 @@ test-postgresql: build-test ; @$(MAKE) --no-print-directory V=test run-postgresq
 run-postgresql:
 	@tests/lib/run-postgresql $(B)/log-postgresql '$(POSTGRESQL)' \
 	  $(patsubst %,$(B)/tests/e2e/test_%,$(if $(filter all,$(TESTS)),$(TESTS_all),$(TESTS)))
-# The released version and this one side by side: a group that is upgraded node by node and goes back, and what one version
-# leaves behind for the other. RELEASED is built from the repository's history.
+# Tests this version against the released one: a rolling upgrade and downgrade, and the state that each leaves
+# for the other. RELEASED is built from the repository's history.
 RELEASED := build/released
 build-upgrade: ; @tests/lib/install-deps && JOBS=$(JOBS) tests/upgrade/build-released $(RELEASED) && \
 	  $(MAKE) --no-print-directory -j$(JOBS) V=test all $(UPGRADES:$(B)/%=build/test/%)
@@ -83,9 +83,9 @@ test-upgrade: build-upgrade ; @$(MAKE) --no-print-directory V=test run-upgrade
 run-upgrade: export ASSENT_RELEASED := $(CURDIR)/$(RELEASED)/build/test
 run-upgrade:
 	@tests/lib/run-tests $(B)/log-upgrade $(UPGRADES)
-# Memory that runs out, once in every test, at any allocation (tests/unit/countdown.h says what is right then): all of
-# them, or as many as MS milliseconds a test allow. The longest first; and not the two that run another program, or the
-# fuzzers' targets.
+# Reruns each unit test with one allocation failing (tests/unit/countdown.h describes what must happen). It
+# tries every allocation, or as many as fit into MS milliseconds per test. The slowest programs start first.
+# The simulator and the fuzz targets are left out.
 MS ?= 0
 LONG_MALLOCS := $(patsubst %,$(B)/tests/unit/test_%,agent_settle finish_stage ledger_model replog_group replog_raft peer \
                   wal_damage replog_faults)
@@ -100,9 +100,9 @@ run-mallocs: export ASSENT_TEST_SECONDS := 7200
 run-mallocs:
 	@echo "memory runs out: MS=$(MS) SEED=$$ASSENT_SEED"
 	@tests/lib/run-tests $(B)/log-mallocs $(MALLOCS)
-# What has threads: libtx's keeper of a session, threads that share a client, a participant's, the log's writers, the
-# drivers' look-ups; the e2e ones start both daemons in this variant, too. All else is one thread, in which TSan has
-# nothing to see; nor does it know the fibers of the simulator (test_sim).
+# TSan runs only the tests of threaded code: libtx's session thread, threads that share a client, participants,
+# the log's writers and the drivers' name lookups. The e2e tests also run both daemons under TSan. The
+# simulator is left out because TSan does not understand its fibers.
 THREADED := $(patsubst %,$(B)/tests/e2e/test_%,deadlock service exec_all locks http mariadb participant business_names parts threads) \
             $(patsubst %,$(B)/tests/unit/test_%,call call_many call_secure finish agent_secure service_open service_jobs wal replog replog_raft)
 build-tsan: ; @tests/lib/install-deps && $(MAKE) --no-print-directory -j$(JOBS) V=tsan all $(THREADED:$(B)/%=build/tsan/%)
@@ -123,8 +123,7 @@ run-coverage: $(UNITS) $(B)/tests/sim/sim
 	@gcovr --root . $(PURE:%=--filter '%$$') --branches --exclude-unreachable-branches \
 	  --exclude-branches-by-pattern '.*\b(assert\(|HASH_|DL_)' $(B)/coordinator $(B)/participant $(B)/libtx
 
-# Small mistakes, one at a time, and which of them no test notices (tests/mutants/README.md): make mutants N=60 SEED=1
-# FILES='coordinator/wal/wal.c' AGAIN=1.
+# Mutation testing (tests/mutants/README.md): make mutants N=60 SEED=1 FILES='coordinator/wal/wal.c' AGAIN=1
 MUTANT_TESTS := $(filter-out %/test_sim %/test_fuzz_corpus,$(UNITS)) $(B)/tests/sim/sim \
                 $(patsubst %,$(B)/tests/e2e/test_%,commit names rm_pg rm_pg_settle resource pooler look_up large rm_mariadb rm_mariadb_recovery)
 mutants: build-mutants ; @$(MAKE) --no-print-directory V=test run-mutants
@@ -141,8 +140,8 @@ $(B)/tests/mutants/mistakes: $(call obj,tests/mutants/mistakes.c tests/mutants/t
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $^
 
-# What readers of C, of shell scripts and of man pages find without running them; tests/lint/exceptions answers what is no
-# bug. (The flags come from packages that may have been installed just now.)
+# Static checks of C, shell scripts and man pages. tests/lint/exceptions lists the false positives. A recursive
+# make is needed because the flags come from packages that may have just been installed.
 LINTED := $(sort $(shell find coordinator participant libtx examples tests -name '*.c'))
 lint:
 	@tests/lib/install-deps && tests/lib/install-deps lint
@@ -151,8 +150,8 @@ lint:
 run-lint:
 	@CPPFLAGS='$(CPPFLAGS)' tests/lint/check $(LINTED)
 
-# What valgrind thinks of the programs that read bytes from outside and keep them, and of both daemons and their clients
-# at work: it knows of memory that was never written, which the sanitizers do not.
+# Runs the parsers of external input, both daemons and their clients under valgrind. It detects reads of
+# uninitialized memory, which the sanitizers miss.
 MEMCHECKED := $(patsubst %,$(B)/tests/unit/test_%,secure wire record ledger commit leader)
 VALGRIND := valgrind -q --error-exitcode=9 --leak-check=full --show-leak-kinds=definite --errors-for-leak-kinds=definite \
             --child-silent-after-fork=yes
@@ -170,12 +169,12 @@ model:
 model-full:
 	@tests/lib/install-deps model && MODEL_SECONDS=3600 MODEL_MEMORY_MB=12000 tests/model/check --full
 
-# What a sceptic looks at first, a verdict a line: see docs/proof.md.
+# Runs the main correctness checks and prints one result per line: see docs/proof.md.
 proof: deps
 	@tests/lib/install-deps model && $(call build,test,soak/soak) build/test/tests/demo/demo build/test/tests/sim/sim
 	@tests/lib/prove
 
-# What shows, breaks and measures all of it together. (The archive comes last, whatever order make has them in.)
+# The programs that demonstrate, stress and measure a whole system. The archive must be linked last.
 HARNESSES := $(foreach h,demo soak failover recovery outage pause,$(B)/tests/$(h)/$(h))
 $(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/bench/bench_stats.o
 $(B)/tests/soak/soak: $(call obj,$(wildcard tests/soak/*.c))
@@ -186,8 +185,8 @@ $(HARNESSES): $(B)/tests/all.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/all.a $(AGENT_LIBS)
 
-# Everything that reads bytes from outside, by libFuzzer: make fuzz SECONDS=60 TARGET=wire FUZZ_JOBS=2 SEED=1. Clang warns of
-# other things than gcc does, which is the judge.
+# Fuzzes all code that reads external input: make fuzz SECONDS=60 TARGET=wire FUZZ_JOBS=2 SEED=1
+# The project follows gcc's warnings, so some that only clang gives are turned off.
 SECONDS ?= 60
 FUZZ_JOBS ?= 2
 FUZZ_CC ?= clang
@@ -196,14 +195,14 @@ fuzzmake = tests/lib/install-deps fuzz && \
            $(MAKE) --no-print-directory -j$(JOBS) V=fuzz CC=$(FUZZ_CC) CFLAGS="$(FUZZ_CFLAGS)" build/fuzz/fuzz
 build-fuzz: ; @$(fuzzmake)
 fuzz: build-fuzz ; @FUZZ_JOBS=$(FUZZ_JOBS) FUZZ_SEED=$(SEED) tests/fuzz/run $(SECONDS) $(TARGET)
-# What a fuzzer has found to be of use, and is not there yet, goes into the repository's corpus.
+# Adds the fuzzer's new useful inputs to the repository's corpus.
 fuzz-corpus: build-fuzz ; @tests/fuzz/run --keep $(TARGET)
 $(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(B)/tests/all.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) $(FUZZ_WRAP:%=-Wl$(comma)--wrap=%) -fsanitize=fuzzer -o $@ $^ -lraft $(AGENT_LIBS)
 
-# The simulator: the product's objects over a simulated loop, network, disk and clock (tests/sim/README.md). It defines
-# libuv's and channel.c's functions itself; these of the C library's and of the product's it looks at on the way.
+# The simulator runs the product's objects on a simulated loop, network, disk and clock (tests/sim/README.md).
+# It defines the functions of libuv and channel.c itself, and wraps the following ones.
 SIM_WRAP := open openat close read write pread pwrite fsync fdatasync ftruncate flock fstat fstatat renameat unlinkat \
             fdopendir readdir closedir poll eventfd clock_gettime getrandom pthread_create pthread_join pthread_cond_wait \
             pthread_cond_timedwait pthread_cond_broadcast ledger_apply commit_step commit_vote commit_report \
@@ -215,7 +214,7 @@ $(B)/tests/sim/sim: $(call obj,$(wildcard tests/sim/*.c)) $(B)/tests/all.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) $(SIM_WRAP:%=-Wl$(comma)--wrap=%) -o $@ $(filter %.o,$^) $(B)/tests/all.a -lraft -lcjson $(MSG_LIBS)
 
-# (What is built is told beside what is measured, which may go to a file.)
+# The build prints to stderr, so that the results can be redirected to a file.
 build = $(MAKE) --no-print-directory -j$(JOBS) V=$(1) all build/$(1)/tests/$(2) >&2
 # The demonstration lets an application die between its PREPAREs, so it runs the build that has crash points.
 demo: deps
@@ -226,7 +225,7 @@ soak: deps
 	@$(call build,test,soak/soak)
 	@build/test/tests/soak/soak --minutes $(MINUTES) $(if $(SEED),--seed $(SEED)) $(SOAK_ARGS)
 
-# The simulator: make sim MINUTES=2 SEED=1, and one that goes on through the night, from a seed of the day.
+# Runs the simulator: make sim MINUTES=2 SEED=1. sim-nightly runs for hours, from a seed based on the date.
 sim: MINUTES := $(if $(filter command line environment,$(origin MINUTES)),$(MINUTES),2)
 sim: deps
 	@$(call build,test,sim/sim)
@@ -244,21 +243,21 @@ bench-security: deps
 	@$(call released,demo/demo) --bench --modes=clear,direct --base=clear $(BENCH_ARGS)
 bench-deadlock: deps
 	@$(call released,demo/demo) --bench --detection --modes=clear,direct --base=clear --clients=1,8 $(BENCH_ARGS)
-# Beside another transaction manager that Debian packages.
+# Compares Assent with Bitronix, a transaction manager that Debian packages.
 bench-peers: deps
 	@tests/lib/install-deps peers
 	@$(call released,demo/demo) --bench --modes=floor,plain,journal,direct,remote,logged,parallel,peer --clients=1,2,4,8,16,32 \
 	  --peer=tests/bench/peers/bitronix --peer_name=bitronix $(BENCH_ARGS)
-# The picture of what that printed: make bench-peers BENCH_ARGS=--json=true > docs/bench.json
+# Plots the output of: make bench-peers BENCH_ARGS=--json=true > docs/bench.json
 RESULTS ?= docs/bench.json
 bench-plot:
 	@tests/lib/install-deps plot
 	@tests/bench/plot $(RESULTS) docs/bench.svg
-# A commit against the number of its branches, on two servers.
+# Measures how commit latency grows with the number of branches, on two servers.
 bench-branches: deps
 	@$(call released,demo/demo) --bench --on-databases 16 --modes=floor,direct --clients=1 --branches=2,4,8,16 \
 	  --latency=commit $(BENCH_ARGS)
-# One transaction, step by step, and what it costs in messages and forced writes.
+# Times each step of a transaction, and counts its messages and forced writes.
 bench-profile: deps
 	@$(call build,release,demo/demo) && for nodes in 1 3; do \
 	  tests/lib/in-temporary build/release/tests/demo/demo --bench --on-nodes $$nodes --profile=true --branches=1,2 \

@@ -2,7 +2,7 @@
  *
  * Four applications transfer money from bank_a to bank_b. Each part gets a kill -9 and is started again: the
  * coordinator, an agent, a database, and an application between its two PREPAREs. At the end the books are
- * checked: every transfer is in both databases or in none, and is where its application was told it is.
+ * checked: every transfer is in both databases or in none, as was reported to its application.
  *
  * With --run: starts the same servers and daemons, prints their addresses, and waits for Ctrl-C. `make run`.
  * With --group: prints what a decision costs coordinators alone (group.c). `make bench-group`.
@@ -40,7 +40,7 @@ static void application_start(struct story *s, int i, const char *env)
                                       world_server_conninfo(s->stage.bank[1], "app", b)));
 }
 
-/* Takes in what an application has told so far. */
+/* Reads the outcomes that an application has printed so far. */
 static void hear(struct story *s, struct world_process *application, unsigned timeout_ms)
 {
     char line[WORLD_LINE_SIZE], word[32];
@@ -105,8 +105,7 @@ static void start_bank(struct story *s)
     world_server_start(s->stage.bank[1]);
 }
 
-/* A fifth application, in place of the first, that dies at its fiftieth transfer when one database is prepared,
- * the other not. */
+/* Replaces the first application with one that dies between the two PREPAREs of its fiftieth transfer. */
 static void doom_application(struct story *s)
 {
     world_process_kill(s->application[0]);
@@ -122,7 +121,7 @@ static void replace_application(struct story *s)
     application_start(s, 0, NULL);
 }
 
-/* What happens when. */
+/* The timeline of the demonstration. */
 static const struct scene {
     unsigned at_s;
     void (*act)(struct story *s);
@@ -166,7 +165,7 @@ static void play(struct story *s)
     say(s, "the applications have stopped");
 }
 
-/* How many of the keys are not as they should be in both databases. */
+/* Counts the receipts that contradict the reported outcome, in both databases. */
 static size_t wrong(const struct keys *told, const struct keys receipts[2], bool should_be_there)
 {
     size_t n = 0;
@@ -189,7 +188,7 @@ static size_t count_mixed(const struct keys receipts[2])
     return n;
 }
 
-/* Prints the books; false where they do not balance. */
+/* Prints the books. Returns false if they do not balance. */
 static bool check(struct story *s)
 {
     long long before = 2LL * DEMO_ACCOUNTS * DEMO_BALANCE, after, prepared;
@@ -251,7 +250,7 @@ static int run(void)
     stage_open(&s, &(struct stage_options){.name = "run"});
     for (int i = 0; i < 2; i++)
         world_sql(s.bank[i],
-                  "ALTER TABLE accounts ADD CHECK (balance >= 0)"); /* as examples/transfer.c has it */
+                  "ALTER TABLE accounts ADD CHECK (balance >= 0)"); /* the same as in examples/transfer.c */
     sigemptyset(&set);
     sigaddset(&set, SIGINT);
     sigaddset(&set, SIGTERM);

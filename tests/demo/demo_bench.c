@@ -1,4 +1,4 @@
-/* demo_bench: txbench on a stage. See demo.h. */
+/* demo_bench: runs txbench against the demonstration's servers. See demo.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +7,7 @@
 
 #include "tests/demo/demo.h"
 
-enum { AGENT_CONNECTIONS = 80 /* of one agent, to all databases of its server */ };
+enum { AGENT_CONNECTIONS = 80 /* per agent, for all databases of its server together */ };
 
 static void declare(struct world *w, const char *coordinator, const char *resource)
 {
@@ -51,7 +51,7 @@ static const char *start_detecting(const struct stage *s, char flag[WORLD_PATH_S
     return flag;
 }
 
-/* «--KEY=ITEM…», each item of all databases behind a separator of its own. */
+/* Builds "--KEY=ITEM…" with one item per database, joined by `separator`. */
 static char *list_flag(const struct stage *s, const char *key, char separator,
                        const char *(*item)(const struct stage *s, unsigned i, char *out))
 {
@@ -77,7 +77,7 @@ static const char *resource_item(const struct stage *s, unsigned i, char *out)
     return stage_resource(i, out);
 }
 
-/* What tells the status of every coordinator, as a flag. */
+/* Builds txbench's --status flag: a shell command that prints the status of every coordinator. */
 static char *status_flag(const struct stage *s)
 {
     unsigned nodes = s->nodes == 0 ? 1 : s->nodes;
@@ -95,7 +95,7 @@ static char *status_flag(const struct stage *s)
     return flag;
 }
 
-/* Runs it to its end, which is the caller's: what it prints goes on. */
+/* Runs a program with our stdout and stderr, and returns its exit code. */
 static int run(struct stage *s, const char *program, const char *const *args)
 {
     int status = 0;
@@ -110,7 +110,7 @@ static int run(struct stage *s, const char *program, const char *const *args)
     return WIFEXITED(status) ? WEXITSTATUS(status) : 1;
 }
 
-/* Takes the stage's own arguments; how many there were. */
+/* Parses the leading --on-* options. Returns the number of arguments consumed. */
 static int take_options(int argc, char **argv, struct stage_options *o)
 {
     int n = 0;

@@ -1,10 +1,12 @@
-/* demo_stage: two banks, their agents, a coordinator; or more databases and coordinators. */
+/*
+ * demo_stage: starts two banks, their agents and a coordinator, or optionally more databases and coordinators.
+ */
 #include "tests/demo/demo.h"
 
 #include <stdio.h>
 #include <string.h>
 
-/* Commits that return when the decision is logged leave their branches to agents, and go on. */
+/* The limit is high because prepared branches pile up when commits return as soon as the decision is logged. */
 enum { DEMO_PREPARED = 2000 };
 
 static const char *const names[2] = {"bank_a", "bank_b"}, *const agents[2] = {"agent_a", "agent_b"};
@@ -18,7 +20,7 @@ const char *stage_resource(unsigned i, char out[WORLD_LINE_SIZE])
     return out;
 }
 
-/* Where a word is there twice, the last one is libpq's. */
+/* If a keyword occurs twice, libpq uses the last value. */
 const char *stage_conninfo(const struct stage *s, unsigned i, const char *user, char out[WORLD_PATH_SIZE])
 {
     size_t n;
@@ -47,7 +49,9 @@ static void open_coordinators(struct stage *s)
     }
 }
 
-/* An agent for all databases of a server. What is more than the first one is a copy of it. */
+/*
+ * Starts one agent for all databases of a server. The additional databases are created as copies of the first.
+ */
 static void open_agent(struct stage *s, unsigned server, const char *const *flags)
 {
     char more[DEMO_DATABASES][2 * WORLD_LINE_SIZE], name[WORLD_LINE_SIZE], conninfo[WORLD_PATH_SIZE];

@@ -1,5 +1,6 @@
-/* demo_transfer: the application of the demonstration. Runs as a process of its own and knows nothing of the
- * others' being killed: it reconnects where it has to, and believes what txn_commit() tells it.
+/*
+ * demo_transfer: the application of the demonstration. It runs as its own process and does not know that others
+ * get killed. It reconnects when necessary and trusts the result of txn_commit().
  */
 #include <libpq-fe.h>
 #include <signal.h>
@@ -19,7 +20,7 @@ static void stop(int sig)
     stopping = 1;
 }
 
-/* A connection that works, or NULL for now. */
+/* Returns a working connection, reconnecting if necessary, or NULL if the server is unreachable. */
 static PGconn *connected(PGconn *conn, const char *conninfo)
 {
     if (conn != NULL && PQstatus(conn) == CONNECTION_OK)
@@ -41,7 +42,7 @@ static bool execute(PGconn *conn, const char *sql)
     return ok;
 }
 
-/* One side of a transfer: the money, and a receipt to check the story by afterwards. */
+/* Runs one side of a transfer: updates the balance and inserts a receipt for the final check. */
 static bool move_money(PGconn *conn, long long key, int amount, int account)
 {
     char sql[256];

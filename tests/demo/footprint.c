@@ -76,7 +76,7 @@ static void footprint_decisions(const struct stage *s)
     struct tx_error e;
     uint64_t done;
 
-    /* These branches exist in no database, so no agent must look for them. */
+    /* Stop the agents, because the following branches exist in no database. */
     for (size_t i = 0; i < 2; i++)
         world_process_stop(s->agent[i]);
     if (decisions_register(s->world, &e) != TX_OK)

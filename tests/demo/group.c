@@ -1,8 +1,9 @@
-/* group: what a decision costs the coordinators: rates, and what a leader and a follower use of CPU, disk and
- * network under full load. `make bench-group`.
+/*
+ * group: measures the rate of decisions, and the CPU, disk and network use of a leader and a follower under
+ * full load. `make bench-group`.
  *
- * Groups of one and of three nodes on this machine; clients ask for commits of transactions whose two branches
- * they say are prepared (tests/lib/decisions.h). No database is involved.
+ * It runs groups of one and three nodes on this machine. No database is involved: the clients only claim to
+ * have prepared two branches (tests/lib/decisions.h).
  */
 #include <cjson/cJSON.h>
 #include <pthread.h>
@@ -22,7 +23,7 @@ static const unsigned outstanding[STEPS] = {1, 32, 256};
 /* What a node has used since its start. */
 struct use {
     double cpu_ms, written, forced, sent, received;
-    double rss; /* bytes, now */
+    double rss; /* the current size in bytes */
 };
 
 struct node {
@@ -36,7 +37,7 @@ struct group {
     unsigned n;
 };
 
-/* Looking at a node */
+/* Measuring a node */
 
 static double cpu_ms(pid_t pid)
 {
@@ -48,7 +49,7 @@ static double cpu_ms(pid_t pid)
     return (double)t.tv_sec * 1e3 + (double)t.tv_nsec / 1e6;
 }
 
-/* The number behind `name` in a file of /proc; 0 where it is not there. */
+/* Returns the number after `name` in /proc/PID/FILE, or 0 if there is none. */
 static double proc_number(pid_t pid, const char *file, const char *name)
 {
     char path[64], line[256];
@@ -97,7 +98,7 @@ static void take_sample(void *arg, double seconds)
     (void)bench_sample(arg, seconds);
 }
 
-/* Stops the load after its time. */
+/* Stops the load after SECONDS. */
 static void *stop_later(void *stop)
 {
     world_sleep_ms(SECONDS * 1000);
@@ -105,7 +106,7 @@ static void *stop_later(void *stop)
     return NULL;
 }
 
-/* So many commits in flight for so long. Returns how many were decided. */
+/* Keeps `in_flight` commits outstanding for SECONDS. Returns how many were decided. */
 static double load(struct group *g, unsigned in_flight, struct bench_samples *samples)
 {
     int stop = 0;
@@ -126,7 +127,7 @@ static double load(struct group *g, unsigned in_flight, struct bench_samples *sa
     return (double)done;
 }
 
-/* Sum over the nodes from `from` to before `to`, for a thousand decisions of one of them. */
+/* Prints the average use per node and 1,000 decisions, for the nodes in [from, to). */
 static void print_use(const struct group *g, unsigned from, unsigned to, double done)
 {
     double each = (to - from) * done / 1000;
@@ -173,7 +174,7 @@ static void measure(struct group *g, unsigned in_flight)
 
 /* Groups */
 
-/* Node 1 leads it, as nothing happens to it. */
+/* Starts a group. Node 1 stays the leader, since there are no faults. */
 static void open_group(struct group *g, unsigned n, const char *const *flags)
 {
     struct world_options options = {.name = "group"};
@@ -192,9 +193,11 @@ static void open_group(struct group *g, unsigned n, const char *const *flags)
         world_fail(g->world, "%s", e.msg);
 }
 
-/* Decided, and nobody says that their branches are finished, so that all stay in flight. What the second half
- * of them take is without what a coordinator takes at the beginning; and without the log, which it holds in
- * memory up to the next snapshot: there is none here, so that the two can be told apart. */
+/*
+ * Measures the memory per unfinished transaction. Only the second half of the transactions counts, to exclude
+ * start-up costs. The log stays in memory until the next snapshot; this run takes none, so the log's size can
+ * be subtracted.
+ */
 static void measure_memory(struct group *g)
 {
     const struct decisions_options options = {.coordinators = world_coordinators(g->world),
@@ -234,7 +237,7 @@ int group_bench(void)
     }
     open_group(&g, 1,
                WORLD_ARGS("--max_transactions", "300000", "--snapshot_size",
-                          "1000M")); /* of which one client may have half */
+                          "1000M")); /* one client may use half of max_transactions */
     measure_memory(&g);
     sound = world_free(g.world, false) && sound;
     return sound ? 0 : 1;

@@ -131,7 +131,7 @@ void fuzz_directory_put(const char *where, const char *name, const void *data, s
     close(fd);
 }
 
-/* Random numbers that are none: an input does the same each time. (splitmix64, public domain) */
+/* A deterministic generator, so that an input always behaves the same (splitmix64, public domain). */
 
 static uint64_t random_state;
 

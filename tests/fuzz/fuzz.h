@@ -1,9 +1,9 @@
-/* fuzz: what the fuzz targets are, and what they have in common.
+/*
+ * fuzz: the interface of a fuzz target, and helpers for all targets.
  *
- * A target takes any bytes and must neither crash nor break a check of its own. Seeds are made by the program's
- * own encoders, so that they are never older than the formats. libfuzzer.c runs one target for as long as is
- * wanted (make fuzz); tests/unit/test_fuzz_corpus.c runs all of them over seeds, corpus and mutations of both
- * (make test).
+ * A target accepts any bytes and must neither crash nor fail one of its checks. The product's own encoders
+ * generate the seeds, so they always match the current formats. `make fuzz` runs a target under libFuzzer.
+ * `make test` runs all targets on their seeds, their corpus and mutations of both.
  */
 #ifndef ASSENT_TESTS_FUZZ_H
 #define ASSENT_TESTS_FUZZ_H
@@ -14,7 +14,7 @@
 
 #include "libtx/shared/util/buf.h"
 
-/* Where seeds go. */
+/* Receives the seeds that a target generates. */
 struct fuzz_sink {
     void (*put)(struct fuzz_sink *to, const void *data, size_t len);
 };
@@ -23,15 +23,15 @@ struct fuzz_target {
     const char *name;
     void (*run)(const uint8_t *data, size_t len);
     void (*seed)(struct fuzz_sink *to);
-    unsigned mutations; /* that `make test` tries; fewer where one takes long */
+    unsigned mutations; /* how many mutations `make test` tries; fewer for slow targets */
 };
 
-/* Ends with a NULL name. */
+/* Returns all targets. The array ends with a NULL name. */
 const struct fuzz_target *fuzz_targets(void);
-/* NULL: there is none. */
+/* Returns NULL if no target has this name. */
 const struct fuzz_target *fuzz_target(const char *name);
 
-/* True, or the program ends: this is what a target has found. */
+/* Ends the program with a finding if the condition is false. */
 #define fuzz_check(condition) ((condition) ? (void)0 : fuzz_broken(__FILE__, __LINE__, #condition))
 _Noreturn void fuzz_broken(const char *file, int line, const char *condition);
 
@@ -39,22 +39,24 @@ _Noreturn void fuzz_broken(const char *file, int line, const char *condition);
 
 void fuzz_put(struct fuzz_sink *to, const void *data, size_t len);
 void fuzz_put_text(struct fuzz_sink *to, const char *text);
-/* And releases it. */
+/* Emits the buffer as a seed and releases it. */
 void fuzz_put_buf(struct fuzz_sink *to, struct buf *b);
 
 /* For targets */
 
-/* The rest of the input, or as much of it as there is of `len` bytes, in memory of exactly this size, to be
- * freed. */
+/*
+ * Consumes up to *len bytes of the input, and sets *len to their number. Returns a copy of exactly that size,
+ * which the caller frees.
+ */
 uint8_t *fuzz_bytes(struct cur *c, size_t *len);
-/* The input up to its first NUL, as a string, to be freed. */
+/* Returns the input up to its first NUL as a string, which the caller frees. */
 char *fuzz_text(const uint8_t *data, size_t len);
-/* A file with this content, mode 0600; the path is good until the next call of the same thread. */
+/* Writes the data to a file of mode 0600. The returned path is valid until the same thread calls again. */
 const char *fuzz_file(const void *data, size_t len);
-/* A directory in memory, where there is such a place; made once, emptied at each call. */
+/* Returns a scratch directory, in memory if possible. Each call empties the same directory. */
 const char *fuzz_directory(void);
 void fuzz_directory_put(const char *directory, const char *name, const void *data, size_t len);
-/* libsodium's random numbers are the same from here on, every time. */
+/* Makes libsodium's random numbers deterministic. */
 void fuzz_random_begin(uint64_t seed);
 
 #endif

@@ -1,10 +1,11 @@
-/* fuzz_admin: operators' questions, as the server hands them to admin (admin.h): JSON by operators, observers,
- * others, and by nobody who was asked; with a leader that leads or does not, agents that answer what they are
- * asked, changes of the group that end one way or another, and a log that loses entries.
+/*
+ * fuzz_admin: fuzzes the JSON requests of admin.h, from operators, observers, clients and callers without a
+ * key. The node may or may not lead, agents answer inquiries, membership changes succeed or fail, and the log
+ * loses entries.
  *
- * Input: how it stands, and steps: questions, agents' answers, time, entries, changes. Checked: every question
- * has one answer; that is understood, and where it is JSON it is an object with a truth, or an error's code and
- * text; who may not act has not acted, and who may not ask is told nothing.
+ * Input: the initial state, then steps: requests, agents' answers, time, log entries and membership changes.
+ * Checks: every request gets exactly one answer, which decodes. A JSON answer is an object that reports
+ * success, or an error's code and text. A caller without permission changes nothing and learns nothing.
  */
 #include <cjson/cJSON.h>
 #include <stdlib.h>
@@ -17,12 +18,12 @@
 
 enum { NODE = 1, STEPS = 64, ENTRIES = 64, INQUIRIES = 16, TICK_MS = 50, LAST_MS = 60000 };
 enum { NOBODY, OPERATOR, OBSERVER, CLIENT, CALLERS };
-enum { AGENT = STEPS /* from here on requests are its PULLs */ };
+enum { AGENT = STEPS /* request numbers from this one on are the agent's PULLs */ };
 #define WALL 1700000000000ULL
 
 struct question {
     uint8_t who;
-    bool reads; /* by its verb it changes nothing */
+    bool reads; /* the verb is read-only */
     unsigned answers;
 };
 
@@ -39,7 +40,7 @@ static struct {
     size_t n_entries;
     struct question questions[STEPS];
     uint32_t asked;
-    struct txid inquiries[INQUIRIES]; /* of the agent, newest last */
+    struct txid inquiries[INQUIRIES]; /* inquiries sent to the agent, newest last */
     size_t n_inquiries;
 } world;
 
@@ -203,13 +204,13 @@ static void step_question(struct cur *c)
     memcpy(from.header, &number, sizeof number);
     world.questions[number] = (struct question){.who = who, .reads = is_reading(json)};
     if (who != NOBODY && !access_caller(leader_ledger(world.d), &no_file, key[who], &caller))
-        world.questions[number].answers = 1; /* its key was revoked, and the server does not hear it */
+        world.questions[number].answers = 1; /* the server ignores a revoked key */
     else
         admin_request(world.admin, world.now, WALL + world.now, &caller, &from, &m);
     free(json);
 }
 
-/* Of the newest inquiries one is answered. */
+/* Makes the agent answer one of the recent inquiries. */
 static void step_agent(struct cur *c)
 {
     uint8_t which = cur_u8(c);
@@ -246,7 +247,7 @@ static void step(struct cur *c)
     }
 }
 
-/* A decision that was heuristic, a resource and keys of every kind. */
+/* Fills the ledger with its initial resource and keys. */
 static void apply_first(void)
 {
     static const struct record records[] = {

@@ -1,5 +1,7 @@
-/* fuzz_admin_group: the log and the group of the admin target, in the place of replog.h and group.h (ld --wrap:
- * FUZZ_WRAP in tests.mk) between its beginning and its end. */
+/*
+ * fuzz_admin_group: replaces replog.h and group.h for the admin target, between fuzz_group_begin() and
+ * fuzz_group_end(). See FUZZ_WRAP in tests.mk.
+ */
 #ifndef ASSENT_TESTS_FUZZ_ADMIN_GROUP_H
 #define ASSENT_TESTS_FUZZ_ADMIN_GROUP_H
 
@@ -7,9 +9,9 @@
 #include "coordinator/raft/replog.h"
 #include "tests/fuzz/fuzz.h"
 
-/* Three nodes, of which one is silent and one has no vote; or, outside, none. */
+/* Sets up three nodes, of which one is silent and one has no vote. With `outside`, there are no members. */
 void fuzz_group_begin(bool outside);
-/* A change of membership that is under way ends, in one of the ways in which it can. False: there is none. */
+/* Ends the pending membership change with the result that `how` selects. Returns false if none is pending. */
 bool fuzz_group_change(uint8_t how);
 void fuzz_group_end(void);
 

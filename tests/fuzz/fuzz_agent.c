@@ -1,12 +1,11 @@
-/* fuzz_agent: a whole agent (agent.h: pull, statements, branches, scan, inquire, resource) between
- * coordinators, applications and resources that may say anything at any time; the network and the loop are
- * fuzz_net.h's, the resources fuzz_agent_rm.c's.
+/*
+ * fuzz_agent: fuzzes a whole agent (agent.h). Coordinators, applications and resources may send anything at any
+ * time. fuzz_net.h provides the network and the loop, and fuzz_agent_rm.c the resources.
  *
- * Input: steps: messages of two coordinators and of clients with three keys (fuzz_wire.h's form, brought near
- * to what there is), answers of the resources, time, connections that break, what is done by hand. Checked:
- * what it sends is well-formed; nothing is prepared, committed or rolled back without the word for it, by
- * whoever may give it; no two votes that differ; and what coordinators and applications are told is true in the
- * resource.
+ * Input: steps: messages from two coordinators and from clients with three keys (see fuzz_wire.h), answers of
+ * the resources, time, broken connections and manual interventions.
+ * Checks: the agent sends well-formed messages. It prepares, commits or rolls back only on an authorized order.
+ * It never changes its vote, and its reports match the state of the resource.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -36,21 +35,23 @@ struct question {
 
 static struct {
     struct agent *agent;
-    uint32_t last[COORDINATORS]; /* request */
-    size_t leads;                /* who says so when it is asked; COORDINATORS: none */
+    uint32_t last[COORDINATORS]; /* the id of the latest request to each coordinator */
+    size_t leads;                /* the coordinator that claims to lead, or COORDINATORS for none */
     struct question asked[ASKED];
     uint32_t n_asked;
-    uint8_t owners[FUZZ_AGENT_SEQUENCES]; /* 1 and an index of `owners`; 0: not told yet */
+    uint8_t owners[FUZZ_AGENT_SEQUENCES]; /* 1 + an index into the global `owners`; 0 if not yet set */
     uint64_t marks[FUZZ_AGENT_SEQUENCES]
-                  [FUZZ_AGENT_BRANCHES]; /* with the last statement, and all its doubles */
+                  [FUZZ_AGENT_BRANCHES]; /* sent with the last statement and its duplicates */
     bool stopped;
 } world;
 
 static struct wire_scratch scratch, sent_scratch;
 
-/* what the agent tells the coordinators */
+/* the agent's reports to the coordinators */
 
-/* The branch is prepared when that is told, and later only what was asked for, or done by hand. */
+/*
+ * Returns whether a report matches the resource. A branch reported as prepared may since have obeyed an order.
+ */
 static bool is_true(const struct fuzz_branch *b, uint8_t kind)
 {
     switch (kind) {
@@ -73,7 +74,7 @@ static bool is_true(const struct fuzz_branch *b, uint8_t kind)
     }
 }
 
-/* A no after a yes is what is left after a rollback. */
+/* A no may follow a yes only after an order to roll back. */
 static void check_vote(struct fuzz_branch *b, uint8_t kind)
 {
     b->voted[kind] = true;
@@ -126,7 +127,7 @@ static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, siz
     return true;
 }
 
-/* what the agent tells the applications */
+/* the agent's answers to applications */
 
 static void check_finished(const struct question *q, const struct wire_finished *f)
 {
@@ -169,7 +170,7 @@ static void on_replied(void *ctx, const struct reply_to *to, const void *data, s
 
 /* messages */
 
-/* Mutated ids are mostly nobody's. */
+/* Maps an id into the range in use, because most mutated ids would match no transaction. */
 static struct txid near_id(struct txid id, uint8_t flags)
 {
     id.group = (flags & 0x40) != 0 ? id.group : FUZZ_AGENT_GROUP;
@@ -190,7 +191,7 @@ static void near_item(struct wire_work_item *item, uint8_t flags)
     item->branch = near_branch(item->branch);
     item->resource = resources[strcmp(item->resource, "b") == 0];
     if (item->kind == WORK_PREPARE) {
-        uint8_t *owner = &world.owners[item->id.sequence - 1]; /* a transaction has the same for ever */
+        uint8_t *owner = &world.owners[item->id.sequence - 1]; /* a transaction's owner never changes */
 
         if (*owner == 0)
             *owner = item->owner == NULL ? 1 : *item->owner == 's' ? 2 : *item->owner == 't' ? 3 : 4;
@@ -209,7 +210,7 @@ static void near_work(struct wire_work *w, uint8_t flags)
     w->clients = clients;
 }
 
-/* The coordinator that leads has said so. */
+/* Records the leader's orders, which permit the agent to act on these branches. */
 static void allow(const struct wire_work *w)
 {
     for (size_t i = 0; i < w->n_items; i++) {
@@ -234,7 +235,7 @@ static bool leads(size_t coordinator)
     return leader != NULL && strcmp(leader->contact.address, coordinators[coordinator]) == 0;
 }
 
-/* Type and body, as fuzz_wire.h has them; encoded again where they are understood and brought near. */
+/* Reads a message's type and body from the input (fuzz_wire.h). Returns whether it decodes. */
 static bool read_message(struct cur *c, struct wire_message *m, uint8_t **message, size_t *n)
 {
     uint8_t type = cur_u8(c), *body;
@@ -290,7 +291,9 @@ static void near_finish(struct wire_finish *f, uint8_t flags, struct question *q
         q->branch->one_phase_asked = true;
 }
 
-/* What its last statement has prepared is its client's to roll back, until the coordinator knows of it. */
+/*
+ * A client may roll back a branch that its last statement prepared, until the coordinator knows of the branch.
+ */
 static void undo(struct fuzz_branch *b, unsigned speaker)
 {
     if (b != NULL && b->last && b->owner == speaker && b->prepare_told == 0 && !b->commit_told)
@@ -410,7 +413,7 @@ static const char *kinds(void)
 static void begin(uv_loop_t *loop)
 {
     static const struct fuzz_net_ops net = {.sent = on_sent, .replied = on_replied};
-    static const struct security security; /* proofs are not this target's */
+    static const struct security security; /* this target does not test authentication */
     static const struct resource_config served[] = {{.name = "a", .ops = &fuzz_rm_ops, .settings = "good"},
                                                     {.name = "b"}};
     const struct agent_options options = {.name = "agent",
@@ -436,7 +439,7 @@ static void begin(uv_loop_t *loop)
 
 void fuzz_agent_run(const uint8_t *data, size_t len)
 {
-    static uv_loop_t loop; /* a name only: fuzz_net.h */
+    static uv_loop_t loop; /* a placeholder: fuzz_net.h replaces the loop */
     struct cur c;
 
     begin(&loop);
@@ -498,7 +501,7 @@ static void put_work(struct buf *to, uint8_t kind, uint64_t sequence)
     put_message(to, 0, 0, &m);
 }
 
-/* The first coordinator leads, tells the clients and the resource of the registry. */
+/* The first coordinator leads, and sends the clients' keys and a resource definition. */
 static void put_begin(struct buf *to)
 {
     static const struct wire_definition definition = {"b", 7, "fuzz", "good"};
@@ -578,7 +581,7 @@ static void seed_one_phase(struct buf *b)
     put_bytes(b, 6, 255, 0);
 }
 
-/* What is rolled back once it is prepared; what is to be committed by another's proof, or by another client. */
+/* A seed with a rollback after PREPARE, and commit requests with the wrong proof or from the wrong client. */
 static void seed_refusals(struct buf *b)
 {
     put_begin(b);
@@ -596,7 +599,7 @@ static void seed_refusals(struct buf *b)
     put_finish(b, 0, FINISH_PROOF, 3, "statements=2");
 }
 
-/* Votes that are lost, branches that are found, a leader that goes. */
+/* A seed with lost votes, discovered branches and a change of leader. */
 static void seed_doubt(struct buf *b)
 {
     const struct wire_message error = {WIRE_ERROR, .error = {TX_ENOTLEADER, "ask the leader", "tcp://d:1"}};
@@ -619,7 +622,10 @@ static void seed_doubt(struct buf *b)
     put_answer(b, 0, 0);
 }
 
-/* Last statements: prepared before that is asked for, doubled, and another client's. */
+/*
+ * A seed with last statements: one that prepares before the leader asks, duplicates, and one from another
+ * client.
+ */
 static void seed_last(struct buf *b)
 {
     put_begin(b);

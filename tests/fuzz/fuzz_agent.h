@@ -1,5 +1,7 @@
-/* fuzz_agent: what the agent target and its resource managers share. A resource's truth is kept here: what is
- * prepared, committed and rolled back in it, whatever the agent is told and tells. */
+/*
+ * fuzz_agent: the state that the agent target shares with its resource managers. It records what is really
+ * prepared, committed and rolled back, regardless of the agent's messages.
+ */
 #ifndef ASSENT_TESTS_FUZZ_AGENT_H
 #define ASSENT_TESTS_FUZZ_AGENT_H
 
@@ -12,41 +14,41 @@ enum { FUZZ_AGENT_GROUP = 7, FUZZ_AGENT_SEQUENCES = 4, FUZZ_AGENT_BRANCHES = 2, 
 
 enum truth { TRUTH_NONE, TRUTH_PREPARED, TRUTH_READ_ONLY, TRUTH_COMMITTED, TRUTH_ROLLED_BACK };
 
-/* Whose work it is, and may be prepared for; or-ed together. */
+/* Bit flags for the clients that can own a branch. */
 enum { BY_ANYBODY = 1, BY_SHOP = 2, BY_TILL = 4 };
 
 struct fuzz_branch {
     enum truth truth;
-    char resource; /* 'a' or 'b'; 0: nothing has been asked of it */
-    bool by_hand;  /* somebody has finished it, or it was set back: nobody can tell truly any more */
-    bool commit_told, rollback_told; /* by the coordinator */
-    unsigned prepare_told;           /* BY_*: as whose */
-    bool last;                       /* it has had its owner's last statement */
-    bool proved, one_phase_asked;    /* by the application; and with the proof that it had been given: */
-    char proof[PROOF_LIMIT + 1];     /* "": it has written nothing */
-    bool voted[4];                   /* by kind of report */
-    unsigned owner;                  /* BY_*: who has begun it */
+    char resource;                   /* 'a' or 'b'; 0 if the branch is still unused */
+    bool by_hand;                    /* the branch was finished by hand or restored, so reports may be wrong */
+    bool commit_told, rollback_told; /* the coordinator has given this order */
+    unsigned prepare_told;           /* BY_*: the owners named in orders to prepare */
+    bool last;                       /* the owner has sent the last statement */
+    bool proved, one_phase_asked;    /* the application has got a proof; has asked to commit with it */
+    char proof[PROOF_LIMIT + 1];     /* the proof that the application got; empty if the branch wrote nothing */
+    bool voted[4];                   /* indexed by the kind of report */
+    unsigned owner;                  /* BY_*: the client that began the branch */
 };
 
-/* NULL: no branch that there may be. */
+/* Returns NULL if the id or the number is outside the target's range. */
 struct fuzz_branch *fuzz_branch_of(const struct txid *id, unsigned number);
 
 extern const struct rm_ops fuzz_rm_ops;
 
 void fuzz_rm_begin(void);
-/* Answers an operation that is under way (0: the newest), in one of the ways that are true. */
+/* Completes a pending operation (0 is the newest) with the truthful answer that `how` selects. */
 void fuzz_rm_answer(uint8_t which, uint8_t how);
-/* All of them, and those that follow, as where connections break. */
+/* Completes all pending operations, and any that they trigger, as if the connections had broken. */
 void fuzz_rm_answer_all(void);
-/* A work's connection breaks. */
+/* Breaks the connection of an open branch. */
 void fuzz_rm_break(uint8_t which);
-/* Resources come and go. */
+/* Reports a resource as up or down. */
 void fuzz_rm_status(uint8_t which, bool up);
-/* Somebody finishes what is prepared by hand, or it turns up late. */
+/* Finishes a prepared branch by hand, or makes one appear late. */
 void fuzz_rm_meddle(uint8_t which, uint8_t how);
-/* What a work committed in one phase under this proof has become: TRUTH_NONE where it is not over. */
+/* Returns the outcome of the one-phase commit with this proof, or TRUTH_NONE if it has not ended. */
 enum truth fuzz_rm_proved(const char *proof);
-/* Of whoever's message is being handled. */
+/* The sender (BY_*) of the message that is being handled. */
 extern unsigned fuzz_agent_speaker;
 
 #endif

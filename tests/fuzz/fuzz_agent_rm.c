@@ -1,6 +1,7 @@
-/* fuzz_agent_rm: see fuzz_agent.h. The resources of the agent target: every operation is answered later, as one
- * of what is true, or as unknown. Checked: rm.h's rules, and that nothing is prepared, committed or rolled back
- * that the agent was not told to.
+/*
+ * fuzz_agent_rm: the resources of the agent target; see fuzz_agent.h. Every operation completes later, with a
+ * true answer or with "unknown". They check that the agent follows the rules of rm.h, and that it prepares,
+ * commits and rolls back only on an order.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -23,7 +24,7 @@ struct rm_work {
     void (*lost)(void *arg, const char *why);
     void *arg;
     bool over, wrote, last;
-    unsigned number; /* of its proof; 0: not proved, or it has written nothing */
+    unsigned number; /* the number in the proof; 0 without a proof or without writes */
 };
 
 struct pending {
@@ -31,7 +32,7 @@ struct pending {
     struct rm *rm;
     struct rm_work *work;
     struct fuzz_branch *branch;
-    void (*done)(void); /* one of rm.h's, by `op` */
+    void (*done)(void); /* a callback of rm.h, whose type depends on `op` */
     void *arg;
     char prefix[GID_SIZE], after[GID_SIZE], proof[PROOF_LIMIT + 1];
     unsigned limit;
@@ -62,7 +63,7 @@ struct fuzz_branch *fuzz_branch_of(const struct txid *id, unsigned number)
     return &at.branches[id->sequence - 1][number - 1];
 }
 
-/* Of another group nothing is ever touched. */
+/* Looks up a branch by gid. The check fails if the agent touches another group's branch. */
 static struct fuzz_branch *branch_named(const struct rm *rm, const char *gid)
 {
     struct fuzz_branch *b;
@@ -88,7 +89,7 @@ enum truth fuzz_rm_proved(const char *proof)
     return at.proved[proof_number(proof)];
 }
 
-/* operations begin */
+/* starting operations */
 
 static struct pending *begin(enum op op, struct rm *rm, struct rm_work *work, void (*done)(void), void *arg)
 {
@@ -109,7 +110,7 @@ static bool is_at_work(const struct rm_work *w)
     return false;
 }
 
-/* One thing at a time, but that abandon() may come meanwhile. */
+/* A branch runs one operation at a time. Only abandon() may overlap another. */
 static void begin_work(enum op op, struct rm_work *work, void (*done)(void), void *arg)
 {
     fuzz_check(op == ABANDON || !is_at_work(work));
@@ -238,7 +239,7 @@ static void on_diagnose(struct rm *rm, const char *prefix, rm_json_cb done, void
     begin(JSON, rm, NULL, (void (*)(void))done, arg);
 }
 
-/* operations end */
+/* completing operations */
 
 static void give(const struct pending *p, enum rm_outcome outcome, unsigned proof)
 {
@@ -275,7 +276,7 @@ static void end_exec(const struct pending *p, uint8_t how)
     if (lost)
         lose(p->work, TRUTH_ROLLED_BACK);
     ((rm_rows_cb)p->done)(p->arg, &rows, lost);
-    fuzz_check(!last || is_at_work(p->work)); /* it is being prepared, or has been abandoned */
+    fuzz_check(!last || is_at_work(p->work)); /* the branch is being prepared or abandoned */
 }
 
 static void end_prepare(const struct pending *p, uint8_t how)
@@ -288,7 +289,7 @@ static void end_prepare(const struct pending *p, uint8_t how)
     if (i == 1 && p->work->wrote)
         i = 0;
     if (i == 0 && p->branch->truth == TRUTH_PREPARED)
-        i = 2; /* another one has the name */
+        i = 2; /* the gid is already in use */
     p->work->over = true;
     if (p->branch->truth != TRUTH_PREPARED)
         move(p->branch, truths[i]);
@@ -382,7 +383,7 @@ static void end_status(const struct pending *p, uint8_t how)
         give(p, truth == TRUTH_COMMITTED ? RM_DONE : truth == TRUTH_ROLLED_BACK ? RM_REFUSED : RM_HAZARD, 0);
 }
 
-/* Everything that is prepared, and a name that no branch has. */
+/* Answers with all prepared branches, plus a gid that belongs to no branch. */
 static void end_list(const struct pending *p, uint8_t how)
 {
     enum { MOST = FUZZ_AGENT_SEQUENCES * FUZZ_AGENT_BRANCHES };
@@ -480,7 +481,7 @@ static void end(const struct pending *p, uint8_t how)
     }
 }
 
-/* What goes before: an abandoned work's operation, everything of a resource that is being closed. */
+/* Returns whether `p` must complete before `last`, which abandons its branch or closes its resource. */
 static bool goes_before(const struct pending *p, const struct pending *last)
 {
     return p != last &&

@@ -1,6 +1,8 @@
-/* fuzz_audit: lines of the audit and of the log, whatever the values are that stand in them (audit.h, log.h).
+/*
+ * fuzz_audit: fuzzes the values in audit and log lines (audit.h, log.h).
  *
- * Input: values, with NULs between. Checked: a line is one, of the pairs that were put into it and no others.
+ * Input: values separated by NULs.
+ * Checks: the result is a single line with exactly the given key=value pairs.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -15,7 +17,7 @@ enum { VALUES = 4 };
 static const char *const audit_names[] = {"name", "key", "act", "what", "verdict", "outcome", "error"};
 static const char *const log_names[] = {"name", "error"};
 
-/* Behind the value at `p`; a quoted one ends at the first quotation mark without a backslash before it. */
+/* Returns the end of the value at `p`. A quoted value ends at the first unescaped quotation mark. */
 static const char *behind_value(const char *p)
 {
     if (*p != '"')
@@ -49,7 +51,7 @@ static void on_log(void *arg, const char *line)
 {
     (void)arg;
     check_one_line(line);
-    if (strlen(line) < LOG_TEXT_SIZE) /* it was not cut */
+    if (strlen(line) < LOG_TEXT_SIZE) /* the line was not truncated */
         check_pairs(strstr(line, " event=fuzz ") + strlen(" event=fuzz "), log_names,
                     sizeof log_names / sizeof *log_names);
 }

@@ -1,8 +1,8 @@
-/* fuzz_backup: files with a checksum behind them: backups of the ledger, and the log's snapshots (backup.h,
- * snapshot.h).
+/*
+ * fuzz_backup: fuzzes the ledger's backups and the log's snapshot files (backup.h, snapshot.h).
  *
- * Input: which of the two, then the file without its checksum, which is put behind it. Checked: what is taken
- * is in its bounds, and a backup's ledger can be restored.
+ * Input: the kind of file, then its content. The target appends the checksum.
+ * Checks: an accepted file is within its bounds, and a backup's ledger can be restored.
  */
 #include <stdlib.h>
 
@@ -60,7 +60,7 @@ void fuzz_backup_run(const uint8_t *data, size_t len)
     buf_release(&file);
 }
 
-/* As snapshot_write() makes it. */
+/* A seed in the format of snapshot_write(). */
 static void seed_snapshot(struct fuzz_sink *to)
 {
     static const char magic[] = "ASNTSNAP";

@@ -1,12 +1,12 @@
-/* fuzz_client: a whole client of libtx (session, call, txn, finish, remote) between coordinators and agents
- * that may answer anything, late, twice or not at all; the network, the clock and its thread are fuzz_net.h's,
- * direct branches have a driver of the target's. Answers lie about no outcome: a transaction's verdict is a
- * register, and what an agent tells of a commit in one phase is what it has become.
+/*
+ * fuzz_client: fuzzes a whole libtx client. Coordinators and agents may answer anything, late, twice or never.
+ * fuzz_net.h provides the network, the clock and the thread, and this file the driver for direct branches.
+ * Answers never lie about an outcome: a verdict is final, and an agent reports a one-phase commit truthfully.
  *
- * Input: steps (transactions, heartbeats, questions for outcomes, time, connections that break), and between
- * them how each request is answered, and each operation of a direct branch. Checked: requests are well-formed;
- * no prepared branch is committed before COMMIT was answered, or rolled back once it may have been; and what
- * the application is told follows from what was answered and is true in every branch.
+ * Input: steps (transactions, heartbeats, outcome lookups, time, broken connections), mixed with the answers to
+ * requests and to the operations of direct branches.
+ * Checks: requests are well-formed. No prepared branch commits before COMMIT was answered, or rolls back once
+ * COMMIT is possible. The application's result follows from the answers and is true in every branch.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,14 +24,14 @@ static const char agent[] = "tcp://127.0.0.1:7501";
 
 enum fate { FATE_OPEN, FATE_PREPARED, FATE_COMMITTED, FATE_READ_ONLY, FATE_ROLLED_BACK };
 
-/* What there is to know of a transaction, whoever knows it. */
+/* The true state of a transaction. */
 struct known {
     struct txid id;
     enum verdict stands;
-    bool commit_asked, commit_told, abort_told; /* a request has gone; such an answer has come */
-    unsigned commits_taken;                     /* requests to commit that a group has taken */
+    bool commit_asked, commit_told, abort_told; /* asked: the request was sent; told: the answer arrived */
+    unsigned commits_taken;                     /* commit requests that a group has accepted */
     bool heuristic_told;
-    enum fate one_phase; /* of a remote branch: OPEN: COMMIT was not asked for */
+    enum fate one_phase; /* the remote branch's outcome; FATE_OPEN until COMMIT is requested */
     bool one_phase_writes;
     enum fate direct[BRANCHES];
 };
@@ -41,7 +41,7 @@ static struct {
     struct tx_client *client;
     struct known known[TRANSACTIONS];
     size_t n_known;
-    struct known *at; /* the one that is being ended */
+    struct known *at; /* the transaction that is being finished */
     uint64_t sessions;
     struct {
         unsigned line;
@@ -54,7 +54,7 @@ static struct {
 
 static struct wire_scratch scratch, answer_scratch;
 
-/* NULL: not one of those, which a mutated session may bring about. */
+/* Returns NULL for an unknown id, which a mutated session can produce. */
 static struct known *known_of(const struct txid *id)
 {
     for (size_t i = world.n_known; i-- > 0;) {
@@ -64,7 +64,7 @@ static struct known *known_of(const struct txid *id)
     return NULL;
 }
 
-/* answers that are true */
+/* truthful answers */
 
 static void well(const struct wire_message *in, struct wire_message *out)
 {
@@ -135,7 +135,7 @@ static void finished(const struct wire_finish *in, struct wire_finished *f)
                                                      : TX_EINDOUBT;
 }
 
-/* A group that does not know the session has not taken the request. */
+/* A group that does not know the session has not accepted the request. */
 static void not_taken(const struct wire_message *in)
 {
     struct known *k = in->type == WIRE_DECIDE ? known_of(&in->decide.id) : NULL;
@@ -144,7 +144,10 @@ static void not_taken(const struct wire_message *in)
         k->commit_asked = --k->commits_taken > 0;
 }
 
-/* What is said of outcomes becomes true, or what stands is said. */
+/*
+ * Keeps an answer truthful: records the outcome that it reports, or corrects it to the outcome already
+ * recorded.
+ */
 static void make_true(const struct wire_message *in, struct wire_message *out)
 {
     if (in->type == WIRE_DECIDE && out->type == WIRE_DECIDED)
@@ -157,7 +160,9 @@ static void make_true(const struct wire_message *in, struct wire_message *out)
         not_taken(in);
 }
 
-/* A message of the input, encoded anew where it is understood; else as it is. */
+/*
+ * Takes an answer from the input. If it decodes, it is made truthful and encoded again; otherwise it stays raw.
+ */
 static void put_any(const struct wire_message *in, struct buf *to)
 {
     uint8_t type = cur_u8(&world.input), *body, *message;
@@ -200,7 +205,7 @@ static void put_well(const struct wire_message *in, struct buf *to)
 
 /* requests */
 
-/* It has arrived, whatever becomes of its answer. */
+/* Applies the effect of a request, even if its answer is then lost. */
 static void arrive(const struct wire_message *in, uint8_t how)
 {
     struct known *k = in->type == WIRE_FINISH ? known_of(&in->finish.id) : NULL;
@@ -223,7 +228,7 @@ static bool on_sent(void *ctx, unsigned line, uint32_t id, const void *data, siz
 
     (void)ctx;
     if (part_decode(&part, data, len))
-        return true; /* the input has offered rows in parts, and the request for them is lost */
+        return true; /* drop requests for further parts of the rows */
     buf_init(&out);
     fuzz_check(wire_decode(&in, data, len, &scratch, NULL) == TX_OK);
     if (how % 8 == 2)
@@ -280,7 +285,7 @@ static void on_sleeps(void *ctx, uint64_t ms)
 static void on_dozes(void *ctx)
 {
     (void)ctx;
-    world.client->session.closing = true; /* its thread ends for now */
+    world.client->session.closing = true; /* makes the session's thread return */
 }
 
 /* the driver of direct branches */
@@ -299,7 +304,7 @@ static bool direct_ready(struct txn_branch *b)
     return ready;
 }
 
-/* The order of everything that cannot be taken back. */
+/* Checks that each irreversible operation is allowed at this point. */
 static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     const struct known *k = world.at;
@@ -315,7 +320,7 @@ static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
         fuzz_check(!k->commit_asked);
 }
 
-/* What has become of the branch, and how much of that is told. */
+/* Applies the operation to *fate and returns the answer, which may be lost. */
 static enum branch_answer direct_answer(enum branch_op op, enum fate *fate, uint8_t how)
 {
     static const enum fate fates[] = {
@@ -334,7 +339,7 @@ static enum branch_answer direct_answer(enum branch_op op, enum fate *fate, uint
     if (kind == 6 && !prepared)
         *fate = FATE_ROLLED_BACK;
     else if (kind != 7 || (how & 8) != 0 || op == OP_ROLLBACK)
-        *fate = fates[op]; /* «not found»: an agent was faster */
+        *fate = fates[op]; /* "not found": an agent finished the branch first */
     else if (!prepared)
         *fate = FATE_ROLLED_BACK;
     return kind == 7 ? ANSWER_LOST : kind == 6 ? ANSWER_NO : ANSWER_YES;
@@ -384,7 +389,7 @@ static const struct branch_driver driver = {
     .release = direct_release,
 };
 
-/* what the application is told */
+/* the application's results */
 
 static void check_done(const struct known *k, const struct txn *t)
 {
@@ -483,7 +488,7 @@ static void step_outcome(void)
     if (k == NULL || tx_client_outcome(world.client, world.last, &told, NULL) != TX_OK)
         return;
     fuzz_check(told != TX_OUTCOME_COMMITTED || k->stands == VERDICT_COMMIT);
-    /* Rolled back here, and nobody was ever asked to commit: that is known before an abort stands. */
+    /* A client that never asked to commit knows of its own rollback before ABORT is decided. */
     fuzz_check(told != TX_OUTCOME_ABORTED || k->stands == VERDICT_ABORT ||
                (k->stands == VERDICT_NONE && !k->commit_asked));
 }
@@ -560,8 +565,10 @@ static void put_answer(struct buf *to, const struct wire_message *m)
 
 void fuzz_client_seed(struct fuzz_sink *to)
 {
-    /* Session; then by steps: a transaction with two direct branches and their answers, one in one phase at an
-     * agent, one with both kinds that is rolled back, a question, a heartbeat. */
+    /*
+     * Each seed opens a session. The steps cover a transaction with two direct branches, a one-phase commit at
+     * an agent, a rollback with both kinds of branch, an outcome lookup and a heartbeat.
+     */
     static const char *const stories[] = {
         "00"
         "000100"

@@ -1,5 +1,7 @@
-/* fuzz_conf: configuration files (conf.h). Input: one. Checked: numbers are in their bounds, and what is
- * refused says in which line. */
+/*
+ * fuzz_conf: fuzzes configuration files (conf.h). It checks that numbers are within their bounds, and that an
+ * error names the line.
+ */
 #include <stdlib.h>
 #include <string.h>
 

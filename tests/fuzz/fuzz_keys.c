@@ -1,7 +1,9 @@
-/* fuzz_keys: keys files, their lines, and files with a key pair (keys.h).
+/*
+ * fuzz_keys: fuzzes keys files, their lines, and key pair files (keys.h).
  *
- * Input: the file's content. Checked: what is taken is a key with a name and a role, none is there twice, and
- * as a line it is read as the same; a line of a keys file ends where it ends.
+ * Input: the file's content.
+ * Checks: each accepted key has a name and a role, is unique, and survives formatting and parsing. No entry
+ * extends past its line.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -26,7 +28,7 @@ static void check_entry(const struct key_entry *entry)
     fuzz_check(strcmp(line, second) == 0 && again.roles == entry->roles);
 }
 
-/* A key that is taken stands in the file behind a line's begin or a blank, and before any «#» in its line. */
+/* Checks that an accepted key occurs in the file outside of a comment. */
 static void check_place(const struct key_entry *entry, const uint8_t *data, size_t len)
 {
     char text[KEY_TEXT_SIZE];

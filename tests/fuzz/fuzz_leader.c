@@ -1,9 +1,10 @@
-/* fuzz_leader: requests to a coordinator that leads, as the server takes them: understood, permitted, and
- * served (wire.h, access.h, leader.h); by clients and agents who may say anything, in any order.
+/*
+ * fuzz_leader: fuzzes how a leader decodes, authorizes and serves requests (wire.h, access.h, leader.h).
+ * Clients and agents may send anything in any order.
  *
- * Input: steps: messages (fuzz_wire.h's form), time, entries that are committed or lost, failovers. Checked:
- * every answer can be encoded and is understood; every entry can be applied; and a client that is told COMMIT
- * is never told ABORT of the same transaction, nor the other way round.
+ * Input: steps: messages (see fuzz_wire.h), time, committed or lost entries, and failovers.
+ * Checks: every answer encodes and decodes, and every entry can be applied. No transaction is reported as both
+ * committed and aborted.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -30,7 +31,7 @@ struct world {
     size_t n_entries;
     struct entry entries[ENTRIES];
     uint32_t asked;
-    struct txid about[STEPS]; /* what each request asks about */
+    struct txid about[STEPS]; /* the transaction of each request */
     enum verdict told[SESSIONS + 1][SEQUENCES + 1];
 };
 
@@ -52,7 +53,7 @@ static void note_verdict(struct world *w, const struct txid *id, enum verdict ve
         id->sequence > SEQUENCES)
         return;
     told = &w->told[id->session][id->sequence];
-    if (verdict == VERDICT_STAGED) { /* of what may become either */
+    if (verdict == VERDICT_STAGED) { /* STAGED is valid only before the decision */
         fuzz_check(*told == VERDICT_NONE);
         return;
     }
@@ -147,7 +148,7 @@ static void fail_over(struct world *w)
 
 /* Requests */
 
-/* Mutated ids are mostly nobody's; so they are brought near to what there is. */
+/* Maps an id into the range in use, because most mutated ids would match no transaction. */
 static struct txid near_id(const struct world *w, struct txid id)
 {
     const struct session *s;
@@ -223,7 +224,7 @@ static bool is_request(const struct wire_message *m)
            m->type == WIRE_PULL || m->type == WIRE_LOCK || m->type == WIRE_HOLD || m->type == WIRE_RESOLVED;
 }
 
-/* Who is permitted to speak for a session has opened it, or has another key of the same name. */
+/* Only the key that opened a session, or another key with the same name, may use the session. */
 static void check_permitted(const struct world *w, const struct caller *caller, uint64_t session)
 {
     const struct ledger *l = leader_ledger(w->d);
@@ -252,7 +253,9 @@ static void serve(struct world *w, uint8_t who, const struct wire_message *m)
     leader_request(w->d, w->now, wall(w), &caller, &from, m);
 }
 
-/* By whom, whether near, and whether the turn ends; length, type and body. */
+/*
+ * Reads a byte (the caller, whether to map ids, whether the loop iteration ends), then length, type and body.
+ */
 static void step_request(struct world *w, struct cur *c)
 {
     uint8_t who = cur_u8(c), type;
@@ -306,7 +309,9 @@ static void step(struct world *w, struct cur *c)
     }
 }
 
-/* Two clients, two agents of which one may serve one resource only, an operator; caller 0 is nobody's. */
+/*
+ * Sets up two clients, two agents and an operator. One agent is limited to one resource. Caller 0 has no key.
+ */
 static void begin(struct world *w)
 {
     static const struct record keys[] = {
@@ -445,7 +450,7 @@ static void seed_remote(struct buf *b)
     put_report(b, 6, 3, REPORT_HEURISTIC_COMMIT);
 }
 
-/* Its session is closed, and agents look, for one leader and the next. */
+/* A seed in which the session of staged transactions closes, and agents inspect them across a failover. */
 static void seed_staged(struct buf *b)
 {
     put_begin(b);

@@ -1,7 +1,9 @@
-/* fuzz_ledger: snapshots of a ledger, which come from the disk or from another node (ledger.h).
+/*
+ * fuzz_ledger: fuzzes ledger snapshots, which come from the disk or from another node (ledger.h).
  *
- * Input: a snapshot; magic and group are put right. Checked: what is taken is written as it came, unless it is
- * of an older version; restores to the same again; takes records; and can be restored as a backup.
+ * Input: a snapshot. The target corrects its magic and group.
+ * Checks: an accepted snapshot of the current version is written back unchanged. The ledger survives another
+ * round trip, accepts records, and can be restored from the snapshot as a backup.
  */
 #include "tests/fuzz/fuzz_ledger.h"
 
@@ -10,8 +12,8 @@
 
 #include "tests/fuzz/targets.h"
 
-/* Magic (u32), version (u32), group (u64), as ledger_snapshot.c has them. */
-enum { AT_VERSION = 4, AT_GROUP = 8, SNAPSHOT_HEAD = 16, AT_REWOUND = 24 /* with locks */ };
+/* A snapshot starts with magic (u32), version (u32) and group (u64). */
+enum { AT_VERSION = 4, AT_GROUP = 8, SNAPSHOT_HEAD = 16, AT_REWOUND = 24 /* only in snapshots with locks */ };
 
 static bool ask_decision(void *arg, const struct decision *d)
 {
@@ -74,7 +76,7 @@ struct ledger *fuzz_ledger_sample(void)
     return l;
 }
 
-/* As the first and only piece of a backup. */
+/* Restores the snapshot as a backup that consists of one piece. */
 static void restore_as_backup(const uint8_t *data, size_t len)
 {
     const struct record r = {.type = RECORD_RESTORE, .restore = {0, len, (uint32_t)len, data}};
@@ -93,14 +95,14 @@ static void use_restored(struct ledger *l, const uint8_t *data, size_t len)
     buf_init(&again);
     ledger_snapshot(l, &again);
     if (ledger_uses_locks(l))
-        again.data[AT_REWOUND] = data[AT_REWOUND]; /* it describes the backup, not the ledger */
+        again.data[AT_REWOUND] = data[AT_REWOUND]; /* this byte describes the backup, not the ledger */
     if (memcmp(again.data, data, AT_GROUP) == 0)
         fuzz_check(again.len == len && memcmp(again.data, data, len) == 0);
     buf_release(&again);
     fuzz_ledger_check(l);
     restore_as_backup(data, len);
     if (!ledger_may_begin(l))
-        return; /* further records could exhaust its numbers */
+        return; /* further records could overflow the ledger's counters */
     buf_init(&entry);
     record_begin(&entry);
     fuzz_ledger_entry(&entry);

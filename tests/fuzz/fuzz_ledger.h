@@ -7,12 +7,12 @@
 
 enum { FUZZ_GROUP = 7 };
 
-/* Whatever is in it, its snapshot restores to the same, byte for byte; and nobody's question is too much. */
+/* Checks that the ledger's snapshot survives a round trip byte for byte, and that all lookups work. */
 void fuzz_ledger_check(const struct ledger *l);
-/* A ledger with something of everything in it; with an entry of such records. */
+/* These build a sample ledger with every kind of content, and a log entry with such records. */
 struct ledger *fuzz_ledger_sample(void);
 void fuzz_ledger_entry(struct buf *entry);
-/* Applies an entry; false where it is damaged, and what stood before the damage is applied. */
+/* Applies an entry. Returns false if it is damaged; the records before the damage are still applied. */
 bool fuzz_ledger_apply(struct ledger *l, const void *data, size_t len);
 
 #endif

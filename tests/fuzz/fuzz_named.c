@@ -1,7 +1,8 @@
-/* fuzz_named: files with the statements that an agent may be restricted to (named.h).
+/*
+ * fuzz_named: fuzzes the file of statements that an agent may be restricted to (named.h).
  *
- * Input: one. Checked: each statement has a name, and SQL that stands in the file as it is executed; no other
- * one is.
+ * Input: the file's content.
+ * Checks: each statement has a name, its SQL occurs verbatim in the file, and no other statement is allowed.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -10,7 +11,7 @@
 #include "participant/access/named.h"
 #include "tests/fuzz/targets.h"
 
-/* In one line, behind its name and an equals sign, to the line's end but for blanks. */
+/* Returns whether `sql` occurs in the file with only white space between it and the end of the line. */
 static bool stands_in(const uint8_t *data, size_t len, const char *sql)
 {
     const uint8_t *at = data, *end = data + len;

@@ -1,11 +1,10 @@
-/* fuzz_names: short texts that come back from resources, applications and directories: gids out of
- * pg_prepared_xacts, rows of XA RECOVER, transaction contexts, proofs and receipts, histories of timelines,
- * names of backends and of the log's files (txid.h, xa_xid.h, context.h, pg_proof.h, pg_backend.h, rm_pg.h,
- * rm_mariadb_impl.h, wal_dir.h).
+/*
+ * fuzz_names: fuzzes the short texts that come from resources, applications and directories: gids, rows of XA
+ * RECOVER, transaction contexts, proofs, receipts, timeline histories, backend identities and log file names.
  *
- * Input: a text, or the bytes of an xid. Checked: each name has one text, so what is read is written as it
- * came; a proof that names no receipt is looked up as none; a fork is in its timeline's line; of a log's
- * directory nothing counts but what the log names so.
+ * Input: a text, or the bytes of an xid.
+ * Checks: a parsed name formats to the same text. A proof that names no receipt is not looked up as one. A fork
+ * comes from its timeline's line of the history. The log ignores files with foreign names.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -107,7 +106,7 @@ static void try_file(const char *name)
     wal_dir_close(&d);
 }
 
-/* Format, lengths and bytes, as a row has them. */
+/* Parses the input as a row of XA RECOVER: format id, two lengths and the data. */
 static void try_row(const uint8_t *data, size_t len)
 {
     struct txid id;

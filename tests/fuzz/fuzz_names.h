@@ -1,9 +1,8 @@
-/* fuzz_names: a part of the target that knows MariaDB's driver, whose header does not stand beside
- * PostgreSQL's. */
+/* fuzz_names: the MariaDB part of the target. It has its own file because the two drivers' headers conflict. */
 #ifndef ASSENT_TESTS_FUZZ_NAMES_H
 #define ASSENT_TESTS_FUZZ_NAMES_H
 
-/* A text as the proof of a commit in one phase. */
+/* Tries `text` as the proof of a one-phase commit. */
 void fuzz_names_receipt(const char *text);
 
 #endif

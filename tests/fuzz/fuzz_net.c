@@ -8,7 +8,7 @@
 #include <time.h>
 #include <uv.h>
 
-enum { HANDLES = 64, DESCRIPTORS = 1 << 20 /* from here on they are lines */, START_MS = 1000000 };
+enum { HANDLES = 64, DESCRIPTORS = 1 << 20 /* the first simulated descriptor */, START_MS = 1000000 };
 
 struct letter {
     uint8_t *data;
@@ -20,7 +20,7 @@ struct letter {
 };
 
 struct line {
-    struct channel *channel; /* NULL: free */
+    struct channel *channel; /* NULL if the slot is free */
     char address[128];
     bool listens, connected;
     unsigned lost;
@@ -29,7 +29,7 @@ struct line {
 };
 
 struct handle {
-    uv_handle_t *h; /* NULL: free */
+    uv_handle_t *h; /* NULL if the slot is free */
     enum { TIMER, PREPARE, POLL } type;
     bool active;
     uv_timer_cb on_timer;
@@ -52,7 +52,7 @@ static struct {
     size_t n_closing;
     void *(*thread)(void *arg);
     void *thread_arg;
-    uint8_t key[KEY_SIZE]; /* of the message received last */
+    uint8_t key[KEY_SIZE]; /* the sender's key of the last received message */
 } net;
 
 void fuzz_net_begin(const struct fuzz_net_ops *ops)
@@ -82,7 +82,7 @@ void fuzz_net_pass(uint64_t ms)
     net.now += ms;
 }
 
-/* lines */
+/* connections */
 
 static struct line *line_of(const struct channel *c)
 {
@@ -163,9 +163,9 @@ void fuzz_net_connect(unsigned line, bool connected)
         line_forget(l);
 }
 
-/* in the place of channel.c */
+/* replacements for channel.c */
 
-/* Visible, for a library that is linked with the same function counts for ld as one that calls it. */
+/* The wrappers must be visible, because ld treats a shared library that uses the same function as a caller. */
 #define VISIBLE __attribute__((visibility("default")))
 #define WRAP(type, name, ...)                \
     type __real_##name(__VA_ARGS__);         \
@@ -307,7 +307,7 @@ WRAP(bool, channel_part, const struct channel_message *whole, const void *data, 
     return true;
 }
 
-/* in the place of libuv */
+/* replacements for libuv */
 
 static struct handle *handle_of(const void *h)
 {
@@ -444,7 +444,7 @@ void fuzz_net_turn(void)
     }
 }
 
-/* in the place of the system's */
+/* replacements for the C library */
 
 WRAP(int, clock_gettime, clockid_t clock, struct timespec *t)
 {
@@ -457,7 +457,7 @@ WRAP(int, clock_gettime, clockid_t clock, struct timespec *t)
 int __real_poll(struct pollfd *fds, nfds_t n, int ms);
 VISIBLE int __wrap_poll(struct pollfd *fds, nfds_t n, int ms);
 
-/* Lines are looked at here; the rest is real, and says what it says now. */
+/* Polls simulated and real descriptors without waiting. */
 static int look(struct pollfd *fds, nfds_t n)
 {
     int ready = 0;

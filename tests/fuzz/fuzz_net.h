@@ -1,9 +1,10 @@
-/* fuzz_net: the network, the loop and the clock of a target that drives a whole agent or client: in the place
- * of channel.c, of as much of libuv as the agent uses, and of poll(), clock_gettime() and threads (ld --wrap:
- * FUZZ_WRAP in tests.mk). So a message costs a call, time passes when the input says so, and an input does
- * the same every time. Outside of fuzz_net_begin() and fuzz_net_end() everything is the real one.
+/*
+ * fuzz_net: the network, loop and clock for targets that drive a whole agent or client. Between
+ * fuzz_net_begin() and fuzz_net_end(), it replaces channel.c, parts of libuv, poll(), clock_gettime() and
+ * threads (FUZZ_WRAP in tests.mk). A message is a function call and the input controls time, so every run is
+ * repeatable. A "line" is a simulated connection.
  *
- * Keys are not proved here, they are as the message says (fuzz_secure.c is about proofs).
+ * A message's key is trusted without authentication, which fuzz_secure.c covers.
  */
 #ifndef ASSENT_TESTS_FUZZ_NET_H
 #define ASSENT_TESTS_FUZZ_NET_H
@@ -11,40 +12,44 @@
 #include "libtx/shared/line/channel.h"
 #include "tests/fuzz/fuzz.h"
 
-enum { FUZZ_LINES = 16, FUZZ_LETTERS = 8 /* that wait in one line; further ones are lost */ };
+enum { FUZZ_LINES = 16, FUZZ_LETTERS = 8 /* queued messages per connection; more are dropped */ };
 
 struct fuzz_net_ops {
     void *ctx;
-    /* A caller's end has sent a request. False: it could not be sent. */
+    /* Called when the program sends a request. Returning false makes the send fail. */
     bool (*sent)(void *ctx, unsigned line, uint32_t id, const void *data, size_t len);
-    /* A server's end has answered. */
+    /* Called when the program sends a reply. */
     void (*replied)(void *ctx, const struct reply_to *to, const void *data, size_t len);
-    /* The program sleeps in poll(), for at most so long: something is delivered, or time passes; the rest of it
-     * does if nothing was. NULL where it has a loop. */
+    /*
+     * Called when the program would sleep in poll() for up to `ms`. It may deliver messages or advance the
+     * clock. If it delivers nothing, the whole timeout passes. NULL for a program with an event loop.
+     */
     void (*sleeps)(void *ctx, uint64_t ms);
-    /* Its own thread has nothing to do for a while; NULL likewise. */
+    /* Called when the program's background thread goes idle. NULL for a program with an event loop. */
     void (*dozes)(void *ctx);
 };
 
 void fuzz_net_begin(const struct fuzz_net_ops *ops);
-/* Whatever was open must be closed by now. */
+/* The program must have closed all its connections and handles. */
 void fuzz_net_end(void);
 
-/* Milliseconds, from 1000000 on. */
+/* Returns the virtual time in milliseconds, which starts at 1,000,000. */
 uint64_t fuzz_net_now(void);
 void fuzz_net_pass(uint64_t ms);
-/* A turn of the loop: timers, prepare, what can be read, what is being closed. */
+/* Runs one loop iteration: timers, prepare handles, readable connections and close callbacks. */
 void fuzz_net_turn(void);
 
-/* The open line to this address, or that listens there; FUZZ_LINES: none. */
+/* Returns the open connection that dials or listens on this address, or FUZZ_LINES if there is none. */
 unsigned fuzz_net_find(const char *address);
 const char *fuzz_net_address(unsigned line);
-/* To whoever has the line; `key` (NULL: clear text) is copied. A server first says whether it believes it.
- * False: lost, for nobody reads, or believes. */
+/*
+ * Delivers a message to the program. `key` is copied; NULL means clear text. Returns false if the message is
+ * dropped, because nobody reads it or the server does not trust the key.
+ */
 bool fuzz_net_deliver(unsigned line, uint32_t id, const uint8_t *key, const void *data, size_t len);
-/* The connection is there, or not. */
+/* Marks the connection as up or down. */
 void fuzz_net_connect(unsigned line, bool connected);
-/* What the program wanted to run as a thread, once, until it dozes. */
+/* Runs the program's background thread until it goes idle. */
 void fuzz_net_run_thread(void);
 
 #endif

@@ -1,7 +1,9 @@
-/* fuzz_peer: messages between coordinators, as peer.c takes them (peer.h); in clear text, within this process.
+/*
+ * fuzz_peer: fuzzes the messages between coordinators (peer.h), in clear text within this process.
  *
- * Input: messages, each with its length in front; 'R' and the version are put right. Checked: who is heard has
- * a number and addresses, and is another node; and a good message that follows is heard.
+ * Input: length-prefixed messages. The target corrects the leading 'R' and the version.
+ * Checks: an accepted sender is another node with an id and addresses. A valid message still gets through
+ * afterwards.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,19 +16,19 @@
 #include "tests/fuzz/targets.h"
 
 enum { HERE = 1, THERE = 2, SENTINEL = 99, LIMIT = 1 << 16, MESSAGES = 16, PATIENCE_MS = 10000 };
-enum { VERSION_SIZE = 2, AT_SENDER = 4 }; /* of a message */
+enum { VERSION_SIZE = 2, AT_SENDER = 4 }; /* the layout of a message's header */
 #define SAMPLE_INDEX 0x1122334455667788ULL
 
 static struct {
-    char here[64], there[64]; /* addresses: sockets of this process alone */
+    char here[64], there[64]; /* socket addresses that are private to this process */
     uv_loop_t loop;
     struct peers *peers;
-    struct channel out; /* to it */
-    struct channel in;  /* where it sends to */
+    struct channel out; /* sends to the node under test */
+    struct channel in;  /* receives from the node under test */
     uint64_t awaited, heard;
     uint8_t head[VERSION_SIZE];
-    struct buf greeting, raft; /* as it sends them */
-    uint8_t *index;            /* in the greeting */
+    struct buf greeting, raft; /* sample messages captured from the node */
+    uint8_t *index;            /* points to last_index in `greeting` */
 } world;
 
 static bool on_raft(void *ctx, uint64_t from, const void *data, size_t len)
@@ -52,7 +54,7 @@ static void send_one(const void *data, size_t len)
         uv_run(&world.loop, UV_RUN_NOWAIT);
 }
 
-/* What the peers send, if it has come. */
+/* Copies a message from the node into `to`. Returns false if none has arrived. */
 static bool has_caught(struct buf *to)
 {
     struct channel_message m;
@@ -71,8 +73,10 @@ static bool is_greeting(const struct buf *b)
     return b->len == world.greeting.len && memcmp(b->data, world.greeting.data, b->len) == 0;
 }
 
-/* Without a connection nothing is sent, so it is tried until something has come: a greeting, and maybe more of
- * them. */
+/*
+ * Captures a greeting and a Raft message. Messages are dropped until the connection is up, so the greeting is
+ * repeated and may arrive several times.
+ */
 static void catch_samples(void)
 {
     const struct peer_greeting g = {.group = 7, .log = 7, .last_index = SAMPLE_INDEX, .clients = "tcp://h:1"};
@@ -116,7 +120,7 @@ static void begin(void)
     catch_samples();
 }
 
-/* The greeting as it was sent, of another node, which is none of the group, with a new index. */
+/* Sends a valid greeting with a new index from a node outside the group, and waits until it is received. */
 static void await_sentinel(void)
 {
     uint64_t deadline;

@@ -1,8 +1,9 @@
-/* fuzz_record: entries of the log, and what becomes of a ledger that applies them (record.h, ledger.h).
+/*
+ * fuzz_record: fuzzes log entries and their effect on a ledger (record.h, ledger.h).
  *
- * Input: an entry; its version counts from 1 modulo the versions there are, for nothing else is worth trying.
- * Checked: what is read can be written again, to the same bytes where the version is this program's; the
- * ledger's snapshot restores to the same; what stands for a transaction never changes.
+ * Input: an entry. Its version is mapped to one that exists.
+ * Checks: a decoded entry can be encoded again, to the same bytes if it has the current version. The ledger's
+ * snapshot survives a round trip. A decision never changes.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -12,9 +13,11 @@
 
 enum { STANDING_MAX = 256 };
 
-/* The verdicts that DECIDE has brought; STAGED may become another, once. An abort's record that went with its
- * session may be made again, as work for agents. An operator may decide otherwise, and a restored backup may
- * not know. */
+/*
+ * A verdict that a DECIDE record produced. STAGED may change once. An ABORT record that was dropped with its
+ * session may be created again as work for agents. An operator may override a verdict, and a restore may lose
+ * it.
+ */
 struct decided {
     uint64_t session, sequence;
     enum verdict verdict;
@@ -48,7 +51,10 @@ static void note_verdict(struct standings *s, const struct record *r, const stru
         s->all[s->n++] = (struct decided){r->session, r->sequence, result->verdict};
 }
 
-/* But for a decision of who knows, nothing takes away what is staged. */
+/*
+ * Returns whether `r` must leave a staged transaction staged. Only an informed decision or a restore may change
+ * it.
+ */
 static bool spares_staged(const struct record *r)
 {
     if (r->type == RECORD_DECIDE && r->decide.verdict == VERDICT_ABORT)
@@ -74,7 +80,9 @@ static void apply(struct ledger *l, uint64_t index, const struct record *r, stru
     note_verdict(standings, r, &result, gone);
 }
 
-/* Of the newest version only: what an older one did not have is written, too. */
+/*
+ * Only the newest version encodes to the same bytes, because the encoder adds the fields that older ones lack.
+ */
 static void read_entry(struct ledger *l, const uint8_t *data, size_t len)
 {
     static struct record_reader reader;
@@ -213,7 +221,7 @@ void fuzz_ledger_entry(struct buf *entry)
         record_append(entry, &records[i]);
 }
 
-/* What comes too late: a second decision, and one behind the fence. */
+/* A seed with late records: a second decision, and a decision after the session has ended. */
 static void seed_late(struct fuzz_sink *to)
 {
     static const struct branch_ref branch = {1, BRANCH_DIRECT, "a", "xid=7", NULL};
@@ -244,7 +252,7 @@ static void seed_late(struct fuzz_sink *to)
     fuzz_put_buf(to, &entry);
 }
 
-/* Staged, and everything that it is spared, before it is decided. */
+/* A seed with a staged transaction, the records that must not affect it, and then its decision. */
 static void seed_staged(struct fuzz_sink *to)
 {
     static const struct branch_ref branch = {1, BRANCH_DIRECT, "a", "pid=7 start=8", NULL};

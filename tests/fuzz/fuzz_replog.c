@@ -1,7 +1,8 @@
-/* fuzz_replog: what coordinators of a group say to each other (replog_message.h).
+/*
+ * fuzz_replog: fuzzes the Raft messages between coordinators (replog_message.h).
  *
- * Input: 1, and a message, whose version is put right; or 0, and a configuration. Checked: what is understood
- * is encoded to what is understood as the same; a configuration that is found good is one for libraft, too.
+ * Input: 1 and a message, whose version is corrected; or 0 and a configuration.
+ * Checks: a decoded message survives a round trip. libraft accepts every configuration that we accept.
  */
 #include <stdlib.h>
 #include <string.h>

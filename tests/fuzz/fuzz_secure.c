@@ -1,13 +1,15 @@
-/* fuzz_secure: handshakes and encrypted messages (secure.h), with everything between the ends in the input's
- * hands.
+/*
+ * fuzz_secure: fuzzes handshakes and encrypted messages (secure.h). The input controls the network.
  *
- * Two callers are believed, a third one is not, and a fourth one shows the key of the first, whose secret he
- * does not have; one server is believed, a second one is not, and a third one shows the key of the first.
- * Whatever an end makes goes into a pool; the input is a list of steps, which say what is made, and what of the
- * pool is delivered where: twice, late, with bits turned over, cut, spliced with another, or made up. Checked:
- * content that is delivered was sent, by the one whose key is named, in this direction and session, under this
- * number, and not delivered before; who is believed has the key, and has said so to this server in a handshake
- * of its own; and in the end the callers still get through.
+ * Two callers are trusted, a third is not, and a fourth presents the first one's public key without its secret.
+ * One server is trusted, a second is not, and a third presents the first one's key. Every message that they
+ * produce goes into a pool.
+ *
+ * Input: steps that produce messages and deliver them from the pool: twice, late, with flipped bits, truncated,
+ * spliced or invented.
+ * Checks: delivered content was sent by the named key, in this direction and session and with this number, and
+ * is delivered only once. An authenticated caller owns its key and has made its own handshake with this server.
+ * At the end, the callers can still get through.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +26,7 @@ struct message {
     size_t len;
 };
 
-/* What was sealed, and is delivered once at most. */
+/* An encrypted message, which may be delivered at most once. */
 struct secret {
     bool to_server, delivered;
     unsigned caller;
@@ -37,18 +39,18 @@ struct world {
     struct secure_caller caller[CALLERS];
     struct secure_server *server[SERVERS];
     uint64_t now_ms;
-    size_t n_pool; /* the newest POOL of all that were made are there */
+    size_t n_pool; /* messages produced so far; the pool keeps the newest POOL */
     struct message pool[POOL];
     uint32_t n_secrets;
     struct secret secrets[SECRETS];
-    unsigned vouched[SERVERS][CALLERS]; /* AUTH that this caller has made for this server */
-    unsigned proved[SERVERS][CALLERS];  /* times that this server took it for proved */
-    unsigned serving, calling;          /* at hand */
+    unsigned vouched[SERVERS][CALLERS]; /* AUTH messages that the caller has made for the server */
+    unsigned proved[SERVERS][CALLERS];  /* how often the server has authenticated the caller */
+    unsigned serving, calling;          /* the server and the caller of the current step */
 };
 
 static struct world *w;
 
-/* Whom the ends believe */
+/* Trust */
 
 static unsigned caller_of(const uint8_t key[KEY_SIZE])
 {
@@ -94,7 +96,7 @@ static bool caller_accepts(void *ctx, const uint8_t key[KEY_SIZE])
     return true;
 }
 
-/* Made when it is needed first. */
+/* Creates the server on first use. */
 static struct secure_server *server_at(unsigned i)
 {
     const struct secure_limits limits = {
@@ -116,7 +118,7 @@ static struct message *pool_add(void)
     return m;
 }
 
-/* `back` messages before the newest. */
+/* Returns the message `back` places before the newest, or NULL if the pool is empty. */
 static struct message *pool_get(uint8_t back)
 {
     size_t n = w->n_pool < POOL ? w->n_pool : POOL;
@@ -124,7 +126,7 @@ static struct message *pool_get(uint8_t back)
     return n == 0 ? NULL : &w->pool[(w->n_pool - 1 - back % n) % POOL];
 }
 
-/* Contents: the secret's number, and a pattern that it gives. */
+/* Fills `out` with a pattern that encodes the secret's number. */
 
 static void content_make(uint8_t out[CONTENT], uint32_t number)
 {
@@ -256,7 +258,7 @@ static enum secure_event to_caller(const struct message *from, unsigned caller, 
     return event;
 }
 
-/* A handshake as it should be; whatever came before cannot keep a caller from it. */
+/* Runs an undisturbed handshake. No earlier step may affect its result. */
 static void step_meet(unsigned caller, unsigned server)
 {
     enum secure_event event;
@@ -282,7 +284,7 @@ static void step_flip(const struct message *from, uint16_t bit, uint8_t times)
         m->bytes[(bit / 8U + i * 7U) % m->len] ^= (uint8_t)(1 << bit % 8);
 }
 
-/* The first bytes of one, the rest of the other. */
+/* Adds a message that consists of `at` bytes of `first` and the rest of `second`. */
 static void step_splice(const struct message *first, const struct message *second, uint8_t at)
 {
     struct message *m = pool_add(), one = *first, other = *second;
@@ -313,7 +315,7 @@ static void step_raw(struct cur *c, uint8_t kind)
     free(bytes);
 }
 
-/* An operation is a byte, who takes part in it another one, what else it needs follows. */
+/* A step is one byte for the operation, one for the parties, and then its arguments. */
 static void step_message(struct cur *c, uint8_t op, const struct message *m)
 {
     uint8_t who = cur_u8(c);
@@ -411,15 +413,17 @@ void fuzz_secure_run(const uint8_t *data, size_t len)
 
 void fuzz_secure_seed(struct fuzz_sink *to)
 {
-    /* hello, deliver by hand */
+    /* a handshake that is delivered step by step */
     static const uint8_t by_hand[] = {5, 0, 0, 0, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 6, 4, 0, 0, 3};
-    /* two callers meet; each asks; doubled, to the wrong one, with another number, turned over, spliced */
+    /*
+     * two callers connect and send requests, which are duplicated, misrouted, renumbered, corrupted and spliced
+     */
     static const uint8_t two[] = {8, 0, 8, 1, 6, 0, 6, 1, 0, 1, 0, 0, 1, 0, 0, 0, 0, 1, 0, 1, 0, 0, 3,
                                   2, 0, 0, 9, 0, 0, 0, 0, 3, 1, 2, 4, 0, 0, 0, 7, 0, 1, 0, 1, 1, 0, 0};
-    /* each caller meets each server */
+    /* each caller makes a handshake with each server */
     static const uint8_t all[] = {8, 0, 8, 1, 8, 2, 8,  3, 8,  4, 8, 5, 8, 6, 8,
                                   7, 8, 8, 8, 9, 8, 10, 8, 11, 6, 0, 0, 0, 0};
-    /* the impostor, the stranger, a dropped key, bytes made up, cut ones */
+    /* a false key, an untrusted key, a dropped key, and invented and truncated messages */
     static const uint8_t others[] = {8, 4, 8, 2, 8, 0, 10, 0, 6, 0,  0, 0, 0, 1,  0,   0, 9, 5,
                                      3, 1, 2, 3, 0, 0, 0,  4, 1, 20, 0, 0, 0, 11, 200, 8, 5};
 

@@ -1,7 +1,9 @@
-/* fuzz_settings: what operators write behind a resource's kind: settings for MariaDB and for PostgreSQL.
+/*
+ * fuzz_settings: fuzzes the settings of MariaDB and PostgreSQL resources, and of HTTP.
  *
- * Input: a text. Checked: what is taken is complete, what is refused says why; where a password is found in it
- * by who connects, secret.h finds one too.
+ * Input: a text.
+ * Checks: accepted settings are complete, and an error gives a reason. secret.h detects every password that a
+ * driver would use.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -28,7 +30,7 @@ static void try_mariadb(const char *text)
     rm_mariadb_settings_release(&s);
 }
 
-/* With no connections it is refused whatever the settings say, which are looked at first. */
+/* open() parses the settings and then always fails, because the options allow no connections. */
 static void try_postgresql(const char *text)
 {
     const struct rm_options options = {.name = "a", .settings = text};
@@ -45,7 +47,7 @@ static void try_postgresql(const char *text)
     PQconninfoFree(parsed);
 }
 
-/* The text as http_listen, as http_hosts and as a Host header. Nothing listens. */
+/* Tries the text as http_listen, as http_hosts and as a Host header. No socket is opened. */
 static void try_http(char *text)
 {
     struct http_guard g;
@@ -66,7 +68,7 @@ void fuzz_settings_run(const uint8_t *data, size_t len)
 {
     char *text = fuzz_text(data, len);
 
-    /* A passfile is opened; a device would be waited for. */
+    /* The driver opens a passfile, which could block on a device. */
     if (strstr(text, "/dev") == NULL && strstr(text, "/proc") == NULL)
         try_mariadb(text);
     try_postgresql(text);

@@ -1,8 +1,9 @@
-/* fuzz_txadmin: what an operator's command line makes of answers: each verb that asks (txadmin.h), with
- * whatever two nodes may answer; the network and the clock are fuzz_net.h's.
+/*
+ * fuzz_txadmin: fuzzes how txadmin's verbs handle the answers of two nodes (txadmin.h). fuzz_net.h provides the
+ * network and the clock.
  *
- * Input: the verb and its options, and how each request is answered. Checked: requests are well-formed, it
- * comes to an end with a status that it has.
+ * Input: the verb, its options, and the answer to each request.
+ * Checks: requests are well-formed, and txadmin ends with one of its defined exit codes.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,7 +38,7 @@ static const struct verb {
 
 static struct cur input;
 
-/* As JSON, as any message, as an error; or not at all. */
+/* Builds an answer from the input. `how` selects JSON, an error or an arbitrary message. */
 static void put_answer(struct buf *to, uint8_t how)
 {
     size_t len = cur_u16(&input), n;

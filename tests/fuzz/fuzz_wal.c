@@ -1,12 +1,14 @@
-/* fuzz_wal: the log on disk: frames, segments, and what recovery makes of damaged ones (wal_format.h,
- * wal_recover.h, wal_meta.h).
+/*
+ * fuzz_wal: fuzzes the log's files and their recovery (wal_format.h, wal_recover.h, wal_meta.h).
  *
- * Input: what is tried, then
- *   frame   a segment's frames, as bytes; the first one's checksum is put right
- *   meta    the metadata's file, without its checksum
- *   log     a log to be written as wal does, and damage to it. Checked: what is delivered was written, in this
- * order and without a gap; undamaged, all of it; damaged at one place, no more than the last frame is missing,
- *           and nothing where the log was sealed; what is taken once is taken again.
+ * Input: one of these modes, then its data:
+ *   frame   a segment's frames; the first one's checksum is corrected
+ *   meta    the metadata file without its checksum
+ *   log     a log to write, and the damage to do to it
+ *
+ * Checks: recovery returns only entries that were written, in order and without gaps. An undamaged log loses
+ * nothing. Damage in one place loses at most the last frame, and nothing if the log was sealed. A log that was
+ * accepted once is accepted again.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -98,7 +100,7 @@ struct model {
     struct wal_meta meta;
     uint8_t segments[SEGMENTS][SEGMENT];
     unsigned n_segments;
-    uint64_t offset; /* in the last one */
+    uint64_t offset; /* the write position in the last segment */
     size_t n_frames;
     struct frame frames[FRAMES];
     size_t n_entries;
@@ -109,7 +111,7 @@ struct model {
     } entries[ENTRIES];
     uint64_t last_index;
     unsigned patches;
-    const struct frame *hit; /* the only patch is inside of this one; NULL: elsewhere */
+    const struct frame *hit; /* the frame that contains the only patch, or NULL */
     size_t delivered;
 };
 
@@ -126,7 +128,7 @@ static void add_segment(struct model *m)
     m->offset = WAL_FORMAT_FIRST;
 }
 
-/* True: there is a next segment, and the log goes on there. */
+/* Ends the segment and starts the next one. Returns false if no segment is left. */
 static bool end_segment(struct model *m)
 {
     unsigned s = m->n_segments - 1;
@@ -157,7 +159,9 @@ static uint64_t make_entries(struct model *m, struct cur *c, uint64_t first, str
     return size;
 }
 
-/* A frame of one to four entries, perhaps in the place of some that were there. False: there is no room. */
+/*
+ * Appends a frame of one to four entries, which may supersede earlier ones. Returns false if there is no room.
+ */
 static bool add_frame(struct model *m, struct cur *c, uint8_t op)
 {
     unsigned n = 1 + (op >> 2 & 3), back = op >> 4 & 3;
@@ -211,7 +215,7 @@ static void build(struct model *m, struct cur *c)
     m->meta.sealed_offset = m->offset;
     m->meta.sealed_index = m->last_index;
     if ((flags & 2) != 0 && m->n_segments < SEGMENTS)
-        add_segment(m); /* made ready, and not written to yet */
+        add_segment(m); /* a preallocated segment that is still empty */
     m->meta.last_segment = m->n_segments;
     while (!c->bad && c->p < c->end)
         add_patch(m, c);
@@ -334,7 +338,9 @@ static void seed_meta(struct fuzz_sink *to)
 
 void fuzz_wal_seed(struct fuzz_sink *to)
 {
-    /* flags; frames, each with its entries' lengths; an odd byte; damage: segment, bytes, place, what is turned
+    /*
+     * The format is: flags; frames with their entries' lengths; an odd byte; then the damage as segment,
+     * length, offset and bits to flip.
      */
     static const uint8_t torn[] = {LOG, 0, 0, 9, 4, 9, 9, 0, 9, 1, 0, 0, 0x48, 0x10, 1};
     static const uint8_t sealed[] = {LOG, 1, 8, 20, 30, 40, 16, 5, 0, 8, 1};

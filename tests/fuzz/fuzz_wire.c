@@ -1,7 +1,9 @@
-/* fuzz_wire: messages between clients, agents, txadmin and coordinators (wire.h), at whichever end.
+/*
+ * fuzz_wire: fuzzes the messages between clients, agents, txadmin and coordinators (wire.h).
  *
- * Input: the message's type, and what stands behind the header, which is made here, so that the corpus outlives
- * a version; type 0: a whole message. Checked: what is understood is encoded to what is understood as the same.
+ * Input: a message's type and body. The target adds the header, so that the corpus survives a new version. With
+ * type 0, the input is a whole message.
+ * Checks: a decoded message survives a round trip.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -27,7 +29,7 @@ uint8_t *fuzz_wire_message(uint8_t type, const uint8_t *body, size_t len, size_t
     return message;
 }
 
-/* What an application may then ask of the rows that came. */
+/* Reads the rows through the accessors that an application would use. */
 static void read_rows(const struct wire_rows *rows)
 {
     struct channel_message none = {.data = NULL};
@@ -43,7 +45,7 @@ static void read_rows(const struct wire_rows *rows)
     free(taken);
 }
 
-/* Encoded, decoded and encoded again, it stays the same. */
+/* Checks that encoding, decoding and encoding again gives the same bytes. */
 static void goes_round(const struct wire_message *m)
 {
     static struct wire_scratch scratch;
@@ -60,7 +62,7 @@ static void goes_round(const struct wire_message *m)
     buf_release(&second);
 }
 
-/* Every part lies inside, and none is read twice. */
+/* Checks that all parts lie within the message and do not overlap. */
 static void read_many(const uint8_t *message, size_t len)
 {
     const uint8_t *end = message + len, *last = message;

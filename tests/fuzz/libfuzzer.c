@@ -12,7 +12,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t len);
 static const struct fuzz_target *target;
 
 struct directory_sink {
-    struct fuzz_sink sink; /* the first member */
+    struct fuzz_sink sink; /* must be the first member */
     const char *directory;
     unsigned n;
 };

@@ -15,7 +15,7 @@ static size_t below(uint64_t *state, size_t n)
     return n == 0 ? 0 : (size_t)(draw(state) % n);
 }
 
-/* What is at a bound, or changes what a length or a count says. */
+/* Returns a byte that is usually a boundary value for a length or a count. */
 static uint8_t telling(uint64_t *state)
 {
     static const uint8_t values[] = {0, 1, 2, 4, 8, 16, 32, 63, 64, 65, 127, 128, 129, 254, 255};
@@ -23,7 +23,7 @@ static uint8_t telling(uint64_t *state)
     return draw(state) % 3 == 0 ? (uint8_t)draw(state) : values[below(state, sizeof values)];
 }
 
-/* `piece` takes the place of `gone` bytes at `at`. */
+/* Copies `from` to `to`, replacing `gone` bytes at `at` with `piece`. */
 static void put_replaced(struct buf *to, const struct buf *from, size_t at, size_t gone, struct buf piece)
 {
     buf_put_bytes(to, from->data, at);
@@ -31,7 +31,7 @@ static void put_replaced(struct buf *to, const struct buf *from, size_t at, size
     buf_put_bytes(to, from->data + at + gone, from->len - at - gone);
 }
 
-/* Some bytes of either; borrowed. */
+/* Returns a random slice of either buffer, without copying it. It may be empty. */
 static struct buf draw_piece(const struct buf *from, const struct buf *other, uint64_t *state)
 {
     const struct buf *whole = draw(state) % 2 == 0 ? from : other;
@@ -65,10 +65,10 @@ void mutate(struct buf *to, const struct buf *from, const struct buf *other, uin
 
     buf_reset(to);
     switch (draw(&state) % 5) {
-    case 0: /* cut */
+    case 0: /* truncate */
         put_replaced(to, from, at, left, none);
         break;
-    case 1: /* some bytes are missing, or others in their place */
+    case 1: /* delete or replace some bytes */
         put_replaced(to, from, at, below(&state, left + 1) % 17, draw_piece(from, other, &state));
         break;
     default:

@@ -1,11 +1,13 @@
-/* mutate: small changes to an input, made by a number: the same each time. What libFuzzer does for long,
- * without it. */
+/* mutate: makes small, reproducible changes to an input, for fuzzing without libFuzzer. */
 #ifndef ASSENT_TESTS_MUTATE_H
 #define ASSENT_TESTS_MUTATE_H
 
 #include "libtx/shared/util/buf.h"
 
-/* Puts a changed copy of `from` into `to`; `other` may give pieces. At most `limit` bytes. */
+/*
+ * Writes a mutated copy of `from` to `to`, of at most `limit` bytes. `number` determines the mutation, which
+ * may insert pieces of `other`.
+ */
 void mutate(struct buf *to, const struct buf *from, const struct buf *other, uint64_t number, size_t limit);
 
 #endif

@@ -1,4 +1,4 @@
-/* targets: all of them; see fuzz.h. */
+/* targets: the table of all fuzz targets; see fuzz.h. */
 #include "tests/fuzz/targets.h"
 
 #include <string.h>

@@ -1,4 +1,4 @@
-/* targets: the list of fuzz targets, a file tests/fuzz/fuzz_NAME.c each. */
+/* targets: the list of fuzz targets. Each is defined in tests/fuzz/fuzz_NAME.c. */
 #ifndef ASSENT_TESTS_FUZZ_TARGETS_H
 #define ASSENT_TESTS_FUZZ_TARGETS_H
 

@@ -1,5 +1,7 @@
-/* err_set() and err_wrap() as an analyzer shall see them, which reads one file at a time: who returns what they
- * return does not return TX_OK. Included before everything else. */
+/*
+ * Shows the analyzers that err_set() and err_wrap() never return TX_OK. They read one file at a time and could
+ * not know that. This header is included before all others.
+ */
 #include "libtx/shared/util/err.h"
 
 static inline int lint_error(int code)

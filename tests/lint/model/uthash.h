@@ -1,6 +1,8 @@
-/* uthash, as an analyzer shall see it: what is put in is kept by somebody else, what is found may be any
- * element or none. In the real macros it loses its way: it follows the rounds of the hash function, and takes
- * the links for any memory, so that what was removed and freed seems to be there still. */
+/*
+ * A simplified uthash for the analyzers: the table takes over an added element, and a lookup returns any
+ * element or NULL. The real macros confuse them. They follow every round of the hash function, and assume that
+ * a removed and freed element is still linked.
+ */
 #ifndef LINT_MODEL_UTHASH_H
 #define LINT_MODEL_UTHASH_H
 
@@ -11,7 +13,7 @@ typedef struct UT_hash_handle {
     void *tbl, *prev, *next;
 } UT_hash_handle;
 
-/* NULL: no memory, and it was not put in. */
+/* Returns NULL if memory ran out and the element was not added. */
 void *lint_keeps(void *head, void *element, const void *key, size_t length);
 void lint_gives_back(void *head, void *element);
 void *lint_some(const void *head, const void *key, size_t length);

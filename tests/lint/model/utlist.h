@@ -1,4 +1,4 @@
-/* utlist, as an analyzer shall see it: see uthash.h. */
+/* A simplified utlist for the analyzers: see uthash.h. */
 #ifndef LINT_MODEL_UTLIST_H
 #define LINT_MODEL_UTLIST_H
 
