@@ -19,7 +19,7 @@ static struct kit kit;
 
 struct player {
     /* Set by the test. */
-    unsigned remote;     /* one bit for each bank */
+    unsigned remote;     /* bit mask of the banks whose branches are remote */
     bool is_old_program; /* compiled before TX_EDEADLOCK existed */
     bool is_last;        /* each remote statement is its branch's last */
     enum txn_return when;
@@ -31,7 +31,7 @@ struct player {
     MYSQL *my;
     unsigned enlisted;
     pthread_t thread;
-    int bank, row; /* what the thread changes before it commits; row 0: nothing */
+    int bank, row; /* the row that the thread updates before it commits; row 0 means none */
     int statement_rc, rc;
     struct tx_error error;
 };

@@ -1,7 +1,6 @@
-/* keys_kit: what the tests of keys and roles share: a coordinator that is alone and keeps an audit, txadmin
- * with whatever key, and lines of the test's own, on which it sends what it likes. Included by one file of a
- * program.
- */
+/* keys_kit: the fixture for tests of keys and roles. It has a single coordinator with an audit log, runs
+ * txadmin with any key, and opens raw connections that can send any message. Include it in only one file of a
+ * program. */
 #ifndef ASSENT_TESTS_KEYS_KIT_H
 #define ASSENT_TESTS_KEYS_KIT_H
 
@@ -21,10 +20,10 @@
 #include "libtx/shared/wire/wire.h"
 #include "tests/lib/kit.h"
 
-/* txadmin's exit codes, as its manual page has them. */
+/* txadmin's exit codes, from its manual page. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE, DENIED };
 
-enum { LINE_MS = 5000 /* for a line to be ready, or refused */ };
+enum { LINE_MS = 5000 /* timeout for a connection to be accepted or refused */ };
 
 static struct world *world;
 static struct world_process *coordinator;
@@ -47,7 +46,7 @@ static inline void open_world(const char *name)
 
 /* txadmin */
 
-/* It ends with this code and says each of words, separated by «|». */
+/* Runs txadmin. Asserts that it exits with `code` and prints each of `words`, which are separated by "|". */
 static inline void assert_admin(const char *const *args, int code, const char *words)
 {
     struct world_output o = world_admin(world, args);
@@ -64,7 +63,7 @@ static inline void assert_admin(const char *const *args, int code, const char *w
     world_output_release(&o);
 }
 
-/* With this key. */
+/* Checks the result of `txadmin status` with the identity `who`. */
 static inline void assert_status_as(const char *who, int code, const char *words)
 {
     char path[WORLD_PATH_SIZE];
@@ -95,7 +94,7 @@ static inline const char *key_of(const char *who, char text[KEY_TEXT_SIZE])
 
 /* The audit */
 
-/* Lines with all of these words, separated by «|». */
+/* Counts the audit log's lines that contain all of `words`, which are separated by "|". */
 static inline unsigned audited(const char *words)
 {
     char path[WORLD_PATH_SIZE], line[8192], copy[512], *rest, *word;
@@ -115,14 +114,14 @@ static inline unsigned audited(const char *words)
     return n;
 }
 
-/* Lines of the test's own */
+/* Raw connections */
 
 struct line {
     struct security security;
     struct channel_security speaks;
     struct channel channel;
     uint32_t id;
-    struct channel_message in; /* of the last answer */
+    struct channel_message in; /* the bytes of the last answer */
     bool answered;
     struct wire_message answer;
     struct wire_scratch scratch;
@@ -135,7 +134,7 @@ static inline bool believes_all(void *ctx, const uint8_t key[KEY_SIZE])
     return true;
 }
 
-/* Takes what comes, as a caller has to for its handshake; true: it is an answer to the last request. */
+/* Reads incoming messages, which also drives the handshake. Returns true once the last request is answered. */
 static inline bool line_take(struct line *l)
 {
     while (channel_receive(&l->channel, &l->in) == 1) {
@@ -156,7 +155,7 @@ static inline bool line_settled(void *arg)
     return *channel_why(&l->channel) != '\0';
 }
 
-/* As whom; whether who listens there lets it in. */
+/* Connects to `address` with the identity `who`. Returns true if the peer accepts that key. */
 static inline bool line_open_at(struct line *l, const char *who, const char *address)
 {
     char identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE];
@@ -192,7 +191,7 @@ static inline void line_forget(struct line *l)
     l->answered = false;
 }
 
-/* The answer, good until the next one; NULL: none within the time. */
+/* Sends a request. Returns the answer, which is valid until the next request, or NULL on a timeout. */
 static inline const struct wire_message *line_ask(struct line *l, const struct wire_message *m, unsigned ms)
 {
     struct buf out;

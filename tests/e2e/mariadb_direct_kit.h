@@ -1,6 +1,5 @@
-/* mariadb_direct_kit: what the tests of direct MariaDB branches share: both banks, a client and a connection to
- * each bank, made anew for each test. Included by one file of a program.
- */
+/* mariadb_direct_kit: the fixture for tests of direct MariaDB branches. Each test gets a new client and a new
+ * connection to each bank. Include it in only one file of a program. */
 #ifndef ASSENT_TESTS_MARIADB_DIRECT_KIT_H
 #define ASSENT_TESTS_MARIADB_DIRECT_KIT_H
 
@@ -77,7 +76,7 @@ static inline void enlist(txn *t, const char *resource, MYSQL *conn)
         fail_msg("%s", e.msg);
 }
 
-/* Both branches, with their work done. */
+/* Begins a transaction and makes a transfer in it, without committing. */
 static inline txn *begin_both(const char *receipt)
 {
     txn *t = kit_begin(client);
@@ -106,7 +105,7 @@ static inline void assert_committed(txn *t)
         fail_msg("txn_commit: %s", e.msg);
 }
 
-/* The reason names all of it. */
+/* Asserts that the commit ends in a rollback, with a message that contains `reason`. */
 static inline void assert_rolled_back(txn *t, const char *reason)
 {
     struct tx_error e;
@@ -116,7 +115,7 @@ static inline void assert_rolled_back(txn *t, const char *reason)
         fail_msg("«%s» does not tell of «%s»", e.msg, reason);
 }
 
-/* The connection is outside of a transaction and answers. */
+/* Asserts that the MariaDB connection answers and is outside any transaction. */
 static inline void assert_usable(void)
 {
     query(my, "SELECT 1 FROM accounts");
@@ -145,7 +144,7 @@ static inline txn *begin_single(void)
     return t;
 }
 
-/* One that may hold others up. */
+/* Connects as root, who may take locks that block other sessions. */
 static inline MYSQL *connect_root(void)
 {
     MYSQL *root = mysql_init(NULL);

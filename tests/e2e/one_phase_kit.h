@@ -1,6 +1,5 @@
-/* one_phase_kit: what the tests of commits in one phase share: banks that forget in a crash, a client, and a
- * commit during which something can be done. Included by one file of a program.
- */
+/* one_phase_kit: the fixture for tests of one-phase commits: a bank that forgets xids in a crash, a client, and
+ * a commit that runs in the background. Include it in only one file of a program. */
 #ifndef ASSENT_TESTS_ONE_PHASE_KIT_H
 #define ASSENT_TESTS_ONE_PHASE_KIT_H
 
@@ -20,7 +19,7 @@ static inline int open_group(void **state)
 {
     (void)state;
     kit_open(&kit, "one_phase", NULL);
-    /* Nothing but a commit brings the log to the disk, so that an xid is forgotten in a crash. */
+    /* Delay the WAL writer, so that only commits flush the log and a crash loses uncommitted xids. */
     world_sql(kit.bank[0], "ALTER SYSTEM SET wal_writer_delay = '10s'");
     world_sql(kit.bank[0], "SELECT pg_reload_conf()");
     return 0;
@@ -69,7 +68,7 @@ static inline void assert_told(const struct commit *c, int want)
         fail_msg("the commit got no answer, and ended by its timeout");
 }
 
-/* The server has forgotten the branch's xid, and gives it to others, until one of them has committed. */
+/* Commits other transactions after the server has forgotten `xid`. Returns true if one of them reused it. */
 static inline bool reuse_xid(const char *xid)
 {
     for (int i = 0; i < 20; i++)

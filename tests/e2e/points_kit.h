@@ -17,7 +17,7 @@
 
 enum { LOAD_CLIENTS = 4, ALL_MONEY = 2 * KIT_ACCOUNTS * KIT_BALANCE };
 
-enum { POLL_MS = 30 /* each question to a server starts a process there */ };
+enum { POLL_MS = 30 /* each poll starts a backend in the server */ };
 
 static struct kit kit;
 static struct world_process *load_clients[LOAD_CLIENTS];
@@ -97,7 +97,7 @@ static inline void gate_install(void)
               " 'SELECT pg_advisory_xact_lock_shared(1); SELECT real_restore_point($1)'");
 }
 
-/* PQfinish() opens it again. */
+/* Keeps bank_b from writing its restore point until the returned connection is closed. */
 static inline PGconn *gate_shut(void)
 {
     PGconn *gate = kit_connect(&kit, 1);

@@ -1,7 +1,6 @@
-/* rm_mariadb_kit: for the tests of the agent's MariaDB resource manager by itself: a server, a loop, its
- * operations, each waited for, and sessions of an application's own. One resource at a time; what came back
- * last is in `seen`.
- */
+/* rm_mariadb_kit: the fixture for testing the MariaDB resource manager without an agent. It has a server, an
+ * event loop, blocking wrappers for the operations, and application sessions. Only one resource is open at a
+ * time. */
 #ifndef ASSENT_TESTS_RM_MARIADB_KIT_H
 #define ASSENT_TESTS_RM_MARIADB_KIT_H
 
@@ -23,7 +22,7 @@ static struct rm *rm;
 static const struct rm_ops *ops;
 static uint64_t last_sequence;
 
-/* What came back last. */
+/* The results of the latest callbacks. */
 static struct {
     bool came, rows_came, up, told, lost, rows_lost;
     enum rm_outcome outcome;
@@ -42,7 +41,7 @@ static inline void wake(uv_timer_t *timer)
     (void)timer;
 }
 
-/* Turns the loop until `flag`, in steps that end. */
+/* Runs the loop until *flag is set. A timer keeps waking the loop, so that the deadline is noticed. */
 static inline void turn_until(const bool *flag)
 {
     uint64_t end = world_now_ms() + TURNS_MS;
@@ -138,7 +137,7 @@ static inline void close_rm(void)
     rm = NULL;
 }
 
-/* operations, each waited for */
+/* blocking wrappers for the operations */
 
 static inline void new_gid(char gid[GID_SIZE])
 {
@@ -168,7 +167,7 @@ static inline int exec(struct rm_work *w, const char *sql)
     return exec_values(w, sql, 0, NULL);
 }
 
-/* A work of a new gid that has executed this. */
+/* Begins a branch under a new gid, and executes `sql` in it. */
 static inline struct rm_work *begin(char gid[GID_SIZE], const char *sql)
 {
     struct rm_work *w;
@@ -205,7 +204,7 @@ static inline enum rm_outcome finish(const char *gid, bool commit)
     return answer();
 }
 
-/* As the agent does: again while nothing is known. */
+/* Finishes a branch. Like the agent, it retries while the outcome is unknown. */
 static inline enum rm_outcome finish_in_the_end(const char *gid, bool commit)
 {
     enum rm_outcome outcome = RM_UNKNOWN;
@@ -280,7 +279,7 @@ static inline void session_exec(MYSQL *my, const char *sql)
         fail_msg("%s: %s", sql, mysql_error(my));
 }
 
-/* Prepares a branch in it that moves 1 to account `to`, as libtx does. */
+/* Prepares a branch in this session the way libtx does. The branch adds 1 to account `to`. */
 static inline void session_prepare(MYSQL *my, char gid[GID_SIZE], int to, bool receipt)
 {
     char sql[XA_RECEIPT_SQL_SIZE];
@@ -350,7 +349,7 @@ static inline enum rm_outcome one_phase(struct rm_work *w)
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
-/* After the group: takes the server down. `failed` is what cmocka returned; returns the exit code. */
+/* Shuts the server down after the last test. `failed` is cmocka's result. Returns the program's exit code. */
 static inline int close_group(int failed)
 {
     return world == NULL || !world_free(world, failed != 0) || failed != 0;

@@ -1,7 +1,6 @@
-/* strangers_kit: what the tests of callers who never say who they are share: a coordinator and two agents, the
- * ports that strangers can reach, and what must hold meanwhile: whoever has a key is served, and memory and
- * logs stay small. Included by one file of a program.
- */
+/* strangers_kit: the fixture for tests of callers that never authenticate. It has a coordinator, two agents and
+ * a list of their ports. Its checks are that clients with a key are still served, and that memory and logs stay
+ * small. Include it in only one file of a program. */
 #ifndef ASSENT_TESTS_STRANGERS_KIT_H
 #define ASSENT_TESTS_STRANGERS_KIT_H
 
@@ -17,10 +16,10 @@ static struct kit kit;
 
 enum {
     TARGETS = 3,
-    OWN_FILES = 64,      /* of a daemon, which counts them with its connections */
-    PEAK_KIB = 96 << 10, /* more memory than before */
-    LOG_LINES = 40,      /* more than before, and */
-    LINES_A_SECOND = 8,  /* more of these: some kinds of lines are told so often, whatever their number */
+    OWN_FILES = 64,      /* descriptors that a daemon needs besides its connections */
+    PEAK_KIB = 96 << 10, /* allowed growth of a daemon's peak memory */
+    LOG_LINES = 40,      /* allowed growth of a daemon's log */
+    LINES_A_SECOND = 8,  /* further allowance for rate-limited log lines */
 };
 
 struct target {
@@ -35,7 +34,7 @@ struct target {
 static struct target targets[TARGETS] = {
     {.what = "the port for clients"}, {.what = "the port for peers"}, {.what = "the agent's port"}};
 
-/* As they are now. */
+/* Records each daemon's memory and log size as the baseline for assert_bounded(). */
 static inline void look_at_targets(void)
 {
     for (int i = 0; i < TARGETS; i++) {
@@ -55,7 +54,7 @@ static inline void assert_bounded(void)
         if (!world_process_running(t->process))
             fail_msg("%s: it has ended", t->what);
         print_message("%s: %ld KiB, %u lines more than before\n", t->what, kib, lines);
-#ifdef __SANITIZE_ADDRESS__ /* it keeps what was freed */
+#ifdef __SANITIZE_ADDRESS__ /* the sanitizer holds on to freed memory */
         kib = 0;
 #endif
         if (kib > PEAK_KIB || lines > LOG_LINES + LINES_A_SECOND * (world_now_ms() - t->since_ms) / 1000)
@@ -63,9 +62,9 @@ static inline void assert_bounded(void)
     }
 }
 
-/* Whoever has a key */
+/* Clients with a key */
 
-/* A client that is not served in time fails here by its own timeouts: see kit_client(). */
+/* Commits a transfer. The timeouts from kit_client() make it fail if the client is served too slowly. */
 static inline void assert_transfer(tx_client *client)
 {
     struct tx_error e;
@@ -85,7 +84,7 @@ static inline void assert_transfer(tx_client *client)
     PQfinish(conn);
 }
 
-/* As they came, and somebody new. */
+/* Asserts that both an existing client and a new one can commit. */
 static inline void assert_served(tx_client *old)
 {
     uint64_t start = world_now_ms();
@@ -97,7 +96,8 @@ static inline void assert_served(tx_client *old)
     tx_client_close(client);
 }
 
-/* The agent is the one whose statements a transfer needs. */
+/* Collects the daemons' addresses. It picks bank_b's agent, because assert_transfer() runs a statement
+ * there. */
 static inline void find_targets(void)
 {
     char *log = world_process_output(kit.agent[1]);
@@ -113,7 +113,7 @@ static inline void find_targets(void)
     targets[2].process = kit.agent[1];
 }
 
-/* So many descriptors for this program, and for the daemons that it starts. */
+/* Raises the limit of open files to at least `n`, for this program and the daemons that it starts. */
 static inline void need_files(rlim_t n)
 {
     struct rlimit files;

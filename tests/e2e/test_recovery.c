@@ -1,5 +1,5 @@
-/* test_recovery: ten thousand branches in doubt when an agent starts. Each ends as it has to, in memory that
- * does not grow with them, in a time that the server sets; and the operator sees how far it is. */
+/* test_recovery: an agent starts with ten thousand branches in doubt. Each must get the right outcome, with
+ * bounded memory and at the database's pace. The operator can see the progress. */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,8 +12,8 @@ enum {
     COMMITS = 5000,
     ABORTS = 5000,
     MANY = COMMITS + ABORTS,
-    LOG_LINES = 100,     /* far less than there are branches */
-    PEAK_KIB = 64 << 10, /* of a daemon: a kilobyte or two for each branch, and what it takes without them */
+    LOG_LINES = 100,     /* far fewer than one line per branch */
+    PEAK_KIB = 64 << 10, /* a daemon's base memory plus 1 to 2 KiB per branch */
 };
 
 static struct world *world;
@@ -46,7 +46,7 @@ static bool resource_is_up(void *arg)
     return world_resources_up(world, NULL) > 0;
 }
 
-/* Agents run between the tests, and are stopped where branches in doubt are to be made. */
+/* Runs the agent until the resource is up, then stops it so that the test can leave branches in doubt. */
 static int set_up(void **state)
 {
     (void)state;
@@ -119,7 +119,7 @@ static unsigned long sequence_of(const cJSON *transaction)
     return sequence;
 }
 
-/* All that are decided are listed, in their order, though no single message holds them. */
+/* Asserts that txadmin lists all decided transactions in order, although they do not fit in one message. */
 static void assert_all_listed(void)
 {
     cJSON *answer = world_admin_json(world, WORLD_ARGS("transactions"), NULL), *t;
@@ -135,7 +135,7 @@ static void assert_all_listed(void)
     assert_true(cJSON_IsFalse(cJSON_GetObjectItem(answer, "truncated")));
     for (const char *at = o.text; (at = strchr(at, '\n')) != NULL; at++)
         lines++;
-    assert_int_equal(lines, COMMITS + 1); /* and the headings */
+    assert_int_equal(lines, COMMITS + 1); /* plus the header line */
     world_output_release(&o);
     cJSON_Delete(answer);
     answer = world_admin_json(world, WORLD_ARGS("transactions", "--limit", "1500"), NULL);
@@ -170,8 +170,8 @@ static void test_ten_thousand_branches(void **state)
 #endif
 }
 
-/* Whose branches these are is found out once, not for each: a look at what is prepared costs more the more is.
- */
+/* The agent must not look up the owner for each branch: that query gets slower the more branches are
+ * prepared. */
 static void test_the_owner_is_found_out_once(void **state)
 {
     const struct doubts d = {.commits = 600};
@@ -183,13 +183,12 @@ static void test_the_owner_is_found_out_once(void **state)
     failed = world_sql_number(bank, "SELECT xact_rollback FROM pg_stat_database WHERE datname = 'bank'");
     world_process_start_ready(agent, NULL);
     assert_true(world_wait(KIT_SETTLE_MS, is_over, &seen));
-    assert_int_equal(world_process_stop(agent),
-                     0); /* its connections tell the server's statistics at their end */
+    assert_int_equal(world_process_stop(agent), 0); /* backends flush their statistics on exit */
     world_sleep_ms(1000);
     failed =
         world_sql_number(bank, "SELECT xact_rollback FROM pg_stat_database WHERE datname = 'bank'") - failed;
-    assert_in_range(failed, 0,
-                    200); /* refused as the agent's own role: at most once a connection and round trip */
+    /* A try under the agent's own role fails at most once per connection and round trip. */
+    assert_in_range(failed, 0, 200);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -33,7 +33,7 @@ static txn *begin_both(void)
     return t;
 }
 
-/* Each word, in whatever case, stands in the message; words are separated by «|». */
+/* Asserts that the message contains each of `words`, ignoring case. The words are separated by "|". */
 static void assert_says(const struct tx_error *e, const char *words)
 {
     char copy[256], *rest = copy, *word;
@@ -45,7 +45,7 @@ static void assert_says(const struct tx_error *e, const char *words)
     }
 }
 
-/* The commit is refused with these words, and no trace of it is left. */
+/* Asserts that the commit fails with these words and leaves nothing behind. */
 static void assert_refused(txn *t, const char *words)
 {
     struct tx_error e;
@@ -174,7 +174,7 @@ static void test_slots_full(void **state)
     assert_says(&e, "bank_1|max_prepared_transactions");
     txn_free(t);
     kit_assert_usable(special);
-    /* Not ours: not touched. */
+    /* Assent must leave a prepared transaction alone if it is not one of its own. */
     world_sleep_ms(1000);
     assert_int_equal(world_prepared_count(bank_1), 1);
     kit_exec(other, "ROLLBACK PREPARED 'somebody else''s'");
@@ -242,7 +242,7 @@ static void test_connection_lost(void **state)
     assert_int_equal(kit_receipts(&kit, "refused"), 0);
 }
 
-/* Each connection under the other one's name: what agents would have to finish they would look for in the other
+/* Each connection is enlisted under the other's name, so agents would look for the branches in the wrong
  * database. */
 static void test_swapped_names(void **state)
 {
@@ -304,7 +304,7 @@ static void test_enlisting_in_a_wrong_state(void **state)
     kit_assert_usable(conn[0]);
 }
 
-/* Nothing has happened: it can still be committed, as it should be. */
+/* A commit with an invalid mode has no effect: the transaction stays open. */
 static void test_committing_in_no_known_way(void **state)
 {
     txn *t = begin_both(), *next = kit_begin(client);
@@ -314,7 +314,7 @@ static void test_committing_in_no_known_way(void **state)
     assert_int_equal(txn_commit(t, (enum txn_return)77, &e), TX_EINVAL);
     assert_says(&e, "TXN_COMPLETED");
     assert_int_equal(txn_rollback(t, &e), TX_OK);
-    kit_enlist(next, "bank_a", conn[0]); /* that one is over, though not freed */
+    kit_enlist(next, "bank_a", conn[0]); /* allowed, because `t` has ended even though it is not freed */
     txn_free(next);
     txn_free(t);
     kit_assert_sound(&kit);

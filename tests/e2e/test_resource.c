@@ -1,6 +1,6 @@
-/* test_resource: the registry of resources: declared, altered while transactions run, removed; and tried out by
- * their agent, with each thing that can be wrong. One agent serves both banks as the registry defines them.
- */
+/* test_resource: the registry of resources. The tests add resources, alter them under load, remove them, and
+ * run `resource test` against each kind of misconfiguration. One agent serves both banks from the registry's
+ * settings. */
 #include <cjson/cJSON.h>
 #include <signal.h>
 #include <stdio.h>
@@ -9,14 +9,14 @@
 
 #include "tests/e2e/banks_kit.h"
 
-/* txadmin's exit codes, as its manual page has them. */
+/* txadmin's exit codes, from its manual page. */
 enum { DONE, REFUSED, USAGE, FINDINGS, SILENCE };
 
 static const char *const serve[] = {"--serve", "bank_a,bank_b", "--scan_interval", "500ms", NULL};
 
 /* Helpers */
 
-/* What the registry is to hold of a bank. */
+/* Returns a bank's connection settings for the registry. */
 static const char *settings_of(int bank, char out[WORLD_PATH_SIZE])
 {
     return world_server_conninfo(kit.bank[bank], "assent_agent", out);
@@ -52,7 +52,8 @@ static bool is_removed(void *arg)
     return done;
 }
 
-/* The agent may have told of branches that are finished since. */
+/* Removes a resource. It retries, because the agent's last report may list branches that have finished
+ * since. */
 static void remove_quiet(char *name)
 {
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
@@ -149,7 +150,7 @@ static void test_what_add_refuses(void **state)
     assert_unsaid("bank_x");
 }
 
-/* Nobody but agents knows the kinds, so a word is said, and no more. */
+/* Only agents know which kinds exist, so txadmin accepts an unknown kind with a warning. */
 static void test_kinds_that_nobody_serves(void **state)
 {
     (void)state;
@@ -212,7 +213,7 @@ static void commit_on(tx_client *client, PGconn *bank_a, PGconn *bank_b, const c
     kit_commit(t, TXN_COMPLETED);
 }
 
-/* Each bank moves to the other's server. A client that knows where they were before follows. */
+/* The banks swap servers. A client that used the old locations must pick up the new ones. */
 static void test_moved(void **state)
 {
     char conninfo[WORLD_PATH_SIZE], settings[WORLD_PATH_SIZE + 32];
@@ -236,7 +237,7 @@ static void test_moved(void **state)
     tx_client_close(client);
 }
 
-/* A branch that is prepared when its resource is opened anew is finished by the new connections. */
+/* If a resource is reopened while a branch is prepared, the new connections finish that branch. */
 static void test_altered_with_a_branch_prepared(void **state)
 {
     static struct kit_account account;
@@ -285,7 +286,7 @@ static void test_an_unknown_kind(void **state)
     assert_int_equal(world_process_stop(agent), 0);
 }
 
-/* Its own configuration says another kind than the registry. */
+/* The agent's configuration and the registry give different kinds for the same resource. */
 static void test_kinds_that_disagree(void **state)
 {
     struct world_process *agent = world_agent_new(kit.world, "agent_local", &kit.bank[0], 1, NULL);
@@ -298,7 +299,7 @@ static void test_kinds_that_disagree(void **state)
     world_process_await(kit.agent[0], "this agent knows no kind oracle", KIT_SETTLE_MS);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "remove", "bank_a"), REFUSED, "--resource.bank_a");
     assert_int_equal(world_process_stop(agent), 0);
-    world_process_kill(kit.coordinator); /* it knows of this agent no more */
+    world_process_kill(kit.coordinator); /* a restart makes it forget the stopped agent */
     world_process_start_ready(kit.coordinator, NULL);
     await_list("no kind oracle");
     remove_quiet((char[]){"bank_a"});
@@ -306,7 +307,8 @@ static void test_kinds_that_disagree(void **state)
     kit_await_agents(&kit);
 }
 
-/* What names it is rolled back and told why; the agent closes it, and opens it when it is there again. */
+/* A transaction that uses a removed resource rolls back with the reason. The agent closes the resource, and
+ * reopens it when it is added again. */
 static void test_removed_while_transactions_run(void **state)
 {
     static struct kit_account account;
@@ -330,7 +332,7 @@ static void test_removed_while_transactions_run(void **state)
     kit_load_end(&kit);
 }
 
-/* Trying out */
+/* txadmin resource test */
 
 static void assert_test(int code, const char *part)
 {
@@ -417,7 +419,7 @@ static bool inherits(void)
                             "SELECT rolinherit::int FROM pg_roles WHERE rolname = 'assent_agent'") == 1;
 }
 
-/* Whoever sets it up for one more application need not know what was said the first time. */
+/* An operator who reruns the script to add an application need not repeat the options of the first run. */
 static void test_set_up_again_widens_no_rights(void **state)
 {
     (void)state;
@@ -446,7 +448,7 @@ static void test_no_prepared_transactions(void **state)
     assert_int_equal(world_process_stop(agent), 0);
 }
 
-/* It is refused with what to do; and found to be one where the settings name all servers. */
+/* A standby is refused with a remedy. If the settings list both servers, the agent picks the primary. */
 static void test_a_standby(void **state)
 {
     struct world_server *standby = world_standby_new(kit.world, "standby", kit.bank[1], true);

@@ -12,9 +12,9 @@
 enum { TRANSFERS = 50, A_FEW = 5 };
 
 static struct kit kit;
-static char told[TRANSFERS][KIT_ID_SIZE]; /* committed, as the application was told */
+static char told[TRANSFERS][KIT_ID_SIZE]; /* ids of the transactions that were reported as committed */
 static int n_told;
-static struct kit_account heard; /* what a client program was told */
+static struct kit_account heard; /* the results that a client program reported */
 static char backup[WORLD_PATH_SIZE + 32];
 
 static int back_up(void **state)
@@ -27,7 +27,8 @@ static int back_up(void **state)
     return 0;
 }
 
-/* The disk is gone; the manual's command, and then the usual one. */
+/* Simulates a lost disk: runs txcoordd --restore in a new directory as the manual says, then starts it
+ * normally. */
 static void lose_and_restore(void)
 {
     static unsigned n;
@@ -59,7 +60,7 @@ static void lose_and_restore(void)
     world_process_start_ready(kit.coordinator, NULL);
 }
 
-/* Each on an account of its own: what stays prepared keeps it locked. */
+/* Commits a transfer. Each needs its own account, because a prepared branch keeps its row locked. */
 static void commit(tx_client *client, PGconn *conn[2], int account)
 {
     txn *t = kit_begin(client);
@@ -90,7 +91,7 @@ static void commit_some(int n)
     tx_client_close(client);
 }
 
-/* Nothing in doubt is left, and every transfer that the application was told of is in both banks. */
+/* Asserts that nothing is in doubt, and that every transfer reported as committed is in both banks. */
 static void assert_nothing_undone(void)
 {
     kit_assert_sound(&kit);
@@ -125,7 +126,8 @@ static void await_finished_in_bank_a(void)
     assert_true(world_wait(KIT_SETTLE_MS, nothing_prepared, kit.bank[0]));
 }
 
-/* A client program dies between its last PREPARE and the question for the decision. */
+/* Waits for the client to die after its last PREPARE, before it requests a decision. Returns the transaction's
+ * id. */
 static const char *leave_in_doubt(struct world_process *client)
 {
     kit_hear(client, &heard, KIT_SETTLE_MS);
@@ -148,7 +150,7 @@ static void resolve_all(void)
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
 }
 
-/* The databases lag behind what applications were told: everything is prepared, and nothing is committed. */
+/* The application saw its commits succeed, but in the databases all branches are still only prepared. */
 static void test_told_while_both_agents_were_away(void **state)
 {
     (void)state;
@@ -165,7 +167,7 @@ static void test_told_while_both_agents_were_away(void **state)
     assert_outcome(told[0], TX_OUTCOME_FORGOTTEN);
 }
 
-/* One database has it, the other one doesn't: only the agent that has committed it can tell. */
+/* Only bank_a has committed. After the restore, only its agent still knows the decision. */
 static void test_told_while_one_agent_was_away(void **state)
 {
     (void)state;
@@ -181,7 +183,8 @@ static void test_told_while_one_agent_was_away(void **state)
     assert_nothing_undone();
 }
 
-/* The same, and that agent was started anew: nobody knows, so nobody guesses. */
+/* Only bank_a has committed, and its agent has restarted since. The decision is lost, and txadmin must not
+ * guess. */
 static void test_nobody_remembers(void **state)
 {
     static const char unproved[] = "nothing proves what became of its other branches";
@@ -217,7 +220,7 @@ static void test_rolled_back_while_one_agent_was_away(void **state)
     assert_int_equal(kit_receipts(&kit, id), 0);
 }
 
-/* txadmin on a terminal, where somebody types this. */
+/* Runs txadmin on a terminal with `typed` as input, and checks its exit code and output. */
 static void assert_typed(const char *typed, const char *command, int code, const char *part)
 {
     char program[WORLD_PATH_SIZE], identity[WORLD_PATH_SIZE], line[3 * WORLD_PATH_SIZE];
@@ -232,7 +235,7 @@ static void assert_typed(const char *typed, const char *command, int code, const
     world_output_release(&o);
 }
 
-/* A resource that nobody serves may have a branch. If it is gone for good, an operator says so. */
+/* An unserved resource may hold a branch, so it blocks the resolution until an operator removes it. */
 static void test_resource_is_gone(void **state)
 {
     char command[KIT_ID_SIZE + 32];
@@ -253,7 +256,8 @@ static void test_resource_is_gone(void **state)
     assert_nothing_undone();
 }
 
-/* Staged when the backup was made, and finished afterwards: its record is all that is left. */
+/* A transaction is staged during the backup and finishes afterwards. The restore brings back only its
+ * record. */
 static void test_staged_in_the_backup(void **state)
 {
     struct world_process *client =
@@ -278,7 +282,7 @@ static void test_staged_in_the_backup(void **state)
     kit_assert_told(&kit, &heard);
 }
 
-/* It began after the restore, and its session lives: it will be resolved without an operator. */
+/* A transaction that began after the restore and has a live session needs no operator. */
 static void test_what_runs_is_left_alone(void **state)
 {
     const char *id;
@@ -295,8 +299,8 @@ static void test_what_runs_is_left_alone(void **state)
     kit_assert_sound(&kit);
 }
 
-/* Two of its three branches are prepared. The third one, a remote one, is prepared only when the commit is
- * asked for, and nobody has asked: who commits the two keeps a part of the transaction. */
+/* Two of three branches are prepared. The remote one is not, because the client never requested the commit.
+ * Committing the two would apply only part of the transaction. */
 static void test_a_remote_branch_was_never_prepared(void **state)
 {
     const char *id = leave_in_doubt(kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill"));

@@ -1,7 +1,6 @@
-/* test_restore_running: a group is restored from a backup while applications run. What each of them was told is
- * what happened, the first answer of the restored group ends its session, and nothing that began after the
- * restore is left to an operator.
- */
+/* test_restore_running: a group is restored from a backup while applications run. Every outcome reported to
+ * them must be true. The restored group's first answer ends an old session, and no transaction that began after
+ * the restore needs an operator. */
 #include <stdio.h>
 #include <string.h>
 
@@ -16,8 +15,8 @@ static struct app {
     const char *name;
     enum txn_return when;
     int parallel;
-    bool remote[2]; /* else on a connection of its own */
-    bool last;      /* its statements are the last ones, and prepare their branches */
+    bool remote[2]; /* per bank: a remote branch instead of a direct one */
+    bool last;      /* marks its statements as last, which prepares their branches */
     tx_client *client;
     PGconn *conn[2];
     txn *t;
@@ -34,7 +33,7 @@ static struct app {
 enum {
     APPS = sizeof apps / sizeof *apps,
     SCANNED_MS = 2000, /* a scan has reported a prepared branch by then */
-    MOMENT_MS = 2000,  /* the leader has asked agents by then how far their databases are */
+    MOMENT_MS = 2000,  /* by then the leader has asked the agents for their databases' positions */
 };
 
 static const char *const banks[2] = {"bank_a", "bank_b"};
@@ -59,7 +58,8 @@ static void close_app(struct app *a)
     kit_disconnect_both(a->conn);
 }
 
-/* A receipt in both banks; no account, so that no application waits for another one's locks. */
+/* Inserts a receipt in both banks. It updates no account, so that applications do not wait for each other's
+ * locks. */
 static void work(struct app *a)
 {
     char sql[2][KIT_ID_SIZE + 64];
@@ -99,7 +99,7 @@ static void assert_commits(struct app *a)
         fail_msg("%s: txn_commit: %s", a->name, e.msg);
 }
 
-/* Nobody had been asked to commit it before the restore. */
+/* Asserts that a transaction rolls back if it began before the restore and asks to commit after it. */
 static void assert_rolls_back(struct app *a)
 {
     struct tx_error e;
@@ -110,8 +110,9 @@ static void assert_rolls_back(struct app *a)
     assert_int_equal(kit_receipts(&kit, a->id), 0);
 }
 
-/* Its branches were prepared before the restore. Once a scan has reported such a branch, the application may no
- * longer roll it back, and an operator must decide. The outcome is in doubt if that happened to both. */
+/* The transaction's branches were prepared before the restore. Once a scan has reported such a branch, the
+ * application may no longer roll it back, and an operator must decide. The outcome is in doubt if that happened
+ * to both. */
 static void assert_rolls_back_or_is_left(struct app *a)
 {
     struct tx_error e;
@@ -144,8 +145,8 @@ static int set_up(void **state)
     return 0;
 }
 
-/* Begun before the restore. The sessions are from before the backup, and then from behind it: those the
- * restored ledger has never heard of. */
+/* The transactions begin before the restore. In the first round their sessions are in the backup. In the second
+ * they are newer, so the restored ledger does not know them. */
 static void test_commits_under_way(void **state)
 {
     (void)state;
@@ -175,7 +176,7 @@ static void test_commits_under_way(void **state)
     }
 }
 
-/* A transaction whose application is never heard of again. */
+/* Prepares a transaction in both banks and abandons it. */
 static void leave_prepared(struct app *a, char id[KIT_ID_SIZE])
 {
     txn *t = kit_begin(a->client);
@@ -191,8 +192,8 @@ static bool one_is_left(void *arg)
     return world_prepared_count(kit.bank[0]) == 1 && world_prepared_count(kit.bank[1]) == 1;
 }
 
-/* What began after the restore is rolled back, though its session is from before that; the other one is an
- * operator's. */
+/* An old session abandons two transactions. The one from after the restore is rolled back automatically. The
+ * one from before it needs an operator. */
 static void test_what_nobody_asks_for(void **state)
 {
     char before[KIT_ID_SIZE], after[KIT_ID_SIZE];
@@ -240,8 +241,8 @@ static size_t count_told(int rc)
     return n;
 }
 
-/* Of each thread's transactions only the one that was with the group as it died is left to an operator, and
- * keeps its locks until then. */
+/* Each thread leaves at most one transaction to the operator: the one in flight when the group died. That
+ * transaction keeps its locks until it is resolved. */
 static void test_under_load(void **state)
 {
     (void)state;

@@ -99,7 +99,7 @@ static void test_procedures(void **state)
     assert_int_equal(balance(1), 100);
 }
 
-/* Neither the application nor a procedure of its can end the branch. */
+/* Neither the application nor a procedure that it calls can end the branch. */
 static void test_statements_that_end_it(void **state)
 {
     static const char *const refused[] = {"COMMIT",
@@ -133,8 +133,8 @@ static void test_statements_that_end_it(void **state)
     }
 }
 
-/* A procedure that ends this branch, and then does `more`. (As its caller: a user may not stop what runs as
- * another one.) */
+/* Creates a procedure that commits this branch and then runs `more`. It has the invoker's rights, because a
+ * user may not kill a statement that runs as another user. */
 static void make_ending(const char *gid, const char *more)
 {
     char xid[XA_XID_SQL_SIZE];
@@ -149,8 +149,8 @@ static void make_ending(const char *gid, const char *more)
               xid, xid, more, strcmp(more, "XA START") == 0 ? xid : "");
 }
 
-/* What a statement executes is not seen before; that it was the end is asked afterwards, also where the
- * statement failed in the end, or began another branch of the same name. */
+/* The agent cannot see what a CALL will do, so it checks afterwards whether the branch has ended. That must
+ * work even if the call then failed, or started another branch with the same xid. */
 static void test_statement_that_ends_it_by_another(void **state)
 {
     static const char *const more[] = {"DO 0", "SIGNAL SQLSTATE '45000'", "XA START"};
@@ -164,13 +164,12 @@ static void test_statement_that_ends_it_by_another(void **state)
         assert_int_equal(exec(w, "CALL ends()"), TX_EHEURISTIC);
         assert_true(seen.rows_lost);
         ops->end(w);
-        assert_int_equal(balance(1),
-                         101 + (int)i); /* so the branch must not be called rolled back in silence */
+        assert_int_equal(balance(1), 101 + (int)i); /* committed, so reporting a rollback would be wrong */
     }
     world_accounts(bank, 10, 100);
 }
 
-/* The branch is given up while that statement is still at work. */
+/* The branch is abandoned while the procedure that committed it is still running. */
 static void test_abandon_finds_it_ended(void **state)
 {
     struct rm_statement s = {"CALL ends()", 0, NULL, false};
@@ -194,7 +193,7 @@ static void test_abandon_finds_it_ended(void **state)
     world_accounts(bank, 10, 100);
 }
 
-/* A session that had one application's work keeps nothing of it. */
+/* A pooled session must carry no state from one branch to the next. */
 static void test_sessions_are_clean(void **state)
 {
     char gid[GID_SIZE];
@@ -228,7 +227,7 @@ static void test_prepare_and_commit(void **state)
     assert_int_equal(world_prepared_count(bank), 1);
     assert_int_equal(finish(gid, true), RM_DONE);
     assert_int_equal(balance(1), 101);
-    assert_int_equal(finish(gid, true), RM_DONE); /* by the receipt */
+    assert_int_equal(finish(gid, true), RM_DONE); /* the receipt proves the earlier commit */
     assert_int_equal(finish(gid, false), RM_HEURISTIC_COMMIT);
     world_accounts(bank, 10, 100);
 }
@@ -267,7 +266,7 @@ static void test_read_only(void **state)
     assert_int_equal(world_sql_number(bank, "SELECT COUNT(*) FROM assent.receipt"), receipts);
 }
 
-/* The server says of each of them what a write is; a vote of read-only would lose it. */
+/* Each of these statements must be detected as a write, because a read-only vote would lose it. */
 static void test_every_write_counts(void **state)
 {
     static const char *const writes[] = {
@@ -309,7 +308,7 @@ static void test_every_write_counts(void **state)
     }
 }
 
-/* The server would prepare it: the rest of the work without the statement. */
+/* After a failed statement MariaDB would still prepare the rest of the branch, so the agent must refuse to. */
 static void test_failed_statement_poisons(void **state)
 {
     char gid[GID_SIZE];
@@ -331,7 +330,7 @@ static void test_failed_statement_poisons(void **state)
     session_exec(my, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     assert_int_not_equal(mysql_query(my, "INSERT INTO accounts VALUES (1, 1)"), 0);
     assert_int_equal(session_try(my, "END", gid), 0);
-    assert_int_equal(session_try(my, "PREPARE", gid), 0); /* hence the poison */
+    assert_int_equal(session_try(my, "PREPARE", gid), 0); /* the server itself does not object */
     assert_int_equal(session_try(my, "ROLLBACK", gid), 0);
     mysql_close(my);
 }
@@ -350,7 +349,7 @@ static void test_lock_wait_poisons(void **state)
     abandon(holder);
 }
 
-/* Of two works that run at once: what each was told. */
+/* The result of a statement in one of two concurrent branches. */
 struct told {
     bool came, lost;
     int code;
@@ -375,7 +374,7 @@ static void exec_at_once(struct rm_work *w, const char *sql, struct told *t)
     assert_int_equal(ops->exec(w, &s, told_rows, t, &e), TX_OK);
 }
 
-/* The server rolls one of them back, and it votes no. */
+/* The server rolls back one of the deadlocked branches, which must then vote no. */
 static void test_deadlock(void **state)
 {
     char gids[2][GID_SIZE];
@@ -399,7 +398,7 @@ static void test_deadlock(void **state)
     abandon(w[!loser]);
 }
 
-/* A procedure that goes on where the server has rolled its transaction back. */
+/* The procedure ignores the error and continues after the server has rolled its transaction back. */
 static void test_deadlock_in_a_procedure(void **state)
 {
     char gids[2][GID_SIZE];
@@ -455,7 +454,7 @@ static void test_gid_that_is_taken(void **state)
     assert_true(seen.rows_lost);
     ops->end(second);
     assert_int_equal(finish(gid, true), RM_DONE);
-    /* And after its commit the receipt is in the way. */
+    /* After the commit, the branch's receipt still prevents reuse of the gid. */
     second = ops->begin(rm, gid, work_lost, NULL);
     assert_int_equal(exec(second, "UPDATE accounts SET balance = balance + 1 WHERE id = 1"), TX_OK);
     assert_int_equal(prepare(second, gid), RM_REFUSED);
@@ -495,7 +494,7 @@ static void test_one_phase(void **state)
     world_accounts(bank, 10, 100);
 }
 
-/* The same branch begun anew gives another proof. */
+/* A branch that is begun again under the same gid gets a different proof. */
 static void test_one_phase_proofs_differ(void **state)
 {
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1];
@@ -515,7 +514,8 @@ static void test_one_phase_proofs_differ(void **state)
     world_accounts(bank, 10, 100);
 }
 
-/* A receipt that seems old is deleted early. */
+/* The application's SET timestamp must not affect receipts, because one that looks old would be deleted
+ * early. */
 static void test_clock_of_the_application(void **state)
 {
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1];

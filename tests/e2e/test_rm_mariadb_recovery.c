@@ -1,7 +1,6 @@
 /* test_rm_mariadb_recovery: the agent's MariaDB resource manager by itself, against a real server: branches of
- * other sessions, crashes, receipts, the pool and settings. What the server is known to do wrong stands here as
- * a test, too: where it behaves otherwise one day, the rules built on it can be looked at again.
- */
+ * other sessions, crashes, receipts, the pool and settings. Known faults of the server have tests too, so that
+ * we notice a fix and can review our workarounds. */
 #include <time.h>
 
 #include "tests/e2e/rm_mariadb_kit.h"
@@ -16,7 +15,7 @@ static void test_attached_elsewhere(void **state)
     (void)state;
     session_prepare(my, gid, 1, true);
     assert_int_equal(session_try(other, "COMMIT", gid),
-                     1397); /* though it is listed: no evidence of anything */
+                     1397); /* "unknown XID", although the branch is prepared */
     assert_int_equal(look(gid), RM_DONE);
     assert_int_equal(finish(gid, true), RM_UNKNOWN);
     assert_int_equal(finish(gid, false), RM_UNKNOWN);
@@ -32,7 +31,8 @@ static void test_attached_elsewhere(void **state)
     world_accounts(bank, 10, 100);
 }
 
-/* An application's session cannot be ended here, so that one which is not prepared may still become so. */
+/* The agent cannot end an application's MariaDB session, so an unprepared branch could still be prepared
+ * later. */
 static void test_settled_only_by_being_prepared(void **state)
 {
     MYSQL *my = session_new("app");
@@ -52,7 +52,8 @@ static void test_settled_only_by_being_prepared(void **state)
     assert_non_null(strstr(seen.text, "cannot be ended"));
 }
 
-/* One of the agent's own that hangs, for it lost its line to a machine that is gone, is made to end. */
+/* A session of the agent's user still holds the branch, as after the loss of an agent's machine. It gets
+ * killed. */
 static void test_own_session_is_made_to_end(void **state)
 {
     MYSQL *my = session_new("assent_agent");
@@ -66,8 +67,8 @@ static void test_own_session_is_made_to_end(void **state)
     world_accounts(bank, 10, 100);
 }
 
-/* XA COMMIT by another session answers OK and commits nothing where the session that prepared has been reset.
- * The branch is not believed committed, and comes back with a restart of the server. */
+/* If the preparing session was reset, XA COMMIT from another session returns OK but commits nothing. The agent
+ * must not trust that answer. The branch reappears when the server restarts. */
 static void test_commit_that_is_none(void **state)
 {
     MYSQL *my = session_new("app"), *other = session_new("root");
@@ -108,7 +109,7 @@ static void test_without_a_receipt(void **state)
     assert_int_equal(balance(1), 100);
 }
 
-/* What is prepared outlives server and agent. */
+/* A prepared branch survives a crash of the server. */
 static void test_crash_of_the_server(void **state)
 {
     char gid[GID_SIZE];
@@ -148,7 +149,7 @@ static enum rm_outcome look_for_work(const char *gid, struct rm_work *w)
     return answer();
 }
 
-/* A session of this number. */
+/* Reconnects until the server assigns this connection id, and returns that session. */
 static MYSQL *session_numbered(const char *user, unsigned long number)
 {
     MYSQL *my = session_new(user);
@@ -161,7 +162,8 @@ static MYSQL *session_numbered(const char *user, unsigned long number)
     return my;
 }
 
-/* Since the server was restarted the number of the session that a work was in is somebody else's. */
+/* After a server restart, a lost branch's connection id belongs to another session, which must not be
+ * killed. */
 static void test_number_of_a_lost_session(void **state)
 {
     enum { BEHIND_THE_SERVERS_OWN = 100 };
@@ -194,7 +196,7 @@ static void test_number_of_a_lost_session(void **state)
     ops->end(w);
 }
 
-/* Turns the loop until the resource is down for this reason. */
+/* Runs the loop until the resource is down for this reason. */
 static void await_reason(const char *words)
 {
     uint64_t end = world_now_ms() + TURNS_MS;
@@ -207,7 +209,7 @@ static void await_reason(const char *words)
     }
 }
 
-/* Told anew while the resource stays down. */
+/* If the reason changes while the resource stays down, the new reason is reported. */
 static void test_another_reason(void **state)
 {
     (void)state;
@@ -247,8 +249,8 @@ static void test_list(void **state)
     assert_non_null(strstr(seen.gids, "thread="));
     assert_null(strstr(seen.gids, foreign));
     assert_int_equal(seen.total, 3);
-    assert_true(seen.in_doubt >= 1);        /* the one without a receipt is */
-    assert_true(seen.oldest_ms >= 3600000); /* and old, as far as anybody can tell */
+    assert_true(seen.in_doubt >= 1);        /* the branch without a receipt counts as in doubt */
+    assert_true(seen.oldest_ms >= 3600000); /* its age is unknown, so it counts as old */
     assert_int_equal(list("assent-000000000000abcd-", "", 2), 2);
     assert_int_equal(seen.total, 3);
     snprintf(after, sizeof after, "%.*s", (int)strcspn(seen.gids, " "), seen.gids);
@@ -274,7 +276,7 @@ static int committed_of(const char *gid)
     return seen.n;
 }
 
-/* By their transaction alone, when nobody has their votes any more. */
+/* Committed branches can be found from the transaction's id alone, after their votes are lost. */
 static void test_committed_branches(void **state)
 {
     char gids[2][GID_SIZE];
@@ -294,7 +296,7 @@ static void test_committed_branches(void **state)
     assert_int_equal(committed_of(gids[1]), 0);
 }
 
-/* More than there is a look at: the figures are of all of them. */
+/* There are more branches than one listing examines, but the total must count all of them. */
 static void test_long_list(void **state)
 {
     enum { MANY = 1100, PAGE = 50 };
@@ -322,8 +324,8 @@ static void test_long_list(void **state)
     world_accounts(bank, 10, 100);
 }
 
-/* Closed in the middle of everything, as where its definition changes: all that was asked is answered, and the
- * next one finishes what is prepared. */
+/* The resource is closed with operations in flight, as when its settings change. Every operation gets an
+ * answer, and the reopened resource finishes the prepared branches. */
 static void test_closed_meanwhile(void **state)
 {
     static const char *const sql = "UPDATE accounts SET balance = balance + 1 WHERE id = %d";
@@ -395,7 +397,7 @@ static bool shows_who_waits(void *arg)
 {
     struct blocked *b = arg;
 
-    world_sleep_ms(150); /* the server looks anew only where nobody has looked for a tenth of a second */
+    world_sleep_ms(150); /* InnoDB refreshes its lock tables only after 100 ms without a read */
     free(b->json);
     b->json = inspect(b->gid);
     return strstr(b->json, "balance = 77") != NULL;
@@ -428,8 +430,8 @@ static void test_inspect(void **state)
     world_accounts(bank, 10, 100);
 }
 
-/* A server that writes its binary log has such a branch prepared first, and its session may end behind that.
- * Whoever asks what became of it has asked for the commit. */
+/* With a binary log, a one-phase commit prepares the branch first, and its session may end in between. A status
+ * query then commits the branch, because its caller has already requested the commit. */
 static void test_one_phase_left_prepared(void **state)
 {
     char gid[GID_SIZE], key[XA_KEY_SQL_SIZE], sql[256], proof[PROOF_LIMIT + 1];
@@ -441,7 +443,7 @@ static void test_one_phase_left_prepared(void **state)
     new_gid(gid);
     assert_true(gid_parse(gid, &id, &branch));
     xa_xid_key(&id, branch, key);
-    key[strlen(key) - 1] = '\0'; /* the quote; a random tail comes before it */
+    key[strlen(key) - 1] = '\0'; /* drop the closing quote, to append a suffix */
     session_try(my, "START", gid);
     session_exec(my, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     snprintf(sql, sizeof sql, "INSERT INTO assent.receipt VALUES (%s0123456789abcdef', CONNECTION_ID(), NOW())",
@@ -471,7 +473,7 @@ static bool old_receipts_are_gone(void *arg)
                      " AND thread <> 77") == 0;
 }
 
-/* A deleted receipt leads to a hazard, not to a wrong answer; those of branches in doubt hold nothing up. */
+/* A deleted receipt leads to a hazard, not to a wrong answer. Uncommitted receipts do not block the cleanup. */
 static void test_old_receipts_go(void **state)
 {
     char gid[GID_SIZE], committed[PROOF_LIMIT + 1], undone[PROOF_LIMIT + 1];
@@ -501,7 +503,7 @@ static void test_old_receipts_go(void **state)
     snprintf(undone, sizeof undone, "%.*s at=%lld", (int)strcspn(committed, " "), committed,
              (long long)time(NULL));
     assert_int_equal(status_of(undone), RM_REFUSED);
-    /* A proof that names no receipt is not answered by the mark, which is there. */
+    /* A proof without a valid receipt must not match the marker row that the cleanup leaves in the table. */
     assert_int_equal(status_of("statements=1"), RM_HAZARD);
     assert_int_equal(status_of("receipt=abc at=9999999999"), RM_HAZARD);
     assert_int_equal(finish(gid, true), RM_HAZARD);
@@ -511,7 +513,7 @@ static void test_old_receipts_go(void **state)
 
 /* the pool */
 
-/* Prepared branches that nobody finishes take all that works may have; they can be finished all the same. */
+/* Prepared branches hold every connection that is available for statements. They can still be finished. */
 static void test_pool_is_exhausted(void **state)
 {
     char gids[CONNECTIONS - 2][GID_SIZE], gid[GID_SIZE];
@@ -537,7 +539,7 @@ static void test_pool_is_exhausted(void **state)
     abandon(w);
 }
 
-/* settings and what a server must be like */
+/* settings and server requirements */
 
 static void assert_down(const char *settings, const char *words)
 {

@@ -1,8 +1,7 @@
-/* test_rm_pg: the agent's PostgreSQL resource manager by itself, against a real server: a branch that is
- * prepared together with its last statement; what is prepared without an xid, and what isn't; and what becomes
- * of one whose statement ends the transaction although its text did not look so. No such text is known, so here
- * the text is not looked at.
- */
+/* test_rm_pg: the PostgreSQL resource manager without an agent, against a real server. It covers preparing a
+ * branch together with its last statement, the votes of branches without an xid, and statements that end the
+ * transaction unexpectedly. No known statement gets past the check of its text, so these tests turn that check
+ * off. */
 #include "participant/postgresql/connection/rm_pg.h"
 
 enum pg_statement rm_pg_statement_read(const char *sql);
@@ -215,7 +214,7 @@ static long long prepared(void)
     return world_sql_number(bank, "SELECT count(*) FROM pg_prepared_xacts");
 }
 
-/* One that writes, so that the next one's vote is asked for together with its statement. */
+/* Prepares a branch that writes, and rolls it back. */
 static void write_one(void)
 {
     assert_int_equal(vote_after("INSERT INTO receipts VALUES ('one')"), RM_DONE);
@@ -230,7 +229,7 @@ static void test_last_is_prepared(void **state)
     write_one();
 }
 
-/* Session's state that the last statement leaves behind goes with it, on every connection there is. */
+/* Session state from a branch's last statement must not survive on any pooled connection. */
 static void test_last_leaves_a_clean_session(void **state)
 {
     (void)state;
@@ -254,7 +253,8 @@ static void test_last_that_cannot_be_prepared(void **state)
 {
     (void)state;
     write_one();
-    assert_int_equal(vote_after("INSERT INTO once VALUES (1), (1)"), RM_REFUSED); /* found at the end alone */
+    /* The constraint is deferred. */
+    assert_int_equal(vote_after("INSERT INTO once VALUES (1), (1)"), RM_REFUSED);
     assert_int_equal(vote_after("CREATE TEMP TABLE t (n int)"), RM_REFUSED);
     assert_int_equal(prepared(), 0);
     assert_int_equal(vote_after("INSERT INTO receipts VALUES ('after')"), RM_DONE);
@@ -299,7 +299,7 @@ static void abandon_and_end(struct rm_work *w)
     assert_int_equal(prepared(), 0);
 }
 
-/* It is prepared by the time that the answer comes, and nobody will ever ask for the vote. */
+/* The abandoned branch is already prepared when the answer arrives, and nobody will ask for its vote. */
 static void test_last_that_is_abandoned(void **state)
 {
     (void)state;
@@ -307,7 +307,7 @@ static void test_last_that_is_abandoned(void **state)
     abandon_and_end(begin_last_and_wait("INSERT INTO receipts SELECT 'late' FROM pg_sleep(0.3)"));
 }
 
-/* Whether it is prepared nobody knows; the scan sees it, should it be. */
+/* It is unknown whether the branch was prepared. If it was, a scan will discover it. */
 static void test_last_that_is_abandoned_and_lost(void **state)
 {
     struct rm_work *w;
@@ -322,7 +322,8 @@ static void test_last_that_is_abandoned_and_lost(void **state)
 
 /* What a branch holds */
 
-/* A vote for this statement, after others of the branch; `last`: asked for together with it. */
+/* Runs `before` and `sql` in one branch and returns its vote. `last` marks `sql` as the branch's last
+ * statement. */
 static enum rm_outcome vote(const char *before, const char *sql, bool last)
 {
     struct rm_statement first = {before, 0, NULL, false}, s = {sql, 0, NULL, last};
@@ -342,7 +343,7 @@ static enum rm_outcome vote(const char *before, const char *sql, bool last)
     return seen.outcome;
 }
 
-/* It does not matter what ran before on the same resource, nor whether the last statement is named. */
+/* The vote depends neither on earlier branches of the resource, nor on whether the last statement is marked. */
 static void test_a_branch_votes_by_what_it_holds(void **state)
 {
     static const struct {
@@ -368,7 +369,7 @@ static void test_a_branch_votes_by_what_it_holds(void **state)
         bool last = i % 2 == 1;
         enum rm_outcome outcome = vote(branches[i / 2].before, branches[i / 2].sql, last);
 
-        /* Prepared although it changed nothing: its text says that it writes. */
+        /* A last statement that looks like a write may be prepared even if it changed no row. */
         if (outcome != branches[i / 2].outcome &&
             !(last && outcome == RM_DONE && strstr(branches[i / 2].sql, "'none'") != NULL))
             fail_msg("%s; %s (last: %d): %d", branches[i / 2].before, branches[i / 2].sql, last, outcome);
@@ -383,7 +384,7 @@ static void proved(void *arg, const struct rm_answer *a)
     answered(NULL, a);
 }
 
-/* Alone it commits in one phase, and its outcome can be looked up. */
+/* As the only branch, such a write commits in one phase, and its outcome can be looked up. */
 static void test_a_write_to_a_foreign_table_commits_alone(void **state)
 {
     struct rm_statement s = {"INSERT INTO far VALUES ('alone')", 0, NULL, false};
@@ -405,7 +406,7 @@ static void test_a_write_to_a_foreign_table_commits_alone(void **state)
     assert_int_equal(world_sql_number(bank, "SELECT count(*) FROM receipts WHERE name = 'alone'"), 1);
 }
 
-/* The synchronous standby, which is none: each wait for it lasts until it is cancelled */
+/* A synchronous standby that does not exist, so each wait for it lasts until it is cancelled */
 
 static void set_standby(const char *name)
 {
@@ -431,7 +432,8 @@ static void cancel_wait(const char *statement)
     }
 }
 
-/* What the server did is no outcome as long as the standby may lack it. */
+/* Cancels each statement's wait, then checks the outcome. A change is not final while the standby may lack
+ * it. */
 static void assert_waits(const char *const *statements, enum rm_outcome outcome)
 {
     for (; *statements != NULL; statements++)
@@ -472,7 +474,7 @@ static void test_nothing_is_done_that_the_standby_lacks(void **state)
     assert_done();
 }
 
-/* Branches in doubt fill the server, and can be found all the same. */
+/* A branch can be looked up even when prepared transactions fill all of the server's slots. */
 static void test_the_standby_is_asked_where_no_slot_is_free(void **state)
 {
     const struct rm_look look = {GID, NULL, NULL};

@@ -1,7 +1,6 @@
-/* test_rm_pg_settle: settling a branch of a staged transaction, by the agent's PostgreSQL resource manager
- * alone and against a real server: the application's session, which may still prepare, is ended before «not
- * prepared» is said, and no other session is.
- */
+/* test_rm_pg_settle: how the PostgreSQL resource manager settles a branch of a staged transaction, against a
+ * real server. Before it reports "not prepared", it must end the application's session, which could still
+ * prepare the branch. It must end no other session. */
 #include <signal.h>
 #include <string.h>
 #include <sys/ptrace.h>
@@ -16,7 +15,7 @@
 
 enum { TURNS_MS = 30000, ASKED = 3, ACCOUNTS = 100 };
 
-/* An agent of this role. */
+/* A resource manager that is connected under one database role. */
 struct agent_of {
     struct rm *rm;
     bool up, closed;
@@ -80,7 +79,7 @@ static enum rm_outcome settle(const char *gid, const char *backend)
     return settle_by(&agent, gid, backend);
 }
 
-/* Never before its session is gone. */
+/* Asserts that the outcome stays unknown while the branch's session still exists. */
 static void assert_not_settled(const char *gid, const char *backend)
 {
     for (int i = 0; i < ASKED; i++) {
@@ -116,10 +115,10 @@ static void exec(PGconn *pg, const char *sql)
     PQclear(r);
 }
 
-/* It is at work in a branch, and has learned how its session is named. */
+/* Opens an application session, reads its backend's identity, and begins a transaction with a write. */
 static struct session session_of(const char *user)
 {
-    static int account; /* each its own: none waits for another */
+    static int account; /* one account per session, so that none waits for a lock */
     struct session s = {.pg = world_server_connect(bank, user)};
     char sql[96];
     PGresult *r = PQexec(s.pg, "SELECT " PG_BACKEND_COLUMN);
@@ -189,7 +188,7 @@ static void test_what_is_prepared_ends_nobody(void **state)
     assert_true(pg_proof_parse(seen.proof, &proof));
     assert_true(is_alive(&s));
     exec(s.pg, "ROLLBACK");
-    /* Nor does it matter then that no session is named. */
+    /* A prepared branch is settled even if no session is named. */
     assert_int_equal(settle("prepared", ""), RM_DONE);
     exec(s.pg, "ROLLBACK PREPARED 'prepared'");
     PQfinish(s.pg);
@@ -220,7 +219,7 @@ static void test_a_session_that_is_gone_needs_no_end(void **state)
     assert_int_equal(settle_by(&stranger, "gone", s.text), RM_NOT_FOUND);
 }
 
-/* It lives, and waits for its next transaction: no branch of its can be prepared any more. */
+/* A session outside a transaction can no longer prepare the branch, so it need not be ended. */
 static void test_an_idle_session_is_left_alone(void **state)
 {
     struct session s = session_of("app");
@@ -231,13 +230,13 @@ static void test_an_idle_session_is_left_alone(void **state)
     assert_true(is_alive(&s));
     assert_int_equal(settle_by(&member, "idle", s.text), RM_NOT_FOUND);
     assert_true(is_alive(&s));
-    exec(s.pg, "BEGIN"); /* a transaction in which it is idle is another matter */
+    exec(s.pg, "BEGIN"); /* a session that is idle in a transaction must be ended */
     assert_int_equal(settle("idle", s.text), RM_NOT_FOUND);
     assert_false(is_alive(&s));
     PQfinish(s.pg);
 }
 
-/* What it does is not to be seen: it may be in a transaction. */
+/* With track_activities off the session's state is hidden, so it may be in a transaction. */
 static void test_a_session_that_is_not_tracked_is_ended(void **state)
 {
     struct session s;
@@ -251,7 +250,7 @@ static void test_a_session_that_is_not_tracked_is_ended(void **state)
     PQfinish(s.pg);
 }
 
-/* What a restarted server gave the pid to, or any server in time. */
+/* Pids are reused. A backend with the same pid but another start time is a different session. */
 static void test_who_has_the_pid_now_is_left_alone(void **state)
 {
     struct session s = session_of("app");
@@ -268,7 +267,7 @@ static void test_who_has_the_pid_now_is_left_alone(void **state)
     PQfinish(s.pg);
 }
 
-/* names that are made up */
+/* forged backend identities */
 
 static void assert_told(const char *part)
 {
@@ -287,7 +286,8 @@ static struct session session_where(const char *condition)
     return s;
 }
 
-/* Even where their names are right: no branch of this resource is in their hands. */
+/* These backends cannot hold an application's branch of this resource, so even a correct identity does not end
+ * them. */
 static void test_only_clients_of_this_database_are_ended(void **state)
 {
     static const char *const others[] = {"backend_type = 'walwriter'", "backend_type = 'checkpointer'",
@@ -310,7 +310,8 @@ static void test_only_clients_of_this_database_are_ended(void **state)
     PQfinish(pg);
 }
 
-/* Whoever may log in sees a session's pid appear, and so about when it began; the rest would be to try. */
+/* Any user can see a session's pid and roughly when it started, and could guess the exact time. Guesses are
+ * limited. */
 static void test_a_stranger_cannot_name_anothers_session(void **state)
 {
     enum { TRIES = 20, WINDOW = 40 };
@@ -325,15 +326,15 @@ static void test_a_stranger_cannot_name_anothers_session(void **state)
     }
     assert_true(is_alive(&victim));
     assert_told("too many");
-    assert_true(pg_rm_of(guessed_at.rm)->wrong_names.is_logged); /* once */
-    /* A minute later it is listened to again. */
+    assert_true(pg_rm_of(guessed_at.rm)->wrong_names.is_logged); /* the warning is logged only once */
+    /* A minute later, requests are accepted again. */
     pg_rm_of(guessed_at.rm)->wrong_names.minute_ms -= 60000;
     assert_int_equal(settle_by(&guessed_at, "guessed", victim.text), RM_NOT_FOUND);
     assert_false(is_alive(&victim));
     PQfinish(victim.pg);
 }
 
-static pid_t stopped; /* to be let go in any case: the server could not even be ended */
+static pid_t stopped; /* must always be resumed, or the server could not shut down */
 
 static int let_go(void **state)
 {
@@ -346,7 +347,7 @@ static int let_go(void **state)
     return 0;
 }
 
-/* It has not come to PREPARE yet: whether it still will, when it goes on, nobody can tell. */
+/* The backend is suspended before it reads PREPARE. It may or may not prepare the branch when it resumes. */
 static void test_a_stopped_session_is_waited_for(void **state)
 {
     struct session s = session_of("app");
@@ -365,7 +366,7 @@ static void test_a_stopped_session_is_waited_for(void **state)
     PQfinish(s.pg);
 }
 
-/* Held by the hand of a debugger. */
+/* Holding a backend with ptrace */
 
 static void hold(pid_t pid)
 {
@@ -376,7 +377,7 @@ static void hold(pid_t pid)
     assert_int_equal(waitpid(pid, &how, __WALL), pid);
 }
 
-/* Goes on to where it writes to the log. */
+/* Lets the traced backend run until it is about to write or sync the WAL. */
 static void hold_at_write(pid_t pid)
 {
     struct ptrace_syscall_info info = {0};
@@ -396,7 +397,7 @@ static void hold_at_write(pid_t pid)
     }
 }
 
-/* It has passed the point from which nothing stops a PREPARE, and is not to be seen among the prepared. */
+/* The backend's PREPARE can no longer be interrupted, but is not yet visible in pg_prepared_xacts. */
 static void test_a_session_inside_prepare_is_waited_for(void **state)
 {
     struct session s = session_of("app");
@@ -425,7 +426,7 @@ static void test_without_rights_it_tells_what_to_do(void **state)
     (void)state;
     assert_int_equal(settle_by(&stranger, "rights", s.text), RM_FAILED);
     assert_told("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
-    world_sql(bank, "GRANT pg_read_all_stats TO stranger"); /* sees it, and may not end it */
+    world_sql(bank, "GRANT pg_read_all_stats TO stranger"); /* can see the session, but not end it */
     assert_int_equal(settle_by(&stranger, "rights", s.text), RM_FAILED);
     assert_told("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
     assert_true(is_alive(&s));
@@ -435,7 +436,8 @@ static void test_without_rights_it_tells_what_to_do(void **state)
     PQfinish(s.pg);
 }
 
-/* It may finish what app prepares, as app, and so it may end app's sessions, too. */
+/* A member of the role app finishes app's branches by switching to that role. It ends app's sessions the same
+ * way. */
 static void test_a_member_ends_it_as_the_role(void **state)
 {
     struct session s = session_of("app");
@@ -479,7 +481,7 @@ static void test_nobody_is_named(void **state)
     }
 }
 
-/* One expression makes the text and compares it, whatever the application has set. */
+/* A backend's identity must not depend on the session's settings. */
 static void test_a_name_is_the_same_in_any_session(void **state)
 {
     static const char *const set[] = {"SET timezone = 'Asia/Kathmandu'", "SET datestyle = 'SQL, DMY'",
@@ -501,7 +503,7 @@ static void test_a_name_is_the_same_in_any_session(void **state)
     PQfinish(s.pg);
 }
 
-/* As another role it is not told: nothing is better than a name that names nobody. */
+/* After SET ROLE a session may not see its own start time. Its identity must then be NULL, not a wrong one. */
 static void test_a_session_that_may_not_see_itself_has_no_name(void **state)
 {
     struct session s = session_of("postgres");
@@ -516,7 +518,7 @@ static void test_a_session_that_may_not_see_itself_has_no_name(void **state)
     PQfinish(s.pg);
 }
 
-/* all of it */
+/* set-up */
 
 static void open_as(struct agent_of *a, const char *role)
 {

@@ -1,8 +1,8 @@
-/* test_roles: every kind of caller with every request and every verb: what its role allows is done, and nothing
- * else; and what is another's stays another's. */
+/* test_roles: tries every request and every verb with every role. A caller can do only what its role allows,
+ * and cannot touch the sessions or resources of others. */
 #include "tests/e2e/keys_kit.h"
 
-enum { PARKED_MS = 300 /* a request that is not answered at once is not denied */ };
+enum { PARKED_MS = 300 /* a denial would arrive within this time */ };
 
 static int open_group(void **state)
 {
@@ -17,7 +17,7 @@ static int close_group(void **state)
     return world_free(world, false) ? 0 : -1;
 }
 
-/* Who there is: everybody that has a key in the world's keys file. */
+/* One identity from the world's keys file for each role. */
 static const struct {
     const char *who;
     unsigned role;
@@ -28,14 +28,15 @@ static const struct {
 
 enum { CALLERS = sizeof callers / sizeof *callers };
 
-static struct line line; /* large */
+static struct line line; /* static because it is large */
 
 /* Messages */
 
 static const struct txid nobodys = {.group = 1, .session = 4711, .sequence = 1, .nonce = 2};
 static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", NULL, NULL};
 
-/* Each request that a coordinator takes, and some that are nobody's to send. */
+/* Each request that a coordinator accepts, and some that no role may send, with the roles allowed to send
+ * them. */
 static const struct {
     struct wire_message message;
     unsigned roles;
@@ -80,7 +81,7 @@ static void test_requests(void **state)
 
 /* Verbs */
 
-/* All of the table in admin.c. */
+/* The admin verbs. Keep this list in step with the coordinator's table. */
 static const struct {
     const char *verb;
     bool acts;
@@ -95,7 +96,7 @@ static const struct {
 
 enum { VERBS = sizeof verbs / sizeof *verbs };
 
-/* Whether it is denied. Nothing is named that the verb could be done to. */
+/* Sends the verb with dummy arguments that match nothing. Returns true if it is denied. */
 static bool deny_verb(const char *verb)
 {
     char json[128];
@@ -124,14 +125,14 @@ static void test_verbs(void **state)
     }
 }
 
-/* Each denial once, with the verb, and each act that was refused once, not twice. */
+/* Each denial is written to the audit log exactly once, with its verb. */
 static void test_denials_are_audited(void **state)
 {
     char text[KEY_TEXT_SIZE], words[256];
     unsigned before;
 
     (void)state;
-    world_sleep_ms(2500); /* nothing is counted any more that was denied before */
+    world_sleep_ms(2500); /* let the rate limit on earlier denials expire */
     assert_true(line_open(&line, "observer"));
     for (size_t i = 0; i < VERBS; i++) {
         snprintf(words, sizeof words,
@@ -144,7 +145,7 @@ static void test_denials_are_audited(void **state)
             fail_msg("%s: %u lines in the audit, before it %u", verbs[i].verb, audited(words), before);
     }
     line_close(&line);
-    /* Who may ask nothing at all. */
+    /* A client may use no admin verb at all. */
     assert_true(line_open(&line, "client"));
     before = audited("name=client |act=status outcome=denied error=");
     assert_true(deny_verb("status"));
@@ -167,14 +168,14 @@ static void test_refusals_are_audited_once(void **state)
     line_close(&line);
 }
 
-/* An act that is done: its beginning and its end; or a single line, where they are one. */
+/* An action is audited when it begins and when it ends. One that completes at once gets a single line. */
 static void test_acts_are_audited(void **state)
 {
     char file[WORLD_PATH_SIZE];
     unsigned before;
 
     (void)state;
-    before = audited("name=operator |act=backup outcome=ok"); /* of test_verbs */
+    before = audited("name=operator |act=backup outcome=ok"); /* left by test_verbs */
     snprintf(file, sizeof file, "%s/ledger", world_dir(world));
     assert_admin(WORLD_ARGS("backup", file), DONE, "log index");
     assert_int_equal(audited("name=operator |act=backup outcome=ok"), before + 1);
@@ -220,7 +221,7 @@ static bool is_audited(void *arg)
     return audited(arg) > 0;
 }
 
-/* It serves those that its key names. Of the others it is told, and so is the operator. */
+/* An agent may serve only the resources that its key names. Any other is denied, and the denial is audited. */
 static void test_an_agents_resources(void **state)
 {
     static char denied[] = "name=branch_office|act=pull|what=bank_b|outcome=denied|does not name this resource";
@@ -244,7 +245,7 @@ static void test_an_agents_resources(void **state)
 
 /* Sessions */
 
-/* Requests on the session: heartbeat, look-up, commit, end. How many are denied, of four. */
+/* Sends four requests for the session: heartbeat, outcome, decide and close. Returns how many were denied. */
 static unsigned denied_on(struct line *l, uint64_t session, uint64_t nonce)
 {
     const struct txid id = {.group = 1, .session = session, .sequence = 1, .nonce = nonce};
@@ -276,9 +277,9 @@ static void test_sessions_of_others(void **state)
     assert_true(line_open(&twin, "client_2"));
     own.heartbeat.session = open_session(&line, 31);
     assert_int_equal(denied_on(&stranger, own.heartbeat.session, 31), 4);
-    /* Nothing of it had an effect. */
+    /* The stranger's requests had no effect on the session. */
     assert_int_equal(line_ask(&line, &own, LINE_MS)->type, WIRE_HEARTBEAT_OK);
-    /* Another key of the same name is the same client: its rotation. */
+    /* A second key with the same name counts as the same client, which allows key rotation. */
     assert_int_equal(line_ask(&twin, &own, LINE_MS)->type, WIRE_HEARTBEAT_OK);
     assert_int_equal(denied_on(&twin, own.heartbeat.session, 31), 0);
     line_close(&line);

@@ -1,8 +1,6 @@
-/* test_secrets: the agent gets the passwords of its databases from its configuration file, a password file or
- * the environment, and nobody else gets to see them: not in a process's arguments, not in any log, not in what
- * txadmin says, whether they are right or wrong. A password in a flag is refused, and so is one in a file of
- * everybody's.
- */
+/* test_secrets: the agent reads database passwords from its configuration file, a password file or the
+ * environment. Right or wrong, they must never appear in process arguments, logs or txadmin's output. The agent
+ * refuses a password in a flag or in a world-readable file. */
 #include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,7 +13,7 @@
 
 enum { DONE, REFUSED, USAGE, FINDINGS };
 
-static struct kit kit; /* its world, a coordinator, and both banks */
+static struct kit kit; /* only its world, daemons and banks are used */
 
 /* Files */
 
@@ -38,7 +36,7 @@ static const char *write_file(const char *name, mode_t mode, const char *text, c
 
 /* Agents */
 
-/* "resource.bank_a=postgresql host=…", with these settings behind it. */
+/* Formats "resource.bank_a=postgresql host=…" for this bank, followed by `settings`. */
 static void describe(int bank, const char *settings, char out[3 * WORLD_PATH_SIZE])
 {
     char conninfo[WORLD_PATH_SIZE];
@@ -48,7 +46,7 @@ static void describe(int bank, const char *settings, char out[3 * WORLD_PATH_SIZ
              world_server_conninfo(kit.bank[bank], "assent_agent", conninfo), settings);
 }
 
-/* A configuration file of this mode, with these settings of the two banks. */
+/* Writes a configuration file with these permissions and these settings for the two banks. */
 static void configure(const char *name, const char *const settings[2], mode_t mode)
 {
     char text[7 * WORLD_PATH_SIZE], path[2 * WORLD_PATH_SIZE], resource[2][3 * WORLD_PATH_SIZE];
@@ -66,7 +64,7 @@ static struct world_process *agent_new(const char *name, const char *conf)
     return world_agent_new(kit.world, name, NULL, 0, WORLD_ARGS("--config", in_world(conf, path)));
 }
 
-/* Before all tests, and before each */
+/* Set-up */
 
 static int open_group(void **state)
 {
@@ -97,9 +95,9 @@ static int set_up(void **state)
     return 0;
 }
 
-/* Nobody hears of it */
+/* Checks for leaked passwords */
 
-/* All of it, where there may be NULs in it. */
+/* Searches a file for the password. The file may contain NUL bytes. */
 static bool file_has_secret(const char *path)
 {
     char *text = calloc(1, 1 << 20);
@@ -123,7 +121,7 @@ static void assert_kept(const char *path)
         fail_msg("the password stands in %s", path);
 }
 
-/* Everything that any program here has logged. */
+/* Asserts that no program's log contains the password. */
 static void assert_not_logged(void)
 {
     char pattern[2 * WORLD_PATH_SIZE];
@@ -136,7 +134,7 @@ static void assert_not_logged(void)
     globfree(&logs);
 }
 
-/* What is on the coordinator's disk, and what everybody may know of these processes. */
+/* Asserts that the password is neither in the agent's command line nor in the coordinator's data. */
 static void assert_not_kept_elsewhere(struct world_process *agent)
 {
     char path[2 * WORLD_PATH_SIZE];
@@ -150,7 +148,7 @@ static void assert_not_kept_elsewhere(struct world_process *agent)
     globfree(&files);
 }
 
-/* What txadmin has to say of resources, as text and as JSON. */
+/* Asserts that txadmin never prints the password, as text or as JSON. */
 static void assert_not_told(void)
 {
     static const char *const questions[][3] = {
@@ -179,7 +177,7 @@ static void assert_not_told(void)
     }
 }
 
-/* A remote transfer, which txadmin shows afterwards without the password, too. */
+/* Commits a remote transaction, and asserts that `txadmin show` does not print the password. */
 static void transfer(void)
 {
     tx_client *client = kit_client(&kit);
@@ -218,7 +216,7 @@ static void await_resources(bool up)
         kit_assert_admin(&kit, WORLD_ARGS("resources"), -1, up ? "up" : "down");
 }
 
-/* It works with its passwords, nobody hears of them, and nobody does where the servers refuse them. */
+/* Asserts that the agent logs in with these settings, and leaks no password even when the servers reject it. */
 static void assert_works(const char *const settings[2], const char *env)
 {
     struct world_process *agent = kit.agent[0];
@@ -317,7 +315,7 @@ static void test_in_a_file_of_everybody(void **state)
     assert_file_refused("open_passfile", (const char *const[]){"", of_maria}, "openpass: others may read it");
 }
 
-/* libpq reads its password file itself, and takes such a mark for the beginning of a host's name. */
+/* libpq reads its password file itself, and takes a byte-order mark for the beginning of a host's name. */
 static void test_in_a_file_with_a_mark(void **state)
 {
     char pg[2 * WORLD_PATH_SIZE], of_pg[3 * WORLD_PATH_SIZE];
@@ -329,7 +327,7 @@ static void test_in_a_file_with_a_mark(void **state)
     assert_refuses(agent_new("marked_passfile", "marked.conf"), "markedpass: ", "without a byte-order mark");
 }
 
-/* Written where it does not belong: behind no kind, or as what is no keyword. */
+/* A password in a malformed setting must not be quoted in the error message. */
 static void test_in_a_wrong_place(void **state)
 {
     static const struct {

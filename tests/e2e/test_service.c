@@ -1,7 +1,6 @@
 /* test_service: a C service that takes part through libtx's callbacks (examples/service.c), in one transaction
- * with a PostgreSQL database. It is killed at every point it passes, and started again; then what was given
- * away is what was written down in the database, and the application was told the truth.
- */
+ * with a PostgreSQL database. The service is killed at each crash point and restarted. Its stock must then
+ * match the database's receipts and the results that the application got. */
 #include <arpa/inet.h>
 #include <signal.h>
 #include <stdio.h>
@@ -36,21 +35,22 @@ static long count_pieces(void)
 
 struct told {
     char receipt[32];
-    int rc; /* of txn_commit(), or what kept it from being called */
+    int rc; /* the result of txn_commit(), or the error before it */
     char id[KIT_ID_SIZE];
 };
 
 static struct told told[ORDERS * 64];
 static size_t n_told;
 
-/* Where the service dies of its next transaction's write: so far into the line, which is «prepared» or
- * «committed» (or «rolledback», which is as long). */
+/* The place in its journal where the service dies during the next transaction: in the "prepared" line or, if
+ * `second` is set, in the "committed" or "rolledback" line. */
 static struct tear {
     bool second;
-    int at; /* bytes; < 0: so many before the line's end */
+    int at; /* byte offset in the line; counts from the end if negative */
 } const *tear;
 
-/* A file that has come to the limit takes what has room, and the next byte is the process's end. */
+/* Sets RLIMIT_FSIZE so that the journal is written up to the chosen byte, and SIGXFSZ then kills the
+ * service. */
 static void tear_the_journal(const char *id)
 {
     long prepared = (long)(strlen("prepared " GID_PREFIX "-2 bolt 1\n") + strlen(id));
@@ -66,7 +66,8 @@ static void tear_the_journal(const char *id)
     assert_int_equal(prlimit(world_process_pid(service), RLIMIT_FSIZE, &limit, NULL), 0);
 }
 
-/* A receipt in the bank, and a piece from the stock: both or neither. refused: a third one votes no. */
+/* Inserts a receipt and takes pieces from the stock in one transaction. `refused` adds a branch that votes
+ * no. */
 static struct told *order(int pieces, bool refused)
 {
     struct told *o = &told[n_told];
@@ -111,7 +112,7 @@ static bool stock_agrees(void *arg)
            world_prepared_count(kit.bank[0]) == 0;
 }
 
-/* What was told is what happened, in both. */
+/* Asserts that the bank and the stock agree with the results that the application got. */
 static void assert_told(void)
 {
     if (!world_wait(KIT_SETTLE_MS, stock_agrees, NULL))
@@ -151,7 +152,8 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* The tests keep what they did: each begins with a stock that agrees with no receipts. */
+/* The service keeps its state between tests, so each test refills the stock to match the empty receipts
+ * table. */
 static void fill_up(void)
 {
     stock_fill(&kit.stock);
@@ -164,7 +166,7 @@ static void takes_part(void **state)
     fill_up();
     assert_int_equal(order(1, false)->rc, TX_OK);
     assert_int_equal(PIECES - count_pieces(), 1);
-    /* More than there is: the application rolls back. */
+    /* The order exceeds the stock, so the application rolls back. */
     assert_int_equal(order(PIECES, false)->rc, TX_EROLLBACK);
     assert_told();
 }
@@ -183,7 +185,7 @@ static void several_requests(void **state)
         snprintf(request, sizeof request, "take %s bolt 1\n", context);
         assert_true(ask(request, answer));
         assert_string_equal(answer, "ok\n");
-        /* The same request once more. */
+        /* A duplicate of the request is refused. */
         assert_true(ask(request, answer));
         assert_memory_equal(answer, "no ", 3);
     }
@@ -193,7 +195,7 @@ static void several_requests(void **state)
     fill_up();
 }
 
-/* A transaction in which the service has given one piece. */
+/* Begins a transaction and takes one piece from the stock in it. */
 static txn *begin_taking(void)
 {
     char context[TXN_CONTEXT_SIZE], request[LINE], answer[LINE];
@@ -224,7 +226,7 @@ static void lost_request(void **state)
     assert_told();
 }
 
-/* Restarted between its work and its vote: it knows nothing of the branch, so it cannot vote yes. */
+/* The service restarts between its work and its vote. It has forgotten the branch, so it cannot vote yes. */
 static void restarted_at_work(void **state)
 {
     struct tx_error e;
@@ -246,8 +248,8 @@ static bool has_given_it_up(void *arg)
     return world_process_logged(service, "event=timeout");
 }
 
-/* The request of a committed transaction comes once more. What keeps it from being done again is the service's
- * own memory, and what is begun under its name ends by itself. */
+/* A committed transaction's request arrives again after a restart. The service's own records reject it, and the
+ * branch that the duplicate opened ends by itself. */
 static void doubled_after_a_restart(void **state)
 {
     char context[TXN_CONTEXT_SIZE], request[LINE], answer[LINE];
@@ -277,7 +279,7 @@ static void doubled_after_a_restart(void **state)
     fill_up();
 }
 
-/* The application is gone without a word: what it had taken is there again. */
+/* A rollback returns the pieces to the stock. */
 static void rolled_back_by_the_application(void **state)
 {
     (void)state;
@@ -324,7 +326,7 @@ static void killed_at_every_point(void **state)
     }
 }
 
-/* What a crash in the middle of a write leaves is cut off; what was forced is there. */
+/* On restart the service discards an incomplete last line of its journal, and keeps the synced lines. */
 static void torn_last_line(void **state)
 {
     FILE *journal;
@@ -348,7 +350,7 @@ static void torn_last_line(void **state)
     assert_told();
 }
 
-/* Killed inside its own write, at the beginning, in the middle and before the last byte of the line. */
+/* The service dies while it writes a journal line: at its start, in its middle, and before its last byte. */
 static void killed_while_it_writes(void **state)
 {
     static const struct tear tears[] = {{false, 0}, {false, 12}, {false, -1},
@@ -368,7 +370,7 @@ static void killed_while_it_writes(void **state)
     }
 }
 
-/* Requests come in pieces, and several in one. */
+/* A read may return part of a request, or several requests. */
 static void requests_in_parts(void **state)
 {
     static const char *const parts[] = {"co", "unt bo", "lt\ncount bolt\ncou", "nt bolt\n"};
@@ -389,7 +391,7 @@ static void requests_in_parts(void **state)
     close(fd);
 }
 
-/* The application of examples/order.c, with what it prints. */
+/* Runs examples/order.c and checks its output. */
 static void the_other_example(void **state)
 {
     char program[WORLD_PATH_SIZE], conninfo[WORLD_PATH_SIZE], port[16];
@@ -416,7 +418,7 @@ static void the_other_example(void **state)
 
 static int open_group(void **state)
 {
-    /* While the service is dead its vote and its commit are waited for. */
+    /* The coordinator waits for the vote of a dead service, so keep that timeout short. */
     static const char *const hasty[] = {"--vote_timeout", "2s", NULL};
     const struct kit_options options = {.stock = true, .coordinator_flags = hasty};
 

@@ -8,7 +8,7 @@
 
 #include "tests/lib/kit.h"
 
-static struct kit kit; /* its world and banks alone */
+static struct kit kit; /* only its world and banks are used */
 static unsigned ports[2];
 
 /* Every command starts in the world's directory. The node's name needs quoting in settings and shell. */

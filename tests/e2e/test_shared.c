@@ -1,7 +1,6 @@
-/* test_shared: hundreds of threads on one client, whose statements all go through agents that have a few
- * connections: most of them wait, and those that they wait for go on. And a process opens hundreds of clients,
- * as many as the coordinator takes.
- */
+/* test_shared: hundreds of threads share one client, and run statements through agents with few connections.
+ * Most threads must wait, without blocking those that hold a connection. Another test opens clients up to the
+ * coordinator's limit. */
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,8 +14,8 @@
 
 enum {
     THREADS = 500,
-    CONNECTIONS = 6, /* of each agent, */
-    HOLDERS = 4,     /* of which so many are for statements */
+    CONNECTIONS = 6, /* size of each agent's pool */
+    HOLDERS = 4,     /* connections of the pool that are available for statements */
     STATEMENTS = 50,
     READERS = 4,
     CLIENTS = 600,
@@ -28,7 +27,7 @@ struct teller {
     int number;
     pthread_t thread;
     int rc;
-    struct tx_error error; /* checks belong to the main thread */
+    struct tx_error error; /* checked later, because only the main thread may assert */
 };
 
 static int begun; /* atomic */
@@ -89,7 +88,7 @@ static void expect(int rc, const struct tx_error *e)
         fail_msg("%s: %s", tx_strerror(rc), e->msg);
 }
 
-/* These have every connection of bank_a's agent that there is for statements. */
+/* The holders occupy all connections that bank_a's agent has for statements, while the other threads queue. */
 static void test_those_who_hold_connections_go_on(void **state)
 {
     static struct teller tellers[THREADS];
@@ -145,7 +144,7 @@ static void *read_large_row(void *arg)
     return NULL;
 }
 
-/* Their answers meet on one connection, which sends one at a time. */
+/* The readers' answers share one connection, which sends one message at a time. */
 static void test_large_rows_at_the_same_time(void **state)
 {
     struct teller readers[READERS];
@@ -163,7 +162,7 @@ static void test_large_rows_at_the_same_time(void **state)
     tx_client_close(client);
 }
 
-/* One more is told at once why not, and an operator finds it out, too. */
+/* A client beyond the limit is refused at once with the reason, which `txadmin doctor` also reports. */
 static void test_as_many_clients_as_may_be(void **state)
 {
     static tx_client *clients[CLIENTS], *more;

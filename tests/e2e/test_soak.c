@@ -1,8 +1,5 @@
-/* test_soak: short runs of tests/soak, random faults under load, with a seed that is new each time and printed;
- * and one whose books are falsified, which must be found.
- *
- * Calls the program soak, which has the checks.
- */
+/* test_soak: short runs of tests/soak, which injects random faults under load and checks the results. Each run
+ * prints its new seed. One run falsifies a bank's data, which soak must detect. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* Built beside this program's directory. */
+/* Finds ../soak/soak, relative to this program's directory. */
 static void soak_path(char *out, size_t size)
 {
     ssize_t n = readlink("/proc/self/exe", out, size - 32);
@@ -54,7 +51,7 @@ static void test_three_coordinators_and_mariadb(void **state)
     run("3", "25", "on");
 }
 
-/* Short; what it is for is that a client goes through a list of five. */
+/* A short run is enough to show that clients work with a list of five coordinators. */
 static void test_five_coordinators(void **state)
 {
     (void)state;
@@ -67,7 +64,7 @@ static void test_one_coordinator(void **state)
     run("1", "10", "off");
 }
 
-/* A receipt is taken out of a bank behind everybody's back. */
+/* --forge deletes a receipt from one bank, outside any distributed transaction. */
 static void test_falsified_bank_is_found(void **state)
 {
     char path[4096], command[4200], line[1024];

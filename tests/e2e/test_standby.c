@@ -1,7 +1,6 @@
-/* test_standby: a database whose place another server takes: a standby that lacks the newest log, one that
- * lacks none, another cluster altogether. What is lost is reported as a hazard, and never as success.
- *
- * Each test has a world of its own, for a failover happens once to a server. */
+/* test_standby: a database server is replaced by a lagging standby, an up-to-date standby, or a different
+ * cluster. A lost branch must be reported as a hazard, never as success. Each test has its own world, because a
+ * server can fail over only once. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -19,7 +18,7 @@ static struct world_server *standby;
 static int set_up(void **state)
 {
     (void)state;
-    standby = NULL; /* the last test's has been freed, and this one's servers may stand at its address */
+    standby = NULL; /* the previous test's standby is freed, and a new server may reuse its memory */
     kit_open(&kit, "standby", NULL);
     kit_await_agents(&kit);
     return 0;
@@ -31,7 +30,7 @@ static int tear_down(void **state)
     return kit_close(&kit, 0);
 }
 
-/* The id of the last of so many transactions that the client begins. */
+/* Waits for the client to end after `n` transactions, and copies the id of the last one. */
 static void hear_last(struct world_process *client, size_t n, char id[KIT_ID_SIZE])
 {
     static struct kit_account account;
@@ -43,22 +42,23 @@ static void hear_last(struct world_process *client, size_t n, char id[KIT_ID_SIZ
     snprintf(id, KIT_ID_SIZE, "%s", account.told[n - 1].id);
 }
 
-/* Both branches are prepared and decided to commit; the client has died at this point of it, and the agent of
- * bank_b is down. */
+/* Leaves a transaction with a COMMIT decision. bank_b's agent is down, and the client dies at the point
+ * `crash`. */
 static void leave_decided(const char *crash, char id[KIT_ID_SIZE])
 {
     world_process_kill(kit.agent[1]);
     hear_last(kit_start_patient(&kit, crash), 1, id);
 }
 
-/* The client's second transaction on its connections; the client may have expired since. */
+/* Like leave_decided(), for the second transaction on the client's connections. Its session may expire
+ * meanwhile. */
 static void leave_second_decided(char id[KIT_ID_SIZE])
 {
     world_process_kill(kit.agent[1]);
     hear_last(kit_start_transfers(&kit, KIT_DIRECT, 2, "ASSENT_CRASH=client.decided:2=kill"), 2, id);
 }
 
-/* bank_b is gone for good, and this server answers in its place. */
+/* Kills bank_b's server, and starts `heir` at its address. */
 static void fail_over(struct world_server *heir)
 {
     world_server_kill(kit.bank[1]);
@@ -70,7 +70,7 @@ static void fail_over(struct world_server *heir)
 
 struct shown {
     const char *id, *state;
-    char *json; /* of txadmin show, the last one */
+    char *json; /* the latest output of txadmin show */
 };
 
 static bool shows_state(void *arg)
@@ -93,7 +93,7 @@ static bool bank_a_has_it(void *arg)
     return world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts WHERE name = '%s'", s->id) == 1;
 }
 
-/* txadmin show tells why, of bank_b; bank_a's branch is committed. */
+/* Asserts that `txadmin show` reports a hazard with these words, and that bank_a's branch is committed. */
 static void assert_hazard(const char *id, const char *const *words)
 {
     struct shown s = {id, "heuristic", NULL};
@@ -115,7 +115,7 @@ static void assert_hazard(const char *id, const char *const *words)
     world_output_release(&o);
 }
 
-/* And it stays until somebody has looked. */
+/* Clears a hazard, which stays on record until an operator forgets it. */
 static void forget(const char *id)
 {
     struct world_output o = world_admin(kit.world, WORLD_ARGS("forget", id, "--yes"));
@@ -135,7 +135,7 @@ static long long branch_xid(void)
     return world_sql_number(kit.bank[1], "SELECT transaction::text::bigint FROM pg_prepared_xacts");
 }
 
-/* The standby has not got the branch. Returns the branch's xid. */
+/* Fails over to a standby that never received the prepared branch. Returns the branch's xid. */
 static long long lose_the_branch(char id[KIT_ID_SIZE])
 {
     long long xid;
@@ -161,7 +161,7 @@ static void test_a_branch_that_the_standby_lacks_is_a_hazard(void **state)
     forget(id);
 }
 
-/* pg_xact_status() says «committed» of the branch's xid, which another transaction has now. */
+/* Commits transactions until one reuses `xid`, so that pg_xact_status() reports it as committed. */
 static void give_out_again(long long xid)
 {
     long long given = 0;
@@ -180,13 +180,13 @@ static void test_an_xid_given_out_again_is_no_proof(void **state)
 
     (void)state;
     give_out_again(lose_the_branch(id));
-    world_sql(kit.bank[1], "SELECT pg_switch_wal()"); /* its log is longer than at the vote again */
+    world_sql(kit.bank[1], "SELECT pg_switch_wal()"); /* moves the LSN past that of the vote */
     start_agent_b();
     assert_hazard(id, WORLD_ARGS("lost in a failover"));
     forget(id);
 }
 
-/* Without a look at the history nothing is proved, and the operator is told how to allow it. */
+/* If the agent cannot read the timeline history it can prove nothing. The report says how to grant access. */
 static void test_without_the_history_it_is_a_hazard(void **state)
 {
     struct world_output o;
@@ -211,7 +211,7 @@ static bool shows_its_end(void *arg)
     return strstr(s->json, "committed in the end") != NULL && strstr(s->json, "another database") == NULL;
 }
 
-/* And when the right server is back, its branch is committed, and txadmin show says so. */
+/* When the right server is back, its branch is committed, and txadmin show says so. */
 static void test_another_cluster_under_the_name_is_a_hazard(void **state)
 {
     struct world_server *right = kit.bank[1], *other = world_server_new(kit.world, "other", NULL);
@@ -251,7 +251,7 @@ static void test_an_older_copy_of_the_server_is_a_hazard(void **state)
 
 /* Nothing is lost */
 
-/* Committed in both, and nobody has anything to look after. */
+/* Asserts that the transaction is committed in both banks and finished without a hazard. */
 static void assert_committed(const char *id)
 {
     struct shown s = {id, "finished", NULL};
@@ -276,7 +276,7 @@ static void add_synchronous_standby(void)
     assert_true(world_wait(KIT_SETTLE_MS, is_synchronous, kit.bank[1]));
 }
 
-/* A session of bank_b that waits for the standby, in a statement that begins so. */
+/* Selects the sessions that wait for the standby in a statement with the given prefix. */
 #define WAITS "FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND starts_with(query, '%s')"
 
 static bool waits(void *statement)
@@ -299,7 +299,7 @@ static bool is_asked_again_or_finished(void *id)
     return finished || waits("ROLLBACK PREPARED");
 }
 
-/* The server stops waiting for the standby, and the agent must not take that for the end. */
+/* Cancels the wait of COMMIT PREPARED for the standby. The agent must not treat the branch as finished. */
 static void cancel_commit(const char *id)
 {
     await_wait("COMMIT PREPARED");
@@ -307,8 +307,8 @@ static void cancel_commit(const char *id)
     assert_true(world_wait(KIT_SETTLE_MS, is_asked_again_or_finished, (void *)(uintptr_t)id));
 }
 
-/* The standby acknowledges before PREPARE TRANSACTION answers; and what the server did while it was away is
- * finished when it is back. */
+/* PREPARE TRANSACTION returns only after the standby has it. A commit made while the standby is down finishes
+ * when the standby returns. */
 static void test_a_synchronous_standby_loses_nothing(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -340,7 +340,8 @@ static void test_a_commit_that_the_standby_lacks_is_made_again(void **state)
     assert_committed(id);
 }
 
-/* A branch is listed as prepared while its PREPARE waits for the standby: no reason to vote yes. */
+/* A branch is listed as prepared while its PREPARE waits for the standby. The agent must not vote yes for
+ * it. */
 static void test_a_branch_that_the_standby_lacks_has_no_vote(void **state)
 {
     struct world_process *client;
@@ -359,7 +360,7 @@ static void test_a_branch_that_the_standby_lacks_has_no_vote(void **state)
     assert_int_equal(kit_receipts(&kit, id), 0);
 }
 
-/* The branch was committed before the failover, and the standby knows; only nobody told the coordinator. */
+/* The branch's commit reached the standby before the failover, but was never reported to the coordinator. */
 static void test_a_commit_that_came_through_is_no_hazard(void **state)
 {
     char id[KIT_ID_SIZE];
@@ -396,8 +397,8 @@ static void read_incarnation(struct world_server *s, char out[PG_INCARNATION_SIZ
     assert_in_range(strlen(out), 1, PG_INCARNATION_SIZE - 2);
 }
 
-/* From PostgreSQL 15 on a copy of the data directory has the statistics of the server that it was taken from,
- * to the moment at which they began; its failover is seen by the timeline. */
+/* Since PostgreSQL 15, a copy of a data directory keeps the original's statistics reset time. Only the timeline
+ * then reveals a failover to the copy. */
 static void test_a_promoted_copy_is_another_incarnation(void **state)
 {
     static const char epoch[] = "SELECT pg_stat_get_bgwriter_stat_reset_time()";

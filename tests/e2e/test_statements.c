@@ -1,5 +1,5 @@
-/* test_statements: what applications may execute at an agent, and who: statements by name, none at all, another
- * client's branch, a key that comes and one that goes. */
+/* test_statements: who may execute what through an agent. It covers named statements, agents that allow none,
+ * access to another client's branch, and added and revoked keys. */
 #include "tests/e2e/keys_kit.h"
 
 #include "libtx/calls/client.h"
@@ -9,7 +9,7 @@ enum { SETTLE_MS = 30000, ACCOUNTS = 10, BALANCE = 1000 };
 
 static struct world_server *bank;
 
-/* Agents of one database: what each lets be executed is its resource's name. */
+/* Three agents serve one database. Each one's resource is named after the statements that it allows. */
 enum { NAMED, NONE, ANY, AGENTS };
 
 static const char *const resources[AGENTS] = {[NAMED] = "named", [NONE] = "none", [ANY] = "any"};
@@ -104,7 +104,7 @@ static int exec(txn *t, int agent, const char *statement, struct tx_error *e)
     return txn_exec(t, resources[agent], statement, n, values, NULL, e);
 }
 
-/* In a transaction of its own, which is committed where it can be. */
+/* Runs a statement in its own transaction, and commits if it succeeds. */
 static int exec_alone(tx_client *client, int agent, const char *statement, struct tx_error *e)
 {
     txn *t = begin(client);
@@ -129,7 +129,7 @@ static bool is_found(void *arg)
     return exec_alone(trial->client, trial->agent, "@look", &e) != TX_ENOTFOUND;
 }
 
-/* The coordinator has heard of the agent. */
+/* Opens a client, and waits until the coordinator knows this agent. */
 static tx_client *open_client_of(int agent)
 {
     struct trial trial = {open_client("client"), agent};
@@ -166,7 +166,7 @@ static void named_statements_alone(void **state)
     tx_client_close(client);
 }
 
-/* One that is refused ends the transaction, as any other statement that fails. */
+/* A denied statement forces a rollback, like any other failed statement. */
 static void a_denied_statement_leaves_rollback(void **state)
 {
     tx_client *client;
@@ -184,7 +184,7 @@ static void a_denied_statement_leaves_rollback(void **state)
     tx_client_close(client);
 }
 
-/* An agent that only finishes what is prepared. */
+/* An agent that allows no statements still finishes prepared branches. */
 static void no_statements_but_recovery(void **state)
 {
     char conninfo[WORLD_PATH_SIZE];
@@ -225,9 +225,9 @@ static void a_bad_file_ends_the_agent(void **state)
     assert_true(world_process_logged(agent, "bad:2: write NAME = SQL"));
 }
 
-/* who may */
+/* who may execute statements */
 
-/* What another client sends for a branch that is not his. */
+/* Sends a request about transaction `id` to the agent, as the client `other`. Returns the result code. */
 static int ask_as(tx_client *other, const char *id, const struct wire_message *what, enum wire_type want,
                   struct tx_error *e)
 {
@@ -289,8 +289,8 @@ static bool something_is_prepared(void *arg)
     return !nothing_is_prepared(arg);
 }
 
-/* The agent has forgotten who was at work: what another client sends it then under the transaction's name is
- * not what is committed. last: also not where he has it prepared. */
+/* A restarted agent has forgotten who owned a branch. Work that another client then sends under the same id
+ * must not be committed. With `last`, the other client also gets its work prepared. */
 static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
 {
     struct wire_message statement = {.type = WIRE_EXEC,
@@ -303,11 +303,11 @@ static void work_after_a_restart(tx_client *client, tx_client *other, bool last)
     struct peer *peer;
     txn *t = begin(client);
 
-    assert_true(*txn_id(t) != '\0'); /* and so the coordinator decides */
+    assert_true(*txn_id(t) != '\0'); /* reading the id rules out a one-phase commit */
     assert_int_equal(exec(t, ANY, "UPDATE accounts SET balance = balance - $2 WHERE id = $1", &e), TX_OK);
     world_process_kill(agents[ANY]);
     world_process_start_ready(agents[ANY], NULL);
-    /* It has a mark as long as it heard of the agent just before. */
+    /* A client has the agent's mark only if it has heard from the agent very recently. */
     for (int i = 0; last && i < 100 && statement.exec.mark == 0; i++) {
         assert_int_equal(exec_alone(other, ANY, "UPDATE accounts SET balance = balance WHERE id = $1", &e),
                          TX_OK);
@@ -339,7 +339,8 @@ static void another_clients_work_after_a_restart(void **state)
     tx_client_close(client);
 }
 
-/* What its double began anew after a restart is not what was answered, whatever came after it. */
+/* After an agent restart, a duplicate request begins the branch again. The client never saw the results of that
+ * branch, so it must not commit, even if later statements succeed. */
 static void a_double_after_a_restart(void **state)
 {
     static const char update[] = "UPDATE accounts SET balance = balance - 1";
@@ -362,7 +363,7 @@ static void a_double_after_a_restart(void **state)
     assert_balance(BALANCE);
 }
 
-/* The answer to a statement that ended its branch may be lost: the same one comes again. */
+/* The answer to a statement that ended its branch may be lost, so a duplicate must get the same answer. */
 static void a_double_of_a_row_that_is_too_large(void **state)
 {
     static const char large[] = "SELECT repeat('x', 20000000)";
@@ -380,7 +381,7 @@ static void a_double_of_a_row_that_is_too_large(void **state)
     tx_client_close(client);
 }
 
-/* Together they fit into a message. */
+/* The three rows together still fit in one message. */
 static void large_rows_of_one_statement(void **state)
 {
     tx_client *client = open_client_of(ANY);
@@ -417,7 +418,7 @@ static bool is_refused(void *t)
     return exec(t, ANY, "UPDATE accounts SET balance = balance - $2 WHERE id = $1", &e) != TX_OK;
 }
 
-/* A key that is added at run time is good at once at the agent, too; and worth nothing once it is revoked. */
+/* The agent accepts a key as soon as it is added, and rejects it once it is revoked. */
 static void a_key_comes_and_goes(void **state)
 {
     char text[KEY_TEXT_SIZE];
@@ -434,10 +435,10 @@ static void a_key_comes_and_goes(void **state)
     t = begin(client);
     assert_int_equal(exec(t, ANY, "UPDATE accounts SET balance = balance - $2 WHERE id = $1", &e), TX_OK);
     assert_admin(WORLD_ARGS("key", "revoke", key_of("guest", text), "--yes"), DONE, "guest");
-    assert_true(world_wait(SETTLE_MS, is_refused, t)); /* as soon as its agent has been told */
+    assert_true(world_wait(SETTLE_MS, is_refused, t)); /* once the revocation reaches the agent */
     assert_int_not_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
     txn_free(t);
-    assert_true(world_wait(SETTLE_MS, is_told, client)); /* by the next heartbeat */
+    assert_true(world_wait(SETTLE_MS, is_told, client)); /* the client finds out at its next heartbeat */
     tx_client_close(client);
     assert_balance(BALANCE);
 }

@@ -1,6 +1,6 @@
-/* test_stuck: one database has more branches than an agent can keep in mind, and lets it finish none of them.
- * Nothing else waits for them: another database's branches are finished, and remote transactions run in both.
- */
+/* test_stuck: one database has more branches than an agent can track, and the agent cannot finish any of them.
+ * They must block nothing else: another database's branches are finished, and remote transactions run in
+ * both. */
 #include <cjson/cJSON.h>
 #include <string.h>
 
@@ -87,7 +87,7 @@ static void write_remotely(void)
         assert_int_equal(world_sql_number(banks[i], "SELECT count(*) FROM notes"), TRANSFERS);
 }
 
-/* The operator sees how far it is. */
+/* Asserts that `txadmin doctor` reports the recovery's progress. */
 static void assert_doctor_tells(void)
 {
     struct world_output o = world_admin(world, WORLD_ARGS("doctor"));

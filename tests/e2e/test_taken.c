@@ -1,6 +1,6 @@
-/* test_taken: an enlisted connection that is ended, or used for other work, before its transaction ends: by the
- * application, its driver or its pool. What is told is what happened, and somebody else's work is left alone.
- */
+/* test_taken: the application, its driver or its pool ends or reuses an enlisted connection before the
+ * transaction is over. libtx must report the true outcome, and leave the other work on that connection
+ * alone. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,17 +9,17 @@
 
 enum { STATEMENTS = 6 };
 
-/* What is sent on bank_b's connection behind the transaction's own work. */
+/* A test case: statements that are sent on bank_b's connection after the transaction's own work. */
 struct row {
     const char *name;
     const char *sent[STATEMENTS];
-    int rc;      /* of txn_commit(); TX_OK: all of it was legal */
-    bool kept;   /* bank_b's part is committed by then */
-    bool failed; /* what somebody else has begun has failed */
+    int rc;      /* expected from txn_commit(); TX_OK if the statements are harmless */
+    bool kept;   /* the statements commit bank_b's branch */
+    bool failed; /* the statements leave another, failed transaction open */
 };
 
 #define NEXT "INSERT INTO receipts VALUES ('next')"
-#define FAILS "INSERT INTO checked VALUES (1), (1)" /* at COMMIT */
+#define FAILS "INSERT INTO checked VALUES (1), (1)" /* fails only at COMMIT */
 
 static const struct row rows[] = {
     {"nothing", {NULL}, TX_OK, false, false},
@@ -79,7 +79,7 @@ enum manner {
     COMPLETED,
     LOGGED,   /* with parallel commit */
     SINGLE,   /* without bank_a */
-    IN_BLOCK, /* which the application had begun */
+    IN_BLOCK, /* enlisted after the application's own BEGIN */
     ROLLED_BACK,
     FREED,
     MANNERS
@@ -163,7 +163,7 @@ static int expected(const struct row *r, enum manner manner)
     return manner == ROLLED_BACK && r->rc == TX_EROLLBACK ? TX_OK : r->rc;
 }
 
-/* Somebody else's transaction on bank_b's connection is as he left it. */
+/* Asserts that libtx has not touched another transaction on bank_b's connection. */
 static void check_next(const struct row *r)
 {
     const char *last = NULL;
@@ -216,7 +216,7 @@ static void plays_a_row(void **state)
         play(*state, manner);
 }
 
-/* Nobody has read what COMMIT answered. */
+/* The application sends COMMIT on an enlisted connection, and does not read the result. */
 static void test_commit_that_was_not_read(void **state)
 {
     txn *t = begin(COMPLETED, "unread");
@@ -224,7 +224,7 @@ static void test_commit_that_was_not_read(void **state)
 
     (void)state;
     assert_int_equal(PQsendQuery(conn[1], "COMMIT"), 1);
-    world_sql(kit.bank[1], "SELECT pg_sleep(0.1)"); /* it is committed when it is to be cancelled */
+    world_sql(kit.bank[1], "SELECT pg_sleep(0.1)"); /* let the COMMIT finish before libtx can cancel it */
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EHEURISTIC);
     txn_free(t);
     assert_int_equal(receipts(0, "unread"), 0);
@@ -245,7 +245,8 @@ static void test_prepared_by_the_application(void **state)
     assert_int_equal(receipts(0, "mine"), 0);
 }
 
-/* Whether it is open, closed or made anew: nothing of it is committed, and nothing is touched that is gone. */
+/* If an enlisted connection is reset or closed, the transaction rolls back. libtx must touch neither the new
+ * session nor the freed connection. */
 static void test_closed_and_made_anew(void **state)
 {
     txn *t = begin(COMPLETED, "anew"), *closed;

@@ -1,5 +1,5 @@
-/* test_texts: what databases say, in long sentences and in other encodings, arrives as valid UTF-8 wherever it
- * is read: in struct tx_error, and in what txadmin prints. */
+/* test_texts: a database's messages must arrive as valid UTF-8 in struct tx_error and in txadmin's output, even
+ * if they are truncated or use another encoding. */
 #include <cjson/cJSON.h>
 #include <locale.h>
 #include <stdio.h>
@@ -13,10 +13,10 @@ static struct kit kit;
 #define SENTENCE "Перевод отклонён: недостаточно средств на счёте. "
 #define LONG SENTENCE SENTENCE SENTENCE SENTENCE SENTENCE SENTENCE
 
-/* Each puts the limits of all buffers at another byte of a character. */
+/* Each prefix makes truncation hit a different byte of a multibyte character. */
 static const char *const shifts[] = {"", "x", "xy", "xyz"};
 
-/* The C library is the judge. */
+/* Validates with the C library, independently of our own UTF-8 code. */
 static void assert_valid(const char *text)
 {
     if (mbstowcs(NULL, text, 0) == (size_t)-1)

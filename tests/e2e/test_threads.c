@@ -14,7 +14,7 @@ struct teller {
     tx_client *client;
     PGconn *conn[2];
     int number;
-    struct tx_error error; /* checks belong to the main thread */
+    struct tx_error error; /* checked later, because only the main thread may assert */
 };
 
 static int open_group(void **state)
@@ -24,7 +24,6 @@ static int open_group(void **state)
     return 0;
 }
 
-/* The receipt on one side of a transfer. */
 static int write_receipt(struct teller *w, txn *t, int bank, const char *receipt, bool remote,
                          struct tx_error *e)
 {
@@ -44,7 +43,7 @@ static int write_receipt(struct teller *w, txn *t, int bank, const char *receipt
     return rc;
 }
 
-/* Every third one has a remote branch, every seventh is rolled back. */
+/* Every third transfer has a remote branch, and every seventh is rolled back. */
 static int transfer(struct teller *w, int i, struct tx_error *e)
 {
     char receipt[32];
@@ -120,7 +119,7 @@ static void test_threads_share_a_client(void **state)
     run_tellers(false);
 }
 
-/* Every commit under way is asked for again by itself; none may spoil another's answer. */
+/* Each commit in flight is resent separately, and must not disturb another thread's answer. */
 static void test_threads_outlive_a_coordinator(void **state)
 {
     (void)state;

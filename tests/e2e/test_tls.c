@@ -1,7 +1,6 @@
-/* test_tls: the agent speaks TLS to its databases as the settings ask for it, by the client libraries' own
- * means: with a server that shows a certificate of the right authority for the right name, and with no other.
- * Why not is told by txadmin, with what to do.
- */
+/* test_tls: the agent connects to its databases over TLS, using the client libraries' own settings. With
+ * verification on, it accepts only a certificate from the right authority for the right name. txadmin reports
+ * each refusal with a remedy. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,9 +11,9 @@ enum { DONE, REFUSED, USAGE, FINDINGS };
 
 enum { SETTINGS_SIZE = 4 * WORLD_PATH_SIZE };
 
-/* One each with a certificate for «localhost», and one that knows no TLS. */
+/* Each engine has one server with a certificate for "localhost", and one without TLS. */
 static struct world_server *pg, *pg_plain, *maria, *maria_plain;
-static struct kit kit; /* its world, a coordinator and an agent */
+static struct kit kit; /* only its world, coordinator and first agent are used */
 
 static const char *file(const char *name, const char *type)
 {
@@ -71,7 +70,7 @@ static int open_group(void **state)
     kit.coordinator = world_coordinator_new(kit.world, "coordinator", NULL);
     kit.agent[0] = world_agent_new(kit.world, "agent", NULL, 0, WORLD_ARGS("--serve", "pg,maria"));
     world_process_start_ready(kit.coordinator, NULL);
-    snprintf(home, sizeof home, "HOME=%s", world_dir(kit.world)); /* no ~/.postgresql of whoever runs this */
+    snprintf(home, sizeof home, "HOME=%s", world_dir(kit.world)); /* hides the user's own ~/.postgresql */
     world_process_start_ready(kit.agent[0], home);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "pg", "postgresql", "host=nowhere.invalid"), DONE, "");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "maria", "mariadb", "host=nowhere.invalid user=x"),
@@ -86,7 +85,7 @@ static const char *resource_of(const struct world_server *s)
     return world_server_is_mariadb(s) ? "maria" : "pg";
 }
 
-/* The resource is at this server, called so, with these settings more. */
+/* Points the resource at this server under the name `host`, with extra settings. */
 static void alter(const struct world_server *s, const char *host, const char *settings)
 {
     char text[SETTINGS_SIZE];
@@ -96,7 +95,7 @@ static void alter(const struct world_server *s, const char *host, const char *se
     kit_assert_admin(&kit, WORLD_ARGS("resource", "alter", resource_of(s), text), DONE, "");
 }
 
-/* The agent uses it, for statements and for the test. */
+/* Asserts that `resource test` and a remote transaction succeed with these settings. */
 static void assert_accepted(const struct world_server *s, const char *host, const char *settings)
 {
     tx_client *client;
@@ -114,7 +113,8 @@ static void assert_accepted(const struct world_server *s, const char *host, cons
     tx_client_close(client);
 }
 
-/* It does not, and says why in these words, in the list, the doctor's findings and the test, with a remedy. */
+/* Asserts that the agent cannot connect. Its log, `resources`, `doctor` and `resource test` must all report
+ * `why`, and `resource test` must also give the remedy. */
 static void assert_refused(const struct world_server *s, const char *host, const char *settings,
                            const char *why, const char *remedy)
 {
@@ -127,7 +127,6 @@ static void assert_refused(const struct world_server *s, const char *host, const
     world_process_await(kit.agent[0], why, KIT_SETTLE_MS);
 }
 
-/* "sslmode=verify-full sslrootcert=…" */
 static const char *verify_full(const char *authority, char out[SETTINGS_SIZE])
 {
     snprintf(out, SETTINGS_SIZE, "sslmode=verify-full sslrootcert=%s", file(authority, "crt"));
@@ -190,7 +189,7 @@ static void test_postgresql_without_a_root(void **state)
                    "sslrootcert says");
 }
 
-/* The agent shows a certificate of its own in the place of a password. */
+/* The agent authenticates with a client certificate instead of a password. */
 static void test_postgresql_client_certificate(void **state)
 {
     char settings[SETTINGS_SIZE], with[2 * SETTINGS_SIZE];
@@ -246,7 +245,7 @@ static void test_mariadb_without_tls(void **state)
     assert_refused(maria_plain, "localhost", settings, "the server does not support", "switch TLS on");
 }
 
-/* Whoever wants it so gets it encrypted, by whomever. */
+/* ssl=on requires encryption, but does not verify the server's certificate. */
 static void test_mariadb_unverified(void **state)
 {
     (void)state;

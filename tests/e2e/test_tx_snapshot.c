@@ -143,7 +143,7 @@ static long long read_snapshot(void)
     return total;
 }
 
-/* Goes on until there were as many commits, so that the reads are under load. */
+/* Checks snapshots until there have been `n` reads and `n` commits, so that the reads happen under load. */
 static void expect_whole_transfers(unsigned n)
 {
     uint64_t progress_ms = world_now_ms();
@@ -277,7 +277,8 @@ static void a_closed_connection_is_left_alone(void **state)
     kit_assert_usable(pg[0]);
 }
 
-/* Returns the result of opening a snapshot of bank_a with another client. `freeze` stops its backend before. */
+/* Returns the result of opening a snapshot of bank_a with another client. `freeze` suspends the backend
+ * first. */
 static int open_as(const struct tx_client_options *options, bool freeze)
 {
     int backend = PQbackendPID(pg[0]), rc;

@@ -1,7 +1,6 @@
-/* test_versions: programs that speak one version of the protocol more than others work with them in the one
- * that all know; two that know none in common say which is to be upgraded. The newer messages are the same but
- * for their version (wire_version.h).
- */
+/* test_versions: programs use a protocol version that both sides know. If they have none in common, the error
+ * says which one to upgrade. In these tests the newer messages differ only in their version number
+ * (wire_version.h). */
 #include <stdlib.h>
 #include <string.h>
 
@@ -54,7 +53,7 @@ static void test_newer_agents(void **state)
     assert_false(world_process_logged(kit.coordinator, "event=malformed"));
 }
 
-/* The agents speak it, too, and go on where the coordinator has become older. */
+/* The agents keep working when the coordinator is upgraded and then downgraded again. */
 static void test_a_newer_coordinator_is_taken_back(void **state)
 {
     (void)state;

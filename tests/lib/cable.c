@@ -14,12 +14,12 @@ enum { PAIRS = 16, BYTES = 65536, TRIGGER_SIZE = 64, TURN_MS = 20 };
 
 struct cable {
     pthread_t thread;
-    pthread_mutex_t mutex; /* of the rest */
+    pthread_mutex_t mutex; /* protects the fields below */
     int listener;
     struct sockaddr_in server;
-    int ends[PAIRS][2]; /* the caller's, the server's; 0: none */
+    int ends[PAIRS][2]; /* sockets to the caller and to the server; 0 if unused */
     char trigger[TRIGGER_SIZE];
-    size_t n_trigger; /* 0: it does not break */
+    size_t n_trigger; /* 0 if no break is planned */
     bool broken, over;
 };
 
@@ -40,7 +40,7 @@ static void cut(struct cable *c)
     c->broken = true;
 }
 
-/* The caller is turned away where the cable is broken, or the server does not answer. */
+/* Accepts a connection, but closes it if the cable is broken or the server does not answer. */
 static void take_caller(struct cable *c)
 {
     int caller = accept(c->listener, NULL, NULL), server = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0),
@@ -57,8 +57,7 @@ static void take_caller(struct cable *c)
     close(server);
 }
 
-/* What is on its way to the other end. These servers and their callers take turns, so a message that matters
- * comes by itself. */
+/* Forwards bytes to the other end. Client and server take turns, so the trigger arrives within one read. */
 static void pass_on(struct cable *c, int pair[2], int from)
 {
     char bytes[BYTES];

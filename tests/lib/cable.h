@@ -1,8 +1,5 @@
-/* cable: a TCP connection's way to a database server, which breaks in the middle of a conversation: just before
- * certain bytes would have arrived.
- *
- * A thread of its own in the test's process. Used by tests/e2e.
- */
+/* cable: a TCP proxy in front of a database server. It breaks the connections just before chosen bytes would
+ * arrive. It runs on a thread in the test's process. */
 #ifndef ASSENT_CABLE_H
 #define ASSENT_CABLE_H
 
@@ -11,14 +8,14 @@
 
 struct cable;
 
-/* To this port of 127.0.0.1. */
+/* Starts a proxy for the server at this port of 127.0.0.1. */
 struct cable *cable_new(unsigned port);
 void cable_free(struct cable *c);
-/* Connect there instead, at 127.0.0.1. */
+/* Returns the port of 127.0.0.1 that clients should use instead of the server's. */
 unsigned cable_port(const struct cable *c);
 
-/* Breaks when these bytes are on their way, to the server or from it: neither they nor anything later arrives,
- * and all connections are at their end. From then on nobody gets through until cable_mend(). */
+/* Closes all connections when these bytes appear in either direction. The bytes are not delivered. New
+ * connections then fail until cable_mend(). */
 void cable_break_at(struct cable *c, const void *bytes, size_t n);
 bool cable_is_broken(struct cable *c);
 void cable_mend(struct cable *c);

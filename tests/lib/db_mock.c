@@ -1,4 +1,5 @@
-/* db_mock: see db_mock.h. The connections; what is said on them stands in pg_mock.c and mariadb_mock.c. */
+/* db_mock: see db_mock.h. This file handles connections; pg_mock.c and mariadb_mock.c implement the
+ * protocols. */
 #include "tests/lib/db_mock.h"
 
 #include <assert.h>
@@ -19,7 +20,7 @@ uint8_t db_mock_message[DB_MOCK_ROW];
 struct db_mock {
     uv_loop_t *loop;
     const struct db_mock_protocol *protocol;
-    char path[108];         /* of the socket */
+    char path[108];         /* path of the Unix socket */
     uv_poll_t listeners[2]; /* the local socket, and TCP */
     int fds[2];
     unsigned n_listeners;
@@ -179,7 +180,7 @@ static void called(uv_poll_t *poll, int status, int events)
     m->protocol->greet(c);
 }
 
-/* Completes the address. */
+/* Listens at `at`, and writes the bound address back to it. */
 static void listen_at(struct db_mock *m, struct sockaddr *at, socklen_t size)
 {
     uv_poll_t *listener = &m->listeners[m->n_listeners];

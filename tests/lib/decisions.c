@@ -1,5 +1,5 @@
-/* decisions: see decisions.h. A thread has a client of its own, with as many calls open as one connection may
- * have. */
+/* decisions: see decisions.h. Each thread has its own client, and keeps open as many calls as a connection
+ * allows. */
 #include "tests/lib/decisions.h"
 
 #include <pthread.h>
@@ -25,8 +25,8 @@ struct slot {
 struct run {
     const struct decisions_options *options;
     pthread_mutex_t lock;
-    uint64_t begun, done;  /* under lock, as the next */
-    struct tx_error error; /* the first; code 0: none */
+    uint64_t begun, done;  /* protected by `lock`, as is `error` */
+    struct tx_error error; /* the first error; its code is 0 if there was none */
 };
 
 struct worker {
@@ -54,7 +54,7 @@ static void fail(struct run *r, const struct tx_error *e)
     pthread_mutex_unlock(&r->lock);
 }
 
-/* Whether there is another one to be made; it is the caller's then. */
+/* Claims the next commit for the calling thread. Returns false if the run is over. */
 static bool take_one(struct run *r)
 {
     const struct decisions_options *o = r->options;
@@ -100,7 +100,7 @@ static int ask(struct worker *w, struct slot *s, struct tx_error *e)
     return rc;
 }
 
-/* Takes the answer, and says that both branches are committed. */
+/* Reads the decision, and reports both branches as committed. */
 static int take_answer(struct worker *w, struct slot *s, struct tx_error *e)
 {
     struct app_session *session = &w->client->session;
@@ -128,8 +128,8 @@ static int take_answer(struct worker *w, struct slot *s, struct tx_error *e)
     return TX_OK;
 }
 
-/* Goes over all slots: ends what is answered, begins what may begin. Returns how many are open; *due_ms is when
- * the first of them is to be looked at again. */
+/* Finishes answered calls and starts new ones. Returns the number of open calls, and sets *due_ms to the time
+ * of the next check. */
 static unsigned look_at_slots(struct worker *w, uint64_t *due_ms)
 {
     struct tx_error e;
@@ -181,7 +181,7 @@ static int open_worker(struct worker *w, struct run *r, unsigned outstanding, st
     return TX_OK;
 }
 
-/* One PULL: it is answered when there is work, which there never is; what it carries counts at once. */
+/* Sends one PULL. The coordinator registers its resources at once, but would answer only if it had work. */
 int decisions_report(const struct world *w, const struct wire_resource resources[2], struct tx_error *e)
 {
     static uint64_t sent;

@@ -14,11 +14,11 @@
 enum {
     CONNECTIONS = 16,
     BATCH = 50,        /* transactions that one connection prepares at a time */
-    WINDOW = 32,       /* requests under way */
-    ANSWER_MS = 30000, /* for an answer, or the whole of the decisions */
-    AGAIN_MS = 1000,   /* after which a request is sent again */
+    WINDOW = 32,       /* maximum number of requests in flight */
+    ANSWER_MS = 30000, /* timeout for one answer, and for all decisions together */
+    AGAIN_MS = 1000,   /* an unanswered request is resent after this time */
     STATEMENT_SIZE = 256,
-    DECIDED_SESSION_MS = 120000, /* its decisions are asked for when everything is prepared */
+    DECIDED_SESSION_MS = 120000, /* this session must last until all branches are prepared */
 };
 
 /* Preparing */
@@ -26,15 +26,15 @@ enum {
 struct preparing {
     struct world *world;
     PGconn *conns[CONNECTIONS];
-    unsigned next, end; /* numbers of transactions that are not sent yet */
+    unsigned next, end; /* range of transaction numbers still to send */
     void (*gid)(const void *arg, unsigned number, char out[GID_SIZE]);
     const void *arg;
     int row;
-    char (*proofs)[PROOF_LIMIT + 1]; /* by number, as votes bring them; NULL: not wanted */
+    char (*proofs)[PROOF_LIMIT + 1]; /* receives each branch's proof, by number; may be NULL */
 };
 
 struct batch {
-    unsigned first, n; /* numbers of transactions under way */
+    unsigned first, n; /* range of transaction numbers in flight */
 };
 
 static struct batch prepare_send(struct preparing *p, PGconn *conn)
@@ -72,7 +72,7 @@ static void prepare_take(struct preparing *p, PGconn *conn, struct batch batch)
     }
 }
 
-/* Round by round, all connections at once. */
+/* Prepares the branches in rounds of one batch per connection. */
 static void prepare_all(struct preparing *p, struct world_server *s)
 {
     struct batch batches[CONNECTIONS];
@@ -154,7 +154,7 @@ static void line_send(struct line *l, uint32_t id, const struct wire_message *m)
     }
 }
 
-/* Waits for one answer of this type; its number. 0: none came. `in` is to be released. */
+/* Waits for an answer of this type. Returns its request number, or 0 if none came. The caller releases `in`. */
 static uint32_t line_receive(struct line *l, enum wire_type type, struct channel_message *in,
                              struct wire_message *m)
 {
@@ -174,7 +174,7 @@ static uint32_t line_receive(struct line *l, enum wire_type type, struct channel
     return in->id;
 }
 
-/* The first transaction of a new session. */
+/* Opens a session and returns the id of its first transaction. */
 static struct txid open_session(struct line *l, uint64_t nonce, uint32_t timeout_ms)
 {
     struct wire_message m = {.type = WIRE_OPEN_SESSION}, answer;
@@ -253,7 +253,7 @@ static void decide_all(struct line *l, const struct decided *d)
         world_fail(l->world, "%u transactions are not decided", left);
 }
 
-/* All together */
+/* Public functions */
 
 static void branch_gid(const void *arg, unsigned number, char out[GID_SIZE])
 {

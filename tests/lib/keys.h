@@ -1,6 +1,5 @@
-/* keys: the keys of transfers, to compare what applications were told with what their databases have. Used by
- * tests/demo and tests/failover.
- */
+/* keys: lists of transfer keys, for comparing the outcomes that applications saw with the databases'
+ * contents. */
 #ifndef ASSENT_TESTS_KEYS_H
 #define ASSENT_TESTS_KEYS_H
 
@@ -9,17 +8,17 @@
 
 #include "tests/lib/world.h"
 
-/* All zero: empty. */
+/* A zeroed struct is an empty list. */
 struct keys {
     long long *items; /* owned */
     size_t n, cap;
 };
 
 void keys_add(struct keys *k, long long key);
-/* Adds all of a server's table receipts (key bigint). */
+/* Adds every key in the server's table receipts (key bigint). */
 void keys_load(struct keys *k, struct world_server *server);
 void keys_sort(struct keys *k);
-bool keys_contain(const struct keys *k, long long key); /* sorted */
+bool keys_contain(const struct keys *k, long long key); /* needs keys_sort() first */
 void keys_release(struct keys *k);
 
 #endif

@@ -1,4 +1,4 @@
-/* kit: see kit.h. The stage that the tests stand on. */
+/* kit: see kit.h. */
 #include "tests/lib/kit.h"
 
 #include <cjson/cJSON.h>
@@ -29,9 +29,9 @@ static void open_bank(struct kit *k, int i, bool mariadb, const char *const *set
                                     "CREATE TABLE checked (id int UNIQUE DEFERRABLE INITIALLY DEFERRED)");
 }
 
-/* A group of several */
+/* Groups of coordinators */
 
-/* The group's, and the node's own keys file, where it has one. */
+/* Returns the group's flags, plus the node's own keys file if it has one. */
 static const char *const *node_flags(struct kit *k, unsigned id, const char *flags[KIT_FLAGS + 3],
                                      char keys[WORLD_PATH_SIZE])
 {
@@ -183,7 +183,7 @@ void kit_remove_node(struct kit *k, unsigned id)
     world_node_wipe(k->world, id);
 }
 
-/* All of it */
+/* The whole kit */
 
 void kit_open(struct kit *k, const char *name, const struct kit_options *options)
 {

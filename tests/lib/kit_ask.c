@@ -1,4 +1,4 @@
-/* kit_ask: see kit.h. Questions to one node, without a client that would go on to ask the others. */
+/* kit_ask: see kit.h. Queries one node directly, because libtx would go on to ask the others. */
 #include <stdlib.h>
 
 #include "libtx/shared/wire/wire.h"

@@ -1,7 +1,5 @@
-/* kit_client: see kit.h. The program that transfers money, and the book of what it was told.
- *
- * A line for each transfer before it commits, «try ID», and one when it was told, «told RC ID message».
- */
+/* kit_client: see kit.h. The program that transfers money, and the checks of its results. For each transfer it
+ * prints "try ID" before the commit and "told RC ID message" after it. */
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -16,15 +14,15 @@ static const char *const mode_names[] = {"direct", "remote", "mixed", "refused",
 
 enum { ATTEMPTS = 200 };
 
-/* One thread's. */
+/* The state of one client thread. */
 struct run {
     enum kit_mode mode;
     tx_client *client;
-    unsigned mariadb; /* bank_b is one, on this port; else 0 */
-    MYSQL *my;        /* to it */
+    unsigned mariadb; /* bank_b's port if it is MariaDB, otherwise 0 */
+    MYSQL *my;        /* the connection to MariaDB */
     const char *conninfo[2];
     PGconn *conn[2];
-    unsigned stock; /* port of the service that takes part, too; or 0 */
+    unsigned stock; /* the stock service's port, or 0 */
     int row, count;
 };
 
@@ -58,7 +56,7 @@ static int run_sql(struct run *r, txn *t, int bank, const char *sql, struct tx_e
     return ok ? TX_OK : TX_ESTATEMENT;
 }
 
-/* Something that is a write, and changes nothing. (To MariaDB an UPDATE to the same value is none.) */
+/* Writes without a net change. It takes two updates, because MariaDB skips an UPDATE to the same value. */
 static int write_nothing(struct run *r, txn *t, int bank, struct tx_error *e)
 {
     int rc = run_sql(r, t, bank, "UPDATE accounts SET balance = balance + 1 WHERE id = 1", e);
@@ -66,7 +64,8 @@ static int write_nothing(struct run *r, txn *t, int bank, struct tx_error *e)
     return rc == TX_OK ? run_sql(r, t, bank, "UPDATE accounts SET balance = balance - 1 WHERE id = 1", e) : rc;
 }
 
-/* The money, and the receipt but where there is a single branch: in one round trip where the database can. */
+/* Changes the balance and, except with KIT_SINGLE, inserts a receipt. Uses one round trip if the database
+ * allows. */
 static int move(struct run *r, txn *t, int bank, struct tx_error *e)
 {
     int amount = bank == 0 ? -1 : 1, rc;
@@ -87,7 +86,7 @@ static int move(struct run *r, txn *t, int bank, struct tx_error *e)
     return rc == TX_OK ? run_sql(r, t, bank, sql, e) : rc;
 }
 
-/* Enlists; a connection that has broken is made anew. */
+/* Enlists the bank's connection, reconnecting first if it is broken. */
 static int enlist(struct run *r, txn *t, int bank, const char *name, struct tx_error *e)
 {
     if (bank == 1 && r->mariadb != 0) {
@@ -119,8 +118,8 @@ static int work(struct run *r, txn *t, int bank, struct tx_error *e)
     return rc;
 }
 
-/* A single branch must not be named, or it is logged as others are. Returns whether its work could be done at
- * all. */
+/* Makes one transfer, and returns false if it failed before the commit. With a single branch it must not ask
+ * for the transaction's id, because the decision would then be logged. */
 static bool transfer(struct run *r)
 {
     struct tx_error e = {0};
@@ -153,8 +152,8 @@ static bool transfer(struct run *r)
     return worked;
 }
 
-/* Until so many have come to their commit, with a pause of KIT_PAUSE_MS (environment) behind each. While
- * something is down, it is tried again and again, to a bound. */
+/* Runs until r->count transfers have reached their commit, pausing $KIT_PAUSE_MS after each. Retries a limited
+ * number of times while something is down. */
 static void *transfers(void *arg)
 {
     const char *pause = getenv("KIT_PAUSE_MS");
@@ -194,9 +193,11 @@ static void run_crowd(const struct run *r)
         pthread_join(threads[i], NULL);
 }
 
-/* argv: name, mode, count, lifetime of a session in ms, conninfo of both banks, bank_b's being «mariadb» and
- * its port where it is that, and the port of the service, or 0. KIT_ANSWER_MS (environment): how long to wait
- * for coordinators; KIT_ROW: its account [1]. One that goes on all the time is patient with a busy machine. */
+/* argv: job name, mode, count, session timeout in ms, each bank's conninfo ("mariadb PORT" for MariaDB), and
+ * the service's port or 0.
+ *
+ * $KIT_ANSWER_MS is the timeout for coordinators, and $KIT_ROW the account (default 1). Background load gets a
+ * longer transaction timeout, to tolerate a busy machine. */
 static int transfer_job(int argc, char **argv)
 {
     const char *answer = getenv("KIT_ANSWER_MS"), *row = getenv("KIT_ROW");
@@ -283,7 +284,8 @@ void kit_await_crash(struct world_process *p, const char *point)
     assert_true(world_process_logged(p, line));
 }
 
-/* The newest try of this id; threads tell between each other's lines. */
+/* Finds the latest attempt with this id. It need not be the last entry, because the threads' lines
+ * interleave. */
 static struct kit_told *find_try(struct kit_account *account, const char *id)
 {
     for (size_t i = account->n; i > 0; i--) {
@@ -335,7 +337,7 @@ static bool is_decided(void *arg)
     return q->outcome != TX_OUTCOME_PENDING;
 }
 
-/* What was never prepared is pending as long as its client could still ask for it. */
+/* Waits for the outcome. An unprepared transaction stays pending while its client could still commit it. */
 static enum tx_outcome ask_outcome(tx_client *client, const char *id)
 {
     struct question q = {.client = client, .id = id};
@@ -357,7 +359,7 @@ static void check_told(const struct kit_told *t, bool done, enum tx_outcome outc
     if ((outcome == TX_OUTCOME_COMMITTED && !done) || (outcome == TX_OUTCOME_ABORTED && done))
         fail_msg("%s: the coordinator says outcome %d, and it is %s", t->id, outcome,
                  done ? "committed" : "rolled back");
-    /* One who was told nothing must be able to learn it. */
+    /* A client that got no outcome must be able to look it up. */
     if (!committed && t->rc != TX_EROLLBACK && outcome != TX_OUTCOME_COMMITTED && outcome != TX_OUTCOME_ABORTED)
         fail_msg("%s was not told its outcome, and asked for it the coordinator says %d", t->id, outcome);
 }
@@ -381,7 +383,7 @@ void kit_assert_told(struct kit *k, const struct kit_account *account)
         if (journal != NULL && stock_committed(journal, t->id) != (strstr(receipts, t->id) != NULL))
             fail_msg("%s is in the service's journal or in the banks, not in both", t->id);
         again = ask_outcome(client, t->id);
-        /* Nodes forget one after the other. */
+        /* The nodes do not all forget an outcome at the same time. */
         if (again != first && again != TX_OUTCOME_FORGOTTEN && first != TX_OUTCOME_FORGOTTEN)
             fail_msg("%s has two outcomes: %d and %d", t->id, first, again);
     }

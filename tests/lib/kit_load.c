@@ -2,9 +2,9 @@
 #include "tests/lib/kit.h"
 
 enum {
-    LOAD = 8000,   /* transfers, more than a test waits for */
-    QUIET_MS = 30, /* nothing told for so long: all that was on the way has arrived */
-    DRAIN_MS = 90, /* and so it has after this time, where the fault does not stop the client */
+    LOAD = 8000,   /* more transfers than any test waits for */
+    QUIET_MS = 30, /* after this much silence, all earlier reports have arrived */
+    DRAIN_MS = 90, /* limit on draining, in case the fault does not stop the client */
 };
 
 size_t kit_load_told(const struct kit *k)
@@ -30,7 +30,7 @@ uint64_t kit_load_progress(struct kit *k, size_t more)
 void kit_load_begin(struct kit *k, enum kit_mode mode)
 {
     if (k->load.client != NULL)
-        world_process_kill(k->load.client); /* a test that failed has left it */
+        world_process_kill(k->load.client); /* left over from a failed test */
     k->load.account.n = 0;
     k->load.client = kit_start_transfers(k, mode, LOAD, "KIT_PAUSE_MS=3");
     kit_load_progress(k, KIT_LOAD_PROGRESS);

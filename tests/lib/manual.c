@@ -13,7 +13,7 @@
 
 enum { STEP_MS = 120000, END_MS = 20000 };
 
-/* Standard output is for requests; each is answered by a file. */
+/* The script's preamble. It prints requests on standard output, and the test answers by creating a file. */
 static const char shell[] = "set -e\n"
                             "exec 3>&1 1>&2\n"
                             "ask() {\n"
@@ -62,7 +62,8 @@ static char *find_block(const struct manual *m, char *page, const char *heading)
     return at + strlen(begin);
 }
 
-/* Length of the example at `at`, and what it is here; 0: there is none. */
+/* If an example value starts at `at`, returns its length and sets *here to its replacement. Otherwise returns
+ * 0. */
 static size_t find_word(const struct manual *m, const char *at, const char **here)
 {
     for (const char *const *word = m->words; *word != NULL; word += 2) {
@@ -74,7 +75,7 @@ static size_t find_word(const struct manual *m, const char *at, const char **her
     return 0;
 }
 
-/* A comment, in single quotes. */
+/* Turns a comment from the page into an `ask` command, quoted for the shell. */
 static void write_request(const char *text, size_t len, FILE *to)
 {
     fputs("ask '", to);

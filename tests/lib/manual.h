@@ -1,11 +1,9 @@
-/* manual: follows a procedure of the manual, by the very commands that a page has for it.
+/* manual: runs a procedure from the manual, with the exact commands on its page. A shell runs the block of
+ * commands after a heading, and the first failure ends the test. `ssh HOST` runs its command locally, and
+ * confirmations are answered with yes.
  *
- * A shell runs the block of commands behind a heading; the first that fails ends it, and the test. `ssh HOST`
- * runs its command here, and what asks «yes» gets it. What only the test can do comes to it as a request:
- * starting and stopping daemons, and each comment that fills a line, as it says what is to be done by hand.
- *
- * Used by tests/e2e.
- */
+ * The shell passes some steps to the test as requests: starting and stopping daemons, and every whole-line
+ * comment, since those describe manual work. */
 #ifndef TESTS_MANUAL_H
 #define TESTS_MANUAL_H
 
@@ -13,17 +11,16 @@
 
 struct manual {
     struct world *world;
-    const char *page; /* its path from the source's root */
-    /* What the page has for an example, and what it is here: "/etc/assent/", "/tmp/…/", and so on; NULL ends
-     * it.
-     */
+    const char *page; /* path relative to the root of the source tree */
+    /* Pairs of an example value on the page and its replacement, such as "/etc/assent/", "/tmp/…/". Ends with
+     * NULL. */
     const char *const *words;
-    /* Does it, on the host that ssh named, or "". */
+    /* Carries out a request. `host` is the host that ssh named, or "". */
     void (*act)(void *arg, const char *host, const char *request);
     void *arg;
 };
 
-/* The first block behind this text. */
+/* Runs the first block of commands after `heading`. */
 void manual_follow(const struct manual *m, const char *heading);
 
 #endif

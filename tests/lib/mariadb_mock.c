@@ -15,8 +15,7 @@ enum {
     STMT_EXECUTE = 23,
     STMT_CLOSE = 25,
     RESET = 31,
-    CAPABILITIES =
-        0x8aa20d, /* of protocol 4.1, with a database, results of procedures, and authentication by plugin */
+    CAPABILITIES = 0x8aa20d, /* protocol 4.1, initial database, multiple results, authentication plugins */
     AUTOCOMMIT = 2,
     IN_TRANSACTION = 1,
     MORE_RESULTS = 8,
@@ -29,11 +28,11 @@ enum {
 
 /* A session. */
 struct maria {
-    uint8_t next; /* packet's number */
+    uint8_t next; /* sequence number of the next packet */
     bool in_transaction;
     bool more;                 /* another result follows the present one */
     char sql[DB_MOCK_MESSAGE]; /* the prepared statement */
-    unsigned n_values;         /* its placeholders */
+    unsigned n_values;         /* number of placeholders in `sql` */
 };
 
 struct packet {
@@ -48,7 +47,7 @@ static void put(struct packet *p, const void *bytes, size_t len)
     p->len += len;
 }
 
-/* The lowest byte first. */
+/* Appends a little-endian integer. */
 static void put_number(struct packet *p, uint64_t n, unsigned size)
 {
     for (unsigned i = 0; i < size; i++) {
@@ -58,7 +57,7 @@ static void put_number(struct packet *p, uint64_t n, unsigned size)
     }
 }
 
-/* With its length in front. */
+/* Appends a string with a length prefix. */
 static void put_string(struct packet *p, const char *text, size_t len)
 {
     if (len >= NULL_VALUE)
@@ -67,7 +66,7 @@ static void put_string(struct packet *p, const char *text, size_t len)
     put(p, text, len);
 }
 
-/* "0x…" */
+/* Appends the bytes that a value of the form "0x…" stands for. */
 static void put_bytes(struct packet *p, const char *hex, size_t len)
 {
     unsigned byte;
@@ -149,8 +148,8 @@ static void send_column(struct db_mock_client *c)
     finish(c, &p);
 }
 
-/* Returns what stands behind the row. A prepared statement's rows are `binary`: they begin with a bit for each
- * NULL. */
+/* Sends one row and returns the text after it. A prepared statement's rows are `binary`, with a NULL bitmap
+ * first. */
 static const char *send_row(struct db_mock_client *c, const char *row, bool binary)
 {
     struct packet p = {db_mock_message, 0};
@@ -192,7 +191,7 @@ static void send_rows(struct db_mock_client *c, const char *row, bool binary)
         send_end(c);
 }
 
-/* A branch's transaction is the session's from XA START to its end, which may come in a block. */
+/* Tracks whether the session is in an XA transaction. The statement that ends one may be inside a block. */
 static void follow(struct db_mock_client *c, const char *sql)
 {
     struct maria *m = c->state;
@@ -206,7 +205,7 @@ static void follow(struct db_mock_client *c, const char *sql)
         m->in_transaction = false;
 }
 
-/* `values` NULL: it is no prepared statement. */
+/* `values` is NULL unless this is a prepared statement. */
 static void send_answer(struct db_mock_client *c, const char *sql, const char *values)
 {
     struct maria *m = c->state;
@@ -247,7 +246,7 @@ static void prepare(struct db_mock_client *c, const char *text, size_t len)
         return;
     }
     put_number(&p, 0, 1);
-    put_number(&p, 1, 4); /* its id */
+    put_number(&p, 1, 4); /* statement id */
     put_number(&p, 0, 2);
     put_number(&p, m->n_values, 2);
     put_number(&p, 0, 3);
@@ -257,7 +256,7 @@ static void prepare(struct db_mock_client *c, const char *text, size_t len)
     send_end(c);
 }
 
-/* The values must be shorter than 251 bytes. One that is no string is shown with a question mark. */
+/* The values must be shorter than 251 bytes. A value that is not a string is shown with a question mark. */
 static void execute(struct db_mock_client *c, const uint8_t *body)
 {
     const struct maria *m = c->state;
@@ -319,7 +318,7 @@ static void greet(struct db_mock_client *c)
     finish(c, &p);
 }
 
-/* The first message is the caller's name, and welcome. */
+/* Handles one packet. The first packet of a connection is the login. */
 static size_t take(struct db_mock_client *c)
 {
     size_t len = c->len < 4 ? 0 : c->input[0] | (size_t)c->input[1] << 8 | (size_t)c->input[2] << 16;

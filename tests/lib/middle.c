@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-/* An agent tells its clients where it listens; so the man in the middle takes that socket file's place. */
+/* An agent advertises its own socket path, so the relay moves that socket aside and listens in its place. */
 static void open_agent(struct middle *m, int i)
 {
     static const char *const names[2] = {"agent_a", "agent_b"};
@@ -47,7 +47,7 @@ void middle_settle(struct middle *m)
 {
     middle_plan(m, NULL);
     if (m->kit.load.client != NULL)
-        world_process_kill(m->kit.load.client); /* of a test that failed */
+        world_process_kill(m->kit.load.client); /* left over from a failed test */
     kit_settle(&m->kit);
 }
 

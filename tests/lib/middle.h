@@ -1,8 +1,5 @@
-/* middle: a group of three coordinators, two banks and their agents, with a man in the middle (relay.h) before
- * every daemon: before each node's callers, before its peers, and before each agent.
- *
- * Used by the tests of attacks; calls kit.
- */
+/* middle: three coordinators, two banks and their agents, for the tests of attacks. A man in the middle
+ * (relay.h) sits in front of each agent, and of each node's client address and peer address. */
 #ifndef ASSENT_MIDDLE_H
 #define ASSENT_MIDDLE_H
 
@@ -11,7 +8,9 @@
 
 enum {
     MIDDLE_NODES = 3,
-    MIDDLE_FIRST_AGENT = 2 * MIDDLE_NODES, /* before: callers of node 1, its peers, callers of node 2, … */
+    /* Index of the first agent's relay. Each node has two relays before it: one for callers, then one for
+     * peers. */
+    MIDDLE_FIRST_AGENT = 2 * MIDDLE_NODES,
     MIDDLES = MIDDLE_FIRST_AGENT + 2,
 };
 
@@ -21,14 +20,14 @@ struct middle {
 };
 
 void middle_open(struct middle *m, const char *name);
-/* As kit_close(). */
+/* Tears everything down. `failed` is cmocka's result. Returns the program's exit code. */
 int middle_close(struct middle *m, int failed);
-/* Before a test: everybody lets everything pass, and kit_settle(). */
+/* Resets all relays to pass messages unchanged, then calls kit_settle(). Call it before each test. */
 void middle_settle(struct middle *m);
 struct world_process *middle_daemon(struct middle *m, int relay);
-/* Plan of them all. */
+/* Gives every relay this plan. */
 void middle_plan(struct middle *m, const struct relay_plan *plan);
-/* As relay_mischief(), of them all. */
+/* Returns the sum of relay_mischief() over all relays. */
 size_t middle_mischief(struct middle *m);
 
 #endif

@@ -82,7 +82,7 @@ int monitored_send(const struct monitored *m, const char *text)
         close(fd);
         return -1;
     }
-    (void)send(fd, text, strlen(text), MSG_NOSIGNAL); /* the server may refuse it halfway */
+    (void)send(fd, text, strlen(text), MSG_NOSIGNAL); /* the server may refuse the request halfway */
     return fd;
 }
 

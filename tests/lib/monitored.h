@@ -20,7 +20,7 @@ struct monitored {
 /* Three coordinators, and one agent for the PostgreSQL server bank_a. */
 struct monitored_group {
     struct world *world;
-    struct monitored node[4]; /* by number */
+    struct monitored node[4]; /* by node id */
     struct monitored agent;
     struct world_server *bank;
 };
@@ -36,13 +36,13 @@ int monitored_send(const struct monitored *m, const char *text);
 /* Reads until the server closes the connection, then closes it too. Returns the answer with its headers, or "".
  * It is valid until the next answer. */
 const char *monitored_receive(const struct monitored *m, int fd);
-/* Both, for a GET with the token. */
+/* Sends a GET with the token, and returns the answer as monitored_receive() does. */
 const char *monitored_get(const struct monitored *m, const char *path);
 /* Waits until the answer contains the text. */
 void monitored_await(const struct monitored *m, const char *path, const char *text);
 /* The value of a series, written with its labels as in /metrics; NAN if it is absent. */
 double monitored_value(const struct monitored *m, const char *series);
-/* Waits until it lies in this range. */
+/* Waits until the value of the series lies in this range. */
 void monitored_await_value(const struct monitored *m, const char *series, double low, double high);
 
 #endif

@@ -28,8 +28,8 @@ static const char *cannot(const char *what)
     return why;
 }
 
-/* A file of the test's own in the place of this one, for this process and its children. The file has no name
- * any more, so nothing is left of it. */
+/* Mounts a temporary file over `path`, for this process and its children. The file is unlinked, so it leaves
+ * nothing behind. */
 static int put_over(const char *path, const char *text)
 {
     char name[] = "/tmp/assent-names-XXXXXX";
@@ -42,7 +42,7 @@ static int put_over(const char *path, const char *text)
     return done ? fd : -1;
 }
 
-/* Tried in a child first: world_private_mounts() ends the program where it is forbidden. */
+/* Checks that namespaces are allowed. It uses a child, because world_private_mounts() exits if they are not. */
 static bool may_leave(void)
 {
     int status = -1;

@@ -1,19 +1,16 @@
-/* names: a network of the test's own in which host names are what the test says, and the name server never
- * answers about any other.
- *
- * Nothing of the machine's network or files is touched: the test's process goes into namespaces of its own, and
- * its children with it. Used by tests/e2e.
- */
+/* names: a private network in which the test defines the host names. The name server never answers, so any
+ * other lookup hangs. The test and its children run in their own namespaces, which leaves the machine's network
+ * and files untouched. */
 #ifndef ASSENT_TESTS_NAMES_H
 #define ASSENT_TESTS_NAMES_H
 
-enum { NAMES_ASKED_S = 8 /* so long a look-up waits for the name server */ };
+enum { NAMES_ASKED_S = 8 /* how long a lookup waits for the name server */ };
 
-/* Before any thread. Returns why this machine does not allow it; NULL: it does. */
+/* Enters the private network. Call it before starting threads. Returns NULL, or why this machine forbids it. */
 const char *names_open(void);
-/* Lines as in /etc/hosts; "": no name is known. */
+/* Replaces the known names with `hosts`, in the format of /etc/hosts. It may be empty. */
 void names_set(const char *hosts);
-/* Questions that the name server has been asked, and has not answered. */
+/* Counts the queries that the silent name server has received. */
 unsigned names_asked(void);
 
 #endif

@@ -11,9 +11,9 @@ enum { PROTOCOL_3 = 196608 };
 
 /* A session. */
 struct pg {
-    char transaction;          /* I, T or E */
-    bool skips;                /* to the next Sync, behind an error */
-    char sql[DB_MOCK_MESSAGE]; /* that was parsed last */
+    char transaction;          /* the status for ReadyForQuery: I, T or E */
+    bool skips;                /* after an error, messages are skipped until Sync */
+    char sql[DB_MOCK_MESSAGE]; /* the statement of the last Parse message */
 };
 
 static struct pg *pg_of(struct db_mock_client *c)
@@ -91,7 +91,7 @@ static void put_field(struct message *m, char field, const char *text)
     put_text(m, text);
 }
 
-/* An error, or a notice: type E or N. `function` is the server's own that gives it. */
+/* Sends an error (type E) or a notice (type N). `function` names the server routine that raised it. */
 static void send_report(struct db_mock_client *c, char type, const char *sqlstate, const char *function)
 {
     const char *denial = db_mock_login(c->mock)->denial;
@@ -134,7 +134,7 @@ static void send_description(struct db_mock_client *c)
         put_text(&m, "column");
         put32(&m, 0);
         put16(&m, 0);
-        put32(&m, 25); /* text */
+        put32(&m, 25); /* OID of the type text */
         put16(&m, UINT16_MAX);
         put32(&m, UINT32_MAX);
         put16(&m, 0);
@@ -142,7 +142,7 @@ static void send_description(struct db_mock_client *c)
     finish(c, &m);
 }
 
-/* Returns what stands behind the row. */
+/* Sends one row and returns the text after it. */
 static const char *send_row(struct db_mock_client *c, const char *row)
 {
     struct message m = begin('D');
@@ -189,7 +189,7 @@ static bool is(const char *sql, const char *verb)
     return strncmp(sql, verb, strlen(verb)) == 0;
 }
 
-/* Asks the test, and follows the transaction. */
+/* Gets the test's answer, and updates the transaction status. */
 static void ask(struct db_mock_client *c, const char *sql, const char *values)
 {
     bool ends =
@@ -225,7 +225,7 @@ static uint32_t length_at(const void *p)
     return ntohl(n);
 }
 
-/* The parameters of a Bind message, which all are texts, without formats. */
+/* Reads the parameters of a Bind message. They must all be text, without format codes. */
 static void read_values(const char *body, char out[DB_MOCK_MESSAGE])
 {
     const char *p = body + strlen(body) + 1;
@@ -245,7 +245,7 @@ static void read_values(const char *body, char out[DB_MOCK_MESSAGE])
     }
 }
 
-/* An error ends the others of its pipeline. */
+/* After an error, the rest of the pipeline is skipped. */
 static void bind_values(struct db_mock_client *c, const char *body)
 {
     char values[DB_MOCK_MESSAGE];
@@ -286,7 +286,7 @@ static void take_message(struct db_mock_client *c, char type, const char *body)
     }
 }
 
-/* Beginning */
+/* Connection start-up */
 
 static void start(struct db_mock_client *c)
 {
@@ -305,7 +305,7 @@ static void start(struct db_mock_client *c)
     send_setting(c, "client_encoding", "UTF8");
     send_setting(c, "standard_conforming_strings", "on");
     m = begin('K');
-    put32(&m, c->number); /* its pid */
+    put32(&m, c->number); /* the connection's number serves as the backend's pid */
     put32(&m, 0);
     finish(c, &m);
     send_ready(c);
@@ -320,7 +320,7 @@ static void cancel(struct db_mock_client *c)
     db_mock_end(c);
 }
 
-/* The caller speaks first. */
+/* Sends nothing, because a PostgreSQL client speaks first. */
 static void greet(struct db_mock_client *c)
 {
     struct pg *pg = calloc(1, sizeof *pg);
@@ -330,7 +330,7 @@ static void greet(struct db_mock_client *c)
     c->state = pg;
 }
 
-/* The first message of all has no type, and is one to cancel where it names no protocol. */
+/* A connection's first message has no type byte. If it names no protocol version, it is a cancel request. */
 static size_t take(struct db_mock_client *c)
 {
     size_t head = c->started ? 1 : 0, len;

@@ -1,4 +1,4 @@
-/* proxy: see proxy.h. Takes in, gives each message a fate, passes on what is due. */
+/* proxy: see proxy.h. Picks a random fault for each message, and forwards the message when it is due. */
 #include "tests/lib/proxy.h"
 
 #include <nanomsg/nn.h>
@@ -9,8 +9,8 @@
 #include <string.h>
 
 enum {
-    DELAY_MS = 100,    /* at most, of those that come late */
-    LATE_PERCENT = 40, /* the others go at once, and overtake */
+    DELAY_MS = 100,    /* the longest delay */
+    LATE_PERCENT = 40, /* the other messages go at once and overtake the late ones */
     TWICE_PERCENT = 10,
     LOST_PERCENT = 3,
     WAITING_LIMIT = 65536,
@@ -18,11 +18,11 @@ enum {
     HEADER_SIZE = 128,
 };
 
-/* A message with the header that leads it, or its answer, to the right connection (nn_device(3) does the same).
- */
+/* A message with the header that routes it, or its answer, to the right connection (nn_device(3) does the
+ * same). */
 struct waiting {
     uint64_t due_ms;
-    int to; /* socket */
+    int to; /* the destination socket */
     size_t len, header_len;
     void *data; /* owned */
     uint8_t header[HEADER_SIZE];
@@ -40,7 +40,7 @@ static bool chance(unsigned percent)
     return (unsigned)rand_r(&proxy.seed) % 100 < percent;
 }
 
-/* Beyond the limit it is lost, as with a router. */
+/* Queues a message, or drops it if the queue is full, as a router would. */
 static void hold(const struct waiting *m)
 {
     uint64_t delay = chance(LATE_PERCENT) ? (unsigned)rand_r(&proxy.seed) % DELAY_MS : 0;
@@ -84,7 +84,7 @@ static void send_one(struct waiting *w)
     free(w->data);
 }
 
-/* Returns how long nothing will be due. */
+/* Forwards the messages that are due. Returns the time until the next one, in ms. */
 static int pass_on(void)
 {
     uint64_t now = world_now_ms(), next = now + DELAY_MS;
@@ -116,7 +116,7 @@ static int open_socket(int protocol)
     return s;
 }
 
-/* argv: name, address to listen at, the node's, seed. */
+/* argv: job name, address to listen on, the node's address, random seed. */
 int proxy_job(int argc, char **argv)
 {
     struct nn_pollfd fds[2];

@@ -1,4 +1,4 @@
-/* relay: see relay.h. One thread and one mutex each; the thread has it while it works, not while it waits. */
+/* relay: see relay.h. Each relay has one thread, which holds the relay's mutex except while it waits. */
 #include "tests/lib/relay.h"
 
 #include <assert.h>
@@ -24,18 +24,18 @@ enum {
     IDLE_MS = 200,
 };
 
-/* What has come from one end, and is to go to the other. */
+/* One direction of a connection, with the bytes that are not forwarded yet. */
 struct flow {
     int from, to;
-    bool opened; /* the first bytes have passed */
+    bool opened; /* the opening bytes have been forwarded */
     uint8_t *data;
     size_t len, cap;
 };
 
 struct line {
-    unsigned connection;                          /* 0: free */
+    unsigned connection;                          /* 0 if this slot is free */
     struct flow flow[2];                          /* by enum relay_way */
-    uint8_t number[SP_HEADER], before[SP_HEADER]; /* of the last request, and of another one before it */
+    uint8_t number[SP_HEADER], before[SP_HEADER]; /* the last two distinct request numbers */
 };
 
 struct late {
@@ -73,7 +73,7 @@ static void *copy(const void *data, size_t len)
     return c;
 }
 
-/* Lines */
+/* Connections */
 
 static struct line *line_find(struct relay *r, unsigned connection)
 {
@@ -159,7 +159,7 @@ static void delay(struct relay *r, const struct relay_message *m)
 
     r->mischief++;
     if (r->n_late == LATE_LIMIT)
-        return; /* lost, as with a router */
+        return; /* the queue is full, so the message is dropped */
     late->due_ms = world_now_ms() + (unsigned)rand_r(&r->seed) % LATE_MS;
     late->message = *m;
     late->message.body = copy(m->body, m->len);
@@ -174,7 +174,7 @@ static void note_number(struct line *l, const struct relay_message *m)
     memcpy(l->number, m->body, SP_HEADER);
 }
 
-/* The same answer to another question. */
+/* Sends a copy of an answer under another request's number. */
 static bool misplace(struct relay *r, struct line *l, const struct relay_message *m)
 {
     const uint8_t *other = memcmp(l->number, m->body, SP_HEADER) != 0 ? l->number : l->before;
@@ -195,7 +195,7 @@ static void flip(struct relay *r, struct relay_message *m)
     r->mischief++;
 }
 
-/* False: the line is to end. */
+/* Applies the plan to a message and forwards it. Returns false if the connection must be closed. */
 static bool pass(struct relay *r, struct line *l, struct relay_message *m)
 {
     const struct relay_plan *plan = &r->plan;
@@ -260,7 +260,7 @@ static bool flow_read(struct flow *f)
     return n > 0 && f->len < MESSAGE_MAX;
 }
 
-/* The first bytes of a connection; how many of them, 0: they are not there yet. */
+/* Forwards a connection's opening bytes. Returns how many it forwarded, which is 0 until all have arrived. */
 static size_t flow_opening(struct flow *f)
 {
     if (f->opened || f->len < SP_HEAD)
@@ -269,7 +269,7 @@ static size_t flow_opening(struct flow *f)
     return write_all(f->to, f->data, SP_HEAD) ? SP_HEAD : 0;
 }
 
-/* Passes on all that is whole. */
+/* Forwards all complete messages. */
 static bool flow_pass(struct relay *r, struct line *l, enum relay_way way)
 {
     struct flow *f = &l->flow[way];
@@ -354,7 +354,7 @@ static void *work(void *arg)
     return NULL;
 }
 
-/* From outside */
+/* Public functions */
 
 struct relay *relay_new(const char *listen, const char *target)
 {

@@ -1,10 +1,6 @@
-/* relay: a man in the middle. Stands between callers and a daemon, a thread of the test's own, and sees whole
- * messages: records them, and lets them pass, or flips their bits, loses, doubles, delays or misplaces them, or
- * says something of his own.
- *
- * Made by world_assent before each node where the world's options ask for it, and by tests before agents. What
- * it passes on is bytes; it knows of Assent's messages nothing but that a request has a number.
- */
+/* relay: a man in the middle between a daemon and its callers, on a thread of the test. It can record, corrupt,
+ * drop, duplicate, delay, misdirect and inject whole messages. It treats them as bytes, and knows only that
+ * each starts with a request number. */
 #ifndef ASSENT_RELAY_H
 #define ASSENT_RELAY_H
 
@@ -16,7 +12,7 @@ struct relay;
 
 enum relay_way { RELAY_TO_SERVER, RELAY_TO_CALLER };
 
-/* A message as it came: number of the request, with the top bit set, and content. */
+/* A message as received. The body is the request number, with its top bit set, followed by the content. */
 struct relay_message {
     enum relay_way way;
     unsigned connection; /* counted from 1 */
@@ -24,43 +20,42 @@ struct relay_message {
     uint8_t *body;
 };
 
-/* What becomes of messages: so many of a thousand. */
+/* How often each fault happens, per thousand messages. */
 struct relay_plan {
-    unsigned flip;        /* a bit of it, its number's among them */
-    unsigned break_frame; /* a bit of what nanomsg puts before it */
+    unsigned flip;        /* flips a bit of the body, which includes the request number */
+    unsigned break_frame; /* flips a bit of nanomsg's frame header */
     unsigned lose, twice;
-    unsigned late; /* up to 100 ms, and so behind others */
-    unsigned
-        misplace; /* an answer: put under another open question of its connection, and then where it belongs */
-    /* Asked first, in the relay's thread, of each message, which it may change in place; false: it is lost. It
-     * may send with relay_say(). NULL: none. */
+    unsigned late;     /* delays by up to 100 ms, so that other messages overtake */
+    unsigned misplace; /* sends an answer under another request's number first, then under its own */
+    /* Optional. Sees each message first, on the relay's thread. It may change the message in place, send others
+     * with relay_say(), or return false to drop it. */
     bool (*hook)(void *ctx, struct relay *r, struct relay_message *m);
     void *ctx;
 };
 
-/* Ends the program where it cannot be. `listen` and `target` as sp has them. */
+/* Starts a relay, or ends the program if it cannot. The addresses have the forms given in sp.h. */
 struct relay *relay_new(const char *listen, const char *target);
 /* Ends the thread and every connection. */
 void relay_free(struct relay *r);
-/* Where it listens. */
+/* Returns the address that the relay listens on. */
 const char *relay_address(const struct relay *r);
-/* From now on; NULL: everything passes. */
+/* Replaces the plan. With NULL, all messages pass unchanged. */
 void relay_plan(struct relay *r, const struct relay_plan *plan);
-/* Messages that were not passed on as they came. */
+/* Counts the messages that the relay has interfered with. */
 size_t relay_mischief(struct relay *r);
 
-/* Keeps a copy of each message that comes, up to a bound; what was kept before is forgotten. */
+/* Discards the previous recording, and starts recording messages up to a limit. */
 void relay_record(struct relay *r);
-/* Ends that. Borrowed until relay_record() or relay_free(). */
+/* Stops recording and returns the messages. They are valid until relay_record() or relay_free(). */
 const struct relay_message *relay_recorded(struct relay *r, size_t *n);
 
-/* Puts a message into a connection; false: it has ended. */
+/* Injects a message into a connection. Returns false if the connection is closed. */
 bool relay_send(struct relay *r, unsigned connection, enum relay_way way, const void *body, size_t len);
-/* The same, inside of a hook. */
+/* Like relay_send(), for use inside a hook. */
 bool relay_say(struct relay *r, unsigned connection, enum relay_way way, const void *body, size_t len);
-/* Number of the last connection that is there; 0: none. */
+/* Returns the number of the newest open connection, or 0 if there is none. */
 unsigned relay_connection(struct relay *r);
-/* Ends all connections; callers dial anew. */
+/* Closes all connections, so that the callers must reconnect. */
 void relay_cut(struct relay *r);
 
 #endif

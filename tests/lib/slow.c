@@ -17,7 +17,7 @@
 enum {
     STEP_MS = 10,
     LATE_MS = 1000,
-    BUFFER = 4096, /* the kernel's, small so that unsent data stay with the sender */
+    BUFFER = 4096, /* a small socket buffer keeps unsent data with the sender */
 };
 
 struct slow {
@@ -40,7 +40,7 @@ static void hang_up(struct slow *s)
     }
 }
 
-/* One caller at a time: the newest. */
+/* Accepts a connection, which replaces the previous one. */
 static void take_caller(struct slow *s)
 {
     int caller = accept(s->listener, NULL, NULL);
@@ -55,7 +55,7 @@ static void take_caller(struct slow *s)
         hang_up(s);
 }
 
-/* False: this end has hung up. */
+/* Forwards up to `most` bytes. Returns false if the end `from` has closed. */
 static bool pass(struct slow *s, int from, size_t most)
 {
     char bytes[1 << 16];
@@ -66,7 +66,8 @@ static bool pass(struct slow *s, int from, size_t most)
     return n > 0 && send(s->ends[!from], bytes, (size_t)n, MSG_NOSIGNAL) == n;
 }
 
-/* What may pass now: a busy machine wakes this thread late, and the line is not to be slower for it. */
+/* Returns how many bytes may pass now. It uses the elapsed time, so that a late wake-up does not slow the
+ * link. */
 static size_t allowance(struct slow *s)
 {
     uint64_t now = world_now_ms(), ms = now - s->passed_ms;

@@ -85,7 +85,7 @@ int sp_socket_connect(const char *address)
     return -1;
 }
 
-/* Frames: length, and on a socket file a byte of 1 before it. */
+/* Frames. The header is the body's length, preceded on a Unix socket by the byte 1. */
 
 size_t sp_frame_size(const char *address)
 {
@@ -110,7 +110,7 @@ uint64_t sp_frame_length(const char *address, const uint8_t *frame)
     return len;
 }
 
-/* Lines */
+/* Connections */
 
 bool sp_write(struct sp *s, const void *bytes, size_t n)
 {

@@ -1,8 +1,6 @@
-/* sp: nanomsg's messages over a socket of one's own, for those who are to send what nanomsg would not: frames
- * as the wire has them (sp-tcp-mapping-01, sp-ipc-mapping-01), with the header of REQ/REP as part of the body.
- *
- * Used by relay and by the tests of attacks. Addresses are tcp://127.0.0.1:port and ipc:///path.
- */
+/* sp: nanomsg's framing (sp-tcp-mapping-01, sp-ipc-mapping-01) over a plain socket, for tests that must send
+ * what nanomsg would not. The REQ/REP header counts as part of the body. Addresses are tcp://127.0.0.1:port or
+ * ipc:///path. */
 #ifndef ASSENT_SP_H
 #define ASSENT_SP_H
 
@@ -11,39 +9,39 @@
 #include <stdint.h>
 
 enum {
-    SP_REQ = 48,   /* protocol of a caller */
+    SP_REQ = 48,   /* the protocol id of a REQ socket */
     SP_HEAD = 8,   /* bytes that open a connection, in each direction */
-    SP_HEADER = 4, /* of a request in its body, at the caller's end of a line: its number */
+    SP_HEADER = 4, /* size of the request number at the start of a body */
 };
 
 bool sp_is_ipc(const char *address);
-/* Bytes in front of a body. */
+/* Returns the size of the frame header that precedes each body. */
 size_t sp_frame_size(const char *address);
-/* Into `out`, which has room for sp_frame_size(). */
+/* Writes the frame header for a body of `len` bytes. `out` must hold sp_frame_size() bytes. */
 void sp_frame(const char *address, size_t len, uint8_t *out);
-/* Length of the body behind it. */
+/* Reads the body's length from a frame header. */
 uint64_t sp_frame_length(const char *address, const uint8_t *frame);
 
-/* Descriptors; -1: it cannot be. A connection has its opening not sent yet. */
+/* Both return a descriptor, or -1 on failure. Neither sends the protocol's opening bytes. */
 int sp_socket_listen(const char *address);
 int sp_socket_connect(const char *address);
 
-/* A line of a caller. */
+/* The caller's end of a connection. */
 struct sp {
     int fd; /* -1: closed */
     const char *address;
 };
-/* Connects, and says it is a caller. False: nobody takes it. */
+/* Connects and announces a REQ socket. Returns false if the connection is not accepted. */
 bool sp_open(struct sp *s, const char *address);
 void sp_close(struct sp *s);
-/* False: the other end has closed, or takes nothing for a second. */
+/* Writes raw bytes. Returns false if the peer has closed, or reads nothing for a second. */
 bool sp_write(struct sp *s, const void *bytes, size_t n);
 bool sp_send(struct sp *s, const void *body, size_t len);
-/* As a request of this number. */
+/* Sends `content` as a request with this number. */
 bool sp_request(struct sp *s, uint32_t number, const void *content, size_t len);
-/* The next body, up to `size` bytes; -1: closed, or none in time. */
+/* Reads the next body, up to `size` bytes. Returns its length, or -1 on a timeout or a closed connection. */
 long sp_receive(struct sp *s, uint8_t *body, size_t size, unsigned timeout_ms);
-/* The other end has closed. */
+/* Returns true if the peer has closed the connection. */
 bool sp_closed(const struct sp *s);
 
 #endif

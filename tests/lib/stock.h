@@ -1,7 +1,5 @@
-/* stock: the service of examples/service.c in a world, a participant of the user's, and what it knows.
- *
- * Used by kit and the tests in tests/e2e; calls world. A check that fails ends the test (cmocka).
- */
+/* stock: runs examples/service.c, a user-written participant that keeps a stock of bolts, and inspects its
+ * state. A failed check ends the test (cmocka). */
 #ifndef ASSENT_STOCK_H
 #define ASSENT_STOCK_H
 
@@ -18,25 +16,26 @@ struct stock {
     char journal[WORLD_PATH_SIZE];
 };
 
-/* One request to the service on this port; false: no answer. */
+/* Sends one request to the service on this port. Returns false if there is no answer. */
 bool stock_ask(unsigned port, const char *request, char answer[STOCK_LINE]);
-/* Takes so many bolts in this transaction, which gets a branch in «stock». TX_EROLLBACK: it gave none. */
+/* Adds a branch on the resource "stock" that takes `pieces` bolts. Returns TX_EROLLBACK if the service gave
+ * none. */
 int stock_take(unsigned port, txn *t, int pieces, struct tx_error *e);
 
 /* Starts the service, with STOCK_PIECES bolts. */
 void stock_open(struct stock *s, struct world *w);
-/* Waits until the coordinator has heard of it. */
+/* Waits until the coordinator knows the service. */
 void stock_await(struct world *w);
-/* Puts back what is gone: a test begins with STOCK_PIECES. */
+/* Refills the stock to STOCK_PIECES. */
 void stock_fill(const struct stock *s);
-/* Bolts that are there, and promised to nobody. */
+/* Counts the bolts that are in stock and not reserved. */
 long stock_count(const struct stock *s);
 
-/* What its journal says, whether it runs or not. */
+/* Returns the text of the service's journal. The service need not be running. */
 char *stock_journal(const struct stock *s); /* owned by the caller */
-/* Branches that are prepared, and neither committed nor rolled back: those that list_in_doubt names. */
+/* Counts the branches that are prepared and not yet finished, which list_in_doubt would report. */
 unsigned stock_prepared(const struct stock *s);
-/* Whether a branch of this transaction is committed, by the text of stock_journal(). */
+/* Returns true if `journal`, from stock_journal(), shows a committed branch of this transaction. */
 bool stock_committed(const char *journal, const char *transaction);
 
 #endif

@@ -19,7 +19,7 @@ void versions_use(struct kit *k, enum version v)
         world_program(w, "tests/e2e/test_commit", w->client);
 }
 
-/* The first world finds this version's build tree, and is none. */
+/* Finds both build trees. It creates a throwaway world to locate the current one. */
 static void find_builds(void)
 {
     const char *released = getenv("ASSENT_RELEASED");

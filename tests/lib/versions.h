@@ -1,9 +1,7 @@
-/* versions: the programs of the released version and of this one, side by side in one kit.
+/* versions: mixes programs of the released version and of the current one in one kit.
  *
- * $ASSENT_RELEASED is the build tree of the released version, with crash points and with tests/e2e/test_commit,
- * whose client program is an application that was linked with the released libtx. This version's is where
- * world_program() finds it.
- */
+ * $ASSENT_RELEASED is the released version's build tree. It needs crash points, and tests/e2e/test_commit,
+ * which serves as an application linked with the released libtx. world_program() finds the current version. */
 #ifndef ASSENT_VERSIONS_H
 #define ASSENT_VERSIONS_H
 
@@ -14,17 +12,17 @@ enum version {
     CURRENT,
 };
 
-/* As kit_open(); all of it, the set-up of the databases too, is of the released version. */
+/* Like kit_open(), but uses the released version for everything, including the databases' set-up. */
 void versions_open(struct kit *k, const char *name, const struct kit_options *options);
-/* What the world starts from here on is of this version: txadmin, clients, and daemons that are made anew. */
+/* Selects the version of txadmin, clients and newly created daemons from now on. */
 void versions_use(struct kit *k, enum version v);
-/* A daemon that does not run is of this version from its next start on, with the same settings and data. */
+/* Selects the version for a stopped daemon's next start. Its settings and data stay the same. */
 void versions_set(struct kit *k, struct world_process *daemon, enum version v);
-/* The same at once: where the daemon runs it is stopped first. Returns when it is ready. */
+/* Stops the daemon if it is running, and starts it in this version. Returns when it is ready. */
 void versions_change(struct kit *k, struct world_process *daemon, enum version v);
-/* Coordinators and agents, one after the other. */
+/* Restarts all coordinators and agents in this version, one at a time. */
 void versions_change_all(struct kit *k, enum version v);
-/* "released" or "current" */
+/* Returns "released" or "current". */
 const char *versions_name(enum version v);
 
 #endif

@@ -1,5 +1,4 @@
-/* world: see world.h. The directory, ports, waiting, failing. Calls the other world_*.c to end what they
- * started. */
+/* world: see world.h. Handles the directory, ports, waiting, failures and teardown. */
 #include "tests/lib/world.h"
 
 #include <arpa/inet.h>
@@ -21,7 +20,7 @@
 
 enum { PORTS_FROM = 16000, PORTS_BLOCK = 64, PORTS_BLOCKS = 250, TAIL_LINES = 30 };
 
-/* A socket on the port, which keeps it; or -1. */
+/* Reserves a port by binding a socket to it. Returns the socket, or -1. */
 static int port_take(unsigned port, int again)
 {
     struct sockaddr_in a = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -35,8 +34,8 @@ static int port_take(unsigned port, int again)
     return -1;
 }
 
-/* Ports that no other world has, all of them below the range from which the kernel takes those of outgoing
- * connections. The first one is kept, and stands for the block. */
+/* Reserves a block of ports below the kernel's ephemeral range. The first port stays bound, which keeps other
+ * worlds out of the block. */
 static void take_ports(struct world *w)
 {
     for (unsigned i = 0; i < PORTS_BLOCKS; i++) {
@@ -52,7 +51,7 @@ static void take_ports(struct world *w)
     world_fail(w, "other tests have all ports from %d on", PORTS_FROM);
 }
 
-/* The nearest directory above the running program that has a coordinator in it. */
+/* Uses $ASSENT_BUILD, or else the nearest directory above the running program that contains txcoordd. */
 static void find_build(struct world *w)
 {
     const char *told = getenv("ASSENT_BUILD");
@@ -89,7 +88,7 @@ struct world *world_new(const struct world_options *options)
         fprintf(stderr, "cannot make %s: %s\n", w->dir, strerror(errno));
         exit(1);
     }
-    /* The servers' user has to pass through it. */
+    /* The database servers' user must be able to enter the directory. */
     if (chmod(w->dir, 0711) != 0)
         world_fail(w, "chmod %s: %s", w->dir, strerror(errno));
     take_ports(w);
@@ -125,7 +124,7 @@ static void print_tail(const char *path)
         fputs(lines[i % TAIL_LINES], stderr);
 }
 
-/* «==1234== Invalid read …»: quiet as it is told to be, it says nothing else. */
+/* Matches lines like "==1234== Invalid read …". With -q, valgrind prints such lines only for errors. */
 static bool is_valgrinds(const char *line)
 {
     int pid, at = 0;
@@ -133,7 +132,8 @@ static bool is_valgrinds(const char *line)
     return sscanf(line, "==%d==%n", &pid, &at) == 1 && at > 0;
 }
 
-/* A daemon that a test kills, or takes no notice of, may still have found something. */
+/* Searches a log for a checker's report. Exit codes are not enough, because tests kill or ignore some
+ * daemons. */
 static bool has_report(const char *path)
 {
     FILE *f = fopen(path, "r");
@@ -148,8 +148,7 @@ static bool has_report(const char *path)
     return found;
 }
 
-/* Prints the ends of all logs, or of those with a sanitizer's report; returns whether there is none of these.
- */
+/* Prints the ends of all logs, or of those with a sanitizer's report. Returns true if no log has a report. */
 static bool look_at_logs(const struct world *w, bool print_all)
 {
     char path[2 * WORLD_PATH_SIZE];
@@ -255,7 +254,7 @@ void world_sleep_ms(unsigned ms)
         ;
 }
 
-/* To look often costs the processor that others wait for, so the longer it takes, the longer the pauses. */
+/* The pauses grow over time, because frequent polling takes processor time from the programs under test. */
 bool world_wait(unsigned timeout_ms, bool (*holds)(void *arg), void *arg)
 {
     enum { SHORTEST_MS = 5, LONGEST_MS = 100 };

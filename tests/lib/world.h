@@ -1,10 +1,9 @@
-/* world: a small real world to try the programs in: database servers, coordinator, agents, client programs and
- * txadmin, all in one temporary directory, all gone at the end however the end comes.
+/* world: a small, real installation for tests: database servers, coordinators, agents, clients and txadmin. It
+ * lives in one temporary directory, and its processes die with the test.
  *
- * Used by tests/e2e, tests/demo and tests/bench. Everything here either works or ends in world_fail(), so
- * callers check nothing. Not thread-safe, but for world_now_ms() and world_server_connect(); start processes
- * from the main thread only: they die with the thread that started them.
- */
+ * A function that fails calls world_fail(), so callers need not check for errors. Only world_now_ms() and
+ * world_server_connect() are thread-safe. Start processes from the main thread, because they die with the
+ * thread that started them. */
 #ifndef ASSENT_WORLD_H
 #define ASSENT_WORLD_H
 
@@ -29,96 +28,95 @@ struct relay;
 struct world_options {
     const char *name; /* part of the directory's name */
     bool no_fsync;    /* servers run with fsync = off: faster, and a test may still kill -9 them */
-    bool network;     /* has a network of its own, see world_net.h */
-    bool insecure;    /* everything speaks in clear text; else every program has a key */
-    /* What the coordinators say to each other goes through a proxy that delays, doubles, loses and reorders it,
-     * see proxy.h; the program calls world_client_main() with its job. */
+    bool network;     /* gives the world a private network; see world_net.h */
+    bool insecure;    /* turns encryption off; otherwise every program has a key */
+    /* Routes messages between coordinators through an unreliable proxy; see proxy.h. The program must pass
+     * proxy_job to world_client_main(). */
     bool disorder;
-    bool relays; /* a man in the middle before each node, at both of its addresses, see relay.h */
-    /* What world_fail() calls; does not return. NULL: message and ends of all logs to standard error, exit 1.
-     */
+    bool relays; /* puts a man in the middle at both addresses of each node; see relay.h */
+    /* The handler for world_fail(), which must not return. The default prints the message and the end of each
+     * log to standard error, and exits with 1. */
     void (*fail)(const char *message);
-    const char
-        *host; /* where the daemons listen, as they are told: "[::1]"; NULL: 127.0.0.1; not with network */
+    /* The host that daemons listen on, such as "[::1]". NULL means 127.0.0.1. Cannot be combined with
+     * `network`. */
+    const char *host;
 };
 
 /* Makes the directory, ${TMPDIR:-/tmp}/assent-<name>-XXXXXX. */
 struct world *world_new(const struct world_options *options);
-/* Ends every process. Removes the directory; or, where something failed, prints the ends of all logs and, if
- * ASSENT_KEEP is in the environment, leaves the directory there. False: a log has a sanitizer's report, and is
- * printed. */
+/* Ends every process and removes the directory. After a failure it prints the end of each log, and keeps the
+ * directory if ASSENT_KEEP is set. If a log has a sanitizer's report, it prints that log and returns false. */
 bool world_free(struct world *w, bool failed);
 
 const char *world_dir(const struct world *w);
-/* Path of one of the built programs («txcoordd»): in $ASSENT_BUILD, else in the build tree that the running
- * program stands in. Into `out`, which is returned. */
+/* Writes the path of a built program, such as "txcoordd", to `out` and returns it. The build tree is
+ * $ASSENT_BUILD, or else the one that contains the running program. */
 const char *world_program(const struct world *w, const char *name, char out[WORLD_PATH_SIZE]);
-/* A TCP port that is free on the loopback address, never given twice. */
+/* Returns a free TCP port on the loopback address, a different one each time. */
 unsigned world_port(struct world *w);
 _Noreturn void world_fail(struct world *w, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 uint64_t world_now_ms(void); /* monotonic */
 void world_sleep_ms(unsigned ms);
-/* Asks every few milliseconds until it holds; false: it did not within the time. */
+/* Polls `holds` until it returns true. Returns false on a timeout. */
 bool world_wait(unsigned timeout_ms, bool (*holds)(void *arg), void *arg);
 
 /* Keys (world_keys.c) */
 
-/* Who there is: "client", "agent" (of all resources), "service" (agent and client), "operator", "observer" and
- * "node_0" to "node_9", of which node_0 is a coordinator that is alone. The running program has the client's
- * in its environment, like every program it starts, but for txadmin (the operator's) and the example service.
- */
+/* Returns the path of an identity's key file. `who` is "client", "agent" (for all resources), "service" (agent
+ * and client), "operator", "observer" or "node_0" to "node_9"; node_0 is a single coordinator. The test and its
+ * children get "client" through their environment, except txadmin ("operator") and the example service. */
 const char *world_identity(const struct world *w, const char *who, char out[WORLD_PATH_SIZE]);
 const char *world_keys(const struct world *w, char out[WORLD_PATH_SIZE]);
-/* A keys file as node `id` got it when it was made: with everybody but the nodes of higher numbers, which came
- * later. Into `out`, which is returned. */
+/* Writes a keys file as node `id` would get it at installation: without the later nodes, which have higher ids.
+ * Returns its path in `out`. */
 const char *world_node_keys(struct world *w, unsigned id, char out[WORLD_PATH_SIZE]);
-/* One's public key into `text` (KEY_TEXT_SIZE bytes), which is returned. */
+/* Writes the public key of `who` to `text` (KEY_TEXT_SIZE bytes) and returns it. */
 const char *world_public_key(struct world *w, const char *who, char *text);
-/* A key pair that nobody knows yet, at <dir>/<who>.key; its public key into `text` (KEY_TEXT_SIZE bytes). */
+/* Creates a key pair that nobody trusts yet, in <dir>/<who>.key. Writes its public key to `text` (KEY_TEXT_SIZE
+ * bytes). */
 void world_identity_make(struct world *w, const char *who, char *text);
-/* How a channel of the test's own speaks, as one of these; NULL where the world is insecure. Belongs to the
- * world. */
+/* Returns the security settings for a channel that the test opens as `who`, or NULL in an insecure world. The
+ * world owns them. */
 const struct channel_security *world_security(struct world *w, const char *who);
-/* Likewise in a client, as its environment says. */
+/* Like world_security(), for a client process. The identity comes from its environment. */
 const struct channel_security *world_client_security(void);
 
 /* Processes (world_process.c) */
 
-/* With ASSENT_UNDER="valgrind -q …" in the environment daemons and clients run under that; what it reports
- * fails world_free(), like a sanitizer's report.
+/* Defines a process without starting it. argv[0] is a path. Every run appends its output to <dir>/<name>.log.
+ * ASSENT_COORDINATORS is set for it once the world has a coordinator.
  *
- * Output goes to <dir>/<name>.log, appended from start to start. argv[0] is a path. The environment has
- * ASSENT_COORDINATORS once there is a coordinator. */
+ * With ASSENT_UNDER="valgrind -q …", daemons and clients run under that checker. Any report from it makes
+ * world_free() fail. */
 struct world_process *world_process_new(struct world *w, const char *name, const char *const *argv);
-/* env: one more variable, "ASSENT_CRASH=agent.prepared=kill", or NULL. */
+/* `env` is an extra environment variable, such as "ASSENT_CRASH=agent.prepared=kill", or NULL. */
 void world_process_start(struct world_process *p, const char *env);
-/* Starts it and waits until it has logged event=ready. */
+/* Starts the process and waits until it has logged event=ready. */
 void world_process_start_ready(struct world_process *p, const char *env);
-/* Waits for event=ready, or for any other text, since its last start. */
+/* Waits until the process has logged `text` since its last start. */
 void world_process_await(struct world_process *p, const char *text, unsigned timeout_ms);
 bool world_process_logged(const struct world_process *p, const char *text);
 unsigned world_process_log_lines(const struct world_process *p); /* since its last start */
-long world_process_peak_kib(const struct world_process *p); /* of its memory, while it runs; 0: not known */
+long world_process_peak_kib(const struct world_process *p);      /* peak memory while running; 0 if unknown */
 bool world_process_running(struct world_process *p);
 bool world_process_stopped(struct world_process *p); /* by SIGSTOP */
 void world_process_signal(struct world_process *p, int signal);
-/* From here on it gets no descriptor that is not below this; what it has it keeps. 0: as many as it may have.
- */
+/* Sets the running process's limit of open files. Open descriptors stay open. 0 restores the maximum. */
 void world_process_limit_files(struct world_process *p, unsigned files);
-/* Waits for its end: exit code, or minus the signal that ended it. */
+/* Waits for the process to end. Returns its exit code, or the negated number of the signal that killed it. */
 int world_process_wait(struct world_process *p, unsigned timeout_ms);
-int world_process_stop(struct world_process *p);  /* SIGTERM, and waits; its exit code */
-void world_process_kill(struct world_process *p); /* kill -9, and waits; allowed when it is not running */
-int world_process_pid(struct world_process *p);   /* 0: it does not run */
+int world_process_stop(struct world_process *p);  /* sends SIGTERM, waits, returns the exit code */
+void world_process_kill(struct world_process *p); /* if it is running, sends SIGKILL and waits */
+int world_process_pid(struct world_process *p);   /* 0 if it is not running */
 const char *world_process_name(const struct world_process *p);
 
-/* Everything it has logged since its last start; owned by the caller. */
+/* Returns everything the process has logged since its last start. The caller frees it. */
 char *world_process_output(const struct world_process *p);
 
-/* Runs a program to its end, bounded to a minute. */
+/* The result of world_run(), which runs a program and waits up to a minute for it to exit. */
 struct world_output {
-    int code;           /* as world_process_wait() */
+    int code;           /* as returned by world_process_wait() */
     char *text, *error; /* standard output and standard error; NUL-terminated, owned */
 };
 struct world_output world_run(struct world *w, const char *const *argv);
@@ -126,58 +124,59 @@ void world_output_release(struct world_output *o);
 
 /* The product's programs (world_assent.c) */
 
-/* Not started yet. It listens on a port of its own and keeps its data in <dir>/<name>.data. `flags` go behind
- * the usual ones; NULL: none. */
+/* Defines a single coordinator without starting it. It gets its own port and keeps its data in
+ * <dir>/<name>.data. `flags` are appended to the default ones, and may be NULL. */
 struct world_process *world_coordinator_new(struct world *w, const char *name, const char *const *flags);
-/* A coordinator that can be one of several: «node_<id>». Started with an empty data directory it waits for
- * world_node_begin(), or to be added at world_node_peer(). `listed`: ASSENT_COORDINATORS names it, too. */
+/* Defines "node_<id>", a coordinator for a group. With an empty data directory it waits for world_node_begin(),
+ * or to be added at the address world_node_peer(). If `listed` is set, ASSENT_COORDINATORS includes it. */
 struct world_process *world_node_new(struct world *w, unsigned id, bool listed, const char *const *flags);
 const char *world_node_peer(const struct world *w, unsigned id);
-/* Starts it, begins a group with it, and returns when it is ready. */
+/* Starts the node as the first member of a new group, and waits until it is ready. */
 void world_node_begin(struct world *w, struct world_process *node, unsigned id);
-/* Starts it with an empty data directory and this backup, and returns when it is ready. It does not run before,
- * and its next start is one as any other. */
+/* Starts a stopped node from this backup, with an empty data directory, and waits until it is ready. Later
+ * starts are ordinary ones. */
 void world_node_restore(struct world *w, struct world_process *node, unsigned id, const char *file);
-/* Starts it, adds it to the group that is there, and returns when it is ready. */
+/* Starts the node, adds it to the existing group, and waits until it is ready. */
 void world_node_add(struct world *w, struct world_process *node, unsigned id);
-/* The leader's number, where so many nodes are up and none of them is catching up; 0: not so. */
+/* Returns the leader's id if `nodes` nodes are up and none is catching up, otherwise 0. */
 unsigned world_group_leader(struct world *w, unsigned nodes);
 /* The man in the middle between a node and its callers, or its peers. */
 struct relay *world_relay(const struct world *w, unsigned id, bool peers);
-/* Its address for clients. */
+/* Returns the node's address for clients. */
 const char *world_node_address(const struct world *w, unsigned id);
 /* Empties the data directory of a node that does not run. */
 void world_node_wipe(struct world *w, unsigned id);
-/* Its data directory. Into `out`, which is returned. */
+/* Writes the path of the node's data directory to `out` and returns it. */
 const char *world_node_data(const struct world *w, unsigned id, char out[WORLD_PATH_SIZE]);
-/* Addresses of the first coordinator made and of the nodes that are listed, as ASSENT_COORDINATORS has them. */
+/* Returns the value for ASSENT_COORDINATORS: the addresses of the first coordinator and of all listed nodes. */
 const char *world_coordinators(const struct world *w);
-/* An agent for n servers; each is a resource called as the server is. Not started yet. */
+/* Defines an agent for `n` servers without starting it. Each resource is named after its server. */
 struct world_process *world_agent_new(struct world *w, const char *name, struct world_server *const *servers,
                                       size_t n, const char *const *flags);
-/* txadmin with these arguments. */
+/* Runs txadmin with these arguments. */
 struct world_output world_admin(struct world *w, const char *const *args);
-/* txadmin --json; the parsed output (cJSON_Delete() it), never NULL. `code` may be NULL. */
+/* Runs txadmin --json and returns the parsed output, never NULL. Free it with cJSON_Delete(). `code` may be
+ * NULL. */
 struct cJSON *world_admin_json(struct world *w, const char *const *args, int *code);
-/* How many of these resources are up at a living agent, by what the coordinator knows; one that two agents
- * serve counts twice. NULL: of all. */
+/* Counts the named resources (all, for NULL) that the coordinator sees as up at a live agent. A resource that
+ * two agents serve counts twice. */
 unsigned world_resources_up(struct world *w, const char *const *names);
 
 /* Disks that are full, or broken (world_disk.c, world_fault.c) */
 
-/* First thing in main(), before any thread: what is mounted from here on is seen by this process and its
- * children alone. As root, or as a user who may make a user namespace; otherwise exits with a message. */
+/* Makes later mounts private to this process and its children. Call it first in main(), before starting
+ * threads. Exits with a message unless the user is root or may create a user namespace. */
 void world_private_mounts(void);
-/* A disk of this size in the place of a node's data directory; gone with its world. */
+/* Mounts a disk of this size on the node's data directory. world_free() unmounts it. */
 void world_node_disk(struct world *w, unsigned id, size_t bytes);
-/* Takes all of its room but `leave` bytes; world_node_disk_free() gives it back. */
+/* Fills the node's disk until only `leave` bytes are free. world_node_disk_free() undoes that. */
 void world_node_disk_fill(struct world *w, unsigned id, size_t leave);
 void world_node_disk_free(struct world *w, unsigned id);
 /* Bytes of all files in a node's data directory. */
 size_t world_node_bytes(const struct world *w, unsigned id);
 
-/* A call on a file that fails, as the kernel would let it fail: seccomp's user notification, so that the
- * program is the one that is built, and the fault comes and goes while it runs. */
+/* The system calls that a fault can make fail. Faults use seccomp's user notification, so they need no special
+ * build and can be switched on and off while the program runs. */
 enum world_call {
     WORLD_WRITE = 1, /* pwrite() */
     WORLD_SYNC = 2,  /* fsync(), fdatasync() */
@@ -185,80 +184,79 @@ enum world_call {
 
 struct world_fault {
     unsigned calls;   /* enum world_call, or'ed; 0: no fault */
-    const char *file; /* part of its path; a string literal */
+    const char *file; /* part of the affected file's path; must be a string literal */
     int error;        /* errno */
 };
 
-/* From its next start on, world_process_fault() can be used. */
+/* Enables world_process_fault() from the process's next start on. */
 void world_process_watch(struct world_process *p);
 void world_process_fault(struct world_process *p, struct world_fault fault);
 
 /* Database servers (world_server.c) */
 
 struct world_server_options {
-    bool mariadb;                       /* MariaDB; else PostgreSQL */
-    unsigned max_prepared_transactions; /* [200] */
-    bool no_prepared_transactions;      /* 0 of them */
-    const char *const *settings;        /* more of them, "work_mem=64MB", "sync-binlog=0"; NULL: none */
+    bool mariadb;                       /* false means PostgreSQL */
+    unsigned max_prepared_transactions; /* 0 means 200 */
+    bool no_prepared_transactions;      /* sets max_prepared_transactions to 0 */
+    const char *const *settings;        /* extra settings, such as "work_mem=64MB", or NULL */
 };
 
-/* Makes a server and starts it. Database bank; users postgres or root (superuser), app (owner of bank and of
- * the table accounts (id int primary key, balance bigint not null)) and assent_agent (as sql/ sets it up). No
- * passwords. Each PostgreSQL server has a system identifier of its own. `options` may be NULL. */
+/* Makes a server and starts it. It has the database bank and the users postgres or root (superuser), app (owner
+ * of bank and of the table accounts (id int primary key, balance bigint not null)) and assent_agent (as sql/
+ * sets it up). They need no passwords. Each PostgreSQL server has a system identifier of its own. `options` may
+ * be NULL. */
 struct world_server *world_server_new(struct world *w, const char *name,
                                       const struct world_server_options *options);
-void world_server_start(struct world_server *s); /* and waits until it accepts connections */
+void world_server_start(struct world_server *s); /* waits until it accepts connections */
 void world_server_stop(struct world_server *s);  /* fast shutdown */
 void world_server_kill(struct world_server *s);  /* kill -9 of all its processes */
 const char *world_server_name(const struct world_server *s);
 unsigned world_server_port(const struct world_server *s);
 bool world_server_is_mariadb(const struct world_server *s);
 const char *world_server_conninfo(const struct world_server *s, const char *user, char out[WORLD_PATH_SIZE]);
-/* A connection to bank of a PostgreSQL server, PQfinish() it. NULL where the server does not take it. */
+/* Connects to the database bank of a PostgreSQL server. Returns NULL on failure. Close with PQfinish(). */
 PGconn *world_server_connect(const struct world_server *s, const char *user);
-/* The agent's user comes into a PostgreSQL server by this line of pg_hba.conf alone, «host all assent_agent all
- * scram-sha-256»; everybody else as ever. */
+/* Makes `line` the only pg_hba.conf rule that admits the agent's user, for example "host all assent_agent all
+ * scram-sha-256". Other users are not affected. */
 void world_server_let_in(struct world_server *s, const char *line);
 bool world_server_logged(const struct world_server *s, const char *text); /* since its last start */
-/* Ends the sessions of a PostgreSQL server for which this holds in pg_stat_activity, and returns when they are
- * gone.
- */
+/* Terminates the PostgreSQL sessions whose row in pg_stat_activity meets `condition`, and waits until they are
+ * gone. */
 void world_server_end_sessions(struct world_server *s, const char *condition);
 
-/* `heir` is started, or restarted, where `dead`, which does not run, used to listen. */
+/* Starts or restarts `heir` on the port of `dead`, which must not be running. */
 void world_server_take_over(struct world_server *heir, struct world_server *dead);
 
 /* Certificates (world_tls.c): tls-<name>.crt and .key in the world's directory. */
 
-/* An authority that signs others. */
+/* Creates a certificate authority. */
 void world_tls_authority(struct world *w, const char *name);
-/* One for this subject, a host's name or a user's. */
+/* Creates a certificate signed by `authority`. `subject` is a host name or a user name. */
 void world_tls_certificate(struct world *w, const char *authority, const char *name, const char *subject);
-/* The servers' user, and no other, may read this key. */
+/* Makes this private key readable only by the user that runs the database servers. */
 void world_tls_give_to_servers(struct world *w, const char *name);
-/* type: "crt" or "key". Into `out`, which is returned. */
+/* Writes the file's path to `out` and returns it. `type` is "crt" or "key". */
 const char *world_tls_file(const struct world *w, const char *name, const char *type,
                            char out[WORLD_PATH_SIZE]);
 
 /* Standbys (world_standby.c) */
 
-/* A copy of the data directory of `of`, which is stopped and started for it, as a server of its own. */
+/* Creates a server from a copy of the data directory of `of`. Stops `of` for the copy, then starts it again. */
 struct world_server *world_server_copy(struct world *w, const char *name, struct world_server *of);
-/* A hot standby that streams from the primary. Made by pg_basebackup; or, `cold`, and where the server comes
- * without that program, as a copy of the data directory of the primary, which is stopped and started for it.
- * `name` is also what synchronous_standby_names calls it. */
+/* Creates a hot standby that streams from the primary, using pg_basebackup. If `cold` is set or that program is
+ * missing, it stops the primary, copies its data directory and restarts it. Use `name` in
+ * synchronous_standby_names. */
 struct world_server *world_standby_new(struct world *w, const char *name, struct world_server *primary,
                                        bool cold);
-/* Waits until it has replayed all that the primary has written. */
+/* Waits until the standby has replayed all that the primary has written. */
 void world_standby_await(struct world_server *standby, struct world_server *primary);
-/* It receives no more. */
+/* Stops the standby from receiving WAL. */
 void world_standby_cut(struct world_server *standby);
-/* It is the primary of a new timeline. */
+/* Promotes the standby to primary, on a new timeline. */
 void world_standby_promote(struct world_server *standby);
 
-/* A file of SQL, by its path from the source's root, run by psql as these settings say. Variables:
- * "name=value".
- */
+/* Runs an SQL file with psql. The path is relative to the root of the source tree. Each variable is
+ * "name=value". */
 struct world_output world_psql(struct world *w, const char *conninfo, const char *file,
                                const char *const *variables);
 
@@ -266,7 +264,7 @@ struct world_output world_psql(struct world *w, const char *conninfo, const char
 
 enum { WORLD_POOLER_PROCESSES = 2, WORLD_POOLER_MS = 10000 };
 
-/* PgBouncer before the database bank of a PostgreSQL server: one process, or several at one port. */
+/* PgBouncer in front of a PostgreSQL server's database bank. Several processes can share the port. */
 struct world_pooler {
     struct world_server *server;
     const char *name;
@@ -277,43 +275,41 @@ struct world_pooler {
 /* mode: "session", "transaction" or "statement". `name` is a string literal. */
 void world_pooler_open(struct world_pooler *p, struct world_server *server, const char *name, const char *mode,
                        int processes);
-/* Another mode, while it runs. */
+/* Changes the pool mode of a running pooler. */
 void world_pooler_configure(struct world_pooler *p, const char *mode);
 void world_pooler_close(struct world_pooler *p);
 const char *world_pooler_conninfo(const struct world_pooler *p, const char *user, char out[WORLD_PATH_SIZE]);
 
-/* As superuser in bank, on a connection of its own. */
+/* Runs SQL as superuser in the database bank, on a new connection. */
 void world_sql(struct world_server *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
-/* The first value, owned by the caller; "" for none. */
+/* Like world_sql(), but returns the first value, or "" if there is none. The caller frees it. */
 char *world_sql_text(struct world_server *s, const char *format, ...) __attribute__((format(printf, 2, 3)));
 long long world_sql_number(struct world_server *s, const char *format, ...)
     __attribute__((format(printf, 2, 3)));
 
-/* Accounts 1…n with this balance each, and no others. */
+/* Replaces all accounts with the accounts 1…n, each with this balance. */
 void world_accounts(struct world_server *s, int n, long long balance);
 long long world_sum_balances(struct world *w);          /* over all servers */
 long long world_prepared_count(struct world_server *s); /* branches prepared in the whole server */
-/* Waits until no server of this world has a prepared transaction. False: one still has. */
+/* Waits until no server of this world has a prepared transaction. Returns false on a timeout. */
 bool world_wait_nothing_prepared(struct world *w, unsigned timeout_ms);
 
 /* Client programs (world_client.c) */
 
-/* A client is the running program itself, started anew as a process of its own and
- * called to do one job. What it tells comes over a pipe. */
+/* A client is a new process of the running program that does one job. It reports to its parent over a pipe. */
 struct world_job {
     const char *name;                  /* NULL ends the table */
     int (*run)(int argc, char **argv); /* argv[0] is the job's name; returns the exit code */
 };
 
-/* First thing in main(): where this process was started as a client, does its job and exits; else does nothing.
- */
+/* Call this first in main(). If the process was started as a client, it runs the job and exits. */
 void world_client_main(int argc, char **argv, const struct world_job *jobs);
-/* In the client: one line to the parent. */
+/* Sends one line from the client to its parent. */
 void world_client_tell(const char *format, ...) __attribute__((format(printf, 1, 2)));
-/* In the parent: starts a client; args[0] is the job's name. Name as in world_process_new(). */
+/* Starts a client. args[0] selects the job, and `name` names the process and its log. */
 struct world_process *world_client_start(struct world *w, const char *name, const char *env,
                                          const char *const *args);
-/* The next line, without its newline; false: end of file, or nothing within the time. */
+/* Reads the client's next line, without the newline. Returns false at end of file or on a timeout. */
 bool world_client_hear(struct world_process *p, char line[WORLD_LINE_SIZE], unsigned timeout_ms);
 
 #endif

@@ -1,4 +1,4 @@
-/* world_assent: see world.h. How the product's own programs are called. */
+/* world_assent: see world.h. Builds the command lines of Assent's programs, and runs them. */
 #include <assert.h>
 #include <cjson/cJSON.h>
 #include <errno.h>
@@ -12,7 +12,7 @@
 #include "tests/lib/relay.h"
 #include "tests/lib/world_impl.h"
 
-enum { JOIN_MS = 30000 /* more than starting, or catching up, takes */ };
+enum { JOIN_MS = 30000 /* longer than a node needs to start or catch up */ };
 
 /* With a network, every daemon has a host of its own. */
 static struct world_host *new_host(struct world *w)
@@ -53,7 +53,8 @@ struct world_process *world_coordinator_new(struct world *w, const char *name, c
     return make_on(h, w, name, argv, flags);
 }
 
-/* Who stands before a node: what its callers (0) or peers (1) are told is another address than its own. */
+/* Puts a relay or proxy in front of a node's `listen` address if the options ask for one. Sets `told` to the
+ * address that its callers, or its peers, must use. */
 static void put_between(struct world *w, unsigned id, int peers, const struct world_host *h, char *told,
                         const char *listen)
 {

@@ -1,4 +1,5 @@
-/* world_client: see world.h. Client programs: the running program again, with a job for its argument. */
+/* world_client: see world.h. A client is the running program, started again with a job's name as its
+ * argument. */
 #include <poll.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -22,7 +23,7 @@ void world_client_main(int argc, char **argv, const struct world_job *jobs)
     exit(2);
 }
 
-/* One write, so that a line is either told or not told, whenever the client is killed. */
+/* Uses a single write, so that a killed client never leaves half a line. */
 void world_client_tell(const char *format, ...)
 {
     char line[WORLD_LINE_SIZE];
@@ -56,7 +57,7 @@ void world_clients_at(struct world *w, struct world_host *h)
     w->client_host = h;
 }
 
-/* Moves the first whole line out of what has been heard. */
+/* Moves the first complete line out of the input buffer. */
 static bool take_line(struct world_process *p, char line[WORLD_LINE_SIZE])
 {
     char *newline = memchr(p->heard, '\n', p->n_heard);

@@ -1,4 +1,4 @@
-/* world_disk: see world.h. Small disks: file systems in memory, in a mount namespace of this process's own. */
+/* world_disk: see world.h. The disks are small in-memory file systems in a private mount namespace. */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -26,7 +26,7 @@ static void write_file(const char *path, const char *format, unsigned id)
     fclose(f);
 }
 
-/* An ordinary user needs a user namespace for it, and stays who he is there. */
+/* An ordinary user also needs a user namespace, and keeps the same uid and gid in it. */
 void world_private_mounts(void)
 {
     unsigned uid = (unsigned)geteuid(), gid = (unsigned)getegid();

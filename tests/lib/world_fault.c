@@ -1,7 +1,6 @@
-/* world_fault: see world.h. Calls of a child that fail: the child asks the kernel to ask us (seccomp's user
- * notification, seccomp(2)) about each of its writes and forced writes, and a thread here answers «go on» or an
- * error. Nothing is preloaded, so it works with any build, and for any user.
- */
+/* world_fault: see world.h. Makes a child's writes and syncs fail. The kernel reports each call to a thread in
+ * the test (user notification, seccomp(2)), which lets it proceed or returns an error. Nothing is preloaded, so
+ * this works with any build and for any user. */
 #include <assert.h>
 #include <errno.h>
 #include <linux/filter.h>
@@ -25,14 +24,14 @@ struct world_watch {
     struct world_fault fault; /* under lock */
     pthread_t thread;
     bool running;
-    int pair[2];  /* the child sends the listener over it */
-    int listener; /* the thread's, while it runs */
+    int pair[2];  /* socket pair over which the child sends `listener` */
+    int listener; /* the seccomp descriptor, owned by the thread while it runs */
 };
 
 /* In the child */
 
-/* What a daemon does to hide its memory would hide from us, where we are not root, on which file it calls: it
- * is told that this was done. */
+/* The filter also makes PR_SET_DUMPABLE succeed without effect. Otherwise only root could see which file a
+ * daemon's call refers to. */
 static int install_filter(void)
 {
     struct sock_filter code[] = {
@@ -110,7 +109,7 @@ static bool is_meant(const struct world_fault *f, const struct seccomp_notif *n)
     return strstr(path, f->file) != NULL;
 }
 
-/* Errors of ioctl() are those of a child that was killed meanwhile. */
+/* Errors from ioctl() are ignored: they mean that the child was killed meanwhile. */
 static void answer(struct world_watch *w)
 {
     struct seccomp_notif_resp response = {.flags = SECCOMP_USER_NOTIF_FLAG_CONTINUE};
@@ -149,7 +148,7 @@ void world_watch_prepare(struct world_watch *watch)
         abort();
 }
 
-/* The child may have failed before it could send: then nothing is watched. */
+/* If the child failed before it sent its seccomp descriptor, nothing is watched. */
 void world_watch_begin(struct world_watch *watch)
 {
     struct parcel p;

@@ -1,11 +1,9 @@
-/* world_identity: a copy of a PostgreSQL data directory becomes a cluster of its own, as by an initdb of its
- * own, which takes a second: another system identifier in pg_control and in the files of the log. Called by
- * world_postgresql.c.
+/* world_identity: turns a copy of a PostgreSQL data directory into a separate cluster, by changing the system
+ * identifier in pg_control and the WAL files. This saves the second that initdb takes.
  *
- * pg_control begins with the identifier (pg_control.h), and ends with the CRC-32C of all before that; where it
- * ends depends on the version, and is found by the old CRC. The first page of a file of the log has the
- * identifier, too (xlog_internal.h, XLogLongPageHeaderData), and no checksum.
- */
+ * pg_control begins with the identifier and ends with a CRC-32C of the preceding bytes (pg_control.h). Its
+ * length depends on the version, so we search for the old CRC. The first page of each WAL file also holds the
+ * identifier, without a checksum (xlog_internal.h, XLogLongPageHeaderData). */
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -26,7 +24,8 @@ static uint32_t crc32c_byte(uint32_t crc, uint8_t byte)
     return crc;
 }
 
-/* Where pg_control's CRC stands; 0: nowhere. With `system` in front it becomes *fresh. */
+/* Returns the offset of pg_control's CRC, or 0 if not found. Sets *fresh to the CRC with `system` as the
+ * identifier. */
 static size_t find_crc(const uint8_t *control, uint64_t system, uint32_t *fresh)
 {
     uint32_t crc = UINT32_MAX, now = UINT32_MAX, old;
@@ -53,7 +52,7 @@ static int open_file(struct world *w, const char *data, const char *name, char p
     return fd;
 }
 
-/* Returns the old one. */
+/* Writes the new system identifier to pg_control, and returns the old one. */
 static uint64_t change_control(struct world *w, const char *data, uint64_t system)
 {
     char path[2 * WORLD_PATH_SIZE];

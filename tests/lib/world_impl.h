@@ -1,4 +1,4 @@
-/* world_impl: what the files of the world share among themselves. See world.h. */
+/* world_impl: internal declarations that the world's files share. The interface is world.h. */
 #ifndef ASSENT_WORLD_IMPL_H
 #define ASSENT_WORLD_IMPL_H
 
@@ -14,7 +14,7 @@ enum {
     WORLD_PROCESS_LIMIT = 256,
     WORLD_NAME_SIZE = 64,
     WORLD_ARG_LIMIT = 64,
-    WORLD_SECURITY_LIMIT = 4, /* kinds of callers that a test is itself */
+    WORLD_SECURITY_LIMIT = 4, /* identities that one test can use with world_security() */
 };
 
 /* The running program. */
@@ -22,53 +22,54 @@ enum {
 
 struct world_host {
     struct world *world;
-    int namespace; /* open file */
+    int namespace; /* descriptor of the network namespace */
     char address[WORLD_NAME_SIZE];
 };
 
 struct world_process {
     struct world *world;
-    struct world_host *host; /* NULL: in the hub, or where there is no network of the world's own */
+    struct world_host *host; /* NULL in the hub, or without a private network */
     char name[WORLD_NAME_SIZE];
     char *argv[WORLD_ARG_LIMIT + 1]; /* owned */
     char log[WORLD_PATH_SIZE];
     long log_from; /* length of the log at the last start */
-    pid_t pid;     /* 0: not running, or its end has been taken note of */
+    pid_t pid;     /* 0 before the start and after the process is reaped */
     int status;    /* of waitpid(), when it has ended */
     bool as_server_user;
-    bool armed; /* started with a variable of its own */
+    bool armed; /* started with an extra variable, such as a crash point */
     bool has_pipe;
-    int pipe;       /* its standard output, where has_pipe; -1: closed */
-    int end_signal; /* what it gets when this process dies */
+    int pipe;       /* reads its standard output if has_pipe; -1 when closed */
+    int end_signal; /* the signal it gets when the test dies */
     char heard[WORLD_LINE_SIZE];
     size_t n_heard;
-    struct world_watch *watch; /* NULL: its calls are not watched */
+    struct world_watch *watch; /* NULL unless its system calls are intercepted */
 };
 
 struct world_security;
 struct world_server;
 
-/* What the kinds of servers differ in. */
+/* The operations that differ between PostgreSQL and MariaDB servers. */
 struct world_engine {
-    const char *kind;                                     /* as the agent calls it */
+    const char *kind;                                     /* the name in the agent's settings */
     int stop_signal;                                      /* for a fast shutdown */
-    void (*make_data)(struct world *w, const char *path); /* a new installation's data directory */
-    void (*renew)(struct world *w, const char *data);     /* a copy of that becomes another one; NULL: is one */
+    void (*make_data)(struct world *w, const char *path); /* creates a fresh data directory */
+    void (*renew)(struct world *w, const char *data);     /* gives a copy its own identity; may be NULL */
     void (*define_process)(struct world_server *s, const struct world_server_options *o);
-    void (*set_up)(struct world_server *s); /* users, database and accounts, once it runs */
+    void (*set_up)(struct world_server *s); /* creates users, database and accounts */
     bool (*accepts)(const struct world_server *s);
     void (*kill)(struct world_server *s);
-    void (*end)(struct world_server *s); /* by whatever it takes */
+    void (*end)(struct world_server *s); /* stops the server, by force if necessary */
     void (*conninfo)(const struct world_server *s, const char *user, char out[WORLD_PATH_SIZE]);
-    /* As superuser in bank; the first value of the first row, owned by the caller, NULL for none. */
+    /* Runs SQL as superuser in bank. Returns the first value, which the caller frees, or NULL if there is
+     * none. */
     char *(*ask)(struct world_server *s, const char *sql);
     long long (*prepared)(struct world_server *s);
-    const char *series_sql; /* rows i from 1 to %d */
+    const char *series_sql; /* SQL that yields the rows i = 1 to %d */
 };
 
 extern const struct world_engine world_postgresql, world_mariadb;
 
-/* PostgreSQL's, of a server that was shut down (world_identity.c). */
+/* Gives a PostgreSQL data directory a new system identifier. The server must be shut down. */
 void world_identity_renew(struct world *w, const char *data);
 
 struct world_server {
@@ -82,75 +83,74 @@ struct world_server {
 
 struct world {
     struct world_options options;
-    pid_t owner; /* the process whose world it is; not a forked copy */
+    pid_t owner; /* the process that created the world */
     char dir[WORLD_PATH_SIZE];
     char build[WORLD_PATH_SIZE];
-    char client[WORLD_PATH_SIZE];     /* the program that clients are; "": the running one */
-    char pg_bin[WORLD_PATH_SIZE];     /* of PostgreSQL's servers; "" until the first one */
-    char pg_clients[WORLD_PATH_SIZE]; /* of its other programs */
-    uid_t server_uid;                 /* 0: the user's own */
+    char client[WORLD_PATH_SIZE];     /* the program for clients; "" for the running one */
+    char pg_bin[WORLD_PATH_SIZE];     /* directory of PostgreSQL's server programs; "" until needed */
+    char pg_clients[WORLD_PATH_SIZE]; /* directory of PostgreSQL's client programs */
+    uid_t server_uid;                 /* 0 if servers run as the current user */
     gid_t server_gid;
-    int ports; /* keeps the block of ports */
+    int ports; /* the socket that reserves this world's block of ports */
     unsigned next_port, ports_end;
-    char address[WORLD_NAME_SIZE]; /* where servers and the test itself are */
-    int hub;                       /* open file; -1: no network */
+    char address[WORLD_NAME_SIZE]; /* IP address of the database servers and the test */
+    int hub;                       /* descriptor of the hub's network namespace, or -1 */
     struct world_host *hosts[WORLD_HOST_LIMIT], *client_host;
     char coordinators[WORLD_PATH_SIZE];
-    char node_peers[WORLD_NODE_LIMIT + 1][WORLD_NAME_SIZE]; /* by number, as the next */
+    char node_peers[WORLD_NODE_LIMIT + 1][WORLD_NAME_SIZE]; /* by node id */
     char node_addresses[WORLD_NODE_LIMIT + 1][WORLD_NAME_SIZE];
     struct world_server *servers[WORLD_SERVER_LIMIT];
     struct world_process *processes[WORLD_PROCESS_LIMIT];
     size_t n_servers, n_processes, n_hosts;
-    bool disks[WORLD_NODE_LIMIT + 1];              /* of nodes, by number */
-    struct relay *relays[WORLD_NODE_LIMIT + 1][2]; /* likewise: before their callers, and before their peers */
+    bool disks[WORLD_NODE_LIMIT + 1];              /* which nodes have a mounted disk */
+    struct relay *relays[WORLD_NODE_LIMIT + 1][2]; /* by node id; [0] for callers, [1] for peers */
     struct world_security *securities[WORLD_SECURITY_LIMIT];
     size_t n_securities;
 };
 
-/* Makes everybody's keys, and the running program a client. */
+/* Creates all keys, and gives the running program the client's identity. */
 void world_keys_open(struct world *w);
 void world_keys_close(struct world *w);
-/* Adds what says as whom a daemon speaks; returns the new length. */
+/* Appends the flags that give a daemon the identity `who`. Returns the new length of `argv`. */
 size_t world_keys_flags(const struct world *w, const char *who, const char **argv, size_t n);
-/* In a child, before it becomes this program. */
+/* Sets the identity for `program` in a child's environment, between fork and exec. */
 void world_keys_enter(const struct world *w, const char *program);
 
-/* As world_process_new(); the first word of argv may come with more behind it from a second list (NULL: none).
- */
+/* Like world_process_new(), but appends the arguments in `more`, which may be NULL. */
 struct world_process *world_process_make(struct world *w, const char *name, const char *const *argv,
                                          const char *const *more);
 void world_process_release(struct world_process *p);
-/* Becomes this program, or what the environment has it run under. Does not return. */
+/* Executes the program, under the checker in ASSENT_UNDER if that applies. Does not return. */
 void world_exec(const struct world *w, char *const *argv);
-/* This file or directory is the servers' user's. */
+/* Makes the database servers' user the owner of this file or directory. */
 void world_server_give(struct world *w, const char *path);
-/* An empty directory of the servers' user. */
+/* Creates an empty directory owned by the database servers' user. */
 void world_server_directory(struct world *w, const char *path);
 /* The data directory that every server of this engine begins with, with users, database and accounts. */
 void world_template(struct world *w, const struct world_engine *engine, char path[WORLD_PATH_SIZE]);
-/* A server without data, which its process finds in s->data when it is started. */
+/* Defines a server without a data directory. The caller must create s->data before starting it. */
 struct world_server *world_server_make(struct world *w, const char *name,
                                        const struct world_server_options *options);
-/* As world_run(), on that host. */
+/* Like world_run(), on host `h`. */
 struct world_output world_run_at(struct world *w, struct world_host *h, const char *const *argv);
-/* Between fork and exec: has the calls of this process watched, or exits. */
+/* Starts intercepting the child's system calls, between fork and exec. Exits on failure. */
 void world_watch_child(const struct world_watch *watch);
-/* Before and after the fork. */
+/* The parent calls world_watch_prepare() before the fork, and world_watch_begin() after it. */
 void world_watch_prepare(struct world_watch *watch);
 void world_watch_begin(struct world_watch *watch);
-/* The process has ended. */
+/* Call this when the watched process has ended. */
 void world_watch_end(struct world_watch *watch);
 void world_watch_free(struct world_watch *watch);
 /* Ends every man in the middle. */
 void world_relays_release(struct world *w);
 /* Unmounts every node's disk. */
 void world_disks_release(struct world *w);
-/* Shuts the server down, by whatever it takes, and frees it. */
+/* Shuts the server down, by force if necessary, and frees it. */
 void world_server_release(struct world_server *s);
-/* Goes into a network of its own, for good. One thread may run until then. */
+/* Moves this process into a private network permanently. Call it before starting threads. */
 void world_net_open(struct world *w);
 void world_net_close(struct world *w);
-/* In a child, before it becomes a program. */
+/* Moves a child into the host's network namespace, between fork and exec. */
 void world_host_enter(const struct world_host *h);
 
 #endif

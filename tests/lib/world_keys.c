@@ -1,4 +1,4 @@
-/* world_keys: see world.h. Everybody's keys, made with the world; or clear text. */
+/* world_keys: see world.h. Creates the keys of all identities, unless the world is insecure. */
 #include <assert.h>
 #include <sodium.h>
 #include <stdio.h>
@@ -119,7 +119,7 @@ const char *world_public_key(struct world *w, const char *who, char *text)
     return text;
 }
 
-/* The program's own environment and its child's. */
+/* Sets the identity `who` in this process's environment, which its children inherit. */
 static void be(const struct world *w, const char *who)
 {
     char path[WORLD_PATH_SIZE];
@@ -161,7 +161,7 @@ void world_keys_enter(const struct world *w, const char *program)
 
 size_t world_keys_flags(const struct world *w, const char *who, const char **argv, size_t n)
 {
-    static char identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE]; /* copied before the next call */
+    static char identity[WORLD_PATH_SIZE], keys[WORLD_PATH_SIZE]; /* callers copy these before the next call */
 
     if (w->options.insecure) {
         argv[n++] = "--insecure=true";
@@ -212,7 +212,7 @@ const struct channel_security *world_security(struct world *w, const char *who)
 
 const struct channel_security *world_client_security(void)
 {
-    static struct world_security s; /* for as long as the process lives */
+    static struct world_security s; /* never released */
     struct tx_error e;
 
     if (getenv("ASSENT_INSECURE") != NULL)

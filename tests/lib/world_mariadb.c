@@ -1,4 +1,4 @@
-/* world_mariadb: see world.h. MariaDB as an engine of the world's servers. Called by world_server.c. */
+/* world_mariadb: see world.h. MariaDB as an engine of the world's servers. */
 #include <mysql.h>
 #include <signal.h>
 #include <stdio.h>
@@ -12,7 +12,6 @@ enum { START_MS = 60000 };
 
 static const char redo_size[] = "--innodb-log-file-size=8M";
 
-/* The first of these places that has it. */
 static void find_program(struct world *w, const char *name, char out[WORLD_PATH_SIZE])
 {
     static const char *const places[] = {"/usr/sbin", "/usr/bin", "/usr/local/sbin", "/usr/local/bin",
@@ -34,7 +33,7 @@ static void make_data(struct world *w, const char *path)
     find_program(w, "mariadb-install-db", program);
     world_server_directory(w, path);
     snprintf(data, sizeof data, "--datadir=%s", path);
-    snprintf(temporary, sizeof temporary, "--tmpdir=%s", path); /* in $TMPDIR its user may not write */
+    snprintf(temporary, sizeof temporary, "--tmpdir=%s", path); /* the servers' user cannot write to $TMPDIR */
     p = world_process_new(w, "install-db",
                           WORLD_ARGS(program, "--no-defaults", data, temporary,
                                      "--auth-root-authentication-method=normal", "--skip-test-db",
@@ -83,7 +82,7 @@ static void conninfo(const struct world_server *s, const char *user, char out[WO
     snprintf(out, WORLD_PATH_SIZE, "host=127.0.0.1 port=%u dbname=bank user=%s", s->port, user);
 }
 
-/* NULL: not to be had. */
+/* Returns NULL if it cannot connect. */
 static MYSQL *connect_as(const struct world_server *s, const char *database, const char *user)
 {
     MYSQL *my = mysql_init(NULL);
@@ -105,7 +104,7 @@ static bool accepts(const struct world_server *s)
     return my != NULL;
 }
 
-/* All the results of the statements in it; the last one's value. */
+/* Runs one or more statements as root, and returns the first value of the last result. */
 static char *ask_in(struct world_server *s, const char *database, const char *sql)
 {
     MYSQL *my = connect_as(s, database, "root");
@@ -151,7 +150,8 @@ static long long prepared(struct world_server *s)
     return n;
 }
 
-/* What a user does: his user and database by hand, the agent's user by the script that we give him. */
+/* Sets the server up as a user would: the application's account and database by hand, the agent's by our
+ * script. */
 static void set_up(struct world_server *s)
 {
     char program[WORLD_PATH_SIZE], source[WORLD_PATH_SIZE + 64], port[32];

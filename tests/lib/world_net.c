@@ -1,6 +1,4 @@
-/* world_net: see world_net.h. Namespaces, and what is cut between them. Called by world_new() and by those that
- * make processes; calls ip and nft.
- */
+/* world_net: see world_net.h. Builds the network with ip, and injects faults with nft. */
 #include "tests/lib/world_net.h"
 
 #include <assert.h>
@@ -20,7 +18,7 @@
 
 /* Tools */
 
-/* Runs ip or nft in that host's namespace; NULL: in the test's own. One line of words with blanks between. */
+/* Runs ip or nft in the host's namespace, or in the hub if `h` is NULL. The arguments are split at spaces. */
 __attribute__((format(printf, 4, 5))) static void run(struct world *w, struct world_host *h, const char *tool,
                                                       const char *format, ...)
 {
@@ -55,7 +53,7 @@ static void write_file(struct world *w, const char *path, const char *text)
     close(fd);
 }
 
-/* The user stays who he is, since PostgreSQL runs as nobody whose number is 0. */
+/* Keeps the user's own uid in the namespace, because PostgreSQL refuses to run as uid 0. */
 static void map_user(struct world *w, uid_t uid, gid_t gid)
 {
     char line[64];
@@ -67,7 +65,7 @@ static void map_user(struct world *w, uid_t uid, gid_t gid)
     write_file(w, "/proc/self/gid_map", line);
 }
 
-/* So that ip and nft, which are programs of their own, may do what this process may do in its namespace. */
+/* Lets ip and nft inherit this process's capability to administer the network namespace. */
 static void hand_down_capability(struct world *w)
 {
     struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
@@ -169,7 +167,7 @@ void world_host_enter(const struct world_host *h)
 
 /* Faults */
 
-/* Ports of listeners are below those of outgoing connections. */
+/* Matches packets to a listener. Our listeners' ports are below the kernel's ephemeral range. */
 static const char to_listener[] = " tcp dport < 32768";
 
 static void drop_out(struct world_host *h, const struct world_host *to, const char *what)

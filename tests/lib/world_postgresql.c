@@ -1,4 +1,4 @@
-/* world_postgresql: see world.h. PostgreSQL as an engine of the world's servers. Called by world_server.c. */
+/* world_postgresql: see world.h. PostgreSQL as an engine of the world's servers. */
 #include <dirent.h>
 #include <errno.h>
 #include <glob.h>
@@ -23,7 +23,7 @@ static bool has_initdb(const char *dir)
     return access(path, X_OK) == 0;
 }
 
-/* Debian keeps the servers' programs out of PATH, one directory a version; elsewhere pg_config knows. */
+/* Debian keeps the server programs outside PATH, in one directory per version. Elsewhere we ask pg_config. */
 static void find_installed(struct world *w)
 {
     int newest = 0;
@@ -48,7 +48,7 @@ static void find_installed(struct world *w)
     }
 }
 
-/* The servers may be others than the installed ones; psql is always that. */
+/* $ASSENT_POSTGRESQL can select other server programs. psql is always the installed one. */
 static void find_postgresql(struct world *w)
 {
     const char *servers = getenv("ASSENT_POSTGRESQL");
@@ -62,7 +62,7 @@ static void find_postgresql(struct world *w)
     snprintf(w->pg_bin, sizeof w->pg_bin, "%s", servers);
 }
 
-/* initdb trusts those who come from the loopback address. */
+/* Admits the private network's hosts in pg_hba.conf, because initdb trusts only the loopback address. */
 static void allow_hosts(struct world *w, const char *data)
 {
     char path[WORLD_PATH_SIZE + 32];
@@ -117,7 +117,8 @@ static void define_process(struct world_server *s, const struct world_server_opt
         more[n++] = "-c";
         more[n++] = o->settings[i];
     }
-    /* Its shared memory is in files of the data directory, so that a killed server leaves none behind. */
+    /* Dynamic shared memory is kept in files of the data directory, so that a killed server leaves none
+     * behind. */
     s->process = world_process_make(
         s->world, s->name,
         WORLD_ARGS(program, "-D", s->data, "-c", port, "-c", max, "-c", listen, "-c",
@@ -129,7 +130,7 @@ static void define_process(struct world_server *s, const struct world_server_opt
     s->process->end_signal = SIGQUIT; /* immediate shutdown: the postmaster takes its children along */
 }
 
-/* State and parent of a process; false where it is gone. */
+/* Reads a process's state and parent. Returns false if the process is gone. */
 static bool read_stat(pid_t pid, char *state, pid_t *parent)
 {
     char path[64];
@@ -163,8 +164,8 @@ static size_t list_children(pid_t of, pid_t children[CHILD_LIMIT])
     return n;
 }
 
-/* Each backend is a session of its own, so the process group has the postmaster alone in it. Stopped first, it
- * can neither start more of them nor tell them to go. */
+/* Each backend calls setsid(), so killing the process group would hit only the postmaster. We suspend the
+ * postmaster first, so that it can neither start backends nor shut them down. */
 static void kill_all(struct world_server *s)
 {
     pid_t children[CHILD_LIMIT], parent;
@@ -229,7 +230,6 @@ static bool accepts(const struct world_server *s)
     return PQping(text) == PQPING_OK;
 }
 
-/* Runs it in that database as that user. */
 static char *ask_in(struct world_server *s, const char *database, const char *user, const char *sql)
 {
     char text[WORLD_PATH_SIZE], *value = NULL;
@@ -280,7 +280,8 @@ struct world_output world_psql(struct world *w, const char *conninfo, const char
     return world_run(w, argv);
 }
 
-/* What a user does: his role and database by hand, the agent's role by the script that we give him. */
+/* Sets the server up as a user would: the application's role and database by hand, the agent's role by our
+ * script. */
 static void set_up(struct world_server *s)
 {
     char text[WORLD_PATH_SIZE];

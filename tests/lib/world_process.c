@@ -1,5 +1,5 @@
-/* world_process: see world.h. Starting programs and ending them, for certain: each gets a process group of its
- * own and a death signal from the kernel for the case that this process dies first, even by kill -9. */
+/* world_process: see world.h. Starts and stops programs. Each gets its own process group, and a signal from the
+ * kernel if the test dies first, even by kill -9. */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -30,8 +30,8 @@ static size_t append_args(struct world *w, char **out, size_t n, const char *con
     return n;
 }
 
-/* A daemon without --config reads the settings of the one that is installed on this machine. A test's own
- * --config comes later, and counts. */
+/* Gives daemons a --config, or they would read the settings installed on this machine. A test's own --config
+ * comes later and overrides it. */
 static size_t append_program(struct world *w, char **out, const char *program)
 {
     const char *slash = strrchr(program, '/'), *name = slash != NULL ? slash + 1 : program;
@@ -78,14 +78,15 @@ void world_process_release(struct world_process *p)
     free(p);
 }
 
-/* Between fork and exec. The death signal comes last, as a change of user clears it. */
+/* Runs between fork and exec. It sets the parent-death signal after the change of user, which would clear
+ * it. */
 static void become_child(const struct world_process *p, const char *env, int log, int out, pid_t parent)
 {
     const struct world *w = p->world;
     int null = open("/dev/null", O_RDONLY);
     sigset_t none;
 
-    signal(SIGTERM, SIG_DFL); /* not the test's own handler, which would take the child's signal */
+    signal(SIGTERM, SIG_DFL); /* the test's inherited handler would swallow the signal */
     signal(SIGINT, SIG_DFL);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
@@ -298,7 +299,7 @@ void world_process_kill(struct world_process *p)
     if (!world_process_running(p))
         return;
     kill(-p->pid, SIGKILL);
-    kill(p->pid, SIGKILL); /* its group is not there yet when it was forked a moment ago */
+    kill(p->pid, SIGKILL); /* a child that was just forked has no process group yet */
     while (waitpid(p->pid, &p->status, 0) < 0 && errno == EINTR)
         ;
     p->pid = 0;
@@ -314,7 +315,7 @@ const char *world_process_name(const struct world_process *p)
     return p->name;
 }
 
-/* All that is in the pipe, until its end or the time is over. */
+/* Reads the process's pipe until end of file or the deadline `end`. */
 static char *drain(struct world_process *p, uint64_t end)
 {
     size_t len = 0, cap = 4096;

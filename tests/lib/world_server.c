@@ -1,5 +1,4 @@
-/* world_server: see world.h. Database servers of our own, in the world's directory, whatever their engine is
- * (world_postgresql.c, world_mariadb.c). */
+/* world_server: see world.h. The code that PostgreSQL and MariaDB servers share. */
 #include <assert.h>
 #include <errno.h>
 #include <pwd.h>
@@ -16,7 +15,7 @@ enum { START_MS = 60000 };
 
 /* Data directory */
 
-/* The servers refuse to run as root. */
+/* Picks the user that runs the database servers, because they refuse to run as root. */
 static void find_user(struct world *w)
 {
     struct passwd *pw;
@@ -46,7 +45,7 @@ void world_server_directory(struct world *w, const char *path)
     world_server_give(w, path);
 }
 
-/* A copy of what every server of this engine begins with. */
+/* Copies the engine's template to the server's data directory. */
 static void make_data(struct world_server *s)
 {
     struct world *w = s->world;
@@ -62,7 +61,7 @@ static void make_data(struct world_server *s)
         s->engine->renew(w, s->data);
 }
 
-/* Start and end */
+/* Starting and stopping */
 
 struct world_server *world_server_make(struct world *w, const char *name,
                                        const struct world_server_options *options)
@@ -149,7 +148,7 @@ void world_server_end_sessions(struct world_server *s, const char *condition)
     free(e.pids);
 }
 
-/* Asking it */
+/* Queries */
 
 const char *world_server_name(const struct world_server *s)
 {

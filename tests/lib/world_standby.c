@@ -1,5 +1,5 @@
-/* world_standby: see world.h. PostgreSQL's streaming replication, failover, and servers in others' places.
- */
+/* world_standby: see world.h. PostgreSQL's streaming replication, failover, and replacing one server with
+ * another. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -60,7 +60,7 @@ static void copy_cold(struct world_server *s, struct world_server *primary, cons
     append(s, "standby.signal", "");
 }
 
-/* False: there is no program for it. */
+/* Copies a running primary with pg_basebackup. Returns false if that program is missing. */
 static bool copy_hot(struct world_server *s, const char *conninfo)
 {
     char program[WORLD_PATH_SIZE + 16], name[2 * WORLD_NAME_SIZE];

@@ -1,9 +1,6 @@
-/* world_template: the data directory that a new server begins with. To install one and to set it up takes
- * seconds, so it is done once, and copied. Called by world_server.c.
- *
- * Test programs that run together share it in the directory that ASSENT_TEMPLATES names (run-tests sets it).
- * Without that each world has its own.
- */
+/* world_template: the data directory that new servers are copied from. It takes seconds to set up, so it is
+ * built only once. Test programs share it in $ASSENT_TEMPLATES, which run-tests sets. Without that variable,
+ * each world builds its own. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -14,7 +11,7 @@
 
 #include "tests/lib/world_impl.h"
 
-/* Who makes it holds the file, and others wait. */
+/* Locks the template, so that one program builds it while the others wait. */
 static int lock(struct world *w, const char *template)
 {
     char path[WORLD_PATH_SIZE + 16];

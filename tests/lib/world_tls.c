@@ -1,4 +1,4 @@
-/* world_tls: see world.h. Certificates by the openssl command, with authorities of the world's own. */
+/* world_tls: see world.h. Creates authorities and certificates with the openssl command. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +14,7 @@ const char *world_tls_file(const struct world *w, const char *name, const char *
     return out;
 }
 
-/* openssl's own would add extensions. */
+/* Writes a minimal configuration, because openssl's default one would add extensions. */
 static const char *configuration(struct world *w, char out[WORLD_PATH_SIZE])
 {
     FILE *f = fopen(world_tls_file(w, "openssl", "cnf", out), "w");

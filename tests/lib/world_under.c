@@ -1,6 +1,5 @@
-/* world_under: see world.h. The product's programs, and those of the tests that call its library, run under a
- * checker where the environment asks for it: ASSENT_UNDER="valgrind -q …", words with blanks between them.
- */
+/* world_under: see world.h. Runs daemons and test clients under the checker that ASSENT_UNDER names, such as
+ * "valgrind -q". The value is split at spaces. */
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,7 +10,8 @@
 
 enum { WORDS = 24 };
 
-/* Not the database servers, which are others' programs; nor txadmin, which tests call over and over. */
+/* Database servers are not checked, because they are not our code. Nor is txadmin, which tests run too
+ * often. */
 static bool is_checked(const struct world *w, const char *program)
 {
     const char *name = strrchr(program, '/');
@@ -20,7 +20,7 @@ static bool is_checked(const struct world *w, const char *program)
            (strncmp(program, w->build, strlen(w->build)) == 0 && strcmp(name, "/txadmin") != 0);
 }
 
-/* A checker would take the link for itself. */
+/* Resolves /proc/self/exe first, because in the checker that link would point to the checker. */
 static void exec_under(char *under, char *const *argv)
 {
     char *words[WORDS + WORLD_ARG_LIMIT + 1], self[WORLD_PATH_SIZE], *rest = NULL;
