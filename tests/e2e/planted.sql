@@ -1,6 +1,6 @@
--- For test_names: a function, an operator, a type and a view of the same name in the schema public for each of
--- PostgreSQL's own that can have one. Whoever looks into public first, and names something without its schema, runs what
--- is here; and the server's log has a line "planted".
+-- Creates a decoy in the schema public for each built-in function, operator, type and view that can have one.
+-- A session that searches public first and uses an unqualified name runs the decoy, which writes "planted" to
+-- the server log.
 
 SET search_path = pg_catalog;
 CREATE FUNCTION public.planted(what text) RETURNS boolean LANGUAGE plpgsql SET search_path = pg_catalog
