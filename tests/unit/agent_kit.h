@@ -32,7 +32,7 @@ uint64_t uv_now(const uv_loop_t *loop)
     return now_ms;
 }
 
-/* Notes the event, and the pairs from `state` on. */
+/* Adds a log line to the transcript: its event, and everything from `state=` on. */
 static inline void note_line(void *arg, const char *line)
 {
     const char *event = strstr(line, "event=") + 6;

@@ -10,7 +10,7 @@
 
 enum { FRAMES = 32, LINE = 512, MESSAGE = 8192 };
 
-/* The source line there, unless it is the one that runs all tests. */
+/* Appends that source line to the message, unless it is the call that runs all tests. */
 static void add_source(char message[MESSAGE], const char *file, long line)
 {
     char text[LINE] = "";
@@ -27,7 +27,7 @@ static void add_source(char message[MESSAGE], const char *file, long line)
                  text + strspn(text, " "));
 }
 
-/* addr2line knows also the functions that the compiler has put into others. */
+/* Starts addr2line on the current stack. With -i it also lists inlined functions. */
 static FILE *ask_for_lines(void)
 {
     extern const char __executable_start;
@@ -43,7 +43,7 @@ static FILE *ask_for_lines(void)
     return popen(command, "r");
 }
 
-/* The lines of tests from which the failed one was reached. */
+/* Appends the lines of the tests that led to the failed assertion. */
 static void add_callers(char message[MESSAGE])
 {
     FILE *lines = ask_for_lines();
@@ -64,14 +64,14 @@ static void add_callers(char message[MESSAGE])
         pclose(lines);
 }
 
-/* As a condition that does not hold, the message stands where cmocka has its own. */
+/* Passes the message as the text of a false condition, so cmocka prints it as it prints its own. */
 static void fail_with(char message[MESSAGE], const struct compare_where *where)
 {
     add_callers(message);
     _assert_true(false, message, where->file, where->line);
 }
 
-/* Negative numbers come as very large ones. */
+/* cmocka converts values to unsigned, so a very large value is printed as a negative one. */
 static void put_number(char out[32], LargestIntegralType value)
 {
     if (value > UINT64_MAX - UINT32_MAX)
@@ -96,7 +96,7 @@ void compare_int(LargestIntegralType actual, LargestIntegralType expected, struc
     fail_with(message, &where);
 }
 
-/* Where the line begins that has the first difference. */
+/* Returns the offset of the first line that differs. */
 static size_t differing_line(const char *a, const char *b)
 {
     size_t line = 0;
@@ -107,7 +107,7 @@ static size_t differing_line(const char *a, const char *b)
     return line;
 }
 
-/* Of long texts, which cmocka would cut off, the line that differs. */
+/* Prints only the first line that differs, because cmocka would cut off a long text. */
 void compare_text(const char *actual, const char *expected, struct compare_where where)
 {
     const char *is = actual == NULL ? "(null)" : actual, *should = expected == NULL ? "(null)" : expected;

@@ -1,4 +1,5 @@
-/* compare: messages of failed assertions that say what was compared, and who asked for it.
+/*
+ * compare: makes a failed assertion print what it compared and where it was called from.
  *
  * The Makefile includes this in front of every unit test. A test uses cmocka's names; where two values differ,
  * the message has both expressions with their values:
@@ -7,7 +8,7 @@
  *     called from tests/unit/test_commit.c:88: reaches(&c, DECIDED);
  *     tests/unit/test_commit.c:31: error: Failure!
  *
- * The line in the middle is there if the assertion stands in a function that asserts on behalf of a test.
+ * The middle line appears if the assertion is in a helper function.
  */
 #ifndef TESTS_COMPARE_H
 #define TESTS_COMPARE_H
@@ -21,7 +22,7 @@
 #include <cmocka.h>
 
 struct compare_where {
-    const char *actual, *expected; /* as they stand in the source */
+    const char *actual, *expected; /* the source text of both expressions */
     const char *file;
     int line;
 };

@@ -1,5 +1,6 @@
-/* coordinator_kit: a coordinator of a few lines, in a thread of the test: it answers what the test tells it to,
- * and keeps account of what it was asked. Included by the tests of libtx; each test has it for itself.
+/*
+ * coordinator_kit: a minimal coordinator that runs in a thread of the test. It answers as the test specifies
+ * and counts the requests. Each test starts its own.
  */
 #ifndef ASSENT_COORDINATOR_KIT_H
 #define ASSENT_COORDINATOR_KIT_H
@@ -31,8 +32,8 @@ struct kit {
     atomic_bool stop;
     pthread_mutex_t mutex; /* guards what follows */
     unsigned asked[WIRE_LAST + 1];
-    unsigned messages;         /* each may have asked many */
-    struct wire_decide decide; /* the last one; its arrays are gone */
+    unsigned messages;         /* one message may hold several requests */
+    struct wire_decide decide; /* the last DECIDE; its pointers are no longer valid */
     struct ranges acknowledged, resolved;
     struct wire_scratch scratch;
 };
@@ -69,7 +70,7 @@ static inline void kit_note_acks(struct kit *k, const struct wire_acks *n)
         ranges_add(&k->resolved, n->resolved[i].from, n->resolved[i].to);
 }
 
-/* `part` is what the message says, or one of many that it says. */
+/* Answers one request. `part` is the whole message, or one request of a batch. */
 static inline void kit_serve_one(struct kit *k, struct channel_message *m, const struct many_part *part)
 {
     struct wire_message in, out;

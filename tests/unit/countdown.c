@@ -1,4 +1,4 @@
-/* countdown: see countdown.h. It stands in front of cmocka's function that runs a program's tests. */
+/* countdown: see countdown.h. Wraps the cmocka function that runs a program's tests. */
 #include "tests/unit/countdown.h"
 
 #include <cjson/cJSON.h>
@@ -25,7 +25,7 @@
 enum {
     PASSED = 0,
     FAILED = 1,
-    FAILED_IN_THREAD = 255, /* cmocka's exit(-1), where there is no test to leave */
+    FAILED_IN_THREAD = 255, /* cmocka's exit(-1) after a failure outside the test's thread */
     STOPPED = 77,           /* by memory_exhausted() */
     EXITED = 78,            /* the product called exit() */
     LEAST_TRIES = 1,
@@ -101,7 +101,7 @@ void *counted_raft_malloc(size_t size)
     return fails() ? NULL : raft_malloc(size);
 }
 
-/* Ends of the product, and of the test */
+/* Aborts and exits */
 
 _Noreturn void product_abort(void);
 _Noreturn void product_exit(int status);
@@ -112,7 +112,7 @@ _Noreturn void __wrap_memory_exhausted(const char *what);
 
 static bool counting_down;
 
-/* The product's; assert() and other libraries call the C library's own. */
+/* Replaces abort() in the product only. assert() and other libraries call the C library's. */
 void product_abort(void)
 {
     __real_abort();
@@ -156,13 +156,13 @@ void __lsan_do_leak_check(void) __attribute__((weak));
 struct group {
     const char *name;
     CMFixtureFunction setup, teardown;
-    long budget_ms; /* of a test; 0: none */
-    long seed;      /* where it begins */
-    int output;     /* of the child; -1: as it is */
-    long *seen;     /* by the child; shared with it */
+    long budget_ms; /* for each test; 0: unlimited */
+    long seed;      /* selects the first allocation to fail */
+    int output;     /* descriptor for the child's output; -1: inherited */
+    long *seen;     /* the child's count of allocations, in shared memory */
 };
 
-/* cmocka would take a crash for a test that failed. */
+/* The sanitizer handles crashes, because cmocka would report them as ordinary test failures. */
 const char *__asan_default_options(void)
 {
     return getenv("ASSENT_COUNTDOWN") == NULL
@@ -221,7 +221,7 @@ static bool acceptable(int status)
     return false;
 }
 
-/* All of one test's */
+/* All runs of one test */
 
 static void show(const struct group *g, const char *test, long n, int status)
 {
@@ -252,7 +252,7 @@ static long common_divisor(long a, long b)
     return b == 0 ? a : common_divisor(b, a % b);
 }
 
-/* Steps through 1 … total in which any beginning is spread evenly, and which reach every number in the end. */
+/* Returns a stride that visits every number from 1 to `total`, evenly spread even if the walk stops early. */
 static long step_of(long total)
 {
     long step = (long)((double)total * 0.618);
@@ -272,7 +272,7 @@ static bool count_down(const struct group *g, const struct CMUnitTest *test, siz
     long start = now_ms(), total, step, n = 0, bad = 0;
     int status = run(g, test, 0);
 
-    /* One that waits for others may be starved of time. */
+    /* Retries, because a test that waits for other threads may time out on a busy machine. */
     for (int again = 0; again < 2 && acceptable(status) && WEXITSTATUS(status) != PASSED; again++)
         status = run(g, test, 0);
     if (!WIFEXITED(status) || WEXITSTATUS(status) != PASSED) {
@@ -295,7 +295,7 @@ static bool count_down(const struct group *g, const struct CMUnitTest *test, siz
     return bad == 0;
 }
 
-/* ASSENT_COUNTDOWN=test:n is that one alone, before one's eyes. */
+/* Handles ASSENT_COUNTDOWN=test:n, which runs that one case and shows its output. */
 static int run_one(struct group *g, const char *which, const struct CMUnitTest *tests, size_t n)
 {
     const char *colon = strchr(which, ':');

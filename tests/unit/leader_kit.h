@@ -1,5 +1,7 @@
-/* leader_kit: a world of one node around a leader, for its tests: it keeps the answers, applies what is
- * proposed (at once, later, or never), and lets the lead pass to a new leader that has only the ledger. */
+/*
+ * leader_kit: runs a leader as a group of one node. The kit records the answers, applies proposals when the
+ * test says so, and can fail over to a new leader that has only the ledger.
+ */
 #ifndef ASSENT_LEADER_KIT_H
 #define ASSENT_LEADER_KIT_H
 
@@ -33,11 +35,11 @@ struct kit_entry {
 struct kit {
     struct leader *d;
     struct leader_options options;
-    struct caller caller;  /* of the requests; zeroed: insecure */
+    struct caller caller;  /* sender of the requests; zeroed: insecure */
     uint8_t key[KEY_SIZE]; /* the caller's */
-    int done_rc;           /* of the last change of keys that ended; 1: none has */
+    int done_rc;           /* result of the last key change; 1: not finished */
     uint64_t now, index;
-    uint64_t session, nonce; /* of the client that the helpers below speak for */
+    uint64_t session, nonce; /* of the client that the kit plays */
     uint32_t asked;          /* number of the last request */
     uint64_t pulled;         /* number of the last PULL */
     struct kit_reply replies[KIT_REPLIES];
@@ -87,7 +89,7 @@ static inline void kit_drop_entries(struct kit *k)
     k->n_entries = 0;
 }
 
-/* Applies all that is proposed, and what follows from it. */
+/* Applies all proposed entries, including those proposed meanwhile. */
 static inline void kit_apply(struct kit *k)
 {
     while (k->n_entries > 0) {
@@ -108,7 +110,7 @@ static inline void kit_turn(struct kit *k)
     kit_flush(k);
 }
 
-/* Lets time go by, in ticks of 50 ms, and log and answers with it. */
+/* Advances the clock in ticks of 50 ms, applying entries and sending answers after each. */
 static inline void kit_pass(struct kit *k, uint64_t ms)
 {
     for (uint64_t end = k->now + ms; k->now < end;) {
@@ -130,7 +132,7 @@ static inline uint32_t kit_ask(struct kit *k, const struct wire_message *m)
     return number;
 }
 
-/* Requests come from here on with this key; number 0: insecure. */
+/* Sends later requests with the key of this number, or without a key if it is 0. */
 static inline void kit_as(struct kit *k, uint8_t number, const char *name)
 {
     k->key[0] = number;
@@ -146,7 +148,7 @@ static inline void kit_on_done(void *arg, int rc, enum verdict stands)
     k->done_rc = rc;
 }
 
-/* Adds a key, or without roles revokes it; to be followed by kit_turn(). */
+/* Proposes to add a key, or to revoke it if `roles` is 0. Call kit_turn() afterwards. */
 static inline int kit_propose_key(struct kit *k, uint8_t number, const char *name, unsigned roles,
                                   struct tx_error *e)
 {
@@ -177,7 +179,7 @@ static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t nu
     return ledger_get_key(leader_ledger(k->d), key);
 }
 
-/* The newest answer to request `number`; false where there is none. */
+/* Decodes the newest answer to request `number`. Returns false if there is none. */
 static inline bool kit_answer(struct kit *k, uint32_t number, struct wire_message *m)
 {
     for (size_t i = k->n_replies; i-- > 0;) {
@@ -306,7 +308,7 @@ static inline void kit_expect_outcome(struct kit *k, uint64_t sequence, enum tx_
     assert_int_equal(m.outcome_is.outcome, outcome);
 }
 
-/* The agent, of both resources */
+/* The agent, which serves both resources */
 
 static const struct wire_resource kit_resources[] = {{.name = "bank_a", .kind = "postgresql", .up = 1},
                                                      {.name = "bank_b", .kind = "postgresql", .up = 1}};
@@ -362,7 +364,7 @@ static inline uint32_t kit_found(struct kit *k, uint64_t sequence, uint16_t bran
     return kit_pull(k, &r, 1);
 }
 
-/* The work of that kind for the branch in the newest answer to a PULL that has any; NULL: none. */
+/* Returns the newest work item of this kind for the branch among the answers to `pull`, or NULL. */
 static inline const struct wire_work_item *kit_work(struct kit *k, uint32_t pull, enum work_kind kind,
                                                     uint16_t branch)
 {
@@ -388,9 +390,9 @@ static inline void kit_expect_work(struct kit *k, uint32_t pull, enum work_kind 
     assert_non_null(kit_work(k, pull, kind, branch));
 }
 
-/* Begin and end */
+/* Set-up and teardown */
 
-/* A new leader that has only the ledger. */
+/* Replaces the leader by a new one that has only the ledger. */
 static inline void kit_fail_over(struct kit *k)
 {
     struct buf state;
@@ -405,7 +407,7 @@ static inline void kit_fail_over(struct kit *k)
     leader_set_role(k->d, k->now, KIT_WALL + k->now, true, KIT_NODE);
 }
 
-/* A new group that begins with the ledger as its backup. */
+/* Replaces the group by a new one, restored from a backup of the current ledger. */
 static inline void kit_begin_anew(struct kit *k)
 {
     struct record r = {.type = RECORD_RESTORE, .at_ms = KIT_WALL};

@@ -1,5 +1,7 @@
-/* ledger_kit: short words for the ledger's tests: one call a record. Each record goes through the codec, as it
- * does in a daemon. */
+/*
+ * ledger_kit: helpers for the ledger's tests that apply one record a call. Each record is encoded and decoded,
+ * as in the daemon.
+ */
 #ifndef ASSENT_TESTS_LEDGER_KIT_H
 #define ASSENT_TESTS_LEDGER_KIT_H
 
@@ -53,7 +55,7 @@ static inline void kit_apply(struct kit *k, struct record r)
     buf_release(&entry);
 }
 
-/* owner 0: nobody's. Else the number of a key, for kit_key(), too. */
+/* `owner` is the number of a key, as in kit_key(), or 0 for a session without an owner. */
 static inline uint64_t kit_open_as(struct kit *k, uint64_t nonce, uint8_t owner)
 {
     kit_apply(k, (struct record){.type = RECORD_OPEN_SESSION,
@@ -66,7 +68,7 @@ static inline uint64_t kit_open(struct kit *k, uint64_t nonce)
     return kit_open_as(k, nonce, 0);
 }
 
-/* ADD_KEY where there are roles, else REVOKE_KEY. */
+/* Applies ADD_KEY, or REVOKE_KEY if `roles` is 0. */
 static inline void kit_key(struct kit *k, uint8_t number, const char *name, unsigned roles, const char *grant)
 {
     kit_apply(k, (struct record){.type = roles != 0 ? RECORD_ADD_KEY : RECORD_REVOKE_KEY,
@@ -80,7 +82,7 @@ static inline const struct ledger_key *kit_known(const struct kit *k, uint8_t nu
     return ledger_get_key(k->l, key);
 }
 
-/* CLOSE, EXPIRE, DROP: of a session; END, FORGET: of a transaction. */
+/* Applies a record without a body: CLOSE, EXPIRE or DROP of a session, END or FORGET of a transaction. */
 static inline void kit_do(struct kit *k, enum record_type type, uint64_t session, uint64_t sequence)
 {
     kit_apply(k, (struct record){.type = type, .session = session, .sequence = sequence});
@@ -126,7 +128,7 @@ static inline void kit_resource(struct kit *k, enum record_type type, const char
     kit_apply(k, (struct record){.type = type, .resource = {.name = name, .kind = kind}});
 }
 
-/* kind NULL: ALTER_RESOURCE. */
+/* Applies DECLARE_RESOURCE, or ALTER_RESOURCE if `kind` is NULL. */
 static inline void kit_declare(struct kit *k, const char *name, const char *kind, const char *settings)
 {
     kit_apply(k, (struct record){.type = kind != NULL ? RECORD_DECLARE_RESOURCE : RECORD_ALTER_RESOURCE,
@@ -146,7 +148,7 @@ static inline struct ledger_counts kit_counts(const struct kit *k)
     return counts;
 }
 
-/* Both have the same snapshot. */
+/* Compares two ledgers by their snapshots. */
 static inline void kit_assert_same(const struct ledger *a, const struct ledger *b)
 {
     struct buf one, two;
@@ -162,7 +164,7 @@ static inline void kit_assert_same(const struct ledger *a, const struct ledger *
     buf_release(&two);
 }
 
-/* Puts the ledger through a snapshot: what is restored says the same again. */
+/* Replaces the ledger by one restored from its snapshot, and checks that the two are equal. */
 static inline void kit_restore(struct kit *k)
 {
     struct ledger *fresh = ledger_new(GROUP);

@@ -1,5 +1,4 @@
-/* ledger_situation: every record in every situation of a transaction, a letter a record, for the ledger's
- * tests. */
+/* ledger_situation: applies every kind of record in every state of a transaction, for the ledger's tests. */
 #ifndef ASSENT_TESTS_LEDGER_SITUATION_H
 #define ASSENT_TESTS_LEDGER_SITUATION_H
 
@@ -9,13 +8,13 @@
 
 enum { NONCE = 7 };
 
-/* One letter a record; all are of transaction 1 in session 1. */
+/* Each letter stands for a record about session 1 or its transaction 1. */
 static const char events[] = "oxcdCAaPpkermzRfSIit";
 
 static inline void event(struct kit *k, char letter)
 {
     switch (letter) {
-    case 'o': /* the client opens its session: again and again, until it has the answer */
+    case 'o': /* the client repeats this request until it is answered */
         kit_open(k, NONCE);
         break;
     case 'x':
@@ -63,7 +62,7 @@ static inline void event(struct kit *k, char letter)
     case 'f':
         kit_do(k, RECORD_FORGET, 1, 1);
         break;
-    case 'S': /* its branches are being prepared */
+    case 'S': /* the branches are being prepared */
         kit_decide(k, 1, 1, VERDICT_STAGED, ORIGIN_CLIENT, 2);
         break;
     case 'I':
@@ -72,7 +71,7 @@ static inline void event(struct kit *k, char letter)
     case 'i':
         kit_decide(k, 1, 1, VERDICT_ABORT, ORIGIN_INSPECTION, 2);
         break;
-    case 't': /* a branch is prepared for too long */
+    case 't': /* a branch has been prepared for too long */
         kit_decide(k, 1, 1, VERDICT_ABORT, ORIGIN_RECOVERY, 2);
         break;
     default:
@@ -80,11 +79,14 @@ static inline void event(struct kit *k, char letter)
     }
 }
 
-/* The whole situation as text:
- * session  o(pen) c(losed) x (expired), upper case: retention is over; G: gone, and something stands in; -:
- * none record   C(ommit) A(bort) S(taged), e(nded), k (acknowledged), r m z: heuristic rollback, commit,
- * hazard; -: none then     how it stands for a branch, and for who asks: c(ommit) a(bort) o(pen) s(taged)
- * f(orgotten) x (foreign) */
+/*
+ * Writes the ledger's state as "session:record:answers".
+ *   session  o(pen) c(losed) x (expired), upper case once retention is over; G: gone, a placeholder; -: none
+ *   record   C(ommit) A(bort) S(taged), e(nded), k (acknowledged), r m z: heuristic rollback, commit, hazard;
+ *            -: none
+ *   answers  of ledger_branch_status() and ledger_outcome(): c(ommit) a(bort) o(pen) s(taged) f(orgotten)
+ *            x (foreign)
+ */
 static inline void describe(const struct kit *k, char out[32])
 {
     static const char standings[] = "caosfx", states[] = "ocx", over_states[] = "?CX", heuristics[] = " mrz";
@@ -110,7 +112,7 @@ static inline void describe(const struct kit *k, char out[32])
              standings[ledger_outcome(k->l, &id)]);
 }
 
-/* What a DECIDE was answered: C, A, S or N(one), 1: the first, F: fenced. */
+/* Writes the result of a DECIDE: the verdict C, A, S or N(one), then 1 if it came first, and F if fenced. */
 static inline void describe_result(const struct kit *k, char out[8])
 {
     snprintf(out, 8, "%c%s%s", "NCAS"[k->result.verdict], k -> result.first ? "1" : "",
@@ -128,7 +130,7 @@ struct row {
     const char *script, *before, *after;
 };
 
-/* The entry of `letter` in a row, copied without letter; false: not listed. */
+/* Copies the row's entry for `letter`, without the letter. Returns false if there is none. */
 static inline bool row_entry(const struct row *row, char letter, char out[64])
 {
     const char *at = row->after;
@@ -164,7 +166,7 @@ static inline void assert_event(const struct row *row, char letter, bool restore
     kit_release(&k);
 }
 
-/* Before it, and after every record, with and without a snapshot between. */
+/* Checks the row's initial state and the state after each record, with and without a snapshot in between. */
 static inline void assert_row(const struct row *row)
 {
     struct kit k;
@@ -180,7 +182,7 @@ static inline void assert_row(const struct row *row)
     }
 }
 
-/* A record told twice leaves what it leaves told once, in any situation: its proposer may repeat it. */
+/* Applying a record twice must have the same effect as applying it once, because its proposer may repeat it. */
 static inline void assert_twice(const struct row *row)
 {
     for (const char *letter = events; *letter != '\0'; letter++) {

@@ -1,11 +1,12 @@
-/* replog_kit: for the tests of groups: several replogs on one loop, with real directories, and a network in
- * memory that drops, delays, doubles, reorders and cuts.
+/*
+ * replog_kit: runs several replogs on one loop, with real directories and an in-memory network that can be
+ * partitioned and that drops, delays, duplicates and reorders messages.
  *
- * Every entry carries a number of its own. What the first node applies at a place is what all others must apply
- * there: the history. A node's state is the history's first `applied` numbers; its snapshot is these numbers
- * and as much padding as the test wants.
+ * Every entry carries a unique number. The first node to apply a position adds that number to the history, and
+ * all others must apply the same one there. A node's state is the first `applied` numbers of the history. Its
+ * snapshot holds these numbers plus padding.
  *
- * The loop runs on a clock of the kit. A busy machine or a slow disk thus never causes an election.
+ * The loop runs on the kit's clock, so a busy machine or a slow disk never causes an election.
  */
 #ifndef ASSENT_TESTS_REPLOG_KIT_H
 #define ASSENT_TESTS_REPLOG_KIT_H
@@ -22,7 +23,7 @@
 #include "tests/unit/countdown.h"
 
 enum {
-    NET_NODES = 6, /* numbers 1 to 5 */
+    NET_NODES = 6, /* node ids are 1 to 5 */
     NET_HISTORY = 400000,
     NET_PACKETS = 8192,
     NET_SEGMENT = 16384,
@@ -30,8 +31,8 @@ enum {
     NET_ENTRY = 100,
     NET_HEARTBEAT = 15,
     NET_ELECTION = 100,
-    NET_DISK_MS = 2,      /* the clock advances by so much at most until the disk has finished its work */
-    NET_PATIENCE = 30000, /* ms that anything may take */
+    NET_DISK_MS = 2,      /* the most that the clock advances while the disk is busy */
+    NET_PATIENCE = 30000, /* timeout of every wait, in ms */
 };
 
 struct net;
@@ -47,7 +48,7 @@ struct net_node {
     char dir[KIT_PATH], address[32];
     struct replog *r;
     struct replog_options options;
-    size_t applied; /* of the history */
+    size_t applied; /* entries of the history that this node has applied */
     unsigned restores, fatals, members;
     enum replog_role role;
     uint64_t leader, term;
@@ -69,18 +70,18 @@ struct net {
     struct net_packet packets[NET_PACKETS];
     size_t n_packets;
     bool cut[NET_NODES][NET_NODES]; /* from, to */
-    bool any_address;               /* of receivers: a test lies about them */
+    bool any_address;               /* deliver even if the receiver's address is wrong */
     unsigned drop, twice;           /* percent */
-    unsigned delay;                 /* ms, up to */
+    unsigned delay;                 /* maximum, in ms */
     uint64_t random, group;
-    size_t padding; /* of snapshots */
-    size_t entry;   /* bytes */
+    size_t padding; /* bytes added to each snapshot */
+    size_t entry;   /* size of an entry in bytes */
 
     uint64_t *history;
     size_t n_history;
-    uint64_t next;                  /* number */
-    struct net_proposal *proposals; /* by number; what a failed node was given never ends */
-    uint8_t *acked;                 /* by number */
+    uint64_t next;                  /* number of the next proposal */
+    struct net_proposal *proposals; /* by number; those of a failed node never end */
+    uint8_t *acked;                 /* by number; 1: committed, 2: refused */
     size_t committed, refused, unknown, waiting;
     void (*spy)(struct net *net, uint64_t from, uint64_t to, const void *data, size_t len);
     int change_rc; /* of the last change of membership; 1: under way */
@@ -95,7 +96,7 @@ static inline uint64_t net_random(struct net *net, uint64_t below)
 
 /* The clock and the disk */
 
-static atomic_uint_fast64_t net_clock_ms; /* 0: no net was opened yet, and the machine's clock counts */
+static atomic_uint_fast64_t net_clock_ms; /* 0 until a net is opened: use the real clock */
 
 /* Replaces the C library's function, also for libuv. */
 __attribute__((visibility("default"))) int clock_gettime(clockid_t clock, struct timespec *t)
@@ -188,7 +189,7 @@ static inline void net_on_tick(uv_timer_t *tick)
     net_deliver(tick->data);
 }
 
-/* A node and the others hear nothing from each other. */
+/* Cuts or restores all links of a node, in both directions. */
 static inline void net_isolate(struct net *net, uint64_t id, bool cut)
 {
     for (uint64_t i = 1; i < NET_NODES; i++)
@@ -356,7 +357,7 @@ static inline void net_start(struct net *net, uint64_t id)
         fail_msg("node %" PRIu64 ": %s", id, net->nodes[id].error.msg);
 }
 
-/* Starts it as the first node of a group; that is done once. */
+/* Starts a node that bootstraps a new group. Its later starts don't bootstrap. */
 static inline void net_found(struct net *net, uint64_t id)
 {
     net->nodes[id].options.bootstrap = true;
@@ -377,8 +378,7 @@ static inline void net_stop(struct net *net, uint64_t id)
     n->r = NULL;
 }
 
-/* As kill -9 would: what is on disk at this moment is all that is left. What the replog does until it is closed
- * nobody hears of. */
+/* Simulates kill -9: only what is on disk now survives. Anything the replog does while closing is discarded. */
 static inline void net_kill(struct net *net, uint64_t id)
 {
     struct kit_image image;
@@ -408,7 +408,7 @@ static inline void net_close(struct net *net)
 
 /* Waiting */
 
-/* The node that may act, of the newest term; 0: none. */
+/* Returns the running leader with the newest term, or 0. */
 static inline uint64_t net_leader(const struct net *net)
 {
     uint64_t found = 0;
@@ -477,7 +477,7 @@ static inline void net_on_end(void *arg, enum replog_result result, uint64_t ind
 
     (void)index;
     p->net->waiting--;
-    if (!p->net->nodes[p->node].up) /* killed: nobody was told */
+    if (!p->net->nodes[p->node].up) /* a killed node reports no result */
         result = REPLOG_UNKNOWN;
     p->net->committed += result == REPLOG_COMMITTED;
     p->net->refused += result == REPLOG_REFUSED;
@@ -499,7 +499,7 @@ static inline void net_propose(struct net *net, uint64_t id, size_t count)
     }
 }
 
-/* Through whoever leads; all of them are committed in the end. A group that refuses for ever fails. */
+/* Proposes to the current leader until `count` entries are committed. Fails the test after NET_PATIENCE. */
 static inline void net_commit(struct net *net, size_t count)
 {
     uint64_t end = uv_now(&net->loop) + (uint64_t)countdown_patience(NET_PATIENCE);
@@ -514,18 +514,18 @@ static inline void net_commit(struct net *net, size_t count)
         net_propose(net, net_wait_leader(net), goal - net->committed);
         NET_WAIT(net, net->waiting == 0);
         if (net->committed < goal)
-            net_run(net, 5); /* it is handing over, or has just lost its role */
+            net_run(net, 5); /* the leader is handing over, or was just deposed */
     }
 }
 
-/* What was acknowledged is in the history, what was refused is not. */
+/* Checks that the history has every acknowledged entry and no refused one. */
 static inline void net_check(const struct net *net)
 {
     uint8_t *there = calloc(NET_HISTORY, 1);
 
     assert_non_null(there);
     for (size_t i = 0; i < net->n_history; i++) {
-        assert_int_equal(there[net->history[i]], 0); /* none twice */
+        assert_int_equal(there[net->history[i]], 0); /* no duplicates */
         there[net->history[i]] = 1;
     }
     for (uint64_t n = 1; n < net->next; n++) {
@@ -537,7 +537,7 @@ static inline void net_check(const struct net *net)
     free(there);
 }
 
-/* Changing */
+/* Membership changes */
 
 static inline void net_changed(void *arg, int rc, const char *why)
 {
@@ -547,7 +547,7 @@ static inline void net_changed(void *arg, int rc, const char *why)
     snprintf(net->change_why, sizeof net->change_why, "%s", why == NULL ? "" : why);
 }
 
-/* In the place of another, or of nobody for 0. */
+/* Adds node `id` in place of node `old`. If `old` is 0, no node leaves. */
 static inline int net_replace(struct net *net, uint64_t old, uint64_t id)
 {
     const struct replog_newcomer newcomer = {id, net->nodes[id].address, old};

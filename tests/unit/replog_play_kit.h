@@ -6,14 +6,14 @@
 
 #include "coordinator/raft/replog_core.h"
 
-/* The test elects. By itself the node stands only after this time, which become_leader() waits for. */
+/* Long enough for the test to control elections. become_leader() waits for this timeout. */
 enum { ELECTION_MS = 1000 };
 
 static struct net net;
 /* The node's last message of each type, to each of the others. */
 static struct {
     bool there;
-    struct replog_message m; /* what it borrows is gone */
+    struct replog_message m; /* its pointers are no longer valid */
     unsigned n;              /* messages of the type */
 } said[NET_NODES][32];
 
@@ -30,7 +30,7 @@ static inline void on_said(struct net *n, uint64_t from, uint64_t to, const void
     said[to][m.type].n++;
 }
 
-/* Waits for the node to say such a thing, from now on. */
+/* Waits until the node has sent a message of this type to `to`, and consumes it. */
 static inline const struct raft_message *hear(uint64_t to, int type)
 {
     NET_WAIT(&net, said[to][type].there);
@@ -73,7 +73,7 @@ static inline void ask_vote(uint64_t from, uint64_t term, uint64_t last_index, u
 
     m.raft.request_vote = (struct raft_request_vote){
         .term = term, .candidate_id = from, .last_log_index = last_index, .last_log_term = last_term};
-    /* Where a leader is known a vote is refused for its sake. */
+    /* Otherwise a node that knows a leader would refuse its vote. */
     m.raft.request_vote.disrupt_leader = true;
     said[from][RAFT_REQUEST_VOTE_RESULT].there = false;
     say(&m);
@@ -137,7 +137,7 @@ static inline struct replog_status status(void)
     return s;
 }
 
-/* Node 1 is taken in by node 2, which leads in term 2: entry 1 says that all three vote. */
+/* Node 1 joins the group of node 2, which leads in term 2. Entry 1 makes all three nodes voters. */
 static inline void begin(void)
 {
     struct replog_message m;
@@ -185,7 +185,7 @@ static inline void become_leader(uint64_t term)
     hear(2, RAFT_APPEND_ENTRIES);
 }
 
-/* It has taken entry 2 from a leader of term 2, and leads in term 3. */
+/* Node 1 receives entry 2 from the leader of term 2, then wins term 3. */
 static inline void begin_leading(void)
 {
     begin();

@@ -1,5 +1,7 @@
-/* rm_conn_kit: a driver's connections (rm_kit.h): how many there are, who gets one, who waits, and what becomes
- * of those that break. Both drivers do the same, with other statements. */
+/*
+ * rm_conn_kit: tests of the connection pool that both drivers share: its size, who gets a connection, who
+ * waits, and broken connections. Only the statements differ between the drivers.
+ */
 #ifndef ASSENT_TESTS_RM_CONN_KIT_H
 #define ASSENT_TESTS_RM_CONN_KIT_H
 
@@ -7,8 +9,8 @@
 
 struct kit_pool {
     const struct kit_kind *kind;
-    const char *(*answer)(const char *sql); /* of a server on which everything works */
-    const char *taken, *many, *breaks;      /* what is sent and reported in each of these cases */
+    const char *(*answer)(const char *sql); /* plays a server on which everything works */
+    const char *taken, *many, *breaks;      /* the expected log of the test of that name */
 };
 
 static inline const char *answer_nothing(const char *sql)
@@ -17,7 +19,7 @@ static inline const char *answer_nothing(const char *sql)
     return "silent";
 }
 
-/* Two of four connections are kept for prepared branches; who gets none waits until one is free. */
+/* Two of four connections are reserved for prepared branches. Other work waits until a connection is free. */
 static inline void kit_pool_taken(const struct kit_pool *p)
 {
     struct rm_work *w[4];
@@ -50,7 +52,7 @@ static inline void kit_pool_taken(const struct kit_pool *p)
     kit_end(&k);
 }
 
-/* So many may wait, and one more is told that the resource is busy. */
+/* When the queue is full, the next request is refused as busy. */
 static inline void kit_pool_many(const struct kit_pool *p)
 {
     enum { HELD = 2, MANY = HELD + 4096 };
@@ -76,7 +78,7 @@ static inline void kit_pool_many(const struct kit_pool *p)
         kit_ops->end(w[i]);
 }
 
-/* A connection that breaks takes nobody else's work along, and another one is made. */
+/* A broken connection fails only its own work, and the pool opens a new one. */
 static inline void kit_pool_breaks(const struct kit_pool *p)
 {
     struct rm_work *idle, *busy;
@@ -106,7 +108,7 @@ static inline void kit_pool_breaks(const struct kit_pool *p)
     kit_end(&k);
 }
 
-/* Questions that somebody waits for go before a recovery's branches. */
+/* Requests that a caller waits for are queued ahead of the branches that recovery finishes. */
 static inline void kit_pool_order(const struct kit_pool *p)
 {
     const struct rm_queue *queue;
@@ -148,7 +150,7 @@ static inline void kit_pool_opening(const struct kit_pool *p)
     kit_end(&k);
 }
 
-/* The reason is the client library's. */
+/* The driver reports the client library's error for a missing socket. */
 static inline void kit_pool_no_socket(const struct kit_pool *p)
 {
     char settings[256];
@@ -162,8 +164,10 @@ static inline void kit_pool_no_socket(const struct kit_pool *p)
     kit_end(&k);
 }
 
-/* Opens the driver with a password file in the server's directory, and deletes that file again; if the server
- * denies logins, only after the first one. */
+/*
+ * Opens the driver with a temporary password file. If the server denies logins, the file is deleted only after
+ * the first attempt.
+ */
 static inline int kit_open_with_passfile(struct kit *k, const char *content)
 {
     char path[96], settings[320];
@@ -181,8 +185,10 @@ static inline int kit_open_with_passfile(struct kit *k, const char *content)
     return rc;
 }
 
-/* `error`: why the resource is down; "": it is up. `remedy`: what the operator's trial advises; NULL: not
- * tried. */
+/*
+ * `error` is part of the reason why the resource is down, or "" if it must be up. `remedy` is part of the
+ * advice from the resource test, or NULL to skip that test.
+ */
 static inline void kit_assert_login(const struct kit_kind *kind, struct db_mock_login login, const char *error,
                                     const char *remedy)
 {
@@ -235,7 +241,7 @@ static inline void kit_assert_longest_reason(struct kit *k)
     k->text[0] = '\0';
 }
 
-/* Of a long error message, each answer carries as much as the wire allows. */
+/* Each answer cuts a long error message to the wire's limit. */
 static inline void kit_pool_long_error(const struct kit_pool *p)
 {
     char message[TEXT_LIMIT + 50];

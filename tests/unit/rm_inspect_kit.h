@@ -1,4 +1,4 @@
-/* rm_inspect_kit: what a driver of the agent's tells operators, as lines of text (rm_kit.h). */
+/* rm_inspect_kit: logs a driver's reports for operators as lines of text (rm_kit.h). */
 #ifndef ASSENT_TESTS_RM_INSPECT_KIT_H
 #define ASSENT_TESTS_RM_INSPECT_KIT_H
 
@@ -23,7 +23,7 @@ static inline void kit_found(void *arg, const char *json, const char *error)
         kit_log(arg, "error%s\n", kit_why(error));
     cJSON_ArrayForEach(f, cJSON_GetObjectItem(o, "findings"))
     {
-        /* The reason of a lost connection is the library's. */
+        /* The text for a lost connection depends on the client library, so it is left out. */
         kit_log(arg, "%s %s: %s; %.40s\n", kit_text_of(f, "level"), kit_text_of(f, "check"),
                 strcmp(kit_text_of(f, "check"), "connection") == 0 && *kit_text_of(f, "level") == 'e'
                     ? "lost"
@@ -48,7 +48,7 @@ static inline void kit_listed(void *arg, const struct rm_list *l)
                 l->found[i].proof == NULL ? "-" : l->found[i].proof);
 }
 
-/* What a trial has come to; it ends the wait for it. */
+/* Logs the result of a resource test and marks the test as finished. */
 static inline void kit_checked(void *arg, const char *json, const char *error)
 {
     struct kit *k = arg;
@@ -68,7 +68,7 @@ static inline void kit_checked(void *arg, const char *json, const char *error)
     k->tried = true;
 }
 
-/* Tries the resource out. */
+/* Runs the driver's resource test to its end. */
 static inline void kit_try(struct kit *k)
 {
     kit_ops->test(k->rm, k->kind->gid, kit_checked, k);

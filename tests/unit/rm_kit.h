@@ -1,6 +1,6 @@
-/* rm_kit: a database driver of the agent's with a server of the test's own (tests/lib/db_mock.h), on a clock
- * that the test moves. So each answer can be chosen, what is sent is seen, and a pause of seconds takes no
- * time.
+/*
+ * rm_kit: runs one of the agent's database drivers against a mock server (tests/lib/db_mock.h). The test
+ * chooses each answer, sees each statement and moves the clock, so a pause of seconds takes no time.
  */
 #ifndef ASSENT_TESTS_RM_KIT_H
 #define ASSENT_TESTS_RM_KIT_H
@@ -22,18 +22,18 @@
 
 /* The driver and its server */
 
-enum { KIT_LOG = 8192, KIT_QUIET = 20 /* turns of the loop without a timer that is due, or a statement */ };
+enum { KIT_LOG = 8192, KIT_QUIET = 20 /* idle turns of the loop after which kit_settle() returns */ };
 
-/* A database. */
+/* A kind of database. */
 struct kit_kind {
-    const char *name, *before, *behind; /* the settings, before and behind the directory */
+    const char *name, *before, *behind; /* the settings are `before`, the directory, `behind` */
     struct db_mock *(*serve)(uv_loop_t *loop, const char *directory, db_mock_answer_cb answer, void *arg);
-    /* The answer to a statement with which each session begins; NULL: it is none. */
+    /* Answers a statement that sets up a session. Returns NULL for any other statement. */
     const char *(*begin)(unsigned connection, const char *sql);
     const char *gid; /* of a branch */
 };
 
-static const struct rm_ops *kit_ops; /* the driver's */
+static const struct rm_ops *kit_ops; /* the driver under test */
 
 struct kit {
     uv_loop_t loop;
@@ -43,23 +43,25 @@ struct kit {
     struct rm *rm;
     struct tx_error e;
     bool closed, up, tried;
-    unsigned told;              /* how often the status was */
-    char error[256];            /* why it is down */
-    unsigned asked;             /* statements that the server has had */
+    unsigned told;              /* calls of the status callback */
+    char error[256];            /* why the resource is down */
+    unsigned asked;             /* statements that the server has received */
     unsigned batch, most;       /* statements that came in one turn of the loop, and the most in any */
-    const char *const *answers; /* to the statements behind a session's beginning, in their order; NULL ends */
-    /* Or the answer to this one. */
+    const char *const *answers; /* to the statements after session set-up, in order; ends with NULL */
+    /* If set, answers each statement instead of `answers`. */
     const char *(*answer)(const char *sql);
-    char log[KIT_LOG];         /* the beginnings of these statements, one a line, and what the test adds */
-    char sql[DB_MOCK_INPUT];   /* the same statements in full */
+    char log[KIT_LOG];         /* a line with the start of each statement, and the test's notes */
+    char sql[DB_MOCK_INPUT];   /* the logged statements in full */
     char text[2 * TEXT_LIMIT]; /* the reason that was reported last */
-    char cells[256];           /* of the last rows; a long value by its length */
+    char cells[256];           /* the last rows; a long value appears as its length */
 };
 
-static const char *kit_pg_facts; /* NULL: the usual ones */
+static const char *kit_pg_facts; /* overrides the answer of kit_begin_pg(), unless NULL */
 
-/* A session's pid is the connection's number; its user, no superuser, no standby; system 71, timeline 1; it
- * can't read the timelines' history, and waits for a standby. */
+/*
+ * By default a session's pid is its connection's number. Its user is no superuser and can't read the timeline
+ * history. The server is a primary with system id 71 and timeline 1, and commits wait for a standby.
+ */
 static inline const char *kit_begin_pg(unsigned connection, const char *sql)
 {
     static char facts[128];
@@ -79,7 +81,7 @@ static const struct kit_kind kit_pg = {"postgresql", "host=",      " port=5432 u
  * node. */
 static const char *kit_mariadb_facts = "agent|1000000|1|1|1|1|NULL";
 
-/* The statements of a session's beginning, and of its cleaning, from its settings to its counters. */
+/* Answers the statements that set up or reset a session, from SET autocommit to SHOW SESSION STATUS. */
 static inline const char *kit_begin_mariadb(unsigned connection, const char *sql)
 {
     static const char *const answers[][2] = {
@@ -123,10 +125,10 @@ static inline void kit_log(struct kit *k, const char *format, ...)
     va_end(args);
 }
 
-static char kit_errors[4][8]; /* the last ones that the server has answered with */
-static unsigned kit_error;    /* the place of the next */
+static char kit_errors[4][8]; /* the server's most recent error codes */
+static unsigned kit_error;    /* the next index in kit_errors */
 
-/* Printable and not empty, with brackets and quotes in pairs. */
+/* Whether the SQL is printable and not empty, with balanced brackets and quotes. */
 static inline bool kit_is_well_formed(const char *sql)
 {
     bool quoted = false;
@@ -161,7 +163,7 @@ static inline const char *kit_answer(void *arg, unsigned connection, const char 
     return answer;
 }
 
-/* For people: the server's own words with its error, or others, or none. */
+/* Classifies a reason for the log, by whether it has the server's message and error code. */
 static inline const char *kit_why(const char *text)
 {
     if (text == NULL)
@@ -182,10 +184,10 @@ static inline void kit_keep_text(struct kit *k, const char *text)
         snprintf(k->text, sizeof k->text, "%s", text);
 }
 
-/* `text` contains `part`. */
+/* Asserts that `text` contains `part`. */
 #define kit_assert_has(text, part) assert_string_equal(strstr(text, part) != NULL ? (part) : (text), part)
 
-/* The answers to the next statements. What was sent so far is forgotten. */
+/* Sets the answers to the next statements, and clears the log. */
 #define kit_script(k, ...) kit_set_answers(k, (const char *const[]){__VA_ARGS__, NULL})
 static inline void kit_set_answers(struct kit *k, const char *const *answers)
 {
@@ -198,7 +200,7 @@ static inline void kit_set_answers(struct kit *k, const char *const *answers)
     k->log[0] = k->sql[0] = '\0';
 }
 
-/* What a callback is told, behind what was sent: the outcome, the proof, and whether there is a reason. */
+/* Logs the driver's answer: the outcome, the proof, and whether there is a reason. */
 static inline void kit_answered(void *arg, const struct rm_answer *a)
 {
     static const char *const names[] = {"DONE",      "READ_ONLY",        "REFUSED",
@@ -210,7 +212,7 @@ static inline void kit_answered(void *arg, const struct rm_answer *a)
             kit_why(a->text));
 }
 
-/* The columns' names and then the rows' values, and nothing else. */
+/* Copies the column names and the values to `cells`, and checks that no bytes follow them. */
 static inline void kit_take_cells(struct kit *k, const struct wire_rows *rows)
 {
     size_t cells = rows->n_columns == 0 ? 0 : (size_t)rows->n_columns * (1 + rows->n_rows);
@@ -229,8 +231,7 @@ static inline void kit_take_cells(struct kit *k, const struct wire_rows *rows)
     assert_true(cur_done(&c));
 }
 
-/* What a statement's callback is told: an error, or how many rows and changed ones; and whether the branch is
- * over. */
+/* Logs a statement's result: an error or the row counts, and whether the branch is lost. */
 static inline void kit_rows(void *arg, const struct wire_rows *rows, bool lost)
 {
     if (rows->code == TX_OK)
@@ -250,7 +251,7 @@ static inline void kit_lost(void *arg, const char *why)
     kit_log(arg, "lost%s\n", why == NULL ? "" : ", why");
 }
 
-/* What becomes of a prepared branch. */
+/* The operations on a prepared branch. */
 enum kit_asked { COMMIT, ROLLBACK, COMMIT_APPLICATIONS, LOOK, SETTLE, STATUS };
 
 struct kit_question {
@@ -298,7 +299,7 @@ static inline void kit_status(void *arg, bool up, const char *error)
     k->up = up;
 }
 
-/* Until nothing more happens at this time, in threads either. */
+/* Runs the loop until it and its worker threads are idle. The clock stands still. */
 static inline void kit_settle(struct kit *k)
 {
     for (int quiet = 0; quiet < KIT_QUIET; quiet++) {
@@ -316,14 +317,14 @@ static inline void kit_settle(struct kit *k)
     }
 }
 
-/* Time goes on from timer to timer. */
+/* Advances the clock by `ms`, stopping at each timer. */
 static inline void kit_pass(struct kit *k, uint64_t ms)
 {
     for (uint64_t end = kit_clock.now + ms; kit_clock.now < end; kit_settle(k))
         kit_advance(end);
 }
 
-/* Starts the server alone. */
+/* Starts the server without opening the driver. */
 static inline void kit_serve(struct kit *k, const struct kit_kind *kind, const char *const *answers)
 {
     static const char *const none[] = {NULL};
@@ -337,7 +338,7 @@ static inline void kit_serve(struct kit *k, const struct kit_kind *kind, const c
     kit_ops = rm_find(kind->name);
 }
 
-/* Opens the driver. `settings` NULL: those for the server's local socket. */
+/* Opens the driver. If `settings` is NULL, it connects to the server's local socket. */
 static inline int kit_open(struct kit *k, const char *settings, unsigned connections)
 {
     char local[256];
@@ -367,7 +368,7 @@ static inline void kit_closed(void *arg)
     k->closed = true;
 }
 
-/* Every job has given its connection back, except works that are still open. */
+/* Checks that only open branches still hold a connection, then closes the driver and the server. */
 static inline void kit_end(struct kit *k)
 {
     const struct rm_pool *pool = (const struct rm_pool *)k->rm;
@@ -385,7 +386,7 @@ static inline void kit_end(struct kit *k)
     assert_int_equal(rmdir(k->dir), 0);
 }
 
-/* The same as kit_assert_question(), but `expected` is a part of the reason, or of the statements in full. */
+/* Like kit_assert_question(), but looks for `expected` in the reason or in the full statements. */
 static inline void kit_assert_detail(const struct kit_kind *kind, const struct kit_question *q)
 {
     struct kit k;

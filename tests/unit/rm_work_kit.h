@@ -7,25 +7,25 @@
 
 enum { KIT_ANSWERS = 24, KIT_STEPS = 10 };
 
-/* EXEC and the text of a statement; LAST: the same, and the branch is prepared from within its answer. */
+/* The steps. EXEC runs a statement. LAST also prepares the branch from within the statement's callback. */
 #define EXEC(sql) "e" sql
 #define LAST(sql) "l" sql
 #define PREPARE "p"
 #define PROVE "v"
 #define ONE_PHASE "o"
 #define ABANDON "a"
-#define AT_ONCE "-"         /* in front of a step: the next one does not wait for its answer */
-#define FINISH "c"          /* commits what is prepared */
+#define AT_ONCE "-"         /* prefix: go on without waiting for this step's answer */
+#define FINISH "c"          /* commits the prepared branch */
 #define VALUES(sql) "b" sql /* a statement with the values "one", NULL and "" */
 #define LOOK_UP "u"         /* looks for the work's branch */
-#define HOLD "h"            /* the server holds back its answers on the work's connection, */
-#define LET_GO "g"          /* sends them, */
-#define HANG_UP "x"         /* or ends that connection */
+#define HOLD "h"            /* the server holds back its answers on the work's connection */
+#define LET_GO "g"          /* the server sends the answers that it held back */
+#define HANG_UP "x"         /* the server closes the work's connection */
 #define WAIT(ms) "w" #ms    /* logs "waited" afterwards */
 #define KEPT "k"            /* logs whether the pool has kept the work's connection, and whether it is free */
 #define CELLS "r"           /* logs the last rows */
-#define SAYS(text) "t" text /* the last reason contains this */
-#define SENT(sql) "s" sql   /* the statements in full contain this */
+#define SAYS(text) "t" text /* asserts that the last reason contains the text */
+#define SENT(sql) "s" sql   /* asserts that the statements sent contain the text */
 
 struct kit_situation {
     const char *steps[KIT_STEPS];
@@ -111,7 +111,7 @@ static inline void kit_play(const struct kit_kind *kind, const struct kit_situat
     if (kit_before_steps != NULL)
         kit_before_steps();
     for (int i = 0; i < KIT_STEPS && s->steps[i] != NULL; i++) {
-        /* After a surprise the next step might break the rules of rm.h. */
+        /* After an unexpected result, the next step might break the rules of rm.h. */
         if (strncmp(k.log, s->expected, strlen(k.log)) != 0)
             break;
         step(s->steps[i] + (*s->steps[i] == '-'));

@@ -1,5 +1,6 @@
-/* secure_kit: both ends of secure.h in one process, and what is between them in the test's hands. Included by
- * one file of a program.
+/*
+ * secure_kit: runs both ends of secure.h in one process, with the test carrying the messages. Only one file of
+ * a program may include it.
  */
 #ifndef ASSENT_TESTS_SECURE_KIT_H
 #define ASSENT_TESTS_SECURE_KIT_H
@@ -28,7 +29,7 @@ struct both {
     struct secure_server *server;
     struct secure_caller caller;
     bool server_believes, caller_believes;
-    bool silent; /* who is refused is not told */
+    bool silent; /* a refused caller gets no answer */
     unsigned refused;
     uint64_t now_ms;
 };
@@ -94,7 +95,7 @@ static inline void take_out(struct message *m, const struct secure_result *r)
     m->len = r->out_len;
 }
 
-/* The four messages of a handshake, none of them delivered to its end but those before it. */
+/* The four messages of a handshake, in order. */
 struct handshake {
     struct message hello, welcome, auth, ready;
 };
@@ -151,7 +152,7 @@ static inline void assert_content(const struct secure_result *r, const char *tex
     assert_memory_equal(r->data, text, r->len);
 }
 
-/* Another session, with the same key. */
+/* Opens another session with the same key. */
 static inline void meet_anew(struct both *b)
 {
     secure_caller_init(&b->caller, &b->caller_identity, caller_accept, b);

@@ -4,7 +4,7 @@
 
 #include "tests/unit/leader_kit.h"
 
-/* As they are staged, and as the client knows them once they are prepared. */
+/* The branches when they are staged, and when they are prepared. */
 static const struct branch_ref working[] = {
     {.number = 1, .kind = BRANCH_DIRECT, .resource = "bank_a", .proof = "pid=1 start=2"},
     {.number = 2, .kind = BRANCH_DIRECT, .resource = "bank_b", .proof = "pid=3 start=4"}};
@@ -59,7 +59,7 @@ static inline struct kit *staged(void)
     return k;
 }
 
-/* The client lives, and its agent. */
+/* Lets time pass while the client sends heartbeats and the agent pulls. Returns the last PULL. */
 static inline uint32_t live(struct kit *k, uint64_t ms)
 {
     uint32_t pull = 0;
@@ -72,7 +72,7 @@ static inline uint32_t live(struct kit *k, uint64_t ms)
     return pull;
 }
 
-/* Its session is over, and agents look at it. */
+/* Closes the client's session, so that agents inspect the staged transaction. Returns the waiting PULL. */
 static inline uint32_t doubted(struct kit *k)
 {
     uint32_t pull = kit_pull(k, NULL, 0);

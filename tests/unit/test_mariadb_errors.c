@@ -1,5 +1,6 @@
-/* test_mariadb_errors: what MariaDB's answers mean to a branch, and what people are told: mariadb_reply.c and
- * the table of txn_branch.c, without a server.
+/*
+ * test_mariadb_errors: how MariaDB's replies change a branch's state, and their error messages. Needs no
+ * server.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +24,7 @@ static enum branch_answer judge(enum branch_op op, unsigned error)
     return mariadb_judge(op, &r);
 }
 
-/* A branch that is finished, one that never was and one that another session holds answer it alike. */
+/* XAER_NOTA can mean that the branch is finished, never existed, or is held by another session. */
 static void not_found_is_never_success(void **state)
 {
     (void)state;

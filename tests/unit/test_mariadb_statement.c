@@ -1,6 +1,4 @@
-/* test_mariadb_statement: which statements the agent takes for an end of a branch, whatever version of MariaDB
- * reads them: rm_mariadb_statement.c.
- */
+/* test_mariadb_statement: which statements the agent treats as ending a branch, in any version of MariaDB. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -3,14 +3,12 @@
  */
 #include "tests/unit/leader_kit.h"
 
-enum { AGENTS_MS = 10000 /* within this time agents have reported a transaction's branches */ };
+enum { AGENTS_MS = 10000 /* the time that agents get to report all branches of a transaction */ };
 
-/* What two branches prove, the moment being number 1000 in both banks. NULL: it is not there, or proves
- * nothing.
- */
+/* The proofs of two branches. Both banks were at xid 1000 at the restore. NULL: no branch; "": no proof. */
 static const struct row {
     const char *name, *proofs[2];
-    uint64_t for_ms; /* reported for so long */
+    uint64_t for_ms; /* how long the agent keeps reporting them */
     bool aborted;
 } rows[] = {
     {"both began later", {"xid=1001 sys=7 tli=1", "xid=1002 sys=7 tli=1"}, AGENTS_MS, true},
@@ -25,7 +23,7 @@ static const struct row {
     {"no number of this age", {"xid=18446744069414584421 sys=7 tli=1", NULL}, AGENTS_MS, false},
 };
 
-/* The agent answers the question of this bank, if it was asked in answer to this PULL. */
+/* Answers the leader's question about this bank's moment, which must be in the answer to `pull`. */
 static void answer_moment(struct kit *k, uint32_t pull, const char *bank, const char *json)
 {
     struct wire_message m;
@@ -63,7 +61,7 @@ static struct kit *restored(const char *json)
     return restored_with(NULL, json);
 }
 
-/* Scans find what is there of transaction 1, again and again for so long. */
+/* Reports the branches of transaction 1 repeatedly for `for_ms`, as scans do. Returns the last PULL. */
 static uint32_t find(struct kit *k, const char *const proofs[2], uint64_t for_ms)
 {
     uint64_t end = k->now + for_ms;
@@ -102,7 +100,9 @@ static void test_rows(void **state)
     kit_free(k);
 }
 
-/* Its database was away. The record has gone by then, as all branches that it names are finished. */
+/*
+ * The second branch's database was down. When it returns, the record is gone because its branches are finished.
+ */
 static void test_another_branch_turns_up(void **state)
 {
     static const char *const first[2] = {"xid=1001 sys=7 tli=1", NULL}, *const second[2] = {NULL, ""};
@@ -117,7 +117,7 @@ static void test_another_branch_turns_up(void **state)
     kit_free(k);
 }
 
-/* The leader has no room to have it rolled back now, so an operator may still commit it. */
+/* The leader has no room to roll the transaction back now, so an operator may still commit it. */
 static void test_no_room(void **state)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
@@ -137,7 +137,7 @@ static void test_no_room(void **state)
     kit_free(k);
 }
 
-/* Another leader may know nothing of what this one is about to log. */
+/* Until the abort is logged, a new leader might not know of it. */
 static void test_told_when_it_is_logged(void **state)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
@@ -167,7 +167,7 @@ static void test_an_older_agent(void **state)
     kit_free(k);
 }
 
-/* Its answer is the first one that the session gets, and says why. */
+/* The first answer to an old session says that the group was restored. */
 static void test_the_client_is_refused(void **state)
 {
     struct kit *k = restored("{}");
@@ -178,7 +178,7 @@ static void test_the_client_is_refused(void **state)
     assert_non_null(strstr(e.text, "restored from a backup"));
     kit_expect_error(k, kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct), TX_ESESSION);
     kit_expect_error(k, kit_beat(k, WIRE_HEARTBEAT, NULL, NULL), TX_ESESSION);
-    k->session++; /* opened after the backup, so nobody here knows it */
+    k->session++; /* opened after the backup, so unknown to this group */
     kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_ESESSION);
     kit_free(k);
 }

@@ -1,4 +1,4 @@
-/* test_named: the statements that an agent may be restricted to: the file, and what is taken for a name. */
+/* test_named: the named statements that an agent can be restricted to: reading the file and resolving names. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -135,7 +135,7 @@ static void a_bad_file_is_refused(void **state)
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
-/* What stands behind it may be the better part of a WHERE. */
+/* Cutting the statement at the NUL could drop its WHERE clause. */
 static void a_nul_byte_ends_no_statement(void **state)
 {
     FILE *f = fopen(path, "w");

@@ -1,4 +1,4 @@
-/* test_nodes: where the coordinators of a group listen, in the ledger, and what the leader does about it. */
+/* test_nodes: how the leader keeps the coordinators' addresses in the ledger. */
 #include "tests/unit/leader_kit.h"
 
 enum { MEMBERS = 3 };
@@ -19,7 +19,7 @@ static void tell(struct kit *k, uint64_t id, const char *address)
     kit_apply(k);
 }
 
-/* What a client is told of the nodes when it opens a session. */
+/* Opens a session and returns the number of nodes that the answer lists. */
 static size_t told_nodes(struct kit *k, uint64_t nonce, struct wire_message *m)
 {
     uint32_t request = kit_open(k, nonce);
@@ -92,7 +92,7 @@ static void test_removed_nodes_go(void **state)
     kit_free(k);
 }
 
-/* A change of members that a leader did not live to write down is made up for by the next. */
+/* If a leader is deposed before it records a membership change, the next leader records it. */
 static void test_the_next_leader_corrects_the_list(void **state)
 {
     struct kit *k = kit_bare(NULL);
@@ -111,7 +111,7 @@ static void test_the_next_leader_corrects_the_list(void **state)
     kit_free(k);
 }
 
-/* A follower answers what stands for ever, and sends all else to the leader. */
+/* A follower answers with final outcomes, and refers all other lookups to the leader. */
 static void test_lookups_at_a_follower(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -127,7 +127,7 @@ static void test_lookups_at_a_follower(void **state)
     kit_free(k);
 }
 
-/* One that may be deposed without knowing it calls nothing pending before the log agrees. */
+/* A leader may be deposed without knowing it, so it answers "pending" only after the log confirms its role. */
 static void test_lookups_wait_for_the_log(void **state)
 {
     struct kit *k = kit_new(NULL);

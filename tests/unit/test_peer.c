@@ -1,5 +1,7 @@
-/* test_peer: the line between coordinators: messages and greetings over it, a peer that is not there, one that
- * moves, and bytes that are no message. */
+/*
+ * test_peer: connections between coordinators: messages, greetings, absent and moved peers, and malformed
+ * bytes.
+ */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <setjmp.h>
@@ -29,7 +31,7 @@ struct node {
     unsigned reads;
     char last[64], clients[64];
     size_t last_len;
-    bool refuses; /* what it hears */
+    bool refuses; /* rejects the messages that it receives */
     struct identity identity;
     struct channel_security security;
     unsigned impersonated;
@@ -39,10 +41,10 @@ static uv_loop_t loop;
 static struct node a, b, c;
 static unsigned ports;
 static bool secured;
-static const uint8_t *revoked; /* a key that nobody believes */
-static bool renewed;           /* all keys are one node's */
+static const uint8_t *revoked; /* a key that no node trusts */
+static bool renewed;           /* all keys count as belonging to the same node */
 
-/* There are coordinators' keys alone, but for those that are revoked. */
+/* Trusts every key except the revoked one. */
 static bool on_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     (void)ctx;
@@ -94,7 +96,7 @@ static bool on_greeted(void *ctx, const struct peer_greeting *g)
     return !n->refuses;
 }
 
-/* A name of its own for each that listens. */
+/* Each call listens on a new address. */
 static void node_listen(struct node *n, uint64_t id)
 {
     struct peer_options options = {.node_id = id,
@@ -162,7 +164,7 @@ static void turn(void)
     usleep(1000);
 }
 
-/* Says it again and again, as Raft does, until it is heard. */
+/* Resends the text until it arrives, as Raft does. */
 static void send_until_heard(struct node *from, struct node *to, const char *address, const char *text)
 {
     unsigned before = to->received;
@@ -184,7 +186,7 @@ static void test_messages(void **state)
     assert_int_equal(a.greeted + b.greeted, 0);
 }
 
-/* More at once than a socket takes, and within the line's buffer: nothing of it is lost. */
+/* A burst that overflows the socket but fits into the peer's send buffer loses nothing. */
 static void test_burst(void **state)
 {
     static uint8_t data[512 << 10];
@@ -226,8 +228,7 @@ static void test_greetings(void **state)
     assert_string_equal(b.clients, "tcp://a:7401");
 }
 
-/* A listener for nanomsg's peers that says its protocol's greeting, and then nothing, as one whose network is
- * cut. */
+/* Opens a listener for a peer that goes silent after nanomsg's greeting, as if its network were cut. */
 static int mute_listener(char address[64])
 {
     struct sockaddr_in at = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -256,7 +257,7 @@ static int mute_accept(int listener, const char *address)
     return s;
 }
 
-/* The connection to one that is silent may be dead, and TCP would find out after minutes. */
+/* The connection to a silent peer may be dead, and TCP would take minutes to notice. */
 static void test_silent_peer_is_dialled_anew(void **state)
 {
     char address[64];
@@ -270,7 +271,7 @@ static void test_silent_peer_is_dialled_anew(void **state)
     close(listener);
 }
 
-/* An address that is this machine's, but not one that could be no other's. With keys it is dialled. */
+/* 0.0.0.0 reaches this machine but is no loopback address, so it is dialled only with encryption. */
 static void test_clear_text_stays_here(void **state)
 {
     char address[64], port[16];
@@ -292,7 +293,9 @@ static void test_clear_text_stays_here(void **state)
     close(listener);
 }
 
-/* Sending there neither blocks nor fails; a wrong address of one that was heard of does not matter. */
+/*
+ * Sending to an absent peer neither blocks nor fails. The address that a peer announced overrides a wrong one.
+ */
 static void test_nobody_there(void **state)
 {
     (void)state;
@@ -315,7 +318,7 @@ static void test_a_peer_that_moved_is_found(void **state)
     send_until_heard(&a, &b, "ipc:///tmp/assent-peer-nobody", "seen");
 }
 
-/* One that has a member's number, and is none. */
+/* Node c uses a member's id without being that member. */
 static void test_a_stranger_takes_nobodys_place(void **state)
 {
     (void)state;
@@ -335,7 +338,7 @@ static void test_those_not_kept_are_forgotten(void **state)
     (void)state;
     send_until_heard(&b, &a, a.address, "here");
     peers_keep(a.peers, others, 2);
-    peer_send(a.peers, 2, NULL, "x", 1); /* nobody knows where */
+    peer_send(a.peers, 2, NULL, "x", 1); /* node 2's address is forgotten */
     send_until_heard(&a, &b, b.address, "again");
 }
 
@@ -373,7 +376,7 @@ static void test_garbage(void **state)
     for (int i = 0; a.received == 0 && i < PATIENCE_MS; i++)
         turn();
     if (secured)
-        assert_int_equal(a.received, 0); /* whatever is in clear text */
+        assert_int_equal(a.received, 0); /* clear text is ignored */
     else
         assert_string_equal(a.last, "z");
     channel_close(&s);
@@ -383,7 +386,7 @@ static void test_garbage(void **state)
 
 static struct channel other_in, other_out;
 
-/* It greets node a as node 3, in this version, and names the newest one that it speaks. */
+/* Greets node a as node 3 in `version`, and announces `newest` as the newest version it speaks. */
 static void other_greets(uint8_t version, uint8_t newest)
 {
     struct buf out;
@@ -417,7 +420,7 @@ static void assert_heard(uint8_t version, uint8_t newest, unsigned reads)
     assert_int_equal(a.reads, reads);
 }
 
-/* Until it has what node a writes to it now. */
+/* Waits until node a sends its greetings in this version. */
 static void assert_written_in(uint8_t version)
 {
     const struct peer_greeting g = {.clients = "tcp://a:7401", .reads = 5};
@@ -448,7 +451,7 @@ static void assert_refused(uint8_t version, const char *why)
     assert_int_equal(a.greeted, before);
 }
 
-/* Version 3 is the released one's, which names no newest one; 5 is not there yet. */
+/* The released program speaks version 3 and announces no newest version. Version 5 doesn't exist yet. */
 static void test_other_versions(void **state)
 {
     (void)state;
@@ -461,7 +464,7 @@ static void test_other_versions(void **state)
     assert_heard(3, 5, 0);
     assert_written_in(4);
     assert_heard(4, 5, 9);
-    assert_heard(3, 0, 4); /* taken back */
+    assert_heard(3, 0, 4); /* the peer was downgraded */
     assert_written_in(3);
     assert_refused(5, "upgrade this node");
     assert_refused(2, "upgrade that node");
@@ -470,7 +473,7 @@ static void test_other_versions(void **state)
     unlink(c.address + strlen("ipc://"));
 }
 
-/* Sends for a while; how many of it came. */
+/* Sends messages for `ms` and returns how many arrived. */
 static unsigned say(struct node *from, struct node *to, int ms)
 {
     unsigned before = to->received;
@@ -491,7 +494,7 @@ static void test_a_key_that_is_not_believed(void **state)
     send_until_heard(&a, &b, b.address, "now");
 }
 
-/* At once, whatever sessions there are. */
+/* Revocation takes effect at once, also in open sessions. */
 static void test_a_key_is_revoked(void **state)
 {
     (void)state;
@@ -502,7 +505,7 @@ static void test_a_key_is_revoked(void **state)
     assert_int_equal(say(&a, &b, 400), 0);
 }
 
-/* A coordinator's key that is not this node's, while that is heard of by another. */
+/* While a node is known by one key, another coordinator's key cannot claim its id. */
 static void test_a_number_belongs_to_a_key(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* test_pg_errors: what PostgreSQL's answers mean to a branch, and what people are told: pg_reply.c and the
- * table of txn_branch.c, without a server.
+/*
+ * test_pg_errors: how PostgreSQL's replies change a branch's state, and their error messages. Needs no server.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -48,7 +48,7 @@ static void votes_yes_on_the_exact_tag_alone(void **state)
     assert_int_equal(judge(OP_COMMIT_READ_ONLY, tag("ROLLBACK")), ANSWER_NO);
 }
 
-/* The tag came, then the connection went: the answer stands. Without it nothing is known. */
+/* A command tag counts even if the connection breaks afterwards. Without a tag the outcome is unknown. */
 static void loses_no_answer_that_came(void **state)
 {
     static const enum branch_op ops[] = {OP_PREPARE, OP_COMMIT, OP_COMMIT_PREPARED, OP_ROLLBACK_PREPARED,
@@ -77,7 +77,10 @@ static void tells_writers_from_readers(void **state)
     assert_int_equal(judge(OP_ASK, failure("25P02", "current transaction is aborted")), ANSWER_NO);
 }
 
-/* The server has stopped waiting for its standby: what it may lack is neither a vote nor finished. */
+/*
+ * If the server stopped waiting for its standby, a failover may lose the prepare or commit, so it doesn't
+ * count.
+ */
 static void waits_for_a_synchronous_standby(void **state)
 {
     static const struct {
@@ -87,7 +90,7 @@ static void waits_for_a_synchronous_standby(void **state)
     } rows[] = {
         {OP_PREPARE, "PREPARE TRANSACTION", ANSWER_LOST},        {OP_COMMIT, "COMMIT", ANSWER_LOST},
         {OP_COMMIT_PREPARED, "COMMIT PREPARED", ANSWER_LOST},    {OP_COMMIT_READ_ONLY, "COMMIT", ANSWER_YES},
-        {OP_ROLLBACK_PREPARED, "ROLLBACK PREPARED", ANSWER_YES}, /* presumed, if it comes back */
+        {OP_ROLLBACK_PREPARED, "ROLLBACK PREPARED", ANSWER_YES}, /* abort is presumed anyway */
     };
     struct tx_error e;
 
@@ -109,11 +112,11 @@ static void finishes_prepared_branches(void **state)
     assert_int_equal(judge(OP_ROLLBACK_PREPARED, tag("ROLLBACK PREPARED")), ANSWER_YES);
     assert_int_equal(judge(OP_COMMIT_PREPARED, failure("55000", "is busy")), ANSWER_BUSY);
     assert_int_equal(judge(OP_ROLLBACK_PREPARED, failure("55000", "is busy")), ANSWER_BUSY);
-    /* not there: finished by an agent or by hand, one way or the other; not for the client to guess */
+    /* A missing branch was committed or rolled back by someone else. The client must not guess which. */
     assert_int_equal(judge(OP_COMMIT_PREPARED, failure("42704", "does not exist")), ANSWER_NO);
     assert_int_equal(judge(OP_ROLLBACK_PREPARED, failure("42704", "does not exist")), ANSWER_NO);
     assert_int_equal(judge(OP_COMMIT_PREPARED, failure("42501", "permission denied")), ANSWER_NO);
-    /* at PREPARE the same code says that the server is not set up for it, which waiting does not heal */
+    /* At PREPARE, 55000 means that the server is not configured for it, so a retry would not help. */
     assert_int_equal(judge(OP_PREPARE, failure("55000", "prepared transactions are disabled")), ANSWER_NO);
 }
 
@@ -166,7 +169,7 @@ static void explains_cause_and_remedy(void **state)
     assert_string_equal(e.msg, "bank_a: prepare: connection lost");
 }
 
-/* The answers that mean «done or not, nobody knows» must end neither as done nor as not done. */
+/* An unknown outcome must become neither success nor failure. */
 static void keeps_the_unknown_unknown(void **state)
 {
     (void)state;

@@ -1,5 +1,7 @@
-/* Unit tests of rm_pg_growth: how many connections the agent opens to a server that finishes branches at a
- * given rate, by its number of connections. */
+/*
+ * test_pg_growth: how many connections the agent opens, depending on how the server's throughput grows with
+ * them.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,7 +13,7 @@
 
 enum { TURN_MS = 10, MOST = 32 };
 
-/* Branches a second. */
+/* Returns how many branches a second the server finishes with this many connections. */
 typedef unsigned (*server_rate)(unsigned connections);
 
 static unsigned slow_disk(unsigned connections)
@@ -24,7 +26,7 @@ static unsigned few_processors(unsigned connections)
     return connections < 4 ? 1500 * connections : 6000 - 50 * connections;
 }
 
-/* How many connections there are in the end, where a queue is never empty; each takes connect_ms to open. */
+/* Simulates a queue that never empties, and returns the final number of connections. */
 static unsigned grow(server_rate rate, uint64_t connect_ms, uint64_t for_ms)
 {
     struct pg_growth g = {0};
@@ -59,7 +61,9 @@ static void test_few_where_they_do_not(void **state)
     assert_in_range(grow(few_processors, 5, 5000), 4, 6);
 }
 
-/* Each connection takes 100 ms to open. For three times as long the server must then finish branches. */
+/*
+ * A connection takes 100 ms to open. The pool then measures for three times as long before it opens the next.
+ */
 static void test_one_by_one_where_they_start_slowly(void **state)
 {
     (void)state;
@@ -76,11 +80,11 @@ static void test_none_without_need(void **state)
     assert_int_equal(pg_growth_wanted(&g, 2000, 1, 2, 0), 2);
     assert_int_equal(pg_growth_wanted(&g, 2000, 1, 100, 0), 3);
     g.finished = 1000;
-    assert_int_equal(pg_growth_wanted(&g, 2900, 4, 100, 4), 0); /* each soon has its turn */
+    assert_int_equal(pg_growth_wanted(&g, 2900, 4, 100, 4), 0); /* the wait is short */
     assert_int_equal(pg_growth_wanted(&g, 2900, 4, 100, 6), 1);
 }
 
-/* A branch that an application works in takes the next connection that has finished something. */
+/* An application's branch takes the next connection that recovery frees. */
 static void test_work_beside_a_recovery(void **state)
 {
     const struct pg_growth g = {.connect_ms = 100};
@@ -100,11 +104,11 @@ static void test_thresholds(void **state)
         unsigned connect_ms, measured_ms, paused_ms, finished, rate, have, wait_ms, wanted;
     } cases[] = {
         {49, 0, 0, 0, 0, 1, 0, 3},         {50, 0, 0, 0, 0, 1, 0, 0},         /* slow to connect */
-        {10, 30, 0, 256, 0, 4, 11, 1},     {10, 30, 0, 256, 0, 4, 10, 0},     /* the wait */
-        {10, 29, 0, 256, 0, 4, 11, 0},     {10, 30, 0, 255, 0, 4, 11, 0},     /* the sample */
-        {10, 1000, 0, 1, 0, 4, 11, 1},     {10, 999, 0, 1, 0, 4, 11, 0},      /* of a slow server */
-        {10, 1000, 0, 900, 800, 4, 11, 1}, {10, 1000, 0, 899, 800, 4, 11, 0}, /* the gain */
-        {10, 10000, 0, 1, 800, 4, 11, 1},  {10, 9999, 0, 1, 800, 4, 11, 0},   /* another try */
+        {10, 30, 0, 256, 0, 4, 11, 1},     {10, 30, 0, 256, 0, 4, 10, 0},     /* the wait is too short */
+        {10, 29, 0, 256, 0, 4, 11, 0},     {10, 30, 0, 255, 0, 4, 11, 0},     /* the sample is too small */
+        {10, 1000, 0, 1, 0, 4, 11, 1},     {10, 999, 0, 1, 0, 4, 11, 0},      /* too soon for a slow server */
+        {10, 1000, 0, 900, 800, 4, 11, 1}, {10, 1000, 0, 899, 800, 4, 11, 0}, /* the gain is too small */
+        {10, 10000, 0, 1, 800, 4, 11, 1},  {10, 9999, 0, 1, 800, 4, 11, 0},   /* too early for another try */
         {10, 2000, 1000, 1, 0, 4, 11, 1},  {10, 2000, 1001, 1, 0, 4, 11, 0},  /* after a pause */
     };
     const struct pg_growth quick = {.connect_ms = 10};

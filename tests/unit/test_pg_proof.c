@@ -1,5 +1,6 @@
-/* test_pg_proof: the texts of a PostgreSQL vote and of the backend that works in a branch, there and back; and
- * the histories of timelines. Without a server.
+/*
+ * test_pg_proof: formatting and parsing a PostgreSQL vote's proof and a backend's identity, and reading
+ * timeline histories. Needs no server.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -23,7 +24,7 @@ static void same(const struct pg_proof *a, const struct pg_proof *b)
     assert_true(a->lsn == b->lsn);
 }
 
-/* What is left out is not known. */
+/* Unknown fields are left out of the text. */
 static void comes_back_as_it_was(void **state)
 {
     static const struct {
@@ -53,7 +54,7 @@ static void comes_back_as_it_was(void **state)
     }
 }
 
-/* A place in the log without its timeline tells nothing. */
+/* An LSN means nothing without its timeline. */
 static void leaves_out_what_is_no_use_alone(void **state)
 {
     const struct pg_proof none = {.system = "1", .timeline = 1, .lsn = 1},
@@ -128,7 +129,7 @@ static void names_a_backend(void **state)
     }
 }
 
-/* Whatever is taken for one has its backend ended. */
+/* Parsing must be strict, because the agent terminates the backend that the text names. */
 static void refuses_what_names_no_backend(void **state)
 {
     static const char *const texts[] = {
@@ -267,7 +268,7 @@ static void knows_a_server_for_a_while(void **state)
     assert_int_equal(s.timeline, 0);
 }
 
-/* What a pooler tells of a backend is of no use in the next transaction. */
+/* Behind a pooler, the next transaction may run in another backend. */
 static void believes_no_backend_of_another_pid(void **state)
 {
     static const char *const texts[] = {"", "pid=8 start=1763675418123456", "pid=7", "pid=07 start=5"};
@@ -278,7 +279,7 @@ static void believes_no_backend_of_another_pid(void **state)
         pg_system_learn(&s, &(struct pg_system_answer){"77", texts[i], "5", "bank", 3, false}, 7, 1000);
         assert_string_equal(s.system, "77");
         assert_string_equal(s.backend, "");
-        assert_int_equal(s.timeline, 0); /* behind it may be another server next, of another timeline */
+        assert_int_equal(s.timeline, 0); /* the pooler may switch to a server on another timeline */
     }
 }
 

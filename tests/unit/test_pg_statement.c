@@ -1,6 +1,4 @@
-/* test_pg_statement: which statements, and which answers, the agent takes for an end of a branch's transaction:
- * rm_pg_statement.c.
- */
+/* test_pg_statement: which statements and command tags the agent treats as ending a branch's transaction. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -42,7 +40,7 @@ static void refuses_what_ends_it(void **state)
     assert_all(sql, sizeof sql / sizeof *sql, PG_STATEMENT_ENDS);
 }
 
-/* One comment may stand within another, and CR ends a line as LF does. */
+/* Comments nest, and CR ends a line as LF does. */
 static void reads_comments_as_the_server_does(void **state)
 {
     static const char *const ends[] = {
@@ -82,7 +80,7 @@ static void lets_savepoints_and_the_rest_pass(void **state)
     assert_all(plain, sizeof plain / sizeof *plain, PG_STATEMENT_PLAIN);
 }
 
-/* Rolling back to a savepoint and rolling back answer with one and the same tag. */
+/* ROLLBACK and ROLLBACK TO SAVEPOINT have the same command tag. */
 static void knows_an_end_by_its_tag(void **state)
 {
     static const char *const ends[] = {"BEGIN", "START TRANSACTION", "COMMIT", "ROLLBACK",

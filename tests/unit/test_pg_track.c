@@ -11,7 +11,7 @@
 
 #include "libtx/postgresql/connection/pg_track.h"
 
-/* Tags of commands that succeeded, and SQLSTATEs of errors with «!» before them. */
+/* Tracks these results. Each is a command tag, or "!" and the SQLSTATE of an error. */
 static struct pg_track after(const char *const *results, bool in_block)
 {
     struct pg_track t = {.savepoint = true};
@@ -49,7 +49,7 @@ static void knows_a_rollback_from_one_to_a_savepoint(void **state)
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), PQTRANS_IDLE, PG_ROLLED_BACK);
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK"), PQTRANS_INTRANS, PG_DOUBTFUL);
     assert_fate(IN_BLOCK_AFTER("ROLLBACK"), PQTRANS_INTRANS, PG_DOUBTFUL);
-    /* A failed transaction cannot be asked. */
+    /* A failed transaction accepts no query that could settle the doubt. */
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "!22012"), PQTRANS_INERROR, PG_HELD);
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "BEGIN", "!22012"), PQTRANS_INERROR, PG_ROLLED_BACK);
 }
@@ -68,7 +68,7 @@ static void believes_the_marker_unless_it_can_be_gone(void **state)
     assert_int_equal(pg_track_marked(&both, false), PG_DOUBTFUL);
 }
 
-/* The first end counts, whatever is sent behind it. */
+/* The first end of the transaction counts, whatever follows. */
 static void remembers_how_it_ended(void **state)
 {
     (void)state;
@@ -120,7 +120,7 @@ static void keeps_the_first_error(void **state)
     assert_string_equal(t.text, "why");
 }
 
-/* What the application did before it enlisted its transaction counts; what it did before that does not. */
+/* Commands between BEGIN and enlisting count. Commands before BEGIN do not. */
 static void remembers_a_transaction_from_its_beginning(void **state)
 {
     static const struct {
@@ -148,7 +148,7 @@ static void remembers_a_transaction_from_its_beginning(void **state)
     }
 }
 
-/* Its COMMIT or PREPARE TRANSACTION has failed, so what it had done is over. */
+/* A failed COMMIT or PREPARE TRANSACTION ends the transaction, so its writes no longer count. */
 static void forgets_a_transaction_that_failed_to_commit(void **state)
 {
     struct pg_track t = AFTER("SAVEPOINT", "UPDATE 1", "NOTIFY", "!23505", "BEGIN");

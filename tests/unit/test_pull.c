@@ -1,6 +1,6 @@
-/* test_pull: what an agent has to tell arrives, also where one of its reports is malformed to the coordinator:
- * over real sockets, with the agent's own pull and outbox at one end, and one that answers as a coordinator at
- * the other; in clear text, or as each other's keys allow.
+/*
+ * test_pull: an agent's reports arrive, even if the coordinator rejects one as malformed. The agent's real pull
+ * and outbox talk to a mock coordinator over sockets, in clear text or encrypted.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -34,17 +34,17 @@ struct fixture {
     struct outbox outbox;
     struct wire_report reports[REPORT_LIMIT];
     /* the coordinator */
-    uint64_t bad[2]; /* sequence numbers of reports that it takes for malformed */
+    uint64_t bad[2]; /* sequence numbers of the reports that it rejects as malformed */
     bool refuses_all, over;
     unsigned n_refused;
-    bool secure; /* and so is the agent */
+    bool secure; /* both ends use keys */
     struct identity self;
     struct channel_security security;
     struct security agent;
-    char refusal[512]; /* what the agent logs of it */
+    char refusal[512]; /* the agent's log line about a refusal */
     bool taken[REPORTS + 1];
     int nobody;
-    bool distant; /* its answers are large, and take longer than a silent coordinator is given */
+    bool distant; /* answers are large and take longer than the silence timeout */
     unsigned n_met;
     size_t n_definitions;
 };
@@ -72,7 +72,7 @@ static bool is_bad(const struct wire_pull *m)
     return x.refuses_all;
 }
 
-/* Settings that fill the answer. */
+/* Makes the answer large, with the most and longest resource definitions allowed. */
 static void add_definitions(struct wire_work *work)
 {
     static struct wire_definition definitions[RESOURCE_LIMIT];
@@ -182,7 +182,7 @@ static bool accept_agent(void *ctx, const uint8_t key[KEY_SIZE])
     return key_equal(key, x.agent.self.public_key);
 }
 
-/* Each with a key, and the agent has the coordinator's in this role. */
+/* Gives both ends a key. The agent trusts the coordinator's key in this role. */
 static void secure(unsigned role)
 {
     struct key_entry entry = {.roles = role, .name = "node1"};
@@ -204,7 +204,7 @@ static void note_refusal(void *arg, const char *line)
         snprintf(x.refusal, sizeof x.refusal, "%s", line);
 }
 
-/* Its own address behind a slow line, and one where nobody is. */
+/* Writes two addresses to `out`: a slow proxy for the coordinator, and a port on which nothing listens. */
 static struct slow *go_far(const char *address, char out[160])
 {
     const struct sockaddr_in any = {.sin_family = AF_INET, .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
@@ -281,7 +281,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* All arrive but these two. */
+/* Asserts that all reports arrived except these two. */
 static void assert_taken_but(uint64_t one, uint64_t other)
 {
     for (uint64_t i = 1; i <= REPORTS; i++) {
@@ -305,7 +305,7 @@ static void test_all_arrive(void **state)
     assert_int_equal(x.n_refused, 0);
 }
 
-/* What is malformed to the coordinator holds up no other. */
+/* A malformed report must not block the others. */
 static void test_a_refused_report_is_left_out(void **state)
 {
     (void)state;
@@ -316,7 +316,7 @@ static void test_a_refused_report_is_left_out(void **state)
     assert_taken_but(300, REPORTS);
 }
 
-/* Where a PULL is refused for something else, nothing is dropped. */
+/* If a PULL is refused regardless of its reports, the agent drops none of them. */
 static void test_none_is_to_blame_for_what_is_refused_anyway(void **state)
 {
     (void)state;
@@ -335,10 +335,10 @@ static void test_all_arrive_in_secret(void **state)
     run(LIMIT_MS);
     assert_int_equal(x.outbox.n, 0);
     assert_taken_but(0, 0);
-    assert_in_range((uv_hrtime() - begun) / 1000000, 0, 1000); /* no handshake was waited for */
+    assert_in_range((uv_hrtime() - begun) / 1000000, 0, 1000); /* the handshake caused no delay */
 }
 
-/* A key of another role says nothing, and is told nothing. */
+/* The agent sends no report to a key that lacks the coordinator role. */
 static void test_nothing_goes_to_whom_is_not_believed(void **state)
 {
     (void)state;
@@ -363,7 +363,7 @@ static void test_clear_text_is_not_spoken(void **state)
     assert_non_null(strstr(x.refusal, "it requires encryption"));
 }
 
-/* A coordinator whose large answer is still arriving is there. */
+/* A coordinator does not count as silent while its large answer is still arriving. */
 static void test_a_large_answer_takes_its_time(void **state)
 {
     (void)state;

@@ -1,5 +1,7 @@
-/* Unit tests of the questions that an agent asks its databases for applications and operators: one that does
- * not answer leaves room for questions to the others. The agent has no loop that runs. */
+/*
+ * test_questions: the agent queries its databases for applications and operators. A silent database must leave
+ * room for queries to the others. The agent's loop does not run here.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -6,8 +6,8 @@
 enum {
     MANY = 1500,      /* transactions that wait for an agent */
     ENOUGH = 900,     /* more than is ever under way at once in one resource */
-    AGAIN_MS = 1500,  /* by then work that nobody reported on is given out again */
-    STUCK_MS = 35000, /* likewise, where it is stuck */
+    AGAIN_MS = 1500,  /* after this time, unreported work has been resent */
+    STUCK_MS = 35000, /* after this time, stuck work has been resent */
 };
 
 /* Commits transactions that leave both branches to agents, and forgets the answers. */
@@ -31,11 +31,11 @@ static void commit_many(struct kit *k, uint64_t n)
 
 /* What an agent was given. */
 struct given {
-    size_t n, n_commits[3]; /* commits: by branch, 1 is in bank_a */
+    size_t n, n_commits[3]; /* indexed by branch; branch 1 is in bank_a */
     uint64_t commits[3][MANY];
 };
 
-/* Adds what all answers to a PULL brought, and forgets them. */
+/* Adds the work in all answers to `pull` to `g`, and discards the answers. */
 static void take(struct kit *k, uint32_t pull, struct given *g)
 {
     struct wire_message m;
@@ -66,7 +66,9 @@ static struct given pull_work(struct kit *k, const struct wire_report *reports, 
     return g;
 }
 
-/* Reports this of all that the agent was given in one resource; what it is given then. */
+/*
+ * Reports `kind` for every commit of this branch number in `before`. Returns the work that the agent gets next.
+ */
 static struct given report_all(struct kit *k, enum report_kind kind, uint16_t branch,
                                const struct given *before)
 {
@@ -90,7 +92,7 @@ static struct given report_all(struct kit *k, enum report_kind kind, uint16_t br
     return g;
 }
 
-/* A new leader, and an agent that comes back to what it has missed. */
+/* Builds a backlog, fails over and reconnects the agent. Returns the agent's first work. */
 static struct given begin_recovery(struct kit *k)
 {
     struct given g = {0};
@@ -117,7 +119,7 @@ static void test_more_than_a_message_carries(void **state)
     kit_free(k);
 }
 
-/* Whatever waits, an agent has so much under way that it is not idle, and no more. */
+/* However long the backlog, an agent gets just enough work to stay busy. */
 static void test_under_way_is_bounded(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -131,8 +133,7 @@ static void test_under_way_is_bounded(void **state)
     kit_free(k);
 }
 
-/* An agent whose database is slow is given the same again, in case an answer was lost, and not more and more.
- */
+/* An agent with a slow database gets the same work again, in case an answer was lost, but no new work. */
 static void test_a_slow_resource_is_not_given_more(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -156,7 +157,7 @@ static void test_a_slow_resource_is_not_given_more(void **state)
     kit_free(k);
 }
 
-/* bank_a says nothing at all. */
+/* The agent never reports on bank_a. */
 static void test_a_silent_resource_holds_up_no_other(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -191,7 +192,7 @@ static void test_what_an_application_waits_for_goes_first(void **state)
     kit_free(k);
 }
 
-/* Everything is given out once, and cannot be finished. */
+/* Builds a backlog and reports each of its branches in bank_a as stuck. */
 static void get_stuck(struct kit *k)
 {
     struct given g = begin_recovery(k);
@@ -202,7 +203,7 @@ static void get_stuck(struct kit *k)
     assert_int_equal(tried, MANY);
 }
 
-/* How many of them this start of the agent is given within a while. */
+/* Returns how many commits in bank_a this instance of the agent gets within AGAIN_MS. */
 static size_t given_again(struct kit *k, uint64_t instance)
 {
     uint32_t pull = kit_pull_as(k, "agent-a", instance, true, NULL, 0);
@@ -213,7 +214,7 @@ static size_t given_again(struct kit *k, uint64_t instance)
     return g.n_commits[1];
 }
 
-/* Branches that an agent tries in vain make room. It goes on by itself, and is seldom given them again. */
+/* The agent retries stuck branches by itself, so the leader seldom resends them. */
 static void test_stuck_branches_make_room(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -228,7 +229,7 @@ static void test_stuck_branches_make_room(void **state)
     kit_free(k);
 }
 
-/* After its restart the agent knows nothing of them. */
+/* A restarted agent has forgotten its stuck branches. */
 static void test_stuck_branches_are_given_to_another_agent_at_once(void **state)
 {
     struct kit *k = kit_new(NULL);

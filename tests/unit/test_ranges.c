@@ -99,7 +99,7 @@ static void removal_splits_and_trims(void **state)
 
     (void)state;
     ranges_init(&r);
-    assert_true(ranges_remove(&r, 1, UINT64_MAX)); /* of nothing */
+    assert_true(ranges_remove(&r, 1, UINT64_MAX)); /* the set is empty */
     assert_true(ranges_add(&r, 10, 39));
     assert_true(ranges_remove(&r, 20, 24));
     assert_ranges(&r, 2, (const struct range[]){{10, 19}, {25, 39}});
@@ -131,7 +131,7 @@ static void ends_of_the_numbers_do_not_wrap(void **state)
     ranges_release(&r);
 }
 
-/* What the set is for: numbers that are acknowledged nearly in order take one interval. */
+/* The typical use: numbers that are acknowledged nearly in order take one interval. */
 static void nearly_ordered_numbers_stay_few(void **state)
 {
     struct ranges r;

@@ -1,4 +1,4 @@
-/* Tests of record: every type there and back, and everything a hostile or damaged entry can hold. */
+/* test_record: encoding and decoding every type of record, and reading hostile or damaged entries. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -45,7 +45,7 @@ static int set_up(void **state)
     return 0;
 }
 
-/* One of each type, at its bounds where it has any. */
+/* Fills in records of every type, with fields at their limits. Returns their number. */
 static size_t samples(struct record out[MOST_SAMPLES])
 {
     size_t n = 0;
@@ -194,7 +194,7 @@ static void entry_of(struct buf *entry, const struct record *records, size_t n)
     assert_false(entry->failed);
 }
 
-/* Reads to the end; the last answer. The bytes are put where a read beyond them is seen. */
+/* Reads all records and returns the last result. Uses an exact copy, so that the sanitizer catches overruns. */
 static int read_all(const void *data, size_t len, size_t *n, struct tx_error *e)
 {
     struct record_reader *reader = malloc(sizeof *reader);
@@ -248,7 +248,7 @@ static void test_empty_and_version(void **state)
     assert_non_null(strstr(e.msg, "upgrade"));
 }
 
-/* The release before this one reads what has nothing new in it. */
+/* An entry gets the lowest version that can hold its records, so that the previous release can read it. */
 static void test_lowest_version(void **state)
 {
     static const uint8_t backup[] = {'A', 'X', 'A', 'L', RECORD_VERSION, 0, 0, 0, 1};
@@ -272,7 +272,7 @@ static void test_lowest_version(void **state)
     buf_release(&entry);
 }
 
-/* Cut anywhere within a record: damaged. */
+/* An entry that ends inside a record is corrupt. */
 static void test_every_truncation(void **state)
 {
     struct record sample[MOST_SAMPLES];
@@ -294,7 +294,7 @@ static void test_every_truncation(void **state)
     }
 }
 
-/* No damage does more than to be told. */
+/* A flipped byte causes an error at worst, never a crash. */
 static void test_every_byte_flipped(void **state)
 {
     static const uint8_t flips[] = {0x01, 0x08, 0x80, 0xff};
@@ -317,7 +317,7 @@ static void test_every_byte_flipped(void **state)
     buf_release(&entry);
 }
 
-/* What could not be read back is not written. */
+/* The writer refuses any record that the reader would reject. */
 static void test_append_refuses(void **state)
 {
     static const struct branch_ref bad_kind = {1, 2, "a", NULL, NULL}, no_resource = {1, 0, NULL, NULL, NULL},
@@ -395,7 +395,7 @@ static void test_append_refuses(void **state)
     }
 }
 
-/* What was appended before is as little to be used then. */
+/* A failed allocation invalidates the whole entry, including earlier records. */
 static void test_append_without_memory(void **state)
 {
     const struct record r = {.type = RECORD_ACKNOWLEDGE, .session = 1, .acknowledge = {RANGE_LIMIT, ranges}};
@@ -414,7 +414,7 @@ static void test_append_without_memory(void **state)
             break;
         record_append(&entry, &r);
         assert_true(entry.failed);
-        buf_reset(&entry); /* and once there is memory again, as if nothing had been */
+        buf_reset(&entry); /* makes the buffer usable again */
         record_begin(&entry);
         record_append(&entry, &r);
         assert_int_equal(entry.len, whole.len);
@@ -425,7 +425,7 @@ static void test_append_without_memory(void **state)
     buf_release(&whole);
 }
 
-/* A good record with the bytes at `at` of its body overwritten. */
+/* Encodes a valid record, overwrites its body at offset `at`, and returns the result of reading it. */
 static int read_patched(const struct record *r, size_t at, const void *bytes, size_t n_bytes)
 {
     enum { HEAD = 1 + 1 + 3 * 8 }; /* version, type, session, sequence, at_ms */
@@ -441,7 +441,7 @@ static int read_patched(const struct record *r, size_t at, const void *bytes, si
     return rc;
 }
 
-/* Each value that is out of bounds, as somebody else could have written it. */
+/* Patches invalid values into encoded records, since our own writer refuses them. */
 static void test_malformed(void **state)
 {
     static const struct branch_ref branch = {1, BRANCH_DIRECT, "abc", NULL, NULL};
@@ -475,8 +475,8 @@ static void test_malformed(void **state)
         {&staged, 1, "\4", 1},               /* staged, and not by its client */
         {&staged, 10, "\1", 1},              /* staged with a remote branch */
         {&acknowledge, 0, "\101", 1},        /* 65 ranges */
-        {&acknowledge, 1, "\2", 1},          /* upside down */
-        {&heuristic, 2, "\0", 1},            /* nothing happened */
+        {&acknowledge, 1, "\2", 1},          /* the range ends before it starts */
+        {&heuristic, 2, "\0", 1},            /* no heuristic outcome */
         {&heuristic, 2, "\4", 1},            /* no such outcome */
         {&heuristic, 3, "\0\0\0\0", 4},      /* no resource */
         {&open, 16, "\0\0\0\0", 4},          /* no name */
@@ -509,7 +509,9 @@ static void test_unknown_type(void **state)
     buf_release(&entry);
 }
 
-/* As programs wrote it that knew nothing staged; and, before that, no keys: nobody's session. */
+/*
+ * Version 3 predates staged transactions. Versions 1 and 2 also predate keys, so their sessions have no owner.
+ */
 static void test_old_versions(void **state)
 {
     static const uint8_t nobody[KEY_SIZE];
@@ -520,7 +522,7 @@ static void test_old_versions(void **state)
 
     (void)state;
     entry_of(&entry, &open, 1);
-    entry.data[0] = 3; /* the first with keys */
+    entry.data[0] = 3; /* the first version with keys */
     assert_int_equal(record_open(&reader, entry.data, entry.len, NULL), 0);
     assert_int_equal(record_next(&reader, &read, NULL), 1);
     assert_memory_equal(read.open_session.owner, open.open_session.owner, KEY_SIZE);

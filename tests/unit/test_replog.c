@@ -1,5 +1,4 @@
-/* Tests of replog with a group of one: what was committed is applied again, in order, after every kind of end.
- */
+/* Tests of replog with a group of one: committed entries are replayed in order after any stop or crash. */
 #include "tests/unit/wal_kit.h"
 
 #include <sys/resource.h>
@@ -13,7 +12,7 @@
 
 enum { SEGMENT = 16384, SNAPSHOT = 32768, ENTRY = 100 };
 
-/* A state machine that remembers how many entries it applied; the n-th entry says n. */
+/* A state machine that counts the entries it applies. The n-th entry contains n. */
 struct machine {
     char dir[KIT_PATH];
     uv_loop_t loop;
@@ -21,12 +20,12 @@ struct machine {
     struct replog_options options;
     struct tx_error error;
     uint64_t value;    /* entries applied, those of the snapshot included */
-    uint64_t restored; /* value that the snapshot brought */
+    uint64_t restored; /* the value restored from the snapshot */
     uint64_t applied_here;
-    uint64_t next; /* to be proposed */
+    uint64_t next; /* the next value to propose */
     uint64_t last_index;
     unsigned committed, refused, unknown, leader, fatal, restores;
-    uint64_t goal; /* stop the loop when value is this */
+    uint64_t goal; /* the loop stops at this value */
     bool refuse_apply, closed;
 };
 
@@ -145,7 +144,7 @@ static int machine_open(struct machine *m)
     return replog_open(&m->r, &m->loop, &m->options, &callbacks, &m->error);
 }
 
-/* Opens, and leads. */
+/* Opens the log and waits until the node leads. */
 static void machine_start(struct machine *m)
 {
     if (machine_open(m) != 0)
@@ -179,7 +178,7 @@ static void propose(struct machine *m, size_t n)
         propose_one(m, on_end);
 }
 
-/* Proposes n at once, and waits for them. */
+/* Proposes n entries at once, and waits until they are applied. */
 static void commit(struct machine *m, size_t n)
 {
     m->goal = m->value + n;
@@ -203,7 +202,7 @@ static void leads_alone(void **state)
     assert_int_equal(machine_open(&m), 0);
     replog_get_status(m.r, &s);
     assert_int_equal(s.role, REPLOG_FOLLOWER);
-    propose(&m, 2); /* it does not lead yet */
+    propose(&m, 2); /* the node does not lead yet */
     uv_run(&m.loop, UV_RUN_DEFAULT);
     assert_int_equal(m.refused, 2);
     assert_int_equal(m.leader, 1);
@@ -249,7 +248,7 @@ static void applied_again(void **state)
     machine_release(&m);
 }
 
-/* All proposals of a loop turn share a write, and so do all that come while it runs. */
+/* Proposals from one turn of the loop share a write, as do those that arrive during a write. */
 static void shares_writes(void **state)
 {
     struct replog_status before, after;
@@ -303,8 +302,7 @@ static void disk_is_bounded(void **state)
     for (int i = 0; i < 300; i++) {
         commit(&m, 40);
         replog_get_status(m.r, &s);
-        /* Two snapshots' worth of log and the spares, whatever has been written: here 40 times as much as is
-         * between two snapshots. */
+        /* The log stays within two snapshot intervals plus the spares, though the test writes 40 intervals. */
         assert_true(s.log_bytes <= 2 * SNAPSHOT + 6 * SEGMENT);
     }
     assert_true(s.snapshots > 20);
@@ -315,7 +313,7 @@ static void disk_is_bounded(void **state)
     machine_release(&m);
 }
 
-/* A proposal that is answered by another proposal, from its callback: the way a busy coordinator works. */
+/* Each proposal's callback makes the next proposal, as in a busy coordinator. */
 static struct machine *chained;
 
 static void on_chain(void *arg, enum replog_result result, uint64_t index)
@@ -342,7 +340,7 @@ static void proposes_from_callback(void **state)
     machine_release(&m);
 }
 
-/* Closing in the middle: each proposal has its end, and what was told as committed is there. */
+/* Closing the log ends every pending proposal, and those reported as committed survive. */
 static void every_proposal_ends(void **state)
 {
     struct machine m;
@@ -465,7 +463,7 @@ static void on_tick(uv_timer_t *timer)
         propose_one(m, on_acked);
 }
 
-/* The child's program: proposes without end, and tells each one that it was told of. */
+/* Runs in the child: proposes forever, and writes each committed value to `fd`. */
 static int propose_until_killed(const char *dir, int fd)
 {
     struct machine m = {.options = machine_options(dir)};
@@ -481,7 +479,7 @@ static int propose_until_killed(const char *dir, int fd)
     return uv_run(&m.loop, UV_RUN_DEFAULT);
 }
 
-/* `crash`: where it is to kill itself, or NULL. */
+/* `crash` is the child's ASSENT_CRASH, or NULL. */
 static pid_t start_child(const char *dir, const char *crash, int *acks)
 {
     char fd[16];
@@ -503,7 +501,7 @@ static pid_t start_child(const char *dir, const char *crash, int *acks)
     return pid;
 }
 
-/* The last acknowledgement, when at least `enough` has come or nobody writes any more. */
+/* Reads acknowledgements until one reaches `enough` or the pipe closes. Returns the last one. */
 static uint64_t read_acks(int fd, uint64_t last, uint64_t enough)
 {
     uint64_t value = 0;
@@ -539,7 +537,7 @@ static void killed(void **state)
     machine_release(&m);
 }
 
-/* At each point of a write, a snapshot and a recycling, once early and once late in the log's life. */
+/* Kills the node at each step of a write, a snapshot and a segment's recycling, both early and late. */
 static void killed_at_crash_points(void **state)
 {
     static const char *const points[] = {
@@ -589,8 +587,9 @@ static void note_ahead(void *arg, uint64_t index, const void *data, size_t len)
     *seen = *seen * 100 + index;
 }
 
-/* From the moment at which a leader's snapshot is being installed until it is applied, the log begins behind
- * it. */
+/*
+ * While a leader's snapshot is being installed, there is a gap between the applied index and the log's start.
+ */
 static void looks_ahead_while_a_snapshot_is_installed(void **state)
 {
     struct replog_entry entry = {.term = 2, .type = RAFT_COMMAND};

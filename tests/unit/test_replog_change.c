@@ -1,5 +1,6 @@
-/* Tests of replog with groups whose membership changes where some of them do not answer: nobody leaves a group
- * that could not go on without him.
+/*
+ * Tests of membership changes while some nodes don't answer. No node may leave if the rest would lack a
+ * majority.
  */
 #include "tests/unit/replog_kit.h"
 
@@ -11,8 +12,10 @@ static void start_three(struct net *net)
     net_group(net, 3);
 }
 
-/* Of three one has just died, and nobody has missed it yet: with another one out, the leader would be alone in
- * a group of two. */
+/*
+ * One of three nodes has just died unnoticed. Removing the live follower would leave the leader without a
+ * majority.
+ */
 static void stays_able_to_go_on(void **state)
 {
     static struct net net;
@@ -30,14 +33,16 @@ static void stays_able_to_go_on(void **state)
     net_commit(&net, 10);
     assert_int_equal(net_remove(&net, dead), TX_OK);
     net_commit(&net, 10);
-    /* Of two it may go, as long as it leads. */
+    /* The leader of two nodes may remove the other one. */
     assert_int_equal(net_remove(&net, alive), TX_OK);
     net_commit(&net, 10);
     net_check(&net);
     net_close(&net);
 }
 
-/* The same, and the lead is lost while it asks: nothing has changed, and that is known. */
+/*
+ * The leader is deposed while it checks who would remain. It reports a definite failure, and nothing changes.
+ */
 static void asks_and_is_deposed(void **state)
 {
     static struct net net;
@@ -58,8 +63,10 @@ static void asks_and_is_deposed(void **state)
     net_close(&net);
 }
 
-/* A lone voter leads in the term that it finds: were that the term of the leader that has gone, its entries and
- * those of the other would have the same places and terms. */
+/*
+ * A lone voter leads without starting a new term. If that were the removed leader's term, the two could write
+ * different entries with the same index and term.
+ */
 static void leader_of_two_hands_over_first(void **state)
 {
     static struct net net;
@@ -91,8 +98,10 @@ static void lose_promotion(struct net *net, uint64_t from, uint64_t to, const vo
         net->nodes[2].deaf = true;
 }
 
-/* The first node of a group needs the second one's vote as soon as it has noted that this has one, which the
- * second one has not heard of yet. */
+/*
+ * Once the first node has logged the second one's promotion, it needs that node's vote, even if the entry never
+ * reached it.
+ */
 static void newcomer_votes_before_it_knows(void **state)
 {
     static struct net net;
@@ -114,7 +123,7 @@ static void newcomer_votes_before_it_knows(void **state)
     net_close(&net);
 }
 
-/* Nobody leaves before the newcomer is there. */
+/* The old node leaves only after the newcomer has joined. */
 static void one_takes_anothers_place(void **state)
 {
     static struct net net;
@@ -126,14 +135,14 @@ static void one_takes_anothers_place(void **state)
     leader = net_wait_leader(&net);
     old = leader % 3 + 1;
     other = old % 3 + 1;
-    assert_int_equal(net_replace(&net, old, 4), TX_ETIMEOUT); /* it does not run */
+    assert_int_equal(net_replace(&net, old, 4), TX_ETIMEOUT); /* node 4 is not running */
     net_start(&net, 4);
     assert_int_equal(net_replace(&net, leader, 4), TX_EREFUSED);
     assert_int_equal(net_replace(&net, 5, 4), TX_EREFUSED);
     assert_int_equal(net_replace(&net, old, other), TX_EREFUSED);
     assert_int_equal(net.nodes[leader].members, 3);
     net_kill(&net, old);
-    /* The other one would leave the leader alone with the dead one. */
+    /* Replacing the live follower would leave the leader alone with the dead one. */
     assert_int_equal(net_replace(&net, other, 4), TX_EREFUSED);
     NET_WAIT(&net, net.nodes[leader].members == 3);
     assert_int_equal(net_replace(&net, old, 4), TX_OK);
@@ -172,8 +181,10 @@ static bool knows(const struct net *net, uint64_t who, uint64_t id)
     return false;
 }
 
-/* One after the other is started at another address. Every node has that in its log, so that they find each
- * other after a stop of all: from then on the network looks at the address, too. */
+/*
+ * Each node in turn restarts at a new address. All logs record that, so the nodes find each other after a full
+ * stop, when the test's network starts to check addresses.
+ */
 static void all_move(void **state)
 {
     static struct net net;

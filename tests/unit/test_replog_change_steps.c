@@ -79,7 +79,7 @@ static void remaining_nodes_have_two_seconds_to_answer(void **state)
     assert_int_equal(net.change_rc, TX_OK);
     assert_int_equal(said[3][REPLOG_MESSAGE_REMOVED].m.removed_index, 6);
     forget();
-    ask_vote(3, 3, 4, 3); /* it has missed that message */
+    ask_vote(3, 3, 4, 3); /* node 3 has missed its removal */
     assert_int_equal(said[3][REPLOG_MESSAGE_REMOVED].m.removed_index, 6);
     net_close(&net);
 }
@@ -214,13 +214,13 @@ static void transfer_chooses_the_longest_log(void **state)
     assert_int_equal(result_after(ELECTION_MS), UNDER_WAY);
     assert_int_equal(result_soon(), TX_ETIMEOUT);
     request(replog_transfer, 0);
-    assert_int_equal(said[2][RAFT_TIMEOUT_NOW].n, 1); /* the first of equals */
+    assert_int_equal(said[2][RAFT_TIMEOUT_NOW].n, 1); /* the first node wins a tie */
     append(3, 4, 4, 3, 4, 4, 0);
     assert_refused(net.change_rc, "another node took over");
     net_close(&net);
 }
 
-/* Node 3 speaks from this address. Returns the one that the configuration has then. */
+/* Node 3 sends from this address. Returns its address in the configuration afterwards. */
 static const char *move_to(const char *address)
 {
     snprintf(net.nodes[3].address, sizeof net.nodes[3].address, "%s", address);

@@ -1,14 +1,18 @@
-/* Random faults: nodes are killed, stopped, cut off; messages are lost, doubled, late, in another order; the
- * leader changes, a fourth member comes and goes. Whatever was acknowledged is there in the end, once, at the
- * same place everywhere. A run is what its seed says, up to what the disk and the clock add: it is printed when
- * it fails. ASSENT_TEST_SEED and ASSENT_TEST_ROUNDS choose others. */
+/*
+ * Random faults: nodes are killed, stopped and cut off; messages are lost, duplicated, delayed and reordered;
+ * the leader changes; a fourth member comes and goes. In the end every node must have each acknowledged entry
+ * once, at the same index.
+ *
+ * The seed determines a run, apart from timing, and is printed at its start. ASSENT_TEST_SEED and
+ * ASSENT_TEST_ROUNDS override the defaults.
+ */
 #include "tests/unit/replog_kit.h"
 
 enum { ROUNDS = 40, STEP_MS = 60 };
 
 static struct net net;
 
-/* Of the members that are up; 0: none. */
+/* Returns a random running member, or 0. */
 static uint64_t pick(void)
 {
     uint64_t start = net_random(&net, 3);
@@ -136,7 +140,7 @@ static void run(uint64_t seed, unsigned rounds)
     heal();
     start_all();
     net_commit(&net, 10);
-    net_stop(&net, 4); /* a member, or not */
+    net_stop(&net, 4); /* whether or not it is a member */
     net_commit(&net, 10);
     NET_WAIT(&net, net_all_applied(&net));
     NET_WAIT(&net, net.waiting == 0);

@@ -1,4 +1,6 @@
-/* Tests of replog with groups: electing, replicating, catching up, changing the membership, being emptied. */
+/*
+ * Tests of replog with groups: elections, replication, catching up, membership changes and emptied directories.
+ */
 #include "tests/unit/replog_kit.h"
 
 #include <signal.h>
@@ -49,8 +51,7 @@ static void leader_dies_and_returns(void **state)
     net_close(&net);
 }
 
-/* What a cut-off leader took in is of unknown outcome, and is replaced on its disk by what the others decided.
- */
+/* Proposals to an isolated leader end as unknown. The majority's entries later replace them on its disk. */
 static void tail_is_replaced(void **state)
 {
     static struct net net;
@@ -69,7 +70,7 @@ static void tail_is_replaced(void **state)
     net_propose(&net, old, 3);
     NET_WAIT(&net, net.refused == 3);
     net_commit(&net, 10);
-    /* Killed before it hears of it: its tail comes back from its disk. */
+    /* The old leader is killed while still isolated, so it reloads its stale entries from disk. */
     net_kill(&net, old);
     net_start(&net, old);
     net_run(&net, 50);
@@ -100,7 +101,7 @@ static void cut_one_way(struct net *net, uint64_t from, uint64_t to, bool cut)
     }
 }
 
-/* It is not heard, or hears nobody: in either case it gives up by itself, and whoever waits is told. */
+/* A leader that cannot send, or cannot receive, steps down by itself and ends its pending proposals. */
 static void leader_without_contact(void **state)
 {
     static struct net net;
@@ -148,14 +149,14 @@ static void catches_up_by_snapshot(void **state)
     net_kill(&net, away);
     net_start(&net, away);
     NET_WAIT(&net, net_all_applied(&net));
-    /* And it is a full member: with it alone of two a majority is there. */
+    /* The node counts towards the majority again, so another one can stop. */
     net_stop(&net, away % 3 + 1);
     net_commit(&net, 500);
     net_check(&net);
     net_close(&net);
 }
 
-/* Three megabytes over a network that loses and reorders. */
+/* Sends a snapshot of 3 MB over a network that loses and reorders messages. */
 static void large_snapshot(void **state)
 {
     static struct net net;
@@ -182,7 +183,7 @@ static void large_snapshot(void **state)
     net_close(&net);
 }
 
-/* Killed at whatever moment while a snapshot comes in: it starts again as it was, or with the snapshot. */
+/* A node that is killed while it receives a snapshot restarts with either its old state or the snapshot. */
 static void killed_while_installing(void **state)
 {
     static struct net net;
@@ -252,7 +253,7 @@ static void one_three_one(void **state)
     net_open(&net);
     net.group = 0;
     net_found(&net, 1);
-    net_commit(&net, 2000); /* more than the log reaches back */
+    net_commit(&net, 2000); /* more entries than the log retains */
     uv_timer_init(&net.loop, &load);
     load.data = &net;
     uv_timer_start(&load, on_load, 1, 2);
@@ -284,7 +285,7 @@ static void one_three_one(void **state)
     net_close(&net);
 }
 
-/* It waits with an empty directory until it is told, once; and keeps to that when it is killed at once. */
+/* A node with an empty directory waits to be bootstrapped. That works once, and survives an immediate kill. */
 static void begun_by_hand(void **state)
 {
     static struct net net;
@@ -413,7 +414,7 @@ static void refuses_changes(void **state)
     net_close(&net);
 }
 
-/* Emptied, or of another group */
+/* Nodes with an emptied directory, or from another group */
 
 static void emptied_node_stops(void **state)
 {
@@ -445,7 +446,10 @@ static void emptied_node_stops(void **state)
     net_close(&net);
 }
 
-/* The others lack what the leader committed with the emptied node's help: it must not help them to lead. */
+/*
+ * The slow node lacks entries that were committed with the emptied node's help, so it must not get that node's
+ * vote.
+ */
 static void emptied_node_grants_nothing(void **state)
 {
     static struct net net;
@@ -467,7 +471,7 @@ static void emptied_node_grants_nothing(void **state)
     net_start(&net, emptied);
     net_run(&net, 8 * NET_ELECTION);
     assert_int_equal(net_leader(&net), 0);
-    /* Nor does it begin a group while another node takes it for a member. */
+    /* The emptied node also refuses to bootstrap while another node counts it as a member. */
     assert_int_equal(replog_bootstrap(net.nodes[emptied].r, &e), TX_EREFUSED);
     assert_non_null(strstr(e.msg, "counts this node as a member"));
     net_start(&net, leader);
@@ -533,7 +537,7 @@ static void disk_full_on(bool leads)
     assert_int_equal(net.nodes[victim].error.code, TX_EIO);
     limit.rlim_cur = RLIM_INFINITY;
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
-    /* The others go on; of its own proposals nobody is told anything. */
+    /* The others go on. The victim's pending proposals never get a result. */
     NET_WAIT(&net, net_leader(&net) != 0);
     net_stop(&net, victim);
     net.waiting = 0;

@@ -1,5 +1,7 @@
-/* Tests of which log a node is of: one with the log that its group had before it was restored from a backup is
- * refused on both sides, and neither group comes to harm. Two groups of one name on one network. */
+/*
+ * Tests of a log's identity. A restored group and a node with the log from before the restore refuse each
+ * other, and neither is harmed. Both groups have the same id and share a network.
+ */
 #include "tests/unit/replog_kit.h"
 
 static struct net old, restored;
@@ -28,7 +30,7 @@ static void run_both(unsigned ms)
     }
 }
 
-/* Of three nodes with one log, node 3 is left; nodes 1 and 2 have begun anew, with the group's name. */
+/* Node 3 survives from the old group. Nodes 1 and 2 start a new log with the same group id. */
 static void begin(void)
 {
     net_open(&old);
@@ -61,7 +63,7 @@ static uint64_t strangers(const struct net *net, uint64_t id)
     return s.strangers;
 }
 
-/* Its log is the longer one: what asks it, or is asked for a vote, would take it for a member of its own. */
+/* The survivor has the longer log, so it could win an election if the new nodes took it for a member. */
 static void survivor_is_refused(void **state)
 {
     (void)state;
@@ -80,13 +82,13 @@ static void survivor_is_refused(void **state)
     NET_WAIT(&restored, net_all_applied(&restored));
     assert_int_equal(old.nodes[3].applied, 30);
     assert_int_equal(old.nodes[3].fatals, 0);
-    /* Each side knows. */
+    /* Both sides have noticed the foreign log. */
     assert_true(strangers(&restored, 2) > 0);
     assert_true(strangers(&old, 3) > 0);
     end();
 }
 
-/* Its directory is taken along by mistake. */
+/* An operator adds a node that still has its data directory from before the restore. */
 static void old_directory_is_refused(void **state)
 {
     struct kit_image image;

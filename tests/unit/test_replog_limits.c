@@ -1,5 +1,7 @@
-/* Tests of a node's limits and counters: messages that it refuses and how often it says so, how much it sends
- * at once, its defaults, and its end. */
+/*
+ * Tests of a node's limits and counters: refused messages and how often they are logged, message sizes,
+ * defaults and shutdown.
+ */
 #include "tests/unit/replog_play_kit.h"
 
 #include "coordinator/raft/base/replog_send.h"
@@ -131,7 +133,7 @@ static void defaults(void **state)
     net_close(&net);
 }
 
-/* Adds an entry to the log in memory alone. */
+/* Adds an entry to the in-memory log only. */
 static void add_entry(struct replog_log *log, uint64_t term, uint32_t len)
 {
     const struct replog_entry e = {.term = term, .type = RAFT_COMMAND, .len = len, .data = calloc(1, len)};
@@ -139,7 +141,7 @@ static void add_entry(struct replog_log *log, uint64_t term, uint32_t len)
     assert_int_equal(replog_log_add(log, &e), 0);
 }
 
-/* Returns in how many messages the entries went. */
+/* Sends n entries to node 2, and returns the number of messages that took. */
 static unsigned send_entries(uint64_t prev, unsigned n)
 {
     struct replog_message m = {.type = RAFT_APPEND_ENTRIES, .to = 2};
@@ -293,7 +295,7 @@ static void error_of_libraft_is_fatal(void **state)
     net_close(&net);
 }
 
-/* It has joined a group, and was stopped before it had an entry. */
+/* The node joined a group but was stopped before it received an entry. */
 static void guest_never_begins_a_log(void **state)
 {
     struct replog_message m;

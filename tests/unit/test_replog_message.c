@@ -1,4 +1,4 @@
-/* test_replog_message: what libraft would not take is not understood (replog_message.h). */
+/* test_replog_message: the decoder rejects input that libraft would not accept. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -17,7 +17,7 @@ struct member {
     uint8_t role;
 };
 
-/* As libraft encodes it: format, number, and of each member id, address with its NUL, role. */
+/* Encodes as libraft does: the format, the count, then each member's id, NUL-terminated address and role. */
 static void config_of(struct buf *b, const struct member *members, size_t n)
 {
     buf_init(b);
@@ -30,7 +30,7 @@ static void config_of(struct buf *b, const struct member *members, size_t n)
     }
 }
 
-/* Whether it is found good; libraft must be able to read it then. */
+/* Returns whether the configuration passes our check, and asserts that decoding it agrees. */
 static bool is_good(const struct member *members, size_t n)
 {
     struct raft_configuration configuration;

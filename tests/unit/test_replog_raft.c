@@ -45,7 +45,7 @@ static void no_vote_for_a_shorter_log(void **state)
     net_close(&net);
 }
 
-/* Entries that a former leader sent are not acknowledged to a new one that has not compared them. */
+/* A follower doesn't acknowledge a former leader's entries to a new leader that has not matched them. */
 static void unchecked_tail(void **state)
 {
     (void)state;
@@ -57,7 +57,7 @@ static void unchecked_tail(void **state)
     append(3, 3, 2, 2, 4, 0, 0);
     assert_int_equal(answer(3).last_log_index, 2);
     assert_int_equal(status().commit_index, 2);
-    /* Nor while a write of them is on its way. */
+    /* The same holds while those entries are still being written. */
     append(3, 3, 4, 2, 2, 3, 3);
     append(2, 4, 2, 2, 9, 0, 0);
     assert_int_equal(answer(2).last_log_index, 2);
@@ -67,7 +67,7 @@ static void unchecked_tail(void **state)
     net_close(&net);
 }
 
-/* A tail is replaced while it is being written, and once it is on disk; each time by one that is shorter. */
+/* Shorter tails replace the log's tail twice in a row, without waiting for the disk. */
 static void tail_replaced_in_flight(void **state)
 {
     struct raft_append_entries_result a;
@@ -95,7 +95,7 @@ static void tail_replaced_in_flight(void **state)
     net_close(&net);
 }
 
-/* Figure 8 of the Raft paper: an entry of an older term on a majority is not committed by that. */
+/* Figure 8 of the Raft paper: reaching a majority does not commit an entry of an older term. */
 static void figure_8(void **state)
 {
     (void)state;
@@ -106,7 +106,7 @@ static void figure_8(void **state)
     acknowledge(3, 3, 2);
     assert_int_equal(status().commit_index, 1);
     assert_int_equal(net.nodes[1].role, REPLOG_FOLLOWER);
-    /* Another leader may replace it still. */
+    /* Another leader can still replace the entry. */
     append(3, 4, 1, 1, 1, 4, 1);
     assert_int_equal(answer(3).last_log_index, 2);
     assert_int_equal(net.nodes[1].applied, 0);
@@ -117,16 +117,16 @@ static void figure_8(void **state)
     net_close(&net);
 }
 
-/* With an entry of its own term on a majority all before it is. */
+/* Once a majority has an entry of the leader's term, all earlier entries are committed too. */
 static void own_term_commits(void **state)
 {
     (void)state;
     begin_leading();
     acknowledge(3, 3, 3);
-    NET_WAIT(&net, status().commit_index == 3); /* its own write may come later than that */
+    NET_WAIT(&net, status().commit_index == 3); /* the leader's own write may finish later */
     assert_int_equal(net.nodes[1].role, REPLOG_LEADER);
     assert_int_equal(net.nodes[1].applied, 1);
-    /* What was proposed and not committed when leadership is lost is of unknown outcome. */
+    /* Uncommitted proposals end as unknown when the leader is deposed. */
     net_propose(&net, 1, 4);
     NET_WAIT(&net, status().last_index == 7);
     append(3, 9, 3, 3, 3, 0, 0);
@@ -137,8 +137,7 @@ static void own_term_commits(void **state)
     net_close(&net);
 }
 
-/* The message that ends its lead brings what takes the place of its last proposals: their end is told all the
- * same. */
+/* One message both deposes the leader and overwrites its last proposals. Their callbacks must still run. */
 static void deposed_and_replaced(void **state)
 {
     (void)state;
@@ -155,10 +154,12 @@ static void deposed_and_replaced(void **state)
     net_close(&net);
 }
 
-/* What no member says */
+/* Late, impossible and damaged messages */
 
-/* The first entries of all come once more, late, when the log does not reach back to them any more. Nothing
- * stands before the first one, so nothing about them can be compared. */
+/*
+ * A late duplicate of the very first entries arrives after they were compacted away. It names no previous entry
+ * that the follower could check.
+ */
 static void late_first_entries(void **state)
 {
     struct raft_append_entries_result a;
@@ -183,8 +184,10 @@ static void late_first_entries(void **state)
     net_close(&net);
 }
 
-/* Entries of an older term come late, and who sent them leads again by then. It acknowledges nothing with its
- * answer; nor does it say that its log ends before what it has acknowledged. */
+/*
+ * Entries of an older term arrive late, when their sender leads again. The follower's answer must neither
+ * acknowledge them nor report a shorter log than it has already acknowledged.
+ */
 static void entries_of_an_older_term(void **state)
 {
     struct raft_append_entries_result a;
@@ -208,7 +211,7 @@ static void entries_of_an_older_term(void **state)
     net_close(&net);
 }
 
-/* The one that was asked to take over takes leadership away, is not elected, and this node leads again. */
+/* The target of a transfer deposes this node but loses the election, and this node leads again. */
 static void transfer_comes_back(void **state)
 {
     (void)state;
@@ -261,7 +264,7 @@ static void impossible_messages(void **state)
     net_close(&net);
 }
 
-/* Bits are flipped, ends cut off; the node goes on as if the message had been lost, or does what it says. */
+/* Messages are truncated or have bits flipped. The node ignores each one, or obeys it if it is still valid. */
 static void damaged_messages(void **state)
 {
     struct replog_message m;

@@ -21,7 +21,7 @@ static void confirm(uint64_t from, uint64_t term, uint64_t index, uint64_t recei
     say(&m);
 }
 
-/* Since the last call, so many pieces were sent, and the last one ends here. */
+/* Asserts that n pieces were sent since the last call, and that the last one ends at offset `end`. */
 static void assert_pieces(uint64_t to, unsigned n, uint64_t end)
 {
     const struct replog_piece *p = &said[to][REPLOG_MESSAGE_PIECE].m.piece;
@@ -45,7 +45,7 @@ static void four_pieces_are_in_flight(void **state)
     begin_shipping();
     confirm(2, TERM, INDEX, CHUNK);
     assert_pieces(2, 1, 5 * CHUNK);
-    confirm(2, TERM, INDEX, 7 * CHUNK); /* it has more from an earlier transfer */
+    confirm(2, TERM, INDEX, 7 * CHUNK); /* the follower has more from an earlier transfer */
     assert_pieces(2, 3, LENGTH);
     confirm(2, TERM, INDEX, LENGTH);
     assert_int_equal(node()->ships.n, 0);
@@ -172,7 +172,7 @@ static void snapshots_follow_the_growth_of_the_log(void **state)
     assert_int_equal(status().snapshots, 1);
     commit(1);
     assert_int_equal(status().snapshots, 2);
-    node()->snapshot_bytes = 100 * 128; /* a group keeps as much for slow nodes */
+    node()->snapshot_bytes = 100 * 128; /* a group retains this much log for slow nodes */
     commit(168);
     assert_int_equal(node()->log.first, 300 - 100);
     assert_int_equal(node()->raft.trail.offset + 1, node()->log.first);
@@ -225,7 +225,7 @@ static void pieces_are_taken_in_order(void **state)
         {2, 2, 8, 40, 0, 10},         /* a newer snapshot */
         {3, 3, 8, 20, 0, 10},         /* a newer leader */
         {3, 3, 8, 20, 10, 20},        /* complete, but damaged */
-        {2, 2, 9, 1 << 30, 0, 10},    /* the largest */
+        {2, 2, 9, 1 << 30, 0, 10},    /* the largest size allowed */
         {2, 2, 9, (1 << 30) + 1, 0, 0},
     };
     static const uint8_t data[10];
@@ -242,7 +242,7 @@ static void pieces_are_taken_in_order(void **state)
     net_close(&net);
 }
 
-/* Offers a whole file with this content as snapshot INDEX. */
+/* Offers a complete snapshot file with these fields, announced as snapshot INDEX. */
 static void offer_file(uint64_t index, uint64_t term, uint64_t config_index)
 {
     const struct replog_entry *config = replog_log_at(&node()->log, 1);
@@ -321,7 +321,7 @@ static void refused_snapshot_is_fatal(void **state)
     net_close(&net);
 }
 
-/* Its configuration is unreadable, which shows whether the node uses it. */
+/* The snapshot's configuration is unreadable, so a fatal error shows that the node used it. */
 static void own_snapshot_counts_only_if_it_is_newer(void **state)
 {
     uint8_t config[16] = {0};

@@ -22,7 +22,7 @@ static const char *answer_rows(const char *sql)
     return *sql == 'S' ? next_rows : *sql == 'D' ? "=DISCARD ALL" : "=0";
 }
 
-/* libpq's socket has received so many bytes since the last result. */
+/* Whether the row counts as too large after libpq's socket has received `bytes` since the last result. */
 static bool is_too_large(struct pg_conn *c, uint64_t bytes)
 {
     rm_pg_flood_reset(c);
@@ -62,7 +62,7 @@ static void test_postgresqls_limits(void **state)
     assert_true(fills(&c, 4096, 0, (24 << 20) + 2));
     rm_pg_flood_reset(&c);
     assert_false(rm_pg_flood_fills_memory(&c));
-    job.row = NULL; /* the agent's own questions have no limit */
+    job.row = NULL; /* the agent's own queries have no limit */
     assert_false(is_too_large(&c, ROWS_LIMIT + MIB + 1));
 }
 

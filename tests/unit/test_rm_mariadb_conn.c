@@ -2,7 +2,7 @@
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "tests/unit/rm_conn_kit.h"
 
-/* Of a server on which everything works. */
+/* Answers like a server on which everything works. */
 static const char *answer_all(const char *sql)
 {
     if (strncmp(sql, "SELECT 1 FROM assent.receipt", 28) == 0)
@@ -11,7 +11,7 @@ static const char *answer_all(const char *sql)
 }
 
 static const struct kit_pool pool = {&kit_mariadb, answer_all,
-                                     /* taken */
+                                     /* the log of kit_pool_taken() */
                                      "XA START X'000000000000000100000000000000020\n"
                                      "SELECT 0\n"
                                      "rows 1, changed 0\n"
@@ -34,7 +34,7 @@ static const struct kit_pool pool = {&kit_mariadb, answer_all,
                                      "XA START X'000000000000000100000000000000020\n"
                                      "SELECT 3\n"
                                      "rows 1, changed 0\n",
-                                     /* many */
+                                     /* the log of kit_pool_many() */
                                      "XA START X'000000000000000100000000000000020\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
@@ -43,7 +43,7 @@ static const struct kit_pool pool = {&kit_mariadb, answer_all,
                                      "rows 1, changed 0\n"
                                      "one more\n"
                                      "error -6, why, lost\n",
-                                     /* breaks */
+                                     /* the log of kit_pool_breaks() */
                                      "XA START X'000000000000000100000000000000020\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
@@ -80,7 +80,7 @@ static void test_pool(void **state)
     kit_pool_longest_proof(&pool);
 }
 
-/* A branch's work waits for a connection for ten seconds. */
+/* A branch waits at most ten seconds for a connection. */
 static void test_waiting_ends(void **state)
 {
     struct rm_work *w[3];
@@ -108,7 +108,7 @@ static void test_waiting_ends(void **state)
 static void test_unfit_servers(void **state)
 {
     static const struct {
-        const char *facts, *reason; /* user, time, log forced?, binary log forced?, Galera? */
+        const char *facts, *reason; /* `facts` has the format of kit_mariadb_facts */
     } servers[] = {
         {"agent|1000000|1|1|1|1|NULL", ""},
         {"agent|1000000|2|0|1|1|NULL", "innodb_flush_log_at_trx_commit is 2"},
@@ -128,7 +128,7 @@ static void test_unfit_servers(void **state)
     }
 }
 
-/* A server that fails one of the statements with which a session begins, or is cleaned. */
+/* The statement of a session's set-up or reset that the server fails, and its answer. */
 static const char *failing_sql, *failing_answer;
 
 static const char *begin_failing(unsigned connection, const char *sql)
@@ -168,7 +168,7 @@ static void test_missing_rights_name_their_remedy(void **state)
     }
 }
 
-/* Without a database in the settings there is no way to clean it. */
+/* The reset fails in three ways: the settings name no database, USE fails, or USE gets no answer. */
 static void test_a_session_that_is_not_clean_is_closed(void **state)
 {
     struct rm_work *w;
@@ -252,7 +252,7 @@ static void test_old_receipts_are_deleted_in_batches(void **state)
     kit_assert_has(k.sql, "VALUES ('', 0, 'friday')");
     kit_assert_has(k.sql,
                    "READ\nDELETE r FROM (SELECT NULL AS gid UNION ALL SELECT X'AB' UNION ALL SELECT X'CD') k ");
-    for (int i = 0; i < 4; i++) { /* after anything else it waits for a minute */
+    for (int i = 0; i < 4; i++) { /* otherwise the next batch waits for a minute */
         kit_script(&k, "=0", i < 2 ? full : "()", i == 0 ? "!1142" : "lost");
         kit_pass(&k, 59750);
         assert_string_equal(k.log, "");
@@ -329,7 +329,7 @@ static void test_missing_results(void **state)
     char text[32];
 
     (void)state;
-    memset(&reply.results[1], 0xff, sizeof *reply.results); /* of an earlier request */
+    memset(&reply.results[1], 0xff, sizeof *reply.results); /* left over from an earlier request */
     assert_null(rm_mariadb_value(&reply, 1, 0));
     assert_false(rm_mariadb_listed(&reply, 1, kit_mariadb.gid));
     assert_false(rm_mariadb_counters(&reply, 1, &counters));

@@ -1,22 +1,25 @@
-/* Tests of what becomes of a prepared branch in MariaDB: for each answer that the server can give, what is sent
- * next and what is reported in the end. */
+/*
+ * Tests of finishing a prepared branch in MariaDB: for each answer of the server, what the driver sends next
+ * and what it reports.
+ */
 #include "tests/unit/rm_kit.h"
 
-/* What a server knows of the branch: whether XA RECOVER lists it, its receipt with the thread that wrote it,
- * when, and whose session that is, and whether that receipt is committed. The server has been up since second
- * 995000. */
+/*
+ * The server's answers about a branch: the XA RECOVER list, the receipt as (thread|time|that thread's user),
+ * and whether the receipt is committed. The server started at second 995000.
+ */
 #define KNOWS(receipt, committed) "=0", receipt, "=0", committed
 #define LISTS(list, receipt, committed) list, KNOWS(receipt, committed)
 #define GID "0x00000000000000010000000000000002000000000000000300000000000000040001"
 #define LISTED "(1095979860|32|2|" GID ")(1|1|1|ab)"
 #define GONE "(9|1|NULL)"
 #define OWN "(9|994998|agent)"
-#define OLD "(9|994997|agent)" /* of a session before the server's restart, which had the same number */
+#define OLD "(9|994997|agent)" /* written before the restart, by a session with the same id */
 #define ANOTHERS "(9|995000|app)"
 #define RECEIPT "receipt=00000000000000010000000000000002000000000000000300000000000000040001"
 #define ONE_PHASE RECEIPT "0011223344556677 at=100"
 
-/* What is sent, of long statements the beginning */
+/* The statements that the driver sends, shortened as in the log. */
 #define ASKS                                         \
     "SET TRANSACTION ISOLATION LEVEL READ UNCOMMI\n" \
     "SELECT r.thread, UNIX_TIMESTAMP(r.at), p.USE\n" \

@@ -1,8 +1,9 @@
-/* Tests of what the MariaDB driver tells operators, and of the questions that it asks for others: the server's
- * answers, and what is made of them. */
+/*
+ * Tests of the MariaDB driver's diagnostics and other queries: what it reports for each answer of the server.
+ */
 #include "tests/unit/rm_inspect_kit.h"
 
-/* Branches 1 of transactions 3 and 5 of session 2 in group 1, and one of group 2. */
+/* The XID of branch 1 of a transaction in session 2, and its row in XA RECOVER. */
 #define ID(group, sequence) \
     "0x000000000000000" group "0000000000000002000000000000000" sequence "00000000000000040001"
 #define ROW(group, sequence) "(1095979860|32|2|" ID(group, sequence) ")"
@@ -14,8 +15,8 @@ struct situation {
 };
 
 static const struct situation situations[] = {
-    /* version, database, user, log forced, binary log forced, binary log on, replicas; oldest receipt; tables
-     * without transactions; then the list */
+    /* The answers: (version|database|user|log forced|binary log forced|binary log on|replicas), the oldest
+     * receipt, the non-transactional tables, and XA RECOVER. */
     {DIAGNOSE,
      {"(10.11|bank|agent|1|1|0|0)", "(2024)", "(0|NULL)", "()"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
@@ -181,7 +182,8 @@ static const struct situation situations[] = {
      {"lost"},
      "SET TRANSACTION ISOLATION LEVEL READ COMMITT\n"
      "-1 of 0, 0 in doubt, the oldest for 0 ms\n"},
-    /* server; XA START, receipt, END, PREPARE, ROLLBACK; another time, and whether that counts */
+    /* The answers: the server's facts; XA START, the receipt, XA END, XA PREPARE, XA ROLLBACK; SET
+     * timestamp, and whether SYSDATE() ignores it. */
     {TRY,
      {"(10.11|bank|agent|1)", "=0", "=1", "=0", "=0", "=0", "=0", "(1)"},
      "SELECT VERSION(), DATABASE(), CURRENT_USER()\n"
@@ -286,7 +288,7 @@ static void test_statements_name_the_branch(void **state)
     }
 }
 
-/* XA RECOVER with so many branches of group 1, from transaction 3000 on. */
+/* Returns an answer to XA RECOVER with n branches of group 1, starting at transaction 3000. */
 static const char *many_rows(unsigned n)
 {
     static char rows[1 << 17];
@@ -303,7 +305,7 @@ static void test_long_lists(void **state)
 
     (void)state;
     kit_begin(&k, &kit_mariadb, 4, NULL);
-    kit_script(&k, many_rows(1005), "=0", "()", "()"); /* those that it looks up are gone meanwhile */
+    kit_script(&k, many_rows(1005), "=0", "()", "()"); /* the branches that the driver looks up are gone */
     kit_ops->list(k.rm, "assent-", "assent-0000000000000001-2-3000-0000000000000004-1", 1, kit_listed, &k);
     kit_settle(&k);
     kit_assert_has(k.log, "\n0 of 3, 3 in doubt");

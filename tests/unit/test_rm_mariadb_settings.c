@@ -62,7 +62,7 @@ static void test_parse(void **state)
     }
 }
 
-/* A password is the file's first line, and has up to 255 bytes or so. */
+/* The password is the file's first line, and must be shorter than MARIA_USER_SIZE. */
 static void test_passfile(void **state)
 {
     static char longest[MARIA_USER_SIZE], too_long[MARIA_USER_SIZE + 1];

@@ -11,7 +11,7 @@
 #define NOTHING COUNTS("0", "0")
 #define WROTE COUNTS("0", "2")
 
-/* What is sent, of long statements the beginning. */
+/* The statements that the driver sends, shortened as in the log. */
 #define UPDATES "XA START X'000000000000000100000000000000020\nUPDATE t\nrows 0, changed 3\n"
 #define BEGINS "XA START X'000000000000000100000000000000020\n"
 #define COUNTS_THEM "SHOW SESSION STATUS WHERE Variable_name IN (\n"
@@ -27,7 +27,7 @@
 #define IN_A_BLOCK "BEGIN NOT ATOMIC SET STATEMENT time_zone = '\n"
 #define BINDS BEGINS "SELECT ?, ?, ? -- one,NULL,\n"
 
-/* For the tail of a receipt's key. */
+/* Makes the random tail of a receipt's key predictable. */
 ssize_t getrandom(void *buffer, size_t length, unsigned flags)
 {
     (void)flags;
@@ -90,7 +90,7 @@ static const struct kit_situation situations[] = {
      {"=0", "=3", WROTE, "=1", "=0", "lost"},
      UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES "UNKNOWN, why\n"},
     {{EXEC("UPDATE t"), PREPARE}, {"=0", "=3", "lost"}, UPDATES COUNTS_THEM "REFUSED, why\n"},
-    /* the session that prepared it finishes it */
+    /* finished by the session that prepared the branch */
     {{EXEC("UPDATE t"), PREPARE, FINISH},
      {"=0", "=3", WROTE, "=1", "=0", "=0", "=0"},
      UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
@@ -119,7 +119,7 @@ static const struct kit_situation situations[] = {
      {"=0", "=3", WROTE, "!1142", "=0", "=0"},
      UPDATES COUNTS_THEM WRITES_RECEIPT "REFUSED, as the server says\n" ROLLS_BACK "DONE\n"},
     {{EXEC("UPDATE t"), PROVE}, {"=0", "=3", "lost"}, UPDATES COUNTS_THEM "REFUSED, why\nlost, why\n"},
-    /* away */
+    /* abandoned */
     {{EXEC("UPDATE t"), AT_ONCE PROVE, ABANDON},
      {"=0", "=3", WROTE, "=0", "=0"},
      UPDATES COUNTS_THEM "REFUSED, why\n" ROLLS_BACK "DONE\n"},
@@ -170,7 +170,7 @@ static const struct kit_situation situations[] = {
     {{EXEC("UPDATE t"), PROVE, ABANDON, WAIT(4999), WAIT(1)},
      {"=0", "=3", "silent"},
      UPDATES COUNTS_THEM "waited\nREFUSED, why\nDONE\nwaited\n"},
-    /* what becomes of the connection */
+    /* whether the pool keeps the connection */
     {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=0", "=3", "=0", "!1613"}, UPDATES ROLLS_BACK "DONE\nfree\n"},
     {{EXEC("UPDATE t"), ABANDON, KEPT}, {"=0", "=3", "=0", "!1399"}, UPDATES ROLLS_BACK "DONE\nclosed\n"},
     {{EXEC("CALL p()"), KEPT},
@@ -198,7 +198,7 @@ static const struct kit_situation situations[] = {
      UPDATES COUNTS_THEM WRITES_RECEIPT PREPARES
      "UNKNOWN, why\n"
      "SELECT ID FROM information_schema.PROCESSLIS\nUNKNOWN, why\n"},
-    /* several results, and errors behind rows */
+    /* several results, and errors after rows */
     {{EXEC("SELECT 1"), CELLS},
      {"=0", "(a|NULL)&(b)&=2&=3"},
      BEGINS "SELECT 1\nrows 1, changed 5\ncolumn column a NULL \n"},
@@ -207,7 +207,7 @@ static const struct kit_situation situations[] = {
     {{EXEC("UPDATE t"), PREPARE},
      {"=0", "=3", "(a|1)!1317", "=0", "=0"},
      UPDATES COUNTS_THEM ROLLS_BACK "REFUSED, as the server says\n"},
-    /* values */
+    /* bound values */
     {{VALUES("SELECT ?, ?, ?"), CELLS},
      {"=0", "(*127|NULL|*128)(a||*300)(NULL|*129|b)"},
      BINDS "rows 3, changed 0\ncolumn column column *127 NULL *128 a  *300 NULL *129 b \n"},
@@ -248,7 +248,7 @@ static void test_errors_that_end_the_session(void **state)
     }
 }
 
-/* After a restart of the server, the number of the work's session may be somebody else's. */
+/* After the server restarts, the id of the work's session may belong to another session. */
 static void test_only_its_own_session_is_looked_for(void **state)
 {
     const char *usual = kit_mariadb_facts;

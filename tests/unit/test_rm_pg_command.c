@@ -8,7 +8,7 @@
 
 static struct kit k;
 
-/* With one connection, and no other to be had. */
+/* Starts with one connection, and keeps the pool from opening more. */
 static void begin(const char *facts)
 {
     kit_pg_facts = facts;
@@ -17,7 +17,10 @@ static void begin(const char *facts)
     ((struct rm_pool *)k.rm)->retry_at_ms = UINT64_MAX;
 }
 
-/* Commits a branch for each character. An application has prepared the capitals, and waits for the digits. */
+/*
+ * Commits a branch for each character. A capital is a branch that an application prepared; a digit is an
+ * awaited one.
+ */
 static void submit(const char *gids)
 {
     for (; *gids != '\0'; gids++) {
@@ -30,8 +33,10 @@ static void submit(const char *gids)
     }
 }
 
-/* The log in short: a branch's name for its command, + and - for SET ROLE and RESET ROLE, ? for a question, and
- * the outcomes . (done) and ! (any other). */
+/*
+ * Commits the branches and returns the log in short: a branch's name for its COMMIT PREPARED, + and - for SET
+ * ROLE and RESET ROLE, ? for a query, . for DONE and ! for anything else.
+ */
 static const char *commit(const char *gids)
 {
     static const char *const signs[] = {"+SET ROLE", "-RESET ROLE", "?SELECT", ".DONE", "!"};
@@ -171,7 +176,7 @@ static void test_the_standby_is_waited_for(void **state)
     (void)state;
     begin(NULL);
     kit_script(&k, "()");
-    kit_ops->list(k.rm, "assent-1-", "", 1, kit_listed, &k); /* names the group */
+    kit_ops->list(k.rm, "assent-1-", "", 1, kit_listed, &k); /* the driver learns the group from the prefix */
     kit_settle(&k);
     assert_string_equal(strchr(k.log, '\n'), "\n0 of 0, 0 in doubt, the oldest for 0 ms\n");
     for (size_t i = 0; i < sizeof trials / sizeof *trials; i++) {

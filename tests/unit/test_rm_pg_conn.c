@@ -3,7 +3,7 @@
 #include "participant/postgresql/connection/rm_pg.h"
 #include "tests/unit/rm_conn_kit.h"
 
-/* Of a server on which everything works. */
+/* Answers like a server on which everything works. */
 static const char *answer_all(const char *sql)
 {
     static const char *const answers[][2] = {{"BEGIN", "=BEGIN"},
@@ -18,7 +18,7 @@ static const char *answer_all(const char *sql)
 }
 
 static const struct kit_pool pool = {&kit_pg, answer_all,
-                                     /* taken */
+                                     /* the log of kit_pool_taken() */
                                      "BEGIN\n"
                                      "SELECT 0\n"
                                      "rows 1, changed 0\n"
@@ -38,7 +38,7 @@ static const struct kit_pool pool = {&kit_pg, answer_all,
                                      "BEGIN\n"
                                      "SELECT 3\n"
                                      "rows 1, changed 0\n",
-                                     /* many */
+                                     /* the log of kit_pool_many() */
                                      "BEGIN\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
@@ -47,7 +47,7 @@ static const struct kit_pool pool = {&kit_pg, answer_all,
                                      "rows 1, changed 0\n"
                                      "one more\n"
                                      "error -6, why, lost\n",
-                                     /* breaks */
+                                     /* the log of kit_pool_breaks() */
                                      "BEGIN\n"
                                      "SELECT 1\n"
                                      "rows 1, changed 0\n"
@@ -104,7 +104,7 @@ static void test_a_password_file_that_libpq_would_misread(void **state)
     kit_end(&k);
 }
 
-/* How long a connection took, and how many branches were finished since, decide about further connections. */
+/* The pool's growth depends on how long connecting took, and on how many branches were finished since. */
 static void test_it_measures_the_server(void **state)
 {
     struct kit k;
@@ -125,7 +125,6 @@ static void test_it_measures_the_server(void **state)
     kit_end(&k);
 }
 
-/* A thread's own connection gives up when its time is over. */
 static void test_a_blocking_connection_has_a_deadline(void **state)
 {
     struct pg_blocking b = rm_pg_blocking_new(20);
@@ -137,7 +136,7 @@ static void test_a_blocking_connection_has_a_deadline(void **state)
     rm_pg_blocking_why(&b, NULL, why, sizeof why);
     assert_string_equal(why, "out of memory");
     assert_false(
-        rm_pg_blocking_connect(&b, pg_rm_of(k.rm)->settings, "test")); /* the server's loop stands still */
+        rm_pg_blocking_connect(&b, pg_rm_of(k.rm)->settings, "test")); /* the mock server can't answer now */
     PQfinish(b.pg);
     assert_non_null(pg_rm_of(k.rm)->pool.conns);
     b = (struct pg_blocking){((struct pg_conn *)pg_rm_of(k.rm)->pool.conns)->pg, 5000, 0};

@@ -1,12 +1,14 @@
-/* Tests of what becomes of a prepared branch in PostgreSQL: for each answer that the server can give, what is
- * sent next and what is reported in the end. */
+/*
+ * Tests of finishing a prepared branch in PostgreSQL: for each answer of the server, what the driver sends next
+ * and what it reports.
+ */
 #include "participant/postgresql/connection/rm_pg.h"
 #include "tests/unit/rm_kit.h"
 
 #define HERE "xid=7 sys=71 tli=1 lsn=0/100"
 #define BEFORE "xid=7 sys=71 tli=2 lsn=0/100" /* prepared on another timeline than the server's present one */
 
-/* The beginnings of what the driver sends */
+/* The statements that the driver sends, shortened as in the log. */
 #define ASKS_XID "SELECT pg_catalog.pg_xact_status($1::pg_cata -- 7\n"
 #define ASKS_STANDBY "SELECT pg_catalog.current_setting('synchrono\n"
 #define ASKS_OWNER \
@@ -116,7 +118,7 @@ static void test_answers(void **state)
         kit_assert_question(&kit_pg, &situations[i]);
 }
 
-/* Many at once: they are sent together, and each has its own answer. */
+/* Batches: several commits are sent together, and each gets its own answer. */
 
 enum { MANY = 12, NOT_TOLD = 99 };
 
@@ -137,7 +139,7 @@ static unsigned number_of(const char *sql)
     return gid == NULL ? 0 : (unsigned)strtoul(gid + 1, NULL, 10);
 }
 
-/* Somebody has rolled back every fourth by hand. */
+/* Answers as if every fourth branch had been rolled back by hand. */
 static const char *answer_some(const char *sql)
 {
     if (strncmp(sql, "SET", 3) == 0 || strncmp(sql, "RESET", 5) == 0)
@@ -171,7 +173,7 @@ static void test_each_of_a_batch_has_its_answer(void **state)
     (void)state;
     for (int by_application = 0; by_application <= 1; by_application++) {
         kit_begin(&k, &kit_pg, 4, owned);
-        if (by_application) { /* then all speak as the owner of the last one */
+        if (by_application) { /* the batch will use the role that owned this branch */
             kit_ops->commit(k.rm, &(struct rm_finish){.gid = "g", .by_application = true}, kit_answered, &k);
             kit_settle(&k);
         }
@@ -188,7 +190,7 @@ static void test_each_of_a_batch_has_its_answer(void **state)
     }
 }
 
-/* A server that says nothing is given up after a minute; whether it has committed is not known. */
+/* The driver gives up on a silent server after a minute, and reports the outcome as unknown. */
 static void test_silence(void **state)
 {
     static const char *const silent[] = {"silent", NULL};
@@ -204,7 +206,7 @@ static void test_silence(void **state)
     kit_end(&k);
 }
 
-/* Who has prepared all that is there is asked once, and believed for five seconds. */
+/* If one role owns all prepared branches, the driver remembers that for five seconds. */
 static void test_the_only_owner_is_asked_for_once(void **state)
 {
     static const char *const answers[] = {"!42501",

@@ -1,10 +1,14 @@
-/* Tests of what the PostgreSQL driver tells operators, and of the questions that it asks for others: each
- * answer of the server, and what is made of it. */
+/*
+ * Tests of the PostgreSQL driver's diagnostics and other queries: what it reports for each answer of the
+ * server.
+ */
 #include "tests/unit/rm_inspect_kit.h"
 
-/* What findings are made of, see enum fact in rm_pg_inspect.c: version, user, superuser, slots, prepared, may
+/*
+ * The columns of `facts` follow enum fact in rm_pg_inspect.c: version, user, superuser, slots, prepared, may
  * read statistics, may end sessions, owners that the agent is no member of, superusers, old branches, orphans,
- * database, is a member, may read the history, logs enough for restore points, may create them. */
+ * database, is a member, may read the history, logs enough for restore points, may create them.
+ */
 struct situation {
     const char *facts;
     const char *expected;
@@ -110,7 +114,10 @@ static void ask_all(struct kit *k)
     kit_settle(k);
 }
 
-/* An xid has 32 bits in the list; the end of the snapshot has all, and may lie before it or behind. */
+/*
+ * Listed xids have 32 bits. The driver widens them using the snapshot's 64-bit xmax, which may be lower or
+ * higher.
+ */
 static void test_questions(void **state)
 {
     static const char *const answers[] = {"({\"prepared\": true})",

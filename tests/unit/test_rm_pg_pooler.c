@@ -1,20 +1,22 @@
-/* Tests of how the agent finds out whether a pooler leaves it its sessions. The test plays the pooler. */
+/*
+ * Tests of how the agent detects whether a pooler shares sessions between clients. The test plays the pooler.
+ */
 #include "tests/unit/rm_inspect_kit.h"
 
 #define SHARES "hands out sessions by the transaction"
 #define UNKNOWN "cannot be found out: "
 
 struct played_pooler {
-    const char *session; /* the answer to the question for the session; NULL: each connection has its own */
+    const char *session; /* answer to the query for the session; NULL: each connection has its own */
     const char *ending;  /* the answer to the statement that ends a session */
-    const char *next;    /* the answer to the next statement of its client; NULL: the pooler hangs up */
-    unsigned tries;      /* how often the agent must examine it */
+    const char *next;    /* answer to the next statement after that; NULL: the pooler hangs up */
+    unsigned tries;      /* how often the agent must probe the pooler */
     const char *error;   /* a part of the reason why the resource is down; "": it is up */
 };
 
 static struct kit k;
 static struct played_pooler pooler;
-static unsigned ended; /* sessions */
+static unsigned ended; /* sessions that the agent has terminated */
 
 /* A session's pid is the number of its connection plus 100. The agent's second connection ends the first's. */
 static const char *play(unsigned connection, const char *sql)
@@ -53,7 +55,7 @@ static const struct played_pooler poolers[] = {
     {"!42883", "(t)", NULL, 3, UNKNOWN "42883"},
     {"lost", "(t)", NULL, 3, UNKNOWN "server closed the connection"},
     {NULL, "(t)", "(1)", 1, SHARES},
-    {NULL, "(t)", "lost", 3, ""}, /* it notices late that the session has ended */
+    {NULL, "(t)", "lost", 3, ""}, /* the pooler notices late that the session has ended */
 };
 
 static void test_the_mode_can_change(void **state)

@@ -3,13 +3,15 @@
 #include "libtx/shared/log/log.h"
 #include "tests/unit/rm_kit.h"
 
-/* Of the session that may still prepare it: it is the one that was named, may be ended, is in no transaction;
- * its role, which is a superuser, and which the agent may take on. */
+/*
+ * Facts about the session that may still prepare the branch: is the named one, may be terminated, is outside a
+ * transaction, its role, that role is a superuser, the agent may assume that role.
+ */
 #define WORKS "(t|t|f|app|f|t)"
 #define SESSION "pid=7 start=1763675418123456"
 #define PREPARED "(app|7|9|t|f)"
 
-/* What is sent, of long statements the beginning. */
+/* The statements that the driver sends, shortened as in the log. */
 #define ASKS "SELECT (extract(epoch FROM backend_start) OP\nSELECT owner, transaction, pg_catalog.pg_sna\n"
 #define ASKS_STANDBY "SELECT pg_catalog.current_setting('synchrono\n"
 #define ENDS_IT "SELECT pg_catalog.pg_terminate_backend(pid) \n"
@@ -89,7 +91,7 @@ static void count_line(void *count, const char *line)
     *(unsigned *)count += strstr(line, "20 sessions that clients named within a minute") != NULL;
 }
 
-/* Whoever names one wrong session after the other guesses, and is not served any more in that minute. */
+/* Many wrong sessions in a row look like guessing, so the driver refuses for the rest of the minute. */
 static void test_guesses(void **state)
 {
     static unsigned warnings;

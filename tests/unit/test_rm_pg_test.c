@@ -1,10 +1,12 @@
-/* Tests of the trial of a PostgreSQL resource that an operator asks for. */
+/* Tests of the checks that run when an operator tests a PostgreSQL resource. */
 #include "participant/postgresql/connection/rm_pg.h"
 #include "tests/unit/rm_inspect_kit.h"
 
-/* First are the facts that the trial asks for, see enum test_fact in rm_pg_test.c: user, superuser, member of
- * some role, owners and superusers whose branches it can't finish, slots, taken, history, standby, database,
- * may end sessions, its own session, has no history. */
+/*
+ * The columns of the first answer follow enum test_fact in rm_pg_test.c: user, superuser, member of some role,
+ * owners and superusers whose branches it can't finish, slots, taken, history, standby, database, may end
+ * sessions, its own session, has no history.
+ */
 struct situation {
     const char *answers[8];
     const char *expected;
@@ -109,7 +111,6 @@ static void test_trials(void **state)
     }
 }
 
-/* A server that takes no new connection. */
 static void test_no_connection(void **state)
 {
     static const char *const nothing[] = {NULL};

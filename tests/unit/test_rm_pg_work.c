@@ -5,7 +5,7 @@
 #define VOTE "(7|7|0/100|on|warning)"
 #define PREPARED VOTE, "=PREPARE TRANSACTION", "=DISCARD ALL"
 
-/* What is sent and reported again and again. Of a long statement it is the beginning. */
+/* Recurring parts of the expected log, in which long statements are shortened. */
 #define TRIES_PREPARE "SELECT pg_catalog.pg_current_xact_id_if_assi\nPREPARE TRANSACTION 'g'\n"
 #define PREPARES TRIES_PREPARE "DISCARD ALL\n"
 #define ASKS_WHAT_IT_HOLDS "SELECT (pg_catalog.pg_current_xact_id_if_ass\n"
@@ -71,7 +71,7 @@ static const struct kit_situation situations[] = {
      {"=BEGIN", "=UPDATE 3", VOTE, "=PREPARE TRANSACTION", "!57014", "=DISCARD ALL"},
      UPDATES PREPARES "DONE xid=7 sys=71 tli=1 lsn=0/100\nDISCARD ALL\n"},
     {{EXEC("SELECT 1"), PREPARE}, {"=BEGIN", "(1)", "lost"}, READS ASKS_WHAT_IT_HOLDS "REFUSED, why\n"},
-    /* with the last statement */
+    /* prepared together with the last statement */
     {{LAST("UPDATE t")},
      {"=BEGIN", "=UPDATE 3", PREPARED},
      "BEGIN\nUPDATE t\n" PREPARES "rows 0, changed 3\nDONE xid=7 sys=71 tli=1 lsn=0/100\n"},
@@ -112,7 +112,7 @@ static const struct kit_situation situations[] = {
      {"=BEGIN", "!23505", "!25P02"},
      "BEGIN\nUPDATE t\nerror -16, as the server says\n" ASKS_XID_IF_IT_HOLDS "REFUSED, why\n"},
     {{EXEC("UPDATE t"), PROVE}, {"=BEGIN", "=UPDATE 3", "lost"}, UPDATES ASKS_XID "REFUSED, why\nlost, why\n"},
-    /* away */
+    /* abandoned */
     {{EXEC("UPDATE t"), AT_ONCE PROVE, ABANDON},
      {"=BEGIN", "=UPDATE 3", "(7|1.5/00000001)", "=ROLLBACK", "=DISCARD ALL"},
      UPDATES ASKS_XID "REFUSED, why\nROLLBACK\nDONE\nDISCARD ALL\n"},
@@ -151,7 +151,7 @@ static const struct kit_situation situations[] = {
     {{EXEC("UPDATE t"), PROVE, ABANDON, WAIT(4999), WAIT(1)},
      {"=BEGIN", "=UPDATE 3", "silent"},
      UPDATES ASKS_XID "waited\nREFUSED, why\nDONE\nwaited\n"},
-    /* what becomes of the connection */
+    /* whether the pool keeps the connection */
     {{EXEC("UPDATE t"), ABANDON, KEPT},
      {"=BEGIN", "=UPDATE 3", "=ROLLBACK", "=DISCARD ALL"},
      UPDATES "ROLLBACK\nDONE\nDISCARD ALL\nfree\n"},

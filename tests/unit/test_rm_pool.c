@@ -83,7 +83,7 @@ static void note_dropped(struct rm_job *job, int code, const char *text)
     kit_log(&k, "%c:%s(%.15s) ", (int)(job - x.jobs), name, text);
 }
 
-/* After so many milliseconds, this is all that has happened. */
+/* Advances the clock by `ms`, compares the log with `expected`, and clears it. */
 static void expect_after(uint64_t ms, const char *expected)
 {
     uint64_t end = kit_clock.now + ms;
@@ -108,7 +108,10 @@ static struct rm_conn *conn(unsigned number)
     return &x.conns[number]->base;
 }
 
-/* Digits are works. Capitals go first. */
+/*
+ * Submits a job for each character. A digit is a branch's work, which holds its connection. A capital has
+ * priority.
+ */
 static void submit(const char *letters)
 {
     for (; *letters != '\0'; letters++) {
@@ -128,7 +131,7 @@ static int open_pool(unsigned connections)
     return rm_pool_open(&x.pool, &x.ops, &options, &k.e);
 }
 
-/* A pool of four connections, of which so many are idle. */
+/* Opens a pool with a limit of four connections, and `idle` idle ones. */
 static void begin(unsigned idle)
 {
     memset(&x, 0, sizeof x);
@@ -171,7 +174,7 @@ static void end(void)
     assert_int_equal(uv_loop_close(&k.loop), 0);
 }
 
-/* The first connection does so many jobs. */
+/* Lets the first connection finish n jobs. */
 static void serve(int n)
 {
     while (n-- > 0) {
@@ -185,7 +188,7 @@ static void test_awaited_jobs_go_first_in_their_order(void **state)
     (void)state;
     begin(1);
     submit("rsAB");
-    assert_string_equal(k.log, ""); /* never from inside the call */
+    assert_string_equal(k.log, ""); /* no job starts inside rm_pool_submit() */
     serve(1);
     submit("tC");
     serve(2);
@@ -359,7 +362,7 @@ static bool is_polled(void)
     return x.polled == 1;
 }
 
-/* While a client library connects, it changes its socket, and the new one may have the old number. */
+/* A client library may replace its socket while connecting, and the new one may reuse the descriptor. */
 static void test_it_follows_the_socket(void **state)
 {
     int a[2], b[2];

@@ -33,7 +33,7 @@ void uv_freeaddrinfo(struct addrinfo *ai)
     x.must_free = false;
 }
 
-/* The name has `n` addresses. The one at place `good` is the server's. */
+/* Answers the look-up with `n` addresses. The server's is at index `good`. */
 static void answer_look_up(unsigned n, unsigned good)
 {
     struct sockaddr_in at[RM_ADDRESS_LIMIT + 1];
@@ -110,7 +110,7 @@ static void test_postgresql_tries_eight_addresses(void **state)
         answer_look_up(RM_ADDRESS_LIMIT + 1, good);
         assert_int_equal(is_up(1), good == 7);
         assert_int_equal(strstr(k.error, "127.0.0.2") != NULL, good == 8);
-        if (k.up) /* for the password file and the certificate */
+        if (k.up) /* libpq needs the name for the password file and the certificate */
             assert_string_equal(PQhost(((struct pg_conn *)pg_rm_of(k.rm)->pool.conns)->pg), "localhost");
         end();
     }
@@ -165,7 +165,7 @@ static int socket_option(int level, int name)
     return value;
 }
 
-/* The agent also notices within half a minute if such a server is gone without a word. */
+/* Also checks the TCP options that detect a vanished server within half a minute. */
 static void test_addresses_need_no_look_up(void **state)
 {
     static const char *const places[] = {"host=127.0.0.1", "host=127.0.0.1", "host=127.0.0.2,127.0.0.1",

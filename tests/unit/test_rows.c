@@ -1,5 +1,7 @@
-/* test_rows: what an agent's answer is to an application (rows.h); an agent may say anything that wire_decode()
- * lets through. */
+/*
+ * test_rows: how an application sees an agent's answer (rows.h), which may be anything that wire_decode()
+ * accepts.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -68,7 +70,7 @@ static void test_lengths(void **state)
     buf_release(&cells);
 }
 
-/* Rows without a column take no room in the message, so there may be more of them than an int counts. */
+/* Rows without columns take no room in the message, so their number can exceed INT_MAX. */
 static void test_no_count_is_negative(void **state)
 {
     txn_rows *rows = take(&(struct wire_rows){.n_rows = UINT32_MAX, .affected = UINT64_MAX});

@@ -1,5 +1,6 @@
-/* Tests of scan: what the agent believes of a page of what is prepared, which may be old when it comes. The
- * agent here has no loop that runs: a page is asked for, things happen, and the page comes.
+/*
+ * test_scan: how the agent handles a page of prepared branches, which may be stale when it arrives. No loop
+ * runs: each test requests a page, changes something, and then delivers the page.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -51,7 +52,7 @@ static void pass(unsigned ms)
     }
 }
 
-/* An agent with one branch, which ends so now. */
+/* Sets up an agent with one resource and one branch. */
 static int set_up(void **state)
 {
     struct resource *r = &x.agent.resources[0];
@@ -94,7 +95,7 @@ static void ask_for_page(void)
     assert_non_null(x.page);
 }
 
-/* The branch is on it, prepared for long. */
+/* Delivers a page that lists the branch as prepared for a long time. */
 static void page_comes(void)
 {
     char gid[GID_SIZE];
@@ -115,7 +116,7 @@ static size_t reported(void)
     return n;
 }
 
-/* It was still prepared when the page was made, and is not any more. */
+/* The branch ended after the page was requested. */
 static void an_old_page_is_not_believed(void **state)
 {
     static const enum agent_branch_state ends[] = {AT_COMMITTED,        AT_ROLLED_BACK,        AT_REFUSED,
@@ -134,7 +135,7 @@ static void an_old_page_is_not_believed(void **state)
     }
 }
 
-/* It ended, and is there again: its PREPARE was on the way, or its server was set back. */
+/* An ended branch reappears, because its PREPARE was still in flight or its server was restored. */
 static void what_turns_up_is_asked_about(void **state)
 {
     (void)state;
@@ -147,7 +148,7 @@ static void what_turns_up_is_asked_about(void **state)
     assert_int_equal(reported(), 1);
 }
 
-/* Nobody here has heard of it: direct, or from before a restart. */
+/* The agent doesn't know the branch, which is a direct one or predates a restart. */
 static void a_stranger_is_asked_about(void **state)
 {
     (void)state;
@@ -164,7 +165,7 @@ static void a_page_without_it_comes(void)
     x.page(x.page_arg, &list);
 }
 
-/* The resource's other agent has finished it. */
+/* Another agent of the resource has finished the branch. */
 static void what_is_gone_is_forgotten(void **state)
 {
     (void)state;
@@ -191,8 +192,10 @@ static void what_was_prepared_meanwhile_is_kept(void **state)
     assert_ptr_equal(branches_find(&x.agent.branches, &id, 1), x.branch);
 }
 
-/* What was prepared a moment ago is about to be finished by its application; unless all is asked for, as after
- * a restart. Of another group's branches, or a stranger's, an operator is told. */
+/*
+ * An application is about to finish a young branch, so only a scan for all branches reports it, as after a
+ * restart. Foreign branches are shown to the operator.
+ */
 static void the_young_are_left_alone(void **state)
 {
     static const struct {

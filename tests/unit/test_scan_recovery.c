@@ -1,4 +1,4 @@
-/* Tests of when an agent looks at a resource, and of the progress that it derives from these looks. */
+/* Tests of when an agent scans a resource, and of the recovery progress that it derives from the scans. */
 #include "tests/unit/agent_kit.h"
 
 enum { PAGE = 8 * REPORT_LIMIT, BUSY = 64 };
@@ -41,7 +41,7 @@ static void answer_after(unsigned ms, uint32_t in_doubt)
     listed(bank, &(struct rm_list){.total = in_doubt, .in_doubt = in_doubt, .oldest_ms = in_doubt ? 9000 : 0});
 }
 
-/* A page of names that belong to no branch. */
+/* Delivers a page of n names that are not branch ids. */
 static void answer_names(int n, uint64_t age_ms)
 {
     static struct rm_found found[PAGE];
@@ -72,7 +72,7 @@ static void test_progress_from_begin_to_end(void **state)
     turn_after(0);
     answer_after(200, 780);
     assert_int_equal(bank->recovery.rate, 100);
-    assert_looks_after(4000, "count() "); /* twenty times as long as the last look took */
+    assert_looks_after(4000, "count() "); /* twenty times as long as the last scan took */
     answer_after(0, 580);
     assert_happened("[recovery state=runs in_doubt=900 resolved=320 remaining=580 rate=50 oldest_ms=9000] ");
     assert_looks_after(1000, "count() ");

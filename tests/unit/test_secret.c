@@ -1,5 +1,4 @@
-/* test_secret: what is taken for settings with a password in them (secret.h); whatever libpq takes for one must
- * be. */
+/* test_secret: detecting passwords in settings (secret.h). Every form that libpq accepts must be detected. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

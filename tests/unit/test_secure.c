@@ -1,4 +1,4 @@
-/* test_secure: secure.h, both ends in one process, and everything between them in the test's hands. */
+/* test_secure: runs both ends of secure.h in one process, with the test carrying the messages. */
 #include "tests/unit/secure_kit.h"
 
 static void test_a_question_and_its_answer(void **state)
@@ -36,7 +36,7 @@ static void test_an_empty_message(void **state)
     both_close(&b);
 }
 
-/* Every bit of every message: turned over, it has no effect; and then the genuine one still has its own. */
+/* A message with any bit flipped has no effect, and the genuine one still works afterwards. */
 static void test_no_bit_can_be_changed(void **state)
 {
     struct secure_result r;
@@ -75,7 +75,7 @@ static void test_no_bit_of_a_greeting_can_be_changed(void **state)
     m.len = secure_caller_hello(&b.caller, m.bytes);
     assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
     take_out(&welcome, &r);
-    /* The handshake's number is the server's alone: it would not find it. */
+    /* Flips each bit of the server's welcome, and then of the caller's reply. */
     for (size_t bit = 0; bit < welcome.len * 8; bit++) {
         copy_of(&m, &welcome);
         m.bytes[bit / 8] ^= (uint8_t)(1 << bit % 8);
@@ -108,7 +108,7 @@ static void test_a_message_counts_once(void **state)
     both_close(&b);
 }
 
-/* In the window each in any order, once; what is older than the window never. */
+/* Messages within the replay window are accepted once, in any order. Older ones are dropped. */
 static void test_the_window(void **state)
 {
     enum { N = SECURE_WINDOW + 200 };
@@ -133,7 +133,7 @@ static void test_the_window(void **state)
     both_close(&b);
 }
 
-/* A leap over more than the whole window leaves none of its old marks. */
+/* A jump beyond the whole replay window clears all of its marks. */
 static void test_the_window_after_a_leap(void **state)
 {
     struct secure_result r;
@@ -175,7 +175,7 @@ static void test_an_answer_belongs_to_its_question(void **state)
     both_close(&b);
 }
 
-/* What one end has sent does not come back to it, nor into another session. */
+/* A message cannot be reflected to its sender or replayed in another session. */
 static void test_no_message_serves_elsewhere(void **state)
 {
     struct secure_result r;
@@ -188,7 +188,7 @@ static void test_no_message_serves_elsewhere(void **state)
     ask(&b, "x", &first);
     copy_of(&m, &first);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
-    meet(&b); /* another session of the same line */
+    meet(&b); /* another session on the same connection */
     copy_of(&m, &first);
     secure_put_u64(m.bytes + HEAD, b.caller.link.id);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);
@@ -218,7 +218,7 @@ static void test_an_unknown_caller_is_refused(void **state)
     both_close(&b);
 }
 
-/* As long as it may become known. */
+/* The server stays silent instead of refusing, because it may yet learn the caller's key. */
 static void test_a_caller_that_is_not_known_yet(void **state)
 {
     struct secure_result r;
@@ -259,7 +259,7 @@ static void test_an_unknown_server_learns_nothing(void **state)
     both_close(&b);
 }
 
-/* Somebody between the two, who has a key of his own, and not the server's: he can only be himself. */
+/* A man in the middle cannot pose as the server without its secret key. */
 static void test_nobody_gets_between(void **state)
 {
     struct secure_result r;
@@ -274,7 +274,7 @@ static void test_nobody_gets_between(void **state)
     assert_int_equal(to_server(&middle, &m, &r), SECURE_ANSWER);
     take_out(&m, &r);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_REFUSED);
-    /* He shows the server's key and a signature that it gave in another handshake. */
+    /* The attacker shows the server's public key, but cannot sign for it. */
     memcpy(middle.server_identity.public_key, b.server_identity.public_key, KEY_SIZE);
     hello.len = secure_caller_hello(&b.caller, hello.bytes);
     copy_of(&m, &hello);
@@ -286,7 +286,7 @@ static void test_nobody_gets_between(void **state)
     both_close(&middle);
 }
 
-/* A recorded handshake, given again: the session that it made is not made twice. */
+/* Replaying a recorded handshake opens no second session. */
 static void test_a_handshake_serves_once(void **state)
 {
     struct secure_result r;
@@ -300,7 +300,7 @@ static void test_a_handshake_serves_once(void **state)
     copy_of(&m, &h.auth);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);
     copy_of(&m, &h.hello);
-    assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER); /* whose answer only the caller could read */
+    assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER); /* only the caller could read this answer */
     copy_of(&m, &h.auth);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);
     assert_int_equal(sessions_of(&b), 1);
@@ -330,7 +330,7 @@ static void test_a_restarted_server_says_so(void **state)
     both_close(&b);
 }
 
-/* In a new session, answers to what was asked in the one before are still taken. */
+/* After opening a new session, the caller still accepts answers from the previous one. */
 static void test_a_session_follows_another(void **state)
 {
     struct secure_result r;
@@ -354,7 +354,7 @@ static void test_a_session_follows_another(void **state)
     both_close(&b);
 }
 
-/* The one that is named as over must be the caller's own. */
+/* A handshake can close an old session only if that belongs to the same key. */
 static void test_nobody_ends_anothers_session(void **state)
 {
     struct secure_caller first;
@@ -377,7 +377,7 @@ static void test_nobody_ends_anothers_session(void **state)
     both_close(&b);
 }
 
-/* Messages of the server's that are too early, twice there, or cut. */
+/* The caller ignores truncated and duplicate messages. */
 static void test_what_the_caller_does_not_await(void **state)
 {
     struct secure_result r;
@@ -398,7 +398,7 @@ static void test_what_the_caller_does_not_await(void **state)
     ask(&b, "x", &m);
     assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
     m.len = secure_server_seal(b.server, r.session, REQUEST, "", 0, m.bytes);
-    m.len--; /* not even a seal is left */
+    m.len--; /* too short even for the authentication tag */
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
     both_close(&b);
 }
@@ -414,7 +414,7 @@ static void test_a_dropped_key_has_no_session(void **state)
     meet(&b);
     meet(&b);
     secure_server_drop(b.server, b.caller_identity.public_key);
-    secure_server_drop(b.server, b.server_identity.public_key); /* has none */
+    secure_server_drop(b.server, b.server_identity.public_key); /* this key has no session */
     ask(&b, "x", &m);
     assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
     assert_int_equal(secure_kind_of(r.out, r.out_len), SECURE_KIND_RESET);
@@ -442,7 +442,7 @@ static void test_garbage(void **state)
     both_close(&b);
 }
 
-/* With such a public key the secret that both ends compute is zero, whatever their own keys are. */
+/* A low-order public key makes the shared secret zero, whatever the other key is. */
 static void test_a_key_of_low_order_is_refused(void **state)
 {
     struct secure_result r;

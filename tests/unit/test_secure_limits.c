@@ -1,8 +1,8 @@
-/* test_secure_limits: what one end may cost the other, by secure.h: sessions, and handshakes. */
+/* test_secure_limits: the limits on sessions and handshakes in secure.h. */
 #include "tests/unit/countdown.h"
 #include "tests/unit/secure_kit.h"
 
-/* One that is silent makes room for one that is not. */
+/* At the limit, the server evicts idle sessions and keeps the active one. */
 static void test_sessions_are_bounded(void **state)
 {
     struct secure_counts counts;
@@ -38,7 +38,7 @@ static void test_sessions_of_a_key_are_bounded(void **state)
     both_close(&b);
 }
 
-/* So many a second on a connection, and in all. */
+/* Handshakes a second are limited for each connection and in total. */
 static void test_handshakes_are_bounded(void **state)
 {
     struct secure_counts counts;
@@ -67,7 +67,7 @@ static void test_handshakes_are_bounded(void **state)
     both_close(&b);
 }
 
-/* A few connections that begin as many as they may leave the others their half. */
+/* A few flooding connections can use up only half of the handshakes allowed. */
 static void test_a_flood_leaves_room(void **state)
 {
     struct secure_result r;
@@ -87,7 +87,7 @@ static void test_a_flood_leaves_room(void **state)
     both_close(&b);
 }
 
-/* Handshakes that are never ended take each other's place. */
+/* New handshakes overwrite unfinished ones. */
 static void test_greetings_alone_cost_no_memory(void **state)
 {
     struct secure_result r;
@@ -123,8 +123,10 @@ static void test_silent_sessions_end(void **state)
     both_close(&b);
 }
 
-/* Where there is no memory for another session a caller gets no answer, the sessions that are there go on, and
- * the next handshake is as good as any. */
+/*
+ * Without memory for another session, the caller gets no answer. Existing sessions and the next handshake still
+ * work.
+ */
 static void session_without_memory(struct both *b, size_t there, long n)
 {
     struct secure_caller first = b->caller;
@@ -147,7 +149,9 @@ static void session_without_memory(struct both *b, size_t there, long n)
     meet_anew(b);
 }
 
-/* The first of all makes the tables, the first of a key its place among them, and the 65th more places. */
+/*
+ * Memory is allocated for the very first session, for a key's first session, and to grow the table at the 65th.
+ */
 static void test_no_memory_for_a_session(void **state)
 {
     static const size_t there[] = {0, 1, 64};

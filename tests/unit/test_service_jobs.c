@@ -1,5 +1,6 @@
-/* test_service_jobs: the calls that a resource manager gets, on their way to a program's callbacks and back
- * (service.h), without an agent.
+/*
+ * test_service_jobs: how resource manager calls reach a program's callbacks and return (service.h). No agent
+ * runs.
  */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -25,7 +26,7 @@ static struct rm *rm;
 
 /* The program */
 
-static int answers[8], n_answers; /* what callbacks return, in order; then TX_OK */
+static int answers[8], n_answers; /* a stack of the callbacks' results; TX_OK once empty */
 static char calls[256];
 static size_t n_listed;
 
@@ -75,7 +76,7 @@ static int on_exec(void *arg, const char *branch, const char *statement, int n_v
     (void)statement;
     (void)n_values;
     (void)values;
-    memset(result, 'x', size); /* without an end */
+    memset(result, 'x', size); /* no terminating NUL */
     return called("exec", branch);
 }
 
@@ -203,7 +204,7 @@ static void one_of_a_branch_at_a_time(void **state)
     assert_string_equal(calls, "commit1 commit2");
     assert_false(run_one(0));
     assert_int_equal(n_told, 1);
-    /* Nobody can do anything before the answer, so nobody is to be woken for it. */
+    /* No job can run before the answer, so no wake-up is due. */
     assert_true(service_due_ms(&service) == UINT64_MAX);
     service_close(&service);
 }
@@ -217,10 +218,10 @@ static void answered_later(void **state)
     answers[n_answers++] = TX_PARTICIPANT_LATER;
     service_ops.commit(rm, &f, on_told, NULL);
     run_all();
-    service_answer(&service, OTHER, TX_OK, NULL); /* no such branch is with the program */
+    service_answer(&service, OTHER, TX_OK, NULL); /* no job of this branch awaits an answer */
     assert_int_equal(n_told, 0);
     service_answer(&service, BRANCH, TX_ENOTFOUND, NULL);
-    service_answer(&service, BRANCH, TX_OK, NULL); /* the first one stands */
+    service_answer(&service, BRANCH, TX_OK, NULL); /* the first answer counts */
     job = service_find(&service, BRANCH);
     assert_true(job->answered);
     service_done(&service, job);
@@ -232,7 +233,7 @@ static void settle(void)
     service_ops.look(rm, &(struct rm_look){.gid = BRANCH, .backend = "pid=1 start=1"}, on_told, NULL);
 }
 
-/* A service has no session that could be ended, so that one which is not prepared may still become so. */
+/* A service has no session to terminate, so an unprepared branch may still become prepared. */
 static void a_branch_is_settled_only_by_being_prepared(void **state)
 {
     (void)state;
@@ -246,8 +247,7 @@ static void a_branch_is_settled_only_by_being_prepared(void **state)
     assert_int_equal(told.outcome, RM_DONE);
 }
 
-/* A list has no later answer: neither is one waited for, nor does one that was meant for something else hit it.
- */
+/* A list callback cannot defer its answer, and a deferred answer for another job must not complete the list. */
 static void a_list_is_not_answered_later(void **state)
 {
     struct service_job *job;
@@ -286,7 +286,7 @@ static void on_rows(void *arg, const struct wire_rows *rows, bool lost)
     snprintf(row, sizeof row, "%s", text);
 }
 
-/* A text without an end, and a code that is no statement's. */
+/* The callback returns an unterminated text, and then a code that is invalid for a statement. */
 static void a_statement_s_result_is_bounded(void **state)
 {
     struct rm_statement s = {.text = "take"};
@@ -321,7 +321,7 @@ static void on_page(void *arg, const struct rm_list *list)
     }
 }
 
-/* In order, in pages, without what is another's, with figures of all that comes after. */
+/* Pages are sorted and hold only names with the prefix. Their totals include the later pages. */
 static void lists_come_in_pages(void **state)
 {
     (void)state;
@@ -353,12 +353,12 @@ static void a_rollback_goes_on_until_it_is_done(void **state)
     (void)state;
     answers[n_answers++] = TX_EIO;
     answers[n_answers++] = TX_EBUSY;
-    answers[n_answers++] = TX_OK; /* the list */
+    answers[n_answers++] = TX_OK; /* for the list callback */
     uv_update_time(&loop);
     service_ops.abandon(w, on_told, NULL);
     assert_true(run_one(uv_now(&loop)));
     assert_true(run_one(uv_now(&loop)));
-    assert_false(run_one(uv_now(&loop))); /* after a pause */
+    assert_false(run_one(uv_now(&loop))); /* the retry comes after a pause */
     assert_true(service_due_ms(&service) > uv_now(&loop));
     assert_int_equal(n_told, 0);
     run_all();
@@ -368,14 +368,14 @@ static void a_rollback_goes_on_until_it_is_done(void **state)
     service_ops.end(w);
 }
 
-/* By its name the program cannot tell a double's work from the prepared branch. */
+/* A duplicate request's work has the prepared branch's name, so the program cannot tell them apart. */
 static void a_double_does_not_end_a_prepared_branch(void **state)
 {
     struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     n_listed = 1;
-    answers[n_answers++] = TX_EIO; /* the list */
+    answers[n_answers++] = TX_EIO; /* for the list callback */
     service_ops.abandon(w, on_told, NULL);
     run_all();
     assert_string_equal(calls, "");
@@ -384,14 +384,14 @@ static void a_double_does_not_end_a_prepared_branch(void **state)
     service_ops.end(w);
 }
 
-/* Nor a committed one; and that is an end. */
+/* The program refuses to roll back a committed branch, and the rollback is not retried. */
 static void a_double_of_a_committed_branch_ends(void **state)
 {
     struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     answers[n_answers++] = TX_EHEURISTIC;
-    answers[n_answers++] = TX_OK; /* the list */
+    answers[n_answers++] = TX_OK; /* for the list callback */
     service_ops.abandon(w, on_told, NULL);
     run_all();
     assert_string_equal(calls, "rollback1");
@@ -409,7 +409,7 @@ static int admitted(const char *branch)
     return rc;
 }
 
-/* No branch begins under the name of a prepared one, and none at all before those are known. */
+/* No branch may begin with the name of a prepared one, or before the prepared ones have been listed. */
 static void a_name_in_doubt_is_not_taken_again(void **state)
 {
     (void)state;
@@ -452,14 +452,14 @@ static void nothing_is_taken_before_the_first_list(void **state)
     assert_int_equal(admitted(BRANCH), TX_EREFUSED);
 }
 
-/* The coordinator does not know of it: nobody else would finish it. */
+/* The coordinator doesn't know of a one-phase commit, so nobody else would finish it. */
 static void a_commit_in_one_phase_goes_on_until_it_is_done(void **state)
 {
     struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     answers[n_answers++] = TX_EIO;
-    answers[n_answers++] = TX_OK; /* prepare */
+    answers[n_answers++] = TX_OK; /* for the prepare callback */
     service_ops.one_phase(w, on_told, NULL);
     run_all();
     assert_string_equal(calls, "prepare1 commit1 commit1");
@@ -496,7 +496,7 @@ static void answers_mean(void **state)
     }
 }
 
-/* A proof that names no branch makes no call: the program is not asked to commit it. */
+/* If a proof names no branch, the program is not asked to commit anything. */
 static void a_strange_proof_commits_nothing(void **state)
 {
     static const char *const proofs[] = {"", "statements=3", "branch=", "branch=strange", "pg 17"};
@@ -516,7 +516,7 @@ static void a_proof_tells(void **state)
 
     (void)state;
     answers[n_answers++] = TX_ENOTFOUND;
-    answers[n_answers++] = TX_OK; /* the list */
+    answers[n_answers++] = TX_OK; /* for the list callback */
     service_ops.status(rm, "branch=" BRANCH, on_told, NULL);
     run_all();
     assert_int_equal(told.outcome, RM_REFUSED);
@@ -533,17 +533,17 @@ static void a_proof_tells(void **state)
     service_ops.status(rm, "branch=" BRANCH, on_told, NULL);
     run_all();
     assert_int_equal(told.outcome, RM_UNKNOWN);
-    assert_string_equal(calls, "commit1 commit1"); /* neither of the last two */
+    assert_string_equal(calls, "commit1 commit1"); /* the last two requests committed nothing */
 }
 
-/* Only what is at work is rolled back: of another it may stand in the log that it is committed. */
+/* Only active branches are rolled back, because any other may already have a commit decision. */
 static void closing_rolls_back_what_is_at_work(void **state)
 {
     struct rm_work *idle = service_ops.begin(rm, OTHER, NULL, NULL);
     struct rm_work *busy = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
-    answers[n_answers++] = TX_PARTICIPANT_LATER; /* the commit */
+    answers[n_answers++] = TX_PARTICIPANT_LATER; /* for the commit callback */
     answers[n_answers++] = TX_OK;
     service_ops.one_phase(busy, on_told, NULL);
     run_all();
@@ -551,13 +551,13 @@ static void closing_rolls_back_what_is_at_work(void **state)
     calls[0] = '\0';
     close_and_run();
     assert_string_equal(calls, "rollback2");
-    assert_int_equal(n_told, 1); /* what was outstanding */
+    assert_int_equal(n_told, 1); /* the pending commit */
     assert_int_equal(told.outcome, RM_UNKNOWN);
     service_ops.end(idle);
     service_ops.end(busy);
 }
 
-/* A double of a request can have begun a work that is called as a prepared branch is. */
+/* A duplicate request may have begun work under the name of a prepared branch. */
 static void closing_spares_what_is_prepared(void **state)
 {
     struct rm_work *doubled = service_ops.begin(rm, BRANCH, NULL, NULL);
@@ -569,7 +569,7 @@ static void closing_spares_what_is_prepared(void **state)
     service_ops.end(doubled);
 }
 
-/* Prepared for one phase, and its commit has not been called yet: it stays, and is found in doubt. */
+/* A one-phase commit has prepared the branch but not yet committed it. The branch stays in doubt. */
 static void closing_between_the_phases(void **state)
 {
     struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);

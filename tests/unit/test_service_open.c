@@ -31,7 +31,7 @@ static int on_list(void *arg, void (*found)(void *list, const char *branch, uint
 static const struct tx_participant_callbacks callbacks = {
     .prepare = on_branch, .commit = on_branch, .rollback = on_branch, .list_in_doubt = on_list};
 
-/* What cannot be opened leaves nothing behind. */
+/* Asserts that opening fails with a message and without a participant. Returns the error code. */
 
 static int refused(const char *coordinators, const char *listen, const char *resource)
 {
@@ -73,7 +73,7 @@ static void no_descriptor_is_left(void **state)
     (void)state;
     getrlimit(RLIMIT_NOFILE, &before);
     none = before;
-    /* One more each time, so that every step of it fails once. */
+    /* Raises the limit one by one, so that each step that needs a descriptor fails once. */
     for (none.rlim_cur = 0; none.rlim_cur < 24; none.rlim_cur++) {
         struct tx_participant_options options = {
             .resource = "stock", .coordinators = "tcp://127.0.0.1:1", .insecure = 1};
@@ -90,7 +90,7 @@ static void no_descriptor_is_left(void **state)
     }
 }
 
-/* A participant that finds no coordinator: dispatched from anywhere, and closed at once. */
+/* A participant without a coordinator, which two threads dispatch. */
 
 static tx_participant *nested;
 
@@ -143,7 +143,7 @@ static void dispatched_by_two_threads(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(no_descriptor_is_left), /* the first: libuv makes some things once in a process */
+        cmocka_unit_test(no_descriptor_is_left), /* must run first: libuv sets some things up only once */
         cmocka_unit_test(options_are_checked),
         cmocka_unit_test(dispatched_by_two_threads),
     };

@@ -1,4 +1,4 @@
-/* test_service_seen: what is remembered of the lists that a program gives (service_seen.h). */
+/* test_service_seen: what the service remembers of a program's lists of prepared branches (service_seen.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@
 #define BRANCH "assent-00000000000000ab-7-9-00000000000000cd-1"
 #define OTHER "assent-00000000000000ab-7-9-00000000000000cd-2"
 
-/* A program without a clock would have its branches taken for young for ever. */
+/* Otherwise the branches of a program that reports no ages would stay young forever. */
 static void an_age_is_at_least_as_long_as_it_was_listed(void **state)
 {
     struct rm_found found[] = {{.gid = BRANCH}, {.gid = OTHER, .age_ms = 900}};
@@ -33,7 +33,7 @@ static void an_age_is_at_least_as_long_as_it_was_listed(void **state)
     service_seen_release(&seen);
 }
 
-/* A name that no branch can have is left out, and another group's list forgets nothing of this one. */
+/* An overlong name is ignored, and a list for another group removes none of this group's branches. */
 static void what_a_list_says_is_taken(void **state)
 {
     char longer[GID_SIZE + 8];
@@ -53,7 +53,7 @@ static void what_a_list_says_is_taken(void **state)
     service_seen_release(&seen);
 }
 
-/* What is known is not forgotten, and the same list can be taken later. */
+/* A failed allocation keeps the old state, and the same list can be applied later. */
 static void nothing_is_forgotten_without_memory(void **state)
 {
     struct rm_found found[] = {{.gid = BRANCH}, {.gid = OTHER}};
@@ -73,7 +73,7 @@ static void nothing_is_forgotten_without_memory(void **state)
     service_seen_release(&seen);
 }
 
-/* The first one makes the table. */
+/* The first branch also allocates the table. */
 static void not_even_the_first_without_memory(void **state)
 {
     struct rm_found found = {.gid = BRANCH};

@@ -5,7 +5,7 @@ enum { LIMIT = 256, SHOP = 1, WEB = 2, THIRD = 3, OLD_MS = 3600000 };
 
 static const struct leader_options options = {.max_transactions = LIMIT};
 
-/* Two agents: each says nothing of what it is given, unless a test does. */
+/* Sets up two agents and three client keys. The agents report nothing unless a test does it for them. */
 static struct kit *shares_kit(void)
 {
     static const struct wire_resource more[] = {{.name = "bank_c", .kind = "postgresql", .up = 1},
@@ -28,7 +28,7 @@ static struct kit *shares_kit(void)
     return k;
 }
 
-/* The helpers speak for a new session of this client from here on. */
+/* Opens a new session for this client, which the kit's later requests use. */
 static void speak_for(struct kit *k, uint8_t key, const char *name)
 {
     kit_as(k, key, name);
@@ -36,7 +36,7 @@ static void speak_for(struct kit *k, uint8_t key, const char *name)
     k->session = kit_session(k, k->nonce);
 }
 
-/* Asks for a commit in these resources, which is left to agents; the answer's code. */
+/* Requests a commit in these resources, for agents to finish. Returns TX_OK or the error code. */
 static int commit_in(struct kit *k, uint64_t sequence, const char *a, const char *b)
 {
     const struct branch_ref branches[] = {{.number = 1, .kind = BRANCH_DIRECT, .resource = a, .proof = "p"},
@@ -58,7 +58,7 @@ static int commit_in(struct kit *k, uint64_t sequence, const char *a, const char
     return TX_OK;
 }
 
-/* Commits in the resource until no more is allowed; how many were. */
+/* Commits in the resource until the leader is busy. Returns the number of accepted commits. */
 static unsigned fill(struct kit *k, uint64_t *sequence, const char *resource)
 {
     unsigned n = 0;
@@ -84,13 +84,13 @@ static void test_a_client_goes_on_in_other_resources(void **state)
     assert_in_range(fill(k, &sequence, "bank_b"), 1, LIMIT / 8);
     assert_in_range(fill(k, &sequence, "bank_c"), 1, LIMIT / 8);
     assert_int_equal(commit_in(k, ++sequence, "bank_d", NULL), TX_OK);
-    kit_fail_over(k); /* the next leader counts alike */
+    kit_fail_over(k); /* the new leader computes the same shares */
     assert_int_equal(commit_in(k, ++sequence, "bank_a", NULL), TX_EBUSY);
     assert_int_equal(commit_in(k, ++sequence, "bank_d", NULL), TX_OK);
     kit_free(k);
 }
 
-/* All of them together leave the other resources a quarter of all places. */
+/* All clients together can fill only three quarters of the table with one resource. */
 static void test_all_clients_go_on_in_other_resources(void **state)
 {
     struct kit *k = shares_kit();
@@ -102,7 +102,7 @@ static void test_all_clients_go_on_in_other_resources(void **state)
     n += fill(k, &sequence, "bank_a");
     speak_for(k, WEB, "web");
     n += fill(k, &sequence, "bank_a");
-    speak_for(k, 0, NULL); /* one without a key has no share of its own */
+    speak_for(k, 0, NULL); /* a client without a key has no share of its own */
     n += fill(k, &sequence, "bank_a");
     assert_int_equal(n, LIMIT * 3 / 4);
     speak_for(k, THIRD, "third");
@@ -110,7 +110,7 @@ static void test_all_clients_go_on_in_other_resources(void **state)
     kit_free(k);
 }
 
-/* Branches that are finished count no more, though others of their transactions are not. */
+/* A finished branch stops counting even while its transaction has unfinished ones. */
 static void test_finished_branches_do_not_count(void **state)
 {
     struct kit *k = shares_kit();
@@ -156,7 +156,7 @@ static void test_branches_in_one_resource(void **state)
     kit_free(k);
 }
 
-/* What applications left behind in bank_b is rolled back, though nobody finishes what was left in bank_a. */
+/* Abandoned branches in bank_b are rolled back, although those in bank_a never finish. */
 static void test_recovery_goes_on_in_other_resources(void **state)
 {
     struct kit *k = shares_kit();
@@ -186,7 +186,7 @@ static size_t kept(const struct kit *k)
     return c.heuristic;
 }
 
-/* Commits in the resource until a hazard there is not kept. */
+/* Commits in a resource and reports hazards, until the leader stops recording them. */
 static void lose_branches(struct kit *k, uint64_t *sequence, uint16_t branch)
 {
     size_t before;
@@ -204,7 +204,7 @@ static void lose_branches(struct kit *k, uint64_t *sequence, uint16_t branch)
     } while (kept(k) > before);
 }
 
-/* The server of bank_a was put back to an old state: its outcomes leave room for those of others. */
+/* bank_a was restored to an old state. Its heuristic outcomes must leave room for those of other resources. */
 static void test_heuristic_outcomes_in_other_resources(void **state)
 {
     struct kit *k = shares_kit();

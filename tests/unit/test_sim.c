@@ -15,7 +15,7 @@
 
 #include <cmocka.h>
 
-/* The address sanitizer makes it five times slower. */
+/* The address sanitizer makes the simulator five times slower. */
 #ifdef __SANITIZE_ADDRESS__
 #define SEEDS "--seeds", "8"
 #define SABOTAGES                                 \
@@ -38,7 +38,7 @@
 
 enum { ARGUMENTS = 8 };
 
-/* Of the same variant: next to the directory of this program. */
+/* Writes the path of the simulator from the same build variant as this test. */
 static void program(char path[4096])
 {
     ssize_t n = readlink("/proc/self/exe", path, 4000);
@@ -51,7 +51,7 @@ static void program(char path[4096])
     strcpy(end, "/sim/sim");
 }
 
-/* Its exit status. */
+/* Runs the simulator and returns its exit status. */
 static int run(const char *const *arguments)
 {
     char path[4096];
@@ -60,7 +60,7 @@ static int run(const char *const *arguments)
     pid_t pid;
 
 #ifdef __SANITIZE_THREAD__
-    skip(); /* it has one thread, and the sanitizer does not know of fibers */
+    skip(); /* the simulator has one thread, and the sanitizer doesn't know its fibers */
 #endif
     program(path);
     for (size_t i = 0; arguments[i] != NULL; i++) {
@@ -71,7 +71,7 @@ static int run(const char *const *arguments)
     pid = fork();
     assert_true(pid >= 0);
     if (pid == 0) {
-        dup2(STDERR_FILENO, STDOUT_FILENO); /* the other one is the test's own */
+        dup2(STDERR_FILENO, STDOUT_FILENO); /* stdout is reserved for the test's results */
         execv(path, (char *const *)(uintptr_t)argv);
         _exit(127);
     }
@@ -96,11 +96,11 @@ static void test_seeds_hold(void **state)
 static void test_broken_rules_are_found_out(void **state)
 {
     static const char *const names[] = SABOTAGES;
-    bool all = strcmp(names[0], "all") == 0; /* 0: all were found; one alone fails, as it is to */
+    bool all = strcmp(names[0], "all") == 0; /* "all" exits with 0 if all are caught; a single one with 1 */
 
     (void)state;
 #ifdef ASSENT_COVERAGE
-    skip(); /* what a product with a broken rule comes to is not to be counted */
+    skip(); /* code reached only through sabotage must not count as covered */
 #endif
     for (size_t i = 0; i < sizeof names / sizeof *names; i++)
         assert_int_equal(run((const char *const[]){"--sabotage", names[i], "--quiet", "--no-rows", NULL}),

@@ -1,5 +1,7 @@
-/* test_stream: a caller's connection, against a server that this test plays itself. Whatever the stream does,
- * it does because its descriptor was readable. */
+/*
+ * test_stream: a caller's connection to a server that the test plays. The stream must make its descriptor
+ * readable whenever it has work to do.
+ */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -31,7 +33,7 @@ struct line {
     struct stream *stream;
 };
 
-/* Lets the stream do what it has to do, until this holds. */
+/* Drives the stream until the condition holds. */
 static void await(struct line *l, bool (*holds)(struct line *l))
 {
     int patience = countdown_patience(WAIT_MS);
@@ -121,7 +123,7 @@ static void assert_receives(struct line *l, const char *text)
     free(data);
 }
 
-/* An answer to request 7, as the wire has it. Returns its length. */
+/* Writes an answer to request 7 in wire format. Returns its length. */
 static size_t put_answer(const struct line *l, uint8_t *out, const char *text)
 {
     size_t frame = sp_frame_size(l->address), len = strlen(text);
@@ -152,7 +154,7 @@ static void test_answers_come_in_pieces(void **state)
     close_line(&l);
 }
 
-/* The server reads so many bytes while the stream sends what it has left. */
+/* The server reads `left` bytes while the stream sends the rest of its request. */
 static void read_all(struct line *l, size_t left)
 {
     static uint8_t some[65536];
@@ -165,13 +167,13 @@ static void read_all(struct line *l, size_t left)
         assert_true(poll(p, 2, countdown_patience(WAIT_MS)) > 0);
         stream_keep(l->stream);
         n = recv(l->server.fd, some, sizeof some, MSG_DONTWAIT);
-        assert_int_not_equal(n, 0); /* the stream has hung up */
+        assert_int_not_equal(n, 0); /* 0 would mean that the stream has hung up */
         if (n > 0)
             left -= (size_t)n;
     }
 }
 
-/* More than the kernel has room for: the rest follows when there is some, and nothing else gets in between. */
+/* A request larger than the socket's buffer goes out in parts, and no other request gets in between. */
 static void test_a_large_request_leaves_in_parts(void **state)
 {
     uint8_t *large = calloc(1, LIMIT);
@@ -188,7 +190,7 @@ static void test_a_large_request_leaves_in_parts(void **state)
     close_line(&l);
 }
 
-/* The server goes on sending a few bytes each time. */
+/* The server trickles bytes until stream_is_moving() returns `moving`. */
 static void read_until_moving(struct line *l, bool moving)
 {
     uint64_t end_ms = stream_now_ms() + (uint64_t)countdown_patience(2 * WAIT_MS);
@@ -205,8 +207,7 @@ static void read_until_moving(struct line *l, bool moving)
     }
 }
 
-/* A message's length was damaged on the way, so answers that follow are taken for its content. They keep nobody
- * waiting for ever. */
+/* A damaged length makes later answers look like the rest of one message. The caller must not wait forever. */
 static void test_a_message_that_never_ends(void **state)
 {
     uint8_t frame[16] = {0};
@@ -221,7 +222,7 @@ static void test_a_message_that_never_ends(void **state)
     close_line(&l);
 }
 
-/* What the server said before it closed the connection is heard; nothing is sent into a closed one. */
+/* An answer sent just before the server closes still arrives. Nothing is sent on the closed connection. */
 static void test_the_last_answer_counts(void **state)
 {
     uint8_t bytes[64];
@@ -259,7 +260,7 @@ static void test_who_speaks_otherwise_is_left(void **state)
     close_line(&l);
 }
 
-/* A server that ends each connection at once is called less and less often. */
+/* The stream backs off from a server that closes each connection at once. */
 static void test_pauses_grow(void **state)
 {
     enum { CALLS = 6, LEAST_MS = 250 /* twice as long as with equal pauses */ };
@@ -283,7 +284,7 @@ static void test_names_are_looked_up(void **state)
     struct line l;
 
     (void)state;
-    connect_line(&l, "127.1"); /* no address as they are written, and none that a name server is asked for */
+    connect_line(&l, "127.1"); /* needs the resolver, but no name server */
     close_line(&l);
     connect_line(&l, "localhost");
     close_line(&l);

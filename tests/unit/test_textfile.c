@@ -73,7 +73,7 @@ static void test_the_cause_is_named(void **state)
     }
 }
 
-/* Such as a device that never ends. */
+/* /dev/zero never ends. */
 static void test_too_much_is_refused(void **state)
 {
     FILE *f = fopen("/dev/zero", "r");
@@ -168,7 +168,9 @@ static void test_what_is_not_certain_is_refused(void **state)
     }
 }
 
-/* What was a directory's name before comments could stand behind values goes on being looked at. */
+/*
+ * Older releases took " # …" as part of a value. If a file with that full name exists, the line is ambiguous.
+ */
 static void test_a_file_of_that_name_is_not_passed_over(void **state)
 {
     char path[] = "/tmp/test_textfile # XXXXXX", line[64], *key, *value;

@@ -1,5 +1,4 @@
-/* test_txid: the names of transactions and branches (txid.h), and the two small modules below: buf.h and err.h.
- */
+/* test_txid: the names of transactions and branches (txid.h), and the helpers in buf.h and err.h. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -54,7 +53,7 @@ static void gids_come_back(void **state)
     }
 }
 
-/* Other programs and people read these; PostgreSQL allows 199 bytes, XA 64 + 64. */
+/* Other programs and people read these names. PostgreSQL allows 199 bytes, and XA 64 + 64. */
 static void spelling_is_fixed(void **state)
 {
     char text[TXID_TEXT_SIZE], gid[GID_SIZE];
@@ -227,7 +226,7 @@ static void cursor_stops_at_the_end(void **state)
     assert_int_equal(cur_u16(&c), 0x0201);
     assert_int_equal(cur_u16(&c), 0);
     assert_true(c.bad);
-    assert_int_equal(cur_u8(&c), 0); /* one is left, but bad stays bad */
+    assert_int_equal(cur_u8(&c), 0); /* a byte is left, but the error is sticky */
     assert_null(cur_bytes(&c, 0));
     assert_null(cur_str(&c, 10));
     assert_false(cur_done(&c));
@@ -244,7 +243,7 @@ static void malformed_strings_are_bad(void **state)
         {"\4\0\0\0abc", 7},  /* too short */
         {"\4\0\0\0abcd", 8}, /* no NUL */
         {"\4\0\0\0a\0b", 8}, /* a NUL inside */
-        {"\5\0\0\0abcd", 9}, /* longer than three */
+        {"\5\0\0\0abcd", 9}, /* over the limit of three */
         {"\xFF\xFF\xFF\xFF"
          "abc",
          8}, /* a length that wraps a careless sum */

@@ -1,5 +1,7 @@
-/* test_utf8: texts are valid UTF-8 wherever they are cut and whatever they were (utf8.h), those of errors and
- * messages too (err.h, wire_field.h). */
+/*
+ * test_utf8: texts come out as valid UTF-8, whatever the input and wherever they are cut (utf8.h). That
+ * includes errors and messages (err.h, wire_field.h).
+ */
 #include <langinfo.h>
 #include <locale.h>
 #include <stdio.h>
@@ -13,7 +15,7 @@ enum { RUNS = 3000, LONGEST = 1200 };
 
 static struct wire_scratch scratch;
 
-/* Whether the C library takes it for UTF-8: another judge than the functions that are tested. */
+/* Asks the C library, so that the check is independent of the code under test. */
 static bool is_valid(const char *text)
 {
     return mbstowcs(NULL, text, 0) != (size_t)-1;
@@ -26,7 +28,7 @@ static int set_up(void **state)
     return setlocale(LC_ALL, "C.UTF-8") != NULL && strcmp(nl_langinfo(CODESET), "UTF-8") == 0 ? 0 : -1;
 }
 
-/* A character of each length now and then, with the limits between the lengths. */
+/* Returns a random character of 1 to 4 bytes, sometimes one at the boundary between two lengths. */
 static wchar_t any_character(void)
 {
     static const wchar_t odd[] = {1, 0x7f, 0x80, 0x7ff, 0x800, 0xd7ff, 0xe000, 0xffff, 0x10000, 0x10ffff};
@@ -55,7 +57,7 @@ static void any_bytes(char out[LONGEST])
     out[n] = '\0';
 }
 
-/* Every cut of a valid text is valid, and no more is missing than the character that the cut went through. */
+/* Truncating a valid text keeps it valid, and wastes at most the room of one split character. */
 static void test_every_cut_is_valid(void **state)
 {
     char text[LONGEST], out[LONGEST];
@@ -115,7 +117,7 @@ static void test_what_is_valid_stays(void **state)
 {
     static const struct repaired rows[] = {
         {"Ung\xfcltiger Wert f\xfcr Spalte", "Ung?ltiger Wert f?r Spalte", "Ung?ltiger Wert f?r Spalte"},
-        {"отк\xd0: ещё", "отк?: ещё", "отк?: ещё"}, /* cut before something was put behind it */
+        {"отк\xd0: ещё", "отк?: ещё", "отк?: ещё"}, /* cut, and then appended to */
         {"a\xe2\x82", "a??", "a??"},
         {"\xc0\xaf \xed\xa0\x80 \xf4\x90\x80\x80", "?? ??? ????",
          "?? ??? ????"}, /* overlong, surrogate, too large */
@@ -139,7 +141,7 @@ static void test_what_is_valid_stays(void **state)
     }
 }
 
-/* A buffer of the same size has cut it before: what is left of its last character goes. */
+/* The text was already cut by a buffer of the same size. Its partial last character is dropped. */
 static void test_a_cut_text_ends_whole(void **state)
 {
     static const char cut[] = "xд\xd0";
@@ -150,7 +152,7 @@ static void test_a_cut_text_ends_whole(void **state)
     assert_string_equal(out, "xд");
 }
 
-/* An error is cut where its message is full, and cut once more where it goes into another. */
+/* An error message is cut at its limit, and again when another error includes it. */
 static void test_errors_are_valid(void **state)
 {
     char text[LONGEST];
@@ -171,7 +173,7 @@ static void test_errors_are_valid(void **state)
     }
 }
 
-/* Encodes and decodes; what arrives is valid. */
+/* Encodes and decodes the message, and asserts that its text is valid UTF-8. */
 static void assert_arrives_valid(const struct wire_message *m)
 {
     struct wire_message back;
@@ -199,7 +201,7 @@ static void test_messages_are_valid(void **state)
     }
 }
 
-/* A statement is not a text for people. */
+/* A statement is data, so its invalid bytes are not repaired. */
 static void test_data_stay(void **state)
 {
     static const char statement[] = "SELECT '\xfc'";

@@ -1,4 +1,4 @@
-/* test_verdicts: the newest decisions that an agent was told are kept, and the oldest make room. */
+/* test_verdicts: an agent keeps the newest decisions that it received, and evicts the oldest. */
 #include "participant/branches/verdicts.h"
 
 #include <setjmp.h>

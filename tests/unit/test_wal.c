@@ -1,5 +1,7 @@
-/* Tests of wal and of what it stands on: what was persisted is there again, and the disk stays bounded. Damage
- * has a test of its own: test_wal_damage. */
+/*
+ * Tests of wal and its file format: persisted entries are recovered, and disk use stays bounded. For damaged
+ * files, see test_wal_damage.
+ */
 #include "tests/unit/wal_kit.h"
 
 #include <sys/resource.h>
@@ -51,7 +53,7 @@ static void frame_round_trip(void **state)
     assert_int_equal(wal_format_get_frame(segment, SIZE, AT, SALT, &f), WAL_FRAME_END);
 }
 
-/* No frame: any bit of it wrong, another salt, another place, too little room for it. */
+/* A frame is rejected if a bit is flipped, if it is truncated, or if its salt or offset differs. */
 static void frame_refused(void **state)
 {
     static uint8_t segment[SIZE];
@@ -109,7 +111,7 @@ static void empty_directory(void **state)
     kit_release(&k);
 }
 
-/* Frames of many entries, many segments, closing and going on. */
+/* Writes frames of many entries across many segments, and reopens the log in between. */
 static void many_segments(void **state)
 {
     struct wal_counters c;
@@ -162,7 +164,7 @@ static void killed(void **state)
     kit_release(&k);
 }
 
-/* Before the first entry is there a crash leaves metadata, and perhaps a segment that nobody knows of. */
+/* A crash before the first entry leaves the metadata, and perhaps half-written temporary files. */
 static void killed_at_birth(void **state)
 {
     struct kit_image image;
@@ -261,7 +263,7 @@ static void other_segment_size(void **state)
 
 /* Snapshots and recycling */
 
-/* Many lives of the same few files: nothing of an earlier one ever comes back, whenever the power goes. */
+/* Segment files are reused many times. No crash may bring back entries from an earlier use. */
 static void recycling(void **state)
 {
     struct kit_image image;
@@ -295,8 +297,10 @@ static void recycling(void **state)
     kit_release(&k);
 }
 
-/* Files that a crash between two steps leaves: retired but not renamed; made ready but not known; an older
- * snapshot. */
+/*
+ * A crash between two steps can leave a retired segment with its old name, an unrecorded spare, or an older
+ * snapshot.
+ */
 static void leftovers(void **state)
 {
     struct kit_image before, after;
@@ -331,7 +335,7 @@ static void leftovers(void **state)
     kit_release(&k);
 }
 
-/* What the world does to it */
+/* Failures of the environment */
 
 static void locked(void **state)
 {
@@ -390,8 +394,10 @@ static void limit_files(rlim_t bytes)
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &limit), 0);
 }
 
-/* The disk takes no more: one failure, and nothing is reported as persisted after it. What was is there at the
- * next start. */
+/*
+ * A full disk fails the log once, and nothing is reported as persisted afterwards. Earlier entries survive a
+ * restart.
+ */
 static void disk_full(void **state)
 {
     static const rlim_t limits[] = {4200, 5000, 6000, 8000};
@@ -438,6 +444,6 @@ int main(void)
     int failed;
 
     failed = cmocka_run_group_tests(tests, NULL, NULL);
-    kit_in_loop_us = 1000000; /* and again with the loop making the writes */
+    kit_in_loop_us = 1000000; /* run again, with the event loop doing the writes */
     return failed + cmocka_run_group_tests(tests, NULL, NULL);
 }

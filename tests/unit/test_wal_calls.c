@@ -1,16 +1,17 @@
-/* test_wal_calls: the log over system calls that do less than they were asked to, are interrupted, or fail: the
- * n-th of them, for every n. Nothing counts as written that is not there at the next start.
+/*
+ * test_wal_calls: the log with system calls that are short, are interrupted, or fail, each call in turn. Every
+ * entry reported as persisted must survive a restart.
  */
 #include "tests/unit/wal_kit.h"
 
 #include <stdatomic.h>
 #include <sys/syscall.h>
 
-enum { APPENDS = 12, CALLS = 400 /* more than any of these makes */ };
+enum { APPENDS = 12, CALLS = 400 /* more system calls than any test makes */ };
 
-/* In the place of the C library's */
+/* Replacements for the C library's functions */
 
-static atomic_bool whimsical; /* half of it at a time, and every third call is interrupted */
+static atomic_bool whimsical; /* calls transfer only half the bytes, and every third is interrupted */
 static atomic_long calls, failing;
 static atomic_int failure;
 
@@ -21,7 +22,7 @@ static void calls_set(long n, int error)
     failing = n;
 }
 
-/* 0, or an error. */
+/* Counts a call. Returns the errno that it must fail with, or 0. */
 static int due(void)
 {
     long n = atomic_fetch_add(&calls, 1) + 1;
@@ -56,7 +57,7 @@ ssize_t pread(int fd, void *data, size_t len, off_t offset)
     return error != 0 ? refuse(error) : (ssize_t)syscall(SYS_pread64, fd, data, bit_of(len), offset);
 }
 
-/* What is not forced is there all the same, as nothing is killed here; and it is sooner done. */
+/* Skips the real sync to save time. Nothing crashes here, so no data is lost. */
 int fdatasync(int fd)
 {
     int error = whimsical ? 0 : due();
@@ -108,7 +109,7 @@ static void short_calls(void **state)
     whimsical = false;
 }
 
-/* False: it has not come to the n-th call. */
+/* Makes the n-th system call fail. Returns false if the log made fewer calls. */
 static bool fails_at(long n, int error)
 {
     uint64_t persisted;
@@ -128,7 +129,7 @@ static bool fails_at(long n, int error)
         assert_int_equal(k.error.code, TX_EIO);
         assert_non_null(strstr(k.error.msg, strerror(error)));
         kit_append(&k, 1);
-        assert_int_equal(k.failed, 1); /* once, and for good */
+        assert_int_equal(k.failed, 1); /* the failure is permanent, and reported once */
         assert_int_equal(k.persisted, persisted);
     }
     kit_close(&k);

@@ -1,6 +1,7 @@
-/* Tests of what wal does about damage: a log on disk is cut, flipped, zeroed, mixed up, and opened again. The
- * answer is a refusal that says what to do, or a log that holds everything but what nobody was told of: its
- * last frame. */
+/*
+ * Tests of opening a damaged log, whose files are truncated, flipped, zeroed or swapped. The log must either
+ * refuse to open and name the remedy, or lose at most its last frame, which may be an unacknowledged write.
+ */
 #include "tests/unit/wal_kit.h"
 
 #include "coordinator/wal/wal_recover.h"
@@ -42,7 +43,7 @@ static void map_segment(struct fixture *fx, size_t file)
     }
 }
 
-/* 30 frames in four segments; recycled ones, so that there are remains of a former life behind every frame. */
+/* Builds 30 frames in four recycled segments, so that stale data follows every frame. */
 static void setup(struct fixture *fx, bool sealed)
 {
     memset(fx, 0, sizeof *fx);
@@ -73,7 +74,7 @@ static void teardown(struct fixture *fx)
     kit_release(&fx->kit);
 }
 
-/* Opens the image as it is now. -1: refused as damaged; else the last entry that is there. */
+/* Opens the image. Returns the last recovered index, or -1 if the log is refused as damaged. */
 static int64_t try_open(struct fixture *fx)
 {
     struct kit *k = &fx->kit;
@@ -97,8 +98,10 @@ static void flip(struct fixture *fx, size_t file, uint64_t offset, uint8_t mask)
     fx->image.files[file].data[offset] ^= mask;
 }
 
-/* A flip at this place must be refused, but in the last frame and behind it: there it is a write that did not
- * end. */
+/*
+ * A flipped bit must make the log refuse to open, except in or after the last frame, where it looks like a torn
+ * write.
+ */
 static void check_flip(struct fixture *fx, size_t file, uint64_t offset, uint8_t mask)
 {
     const struct place *last = &fx->frames[fx->n - 1];
@@ -123,9 +126,8 @@ static void flips_in_frames(void **state)
     for (size_t i = 0; i < fx.n; i++) {
         const struct place *p = &fx.frames[i];
 
-        /* Every byte of the headers of frame and entry, with another bit each; the first, a middle and the last
-         * byte of the content. The byte in front belongs to the frame before, or to nobody where the frame is
-         * the segment's first. */
+        /* Flips a bit in each byte of the frame and entry headers, in the middle and at the end of the
+         * frame, and in the last byte of the previous frame if there is one. */
         for (uint64_t at = 0; at < p->size && at < WAL_FORMAT_FRAME + WAL_FORMAT_ENTRY; at++)
             check_flip(&fx, p->file, p->offset + at, (uint8_t)(1 << at % 8));
         check_flip(&fx, p->file, p->offset + p->size / 2, 0x10);
@@ -133,7 +135,7 @@ static void flips_in_frames(void **state)
         if (p->offset > WAL_FORMAT_FIRST)
             check_flip(&fx, p->file, p->offset - 1, 0x01);
     }
-    /* The blank behind the last frame: a write that did not get far. */
+    /* Damage to the blank after the last frame looks like a write that had barely started. */
     for (uint64_t at = 0; at < WAL_FORMAT_BLANK; at++)
         check_flip(&fx, fx.frames[fx.n - 1].file, fx.frames[fx.n - 1].offset + fx.frames[fx.n - 1].size + at,
                    0xff);
@@ -158,7 +160,7 @@ static void flips_in_headers(void **state)
     teardown(&fx);
 }
 
-/* Once ended cleanly no part of the log may be missing, the last frame neither. */
+/* After a clean close, even the last frame must be intact. */
 static void flips_after_seal(void **state)
 {
     static struct fixture fx;
@@ -176,7 +178,7 @@ static void flips_after_seal(void **state)
     teardown(&fx);
 }
 
-/* Zeroes from a place on, as a lost write would leave it: all or nothing of the last frame. */
+/* Zeroes each frame in turn, as a lost write would. Only the last frame may be lost. */
 static void zeroed(void **state)
 {
     static struct fixture fx;
@@ -195,7 +197,7 @@ static void zeroed(void **state)
     teardown(&fx);
 }
 
-/* A preallocated file cannot get shorter by a loss of power. */
+/* A power failure cannot shorten a preallocated file. */
 static void truncated(void **state)
 {
     static struct fixture fx;
@@ -220,14 +222,14 @@ static void truncated(void **state)
             continue;
         fx.image.files[file].len = 0;
         assert_int_equal(try_open(&fx), -1);
-        fx.image.files[file].len = len + 1; /* there is a byte more in memory */
+        fx.image.files[file].len = len + 1; /* the image's buffer has a spare byte */
         assert_int_equal(try_open(&fx), -1);
         fx.image.files[file].len = len;
     }
     teardown(&fx);
 }
 
-/* Every file of the log is needed: each segment, the one made ready, the snapshot, the metadata. */
+/* The log needs each segment, including the preallocated next one, and the snapshot and the metadata. */
 static void missing(void **state)
 {
     static struct fixture fx;
@@ -272,7 +274,7 @@ static void flips_in_small_files(void **state)
     teardown(&fx);
 }
 
-/* A file in another's place: of this log, or of another group's. */
+/* Replaces a file by another one of this log, or by one of another group. */
 static void mixed_up(void **state)
 {
     static struct fixture fx, other;
@@ -303,8 +305,10 @@ static void mixed_up(void **state)
     teardown(&other);
 }
 
-/* A segment behind the last one that the metadata name: a crash came before they were written, and it is blank.
- * If it is not, the metadata are not this log's. */
+/*
+ * A crash can leave a blank segment that the metadata don't name yet. If such a segment has entries, the
+ * metadata don't belong to this log.
+ */
 static void unknown_segment(void **state)
 {
     static struct fixture fx;
@@ -337,7 +341,7 @@ static void unknown_segment(void **state)
     teardown(&fx);
 }
 
-/* After a cut the log goes on, and what was cut never comes back. */
+/* After dropping a torn frame the log accepts new entries, and the dropped frame never comes back. */
 static void cut_and_go_on(void **state)
 {
     static struct fixture fx;

@@ -32,7 +32,7 @@ static void touch(const char *name)
     kit_write_file(path, name, (const uint8_t *)"x", 1);
 }
 
-/* The file consists of these numbers and their checksum. */
+/* Asserts that the file consists of these words and their checksum. */
 static void assert_file(const char *name, const uint64_t *words, size_t n)
 {
     uint8_t *data;
@@ -48,7 +48,7 @@ static void assert_file(const char *name, const uint64_t *words, size_t n)
     free(data);
 }
 
-/* Writes the numbers and their checksum. Number `at`, or with n the checksum, is changed by `flip`. */
+/* Writes the words and their checksum, with word `at` XORed with `flip`. Word n is the checksum. */
 static void write_words(const char *name, const uint64_t *words, size_t n, size_t at, uint64_t flip)
 {
     struct buf b = {0};
@@ -124,7 +124,7 @@ static void metadata_keep_their_format(void **state)
 {
     static const uint64_t words[] = {
         0x4154454d544e5341, 3 | 1ULL << 32, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1, 14};
-    /* Magic, version 0 and 4, a zero for group, term, first segment and log, and the checksum. */
+    /* Wrong magic; versions 0 and 4; zero for group, term, first segment and log; wrong checksum. */
     static const size_t damage[][2] = {{0, 1}, {1, 3}, {1, 7}, {2, 2}, {4, 4}, {6, 6}, {14, 14}, {15, 1}};
     struct wal_meta m;
 
@@ -163,7 +163,7 @@ static void snapshot_keeps_its_format(void **state)
     touch("snapshot.tmp");
     memset(&s, GARBAGE, sizeof s);
     assert_int_equal(snapshot_open(&dir, GROUP, 7, &s, &error), 0);
-    assert_int_equal(kit_count(path, ""), 2); /* with the lock */
+    assert_int_equal(kit_count(path, ""), 2); /* the snapshot and the lock file */
     assert_int_equal(snapshot_write(&dir, GROUP, &s, &error), 0);
     assert_file(SNAPSHOT_7, snapshot_words, 10);
     snapshot_release(&s);
@@ -243,7 +243,10 @@ static void header_keeps_its_format(void **state)
     assert_false(wal_format_get_header(out, 55, &h));
 }
 
-/* The frame has these bytes behind its checksum, and is found even if the segment ends with it. */
+/*
+ * Asserts that `expected` follows the frame's checksum, and that the frame is found even at a segment's very
+ * end.
+ */
 static void assert_frame(const struct wal_entry *entry, const uint8_t *expected, size_t size)
 {
     enum { AT = 8, SALT = 77 };

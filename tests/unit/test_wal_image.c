@@ -21,7 +21,7 @@ struct fixture {
     int fd;
 };
 
-/* A file without content, which takes no place on the disk. */
+/* Creates a sparse segment, which takes almost no disk space. */
 static int make_segment(void **state)
 {
     struct wal_segment_header h = {.group = 1, .sequence = SEQUENCE, .salt = SALT, .size = SIZE};
@@ -57,7 +57,7 @@ static int remove_segment(void **state)
     return 0;
 }
 
-/* Returns the place behind the frame. */
+/* Returns the offset after the frame. */
 static uint64_t put_frame(const struct fixture *f, uint64_t offset)
 {
     static const uint8_t data[4000];
@@ -91,11 +91,10 @@ static void test_few_entries_are_read_quickly(void **state)
     assert_in_range(f->i.read, end, FEW);
 }
 
-/* Wherever a log goes on behind a gap. */
 static void test_frames_behind_a_gap_are_found(void **state)
 {
     static const uint64_t gaps[] = {8, 4096, 15 << 20, 100 << 20, 900 << 20};
-    enum { LOG = 9 << 20 }; /* bytes of it behind the gap */
+    enum { LOG = 9 << 20 }; /* bytes of frames after the gap */
     struct fixture *f = *state;
     bool has;
 

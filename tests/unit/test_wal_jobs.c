@@ -178,8 +178,8 @@ static void loop_writes_while_the_disk_is_quick(void **state)
     begin(8);
     assert_true(writes_in_loop(8000));
     assert_true(writes_in_loop(24000));
-    assert_false(writes_in_loop(0)); /* the average was 10 microseconds, */
-    assert_false(writes_in_loop(0)); /* then 8.75 */
+    assert_false(writes_in_loop(0)); /* the average was 10 microseconds */
+    assert_false(writes_in_loop(0)); /* the average was 8.75 microseconds */
     assert_true(writes_in_loop(0));
     end();
 }
@@ -329,7 +329,7 @@ static void do_everything(void)
     start_close();
 }
 
-/* From recovery after a crash to the clean end: a failed call is reported, and leaves no descriptor open. */
+/* Fails each call from crash recovery to a clean close. The log must report it and leak no descriptor. */
 static void each_failed_call_is_reported(void **state)
 {
     struct kit_image crashed;
@@ -348,7 +348,7 @@ static void each_failed_call_is_reported(void **state)
             do_everything();
         assert_int_equal(k.error.code, x.failing <= 0 ? TX_EIO : TX_OK);
         assert_int_equal(strstr(k.error.msg, strerror(EIO)) != NULL, x.failing <= 0);
-        assert_true(x.failing > 0 || (*k.error.msg >= 'a' && *k.error.msg <= 'z')); /* it names the file */
+        assert_true(x.failing > 0 || (*k.error.msg >= 'a' && *k.error.msg <= 'z')); /* names the file */
     }
     kit_release_image(&crashed);
     end();
@@ -369,7 +369,7 @@ static void recovery_syncs_the_last_three_segments(void **state)
     x.syncs = x.directory_syncs = 0;
     kit_must_open(&k);
     assert_int_equal(x.syncs, 2);           /* the third is blank */
-    assert_int_equal(x.directory_syncs, 2); /* for the files that it has read, and for the metadata */
+    assert_int_equal(x.directory_syncs, 2); /* for the recovered files, and for the metadata */
     end();
 }
 
@@ -409,7 +409,7 @@ static void entry_replaced_in_flight_is_not_reported(void **state)
     end();
 }
 
-/* Whichever allocation fails. */
+/* Fails each allocation in turn. */
 static void lack_of_memory_is_reported(void **state)
 {
     struct kit_image image;

@@ -1,5 +1,7 @@
-/* Tests of what only a follower's log sees: entries that take others' places, and a snapshot that takes the
- * place of the whole log; cut off at any moment. */
+/*
+ * Tests of what happens only to a follower's log: entries are overwritten, or a snapshot replaces the whole
+ * log. A crash may interrupt either at any moment.
+ */
 #include "tests/unit/wal_kit.h"
 
 #include "libtx/shared/log/log.h"
@@ -7,7 +9,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-/* n entries from `index` on, of a later term; waits for the disk. */
+/* Writes n entries of a later term from `index` on, and waits for the disk. */
 static void replace(struct kit *k, uint64_t index, size_t n)
 {
     struct wal_entry *entries = calloc(n, sizeof *entries);
@@ -49,7 +51,7 @@ static void shorter_tail(void **state)
     kit_release(&k);
 }
 
-/* Over several segments, again and again, below and above what was replaced before. */
+/* Replaces the tail many times across several segments, starting before and after earlier replacements. */
 static void many_tails(void **state)
 {
     struct kit k;
@@ -78,7 +80,9 @@ static void many_tails(void **state)
     kit_release(&k);
 }
 
-/* Before the write ends, and twice: the bytes of those in flight stay borrowed, the queued ones never go out.
+/*
+ * Replaces entries twice during a write. The log still borrows those in flight, and never writes the replaced
+ * queued ones.
  */
 static void replaced_in_flight(void **state)
 {
@@ -111,7 +115,7 @@ static void replaced_in_flight(void **state)
 
 /* A snapshot in place of the log */
 
-/* Bytes of a snapshot file of this log's group. */
+/* Puts the bytes of a snapshot file for this log's group into `out`. */
 static void make_file(struct kit *k, uint64_t index, struct buf *out)
 {
     struct wal_dir d;
@@ -173,7 +177,7 @@ static void installed_log_goes_on(void **state)
     assert_int_equal(k.read_index, 500);
     kit_append(&k, 60);
     kit_append(&k, 60);
-    replace(&k, 501, 1); /* even the very first one behind it */
+    replace(&k, 501, 1); /* even the first entry after the snapshot */
     kit_append(&k, 60);
     kit_close(&k);
     kit_must_open(&k);
@@ -190,7 +194,7 @@ static void installed_log_goes_on(void **state)
     kit_release(&k);
 }
 
-/* While entries are being written and a snapshot of its own is: it waits for them. */
+/* The install waits for a running write of entries, and for the log's own snapshot. */
 static void install_in_between(void **state)
 {
     struct wal_entry e = kit_make(2);
@@ -229,7 +233,10 @@ static void put_file(struct kit *k, const struct kit_image *image, const char *f
     kit_write_file(k->dir, to, image->files[i].data, image->files[i].len);
 }
 
-/* Each state that a crash can leave: the old log before the metadata are replaced, the new one after. */
+/*
+ * Tries each state that a crash can leave. The old log counts until the metadata are replaced, and then the new
+ * one.
+ */
 static void install_cut_off(void **state)
 {
     struct kit_image before, after;
@@ -250,7 +257,7 @@ static void install_cut_off(void **state)
         if (step == 1 || step == 2)
             put_file(&k, &after, "snapshot-00000500", "incoming-00000500");
         if (step == 2) {
-            /* The new segment's file, of which the metadata do not know. */
+            /* Adds the new segment, which the metadata don't name yet. */
             for (old = 0; strncmp(after.files[old].name, "log-", 4) != 0; old++)
                 ;
             put_file(&k, &after, after.files[old].name, after.files[old].name);
@@ -290,7 +297,7 @@ static void empty_log_without_its_snapshot(void **state)
 
 /* The metadata's first format */
 
-/* It ended before base_index; such a directory is opened as a member's. */
+/* Version 1 of the metadata ended before base_index. Such a directory belongs to a member, not a guest. */
 static void first_format(void **state)
 {
     enum { V1 = 96 };
@@ -334,6 +341,6 @@ int main(void)
 
     log_init("test_wal_replace", LOG_ERROR);
     failed = cmocka_run_group_tests(tests, NULL, NULL);
-    kit_in_loop_us = 1000000; /* and again with the loop making the writes */
+    kit_in_loop_us = 1000000; /* run again, with the event loop doing the writes */
     return failed + cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -1,5 +1,7 @@
-/* test_wire: every message there and back, and every malformed one refused (wire.h); bounds are
- * test_wire_bounds.c's. */
+/*
+ * test_wire: every message survives a round trip, and malformed ones are refused (wire.h). For limits, see
+ * test_wire_bounds.c.
+ */
 #include "tests/unit/wire_help.h"
 
 static struct wire_scratch scratch;
@@ -78,7 +80,7 @@ static struct wire_message samples[] = {
     {WIRE_LOCK, .lock = {{1, 2, 3, 4}, {LOCK_REQUIRE, 1, 5, 6, 7, "stock/7"}}},
     {WIRE_LOCKED, .locked = {LOCK_BROKEN, 9, "stock/7"}},
     {WIRE_RESOLVED, .outcome = {SAMPLE_ID}},
-    /* variants: nothing in what may be empty or NULL */
+    /* variants with the optional fields empty or NULL */
     {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
     {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS, "order 1"}},
     {WIRE_DECIDED, .decided = {VERDICT_COMMIT, 0, HEURISTIC_NONE, NULL}},
@@ -130,7 +132,7 @@ static int blocks_release(void **state)
     return 0;
 }
 
-/* there and back */
+/* round trips */
 
 static void same_text(const char *a, const char *b)
 {
@@ -283,7 +285,7 @@ static void same_rows(const struct wire_rows *a, const struct wire_rows *b)
         assert_memory_equal(a->cells, b->cells, a->cells_len);
 }
 
-/* The messages of the operator and those without an array. */
+/* Compares the operator's messages and the other simple ones. */
 static void same_small(const struct wire_message *a, const struct wire_message *b)
 {
     switch (a->type) {
@@ -447,7 +449,7 @@ static void encoding_appends(void **state)
     buf_release(&b);
 }
 
-/* malformed */
+/* malformed messages */
 
 static void every_truncation_is_refused(void **state)
 {
@@ -517,7 +519,7 @@ static void foreign_headers_are_refused(void **state)
     }
 }
 
-/* Each enumerated field of each message with the values next to its bounds. */
+/* Tries the values just outside the range of each enumerated field. */
 static void enumerated_fields_are_checked(void **state)
 {
     struct branch_ref branch = {1, BRANCH_REMOTE + 1, "a", NULL, NULL};
@@ -613,7 +615,7 @@ static void types_have_names(void **state)
     assert_string_equal(wire_type_name(WIRE_LAST + 1), "unknown");
 }
 
-/* Each side says what the other needs to know: in which version it wants to be spoken to. */
+/* Each side learns from the other's message which version to speak. */
 static void each_side_says_its_version(void **state)
 {
     uint8_t asked[] = {'A', WIRE_VERSION, WIRE_CLOSED, 0}, answer[] = {'A', WIRE_OLDEST - 1, WIRE_ERROR, 0};

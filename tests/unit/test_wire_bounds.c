@@ -1,5 +1,6 @@
-/* test_wire_bounds: counts, lengths, and strings within strings: what a message may hold at most, on both sides
- * (wire.h). */
+/*
+ * test_wire_bounds: the limits on counts, lengths and nested strings, in the encoder and the decoder (wire.h).
+ */
 #include "tests/unit/countdown.h"
 #include "tests/unit/wire_help.h"
 
@@ -28,7 +29,9 @@ static int blocks_release(void **state)
 
 /* bounds */
 
-/* The count stands where the first array of the message begins; it is raised over its limit by hand. */
+/*
+ * Sets the array count at offset `at` to one over its limit, and asserts that the decoder refuses the message.
+ */
 static void raise_count(const struct wire_message *m, size_t at, unsigned limit, const char *why)
 {
     struct buf b = encoded(m);
@@ -66,7 +69,7 @@ static void assert_too_big(const struct wire_message *m)
     buf_init(&b);
     buf_put_u32(&b, 0xA55A);
     assert_int_equal(wire_encode(m, &b), TX_ETOOBIG);
-    assert_int_equal(b.len, 4); /* what stood there before is left alone */
+    assert_int_equal(b.len, 4); /* the buffer's earlier content is kept */
     assert_false(b.failed);
     buf_release(&b);
 }
@@ -106,7 +109,7 @@ static void encoder_keeps_the_counts(void **state)
         assert_too_big(&cases[i]);
 }
 
-/* A string of n letters, to be freed. */
+/* Returns a string of n letters. The caller frees it. */
 static char *letters(size_t n)
 {
     char *s = malloc(n + 1);
@@ -155,7 +158,7 @@ static void encoder_keeps_the_lengths(void **state)
     free(s);
 }
 
-/* Nor may rows be larger than who asked has room for. */
+/* Rows must not exceed what the caller can receive. */
 static void rows_have_a_bound(void **state)
 {
     uint8_t *block = calloc(1, ROWS_LIMIT + 1);
@@ -174,7 +177,7 @@ static void rows_have_a_bound(void **state)
     free(block);
 }
 
-/* What stood in the buffer before is left alone, and the message can be written later. */
+/* After a failed allocation, the buffer can be reset and the message encoded again. */
 static void encoding_without_memory(void **state)
 {
     char *s = letters(MESSAGE_LIMIT / 4);
@@ -226,7 +229,7 @@ static void whole_message_has_a_bound(void **state)
 
 static const uint8_t key[KEY_SIZE] = {1}, nobody[KEY_SIZE];
 
-/* Zeros would say that nobody was asked for a key. */
+/* A key of all zeros would mean an unauthenticated peer. */
 static void no_key_is_all_zeros(void **state)
 {
     const struct wire_client_key client = {nobody, "shop"};
@@ -381,14 +384,14 @@ static void cells_are_counted(void **state)
         b = encoded(&m);
         assert_refused(&b, "rows message: cells");
     }
-    /* SELECT without columns: rows that are nothing at all, however many */
+    /* Rows without columns take no bytes, so any number of them is valid. */
     m.rows = (struct wire_rows){TX_OK, NULL, 0, UINT32_MAX, 0, NULL, 0, 0};
     b = encoded(&m);
     assert_int_equal(decode_exact(b.data, b.len, NULL), 0);
     buf_release(&b);
 }
 
-/* A value may have zero bytes in it, a name may not; and both end with one. */
+/* A value may contain NUL bytes, but a column name may not. Both must end with a NUL. */
 static void values_may_be_binary(void **state)
 {
     struct wire_message m = {WIRE_ROWS, .rows = {.n_rows = 1, .n_columns = 1}};

@@ -1,4 +1,4 @@
-/* test_wire_many: several messages in one (wire_many.h), and what is none. */
+/* test_wire_many: batches of several messages (wire_many.h), valid and malformed. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +37,7 @@ static void parts_come_back(void **state)
     buf_release(&b);
 }
 
-/* How reading it ends. */
+/* Reads all parts, and returns the last result of many_next(). */
 static int last_of(const void *data, size_t len)
 {
     struct many_part part;
@@ -60,7 +60,7 @@ static void what_is_cut_is_malformed(void **state)
     many_add(&b, 1, "one", 3);
     for (size_t len = 5; len < b.len; len++)
         assert_int_equal(last_of(b.data, len), TX_EPROTO);
-    assert_int_equal(last_of(b.data, 4), 0); /* of none */
+    assert_int_equal(last_of(b.data, 4), 0); /* an empty batch */
     many_add(&b, 0, "none", 4);
     assert_int_equal(last_of(b.data, b.len), TX_EPROTO);
     buf_release(&b);
@@ -81,7 +81,7 @@ static void a_message_has_so_many_parts(void **state)
     buf_release(&b);
 }
 
-/* No other message is taken for one, and none of many is taken for another. */
+/* A single message is never mistaken for a batch, nor a batch for a single message. */
 static void it_is_like_no_other(void **state)
 {
     static struct wire_scratch scratch;
@@ -98,7 +98,7 @@ static void it_is_like_no_other(void **state)
     many_begin(&b);
     many_add(&b, 1, "one", 3);
     assert_int_equal(wire_decode(&m, b.data, b.len, &scratch, NULL), TX_EPROTO);
-    for (size_t i = 0; i < 4; i++) { /* another mark, version, type, and a flag of the future */
+    for (size_t i = 0; i < 4; i++) { /* wrong magic, version or type, or an unknown flag */
         assert_true(many_is(b.data, b.len));
         b.data[i]++;
         assert_false(many_is(b.data, b.len));

@@ -1,4 +1,4 @@
-/* test_xa_xid: branches' names in XA (xa_xid.h): spelling, and what is not taken for one of ours. */
+/* test_xa_xid: how a branch's XID is spelled (xa_xid.h), and which XIDs are rejected as foreign. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@ static const struct txid ids[] = {
     {UINT64_MAX, UINT64_MAX, UINT64_MAX, UINT64_MAX},
 };
 
-/* The bytes of two hex literals in a row: "X'…'" or "X'…',X'…',n". */
+/* Decodes the hex literals in "X'…'" or "X'…',X'…',n". Returns the number of bytes. */
 static size_t bytes_of(const char *sql, unsigned char *out)
 {
     size_t n = 0;
@@ -60,7 +60,7 @@ static void xids_come_back(void **state)
     }
 }
 
-/* Servers keep it on their disks, and people type it. */
+/* Servers store XIDs on disk, and people type them. */
 static void spelling_is_fixed(void **state)
 {
     char sql[XA_XID_SQL_SIZE], key[XA_KEY_SQL_SIZE], receipt[XA_RECEIPT_SQL_SIZE];

@@ -69,7 +69,7 @@ static inline void kit_rmdir(const char *dir)
     assert_int_equal(rmdir(dir), 0);
 }
 
-/* Number of the directory's files whose name starts so. */
+/* Counts the directory's files whose name starts with `prefix`. */
 static inline size_t kit_count(const char *dir, const char *prefix)
 {
     struct dirent *entry;
@@ -162,7 +162,7 @@ static inline bool kit_same(const struct kit_image *a, const struct kit_image *b
     return a->n == b->n;
 }
 
-/* Of a directory that is being written to: all files as they were at one moment. */
+/* Loads a consistent image of a directory that is being written to. */
 static inline void kit_load_stable(struct kit_image *image, const char *dir)
 {
     struct kit_image again;
@@ -190,7 +190,7 @@ static inline size_t kit_find(const struct kit_image *image, const char *name)
 
 /* A wal */
 
-/* KIT_LATER: the term of entries that took others' places. */
+/* KIT_LATER is the term of entries that replace others. */
 enum { KIT_SEGMENT = 8192, KIT_MAX_ENTRY = 4096, KIT_LATER = 99999 };
 
 struct kit {
@@ -201,7 +201,7 @@ struct kit {
     struct tx_error error;
     size_t segment_bytes;
     unsigned in_loop_us;
-    uint64_t first, last; /* recovered */
+    uint64_t first, last; /* the range of recovered entries */
     uint64_t appended, persisted;
     uint64_t installed, read_index, last_term;
     uint8_t *read_data;
@@ -287,7 +287,7 @@ static inline void kit_on_closed(void *arg)
     ((struct kit *)arg)->closed = true;
 }
 
-/* Of logs that are opened from now on. */
+/* The `in_loop_us` of kits that are initialised from now on. */
 static unsigned kit_in_loop_us;
 
 static inline void kit_init(struct kit *k)
@@ -362,7 +362,7 @@ static inline void kit_release(struct kit *k)
     kit_rmdir(k->dir);
 }
 
-/* The entries of a test: they must outlive their write. */
+/* Allocates an entry. The caller frees its data after the write has finished. */
 static inline struct wal_entry kit_make(uint64_t index)
 {
     uint8_t *data = malloc(KIT_MAX_ENTRY);
@@ -415,8 +415,10 @@ static inline void kit_snapshot(struct kit *k, uint64_t index, uint64_t keep)
     uv_run(&k->loop, UV_RUN_DEFAULT);
 }
 
-/* A new log of n entries, each in a frame of its own. With `sealed` it was ended cleanly; else it is as kill -9
- * leaves it. */
+/*
+ * Builds the image of a log of n entries, one in each frame. The log is closed cleanly if `sealed`, and
+ * otherwise as kill -9 leaves it.
+ */
 static inline void kit_build(struct kit *k, size_t n, bool sealed, struct kit_image *image)
 {
     kit_must_open(k);

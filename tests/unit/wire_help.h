@@ -23,8 +23,10 @@ static inline struct buf encoded(const struct wire_message *m)
     return b;
 }
 
-/* From a copy that is not a byte longer than it must be, so that the sanitizer sees every read beyond it. A
- * message that was understood is encoded again: that touches each of its strings and arrays. */
+/*
+ * Decodes from a copy of the exact size, so that the sanitizer catches any read past its end. A valid message
+ * is then encoded again, which touches each of its strings and arrays.
+ */
 static inline int decode_exact(const uint8_t *data, size_t len, struct tx_error *e)
 {
     static struct wire_scratch scratch;
