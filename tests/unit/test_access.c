@@ -1,6 +1,5 @@
-/* test_access: who may do what: each role and each message, sessions of one's own and of others, grants, keys
- * that are revoked or only in a file.
- */
+/* test_access: access control for each role and message, session ownership, grants, and keys that are revoked
+ * or listed only in a keys file. */
 #include "coordinator/access/access.h"
 #include "tests/unit/ledger_kit.h"
 
@@ -69,7 +68,7 @@ static void test_callers(void **state)
     struct caller c = caller(SHOP);
 
     (void)state;
-    assert_int_equal(c.roles, ROLE_CLIENT); /* the file is not asked of what the ledger knows */
+    assert_int_equal(c.roles, ROLE_CLIENT); /* the ledger takes precedence over the file */
     assert_string_equal(c.name, "shop");
     assert_int_equal(c.key[0], SHOP);
     c = caller(AGENT);
@@ -78,14 +77,14 @@ static void test_callers(void **state)
     assert_string_equal(c.name, "filed");
     assert_int_equal(c.roles, ROLE_CLIENT);
     assert_false(access_caller(k.l, &file, stranger, &c));
-    assert_false(access_caller(k.l, &file, gone, &c)); /* no file brings it back */
+    assert_false(access_caller(k.l, &file, gone, &c)); /* the file cannot undo a revocation */
     assert_false(access_caller(k.l, &file, nobody, &c));
     assert_false(access_caller(k.l, NULL, stranger, &c));
-    assert_string_equal(access_name(k.l, gone), "gone"); /* for the audit */
+    assert_string_equal(access_name(k.l, gone), "gone"); /* the audit log still needs the name */
     assert_null(access_name(k.l, nobody));
 }
 
-/* Each request, of a session that is the caller's or nobody's, and the roles that may send it. */
+/* Each request with the roles that may send it. Its session belongs to the caller or has no owner. */
 static const struct {
     struct wire_message m;
     unsigned roles;
@@ -101,7 +100,7 @@ static const struct {
     {{WIRE_RESOLVED, .outcome = {{GROUP, OF_NOBODY, 1, 103}}}, ROLE_CLIENT},
     {{WIRE_PULL, .pull = {.name = "agent"}}, ROLE_AGENT},
     {{WIRE_ADMIN, .admin = {"{}"}}, ROLE_OPERATOR | ROLE_OBSERVER},
-    /* no requests to a coordinator */
+    /* Coordinators do not serve these messages. */
     {{WIRE_EXEC, .exec = {.branch = 1}}, 0},
     {{WIRE_EXEC_BINARY, .exec = {.branch = 1}}, 0},
     {{WIRE_FINISH, .finish = {.branch = 1}}, 0},
@@ -166,7 +165,7 @@ static void test_sessions(void **state)
     }
 }
 
-/* A session outlives the key that opened it: who has its name still learns what became of it. */
+/* After a session's key is revoked, another key of the same name can still look up the session's outcomes. */
 static void test_sessions_of_a_revoked_key(void **state)
 {
     const struct wire_message m = {WIRE_OUTCOME, .outcome = {{GROUP, OF_SHOP, 1, 101}}};
@@ -220,7 +219,7 @@ static void test_verbs(void **state)
                         "client,agent \"service\" may not show; an operator's or an observer's key is needed");
 }
 
-/* What is missing, and who may grant it. */
+/* A denial says who was denied what, and why. */
 static void test_messages(void **state)
 {
     const struct wire_message decide = {WIRE_DECIDE, .decide = {.id = {GROUP, OF_SHOP, 1, 101}}};

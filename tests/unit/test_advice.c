@@ -1,4 +1,4 @@
-/* test_advice: every row of advice's table, and what decides between them. */
+/* test_advice: every row of the advice table, and the conditions that select a row. */
 #include "coordinator/access/advice.h"
 
 #include <setjmp.h>
@@ -11,9 +11,9 @@
 
 enum { FIRST = 1, SECOND = 2, THIRD = 4, SILENT = 1 << 8, LONG_AGO = 60000 };
 
-/* What bank_a, bank_b and stock have of the transaction. */
+/* What one resource knows about the transaction. */
 struct seen {
-    unsigned prepared, committed; /* SILENT: cannot be asked */
+    unsigned prepared, committed; /* `prepared` is SILENT if the resource is unreachable */
     enum verdict told;
     unsigned begun;
 };
@@ -23,8 +23,8 @@ struct row {
     struct seen a, b, stock;
     unsigned staged, age_ms;
     enum advice_action action;
-    const char *reason; /* a part of it */
-    const char *risk;   /* a part of it; NULL: there is none */
+    const char *reason; /* a substring of the expected reason */
+    const char *risk;   /* a substring of the expected risk, or NULL for no risk */
 };
 
 static const struct row rows[] = {

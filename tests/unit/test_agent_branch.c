@@ -1,7 +1,6 @@
-/* Tests of what an agent does with one branch: for each word of the coordinator and each answer of the
- * resource, what is asked of the resource next and what is reported. A whole agent without a network, on a
- * clock that the test moves.
- */
+/* Tests how an agent handles one branch. After each work item from the coordinator and each answer from the
+ * resource, they check the agent's next operation and its report. The agent runs without a network, on a fake
+ * clock. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -33,7 +32,7 @@ static struct {
     char log[LOG];
 } x;
 
-/* The clock: these stand in front of libuv's own. */
+/* The fake clock: these functions override libuv's. */
 
 uint64_t uv_now(const uv_loop_t *loop)
 {
@@ -171,7 +170,7 @@ struct situation {
     const char *expected;
 };
 
-/* enum report_kind */
+/* Indexed by enum report_kind. */
 static const char *const reports[] = {
     "",      "PREPARED",         "READ_ONLY",          "REFUSED", "COMMITTED", "ROLLED_BACK",
     "FOUND", "HEURISTIC_COMMIT", "HEURISTIC_ROLLBACK", "HAZARD",  "STUCK"};
@@ -187,7 +186,7 @@ static void report_all(void)
     outbox_received(&x.agent.outbox, 1);
 }
 
-/* A statement has run in it. */
+/* Adds an active branch, as if a statement had run in it. */
 static void begin_branch(void)
 {
     struct agent_branch *h = branches_add(&x.agent.branches, &x.agent.resources[0].share, &id, 1);
@@ -221,7 +220,7 @@ static void answer(const struct step *s)
     done(x.arg, &(struct rm_answer){(enum rm_outcome)s->value, s->text, s->proof});
 }
 
-/* Notes after how long something happens. */
+/* Advances the clock, and logs each action of the agent with the elapsed time. */
 static void pass(unsigned ms)
 {
     for (uint64_t begin = x.now; x.now < begin + ms;) {
@@ -238,7 +237,7 @@ static void pass(unsigned ms)
     }
 }
 
-/* The resource cannot tell, however often it is asked. */
+/* Advances the clock while the resource answers every operation with RM_UNKNOWN. */
 static void doubt(unsigned ms)
 {
     for (uint64_t end = x.now + ms, asked = x.now; x.now < end; x.now += 100, x.tick(&x.agent.tick)) {

@@ -1,6 +1,5 @@
-/* test_agent_secure: who may execute statements at an agent, and whose a branch is: an embedded participant, a
- * coordinator of a few lines that tells it of clients, and clients, over real sockets.
- */
+/* test_agent_secure: who may execute statements at an agent, and who owns a branch. An embedded participant, a
+ * fake coordinator and several clients talk over real sockets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -28,12 +27,12 @@ static struct fixture {
     struct peer *peers[CLIENTS];
     struct kit *kit;
     tx_participant *participant;
-    /* what the coordinator tells, under the kit's mutex */
+    /* What the coordinator sends to the agent. Guarded by the kit's mutex. */
     uint64_t version;
-    unsigned told; /* or'ed 1 << client */
+    unsigned told; /* one bit for each client whose key is sent */
     size_t n_items;
     struct wire_work_item item;
-    /* under its own */
+    /* This mutex guards `audit`. */
     pthread_mutex_t mutex;
     char audit[1024];
 } x;
@@ -46,7 +45,7 @@ static bool accept_agent(void *ctx, const uint8_t key[KEY_SIZE])
     return key_equal(key, x.agent.public_key);
 }
 
-/* As the real one, it answers when it has something to tell. */
+/* Like a real coordinator, answers a PULL only when there is something new to send. */
 static int coordinate(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     static struct wire_client_key list[CLIENTS];
@@ -268,7 +267,7 @@ static void a_branch_is_his_who_began_it(void **state)
     assert_int_equal(exec_as(BANK, 2, 3000, &e), TX_EDENIED);
     assert_audit("name=bank");
     assert_audit("act=exec resource=stock outcome=denied");
-    assert_int_equal(exec_as(BANK, 1, 3000, &e), TX_EDENIED); /* nor is its answer repeated to him */
+    assert_int_equal(exec_as(BANK, 1, 3000, &e), TX_EDENIED); /* a duplicate does not get the stored answer */
     assert_int_equal(roll_back_as(BANK, &e), TX_EDENIED);
     assert_audit("act=finish resource=stock outcome=denied");
     assert_non_null(strstr(e.msg, "begun by another client"));
@@ -290,7 +289,7 @@ static void a_stranger_is_refused(void **state)
     assert_audit("act=handshake");
 }
 
-/* As soon as the agent hears of it. */
+/* A revocation takes effect as soon as the agent learns of it. */
 static void a_revoked_key_is_worth_nothing(void **state)
 {
     struct tx_error e;
@@ -298,7 +297,7 @@ static void a_revoked_key_is_worth_nothing(void **state)
     (void)state;
     tell(1U << SHOP | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
-    assert_int_equal(exec_as(BANK, 1, 3000, &e), TX_EDENIED); /* has a line */
+    assert_int_equal(exec_as(BANK, 1, 3000, &e), TX_EDENIED); /* BANK is now connected */
     tell(1U << SHOP);
     for (int i = 0; i < 100 && !is_audited("act=handshake"); i++) {
         (void)exec_as(BANK, 1, 100, &e);
@@ -310,7 +309,7 @@ static void a_revoked_key_is_worth_nothing(void **state)
     assert_int_equal(exec_as(SHOP, 2, 3000, &e), TX_OK);
 }
 
-/* The coordinator has had it rolled back; no application has had anything to do with it here. */
+/* The agent knows the branch only from the coordinator's rollback, so no client owns it. */
 static void a_branch_that_no_client_began(void **state)
 {
     struct tx_error e;
@@ -324,7 +323,7 @@ static void a_branch_that_no_client_began(void **state)
     assert_int_equal(roll_back_as(BANK, &e), TX_OK);
 }
 
-/* An agent that was just started refuses nobody whom it will know a moment later. */
+/* Otherwise an agent that has just started would deny valid clients. */
 static void nobody_is_refused_before_the_clients_are_known(void **state)
 {
     struct tx_error e;

@@ -1,7 +1,6 @@
-/* test_agent_settle: what an agent makes of the work to settle a branch of a staged transaction: whom it has
- * ended, what it votes, and what it tells while it cannot vote. A whole agent, a resource manager of a few
- * lines that answers as the test says, and a coordinator of a few lines.
- */
+/* test_agent_settle: how an agent settles a branch of a staged transaction: which database session it ends, how
+ * it votes, and what it reports while it cannot vote. A real agent runs against a fake resource manager and a
+ * fake coordinator. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -28,23 +27,23 @@ static struct fixture {
     struct agent agent;
     struct kit *kit;
     bool stopped;
-    /* the coordinator's, under the kit's mutex */
-    bool due; /* `item` is to be told */
+    /* The coordinator's state. Guarded by the kit's mutex. */
+    bool due; /* `item` has yet to be sent */
     struct wire_work_item item;
     struct told reports[REPORTS];
-    size_t n_reports, n_told; /* noted, and all */
-    uint64_t heard;           /* number of the last message that had any */
+    size_t n_reports, n_told; /* reports stored, and reports received */
+    uint64_t heard;           /* number of the last PULL that carried reports */
 } x;
 
-/* the resource manager: the loop's alone */
+/* The fake resource manager. Only the loop's thread uses it. */
 
 struct rm {
     struct rm_options options;
     uv_timer_t timer;
     bool up;
-    struct rm_answer answers[ANSWERS]; /* of look(), the last one again and again */
+    struct rm_answer answers[ANSWERS]; /* look() returns these in order, then repeats the last */
     unsigned n_looks;
-    char backend[64], committed_by[64]; /* by which proof */
+    char backend[64], committed_by[64]; /* `committed_by` is the proof passed to the commit */
     bool by_application;
     rm_answer_cb done;
     rm_list_cb listed;
@@ -54,7 +53,7 @@ struct rm {
 
 static struct rm rm;
 
-/* Nothing is answered from inside a call. */
+/* Delivers answers from a timer, because a resource manager must not call back from inside a call. */
 static void fake_turn(uv_timer_t *timer)
 {
     rm_answer_cb done = rm.done;
@@ -75,7 +74,7 @@ static void fake_turn(uv_timer_t *timer)
 
 static void fake_answer(struct rm_answer a, rm_answer_cb done, void *arg)
 {
-    assert_null(rm.done); /* one at a time for one branch */
+    assert_null(rm.done); /* a branch has one operation at a time */
     rm.answer = a;
     rm.done = done;
     rm.arg = arg;
@@ -142,7 +141,7 @@ static const struct rm_ops fake_ops = {.kind = "fake",
 
 /* the coordinator */
 
-/* What had no answer in time is sent again, and is no other report. */
+/* Stores the reports of a PULL, unless the agent has merely resent it. */
 static void note_reports(const struct wire_pull *pull)
 {
     if (pull->n_reports > 0 && pull->number == x.heard)
@@ -184,10 +183,10 @@ static void tell(uint8_t kind, const char *proof)
         .kind = kind, .id = id, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "bank", .proof = proof};
     x.due = true;
     pthread_mutex_unlock(&x.kit->mutex);
-    pull_wake(&x.agent.pull); /* the kit answers each once */
+    pull_wake(&x.agent.pull); /* the kit answers each PULL only once */
 }
 
-/* The n-th report from the beginning, once it has come. */
+/* Waits for report number n, counted from 0, and returns it. */
 static struct told report(size_t n)
 {
     uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
@@ -237,7 +236,7 @@ static void votes_yes_for_what_is_prepared(void **state)
     assert_true(rm.by_application);
 }
 
-/* What names a session is no proof of what became of a branch. */
+/* The agent must not use the name of the database session as the branch's proof. */
 static void votes_no_when_the_session_is_gone(void **state)
 {
     struct told t;
@@ -249,7 +248,7 @@ static void votes_no_when_the_session_is_gone(void **state)
     assert_int_equal(t.kind, REPORT_REFUSED);
     assert_string_equal(t.text, "it is gone");
     assert_string_equal(t.proof, "");
-    tell(WORK_COMMIT, NULL); /* a vote of another agent's was counted */
+    tell(WORK_COMMIT, NULL); /* the coordinator counted another agent's vote */
     assert_int_equal(report(1).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "nothing");
 }
@@ -260,7 +259,7 @@ static void turn_for(uint64_t ms)
         uv_run(&x.loop, UV_RUN_ONCE);
 }
 
-/* The coordinator asks, and asks again, until it was looked for at least so many times. */
+/* Resends WORK_SETTLE until the agent has looked for the branch at least `looks` times. */
 static void ask_until(unsigned looks)
 {
     uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
@@ -285,8 +284,8 @@ static void no_vote_while_the_session_lives(void **state)
     assert_string_equal(t.text, "it is gone");
 }
 
-/* Another agent of the resource may have settled it, and the session be in another transaction: to look of
- * itself would end that. Nor does a resource that is back, or a scan, make it look. */
+/* The agent must not retry by itself, even after a reconnect or a scan. Another agent may have settled the
+ * branch, and a retry could end a database session that is in another transaction by now. */
 static void what_nobody_asks_for_any_more_is_not_looked_for(void **state)
 {
     static const struct rm_answer *const without_vote[] = {&alive, &forbidden};
@@ -312,7 +311,7 @@ static void tells_why_it_cannot_vote(void **state)
 
     (void)state;
     answers(forbidden, prepared);
-    rm.answers[1] = forbidden; /* the same reason is not told twice */
+    rm.answers[1] = forbidden; /* the same reason is reported only once */
     ask_until(3);
     t = report(0);
     assert_int_equal(t.kind, REPORT_STUCK);
@@ -328,12 +327,12 @@ static void what_could_not_be_settled_is_finished(void **state)
     answers(alive, alive);
     ask_until(1);
     turn_for(QUIET_MS);
-    tell(WORK_COMMIT, "xid=7"); /* other agents' votes, or the client's decision */
+    tell(WORK_COMMIT, "xid=7"); /* decided by other agents' votes, or by the client */
     assert_int_equal(report(0).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "xid=7");
 }
 
-/* Not the same as not to be settled. */
+/* The resource manager gets an empty session name, which still asks it to settle the branch. */
 static void a_session_that_is_not_named(void **state)
 {
     (void)state;
@@ -355,7 +354,7 @@ static void a_no_is_looked_for_anew(void **state)
     assert_int_equal(rm.n_looks, 2);
 }
 
-/* What does not fit into one PULL goes with the next, which waits for nothing but the answer. */
+/* Reports that do not fit into one PULL go with the next, as soon as the first is answered. */
 static void many_reports_at_once(void **state)
 {
     const uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;

@@ -1,4 +1,4 @@
-/* test_audit: lines that nothing can forge, the file that they go to, and what is denied again and again. */
+/* test_audit: the escaping of audit lines, the audit file, and the counting of repeated denials. */
 #include <fcntl.h>
 #include <setjmp.h>
 #include <signal.h>
@@ -70,11 +70,11 @@ static void test_values_cannot_forge(void **state)
         {"one\n2026-11-27T19:39:24.123Z name=ops", "\"one\\x0a2026-11-27T19:39:24.123Z name=ops\""},
         {"\r\t\x1b[2J\x7f", "\"\\x0d\\x09\\x1b[2J\\x7f\""},
         {"«bank» … ü 日本 😀", "\"«bank» … ü 日本 😀\""},
-        {"\xff\xc3(", "\"\\xff\\xc3(\""},                          /* no UTF-8 */
+        {"\xff\xc3(", "\"\\xff\\xc3(\""},                          /* invalid UTF-8 */
         {"\xc0\xaf\xe0\x80\xaf", "\"\\xc0\\xaf\\xe0\\x80\\xaf\""}, /* overlong */
         {"\xc2\x85", "\"\\xc2\\x85\""},                            /* next line */
         {"\xe2\x80\xa8", "\"\\xe2\\x80\\xa8\""},                   /* line separator */
-        {"\xe2\x80\xae", "\"\\xe2\\x80\\xae\""},                   /* from right to left */
+        {"\xe2\x80\xae", "\"\\xe2\\x80\\xae\""},                   /* right-to-left override */
         {"\xed\xa0\x80", "\"\\xed\\xa0\\x80\""},                   /* a surrogate */
         {"\xf0\x9f\x98", "\"\\xf0\\x9f\\x98\""},                   /* cut short */
     };
@@ -92,7 +92,7 @@ static void test_values_cannot_forge(void **state)
     }
 }
 
-/* However long they are, what follows is there. */
+/* Long values are truncated, so that the fields after them still fit. */
 static void test_long_values_end(void **state)
 {
     static char much[100000];
@@ -136,7 +136,7 @@ static int tear_down(void **state)
     return system(command);
 }
 
-/* Its text without the times, which are checked; valid until the next call. */
+/* Checks the file's timestamps and returns its text without them. The text is valid until the next call. */
 static const char *content(const char *file)
 {
     static char text[65536];
@@ -209,7 +209,7 @@ static void test_rotation(void **state)
     assert_string_equal(content(path), "name=ops key=\"\" act=forget what=three outcome=ok\n");
 }
 
-/* What the daemon logs meanwhile. */
+/* The captured lines of the daemon's log. */
 static char logged[8192];
 
 static void keep_line(void *arg, const char *line)
@@ -225,7 +225,7 @@ static void divert(void)
     log_divert(keep_line, NULL);
 }
 
-/* Where the new file cannot be had, the old one is better than none. */
+/* If the new file cannot be opened, lines still go to the old one. */
 static void test_rotation_fails(void **state)
 {
     struct audit *a = open_audit();
@@ -274,7 +274,8 @@ static void test_without_a_file(void **state)
     assert_non_null(strstr(logged, " audit event=audit name=\"\" key=AQAAAAAA act=DECIDE outcome=denied\n"));
 }
 
-/* A disk without room: the log has the line, and the file goes on readable when there is room again. */
+/* While the disk is full, lines go to the daemon's log. The audit file continues readably once there is
+ * space. */
 static void test_a_full_disk(void **state)
 {
     struct audit *a = open_audit();
@@ -290,8 +291,8 @@ static void test_a_full_disk(void **state)
     act(a, "one");
     divert();
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &full), 0);
-    act(a, "two");   /* in part */
-    act(a, "three"); /* not at all */
+    act(a, "two");   /* partly written */
+    act(a, "three"); /* not written */
     assert_int_equal(setrlimit(RLIMIT_FSIZE, &before), 0);
     act(a, "four");
     audit_close(a);
@@ -310,7 +311,7 @@ static void test_a_full_disk(void **state)
     assert_int_equal(text[100], '\n');
 }
 
-/* What is denied */
+/* Denials */
 
 static void deny(struct audit *a, uint64_t now, const char *name, const uint8_t *key, const char *act)
 {
@@ -335,14 +336,14 @@ static void test_the_same_again_is_counted(void **state)
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL"));
     audit_tick(a, 6000);
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99"));
-    /* It goes on, and is counted on. */
+    /* Further repeats are counted in the next second. */
     deny(a, 6500, "eve", key_one, "DECIDE");
     audit_tick(a, 6999);
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99"));
     audit_tick(a, 7000);
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99")
                                            DENIED_AGAIN("DECIDE", "1"));
-    /* After a second without it, it is a new one. */
+    /* After a second without repeats, the denial gets a full line again. */
     audit_tick(a, 8000);
     deny(a, 8001, "eve", key_one, "DECIDE");
     assert_string_equal(content(path), DENIED("DECIDE") DENIED("PULL") DENIED_AGAIN("DECIDE", "99")
@@ -361,7 +362,7 @@ static void test_what_is_counted_is_told_at_the_end(void **state)
     assert_string_equal(content(path), DENIED("DECIDE") DENIED_AGAIN("DECIDE", "1"));
 }
 
-/* Acts are told each, refused ones too. */
+/* Only denials are summarized. Every other action gets its own line, even if it was refused. */
 static void test_acts_are_not_counted(void **state)
 {
     struct audit *a = open_audit();
@@ -383,7 +384,7 @@ static unsigned count(const char *text, const char *what)
     return n;
 }
 
-/* A new key a message, a thousand a second: a few lines; and those with a name are told of all the same. */
+/* A thousand unknown keys a second produce only a few lines, and a known key's denial is still logged. */
 static void test_many_keys(void **state)
 {
     struct audit *a = open_audit();
@@ -407,7 +408,7 @@ static void test_many_keys(void **state)
     assert_int_equal(count(text, DENIED("DECIDE")), 1);
 }
 
-/* Known ones that are denied much take no line from one that is denied once. */
+/* Known keys with many denials do not crowd out the line of a key that is denied once. */
 static void test_many_known_keys(void **state)
 {
     static const char *const acts[] = {"DECIDE", "PULL", "OUTCOME", "LOCATE", "HEARTBEAT", "admin"};
@@ -428,7 +429,7 @@ static void test_many_known_keys(void **state)
     }
     deny(a, 5000, "eve", key_one, "DECIDE");
     key[1] = AUDIT_KEYS;
-    deny(a, 5000, "late", key, "DECIDE"); /* one more than that is counted */
+    deny(a, 5000, "late", key, "DECIDE"); /* over the limit, so only counted */
     text = content(path);
     assert_int_equal(count(text, "\n"), AUDIT_KEYS + AUDIT_REPEATS);
     assert_int_equal(count(text, "name=mallory key=CQAAAAAA act=DECIDE outcome=denied error="), 1);
@@ -436,7 +437,7 @@ static void test_many_known_keys(void **state)
     assert_int_equal(count(text, "name=late"), 0);
     audit_tick(a, 6000);
     assert_true(count(content(path), "act=others outcome=denied count=") == 1);
-    deny(a, 6000, "late", key, "DECIDE"); /* what has ended has made room */
+    deny(a, 6000, "late", key, "DECIDE"); /* expired entries have made room */
     assert_int_equal(count(content(path), "name=late"), 1);
     audit_close(a);
 }

@@ -1,8 +1,6 @@
-/* Unit tests of branches/branch.c: every row of its table, every pair that must not be in it, and a walk
- * through all that can happen to a branch: no operation begins while another is under way, no answer of the
- * resource comes where nothing is said about it, a decision is never turned round, and nothing stays without an
- * end.
- */
+/* Tests of the agent's branch state machine: every row of its table, every illegal pair of state and event, and
+ * a walk through all reachable states. The walk checks that operations never overlap, that every answer of the
+ * resource has a row, that a decision is never reversed, and that no branch gets stuck. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,7 +14,7 @@
 
 /* rows */
 
-/* What is expected, a row an event, per state: "EVENT NEXT ACTIONS". Everything else is illegal. */
+/* The expected transitions. Every other pair of state and event is illegal. */
 static const struct expected {
     enum agent_branch_state state;
     enum branch_event event;
@@ -284,7 +282,7 @@ static void test_names_and_origins(void **state)
     assert_false(branch_event_is_foreign(ON_DONE));
 }
 
-/* all that can happen */
+/* the walk through all reachable states */
 
 enum { OPERATIONS = DO_PREPARE | DO_ONE_PHASE | DO_ABANDON | DO_LOOK | DO_SETTLE | DO_COMMIT | DO_ROLLBACK };
 
@@ -303,8 +301,8 @@ static const struct {
     {DO_ROLLBACK, {ON_DONE, ON_ANSWERED_NOT_FOUND, ON_ANSWERED_HEURISTIC_COMMIT, ON_UNKNOWN, ON_FAILED}, 5},
 };
 
-/* A branch as its agent has it: state, the operation under way (an index, -1 none), a retry ahead, and what the
- * coordinator has decided, as far as it told. */
+/* The walk tracks the branch's state, the operation in progress (an index, or -1), whether a retry is pending,
+ * and the decision that the agent has received. */
 enum decided { DECIDED_NOT, DECIDED_COMMIT, DECIDED_ROLLBACK };
 
 static bool seen[AT_COUNT][8][2][3];
@@ -336,7 +334,7 @@ static void step(enum agent_branch_state s, int operation, bool retry, enum deci
         assert_int_equal(rule->actions & OPERATIONS, operations[operation].operation);
         retry = false;
     }
-    /* What was decided is done, or found out; the opposite never. */
+    /* The agent never acts against the decision. */
     if (decided == DECIDED_COMMIT)
         assert_int_equal(rule->actions & DO_ROLLBACK, 0);
     if (decided == DECIDED_ROLLBACK)
@@ -359,7 +357,7 @@ static void step_wire(enum agent_branch_state s, int operation, bool retry, enum
         step(s, operation, retry, branch_on(s, ON_WORK_ROLLBACK) == NULL ? decided : DECIDED_ROLLBACK,
              ON_WORK_ROLLBACK);
     step(s, operation, retry, decided, ON_STATEMENT);
-    if (decided != DECIDED_COMMIT) /* statements_finish.c: the coordinator's word ends the application's */
+    if (decided != DECIDED_COMMIT) /* the application cannot roll back after a COMMIT decision */
         step(s, operation, retry, decided, ON_FINISH_ROLLBACK);
     step(s, operation, retry, decided, ON_FINISH_ONE_PHASE);
 }
@@ -369,7 +367,7 @@ static void walk(enum agent_branch_state s, int operation, bool retry, enum deci
     if (seen[s][operation + 1][retry][decided])
         return;
     seen[s][operation + 1][retry][decided] = true;
-    /* It goes on by itself, or it is over, or it waits for the application or the coordinator. */
+    /* The branch makes progress by itself, is finished, or waits for the application or the coordinator. */
     assert_true(operation >= 0 || retry || branch_is_final(s) || s == AT_NONE || s == AT_ACTIVE ||
                 s == AT_PREPARED);
     step_wire(s, operation, retry, decided);

@@ -1,5 +1,5 @@
-/* Unit tests of participant/branches: what an agent gives out with its answers, by which it tells a branch's
- * last statement from a late double of it, and a branch from another one of the same name. */
+/* Tests of the agent's table of branches: its capacity and its marks. A mark lets the agent distinguish a
+ * statement from a late duplicate, and a branch from another one of the same name. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -55,7 +55,7 @@ static void test_remembers_until_one_that_is_younger_goes(void **state)
     assert_true(branches_remember(t, mark));
     young = add(1);
     later = branches_mark(t);
-    branches_remove(t, old); /* was there before: a double of it has an older mark */
+    branches_remove(t, old); /* added before the mark, so its duplicates carry an older one */
     assert_true(branches_remember(t, mark));
     branches_remove(t, young);
     assert_false(branches_remember(t, mark));
@@ -73,14 +73,14 @@ static void test_knows_no_other_agents_marks(void **state)
 
         branches_init(&other, begins[i]);
         assert_int_not_equal(branches_mark(&other), 0);
-        assert_int_equal(branches_remember(t, branches_mark(&other)), i == 4); /* the same number */
+        assert_int_equal(branches_remember(t, branches_mark(&other)), i == 4); /* case 4 has the same mark */
         assert_false(branches_remember(t, branches_mark(&other) + 1));
     }
     assert_false(branches_remember(t, 0));
 }
 
-/* After a restart a late double begins a branch anew, and the coordinator asks for the vote of the first one.
- */
+/* After a restart, a late duplicate begins the branch again while the coordinator asks for the original's
+ * vote. */
 static void test_a_double_is_not_the_branch_that_answered(void **state)
 {
     struct branches *t = &agent.branches;
@@ -108,7 +108,7 @@ static void test_a_double_is_not_the_branch_that_answered(void **state)
     assert_false(statements_complete(h, proof));
 }
 
-/* Room */
+/* Capacity */
 
 static struct agent_branch *add_number(struct branch_share *of, unsigned number)
 {
@@ -132,7 +132,7 @@ static unsigned fill(struct branch_share *of, unsigned from, void (*each)(struct
 
 static void test_each_resource_has_a_share(void **state)
 {
-    static struct branch_share stuck, healthy; /* the table keeps them until its end */
+    static struct branch_share stuck, healthy; /* the table refers to these until it is released */
     unsigned n = fill(&stuck, 0, NULL), others;
 
     (void)state;
@@ -144,7 +144,7 @@ static void test_each_resource_has_a_share(void **state)
     assert_int_equal(healthy.n, others);
 }
 
-/* Whatever coordinators ask an agent to finish, applications can work in the resource. */
+/* However much work the coordinators send, applications can still begin branches in the resource. */
 static void test_recovery_leaves_room_to_applications(void **state)
 {
     unsigned n = 0;
@@ -189,7 +189,7 @@ static void test_what_had_statements_is_remembered_longer(void **state)
     assert_ptr_equal(branches_find(&agent.branches, &ids[0], 1), h);
 }
 
-/* The coordinator asks for them again. */
+/* Paused branches can be evicted, because the coordinator resends their work. */
 static void test_what_waits_for_its_next_try_makes_room(void **state)
 {
     const struct txid first = {7, 2, 0, 5};
@@ -202,7 +202,7 @@ static void test_what_waits_for_its_next_try_makes_room(void **state)
     branches_resume(h);
     assert_ptr_not_equal(share.paused, h);
     assert_non_null(add_number(&share, FAR_TOO_MANY));
-    assert_int_equal(h->state, AT_NONE); /* it is still there */
+    assert_int_equal(h->state, AT_NONE); /* the resumed branch was not evicted */
 }
 
 static void test_forgets_after_a_time(void **state)

@@ -1,6 +1,5 @@
-/* test_call: requests of libtx against coordinators that lose, double and delay answers, follow instead of
- * leading, or are not there. call.c and call_wait.c with real sockets.
- */
+/* test_call: libtx's requests, over real sockets, to coordinators that lose, duplicate or delay answers, are
+ * not the leader, or are down. */
 #include <arpa/inet.h>
 #include <netdb.h>
 #include <netinet/in.h>
@@ -44,7 +43,7 @@ static struct wire_message question(uint64_t sequence)
     return m;
 }
 
-/* Asks and gives the result; `lasted` may be NULL. */
+/* Sends one request and returns its result. `lasted` receives the elapsed milliseconds and may be NULL. */
 static int ask(const char *coordinators, unsigned patience_ms, struct tx_error *e, uint64_t *lasted)
 {
     struct wire_message m = question(2);
@@ -120,7 +119,7 @@ static int refuse(struct kit *k, const struct wire_message *in, struct wire_mess
     return kit_error(out, TX_ENOTFOUND, NULL);
 }
 
-/* Names the leader that was, until it is the leader itself. */
+/* Redirects the first four requests to the old leader, then answers as the new leader. */
 static int elected_in_its_place(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     return k->asked[WIRE_OUTCOME] < 5 ? kit_error(out, TX_ENOTLEADER, k->arg) : echo(k, in, out);
@@ -139,8 +138,8 @@ static void asks_again_when_an_answer_is_lost(void **state)
     kit_stop(k);
 }
 
-/* A coordinator whose network is cut: says nanomsg's greeting, and then nothing. Connections stay open. Or an
- * agent behind a slow network, which takes SLOW_BYTES every SLOW_MS. */
+/* A coordinator whose network is cut: it sends nanomsg's greeting, then stays silent and keeps its connections
+ * open. With `slow`, it is an agent that reads only SLOW_BYTES every SLOW_MS. */
 struct cut_off {
     bool slow;
     int listener;
@@ -203,7 +202,7 @@ static void cut_off_stop(struct cut_off *c)
 
 static atomic_uint looked_up;
 
-/* In the C library's place: the first name server does not answer, and the second knows the name. */
+/* Overrides the C library's function with a slow look-up, as when the first name server does not answer. */
 int getaddrinfo(const char *restrict name, const char *restrict service, const struct addrinfo *restrict hints,
                 struct addrinfo **restrict out)
 {
@@ -227,7 +226,7 @@ void freeaddrinfo(struct addrinfo *list)
     free(list);
 }
 
-/* It takes longer than a coordinator may be silent, and is not begun anew for that. */
+/* A name look-up is not restarted, even if it takes longer than a coordinator may stay silent. */
 static void waits_for_a_slow_look_up(void **state)
 {
     char address[64];
@@ -237,7 +236,7 @@ static void waits_for_a_slow_look_up(void **state)
     (void)state;
     cut_off_start(&c);
     snprintf(address, sizeof address, "tcp://coordinator.example%s", strrchr(c.address, ':'));
-    assert_int_equal(ask(address, SLOW_LOOK_UP_MS + 1000, &e, NULL), TX_ETIMEOUT); /* so it was sent */
+    assert_int_equal(ask(address, SLOW_LOOK_UP_MS + 1000, &e, NULL), TX_ETIMEOUT); /* the request was sent */
     assert_int_equal(looked_up, 1);
     cut_off_stop(&c);
 }
@@ -255,7 +254,7 @@ static void dials_the_silent_anew(void **state)
     assert_in_range(c.connections, 2, 10);
 }
 
-/* A large statement that takes longer than an agent may be silent is not begun anew again and again. */
+/* Sending a large statement is not restarted, even if it takes longer than an agent may stay silent. */
 static void lets_a_large_message_take_its_time(void **state)
 {
     struct wire_message m = {.type = WIRE_EXEC, .exec = {.id = question(1).outcome.id, .branch = 1}};
@@ -307,8 +306,7 @@ static void waits_for_an_election(void **state)
     kit_stop(k);
 }
 
-/* The leader stands still, and the others still name it: it is not asked again while there are others to ask.
- */
+/* The leader is frozen, but the other nodes still redirect to it. The client keeps asking them instead. */
 static void leaves_a_silent_leader_alone(void **state)
 {
     struct kit *frozen = kit_start(mute), *a = kit_start(elected_in_its_place), *b = kit_start(follow);
@@ -325,8 +323,8 @@ static void leaves_a_silent_leader_alone(void **state)
     kit_stop(b);
 }
 
-/* The one that led is gone, and those behind it in the list do not know yet who leads: all are asked, also the
- * last one. Not a question that goes round by itself. */
+/* The leader is gone and the next nodes do not know the new one, so the client must try the whole list. The
+ * test uses heartbeats, because outcome look-ups rotate through the nodes anyway. */
 static void asks_all_when_the_leader_is_gone(void **state)
 {
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION};
@@ -344,7 +342,7 @@ static void asks_all_when_the_leader_is_gone(void **state)
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
     kit_stop(old);
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
-    /* One of them names the dead one for ever. */
+    /* Two nodes keep redirecting to a dead one. */
     k[2]->answer = NULL;
     k[3]->answer = follow;
     k[3]->arg = k[0]->arg = (void *)nowhere;
@@ -371,7 +369,7 @@ static void *many_asks(void *arg)
     return NULL;
 }
 
-/* A question for an outcome goes to each coordinator in turn; a follower that knows it answers it itself. */
+/* Outcome look-ups go to each coordinator in turn, because followers can answer them too. */
 static void spreads_questions_for_outcomes(void **state)
 {
     struct kit *k[3] = {kit_start(echo), kit_start(echo), kit_start(follow)};
@@ -457,7 +455,7 @@ static void refuses_bad_addresses(void **state)
     assert_int_equal(calls_new(&cs, "localhost:7401", NULL, &e), TX_EINVAL);
 }
 
-/* Every third answer is lost, every fourth comes twice. */
+/* Loses every 97th answer and duplicates every fourth. */
 static int unreliable(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     unsigned n = k->asked[WIRE_OUTCOME];
@@ -483,7 +481,7 @@ static void gives_every_thread_its_own_answer(void **state)
     kit_stop(k);
 }
 
-/* More calls at once than a connection may have: the rest wait their turn, and all are answered. */
+/* Calls beyond a connection's limit wait their turn, and all are answered. */
 static void keeps_within_the_limit(void **state)
 {
     static struct call calls[MANY];
@@ -521,7 +519,7 @@ static void keeps_within_the_limit(void **state)
     kit_stop(k);
 }
 
-/* A leader's list: itself, and one that is there only this time. */
+/* Answers each heartbeat with a list of two nodes: this one, and an address that changes every time. */
 static int lead_many(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     static char gone[64];
@@ -549,7 +547,7 @@ static void await_asked(struct kit *k, unsigned n)
     assert_int_equal(asked, n);
 }
 
-/* Until the first call has found the connection up. */
+/* Waits until the connection is up and the call has been sent. */
 static void await_sent(struct call *c, struct calls *cs, struct waiter *w)
 {
     for (int i = 0; i < 200 && !c->sent; i++) {
@@ -559,8 +557,8 @@ static void await_sent(struct call *c, struct calls *cs, struct waiter *w)
     assert_true(c->sent);
 }
 
-/* What nobody waits for waits for no place and takes none; and a call that ends without its answer gives its
- * place back. */
+/* A call without a waiter does not count against OUTSTANDING_LIMIT. A call that ends unanswered frees its
+ * slot. */
 static void tells_without_a_place(void **state)
 {
     static struct call calls[OUTSTANDING_LIMIT], told;
@@ -602,7 +600,7 @@ static int answer_beats(struct kit *k, const struct wire_message *in, struct wir
     return in->type == WIRE_HEARTBEAT ? echo(k, in, out) : mute(k, in, out);
 }
 
-/* Every place is taken by questions without an answer, and others wait: a heartbeat does not wait with them. */
+/* A heartbeat is sent at once, even when unanswered calls fill all slots and others are queued. */
 static void what_frees_others_waits_for_no_place(void **state)
 {
     static struct call calls[OUTSTANDING_LIMIT + 1];
@@ -630,7 +628,8 @@ static void what_frees_others_waits_for_no_place(void **state)
     kit_stop(k);
 }
 
-/* Nobody was there when it was told: it goes as soon as there is a line. */
+/* A call without a waiter that starts while the coordinator is down is sent as soon as there is a
+ * connection. */
 static void tells_whoever_comes(void **state)
 {
     struct kit *k = kit_start(echo);
@@ -658,7 +657,8 @@ static void tells_whoever_comes(void **state)
     kit_stop(k);
 }
 
-/* Nodes come and go for years: what is neither configured nor listed any more makes room. */
+/* Nodes come and go over the years, so the client drops those that are neither configured nor listed any
+ * more. */
 static void forgets_who_is_gone(void **state)
 {
     struct wire_message beat = {.type = WIRE_HEARTBEAT, .heartbeat.session = KIT_SESSION}, m = question(2);
@@ -676,7 +676,7 @@ static void forgets_who_is_gone(void **state)
     pthread_mutex_unlock(&first->mutex);
     assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
     assert_int_equal(second->asked[WIRE_OUTCOME], 1);
-    /* The configured one stays, though the second's list does not name it. */
+    /* The configured node stays, although the second node's list omits it. */
     second->answer = lead_many;
     assert_int_equal(ask_one(cs, &beat, WIRE_HEARTBEAT_OK, &e), TX_OK);
     first->answer = echo;

@@ -25,7 +25,7 @@ static struct {
     struct channel channel;
     struct depot depot;
     struct wire_scratch scratch;
-    int copies;     /* of each answer */
+    int copies;     /* how often each answer is sent */
     char seen[256]; /* for each request, its call (a, b, c) and Whole, Run, Put, Get or Drop */
     size_t largest;
 } agent;
@@ -123,7 +123,7 @@ static void serve_one(void)
     channel_release(&m);
 }
 
-/* Serves the next requests, which must be these. */
+/* Serves the next requests and checks that they match `requests`, in the notation of `agent.seen`. */
 static void expect(const char *requests)
 {
     agent.seen[0] = '\0';

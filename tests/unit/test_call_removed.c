@@ -41,7 +41,7 @@ static void assert_answered(struct calls *cs, uint64_t deadline_ms)
     call_end(&call);
 }
 
-/* A heartbeat takes no place at its coordinator, but still refers to it. */
+/* A heartbeat occupies no slot at its coordinator, but still holds a pointer to it. */
 static void keeps_a_removed_node_while_a_call_waits_for_it(void **state)
 {
     uint64_t deadline_ms = call_now_ms() + (uint64_t)countdown_patience(PATIENCE_MS);

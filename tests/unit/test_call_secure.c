@@ -1,6 +1,5 @@
-/* test_call_secure: whom libtx believes, what it says of those who do not believe it, and that a coordinator
- * that was restarted costs next to nothing. call.c and peer.c with real sockets.
- */
+/* test_call_secure: which peers libtx trusts, what it reports when a peer refuses it, and how quickly it
+ * reconnects to a restarted coordinator. Uses real sockets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,7 +11,7 @@
 #include "libtx/calls/call.h"
 #include "tests/unit/coordinator_kit.h"
 
-/* Two coordinators, one that is in nobody's file, and an agent before and after it got another key. */
+/* Two trusted coordinators, one that no keys file lists, and an agent before and after a change of its key. */
 enum { FIRST, SECOND, FOREIGN, AGENT, AGENT_LATER, PARTIES };
 
 static struct party {
@@ -95,7 +94,7 @@ static int ask(struct calls *cs, struct peer *agent, struct tx_error *e, uint64_
     return rc;
 }
 
-/* Asks once. */
+/* Sends one request from a new client. */
 static int ask_once(const char *coordinators, const struct security *as, struct tx_error *e, uint64_t *lasted)
 {
     struct calls *cs;
@@ -130,7 +129,7 @@ static void denied(const char *address, const struct security *as, const char *w
     assert_int_equal(ask_once(address, as, &e, &lasted), TX_EDENIED);
     if (strstr(e.msg, why) == NULL)
         fail_msg("«%s»", e.msg);
-    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* not only at its deadline */
+    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* fails well before the deadline */
 }
 
 static void says_at_once_why_nobody_helps(void **state)
@@ -149,7 +148,7 @@ static void says_at_once_why_nobody_helps(void **state)
     kit_stop(clear);
 }
 
-/* An agent or another client may listen where a coordinator did: its role is another. */
+/* An agent or another client may be listening at a coordinator's former address. */
 static void a_key_of_another_role_is_no_coordinator(void **state)
 {
     struct kit *k = start(AGENT);
@@ -187,7 +186,7 @@ static void a_restarted_coordinator_costs_next_to_nothing(void **state)
         assert_int_equal(ask(cs, NULL, &e, NULL), TX_OK);
         kit_silence(k);
         kit_listen(k);
-        usleep(100000); /* the connection is there again, and the line is not */
+        usleep(100000); /* time to reconnect; the handshake is still missing */
         assert_int_equal(ask(cs, NULL, &e, &lasted), TX_OK);
         least = lasted < least ? lasted : least;
     }
@@ -196,8 +195,8 @@ static void a_restarted_coordinator_costs_next_to_nothing(void **state)
     kit_stop(k);
 }
 
-/* Right after its start a coordinator may not know what the group has known for long; and whoever is refused
- * for longer than that is told so. */
+/* A coordinator that has just started may not know all of the group's keys yet. So a client that was accepted
+ * before retries for a while before it reports a refusal. */
 static void a_refusal_is_not_believed_at_once_by_whom_was_let_in_before(void **state)
 {
     struct kit *k = start(FIRST);
@@ -222,7 +221,7 @@ static void a_refusal_is_not_believed_at_once_by_whom_was_let_in_before(void **s
     kit_stop(k);
 }
 
-/* The keys that a coordinator tells. */
+/* The coordinator keys that tell_keys() sends. */
 static const uint8_t *told;
 
 static int tell_keys(struct kit *k, const struct wire_message *in, struct wire_message *out)
@@ -235,7 +234,7 @@ static int tell_keys(struct kit *k, const struct wire_message *in, struct wire_m
     return 1;
 }
 
-/* SECOND takes no heartbeats, so FIRST gets them, however late its connection is. */
+/* SECOND rejects heartbeats, so they reach FIRST however late it connects. */
 static int leave_beats(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     return in->type == WIRE_HEARTBEAT ? kit_error(out, TX_ENOTLEADER, NULL) : answer(k, in, out);
@@ -253,7 +252,7 @@ static void beat(struct calls *cs)
     call_end(&call);
 }
 
-/* FIRST tells of itself and FOREIGN; SECOND, which stands in the file, has been revoked. */
+/* FIRST sends its own key and FOREIGN's. SECOND is in the client's keys file, but has been revoked. */
 static void believes_whom_the_group_tells(void **state)
 {
     struct kit *k = kit_start_secure(&parties[FIRST].security, tell_keys),
@@ -287,7 +286,7 @@ static void believes_whom_the_group_tells(void **state)
     kit_stop(foreign);
 }
 
-/* Only the key that the coordinator names; and another one as soon as it names that. */
+/* The client trusts only the key that the coordinator last named for the agent. */
 static void an_agent_is_believed_by_its_key(void **state)
 {
     struct kit *k = start(AGENT);
@@ -305,7 +304,7 @@ static void an_agent_is_believed_by_its_key(void **state)
     k->security = &parties[AGENT_LATER].security;
     kit_listen(k);
     assert_int_equal(ask(cs, agent, &e, &lasted), TX_EDENIED);
-    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* not only at its deadline */
+    assert_in_range(lasted, 0, PATIENCE_MS / 2); /* fails well before the deadline */
     assert_int_equal(calls_agent(cs, k->address, parties[AGENT_LATER].self.public_key, &again, &e), TX_OK);
     assert_ptr_equal(again, agent);
     assert_int_equal(ask(cs, agent, &e, &lasted), TX_OK);

@@ -1,5 +1,5 @@
-/* test_channel: requests and replies over nanomsg, secured: the handshake goes on by itself, survives a restart
- * of the server, and says why it does not succeed. */
+/* test_channel: encrypted requests and replies over nanomsg. The handshake runs automatically, survives a
+ * restart of the server, and reports why it fails. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -21,7 +21,7 @@
 #include "libtx/shared/line/stream.h"
 #include "tests/lib/sp.h"
 
-enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* after a refusal */ };
+enum { LIMIT = 1 << 20, WAIT_MS = 5000, STEP_MS = 5, AGAIN_MS = 1000 /* pause after a refusal */ };
 
 struct line {
     struct identity server_identity, caller_identity;
@@ -29,7 +29,7 @@ struct line {
     struct channel server, caller;
     bool server_believes, caller_believes;
     unsigned refused;
-    uint8_t seen[KEY_SIZE]; /* whose the last request was */
+    uint8_t seen[KEY_SIZE]; /* the key of the last request's sender */
     char address[64];
 };
 
@@ -90,7 +90,7 @@ static void line_close(struct line *l)
     unlink(l->address + strlen("ipc://"));
 }
 
-/* Echoes whatever has come. */
+/* Echoes all pending requests. */
 static void serve(struct line *l)
 {
     struct channel_message m;
@@ -104,7 +104,7 @@ static void serve(struct line *l)
     }
 }
 
-/* Sends until it is answered; false: never was. */
+/* Resends the text until a reply arrives. Returns false on a timeout or a wrong reply. */
 static bool ask(struct line *l, uint32_t id, const char *text)
 {
     struct channel_message m;
@@ -162,7 +162,7 @@ static void test_clear(void **state)
     line_close(&l);
 }
 
-/* A line is ready before it is needed. */
+/* The handshake completes before the first request. */
 static void test_kept_ready(void **state)
 {
     struct line l;
@@ -224,7 +224,7 @@ static void test_an_unknown_server(void **state)
     line_close(&l);
 }
 
-/* Nobody is talked into clear text. */
+/* An end that requires encryption never falls back to clear text. */
 static void test_one_end_in_clear_text(void **state)
 {
     struct line l;
@@ -244,7 +244,7 @@ static void test_one_end_in_clear_text(void **state)
     line_close(&l);
 }
 
-/* It would number its messages as its parent does. */
+/* A forked child must not send, because it would reuse its parent's message numbers. */
 static void test_a_child_says_nothing(void **state)
 {
     struct line l;
@@ -275,7 +275,7 @@ static void test_large_messages(void **state)
     line_close(&l);
 }
 
-/* While a message leaves in parts there is no room for the next, but the connection is not lost. */
+/* A partly sent message blocks the next one, but the connection must not count as lost. */
 static void test_busy_is_not_lost(void **state)
 {
     enum { SIZE = 8 << 20 /* more than the kernel takes at once */ };

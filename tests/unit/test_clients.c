@@ -1,4 +1,4 @@
-/* test_clients: whose keys an agent takes for a client's; and how much it writes of what it refuses. */
+/* test_clients: which client keys an agent accepts, and how it limits the logging of denials. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -65,7 +65,7 @@ static void knows_whom_it_was_told(void **state)
     assert_int_equal(c.version, 7);
     assert_string_equal(clients_name(&c, keys[1]), "shop");
     assert_string_equal(clients_name(&c, keys[MANY - 1]), "others");
-    take(&c, 0, NULL, 0); /* brings none: they are as before */
+    take(&c, 0, NULL, 0); /* version 0 leaves the keys unchanged */
     assert_int_equal(c.version, 7);
     assert_non_null(clients_name(&c, keys[1]));
     assert_int_equal(gone.n, 0);
@@ -85,13 +85,13 @@ static void tells_who_is_gone(void **state)
     take(&c, 3, twice, 2);
     assert_int_equal(gone.n, 4);
     assert_string_equal(clients_name(&c, keys[0]), "shop");
-    take(&c, 4, NULL, 0); /* nobody is left */
+    take(&c, 4, NULL, 0); /* an empty list removes all clients */
     assert_int_equal(gone.n, 5);
     assert_int_equal(c.version, 4);
     clients_release(&c);
 }
 
-/* Whom it knew it knows still, nobody is called gone, and the same list can be taken later. */
+/* When memory runs out, the old list stays, no client is reported as removed, and a retry succeeds. */
 static void keeps_whom_it_knew_without_memory(void **state)
 {
     const struct wire_work work = {.keys_version = 2, .clients = list + 1, .n_clients = 3};

@@ -13,10 +13,10 @@
 
 #include <cmocka.h>
 
-/* Two branches in these states, for the guards. */
+/* The states of a transaction's two branches, as the table's guards distinguish them. */
 enum mix {
-    ANY,     /* whatever */
-    MISSING, /* a vote is out */
+    ANY,     /* the states do not matter */
+    MISSING, /* a vote is missing */
     IN,      /* all votes are in */
     LEFT,    /* a branch is being finished */
     DONE,    /* all are finished */
@@ -30,7 +30,7 @@ struct row {
     unsigned actions;
 };
 
-/* The table once more, as the protocol wants it. */
+/* An independent copy of the transitions that the protocol requires. */
 static const struct row rows[] = {
     {COMMIT_NEW, COMMIT_ASKED, MISSING, COMMIT_PREPARING, COMMIT_DO_PREPARE},
     {COMMIT_NEW, COMMIT_ASKED, IN, COMMIT_DECIDING, COMMIT_DO_PROPOSE},
@@ -154,7 +154,7 @@ static bool listed(enum commit_state state, enum commit_event event)
     return false;
 }
 
-/* Runs the step in a child, which must die of it. */
+/* Runs the step in a child process and returns whether the child aborted. */
 static bool step_dies(enum commit_state state, enum commit_event event)
 {
     pid_t child = fork();
@@ -189,7 +189,7 @@ static void test_every_illegal_pair(void **state)
     }
 }
 
-/* Whatever leaves the votes but the last yes leaves them with an abort. */
+/* Only the last yes vote makes the leader propose COMMIT. Any other event that ends the voting means ABORT. */
 static void test_doubt_means_abort(void **state)
 {
     static const enum commit_event events[] = {COMMIT_CHOSEN, COMMIT_REFUSED, COMMIT_OVERDUE};
@@ -209,8 +209,8 @@ static void test_doubt_means_abort(void **state)
     assert_int_equal(c.verdict, VERDICT_COMMIT);
 }
 
-/* Of what is staged the client may say that all are prepared, and agents may find out so; whatever else leaves
- * it leaves it with an abort. */
+/* A staged transaction commits if its client or the agents report all branches as prepared. Any other decision
+ * is ABORT. */
 static void test_how_staged_ones_are_decided(void **state)
 {
     static const enum commit_state states[] = {COMMIT_STAGING, COMMIT_STAGED, COMMIT_INSPECTING};
@@ -231,7 +231,7 @@ static void test_how_staged_ones_are_decided(void **state)
         set_up(&c, branches, states[i], MISSING);
         c.verdict = VERDICT_STAGED;
         assert_true(commit_staged(&c));
-        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_YES, "p"), 0); /* known already */
+        assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_YES, "p"), 0); /* a duplicate vote */
         assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0);
         assert_int_equal(c.state, states[i]);
         assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "q"), COMMIT_DO_PROPOSE);
@@ -253,22 +253,21 @@ static void test_votes(void **state)
 
     (void)state;
     set_up(&c, branches, COMMIT_PREPARING, MISSING);
-    assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0); /* its yes was first */
+    assert_int_equal(commit_vote(&c, &branches[0], BRANCH_VOTED_NO, NULL), 0); /* the earlier yes counts */
     assert_int_equal(branches[0].state, BRANCH_VOTED_YES);
     assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_READ_ONLY, NULL), COMMIT_DO_PROPOSE);
     assert_int_equal(commit_decided_branches(&c, out), 1);
     assert_int_equal(out[0].number, 1);
     assert_null(out[0].proof);
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0); /* late */
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0); /* too late to count */
     assert_int_equal(c.verdict, VERDICT_COMMIT);
 
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     c.verdict = VERDICT_ABORT;
-    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"),
-                     0); /* it is still to be rolled back */
+    assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_YES, "p"), 0); /* still needs a rollback */
     assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), COMMIT_DO_COMPLETE | COMMIT_DO_END);
 
-    set_up(&c, branches, COMMIT_RESOLVING, LEFT); /* a commit stands: a no proves nothing */
+    set_up(&c, branches, COMMIT_RESOLVING, LEFT); /* after COMMIT, a no vote is ignored */
     assert_int_equal(commit_vote(&c, &branches[1], BRANCH_VOTED_NO, NULL), 0);
     assert_int_equal(branches[1].state, BRANCH_FINISHING);
 }
@@ -281,7 +280,7 @@ static void test_completion(void **state)
     (void)state;
     set_up(&c, branches, COMMIT_RESOLVING, LEFT);
     assert_false(commit_completed(&c));
-    branches[1].kind = BRANCH_DIRECT; /* the client's own */
+    branches[1].kind = BRANCH_DIRECT; /* the client finishes this branch */
     assert_true(commit_completed(&c));
     c.agents_finish = true;
     assert_false(commit_completed(&c));
@@ -289,13 +288,13 @@ static void test_completion(void **state)
     assert_true(commit_completed(&c));
     set_up(&c, branches, COMMIT_DECIDING, ANY);
     assert_false(commit_completed(&c));
-    assert_int_equal(commit_report(&c, &branches[0]), 0); /* nothing is to be finished yet */
+    assert_int_equal(commit_report(&c, &branches[0]), 0); /* ignored before the decision */
     assert_int_equal(branches[0].state, BRANCH_VOTED_YES);
     assert_ptr_equal(commit_find(&c, 2, "b"), &branches[1]);
     assert_null(commit_find(&c, 2, "a"));
 }
 
-/* What is done is not done again, and what agents finish is not the client's to report. */
+/* A duplicate report changes nothing, and the client's report does not cover branches that agents finish. */
 static void test_reported_twice(void **state)
 {
     struct commit_branch branches[2];

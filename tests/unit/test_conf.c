@@ -1,4 +1,4 @@
-/* test_conf: every type of setting from file and flags, and every complaint (conf.h). */
+/* test_conf: every type of setting, from a file and from flags, and every error message (conf.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -22,7 +22,7 @@ static struct {
     bool fsync;
 } set;
 
-/* What CONF_EACH brought, as "rest=value;" one after the other. */
+/* The values passed to the CONF_EACH callback, each as "rest=value;". */
 static char each_seen[256];
 
 static int each(void *target, const char *rest, const char *value, struct tx_error *e)
@@ -49,7 +49,7 @@ static const struct conf_key keys[] = {
     {0},
 };
 
-/* help */
+/* helpers */
 
 enum { MAX_ARGS = 16 };
 
@@ -98,7 +98,7 @@ static void assert_says(const char *want)
     assert_string_equal(error.msg, want);
 }
 
-/* The file's complaint, after "path:". */
+/* Checks that a file with this text fails with the error "path:" followed by `want`. */
 static void assert_file_says(const char *text, const char *want)
 {
     char whole[512];
@@ -132,7 +132,7 @@ static int remove_file(void **state)
     return unlink(path);
 }
 
-/* what is right */
+/* valid settings */
 
 static void defaults_are_set(void **state)
 {
@@ -164,7 +164,7 @@ static void flags_are_read_in_both_forms(void **state)
     assert_int_equal(set.cache, 1 << 30);
     assert_false(set.fsync);
     assert_string_equal(each_seen, "bank-a=dbname=a;bank_b=host=b;");
-    assert_int_equal(load("--note= --nodes 1 --nodes 2"), 0); /* the last counts */
+    assert_int_equal(load("--note= --nodes 1 --nodes 2"), 0); /* the last value wins */
     assert_string_equal(set.note, "");
     assert_int_equal(set.nodes, 2);
 }
@@ -198,7 +198,7 @@ static void file_is_read(void **state)
     assert_string_equal(each_seen, "a=host=x dbname=a;b=;a.b=no newline at the end;");
 }
 
-/* Everybody sees the flags of all processes, and nobody is told what the password was. */
+/* Every user can see a process's flags. The error must not repeat the password. */
 static void a_password_is_no_flag(void **state)
 {
     static const char *const flags[] = {
@@ -231,7 +231,7 @@ static void a_password_in_a_file_of_everybody(void **state)
         assert_non_null(strstr(error.msg, "chmod 600"));
         assert_null(strstr(error.msg, "hunter2"));
     }
-    assert_int_equal(chmod(path, 0640), 0); /* a daemon's group may read what is root's */
+    assert_int_equal(chmod(path, 0640), 0); /* the group may read the file if root owns it */
     assert_int_equal(load_file(text), geteuid() == 0 ? 0 : TX_EINVAL);
     assert_int_equal(chmod(path, 0644), 0);
     assert_int_equal(load_file("resource.a = host=x\n"), 0);
@@ -251,7 +251,7 @@ static void flag_wins_over_file(void **state)
     assert_int_equal(load(arguments), 0);
     assert_int_equal(set.nodes, 4);
     assert_string_equal(set.listen, "file");
-    assert_string_equal(each_seen, "b=file;a=flag;"); /* each resource is told once */
+    assert_string_equal(each_seen, "b=file;a=flag;"); /* one callback for each resource */
 }
 
 static void default_file_may_be_missing(void **state)
@@ -263,7 +263,7 @@ static void default_file_may_be_missing(void **state)
     default_file = path;
     assert_int_equal(load(""), 0);
     assert_int_equal(set.nodes, 5);
-    assert_int_equal(load("--config /dev/null"), 0); /* instead of the default one */
+    assert_int_equal(load("--config /dev/null"), 0); /* replaces the default file */
     assert_int_equal(set.nodes, 3);
     default_file = NULL;
 }
@@ -289,7 +289,7 @@ static void limits_belong_to_the_range(void **state)
     assert_int_equal(set.quick, UINT32_MAX);
 }
 
-/* complaints */
+/* errors */
 
 static void unknown_names_are_refused(void **state)
 {
@@ -440,7 +440,7 @@ static void long_input_does_no_harm(void **state)
 
 /* --help and --version */
 
-/* What conf_load() prints before it ends the process with 0. */
+/* Captures what conf_load() prints for this flag before it exits with 0. */
 static void printed(const char *flag, char *out, size_t size)
 {
     int ends[2], status;

@@ -1,4 +1,4 @@
-/* test_context: contexts written and read again, and texts that are none (context.h). */
+/* test_context: formatting and parsing of contexts, and invalid texts (context.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -49,7 +49,7 @@ static void parts_stand_where_they_belong(void **state)
     assert_string_equal(c.resource, "stock");
 }
 
-/* One text for each context, so nothing is read that would not be written. */
+/* Each context has exactly one text form, and the parser rejects all others. */
 static void what_is_not_written_is_not_read(void **state)
 {
     static const char *const bad[] = {
@@ -75,7 +75,7 @@ static void what_is_not_written_is_not_read(void **state)
         "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock\n",
         "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:stock more",
         "assent1:00000000000000ab-7-9-00000000000000cd:3:4:60000:"
-        "rrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrr", /* 64 */
+        "rrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrrr", /* 64 characters */
     };
     struct context c;
 

@@ -14,7 +14,7 @@ enum { NODES = 12, GRAPHS = 2000, FAR = 1000, RING = 50000 };
 static struct cycle_edge edges[RING];
 static size_t path[RING], distance[NODES][NODES];
 
-/* Without cycles, edges follow a random order of the nodes. */
+/* If `has_cycles` is false, all edges follow one random order of the nodes. */
 static struct cycle_graph random_graph(unsigned seed, bool has_cycles)
 {
     struct cycle_graph g = {.n_nodes = 1 + (size_t)rand_r(&seed) % NODES, .edges = edges};

@@ -1,5 +1,5 @@
-/* test_denials: an agent whose key names one of its two resources serves that one, and nothing of the other
- * counts. */
+/* test_denials: an agent offers two resources, but its key grants only one. The leader lets it serve that one
+ * and ignores its reports about the other. */
 #include "tests/unit/leader_kit.h"
 
 static struct kit *k;
@@ -43,7 +43,7 @@ static void assert_located(const char *resource)
     assert_int_equal(m.type, WIRE_LOCATED);
 }
 
-/* How the list has bank_b. */
+/* How bank_b appears in the leader's list of resources. */
 struct seen {
     unsigned times;
     bool listed, up, denied;
@@ -66,7 +66,7 @@ static struct seen see(void)
     return seen;
 }
 
-/* The agent is told in the first answer to its PULL; the second one is work as ever. */
+/* The PULL gets two answers: first the denial, then the usual WORK. */
 static void test_the_other_resource_is_served(void **state)
 {
     uint32_t pull = offer("agent-a");
@@ -98,7 +98,7 @@ static void test_operators_see_it(void **state)
     assert_string_equal(n.resource, "bank_b");
     assert_string_equal(n.key_name, "office");
     assert_false(leader_take_denial(k->d, &n));
-    kit_pass(k, 10050); /* it has gone, or has the resource no more */
+    kit_pass(k, 10050); /* the agent has stopped offering the resource */
     assert_int_equal(see().times, 0);
 }
 
@@ -115,7 +115,7 @@ static void test_another_key_lifts_it(void **state)
     assert_true(seen.times == 1 && seen.listed && seen.up && !seen.denied);
 }
 
-/* Who serves it by right goes on; the list has a word on the other one. */
+/* The authorized agent keeps serving the resource, and the list still shows the other agent's denial. */
 static void test_who_may_is_not_disturbed(void **state)
 {
     struct seen seen;
@@ -146,7 +146,7 @@ static unsigned transactions(void)
     return n;
 }
 
-/* A branch that it says is prepared there is none of the group's. */
+/* The leader ignores a prepared branch that the agent reports in the denied resource. */
 static void test_reports_do_not_count(void **state)
 {
     (void)state;

@@ -1,5 +1,5 @@
-/* test_detector: a client's roster and the leader's detector together, with a scripted agent and a clock of the
- * test's own. Transaction i has the backend i + 1 in both banks. */
+/* test_detector: deadlock detection by a client's roster and the leader's detector, with a scripted agent and a
+ * fake clock. Transaction i uses backend i + 1 in both banks. */
 #include <unistd.h>
 
 #include "libtx/calls/open/roster.h"
@@ -15,7 +15,7 @@ static struct scene {
     struct roster_entry txn[TXNS];
     struct roster_branch branch[TXNS][2];
     atomic_int cancels[TXNS][2];
-    const char *waits[2]; /* of each bank; # stands for the statement's number */
+    const char *waits[2]; /* each bank's lock waits; # stands for the statement's number */
     bool statements_change, is_silent;
     unsigned reports, questions;
     uint32_t pull;
@@ -94,7 +94,7 @@ static void pass(uint64_t ms)
     }
 }
 
-/* One bit for each transaction. */
+/* Returns a mask in which bit i is set if transaction i is a victim. */
 static unsigned victims(void)
 {
     unsigned bits = 0;
@@ -261,7 +261,7 @@ static void another_is_chosen_if_cancelling_fails(void **state)
     expect_victims(2 * LONG_MS, 3);
 }
 
-/* If this fails halfway, the kit cannot be freed. */
+/* Hides the kit during the failover, because it cannot be freed if the failover fails halfway. */
 static void fail_over(void)
 {
     struct kit *k = s.k;

@@ -1,6 +1,5 @@
-/* test_exec_old_agent: statements for an agent that is older than WIRE_EXEC_BINARY: it refuses that message, is
- * asked in its own words, and is not tried again on the same connection.
- */
+/* test_exec_old_agent: an old agent rejects WIRE_EXEC_BINARY. The client falls back to WIRE_EXEC, and keeps to
+ * that for the rest of the connection. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +12,7 @@
 
 static struct buf cells;
 
-/* Coordinator and agent in one. */
+/* Acts as both the coordinator and the agent. */
 static int answer(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type == WIRE_EXEC_BINARY)

@@ -1,4 +1,4 @@
-/* test_file_operators: what a node sends of its keys file, and what is taken of that. */
+/* test_file_operators: which entries of its keys file a node sends, and which of them the receiver accepts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,7 @@ static struct key_entry entries[] = {{.key = {SHOP}, .roles = ROLE_CLIENT, .name
                                      {.key = {OPS_TOO}, .roles = ROLE_OPERATOR | ROLE_CLIENT, .name = "too"}};
 static const struct keyring file = {4, entries};
 
-/* One operator was revoked: that, too, is to be known. */
+/* Returns a ledger with one revoked key. A revoked key counts as known. */
 static struct ledger *open_ledger(void)
 {
     const struct record r = {.type = RECORD_REVOKE_KEY, .key = {.key = {KNOWN}, .name = "known"}};

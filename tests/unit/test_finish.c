@@ -1,7 +1,6 @@
-/* test_finish: how transactions end, whatever branches and coordinator answer. finish*.c with a coordinator of
- * the test's and a driver whose branches answer by a script; thousands of scripts drawn at random, and after
- * each what must always hold is looked at. A failure prints the seed; TEST_SEED in the environment repeats it.
- */
+/* test_finish: how transactions end for any answers from the branches and the coordinator. Runs thousands of
+ * random scripts against a fake coordinator and a fake driver, and checks the invariants after each. A failure
+ * prints the seed; set TEST_SEED in the environment to repeat it. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -16,37 +15,38 @@ enum { SCRIPTS = 2500, STAGED_LEAST = 300, BRANCHES = 3, OPS = OP_ROLLBACK_PREPA
 
 enum decision { DECIDE_COMMIT, DECIDE_ABORT, DECIDE_NO_SESSION, DECIDE_NOTHING, DECISIONS };
 
-/* Whether it is staged where that is asked for; as a rule. */
+/* How the coordinator answers a request to stage. Most scripts use STAGE_WELL. */
 enum staging { STAGE_WELL, STAGE_FENCED, STAGE_NOTHING };
 
-/* One branch's script and what was done with it. */
+/* One branch's scripted answers, and the operations that were started on it. */
 struct script {
     enum branch_answer answers[OPS];
-    bool doubtful;        /* whether the branch is still where it was has to be asked */
-    unsigned busy, delay; /* BUSY so often before the answer to *_PREPARED; steps until an answer */
+    bool doubtful;        /* libtx must check that the connection is still in the branch */
+    unsigned busy, delay; /* BUSY answers before *_PREPARED gets its answer; steps until an answer */
     unsigned waited;
     unsigned started[OPS];
-    int ended; /* TX_EHEURISTIC, TX_EHAZARD: what is refused was ended by somebody else; else 0 */
+    int ended; /* TX_EHEURISTIC or TX_EHAZARD if a no means that somebody else ended the branch, else 0 */
 };
 
 static struct {
     enum decision decision;
     enum staging staging;
-    bool settled; /* agents have found a staged one prepared before an abort is asked for */
+    bool settled; /* agents find all staged branches prepared before the client asks for ABORT */
     enum txn_return when;
     bool logged;
     uint64_t session, sequence;
     struct script branches[BRANCHES];
     size_t n, n_direct;
-    /* Who waits for an abort's completion is told of it. */
+    /* Returned to a request for ABORT that waits for completion. */
     enum heuristic abort_heuristic;
-    /* Who asks for the decision alone; whoever waits for completion is told of none any more. */
+    /* Returned to a request for COMMIT that waits only for the decision, but not to one that waits for
+     * completion. */
     enum heuristic commit_heuristic;
 } play; /* written while the coordinator's thread waits for its mutex */
 
 static atomic_bool parallel, asked_stage, asked_commit, asked_abort;
-static _Atomic enum verdict stands; /* at the coordinator */
-static atomic_int abort_wait;       /* enum wire_wait, as asked_abort came */
+static _Atomic enum verdict stands; /* the verdict that the coordinator has recorded */
+static atomic_int abort_wait;       /* the enum wire_wait of the request for ABORT */
 
 static unsigned long long seed = 20240229;
 
@@ -64,7 +64,7 @@ static bool script_ready(struct txn_branch *b)
     return true;
 }
 
-/* Some branch, or will. */
+/* Returns whether any branch is scripted to give this vote. */
 static bool voted(enum branch_answer answer)
 {
     for (size_t i = 0; i < play.n; i++) {
@@ -79,7 +79,7 @@ static bool script_holds(struct txn_branch *b)
     return !((struct script *)b->link)->doubtful;
 }
 
-/* Nobody has asked for it, an abort stands, or the coordinator has not taken the request. */
+/* True if the client has not asked for COMMIT, or if the coordinator aborts or rejects the request. */
 static bool cannot_be_committed(void)
 {
     return !asked_commit || play.decision == DECIDE_ABORT || play.decision == DECIDE_NO_SESSION;
@@ -92,8 +92,8 @@ static void script_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
     (void)deadline_ms;
     s->started[op]++;
     s->waited = 0;
-    /* Nobody may be told «commit» before the coordinator was asked and has said so, nor «rollback» after. Of a
-     * staged one nobody may be told «rollback» unless a branch has voted no, or an abort stands. */
+    /* No branch may commit before the coordinator has decided COMMIT, or roll back afterwards. A staged branch
+     * may roll back only after a no vote or an ABORT decision. */
     if (op == OP_ROLLBACK_PREPARED && asked_stage) {
         assert_true(stands == VERDICT_ABORT || voted(ANSWER_NO));
         return;
@@ -177,7 +177,7 @@ static int stage(struct wire_message *out)
     return stands != VERDICT_NONE;
 }
 
-/* Remote branches are prepared by it, so to it a commit may come with them alone. */
+/* The coordinator prepares remote branches, so a request for COMMIT may list only unprepared remote ones. */
 static int decide(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     kit_answer_well(in, out);
@@ -185,7 +185,7 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
         out->session.session = k->asked[WIRE_OPEN_SESSION];
     if (in->type != WIRE_DECIDE || in->decide.id.sequence != play.sequence ||
         in->decide.id.session != play.session)
-        return 1; /* of an earlier one, which has gone on */
+        return 1; /* not a request to decide the current transaction */
     if (in->decide.verdict == VERDICT_STAGED)
         return stage(out);
     if (in->decide.verdict == VERDICT_ABORT) {
@@ -271,7 +271,7 @@ static void add_branches(struct txn *t)
     }
 }
 
-/* The play as it has been set. */
+/* Begins a transaction with the branches that `play` describes. */
 static struct txn *begin_play(struct tx_client *client)
 {
     struct tx_error e;
@@ -284,7 +284,7 @@ static struct txn *begin_play(struct tx_client *client)
     return t;
 }
 
-/* What the caller was told is what happened, as far as anybody can tell by the answers. */
+/* Checks that the result `rc` is consistent with the branch's final state. */
 static void check_branch(const struct txn_branch *b, int rc)
 {
     const struct script *s = b->link;
@@ -311,7 +311,7 @@ static void check_branch(const struct txn_branch *b, int rc)
     }
 }
 
-/* True: a branch was no longer on its connection, and nothing was prepared, committed or asked for. */
+/* Returns whether a connection had left its branch. If so, checks that all branches were only rolled back. */
 static bool check_looks(const struct txn *t, int rc)
 {
     int want = TX_OK;
@@ -334,9 +334,8 @@ static bool check_looks(const struct txn *t, int rc)
     return true;
 }
 
-/* Every number is acknowledged when its outcome is known, or was never the coordinator's to know; resolved is
- * what was finished here.
- */
+/* A transaction must be acknowledged if its outcome is known or it never reached the coordinator. It may count
+ * as resolved only if the client has finished all its branches. */
 static void check_acks(struct kit *k, struct tx_client *client, const struct txn *t, int rc)
 {
     struct app_session *s = &client->session;
@@ -358,8 +357,8 @@ static void check_acks(struct kit *k, struct tx_client *client, const struct txn
         assert_true((asked_commit || asked_stage) && !open && rc != TX_EINDOUBT);
 }
 
-/* Staged and all prepared is committed. A lost vote is neither. (What stands is read once: the decision that a
- * client owes behind a staged commit comes at any moment.) */
+/* A staged transaction is committed once all branches are prepared; a lost vote leaves that open. `stands` is
+ * read only once, because the client's final decision can arrive in the background at any time. */
 static void check_staged(int rc)
 {
     bool no = voted(ANSWER_NO), lost = voted(ANSWER_LOST);
@@ -377,7 +376,8 @@ static void check_staged(int rc)
         assert_false(no || lost);
 }
 
-/* The order of the whole: a commit is asked for when all have voted yes, and an abort, if at all, when not. */
+/* Checks the whole transaction: the client asks for COMMIT only if all branches voted yes, and for ABORT only
+ * if not. */
 static void check_play(const struct txn *t, int rc)
 {
     bool no = false, gone = false;
@@ -480,7 +480,7 @@ static void holds_in_parallel_commit(void **state)
     play_many(1, STAGED_LEAST);
 }
 
-/* One branch votes yes, the other no; then the first is not to be rolled back: `answer`. */
+/* Commits with one yes and one no vote. The rollback of the prepared branch then fails with `answer`. */
 static int roll_back(struct tx_client *client, enum branch_answer answer, enum heuristic heuristic)
 {
     struct tx_error e;
@@ -500,8 +500,8 @@ static int roll_back(struct tx_client *client, enum branch_answer answer, enum h
     return rc;
 }
 
-/* A branch that had voted yes and is gone may have been committed by hand: agents look, and are waited for. One
- * whose server cannot be reached is theirs, too, but nobody waits until it is back. */
+/* A prepared branch that is missing may have been committed by hand, so the client waits for the agents to
+ * check. Agents also take over a branch whose server is unreachable, but then the client does not wait. */
 static void not_found_is_not_rolled_back(void **state)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
@@ -522,7 +522,8 @@ static void not_found_is_not_rolled_back(void **state)
     kit_stop(k);
 }
 
-/* Between the two answers an operator has forgotten the outcome: what was told once stays told. */
+/* An operator forgets the heuristic outcome between the coordinator's two answers. The client still reports
+ * it. */
 static void a_heuristic_outcome_is_not_taken_back(void **state)
 {
     struct tx_client_options o = {.commit_timeout_ms = 1000, .application_name = "test", .insecure = 1};
@@ -547,7 +548,7 @@ static void a_heuristic_outcome_is_not_taken_back(void **state)
     kit_stop(k);
 }
 
-/* One branch was ended by somebody else: the driver finds that as it votes, or as it rolls back. */
+/* Ends a transaction in which the driver discovers during `op` that somebody else has ended a branch. */
 static int end_elsewhere(struct tx_client *client, int ended, enum branch_op op)
 {
     struct tx_error e;
@@ -583,7 +584,7 @@ static void what_somebody_else_ended_is_reported(void **state)
     kit_stop(k);
 }
 
-/* No coordinator has answered, and it may be that none has heard of it: then nobody else would ever decide. */
+/* The unanswered request may have reached no coordinator, so only a resend can get it decided. */
 static void who_is_in_doubt_is_asked_for_until_answered(void **state)
 {
     struct tx_client_options o = {.commit_timeout_ms = 300, .application_name = "test", .insecure = 1};
@@ -604,8 +605,7 @@ static void who_is_in_doubt_is_asked_for_until_answered(void **state)
     pthread_mutex_lock(&k->mutex);
     play.decision = DECIDE_COMMIT;
     pthread_mutex_unlock(&k->mutex);
-    while (resends_verdict(&client->session.resends, &t->id) !=
-           VERDICT_NONE) /* the program's time is bounded */
+    while (resends_verdict(&client->session.resends, &t->id) != VERDICT_NONE) /* the test has a time limit */
         poll(NULL, 0, 10);
     assert_int_equal(stands, VERDICT_COMMIT);
     txn_free(t);
@@ -613,7 +613,7 @@ static void who_is_in_doubt_is_asked_for_until_answered(void **state)
     kit_stop(k);
 }
 
-/* Waiting doesn't help, so nobody is told to try again. */
+/* Waiting would not help, so the error must not suggest a retry. */
 static void one_branch_more_than_possible_is_refused(void **state)
 {
     struct tx_client_options o = {.application_name = "test", .insecure = 1};

@@ -1,6 +1,5 @@
-/* Tests of the request for a decision: what a client does with the coordinator's answer, and if there is none.
- * The coordinator and the branches answer as the test says.
- */
+/* Tests how a client handles the coordinator's answer to a request for a decision, or the lack of one. The
+ * coordinator and the branches are scripted. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,13 +16,13 @@ static struct kit *kit;
 
 /* Guarded by the kit's mutex. */
 static struct {
-    bool silent;      /* decisions are not answered, */
-    bool silent_once; /* or only those that wait for completion */
-    int abort_code;   /* what a request for ABORT is answered; 0: ABORT */
+    bool silent;      /* answer no request for a decision */
+    bool silent_once; /* answer no request that waits for completion */
+    int abort_code;   /* the error for a request for ABORT, or 0 to grant it */
     bool tells_outcomes;
     uint64_t hurried;       /* the transaction whose finished branches must be reported at once */
-    char asked[8];          /* requests for decisions: what they wait for */
-    unsigned acks[COMMITS]; /* how many transactions each of them acknowledged */
+    char asked[8];          /* what each request waited for: c for completion, d for the decision */
+    unsigned acks[COMMITS]; /* how many transactions each request acknowledged */
     unsigned n;
 } play;
 
@@ -174,7 +173,8 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* A coordinator keeps what nobody has acknowledged, so it must hear of each transaction; once is enough. */
+/* A coordinator keeps a decision until it is acknowledged, so the client must acknowledge each, but only
+ * once. */
 static void test_each_transaction_is_acknowledged_once(void **state)
 {
     struct tx_client *client = open_client(SHORT_MS);
@@ -191,7 +191,7 @@ static void test_each_transaction_is_acknowledged_once(void **state)
     tx_client_close(client);
 }
 
-/* It then asks for the decision alone, as long as there is time for that. */
+/* The client falls back to asking only for the decision while it still has time. */
 static void test_completion_takes_too_long(void **state)
 {
     struct tx_client *client = open_client(LONG_MS);
@@ -204,7 +204,7 @@ static void test_completion_takes_too_long(void **state)
     tx_client_close(client);
 }
 
-/* A coordinator that answers questions, and no decision, waits for an agent. */
+/* If the coordinator answers look-ups but does not decide, it must be waiting for an agent. */
 static void test_an_agent_is_silent(void **state)
 {
     struct tx_client *client = open_client(SHORT_MS);

@@ -1,4 +1,4 @@
-/* Tests of which branches a client names to the coordinator, and with what, when it asks for a decision. */
+/* Tests which branches, and which proofs, a client lists in its request for a decision. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -17,7 +17,8 @@ static const char *const states[] = {"active",    "writer",    "prepared",    "u
 
 enum { STATES = sizeof states / sizeof *states };
 
-/* The states of the branches that are named, each with its proof or session. */
+/* Builds a request from one branch in each state. `expected` has the states that the request must list, each
+ * with its proof or session. */
 static void assert_named(enum verdict verdict, enum branch_kind kind, bool untold, const char *expected)
 {
     struct txn_branch branches[STATES];
@@ -63,7 +64,7 @@ static void test_named(void **state)
     assert_named(VERDICT_ABORT, BRANCH_DIRECT, false, prepared);
     assert_named(VERDICT_COMMIT, BRANCH_REMOTE, false, remote);
     assert_named(VERDICT_ABORT, BRANCH_REMOTE, false, "");
-    assert_named(VERDICT_ABORT, BRANCH_REMOTE, true, remote); /* its agent is not known here */
+    assert_named(VERDICT_ABORT, BRANCH_REMOTE, true, remote); /* the agent has not heard of the rollback */
 }
 
 int main(void)

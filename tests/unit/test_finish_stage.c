@@ -1,7 +1,5 @@
-/* test_finish_stage: parallel commit, a row a case: what the branches vote, what the coordinator answers, and
- * in which order; and what is told, asked and done then. finish*.c with a coordinator of the test's and a
- * driver whose branches answer by the row.
- */
+/* test_finish_stage: parallel commit in the client, with a fake coordinator and a fake driver. Each row gives
+ * the votes, the coordinator's answers and their order, and the expected result, requests and branch states. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,12 +12,13 @@
 
 enum { BRANCHES = 2, OPS = OP_ROLLBACK_PREPARED + 1, SOON_MS = 2000 };
 
-/* Which of the two is there first; both are held back until the other is. */
+/* Whether the votes or the answer to STAGED arrive first. The test holds back the other. */
 enum order { ANY_ORDER, PREPARED_FIRST, STAGED_FIRST };
 
-/* Votes: y yes, n no, l lost. Answers to STAGED, COMMIT, ABORT: the verdict s, c or a; g: the session is gone;
- * r: refused; -: none. Asked: S, C, A; what is sent again counts once. End of the branches: L left to agents, B
- * rolled back, P prepared, U unknown. */
+/* `votes` has a letter for each branch: y yes, n no, l lost.
+ * `says` has the answers to STAGED, COMMIT and ABORT: a verdict (s, c, a), g session gone, r refused, - none.
+ * `asked` has the expected requests (S, C, A), not counting resends.
+ * `end` has each branch's final state: L left to agents, B rolled back, P prepared, U unknown. */
 struct row {
     const char *name, *votes, *says;
     int rc;
@@ -61,7 +60,7 @@ static const struct row rows[] = {
     {"refused to stage: refused again", "yy", "rr-", TX_EINDOUBT, "SC", "PP", NULL, ANY_ORDER},
 };
 
-/* The row that is played, and what has come of it so far. */
+/* The current row and its progress. */
 static struct {
     const struct row *row;
     char asked[8];
@@ -85,8 +84,9 @@ static bool row_ready(struct txn_branch *b)
     return true;
 }
 
-/* A branch that voted is rolled back if another has said no, if an abort stands, or if no coordinator has taken
- * the transaction: never for a lost vote alone. And with the decision logged, none is committed here. */
+/* A prepared branch may roll back after a no vote, after an ABORT decision, or if no coordinator has accepted
+ * the transaction. A lost vote alone is not enough. With TXN_DECISION_LOGGED, the client commits no branch
+ * itself. */
 static void row_start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
     const struct row *r = play.row;
@@ -181,7 +181,8 @@ static int say(char what, struct wire_message *out)
     return what != '-';
 }
 
-/* All branches are named whenever a commit may come of it, and by what the receiver needs for it. */
+/* A request that can lead to a commit must list all branches: STAGED with their sessions, COMMIT with their
+ * proofs. */
 static void check_request(const struct wire_decide *m)
 {
     char proof[16];
@@ -232,7 +233,7 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     return say(what, out);
 }
 
-/* With STAGED_FIRST the branches wait until the answer is with the client for certain. */
+/* For STAGED_FIRST: releases the votes once the coordinator's answer has had time to reach the client. */
 static void *answer_then_vote(void *arg)
 {
     (void)arg;
@@ -272,7 +273,7 @@ static void add(struct txn *t, enum branch_kind kind, const char *resource, cons
     assert_int_equal(txn_add_branch(t, kind, resource, driver, &links[t->n_branches], &b, &e), TX_OK);
 }
 
-/* Requests that nobody waits for come when they come. */
+/* Polls for the expected requests, because the client sends some in the background. */
 static void assert_asked(const char *want)
 {
     char asked[sizeof play.asked] = "";
@@ -302,7 +303,8 @@ static struct tx_client *open_client(int parallel)
     return client;
 }
 
-/* Acknowledged is whatever was told for certain; and nothing was finished here. */
+/* The client must acknowledge every outcome that is not in doubt, and may report only a rollback as
+ * resolved. */
 static void check_acks(struct tx_client *client, const struct txn *t, int rc)
 {
     struct app_session *s = &client->session;
@@ -349,7 +351,7 @@ static void plays_a_row(void **state)
     tx_client_close(client);
 }
 
-/* The classic way */
+/* Fallback to an ordinary commit */
 
 static void commit(struct tx_client *client, enum txn_return when, enum branch_kind kind,
                    const struct branch_driver *second)
@@ -396,7 +398,7 @@ static void goes_the_classic_way_with_a_remote_branch(void **state)
     goes(open_client(1), BRANCH_REMOTE, &nameless, "C");
 }
 
-/* Its caller is to read his own writes. */
+/* With TXN_COMPLETED, the caller must be able to read its own writes. */
 static void goes_the_classic_way_to_completion(void **state)
 {
     struct tx_client *client;
@@ -416,7 +418,7 @@ static void goes_the_classic_way_alone(void **state)
     goes(open_client(1), BRANCH_DIRECT, NULL, "C");
 }
 
-/* The first transaction of a connection, and one through a pooler. */
+/* The backend is unknown in a connection's first transaction, and behind a pooler. */
 static void goes_the_classic_way_without_a_backend(void **state)
 {
     (void)state;
@@ -425,7 +427,7 @@ static void goes_the_classic_way_without_a_backend(void **state)
     goes(open_client(1), BRANCH_DIRECT, &named, "C");
 }
 
-/* It may turn out not to have written, is then not prepared, and would be found missing. */
+/* A read-only branch is never prepared, so recovery would find it missing and abort. */
 static void goes_the_classic_way_where_a_branch_may_only_read(void **state)
 {
     struct tx_client *client;
@@ -468,7 +470,7 @@ static void is_switched_on_by_the_environment(void **state)
     assert_int_equal(tx_client_open(&client, &wrong, &e), TX_EINVAL);
 }
 
-/* What was never sent nobody can have staged. */
+/* A request that was never sent cannot have been staged, so a rollback is safe. */
 static void rolls_back_what_nobody_was_asked(void **state)
 {
     static const struct row cases[] = {{.votes = "yy", .says = "--a"}, {.votes = "yl", .says = "--a"}};
@@ -484,7 +486,7 @@ static void rolls_back_what_nobody_was_asked(void **state)
         add(t, BRANCH_DIRECT, "b0", &named);
         add(t, BRANCH_DIRECT, "b1", &named);
         kit_silence(kit);
-        usleep(100000); /* until the line is known to be gone */
+        usleep(100000); /* lets the client notice the disconnect */
         play.reachable = false;
         assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), TX_EROLLBACK);
         assert_int_equal(t->branches[0]->state, BRANCH_ROLLED_BACK);
@@ -494,7 +496,7 @@ static void rolls_back_what_nobody_was_asked(void **state)
     }
 }
 
-/* Whoever closes his client at once has told before. */
+/* A client that is closed right after a commit sends the final COMMIT first. */
 static void tells_before_the_session_is_closed(void **state)
 {
     (void)state;
@@ -509,7 +511,7 @@ static void tells_before_the_session_is_closed(void **state)
     }
 }
 
-/* Once the stage is with it, as far as anybody can tell. */
+/* Takes the coordinator down once it has received the request to stage. */
 static void *goes_away(void *arg)
 {
     bool asked = false;
@@ -525,8 +527,8 @@ static void *goes_away(void *arg)
     return NULL;
 }
 
-/* What was sent once may have been staged, and committed by agents: that the decision cannot even be asked for
- * takes nothing back. */
+/* Once the request is sent, the transaction may be staged and agents may commit it. So the client must not roll
+ * back, even if the coordinator then becomes unreachable. */
 static void what_may_be_staged_is_in_doubt(void **state)
 {
     static const struct row unanswered = {.votes = "yy", .says = "---"};
@@ -552,7 +554,7 @@ static void what_may_be_staged_is_in_doubt(void **state)
     tx_client_close(client);
 }
 
-/* What is owed */
+/* Resending the final decision */
 
 static unsigned decides_asked(void)
 {
@@ -611,7 +613,7 @@ struct debt_row {
     const char *name;
     struct row unanswered, answered;
     enum verdict owed;
-    enum tx_outcome outcome; /* while the coordinator says «pending» */
+    enum tx_outcome outcome; /* the result of a look-up while the coordinator answers "pending" */
 };
 
 static const struct debt_row debt_rows[] = {
@@ -632,7 +634,7 @@ static const struct debt_row debt_rows[] = {
      TX_OUTCOME_COMMITTED},
 };
 
-/* It is asked again, by itself, until it is answered, and then no more. */
+/* The client resends the decision in the background until it gets an answer, and then stops. */
 static void is_owed(void **state)
 {
     const struct debt_row *r = *state;
@@ -652,7 +654,7 @@ static void is_owed(void **state)
     tx_client_close(client);
 }
 
-/* Nor is anything left of it, though nobody waited for the answer. */
+/* An answered request leaves the list of resends, even though nobody waited for the answer. */
 static void owes_nothing_that_was_answered_at_once(void **state)
 {
     static const struct row well = {.votes = "yy", .says = "sc-", .rc = TX_OK};
@@ -680,7 +682,7 @@ static void asks_once_more_when_it_is_closed(void **state)
     assert_true(decides_asked() > asked);
 }
 
-/* Closing waits in this way. Without a deadline, only the answer can end the wait. */
+/* Closing a client waits in resends_settle(). Without a deadline, only the answer can end the wait. */
 static void settling_ends_with_the_answer(void **state)
 {
     const struct debt_row *r = &debt_rows[0];
@@ -694,7 +696,7 @@ static void settling_ends_with_the_answer(void **state)
     tx_client_close(client);
 }
 
-/* What nobody ever answers is bounded, and the newest of it is kept. */
+/* The list of unanswered requests is bounded and keeps the newest. */
 static void owes_so_much_and_no_more(void **state)
 {
     static const struct row mute = {.votes = "yy", .says = "---"};

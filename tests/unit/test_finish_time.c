@@ -1,6 +1,5 @@
-/* Tests of how long the end of a transaction waits: when a branch that is busy is tried again, when one that
- * says nothing is given up, and what its user is told then. On a clock of the test's own, without a
- * coordinator. */
+/* Tests of the timing at the end of a transaction: when the client retries a busy branch, when it gives up on a
+ * silent one, and which error it returns. They use a fake clock and no coordinator. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -18,11 +17,11 @@ enum { LOG = 4096, BEGAN_MS = 1000000 };
 
 static struct {
     uint64_t now;
-    jmp_buf end; /* where a coordinator would be asked */
+    jmp_buf end; /* ends the run when the client would contact a coordinator */
     char log[LOG];
 } x;
 
-/* It stands in front of the C library's own. */
+/* Overrides the C library's function with the fake clock. */
 int clock_gettime(clockid_t clock, struct timespec *t)
 {
     (void)clock;
@@ -41,7 +40,7 @@ static void note(const char *format, ...)
     va_end(args);
 }
 
-/* The driver: a branch whose resource is called "busy" is, and others say nothing. */
+/* The driver: a branch on the resource "busy" always answers that it is busy. Others never answer. */
 
 static bool ready(struct txn_branch *b)
 {
@@ -95,11 +94,11 @@ struct situation {
     enum finish_phase phase;
     const char *resource;
     enum branch_state state;
-    size_t branches; /* one, or two alike */
+    size_t branches; /* 1, or 2 identical branches */
     const char *expected;
 };
 
-/* Goes from one time that it wants to the next. */
+/* Runs a situation, moving the clock straight to each time that the client waits for. */
 static void play(const struct situation *s)
 {
     static struct tx_client client;
@@ -182,7 +181,7 @@ static void test_patience(void **state)
         play(&situations[i]);
 }
 
-/* Whether it is staged has to be known soon, for what is asked else is the decision. */
+/* The client waits only briefly for the answer to STAGED, because it can ask for the decision instead. */
 static void test_patience_with_staging(void **state)
 {
     static struct tx_client client;

@@ -1,8 +1,7 @@
-/* test_fuzz_corpus: every fuzz target over its seeds, over the corpus that fuzzing has left in the repository
- * (tests/fuzz/corpus), and over mutations of both; without a fuzzer (tests/fuzz/fuzz.h).
+/* test_fuzz_corpus: runs every fuzz target, without a fuzzer, on its seeds, on the corpus in tests/fuzz/corpus,
+ * and on mutations of both (tests/fuzz/fuzz.h).
  *
- * Which mutation was at hand is printed when one fails: ASSENT_FUZZ="target number" runs it alone.
- */
+ * A failure prints the mutation's number. ASSENT_FUZZ="target number" runs only that mutation. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -23,16 +22,16 @@
 enum { INPUTS = 2048, LIMIT = 1 << 16 };
 
 static struct {
-    struct fuzz_sink sink; /* the first member */
+    struct fuzz_sink sink; /* must be the first member */
     const struct fuzz_target *target;
     struct buf inputs[INPUTS];
     size_t n;
     char names[INPUTS][64];
-    uint64_t number; /* of the mutation at hand; 0: the input itself */
+    uint64_t number; /* the current mutation, or 0 for the unchanged input */
     size_t input;
 } at;
 
-/* What was being tried when the process ends without more ado. */
+/* Prints the current input and mutation, so that a crash can be reproduced. */
 static void print_where(void)
 {
     if (at.target == NULL)
@@ -82,7 +81,7 @@ static int by_name(const struct dirent **a, const struct dirent **b)
     return strcmp((*a)->d_name, (*b)->d_name);
 }
 
-/* Beside the tree that this program was built in: build/V/tests/unit. */
+/* Locates the corpus relative to this program, which is in build/V/tests/unit. */
 static void add_corpus(const char *target)
 {
     struct dirent **entries;

@@ -1,6 +1,5 @@
-/* test_gate: whose handshake a node takes, while it has not applied all of its log, and by what other nodes
- * report.
- */
+/* test_gate: which handshakes a node accepts, given its unapplied log entries and the keys that other nodes
+ * report. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -14,10 +13,10 @@
 
 enum { GROUP = 7, LAST = 9, FIRST = 1, SECOND, ADDED, CLIENT, STRANGER, RENEWED };
 
-static struct ledger *ledger; /* what is applied */
-static struct buf entry;      /* the only one that is not */
+static struct ledger *ledger; /* the applied state */
+static struct buf entry;      /* the only unapplied log entry */
 
-/* In place of the leader's and the log's. */
+/* Stubs for the leader and the log. */
 const struct ledger *leader_ledger(const struct leader *d)
 {
     (void)d;
@@ -56,7 +55,7 @@ static void apply(struct ledger *l, struct record r)
 static int open_gate(void **state)
 {
     static struct gate gate;
-    static int leader; /* any address: leader_ledger() is this test's */
+    static int leader; /* a dummy, since leader_ledger() is a stub */
     const struct gate_options options = {.security = {.insecure = true}, .loop = uv_default_loop()};
 
     ledger = ledger_new(GROUP);
@@ -94,7 +93,8 @@ static bool accepts(const struct channel_security *s, uint8_t number)
     return s->accept(s->ctx, key);
 }
 
-/* Requests are judged by what is applied. So a client whose key is not must wait, and not be denied. */
+/* Requests are checked against the applied ledger. So a client whose key is not applied yet must wait instead
+ * of being denied. */
 static void test_clients_wait_until_their_key_is_applied(void **state)
 {
     const uint8_t client[KEY_SIZE] = {CLIENT};
@@ -105,12 +105,12 @@ static void test_clients_wait_until_their_key_is_applied(void **state)
     assert_true(accepts(gate_nodes(g), ADDED));
     assert_false(accepts(gate_nodes(g), CLIENT));
     assert_false(accepts(gate_everybody(g), CLIENT));
-    assert_false(g->everybody.refused(g, client)); /* it may become known */
+    assert_false(g->everybody.refused(g, client)); /* the key may still become known */
     apply(ledger, key_record(RECORD_ADD_KEY, CLIENT, ROLE_CLIENT));
     assert_true(accepts(gate_everybody(g), CLIENT));
 }
 
-/* A new leader may have replaced what was in the log. */
+/* The ledger overrides unapplied entries, because a new leader may have replaced them. */
 static void test_an_applied_revocation_stands(void **state)
 {
     struct gate *g = *state;
@@ -124,7 +124,7 @@ static void test_an_applied_revocation_stands(void **state)
     assert_true(accepts(gate_nodes(g), FIRST));
 }
 
-/* As node `by` sends it: these coordinators, at this version. */
+/* Passes the gate a list of two coordinator keys, as if node `by` had sent it. */
 static void take_list(struct gate *g, uint8_t by, uint64_t version, uint8_t one, uint8_t other)
 {
     const uint8_t sender[KEY_SIZE] = {by}, numbers[2] = {one, other};
@@ -150,7 +150,7 @@ static void test_a_list_counts_as_long_as_its_sender(void **state)
     take_list(g, FIRST, UINT64_MAX, STRANGER, FIRST);
     assert_true(accepts(gate_nodes(g), STRANGER));
     take_list(g, SECOND, 100, SECOND, ADDED);
-    assert_false(accepts(gate_nodes(g), ADDED)); /* an older list */
+    assert_false(accepts(gate_nodes(g), ADDED)); /* the second list has a lower version */
     apply(ledger, key_record(RECORD_REVOKE_KEY, FIRST, 0));
     assert_false(accepts(gate_nodes(g), STRANGER));
     take_list(g, SECOND, 100, SECOND, ADDED);
@@ -159,7 +159,8 @@ static void test_a_list_counts_as_long_as_its_sender(void **state)
     assert_false(accepts(gate_everybody(g), ADDED));
 }
 
-/* Else a key that is revoked could leave others behind. */
+/* A node that is known only from a list cannot vouch for others. Otherwise keys that a node introduced could
+ * outlive its revocation. */
 static void test_a_node_from_a_list_sends_none(void **state)
 {
     struct gate *g = *state;
@@ -171,7 +172,7 @@ static void test_a_node_from_a_list_sends_none(void **state)
     assert_true(accepts(gate_nodes(g), ADDED));
 }
 
-/* Wherever it is known from. */
+/* This holds for keys from the ledger and for keys from another node's list. */
 static void test_a_node_is_known_by_the_name_of_its_keys(void **state)
 {
     const uint8_t first[KEY_SIZE] = {FIRST}, second[KEY_SIZE] = {SECOND}, renewed[KEY_SIZE] = {RENEWED};

@@ -1,4 +1,5 @@
-/* test_harden: what a process is after harden(), and what a service manager is told (harden.h, notify.h). */
+/* test_harden: the state of a process after harden(), and notifications to the service manager (harden.h,
+ * notify.h). */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -21,9 +22,9 @@
 #include "libtx/shared/daemon/harden.h"
 #include "libtx/shared/daemon/notify.h"
 
-/* Hardening, in a child, for there is no way back */
+/* Hardening. It cannot be undone, so it runs in a child process. */
 
-/* The mask behind «Cap...:» of this thread. */
+/* Returns one of this thread's capability masks, such as "CapEff". */
 static unsigned long long capabilities(const char *name)
 {
     FILE *f = fopen("/proc/thread-self/status", "r");
@@ -39,7 +40,7 @@ static unsigned long long capabilities(const char *name)
     return mask;
 }
 
-/* 0, or the number of what is not as it should be. */
+/* Returns 0 if the process is hardened, or else the number of the check that failed. */
 static int look(unsigned long long kept)
 {
     struct rlimit core;
@@ -84,7 +85,7 @@ static void nothing_is_left(void **state)
     assert_int_equal(hardened(false, 0), 0);
 }
 
-/* The right to bind low ports, if it was there before. */
+/* The process keeps the capability to bind low ports, if it had it. */
 static void low_ports_are_left(void **state)
 {
     (void)state;
@@ -106,11 +107,11 @@ static void low_ports_are_known(void **state)
         assert_false(harden_has_low_port(high[i]));
 }
 
-/* Telling the service manager */
+/* Notifying the service manager */
 
 static char directory[64];
 
-/* A manager's socket at this address; NOTIFY_SOCKET names it. */
+/* Binds a socket as a service manager would, and points NOTIFY_SOCKET at it. */
 static int listen_at(const char *path)
 {
     struct sockaddr_un a = {.sun_family = AF_UNIX};
@@ -153,7 +154,7 @@ static void a_socket_file_is_told(void **state)
     (void)state;
     snprintf(path, sizeof path, "%s/notify", directory);
     assert_told_at(path);
-    notify("READY=1"); /* the file is there, and nobody listens */
+    notify("READY=1"); /* the file exists, but nobody listens */
     unlink(path);
 }
 
@@ -166,7 +167,7 @@ static void an_abstract_socket_is_told(void **state)
     assert_told_at(path);
 }
 
-/* As long as an address can be, and longer. */
+/* The longest possible address works. A longer one is ignored instead of truncated. */
 static void long_addresses(void **state)
 {
     char path[sizeof((struct sockaddr_un *)0)->sun_path + 1];
@@ -185,7 +186,7 @@ static void long_addresses(void **state)
     close(fd);
 }
 
-/* The rest of a message that is too long is left out. */
+/* A message that is too long is truncated. */
 static void a_long_status(void **state)
 {
     char path[80], text[2048], message[1024] = "";

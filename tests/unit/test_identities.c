@@ -1,6 +1,5 @@
-/* test_identities: which database a resource is: its agent is asked once for all clients that want to know, and
- * again when that may have changed.
- */
+/* test_identities: how the leader learns which database is behind a resource. It asks the agent once for all
+ * clients, and again when the answer may have changed. */
 #include "tests/unit/leader_kit.h"
 
 #include "libtx/shared/databases/identity.h"
@@ -14,7 +13,7 @@ static uint32_t ask_identity(struct kit *k, const char *resource)
     return number;
 }
 
-/* NULL: nobody can tell. */
+/* A NULL `identity` expects the answer that the identity is unknown. */
 static void expect_identity(struct kit *k, uint32_t number, const char *identity)
 {
     struct wire_message m;
@@ -27,7 +26,7 @@ static void expect_identity(struct kit *k, uint32_t number, const char *identity
         assert_string_equal(m.identity.identity, identity);
 }
 
-/* The agent was asked in answer to this PULL, and answers so. Gives its next PULL. */
+/* Checks that `pull` was answered with an inquiry, and replies with `json`. Returns the agent's next PULL. */
 static uint32_t agent_tells(struct kit *k, uint32_t pull, const char *json)
 {
     const struct wire_work_item *w = kit_work(k, pull, WORK_INQUIRE, 0);
@@ -49,7 +48,7 @@ static void test_asked_once(void **state)
     (void)agent_tells(k, pull, "{\"identity\":\"7/1 bank\"}");
     expect_identity(k, first, "7/1 bank");
     expect_identity(k, second, "7/1 bank");
-    expect_identity(k, ask_identity(k, "bank_a"), "7/1 bank"); /* known by now */
+    expect_identity(k, ask_identity(k, "bank_a"), "7/1 bank"); /* answered from the cache */
     kit_free(k);
 }
 
@@ -63,13 +62,13 @@ static void test_not_known(void **state)
     asked = ask_identity(k, "bank_a");
     (void)agent_tells(k, pull, "{\"error\":\"the agent does not understand the question\"}");
     expect_identity(k, asked, NULL);
-    asked = ask_identity(k, "bank_a"); /* and the agent is silent */
+    asked = ask_identity(k, "bank_a"); /* this time the agent does not answer */
     kit_pass(k, 1200);
     expect_identity(k, asked, NULL);
     kit_free(k);
 }
 
-/* An agent that has lost its database may find another one when it is back. */
+/* After an outage, the agent may reconnect to a different database. */
 static void test_asked_again_after_an_outage(void **state)
 {
     struct kit *k = kit_new(NULL);

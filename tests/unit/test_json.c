@@ -1,4 +1,4 @@
-/* test_json: whole numbers in JSON keep all their digits, through as many programs as they go (json.h). */
+/* test_json: integers keep all their digits, however often JSON is printed and parsed (json.h). */
 #include <inttypes.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -11,7 +11,7 @@
 
 #include "libtx/shared/util/json.h"
 
-/* Where a double, or how cJSON prints one, begins to lose digits. */
+/* Values around the points where a double, or cJSON's printing of it, loses digits. */
 static const uint64_t numbers[] = {0,
                                    1,
                                    999999999999999,
@@ -28,7 +28,7 @@ static uint64_t member(const cJSON *o, const char *name)
     return json_number(cJSON_GetObjectItemCaseSensitive(o, name), 42);
 }
 
-/* Prints it, reads that, prints it again. */
+/* Checks that `v` survives being printed, parsed and printed again. */
 static void assert_travels(uint64_t v)
 {
     cJSON *o = cJSON_CreateObject(), *read;
@@ -59,7 +59,7 @@ static void test_numbers_travel(void **state)
         assert_travels(((uint64_t)random() << 33 ^ (uint64_t)random()) >> random() % 64);
 }
 
-/* The digits are found again behind whatever else is in the text. */
+/* Each number gets its own digits, whatever strings, escapes and other numbers precede it. */
 static void test_digits_find_their_items(void **state)
 {
     static const char text[] =

@@ -75,7 +75,7 @@ static void test_a_key_pair_comes_back(void **state)
     assert_non_null(strstr(e.msg, "never overwritten"));
 }
 
-/* As editors save it, with blanks that nobody sees. */
+/* Editors may add a BOM, CRLF and invisible white space. */
 static void test_a_secret_that_was_edited(void **state)
 {
     char secret[KEY_TEXT_SIZE], text[256];
@@ -277,7 +277,7 @@ static void test_what_a_keys_file_says_wrongly(void **state)
     assert_int_equal(keyring_load(&r, path_of("keys"), &e), TX_EIO);
 }
 
-/* What stands far behind in a line is no line of its own: neither of a comment, nor of an entry. */
+/* The tail of a long comment or entry must not be parsed as a new line. */
 static void test_a_long_line(void **state)
 {
     static const char entry[] = "evil operator " K1;
@@ -388,7 +388,7 @@ static int from_environment(const char *insecure, struct security_options *o)
     return security_environment(o, &e);
 }
 
-/* What is not given comes from the environment; and no slip there turns encryption off. */
+/* Unset options come from the environment. A typo there must not turn encryption off. */
 static void test_environment(void **state)
 {
     struct security_options o = {.purpose = "test"}, given = {.identity = "given", .purpose = "test"};

@@ -1,4 +1,5 @@
-/* test_keys_ahead: whom a node trusts by the entries that it has not applied, and by what other nodes tell. */
+/* test_keys_ahead: which keys a node trusts based on its unapplied log entries and on lists from other
+ * nodes. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -12,9 +13,9 @@
 
 enum { GROUP = 7, LEFT = 1, STAYS, COMES, CLIENT };
 
-static struct buf entry; /* the only one that is not applied */
+static struct buf entry; /* the only unapplied log entry */
 
-/* In place of the log's. */
+/* A stub for the log. */
 void replog_each_ahead(const struct replog *r,
                        void (*f)(void *arg, uint64_t index, const void *data, size_t len), void *arg)
 {
@@ -80,14 +81,14 @@ static void test_added_and_revoked(void **state)
     assert_true(trusted(ahead, STAYS));
     assert_true(trusted(ahead, COMES));
     assert_false(trusted(ahead, LEFT));
-    assert_false(trusted(now, COMES)); /* which is as it was */
+    assert_false(trusted(now, COMES)); /* the applied ledger is unchanged */
     assert_true(trusted(now, LEFT));
     ledger_free(ahead);
-    assert_null(look_ahead(now, &records[1], 1)); /* no key among them */
+    assert_null(look_ahead(now, &records[1], 1)); /* this record changes no key */
     ledger_free(now);
 }
 
-/* After a restore the keys are the backup's. */
+/* A restore replaces the keys with those of the backup. */
 static void test_restored(void **state)
 {
     struct ledger *now = ledger_new(GROUP), *backup = two_nodes(), *ahead;
@@ -128,7 +129,7 @@ static void test_told(void **state)
     assert_string_equal(relayed_keys_name(&told, left), "left");
     assert_null(relayed_keys_name(&told, comes));
     assert_true(relayed_keys_read(&told, stays, new.data, new.len));
-    assert_true(relayed_keys_read(&told, stays, old.data, old.len)); /* late: changes nothing */
+    assert_true(relayed_keys_read(&told, stays, old.data, old.len)); /* an older list is ignored */
     assert_null(relayed_keys_name(&told, left));
     assert_string_equal(relayed_keys_name(&told, comes), "comes");
     assert_null(relayed_keys_name(&told, client));

@@ -12,7 +12,7 @@ static void test_direct_commit(void **state)
     uint32_t beat;
 
     (void)state;
-    kit_expect_silence(k, ask); /* nobody is told what is not logged */
+    kit_expect_silence(k, ask); /* no answer before the decision is logged */
     kit_flush(k);
     assert_int_equal(k->n_entries, 1);
     kit_expect_silence(k, ask);
@@ -31,7 +31,7 @@ static void test_direct_commit(void **state)
     kit_free(k);
 }
 
-/* Everything that asks twice gets the same, and nothing is decided twice. */
+/* Duplicate requests get the same verdict, and the transaction is decided only once. */
 static void test_doubles(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -61,11 +61,11 @@ static void test_doubles(void **state)
     assert_int_equal(n.committed, 1);
     assert_int_equal(n.in_flight, 0);
     assert_int_equal(n.answers, n.requests);
-    assert_int_equal(n.agent_requests, 1); /* the kit's, by which the agent is known */
+    assert_int_equal(n.agent_requests, 1); /* the PULL with which the kit introduced the agent */
     kit_free(k);
 }
 
-/* The client says nothing more: after the grace an agent commits its branches. */
+/* The client goes silent, so an agent commits its branches after the grace period. */
 static void test_direct_by_agent_after_grace(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -79,8 +79,8 @@ static void test_direct_by_agent_after_grace(void **state)
     kit_pass(k, 950);
     kit_expect_silence(k, pull);
     leader_count(k->d, &n);
-    assert_int_equal(n.agent_requests, 2); /* and the kit's, */
-    assert_int_equal(n.agent_answers, 1);  /* which was answered */
+    assert_int_equal(n.agent_requests, 2); /* includes the kit's first PULL */
+    assert_int_equal(n.agent_answers, 1);  /* only the kit's PULL was answered */
     assert_int_equal(n.answers, n.requests - 1);
     kit_pass(k, 100);
     pull = kit_pull(k, NULL, 0);
@@ -149,7 +149,7 @@ static void test_remote_commit(void **state)
     assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "proof");
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
-    (void)kit_report(k, 1, 1, REPORT_COMMITTED); /* told twice */
+    (void)kit_report(k, 1, 1, REPORT_COMMITTED); /* a duplicate report */
     kit_expect_silence(k, completed);
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
     assert_int_equal(kit_expect_decided(k, completed, VERDICT_COMMIT).completed, 1);
@@ -169,7 +169,7 @@ static void test_vote_no(void **state)
     kit_turn(k);
     assert_string_equal(kit_expect_decided(k, ask, VERDICT_ABORT).reason,
                         "branch 2 on bank_b voted no: disk full");
-    assert_null(kit_work(k, pull, WORK_ROLLBACK, 2)); /* it has rolled back */
+    assert_null(kit_work(k, pull, WORK_ROLLBACK, 2)); /* branch 2 has already rolled back */
     kit_pass(k, 1100);
     pull = kit_pull(k, NULL, 0);
     kit_pass(k, 1100);
@@ -228,15 +228,15 @@ static void test_mixed_commit(void **state)
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     assert_null(kit_work(k, pull, WORK_COMMIT, 1));
     (void)kit_report(k, 1, 2, REPORT_COMMITTED);
-    assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 1); /* the rest is the client's */
+    assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 1); /* the client commits branch 1 */
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     kit_pass(k, 200);
     assert_true(ledger_decision(leader_ledger(k->d), k->session, 1)->ended);
     kit_free(k);
 }
 
-/* A message may be lost: what nobody reports on is handed out again, and a dead agent's work goes to another.
- */
+/* Messages can be lost, so the leader resends work that gets no report. A dead agent's work goes to another
+ * agent. */
 static void test_work_again(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -255,14 +255,14 @@ static void test_work_again(void **state)
     pull = kit_report(k, 1, 2, REPORT_PREPARED);
     kit_turn(k);
     kit_expect_work(k, pull, WORK_COMMIT, 1);
-    kit_pass(k, 1300); /* it hangs */
+    kit_pass(k, 1300); /* the agent hangs */
     pull = kit_pull_as(k, "agent-b", 2, true, NULL, 0);
     kit_turn(k);
     kit_expect_work(k, pull, WORK_COMMIT, 1);
     kit_free(k);
 }
 
-/* Work does not wait for the next PULL; but an agent that hangs is sent no more after a while. */
+/* The leader answers the same PULL again when there is new work, but stops if the agent stays silent. */
 static void test_a_pull_stays_open(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -293,7 +293,7 @@ static void test_prepare_goes_to_the_first_agent(void **state)
     uint32_t second = kit_pull_as(k, "agent-b", 2, true, NULL, 0), first;
 
     (void)state;
-    kit_pass(k, 3600); /* no PULL of the first agent is left */
+    kit_pass(k, 3600); /* the first agent's PULL expires */
     second = kit_pull_as(k, "agent-b", 2, false, NULL, 0);
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
     kit_pass(k, 1200);
@@ -301,7 +301,7 @@ static void test_prepare_goes_to_the_first_agent(void **state)
     first = kit_pull(k, NULL, 0);
     kit_turn(k);
     kit_expect_work(k, first, WORK_PREPARE, 1);
-    kit_pass(k, 1300); /* lost, and to be sent again */
+    kit_pass(k, 1300); /* the work is lost and due for a resend */
     second = kit_pull_as(k, "agent-b", 2, false, NULL, 0);
     kit_pass(k, 1050);
     assert_null(kit_work(k, second, WORK_PREPARE, 1));
@@ -319,7 +319,7 @@ static void expect_refused(struct kit *k, uint32_t pull)
     assert_non_null(strstr(m.error.text, "used by two agents"));
 }
 
-/* Parked, or told the clients' keys. */
+/* Checks that the leader accepted the PULL: it is either still open or was answered with WORK. */
 static void expect_taken(struct kit *k, uint32_t pull)
 {
     struct wire_message m;
@@ -329,7 +329,8 @@ static void expect_taken(struct kit *k, uint32_t pull)
         assert_int_equal(m.type, WIRE_WORK);
 }
 
-/* A restart has the name at once. Who is heard again after that has not ended, and gets no work. */
+/* A new instance of an agent takes over the name at once. If the old one keeps pulling, it gets no work, and
+ * the leader reports a name clash. */
 static void test_two_agents_of_one_name(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -338,7 +339,7 @@ static void test_two_agents_of_one_name(void **state)
     (void)state;
     expect_taken(k, kit_pull_as(k, "agent-a", 2, true, NULL, 0));
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
-    assert_null(leader_clashing_name(k->d, k->now)); /* it may have been on the way */
+    assert_null(leader_clashing_name(k->d, k->now)); /* the PULL may just have been delayed */
     assert_false(leader_take_name_clash(k->d, &n));
     kit_pass(k, 2500);
     expect_taken(k, kit_pull_as(k, "agent-a", 2, false, NULL, 0));
@@ -347,9 +348,9 @@ static void test_two_agents_of_one_name(void **state)
     assert_true(leader_take_name_clash(k->d, &n));
     assert_string_equal(n.name, "agent-a");
     assert_false(leader_take_name_clash(k->d, &n));
-    expect_taken(k, kit_pull_as(k, "agent-a", 3, true, NULL, 0)); /* the newer one is restarted */
+    expect_taken(k, kit_pull_as(k, "agent-a", 3, true, NULL, 0)); /* the newer agent restarts */
     expect_refused(k, kit_pull_as(k, "agent-a", 1, false, NULL, 0));
-    kit_pass(k, 10050); /* and ends for good */
+    kit_pass(k, 10050); /* the newer agent stops for good */
     expect_taken(k, kit_pull_as(k, "agent-a", 1, true, NULL, 0));
     kit_pass(k, 61000);
     assert_null(leader_clashing_name(k->d, k->now));
@@ -365,7 +366,7 @@ static void test_unknown_resource(void **state)
     const struct decision *decision;
 
     (void)state;
-    kit_expect_silence(k, ask); /* a late double must not commit, so it is logged first */
+    kit_expect_silence(k, ask); /* ABORT is logged first, so that a late duplicate cannot commit */
     kit_turn(k);
     assert_string_equal(kit_expect_decided(k, ask, VERDICT_ABORT).reason,
                         "no resource bnak_b: txadmin resource add bnak_b KIND SETTINGS, or start its agent, or "
@@ -404,12 +405,13 @@ static void test_hazard(void **state)
     kit_turn(k);
     (void)kit_report(k, 1, 1, REPORT_COMMITTED);
     (void)kit_report(k, 1, 2, REPORT_HAZARD);
-    kit_expect_silence(k, ask); /* logged before it is told */
+    kit_expect_silence(k, ask); /* no answer before the hazard is logged */
     kit_turn(k);
     assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).heuristic, HEURISTIC_HAZARD);
     (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 300);
-    assert_non_null(ledger_decision(leader_ledger(k->d), k->session, 1)); /* until an operator forgets it */
+    /* The record stays until an operator forgets it. */
+    assert_non_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_free(k);
 }
 
@@ -427,8 +429,8 @@ static void test_finished_against_the_decision(void **state)
     kit_free(k);
 }
 
-/* Of a transaction that may still become either no outcome is taken; of one that is presumed to be aborted, it
- * is. */
+/* The leader ignores a heuristic outcome of an undecided transaction, but records one after a presumed
+ * abort. */
 static void test_heuristic_without_a_record(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -446,8 +448,8 @@ static void test_heuristic_without_a_record(void **state)
     kit_free(k);
 }
 
-/* An agent asked about a branch that it saw prepared; until it is told to roll it back, the transaction has
- * been committed, acknowledged and forgotten. */
+/* An agent reports a prepared branch, but the transaction is committed, acknowledged and dropped before the
+ * leader answers with a rollback. The commit that the agent then sees is not a heuristic outcome. */
 static void test_committed_and_forgotten(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -482,8 +484,8 @@ static void forget(struct kit *k, uint64_t sequence)
     assert_int_equal(rc, TX_OK);
 }
 
-/* The log takes so long that the work is handed out again meanwhile. What is logged then finishes the branch
- * all the same: an operator may forget the outcome, and with it the record that the work would be told from. */
+/* Logging takes so long that the leader resends the work. The logged outcome must still finish the branch,
+ * because an operator may forget the outcome and so remove the record that the work is built from. */
 static void test_a_heuristic_outcome_that_is_logged_slowly(void **state)
 {
     struct kit *k = kit_new(NULL);

@@ -1,8 +1,8 @@
-/* test_leader_admin: branches that scans find, agents as the leader sees them, the operator's verbs and views.
- */
+/* test_leader_admin: branches that scans discover, the leader's tracking of agents, and the operator's commands
+ * and views. */
 #include "tests/unit/leader_kit.h"
 
-/* Found branches */
+/* Discovered branches */
 
 static void test_found_pending_then_old(void **state)
 {
@@ -18,7 +18,7 @@ static void test_found_pending_then_old(void **state)
     kit_turn(k);
     assert_int_equal(ledger_decision(leader_ledger(k->d), k->session, 1)->origin, ORIGIN_RECOVERY);
     kit_expect_work(k, pull, WORK_ROLLBACK, 1);
-    kit_expect_work(k, pull, WORK_ROLLBACK, 2); /* seen, too, so it is in the record */
+    kit_expect_work(k, pull, WORK_ROLLBACK, 2); /* the record lists every discovered branch */
     ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_expect_decided(k, ask, VERDICT_ABORT);
     (void)kit_report(k, 1, 1, REPORT_ROLLED_BACK);
@@ -28,7 +28,7 @@ static void test_found_pending_then_old(void **state)
     kit_free(k);
 }
 
-/* The client decides first: what a scan saw meanwhile changes nothing. */
+/* A scan's report changes nothing while the client's decision is being logged. */
 static void test_found_while_deciding(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -40,7 +40,7 @@ static void test_found_while_deciding(void **state)
     kit_expect_decided(k, ask, VERDICT_COMMIT);
     pull = kit_found(k, 1, 1, 90000);
     kit_pass(k, 100);
-    assert_null(kit_work(k, pull, WORK_COMMIT, 1)); /* within the client's grace */
+    assert_null(kit_work(k, pull, WORK_COMMIT, 1)); /* still in the client's grace period */
     kit_free(k);
 }
 
@@ -55,14 +55,14 @@ static void test_found_of_expired_session(void **state)
     pull = kit_found(k, 7, 1, 10);
     kit_turn(k);
     kit_expect_work(k, pull, WORK_ROLLBACK, 1);
-    assert_null(ledger_decision(leader_ledger(k->d), k->session, 7)); /* presumed, with no record */
+    assert_null(ledger_decision(leader_ledger(k->d), k->session, 7)); /* a presumed abort has no record */
     (void)kit_report(k, 7, 1, REPORT_ROLLED_BACK);
     leader_count(k->d, &n);
     assert_int_equal(n.recovered, 1);
     kit_free(k);
 }
 
-/* Prepared again after it was finished: the same verdict again. */
+/* A branch that shows up as prepared after its transaction has ended gets the same verdict again. */
 static void test_found_after_the_end(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -123,16 +123,16 @@ static void test_pulls(void **state)
     first = kit_pull(k, NULL, 0);
     second = kit_pull(k, NULL, 0);
     kit_pass(k, 1050);
-    kit_expect_silence(k, first); /* superseded */
+    kit_expect_silence(k, first); /* superseded by the second PULL */
     assert_true(is_introduced(k, second));
     assert_true(kit_answer(k, second, &m));
     assert_int_equal(m.work.received, k->pulled);
     assert_int_equal(m.work.group, KIT_GROUP);
     k->pulled -= 2;
-    first = kit_pull(k, NULL, 0); /* a late double of an old one */
+    first = kit_pull(k, NULL, 0); /* a late duplicate of an old PULL */
     kit_pass(k, 1050);
     kit_expect_silence(k, first);
-    second = kit_pull_as(k, "agent-a", 99, false, NULL, 0); /* restarted */
+    second = kit_pull_as(k, "agent-a", 99, false, NULL, 0); /* the agent has restarted */
     kit_flush(k);
     assert_false(is_introduced(k, second));
     kit_free(k);
@@ -169,7 +169,7 @@ static void test_agents_refused(void **state)
     m.pull = (struct wire_pull){
         .instance = 1, .number = ++k->pulled, .name = "agent-a", .n_resources = 1, .resources = &wrong};
     kit_expect_error(k, kit_ask(k, &m), TX_EREFUSED);
-    kit_pass(k, 11000); /* a dead one makes place */
+    kit_pass(k, 11000); /* a dead agent frees its slot */
     (void)kit_pull_as(k, "agent-b", 2, true, NULL, 0);
     kit_turn(k);
     kit_free(k);
@@ -249,17 +249,17 @@ static void test_resolve_refused(void **state)
     (void)state;
     (void)kit_found(k, 1, 1, 100);
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_remote);
-    assert_int_equal(resolve(k, 1, VERDICT_ABORT, &o), TX_EREFUSED); /* its client is at it */
+    assert_int_equal(resolve(k, 1, VERDICT_ABORT, &o), TX_EREFUSED); /* the client is committing it */
     kit_pass(k, 45000);
     (void)kit_found(k, 2, 1, 100);
-    assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_EREFUSED); /* its session is over: aborted */
+    assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_EREFUSED); /* aborted, as its session has ended */
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     assert_int_equal(resolve(k, 2, VERDICT_COMMIT, &o), TX_ENOTLEADER);
     assert_int_equal(o.calls, 0);
     kit_free(k);
 }
 
-/* Its session's end is under way, and any node may say then that it is aborted. */
+/* The session's expiry is already proposed, so any node may soon report the transaction as aborted. */
 static void test_resolve_too_late(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -280,7 +280,7 @@ static void test_resolve_too_late(void **state)
     kit_free(k);
 }
 
-/* The lead is lost before it is known how the proposal ended. */
+/* The node loses leadership before it learns the result of the proposal. */
 static void test_resolve_unknown(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -312,17 +312,17 @@ static void test_remove_resource(void **state)
 
     (void)state;
     assert_int_equal(remove_resource(k, "bnak", &o), TX_ENOTFOUND);
-    assert_int_equal(remove_resource(k, "bank_a", &o), TX_EREFUSED); /* alive */
+    assert_int_equal(remove_resource(k, "bank_a", &o), TX_EREFUSED); /* its agent is alive */
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_pass(k, 11000);
-    assert_int_equal(remove_resource(k, "bank_a", &o), TX_EREFUSED); /* unfinished */
+    assert_int_equal(remove_resource(k, "bank_a", &o), TX_EREFUSED); /* a branch is unfinished */
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     kit_pass(k, 200);
     assert_int_equal(remove_resource(k, "bank_a", &o), 0);
     kit_turn(k);
     assert_int_equal(o.calls, 1);
     assert_null(ledger_get_resource(leader_ledger(k->d), "bank_a"));
-    pull = kit_pull(k, NULL, 0); /* it was only asleep: it is asked to tell its resources again */
+    pull = kit_pull(k, NULL, 0); /* the agent returns and must list its resources again */
     kit_turn(k);
     assert_false(is_introduced(k, pull));
     kit_agent(k);
@@ -459,7 +459,7 @@ static void test_view_in_doubt(void **state)
     kit_pass(k, 28000);
     expect_view(k, 9, "aborting", "rolling back",
                 "waits for an agent of bank_a to roll back its branch: start txagentd for it");
-    kit_pass(k, 5000); /* no scan sees it any more */
+    kit_pass(k, 5000); /* scans no longer report the branch */
     assert_false(leader_show(k->d, k->now, KIT_WALL, &id, on_transaction, &s));
     kit_free(k);
 }
@@ -479,7 +479,7 @@ static bool on_walk(void *arg, const struct leader_transaction *t)
     return true;
 }
 
-/* In the order of numbers, in whatever order scans saw them, and from any of them on. */
+/* Views are sorted by number, whatever the order of discovery, and can start after any transaction. */
 static void test_views_are_sorted(void **state)
 {
     struct kit *k = kit_new(NULL);

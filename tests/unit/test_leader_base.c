@@ -1,8 +1,8 @@
-/* test_leader_base: what all parts of the leader use. */
+/* test_leader_base: the helpers that all parts of the leader share. */
 #include "coordinator/leader/base/leader_internal.h"
 #include "tests/unit/leader_kit.h"
 
-/* Some records must be applied at once, wherever the gathered entry reaches its size. */
+/* Some records must be applied together, so they share a log entry even if it reaches its size limit. */
 static void test_records_that_are_kept_together(void **state)
 {
     struct kit *k = kit_new(NULL);

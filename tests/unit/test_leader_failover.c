@@ -1,13 +1,13 @@
-/* test_leader_failover: a client, an agent and a leader that is replaced between any two steps, by one that has
- * only the ledger; what was proposed and not applied is lost, or committed after all. Whatever happens, both
- * branches end alike, and as the client was told. */
+/* test_leader_failover: replaces the leader between any two steps of a transaction. The new leader has only the
+ * ledger, and unapplied proposals are either lost or committed late. Both branches must always end with the
+ * same outcome, the one that the client received. */
 #include "tests/unit/leader_kit.h"
 
 enum branch { WORKING, PREPARED, COMMITTED, ROLLED_BACK };
 
-/* Staged ones: the client tells the application once it is staged and both are prepared; and then asks for
- * COMMIT, or dies; or it dies while the second one is still being prepared, and will be as long as nobody ends
- * that. */
+/* In the staged scenarios, the client reports success once the transaction is staged and both branches are
+ * prepared. It then asks for COMMIT, or dies. In STAGED_NEVER_PREPARED it dies earlier, and the second branch
+ * stays unprepared until somebody ends its database session. */
 enum scenario {
     DIRECT,
     REMOTE,
@@ -20,13 +20,13 @@ enum scenario {
     SCENARIOS
 };
 
-enum { PREPARED_AT = 12 /* the second branch of a staged one: the step */ };
+enum { PREPARED_AT = 12 /* the step at which the second staged branch becomes prepared */ };
 
 struct play {
     struct kit *k;
     enum scenario scenario;
     int fail_at, fail_again, step; /* the leader is replaced at these steps */
-    bool late_commit;              /* what it had proposed is committed all the same */
+    bool late_commit;              /* the old leader's proposals are still committed */
     enum branch branches[2];
     enum verdict told;
     uint32_t asked, pull;
@@ -161,7 +161,7 @@ static void finish(struct play *p, uint16_t branch, enum branch how, enum report
 
     if (*b == PREPARED || (*b == WORKING && !is_staged(p)))
         *b = how;
-    /* Nothing is undone; but where nothing was prepared yet it may still become so. */
+    /* An outcome is never reversed. A rollback can miss a staged branch that is not prepared yet. */
     assert_true(*b == how || (*b == WORKING && how == ROLLED_BACK));
     report(p, branch, kind, 0);
 }
@@ -177,7 +177,7 @@ static void vote(struct play *p, uint16_t branch)
     report(p, branch, *b == PREPARED ? REPORT_PREPARED : REPORT_REFUSED, 0);
 }
 
-/* Ends what works in it, so that it is prepared by then or never will be. */
+/* Ends the branch's database session, so that the branch is either prepared already or never will be. */
 static void settle(struct play *p, uint16_t branch)
 {
     enum branch *b = &p->branches[branch - 1];
@@ -218,7 +218,7 @@ static void agent_acts(struct play *p)
     p->pull = kit_pull_as(p->k, "agent-a", 1, p->introduce, p->reports, p->n_reports);
 }
 
-/* The play */
+/* Running a scenario */
 
 static void round_of(struct play *p)
 {
@@ -290,9 +290,9 @@ static void perform(enum scenario scenario, int fail_at, int fail_again, bool la
             kit_forget_replies(p.k);
     }
     if (p.scenario == STAGED_NEVER_PREPARED && p.branches[1] == WORKING)
-        p.branches[1] = ROLLED_BACK; /* its stage was lost: the session's end in the database */
+        p.branches[1] = ROLLED_BACK; /* never staged: ends with its database session */
     if (p.scenario == CLIENT_DIES_REMOTE && p.branches[0] == WORKING)
-        p.branches[0] = p.branches[1] = ROLLED_BACK; /* its request was lost: the agent's idle timeout */
+        p.branches[0] = p.branches[1] = ROLLED_BACK; /* request lost: the agent's idle timeout ends them */
     check(&p);
     kit_free(p.k);
 }
@@ -335,8 +335,8 @@ static const struct branch_ref held_by_a[] = {
     {.number = 1, .kind = BRANCH_REMOTE, .resource = "bank_a", .agent = "tcp://127.0.0.1:7500"},
     {.number = 2, .kind = BRANCH_REMOTE, .resource = "bank_b", .agent = "tcp://127.0.0.1:7500"}};
 
-/* Two agents serve both resources, and the one that holds the branches is the last to find the new leader: the
- * other is not asked to prepare what it knows nothing of, and would have to refuse. */
+/* Two agents serve both resources, and the one that holds the branches reaches the new leader last. The leader
+ * must not ask the other one to prepare, since that one would have to vote no. */
 static void test_the_holder_prepares(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -358,7 +358,8 @@ static void test_the_holder_prepares(void **state)
     kit_free(k);
 }
 
-/* It never comes: whoever is there is asked, for it can still tell whether they are prepared. */
+/* If the agent that holds the branches never returns, the leader asks another, which can still see whether they
+ * are prepared. */
 static void test_the_holder_is_gone(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -381,7 +382,7 @@ static uint32_t locate(struct kit *k, const char *resource)
     return kit_ask(k, &m);
 }
 
-/* A new leader has not heard of the agents yet: whoever looks for one is to ask again, not to give up. */
+/* Until agents have had time to reach a new leader, LOCATE returns an error that makes the client retry. */
 static void test_agents_are_on_their_way(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -400,7 +401,7 @@ static void test_agents_are_on_their_way(void **state)
     kit_free(k);
 }
 
-/* A leader that is deposed says so to all that wait, and does nothing any more. */
+/* A deposed leader answers all waiting requests with TX_ENOTLEADER and then stays passive. */
 static void test_deposed(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -418,7 +419,7 @@ static void test_deposed(void **state)
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 2);
     assert_string_equal(kit_expect_error(k, ask, TX_ENOTLEADER).leader, "tcp://other:7401");
     kit_expect_error(k, pull, TX_ENOTLEADER);
-    kit_apply(k); /* committed all the same, by the new leader */
+    kit_apply(k); /* the new leader commits the entry */
     assert_non_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_pass(k, 60000);
     assert_int_equal(ledger_session(leader_ledger(k->d), k->session)->state, SESSION_OPEN);
@@ -430,7 +431,7 @@ static void test_deposed(void **state)
     kit_free(k);
 }
 
-/* A proposal whose end is not known: those who wait are told so at once, and asking again is safe. */
+/* If a proposal's result is unknown, the waiting requests get TX_EUNKNOWN at once, and a retry is safe. */
 static void test_lost_proposal(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -446,14 +447,15 @@ static void test_lost_proposal(void **state)
     kit_expect_error(k, open, TX_EUNKNOWN);
     ask = kit_decide(k, 1, VERDICT_ABORT, WAIT_DECIDED, kit_direct);
     kit_flush(k);
-    assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0); /* it was in the log */
+    /* The first proposal was logged after all. */
+    assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0);
     free(e.data);
     kit_apply(k);
     kit_expect_decided(k, ask, VERDICT_COMMIT);
     kit_free(k);
 }
 
-/* It never was in the log: whoever asks again proposes anew. */
+/* If a proposal never reached the log, the client's retry causes a new one. */
 static void test_refused_proposal(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -476,7 +478,7 @@ static void test_refused_proposal(void **state)
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     k->now += 150;
     kit_flush(k);
-    leader_proposed(k->d, k->now, k->entries[0].ticket, false); /* its end, too, is proposed again */
+    leader_proposed(k->d, k->now, k->entries[0].ticket, false); /* the END record needs a retry too */
     kit_drop_entries(k);
     beat = kit_beat(k, WIRE_HEARTBEAT, &one, NULL);
     kit_pass(k, 200);
@@ -485,10 +487,11 @@ static void test_refused_proposal(void **state)
     kit_free(k);
 }
 
-/* As while the lead is handed over: what is refused is proposed again, but not in every turn of the loop. */
+/* Raft refuses proposals during a leadership transfer. The leader retries them, but not in every turn of the
+ * loop. */
 static void test_refused_for_a_while(void **state)
 {
-    enum { MS = 1000, TURNS = 20 /* in each of them */ };
+    enum { MS = 1000, TURNS = 20 /* per millisecond */ };
     struct kit *k = kit_new(NULL);
     const struct range one = {1, 1};
     size_t proposed = 0;
@@ -496,7 +499,7 @@ static void test_refused_for_a_while(void **state)
     (void)state;
     (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     kit_turn(k);
-    (void)kit_beat(k, WIRE_HEARTBEAT, &one, &one); /* its end, and what is acknowledged */
+    (void)kit_beat(k, WIRE_HEARTBEAT, &one, &one); /* causes an END and an ACKNOWLEDGE record */
     (void)kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
     (void)kit_open(k, 5);
     for (int i = 0; i < MS * TURNS; i++) {
@@ -511,7 +514,7 @@ static void test_refused_for_a_while(void **state)
         kit_drop_entries(k);
     }
     assert_in_range(proposed, 2, MS / 50);
-    (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL); /* the client says it again */
+    (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL); /* the client repeats its acknowledgement */
     kit_pass(k, 200);
     assert_null(ledger_decision(leader_ledger(k->d), k->session, 1));
     kit_free(k);

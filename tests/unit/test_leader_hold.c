@@ -20,7 +20,7 @@ static void on_event(void *arg, enum hold_event event, const struct tx_error *e)
         w->error = *e;
 }
 
-/* resource NULL: all. */
+/* A NULL `resource` holds all resources. */
 static void hold(struct kit *k, struct watched_hold *w, enum hold_strength strength, const char *resource)
 {
     const struct hold_request request = {strength, 0, resource != NULL, &resource, on_event, w};
@@ -251,7 +251,7 @@ static void test_only_a_snapshot_lets_staged_ones_commit(void **state)
 
 /* Clients */
 
-/* resource NULL: ends the hold. */
+/* A NULL `resource` ends the hold. */
 static uint32_t ask_hold(struct kit *k, uint64_t token, uint64_t index, const char *resource)
 {
     uint32_t asked =

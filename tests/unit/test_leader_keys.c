@@ -1,11 +1,10 @@
-/* test_leader_keys: what operators change of the group's keys and what they are refused; a node's own keys
- * file; whose session is whose, and what becomes of it when its key is revoked.
- */
+/* test_leader_keys: which key changes the leader accepts from operators, a node's own keys file, session
+ * ownership, and what revoking a key does to its sessions. */
 #include "tests/unit/leader_kit.h"
 
 enum { SHOP = 1, WEB, OPS, OPS_TOO, AGENT, NODE };
 
-/* The verbs */
+/* The operator's commands */
 
 static int refused(struct kit *k, uint8_t number, const char *name, unsigned roles, const char *why)
 {
@@ -15,7 +14,7 @@ static int refused(struct kit *k, uint8_t number, const char *name, unsigned rol
     if (strstr(e.msg, why) == NULL)
         fail_msg("«%s» does not say «%s»", e.msg, why);
     kit_turn(k);
-    assert_int_equal(k->done_rc, 1); /* not called */
+    assert_int_equal(k->done_rc, 1); /* the callback has not run */
     return rc;
 }
 
@@ -28,7 +27,7 @@ static void test_adding(void **state)
     assert_string_equal(kit_known(k, SHOP)->name, "shop");
     assert_int_equal(refused(k, SHOP, "shop", ROLE_CLIENT, "already exists, as shop"), TX_EREFUSED);
     assert_int_equal(refused(k, WEB, "shop", ROLE_OPERATOR, "choose another name"), TX_EREFUSED);
-    kit_set_key(k, WEB, "shop", ROLE_CLIENT); /* the next key of the same */
+    kit_set_key(k, WEB, "shop", ROLE_CLIENT); /* a second key for the same client */
     kit_set_key(k, SHOP, NULL, 0);
     assert_int_equal(refused(k, SHOP, "shop", ROLE_CLIENT, "make another one"), TX_EREFUSED);
     kit_free(k);
@@ -61,7 +60,8 @@ static void test_more_resources(void **state)
     kit_free(k);
 }
 
-/* What an older node would not understand is not written while there is one, be it away. */
+/* The leader writes a newer kind of record only if all members, even those that are down, are known to
+ * understand it. */
 static void test_older_nodes(void **state)
 {
     const uint64_t ids[] = {1, 2, 3};
@@ -95,7 +95,7 @@ static void test_revoking(void **state)
     kit_set_key(k, OPS, NULL, 0);
     assert_int_equal(refused(k, OPS, NULL, 0, "revoked already"), TX_EREFUSED);
     assert_int_equal(refused(k, OPS_TOO, NULL, 0, "add another first"), TX_EREFUSED);
-    kit_set_key(k, SHOP, "shop", 0); /* never heard of */
+    kit_set_key(k, SHOP, "shop", 0); /* revokes a key that was never added */
     assert_string_equal(kit_known(k, SHOP)->name, "shop");
     kit_set_key(k, WEB, NULL, 0);
     key_format(kit_known(k, WEB)->key, text);
@@ -106,7 +106,7 @@ static void test_revoking(void **state)
     kit_free(k);
 }
 
-/* Who asks, and which nodes are up, each with a key. */
+/* The caller and the live nodes that revoke() passes to the leader. */
 static const struct leader_revocation unknown, *circumstances = &unknown;
 
 static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
@@ -125,7 +125,8 @@ static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
     return rc;
 }
 
-/* Nodes without keys cannot speak to the others: a majority that has none is the group's end. */
+/* A node without a key cannot talk to the others, so revoking the keys of a majority would stop the group for
+ * good. */
 static void test_revoking_coordinators(void **state)
 {
     const uint64_t ids[] = {1, 2, 3};
@@ -138,20 +139,20 @@ static void test_revoking_coordinators(void **state)
     kit_set_key(k, OPS, "ops", ROLE_OPERATOR);
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
     assert_int_equal(revoke(k, SHOP, false, ""), TX_OK);
-    assert_int_equal(revoke(k, NODE, false, ""), TX_OK); /* the old one of a node that has a new one */
+    assert_int_equal(revoke(k, NODE, false, ""), TX_OK); /* three keys remain for three nodes */
     assert_int_equal(revoke(k, NODE + 1, false, "txadmin node remove"), TX_EREFUSED);
     assert_false(kit_known(k, NODE + 1)->revoked);
     assert_int_equal(revoke(k, NODE + 1, true, ""), TX_OK);
     assert_int_equal(revoke(k, NODE + 2, false, "no majority"), TX_EREFUSED);
     assert_int_equal(revoke(k, NODE + 2, true, "no majority"), TX_EREFUSED);
-    leader_set_members(k->d, k->now, ids, 1); /* the others are out of it */
+    leader_set_members(k->d, k->now, ids, 1); /* the other nodes leave the group */
     assert_int_equal(revoke(k, NODE + 2, false, ""), TX_OK);
     assert_int_equal(revoke(k, NODE + 3, true, "no majority"), TX_EREFUSED);
     assert_false(kit_known(k, NODE + 3)->revoked);
     kit_free(k);
 }
 
-/* Keys that nobody uses do not make up for one that a node speaks by. */
+/* Unused keys do not make it safe to revoke a key that a node is using. */
 static void test_spare_keys_of_coordinators(void **state)
 {
     const uint64_t ids[] = {1, 2, 3};
@@ -165,7 +166,7 @@ static void test_spare_keys_of_coordinators(void **state)
     leader_set_members(k->d, k->now, ids, 3);
     for (uint8_t i = 0; i < 6; i++)
         kit_set_key(k, (uint8_t)(NODE + i), "node", ROLE_COORDINATOR);
-    assert_int_equal(revoke(k, NODE + 5, false, ""), TX_OK); /* node 3 may have another */
+    assert_int_equal(revoke(k, NODE + 5, false, ""), TX_OK); /* node 3 may use another key */
     assert_int_equal(revoke(k, NODE + 1, true, "no majority"), TX_EREFUSED);
     circumstances = &all_are_up;
     assert_int_equal(revoke(k, NODE + 1, false, "node 2 uses this key"), TX_EREFUSED);
@@ -191,7 +192,7 @@ static void test_spare_keys_of_operators(void **state)
     kit_free(k);
 }
 
-/* A key may be an operator's and a node's. */
+/* One key can have both the operator and the coordinator role. */
 static void test_revoking_one_of_both(void **state)
 {
     const uint64_t ids[] = {1};
@@ -206,7 +207,7 @@ static void test_revoking_one_of_both(void **state)
     kit_free(k);
 }
 
-/* What one of them looked at, the other would change. */
+/* A concurrent key change could invalidate the checks of the first one. */
 static void test_one_change_at_a_time(void **state)
 {
     struct kit *k = kit_bare(NULL);
@@ -285,9 +286,9 @@ static void test_own_file(void **state)
     assert_in_range(kit_known(k, SHOP)->added_ms, KIT_WALL, KIT_WALL + k->now);
     assert_int_equal(kit_known(k, OPS)->roles, ROLE_OPERATOR);
     assert_int_equal(kit_known(k, NODE)->roles, ROLE_COORDINATOR);
-    assert_null(kit_known(k, WEB)); /* one name, two roles: the first one stands */
+    assert_null(kit_known(k, WEB)); /* an earlier entry has this name with another role */
     kit_set_key(k, SHOP, NULL, 0);
-    kit_fail_over(k); /* what was revoked does not come back */
+    kit_fail_over(k); /* the file does not bring a revoked key back */
     kit_turn(k);
     assert_true(kit_known(k, SHOP)->revoked);
     assert_int_equal(k->n_entries, 0);
@@ -305,13 +306,13 @@ static void test_own_file_is_lost(void **state)
     leader_proposed(k->d, k->now, k->entries[0].ticket, false);
     kit_drop_entries(k);
     kit_flush(k);
-    assert_int_equal(k->n_entries, 0); /* not at once */
+    assert_int_equal(k->n_entries, 0); /* the retry comes after a pause */
     kit_pass(k, 100);
     assert_non_null(kit_known(k, NODE));
     kit_free(k);
 }
 
-/* What a backup brings takes the place of what was there, and then the file is asked again. */
+/* A restore replaces all keys with those of the backup. The leader then adds the keys from its file again. */
 static void test_own_file_after_restore(void **state)
 {
     struct kit *k = kit_bare(NULL), *other = kit_bare(&with_file);
@@ -342,7 +343,7 @@ static void test_own_file_after_restore(void **state)
 
 /* Sessions */
 
-/* Another node's file has him, and that node says so until he is known. */
+/* The operator is in another node's keys file. That node keeps reporting the key until the ledger has it. */
 static void test_operator_of_another_file(void **state)
 {
     struct kit *k = kit_bare(NULL);
@@ -387,7 +388,7 @@ static void test_nonce_of_another(void **state)
     kit_as(k, SHOP, "shop");
     first = kit_open(k, 71);
     kit_as(k, WEB, "web");
-    other = kit_open(k, 71); /* while it is being opened */
+    other = kit_open(k, 71); /* the first session is still being opened */
     kit_expect_error(k, other, TX_EDENIED);
     kit_turn(k);
     assert_true(kit_answer(k, first, &m));
@@ -405,18 +406,18 @@ static void test_sessions_per_key(void **state)
 
     (void)state;
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT);
-    kit_set_key(k, WEB, "shop", ROLE_CLIENT); /* one name */
+    kit_set_key(k, WEB, "shop", ROLE_CLIENT); /* a second key of the same name */
     kit_as(k, SHOP, "shop");
     k->session = kit_session(k, 71);
     k->nonce = 71;
-    (void)kit_open(k, 72); /* being opened */
+    (void)kit_open(k, 72); /* a session counts while it is being opened */
     kit_as(k, WEB, "shop");
     assert_non_null(strstr(kit_expect_error(k, kit_open(k, 73), TX_EBUSY).text, "client shop"));
     kit_turn(k);
     kit_expect_error(k, kit_open(k, 73), TX_EBUSY);
-    kit_fail_over(k); /* the next leader counts alike */
+    kit_fail_over(k); /* the next leader arrives at the same count */
     kit_expect_error(k, kit_open(k, 73), TX_EBUSY);
-    kit_as(k, OPS, "ops"); /* others are not in the way */
+    kit_as(k, OPS, "ops"); /* other clients are not affected */
     (void)kit_session(k, 74);
     kit_as(k, 0, NULL);
     (void)kit_session(k, 75);
@@ -428,8 +429,8 @@ static void test_sessions_per_key(void **state)
     kit_free(k);
 }
 
-/* One client has its share of what may be under way, also of transactions that its sessions have left behind;
- * there is room for another one. */
+/* One client may use only a share of max_transactions, so that others still have room. Transactions of its
+ * closed sessions count too. */
 static void test_transactions_per_client(void **state)
 {
     const struct leader_options options = {.max_transactions = 8};
@@ -461,7 +462,6 @@ static void test_transactions_per_client(void **state)
     kit_free(k);
 }
 
-/* One that is being opened and is lost counts no more. */
 static void test_lost_opening_is_not_counted(void **state)
 {
     const struct leader_options options = {.max_sessions_per_key = 1};
@@ -520,7 +520,7 @@ static void test_revoked_client(void **state)
     kit_free(k);
 }
 
-/* What was decided is finished: by agents, since nobody else will. */
+/* Agents finish the decided transactions of a revoked client, since nobody else will. */
 static void test_revoked_client_has_decided(void **state)
 {
     struct kit *k = kit_bare(NULL);
@@ -562,7 +562,7 @@ static void test_follower_expires_too(void **state)
     kit_free(k);
 }
 
-/* Let in just before it was revoked. */
+/* The request passed the access check just before the revocation was applied. */
 static void test_revoked_while_opening(void **state)
 {
     struct kit *k = kit_bare(NULL);

@@ -1,9 +1,8 @@
-/* test_leader_registry: resources that operators declare: what agents are told of them, when, and what is
- * refused.
- */
+/* test_leader_registry: resources that operators declare: when agents receive their definitions, and which
+ * changes the leader refuses. */
 #include "tests/unit/leader_kit.h"
 
-/* What agent-r tells: bank_r, served as the registry defines it, as far as it has opened it. */
+/* Sends a PULL from agent-r that lists the resource `r`, or none if `r` is NULL. */
 static uint32_t pull_registry(struct kit *k, const struct wire_resource *r)
 {
     struct wire_message m = {.type = WIRE_PULL};
@@ -17,7 +16,7 @@ static uint32_t pull_registry(struct kit *k, const struct wire_resource *r)
     return kit_ask(k, &m);
 }
 
-/* The only definition in the WORK that answers the PULL; NULL: there is none. */
+/* Returns the only definition in the answer to the PULL, or NULL if it has none. */
 static const struct wire_definition *definition_in(struct kit *k, uint32_t pull)
 {
     struct wire_message m;
@@ -55,7 +54,7 @@ static void test_definitions(void **state)
     uint32_t pull;
 
     (void)state;
-    assert_non_null(d); /* there is none, and the agent is told so */
+    assert_non_null(d); /* an undeclared resource gets an empty definition */
     assert_string_equal(d->name, "bank_r");
     assert_null(d->kind);
     assert_null(ledger_get_resource(leader_ledger(k->d), "bank_r"));
@@ -65,11 +64,11 @@ static void test_definitions(void **state)
     assert_int_equal(declare(k, "bank_r", NULL, "host=b"), TX_ENOTFOUND);
     assert_int_equal(declare(k, "bank_r", "postgresql", "host=a"), 0);
     assert_int_equal(declare(k, "bank_r", "postgresql", "host=b"), TX_EREFUSED);
-    d = definition_in(k, pull); /* at once: the PULL was parked */
+    d = definition_in(k, pull); /* the open PULL is answered at once */
     assert_string_equal(d->kind, "postgresql");
     assert_string_equal(d->settings, "host=a");
     r.kind = d->kind;
-    d = definition_in(k, pull_registry(k, &r)); /* lost on the way: again */
+    d = definition_in(k, pull_registry(k, &r)); /* resent until the agent confirms it */
     assert_string_equal(d->settings, "host=a");
     r.definition = d->mark;
     pull = pull_registry(k, &r);
@@ -92,7 +91,8 @@ static bool on_wrong_kind(void *arg, const struct leader_resource *r)
     return true;
 }
 
-/* Its own configuration says another kind than the registry: it is told, and no client is sent there. */
+/* The agent is configured with a different kind than the registry has. It receives the definition, and the
+ * leader sends no clients to it. */
 static void test_agent_of_another_kind(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -141,7 +141,8 @@ static void on_counted(void *arg, int rc, enum verdict stands)
     ++*(unsigned *)arg;
 }
 
-/* One that agents serve as the registry defines it is removed under them, but for what is prepared there. */
+/* A resource that agents serve from the registry can be removed while they run, unless it has prepared
+ * branches. */
 static void test_remove_served_resource(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -156,7 +157,7 @@ static void test_remove_served_resource(void **state)
     r.definition = d->mark;
     (void)pull_registry(k, &r);
     assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),
-                     TX_EREFUSED); /* prepared */
+                     TX_EREFUSED); /* a branch is in doubt */
     r.in_doubt = 0;
     (void)pull_registry(k, &r);
     assert_int_equal(leader_remove_resource(k->d, k->now, KIT_WALL + k->now, "bank_r", on_counted, &calls, &e),

@@ -1,9 +1,9 @@
-/* test_leader_restore: the leader of a group that was restored from a backup, and what is left to its operator.
- */
+/* test_leader_restore: the leader of a group that was restored from a backup, and the decisions that it leaves
+ * to an operator. */
 #include "coordinator/ledger/record.h"
 #include "tests/unit/staged_kit.h"
 
-/* The ledger is restored from a backup of itself, and the client's session is older. */
+/* Restores the ledger from a backup of itself, so the client's session predates the restore. */
 static void restore(struct kit *k)
 {
     struct record r = {.type = RECORD_RESTORE};
@@ -82,7 +82,8 @@ static void test_seen_while_the_operator_commits(void **state)
     kit_free(k);
 }
 
-/* It was finished in the log that is lost: its record goes, and nobody is told that it was rolled back. */
+/* The transaction was finished in the lost log. Forgetting it drops the record without reporting it as rolled
+ * back. */
 static void test_forget_what_was_staged(void **state)
 {
     struct kit *k = staged();

@@ -1,4 +1,5 @@
-/* test_leader_session: opening, heartbeats, expiry and its fence, closing, retention; and the bounds. */
+/* test_leader_session: opening, heartbeats, expiry, closing and retention of sessions, and the leader's
+ * limits. */
 #include "tests/unit/leader_kit.h"
 
 static const struct session *session_of(const struct kit *k, uint64_t id)
@@ -62,12 +63,12 @@ static void test_close(void **state)
     assert_int_equal(m.type, WIRE_CLOSED);
     kit_expect_error(k, kit_beat(k, WIRE_HEARTBEAT, NULL, NULL), TX_ESESSION);
     k->session = kit_session(k, 5);
-    k->nonce = nonce; /* a wrong one for this session */
+    k->nonce = nonce; /* the wrong nonce for this session */
     kit_expect_error(k, kit_beat(k, WIRE_CLOSE_SESSION, NULL, NULL), TX_ESESSION);
     kit_free(k);
 }
 
-/* A commit for which the session was closed while votes were out. */
+/* The session is closed while a commit waits for votes. */
 static void test_close_in_flight(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -82,7 +83,7 @@ static void test_close_in_flight(void **state)
     kit_free(k);
 }
 
-/* Life */
+/* Heartbeats and expiry */
 
 static void test_heartbeats(void **state)
 {
@@ -98,16 +99,16 @@ static void test_heartbeats(void **state)
     kit_pass(k, 29000);
     assert_int_equal(leader_session_silence(k->d, k->now, k->session), 29000);
     assert_int_equal(session_of(k, k->session)->state, SESSION_OPEN);
-    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct); /* is life, too */
+    (void)kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct); /* also keeps the session alive */
     kit_pass(k, 29000);
     assert_int_equal(session_of(k, k->session)->state, SESSION_OPEN);
-    kit_fail_over(k); /* and a new leader has heard of nobody yet */
+    kit_fail_over(k); /* a new leader restarts the timeout */
     kit_pass(k, 29000);
     assert_int_equal(session_of(k, k->session)->state, SESSION_OPEN);
     kit_free(k);
 }
 
-/* News is answered when it is logged, and told once. */
+/* A heartbeat with new acknowledgements is answered once they are logged. Duplicates are not logged again. */
 static void test_acks(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -117,7 +118,7 @@ static void test_acks(void **state)
 
     (void)state;
     kit_flush(k);
-    assert_int_equal(k->n_entries, 0); /* nothing hurries */
+    assert_int_equal(k->n_entries, 0); /* acknowledgements are not urgent */
     kit_pass(k, 150);
     assert_int_equal(kit_answers(k, a), 1);
     assert_true(ranges_contains(session_of(k, k->session)->acknowledged, 10));
@@ -129,7 +130,7 @@ static void test_acks(void **state)
     assert_int_equal(before.records, after.records);
     b = kit_beat(k, WIRE_HEARTBEAT, &second, NULL);
     (void)kit_decide(k, 13, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
-    kit_turn(k); /* it rides along */
+    kit_turn(k); /* the acknowledgement shares the decision's entry */
     assert_int_equal(kit_answers(k, b), 1);
     kit_free(k);
 }
@@ -144,8 +145,8 @@ static void test_expiry_fence(void **state)
     kit_turn(k);
     kit_pass(k, 29900);
     k->now += 150;
-    leader_tick(k->d, k->now, KIT_WALL + k->now);                      /* proposes to expire it */
-    late = kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct); /* behind it in the log */
+    leader_tick(k->d, k->now, KIT_WALL + k->now);                      /* proposes the expiry */
+    late = kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct); /* logged after the expiry */
     kit_turn(k);
     assert_int_equal(session_of(k, k->session)->state, SESSION_EXPIRED);
     assert_string_equal(kit_expect_decided(k, late, VERDICT_ABORT).reason, "session expired");
@@ -158,7 +159,7 @@ static void test_expiry_fence(void **state)
     kit_free(k);
 }
 
-/* Its direct branches go to agents at once. */
+/* When a session expires, agents take over its direct branches without a grace period. */
 static void test_expiry_hands_over(void **state)
 {
     const struct leader_options options = {.grace_ms = 3600000};
@@ -181,7 +182,7 @@ static void test_expiry_hands_over(void **state)
     kit_free(k);
 }
 
-/* What nobody acknowledged stays for a while, and is then «no longer known». */
+/* An unacknowledged outcome is kept for the retention time, and then reported as forgotten. */
 static void test_retention(void **state)
 {
     const struct leader_options options = {.retention_ms = 60000};
@@ -203,7 +204,7 @@ static void test_retention(void **state)
     kit_free(k);
 }
 
-/* Clients that die all day long: their sessions do not pile up. */
+/* The sessions of clients that keep dying do not pile up. */
 static void test_ended_sessions_are_bounded(void **state)
 {
     const struct leader_options options = {.max_sessions = 4};
@@ -268,7 +269,7 @@ static void test_too_many_transactions(void **state)
     kit_expect_error(k, kit_decide(k, 3, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_EBUSY);
     kit_turn(k);
     kit_expect_decided(k, a, VERDICT_COMMIT);
-    kit_expect_outcome(k, 3, TX_OUTCOME_PENDING); /* nothing was decided about it */
+    kit_expect_outcome(k, 3, TX_OUTCOME_PENDING); /* the refusal decided nothing */
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, &one);
     kit_pass(k, 200);
     b = kit_decide(k, 3, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -277,7 +278,7 @@ static void test_too_many_transactions(void **state)
     kit_free(k);
 }
 
-/* Of many that wait for one transaction the newest are answered. */
+/* If too many requests wait for one transaction, only the newest are answered. */
 static void test_waiters_are_bounded(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -293,7 +294,7 @@ static void test_waiters_are_bounded(void **state)
     kit_free(k);
 }
 
-/* Many decisions of one turn are one entry. */
+/* All decisions of one turn of the loop share one log entry. */
 static void test_one_entry_a_turn(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -313,7 +314,7 @@ static void test_one_entry_a_turn(void **state)
     kit_free(k);
 }
 
-/* More than fits one entry: several are proposed, in order. */
+/* Decisions that do not fit into one entry are proposed in several, in order. */
 static void test_large_entries(void **state)
 {
     struct kit *k = kit_new(NULL);

@@ -1,11 +1,10 @@
-/* test_leader_settle: what is staged comes to its verdict without its client: by what agents see, with the next
- * leader, by an operator.
- */
+/* test_leader_settle: how a staged transaction is decided without its client: from agents' reports, by a new
+ * leader, or by an operator. */
 #include "tests/unit/staged_kit.h"
 
-/* By what agents see */
+/* Decisions from agents' reports */
 
-/* The client's word is lost, and scans find every branch prepared. */
+/* The client's final COMMIT is lost, and scans find every branch prepared. */
 static void test_all_are_found(void **state)
 {
     struct kit *k = staged();
@@ -21,7 +20,7 @@ static void test_all_are_found(void **state)
     kit_turn(k);
     expect_record(k, VERDICT_COMMIT, ORIGIN_INSPECTION);
     assert_true(record_of(k)->agents_finish);
-    assert_null(record_of(k)->branches[0].proof); /* no word of the session that worked in it */
+    assert_null(record_of(k)->branches[0].proof); /* the database session is not kept as a proof */
     kit_expect_work(k, pull, WORK_COMMIT, 1);
     kit_expect_work(k, pull, WORK_COMMIT, 2);
     finish(k, REPORT_COMMITTED);
@@ -30,7 +29,7 @@ static void test_all_are_found(void **state)
     kit_free(k);
 }
 
-/* Another branch of that number, or of nobody's, is none of it. */
+/* A discovered branch counts only if both its number and its resource match the staged record. */
 static void test_found_elsewhere(void **state)
 {
     struct kit *k = staged();
@@ -66,7 +65,7 @@ static void test_all_are_prepared(void **state)
     kit_free(k);
 }
 
-/* The one that can never be prepared needs nobody any more; the other is rolled back. */
+/* The branch that can never be prepared needs no more work. The other one is rolled back. */
 static void test_one_never_will_be(void **state)
 {
     struct kit *k = staged();
@@ -88,8 +87,8 @@ static void test_one_never_will_be(void **state)
     kit_free(k);
 }
 
-/* A branch is not prepared by having written nothing, nor by being finished: an agent that says so of one that
- * was staged is not believed. */
+/* The leader ignores reports that a staged branch is read-only or finished, since neither shows that it is
+ * prepared. */
 static void test_other_reports(void **state)
 {
     static const enum report_kind kinds[] = {REPORT_READ_ONLY,          REPORT_COMMITTED,
@@ -113,7 +112,7 @@ static void test_other_reports(void **state)
     }
 }
 
-/* No answer is no vote: the branch is asked about for ever, and only that one. */
+/* Silence does not count as a vote. The leader keeps asking, but only about the branch that has not voted. */
 static void test_no_answer(void **state)
 {
     struct kit *k = staged();
@@ -139,7 +138,8 @@ static void test_no_answer(void **state)
     kit_free(k);
 }
 
-/* The session lives, and says nothing of this one: for the transaction's timeout it may. */
+/* While the session is alive, the leader waits for the transaction's timeout before it has the branches
+ * settled. */
 static void test_staged_for_too_long(void **state)
 {
     struct kit *k = staged();
@@ -155,7 +155,7 @@ static void test_staged_for_too_long(void **state)
     kit_free(k);
 }
 
-/* The client comes back while agents look. */
+/* The client comes back while agents are settling the branches. */
 static void test_the_client_is_only_late(void **state)
 {
     struct kit *k = staged();
@@ -172,7 +172,7 @@ static void test_the_client_is_only_late(void **state)
     kit_expect_decided(k, asked, VERDICT_COMMIT);
     expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
     assert_string_equal(record_of(k)->branches[1].proof, "xid=6");
-    (void)kit_report(k, 1, 2, REPORT_REFUSED); /* looked at too late */
+    (void)kit_report(k, 1, 2, REPORT_REFUSED); /* too late to count */
     finish(k, REPORT_COMMITTED);
     kit_free(k);
 }
@@ -199,7 +199,8 @@ static void test_a_new_leader(void **state)
     kit_free(k);
 }
 
-/* Of a session that is over it has agents look at once; what another leader was told is told again. */
+/* If the session has ended, a new leader has all branches settled at once, even those reported to the old
+ * leader. */
 static void test_a_new_leader_inspects(void **state)
 {
     struct kit *k = staged();
@@ -220,7 +221,7 @@ static void test_a_new_leader_inspects(void **state)
     kit_free(k);
 }
 
-/* A leader may hear the answer to what another one has asked. */
+/* A new leader may receive the answer to the old leader's request. */
 static void test_a_new_leader_hears_a_no(void **state)
 {
     struct kit *k = staged();
@@ -234,7 +235,7 @@ static void test_a_new_leader_hears_a_no(void **state)
     kit_free(k);
 }
 
-/* The operator, and what he sees */
+/* The operator's commands and views */
 
 struct outcome {
     int calls, rc;
@@ -264,7 +265,7 @@ static void test_resolve(void **state)
         struct outcome o = {0};
 
         (void)state;
-        assert_int_equal(resolve(k, VERDICT_ABORT, &o), TX_EREFUSED); /* it is its client's */
+        assert_int_equal(resolve(k, VERDICT_ABORT, &o), TX_EREFUSED); /* the client may still decide */
         (void)doubted(k);
         (void)kit_report(k, 1, 1, REPORT_PREPARED);
         assert_int_equal(resolve(k, verdicts[i], &o), TX_OK);
@@ -275,15 +276,14 @@ static void test_resolve(void **state)
         expect_record(k, verdicts[i], ORIGIN_OPERATOR);
         assert_int_equal(record_of(k)->n_branches, 2);
         assert_string_equal(record_of(k)->branches[0].proof, "proof");
-        assert_null(record_of(k)->branches[1].proof);               /* who worked in it proves no outcome */
-        assert_int_equal(resolve(k, verdicts[i], &o), TX_EREFUSED); /* decided */
+        assert_null(record_of(k)->branches[1].proof);               /* a database session is no proof */
+        assert_int_equal(resolve(k, verdicts[i], &o), TX_EREFUSED); /* already decided */
         kit_free(k);
     }
 }
 
-/* A group that was restored from a backup in which it is staged: in the log that is lost it may have been
- * committed and carried out in one branch, which then is not prepared. So nobody looks, and an operator
- * decides. */
+/* The backup has the transaction as staged. The lost log may have committed it, and a committed branch looks
+ * like one that was never prepared. So the leader settles nothing, and an operator decides. */
 static void test_a_restored_group(void **state)
 {
     struct kit *k = staged();

@@ -1,9 +1,8 @@
-/* test_leader_staged: parallel commit at the leader: the client stages and decides, and the leader's own doubts
- * change nothing.
- */
+/* test_leader_staged: parallel commit in the leader. The client stages and decides, and the leader's timeouts
+ * never abort a staged transaction. */
 #include "tests/unit/staged_kit.h"
 
-/* By its client */
+/* Decisions by the client */
 
 static void test_the_way_of_one(void **state)
 {
@@ -14,13 +13,13 @@ static void test_the_way_of_one(void **state)
 
     (void)state;
     kit_expect_outcome(k, 1, TX_OUTCOME_PENDING);
-    (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL); /* told already: nobody will ask for it again */
+    (void)kit_beat(k, WIRE_HEARTBEAT, &one, NULL); /* acknowledged before the final decision */
     kit_pass(k, 300);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
     asked = commit(k);
     pull = kit_pull(k, NULL, 0);
     kit_flush(k);
-    assert_null(kit_work(k, pull, WORK_COMMIT, 1)); /* phase 2 begins when the decision stands */
+    assert_null(kit_work(k, pull, WORK_COMMIT, 1)); /* phase two waits until COMMIT is logged */
     kit_turn(k);
     kit_expect_decided(k, asked, VERDICT_COMMIT);
     expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
@@ -36,7 +35,7 @@ static void test_the_way_of_one(void **state)
     kit_free(k);
 }
 
-/* The answer was lost. */
+/* A client resends STAGED when the answer is lost. */
 static void test_staged_twice(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -59,7 +58,8 @@ static void test_staged_twice(void **state)
     kit_free(k);
 }
 
-/* All are prepared, and the client has not waited for the stage; what it was staged with is no proof. */
+/* The client asks for COMMIT before STAGED is answered. The record must get the proofs, not the staged session
+ * names. */
 static void test_commit_while_staging(void **state)
 {
     for (int apart = 0; apart < 2; apart++) {
@@ -100,8 +100,8 @@ static void test_abort_by_the_client(void **state)
     }
 }
 
-/* No agent could ever settle it: «not prepared, and no session is named», for ever; nothing but an operator
- * makes an end of it, and its place among the flights is gone. */
+/* No agent can settle a branch that names no database session. The transaction would stay in flight, and count
+ * against the limit, until an operator resolved it. */
 static void test_what_could_never_be_settled_is_not_staged(void **state)
 {
     static const struct branch_ref nobody[] = {
@@ -163,7 +163,7 @@ static void test_no_such_resource(void **state)
     kit_free(k);
 }
 
-/* The log has the session's end before the stage. */
+/* The session's expiry precedes the staged record in the log. */
 static void test_fenced(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -181,10 +181,10 @@ static void test_fenced(void **state)
     kit_free(k);
 }
 
-/* The leader's own doubts */
+/* The leader's timeouts and lost proposals */
 
-/* ◆ Its leader proposes ABORT for a branch that is prepared for too long, behind a stage that it takes for
- * lost. The client has been told COMMIT by the time the ABORT is applied. */
+/* ◆ The leader assumes that the staged record is lost, and proposes ABORT for a branch that has been prepared
+ * for too long. By the time the ABORT is applied, the client may have reported a commit. */
 static void test_its_own_abort_comes_too_late(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -208,7 +208,7 @@ static void test_its_own_abort_comes_too_late(void **state)
     assert_int_equal(leader_apply(k->d, k->now, ++k->index, abort_entry.data, abort_entry.len, NULL), 0);
     leader_proposed(k->d, k->now, abort_entry.ticket, true);
     expect_record(k, VERDICT_STAGED, ORIGIN_CLIENT);
-    kit_expect_error(k, asked, TX_EUNKNOWN); /* it is to ask again */
+    kit_expect_error(k, asked, TX_EUNKNOWN); /* the client must retry */
     free(stage_entry.data);
     free(abort_entry.data);
     asked = commit(k);
@@ -217,7 +217,7 @@ static void test_its_own_abort_comes_too_late(void **state)
     kit_free(k);
 }
 
-/* ◆ Nor does it for the age of a branch of what is staged. */
+/* ◆ The leader never aborts a staged transaction because of a branch's age. */
 static void test_old_branches(void **state)
 {
     struct kit *k = staged();
@@ -229,7 +229,8 @@ static void test_old_branches(void **state)
     kit_free(k);
 }
 
-/* How a decision's proposal ended is not known: it goes on as staged, also where nobody asks again. */
+/* If the result of proposing the decision is unknown, the leader still tracks the transaction as staged, even
+ * if the client never retries. */
 static void test_a_lost_decision(void **state)
 {
     for (int late = 0; late < 2; late++) {
@@ -243,7 +244,7 @@ static void test_a_lost_decision(void **state)
         k->n_entries = 0;
         leader_proposed(k->d, k->now, e.ticket, false);
         kit_expect_error(k, asked, TX_EUNKNOWN);
-        if (late) { /* it was in the log */
+        if (late) { /* the proposal was logged after all */
             assert_int_equal(leader_apply(k->d, k->now, ++k->index, e.data, e.len, NULL), 0);
             expect_record(k, VERDICT_COMMIT, ORIGIN_CLIENT);
         } else {
@@ -258,7 +259,7 @@ static void test_a_lost_decision(void **state)
     }
 }
 
-/* Nobody knows whether it was logged: who asks again is answered from the log. */
+/* If it is unknown whether the staged record was logged, the client's retry is answered through the log. */
 static void test_a_lost_stage(void **state)
 {
     struct kit *k = kit_new(NULL);

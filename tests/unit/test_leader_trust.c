@@ -1,11 +1,10 @@
-/* test_leader_trust: an agent and its key: what it is told of clients' and coordinators' keys, whose name and
- * work it may take, and that nothing it says reaches beyond its own resources.
- */
+/* test_leader_trust: how far the leader trusts an agent: which keys it sends to it, which names and work the
+ * agent may take, and that the agent's reports affect only its own resources. */
 #include "tests/unit/leader_kit.h"
 
 enum { SHOP = 1, WEB, AGENT, AGENT_TOO, NODE, NODE_TOO };
 
-/* A PULL of agent-a, of both banks, that says it has the keys of this version. */
+/* Sends a PULL from agent-a, which serves both banks and has this version of the keys. */
 static uint32_t pull_with(struct kit *k, uint64_t instance, uint64_t keys_version)
 {
     struct wire_message m = {.type = WIRE_PULL};
@@ -35,7 +34,7 @@ static struct wire_work work_in(struct kit *k, uint32_t pull)
     return m.work;
 }
 
-/* Told */
+/* Distributing keys */
 
 static void test_clients_keys(void **state)
 {
@@ -45,14 +44,14 @@ static void test_clients_keys(void **state)
 
     (void)state;
     work = work_in(k, pull_with(k, 1, 0));
-    assert_int_equal(work.keys_version, version(k)); /* there are none, and it is told so */
+    assert_int_equal(work.keys_version, version(k)); /* even an empty list is sent */
     assert_int_equal(work.n_clients, 0);
     kit_set_key(k, SHOP, "shop", ROLE_CLIENT | ROLE_AGENT);
     kit_set_key(k, AGENT, "agent", ROLE_AGENT);
     pull = pull_with(k, 1, version(k));
     kit_turn(k);
     kit_expect_silence(k, pull);
-    kit_set_key(k, WEB, "web", ROLE_CLIENT); /* parked, and told at once */
+    kit_set_key(k, WEB, "web", ROLE_CLIENT); /* the open PULL is answered at once */
     work = work_in(k, pull);
     assert_int_equal(work.keys_version, version(k));
     assert_int_equal(work.n_clients, 2);
@@ -66,14 +65,14 @@ static void test_clients_keys(void **state)
     assert_int_equal(work.n_clients, 1);
     assert_int_equal(work.clients[0].key[0], WEB);
     pull = pull_with(k, 1, version(k));
-    kit_pass(k, 1100); /* nothing to do: as told before */
+    kit_pass(k, 1100); /* the PULL times out; unchanged keys are not resent */
     work = work_in(k, pull);
     assert_int_equal(work.keys_version, 0);
     assert_int_equal(work.n_clients, 0);
     kit_free(k);
 }
 
-/* An answer may be lost: it is told again, but waits like any other. */
+/* An answer may be lost, so the leader resends the keys, but only when the PULL times out. */
 static void test_clients_keys_lost(void **state)
 {
     struct kit *k = kit_bare(NULL);
@@ -87,7 +86,7 @@ static void test_clients_keys_lost(void **state)
     kit_expect_silence(k, pull);
     kit_pass(k, 1100);
     assert_int_equal(work_in(k, pull).n_clients, 1);
-    assert_int_equal(work_in(k, pull_with(k, 2, 0)).n_clients, 1); /* has started anew: at once */
+    assert_int_equal(work_in(k, pull_with(k, 2, 0)).n_clients, 1); /* a restarted agent gets them at once */
     kit_free(k);
 }
 
@@ -131,7 +130,7 @@ static void count_untold(void *arg, const struct leader_stale_peer *u)
     ++*(size_t *)arg;
 }
 
-/* How many have not been sent the coordinators' keys as they are now. */
+/* Returns how many clients and agents have not been sent the current coordinator keys. */
 static size_t untold(struct kit *k)
 {
     size_t n = 0;
@@ -147,10 +146,10 @@ static void test_who_has_not_heard_of_a_node(void **state)
     (void)state;
     assert_int_equal(untold(k), 0);
     kit_set_key(k, NODE, "node1", ROLE_COORDINATOR);
-    assert_int_equal(untold(k), 1); /* the agent's request is open, and was answered at once */
+    assert_int_equal(untold(k), 1); /* only the client: the agent's open PULL was answered at once */
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, NULL);
     assert_int_equal(untold(k), 0);
-    kit_fail_over(k); /* what another leader has told is not known here */
+    kit_fail_over(k); /* the new leader does not know what the old one sent */
     assert_int_equal(untold(k), 1);
     kit_free(k);
 }
@@ -176,13 +175,13 @@ static void test_located(void **state)
     kit_as(k, AGENT, "bank");
     kit_agent(k);
     assert_int_equal(located_key(k), AGENT);
-    kit_as(k, AGENT_TOO, "bank"); /* its next key */
+    kit_as(k, AGENT_TOO, "bank"); /* the agent's new key */
     (void)kit_pull_as(k, "agent-a", 2, true, NULL, 0);
     assert_int_equal(located_key(k), AGENT_TOO);
     kit_free(k);
 }
 
-/* Names and work of others */
+/* Names and work of other agents */
 
 static void test_name_of_another(void **state)
 {
@@ -198,7 +197,7 @@ static void test_name_of_another(void **state)
     kit_expect_error(k, kit_pull_as(k, "agent-a", 2, true, NULL, 0), TX_EREFUSED);
     kit_as(k, AGENT, "bank");
     assert_int_equal(located_key(k), AGENT);
-    /* gone: the name is free, but what was granted to it is not */
+    /* Once the agent is gone, another key may take its name, but does not inherit its resources. */
     k->now += 11000;
     kit_as(k, AGENT_TOO, "thief");
     theirs = kit_pull_as(k, "agent-a", 2, false, NULL, 0);
@@ -230,7 +229,7 @@ static void test_name_of_another_gets_no_work(void **state)
     kit_free(k);
 }
 
-/* Cut off at once; its work is the next one's. */
+/* A revoked agent is cut off at once, and its work goes to the next agent. */
 static void test_revoked_agent(void **state)
 {
     struct kit *k = kit_bare(NULL);
@@ -317,7 +316,7 @@ static void test_answers_of_others(void **state)
     assert_string_equal(answered, "");
     answer_as(k, "agent-c", 7, number, "bank_c", "\"right\"");
     assert_string_equal(answered, "\"right\"");
-    /* asked of one agent by name */
+    /* An inquiry that is addressed to one agent by name. */
     *answered = '\0';
     (void)kit_pull_as(k, "agent-b", 8, true, NULL, 0);
     pull = kit_pull(k, NULL, 0);
@@ -330,7 +329,7 @@ static void test_answers_of_others(void **state)
     kit_free(k);
 }
 
-/* Reports about branches of others: with their numbers, and a resource of one's own. */
+/* Sends a report from agent-c that combines its own resource with the number of another agent's branch. */
 
 static void report_as_c(struct kit *k, uint64_t sequence, enum report_kind kind, uint64_t age_ms)
 {
@@ -380,7 +379,7 @@ static void test_found_of_others(void **state)
     uint32_t pull;
 
     (void)state;
-    report_as_c(k, 1, REPORT_FOUND, 10); /* first */
+    report_as_c(k, 1, REPORT_FOUND, 10); /* the wrong agent reports first */
     (void)kit_found(k, 1, 1, 10);
     kit_turn(k);
     assert_int_equal(show(k, 1).n_branches, 1);
@@ -417,7 +416,7 @@ static void test_votes_of_others(void **state)
     kit_free(k);
 }
 
-/* An agent can name what it likes of sessions that are gone; the ledger does not grow for it without end. */
+/* An agent can report any number of heuristic outcomes for ended sessions, so the ledger must limit them. */
 static void test_heuristic_outcomes_have_a_bound(void **state)
 {
     const struct leader_options options = {.max_transactions = 3};
@@ -436,8 +435,8 @@ static void test_heuristic_outcomes_have_a_bound(void **state)
     kit_free(k);
 }
 
-/* Nor for a client that commits what it never prepared. What is not kept is not finished, either, until there
- * is room. */
+/* The limit on heuristic outcomes also holds if a client commits branches that it never prepared. A branch
+ * whose hazard does not fit stays unfinished until there is room. */
 static void test_hazards_of_a_client_have_a_bound(void **state)
 {
     const struct leader_options options = {.max_transactions = 3};
@@ -461,7 +460,7 @@ static void test_hazards_of_a_client_have_a_bound(void **state)
     kit_free(k);
 }
 
-/* An agent can name branches without end as prepared; another one's are finished all the same. */
+/* One agent that floods the leader with prepared branches does not block the recovery of another agent's. */
 static void test_found_branches_have_a_bound(void **state)
 {
     const struct leader_options options = {.max_transactions = 8};
@@ -479,8 +478,8 @@ static void test_found_branches_have_a_bound(void **state)
     kit_free(k);
 }
 
-/* Of a session that is open it can have transactions rolled back, one after the other, whose branches it never
- * reports as finished; clients have room for theirs all the same. */
+/* An agent can make recovery abort many transactions of an open session, and never finish their branches.
+ * Clients must still have room for their own transactions. */
 static void test_what_recovery_aborts_has_a_bound(void **state)
 {
     const struct leader_options options = {.max_transactions = 8};

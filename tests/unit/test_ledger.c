@@ -1,10 +1,11 @@
-/* Tests of ledger: every record in every situation of a transaction, and the rules that need more than one. */
+/* Tests of the ledger: every record in every situation of a transaction, and rules that involve several
+ * records. */
 #include <stdio.h>
 
 #include "tests/unit/ledger_situation.h"
 
-/* What each record does in each situation. «x=…»: the situation afterwards; a record that is not listed changes
- * nothing. «C>C1»: a DECIDE's answer. */
+/* What each record does in each situation; ledger_situation.h explains the letters. "x=…" gives the situation
+ * after record x, and "C>C1" gives the answer to a DECIDE. A record that is not listed changes nothing. */
 static const struct row rows[] = {
     {"", "-:-:xx", "o=o:-:oo C>AF A>A a>A P>AF p>A S>AF I>AF i>A t>A"},
     {"o", "o:-:oo",
@@ -136,7 +137,7 @@ static void test_foreign(void **state)
     kit_release(&k);
 }
 
-/* Nothing is known of a gone session's nonce, whether or not something stands in for it. */
+/* The ledger does not know the nonce of a dropped session, even after it has made a placeholder for it. */
 static void test_gone_session_takes_any_nonce(void **state)
 {
     const struct txid other = {GROUP, 1, 2, NONCE + 1};
@@ -151,7 +152,7 @@ static void test_gone_session_takes_any_nonce(void **state)
     kit_restore(&k);
     assert_int_equal(ledger_branch_status(k.l, &other), STATUS_ABORT);
     assert_int_equal(ledger_decision(k.l, 1, 1)->id.nonce, 0);
-    /* It fences like any session that is gone, and takes no acknowledgements. */
+    /* Like any dropped session, the placeholder accepts no decisions or acknowledgements. */
     kit_acknowledge(&k, 1, 2, 2);
     assert_int_equal(ledger_session(k.l, 1)->acknowledged->n, 0);
     kit_decide(&k, 1, 2, VERDICT_ABORT, ORIGIN_CLIENT, 2);
@@ -162,7 +163,7 @@ static void test_gone_session_takes_any_nonce(void **state)
     kit_release(&k);
 }
 
-/* A heuristic outcome told under a number not given out yet must not take the number. */
+/* A heuristic outcome for a session number that is not assigned yet must not use up that number. */
 static void test_session_never_opened(void **state)
 {
     struct kit k;
@@ -178,7 +179,7 @@ static void test_session_never_opened(void **state)
     kit_release(&k);
 }
 
-/* DROP takes what has ended and leaves the rest, and the session with it. */
+/* DROP_SESSION removes the ended decisions. The others stay, and so does their session. */
 static void test_drop_session(void **state)
 {
     const struct txid dropped = {GROUP, 1, 1, NONCE};
@@ -193,7 +194,7 @@ static void test_drop_session(void **state)
     assert_non_null(ledger_decision(k.l, 1, 2));
     assert_int_equal(ledger_session(k.l, 1)->n_decisions, 1);
     assert_int_equal(ledger_outcome(k.l, &dropped), STATUS_FORGOTTEN);
-    /* It was COMMIT: a late double must not be told ABORT now. */
+    /* The dropped decision was COMMIT, so a late duplicate must not get ABORT. */
     kit_decide(&k, 1, 1, VERDICT_COMMIT, ORIGIN_CLIENT, 2);
     assert_int_equal(k.result.verdict, VERDICT_NONE);
     assert_false(k.result.first || k.result.fenced);
@@ -233,7 +234,7 @@ static void test_decision_content(void **state)
     kit_release(&k);
 }
 
-/* Both ways of finding the records of a range. */
+/* The ledger looks up the records of wide and narrow ranges differently. This covers both. */
 static void test_acknowledge_ranges(void **state)
 {
     const struct range wide[] = {{1, UINT64_MAX}}, few[] = {{2, 3}, {9, 9}};
@@ -294,8 +295,8 @@ static void test_heuristic_texts(void **state)
     kit_release(&k);
 }
 
-/* ◆ A record whose other branch may still be prepared outlives the operator's forgetting, or that branch would
- * be told ABORT. */
+/* ◆ A record survives the operator's forget while another branch may still be prepared. Otherwise recovery
+ * would roll that branch back. */
 static void test_forget_keeps_what_others_need(void **state)
 {
     const struct txid id = {GROUP, 1, 1, NONCE};
@@ -323,7 +324,7 @@ static void test_heuristic_when_full(void **state)
     kit_release(&k);
 }
 
-/* Resources and walks */
+/* Resources and iteration */
 
 static void test_resources(void **state)
 {

@@ -1,5 +1,5 @@
-/* Tests of all that the ledger says of itself: every field of every table, as text, after the records that set
- * it and again after a snapshot. */
+/* Tests every field of every table in the ledger by comparing a text dump: after the records that set the
+ * fields, and again after a snapshot. */
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -88,7 +88,7 @@ static void assert_content(const struct kit *k, const char *expected)
     assert_string_equal(text, expected);
 }
 
-/* What is noted at record n has the time 1000 + n. */
+/* Record n has the timestamp 1000 + n. */
 static void test_all_fields(void **state)
 {
     static const char expected[] =
@@ -153,7 +153,7 @@ static void test_all_fields(void **state)
     kit_acknowledge(&k, 1, 1, 2);
     kit_heuristic(&k, 1, 3, 2, HEURISTIC_ROLLBACK);
     kit_do(&k, RECORD_END, 1, 3);
-    kit_heuristic(&k, 1, 8, 1, HEURISTIC_COMMIT); /* of a transaction that was presumed aborted */
+    kit_heuristic(&k, 1, 8, 1, HEURISTIC_COMMIT); /* the transaction was presumed aborted */
     kit_do(&k, RECORD_EXPIRE_SESSION, 2, 0);
     kit_do(&k, RECORD_CLOSE_SESSION, 3, 0);
     kit_do(&k, RECORD_EXPIRE_SESSION, 4, 0);

@@ -1,7 +1,7 @@
-/* Tests of ledger's snapshot, field by field: each that has rules, set against them, and older versions. */
+/* Tests of the ledger's snapshot format: invalid values for each field, and older versions. */
 #include "tests/unit/ledger_kit.h"
 
-/* The parts are written as ledger_snapshot.c says. */
+/* These structs follow the format that ledger_snapshot.c describes. */
 struct session_bytes {
     uint64_t id, nonce;
     uint8_t state, over, gone;
@@ -98,8 +98,9 @@ static void put_resource(struct buf *b, uint8_t version, uint8_t flag)
     buf_put_u64(b, 0);
 }
 
-/* What a snapshot is made of: sessions and decisions, two at most (nonce, or session, 0 ends); `resources`
- * times the same resource, declared as `flag` says; keys, two at most (no name ends). */
+/* Describes a snapshot to build. Each array has at most two elements, and ends early at a session with nonce 0,
+ * a decision with session 0, or a key without a name. The same resource is written `resources` times, with
+ * `flag` as its `declared` byte. */
 struct made {
     const struct session_bytes *sessions;
     const struct decision_bytes *decisions;
@@ -163,7 +164,7 @@ static int restore_made(const struct session_bytes *s, const struct decision_byt
         .sessions = s, .decisions = d, .resources = resources, .keys_version = 1, .version = 4, .flag = 1});
 }
 
-/* As programs wrote it that had no registry, or no keys, or nothing staged. */
+/* Snapshots from versions before the registry, before keys, and before staged transactions. */
 static void test_old_versions(void **state)
 {
     static const struct session_bytes open[] = {{1, 7, SESSION_OPEN, 0, 0, 0, 0, 0, 0, 0, 0}, {0}};
@@ -171,7 +172,7 @@ static void test_old_versions(void **state)
 
     (void)state;
     assert_int_equal(restore_version(&m), 0);
-    m.resources = 2; /* twice the same */
+    m.resources = 2; /* a duplicate resource */
     assert_int_equal(restore_version(&m), TX_ECORRUPT);
     m = (struct made){.sessions = open, .version = 2, .resources = 1, .flag = 1, .keys_version = 1};
     assert_int_equal(restore_version(&m), 0);
@@ -187,14 +188,14 @@ static void test_keys_refused(void **state)
 {
     static const struct key_bytes good[] = {{1, ROLE_CLIENT, 0, "shop", ""}, {2, 0, 1, "gone", ""}};
     static const struct key_bytes bad[][2] = {
-        {{0, ROLE_CLIENT, 0, "shop", ""}},                                  /* nobody's */
+        {{0, ROLE_CLIENT, 0, "shop", ""}},                                  /* all-zero key */
         {{1, ROLE_CLIENT, 0, "", ""}},                                      /* no name */
         {{1, ROLE_CLIENT, 0, "shop", NULL}},                                /* no grant */
         {{1, 0, 0, "shop", ""}},                                            /* no role */
         {{1, ROLES_ALL + 1, 0, "shop", ""}},                                /* no such role */
         {{1, ROLE_CLIENT, 2, "shop", ""}},                                  /* no such flag */
-        {{1, ROLE_CLIENT, 0, "shop", ""}, {1, ROLE_AGENT, 0, "bank", "*"}}, /* twice */
-        {{9, ROLE_CLIENT, 1, "shop", ""}},                                  /* has an open session */
+        {{1, ROLE_CLIENT, 0, "shop", ""}, {1, ROLE_AGENT, 0, "bank", "*"}}, /* duplicate key */
+        {{9, ROLE_CLIENT, 1, "shop", ""}},                                  /* revoked, but session open */
     };
     static const struct session_bytes open[] = {{1, 7, SESSION_OPEN, 0, 0, 0, 0, 0, 0, 0, 9}, {0}};
     struct made m = {.sessions = open, .keys = good, .version = 3, .keys_version = 1};
@@ -217,22 +218,22 @@ static void test_sessions_refused(void **state)
         {2, 7, SESSION_EXPIRED, 0, 0, 1, 1, UINT64_MAX, 0, 0, 0},
     };
     static const struct session_bytes bad[][2] = {
-        {{0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}},          /* never given out */
-        {{3, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}},          /* not yet given out */
+        {{0, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}},          /* id 0 is never assigned */
+        {{3, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}},          /* id not assigned yet */
         {{1, 7, 3, 0, 0, 0, 0, 0, 0, 0, 0}},          /* no such state */
         {{1, 7, 0, 1, 0, 0, 0, 0, 0, 0, 0}},          /* open, but past retention */
         {{1, 7, 0, 2, 0, 0, 0, 0, 0, 0, 0}},          /* no such flag */
         {{1, 7, 0, 0, 1, 0, 0, 0, 0, 0, 0}},          /* open, but gone */
         {{1, 7, 2, 0, 1, 0, 0, 0, 0, 0, 0}},          /* expired, but gone */
-        {{1, 7, 1, 0, 0, 0, 0, 0, 0, 0, 0}},          /* closed without a record: had gone */
-        {{1, 7, 2, 1, 0, 0, 0, 0, 0, 0, 0}},          /* past retention without a record: had gone */
-        {{1, 7, 0, 0, 0, 1, 2, 1, 0, 0, 0}},          /* range upside down */
+        {{1, 7, 1, 0, 0, 0, 0, 0, 0, 0, 0}},          /* closed and empty: would have been dropped */
+        {{1, 7, 2, 1, 0, 0, 0, 0, 0, 0, 0}},          /* past retention and empty: would have been dropped */
+        {{1, 7, 0, 0, 0, 1, 2, 1, 0, 0, 0}},          /* reversed range */
         {{1, 7, 0, 0, 0, 2, 1, 2, 3, 4, 0}},          /* ranges touch */
         {{1, 7, 0, 0, 0, 2, 5, 6, 1, 2, 0}},          /* ranges not sorted */
-        {{1, 7, 0, 0, 0, 2, 1, UINT64_MAX, 0, 0, 0}}, /* nothing is beyond */
-        {{1, 7, 0, 0, 0, UINT64_MAX, 1, 1, 0, 0, 0}}, /* a count that lies */
-        {{1, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}, {1, 8, 2, 0, 0, 0, 0, 0, 0, 0, 0}}, /* twice */
-        {{1, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}, {2, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}}, /* one nonce open twice */
+        {{1, 7, 0, 0, 0, 2, 1, UINT64_MAX, 0, 0, 0}}, /* a range after UINT64_MAX */
+        {{1, 7, 0, 0, 0, UINT64_MAX, 1, 1, 0, 0, 0}}, /* wrong number of ranges */
+        {{1, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}, {1, 8, 2, 0, 0, 0, 0, 0, 0, 0, 0}}, /* duplicate id */
+        {{1, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}, {2, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0}}, /* duplicate nonce */
     };
     static const struct decision_bytes none[2];
 
@@ -275,15 +276,15 @@ static void test_decisions_refused(void **state)
         {{1, 1, 1, 0, 0, 0, 0, 1, 2, 0, "a", NULL}},  /* no such kind */
         {{1, 1, 1, 0, 0, 0, 0, 1, 0, 4, "a", NULL}},  /* no such heuristic outcome */
         {{1, 1, 1, 0, 0, 0, 0, 1, 0, 0, NULL, NULL}}, /* no resource */
-        {{1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", "b"}},   /* a text about nothing */
-        {{1, 9, 1, 0, 0, 1, 0, 1, 0, 0, "a", NULL}},  /* ended and acknowledged: had gone */
-        {{2, 1, 2, 0, 0, 1, 0, 1, 0, 0, "a", NULL}},  /* ended abort of an expired session: had gone */
-        {{1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", NULL}, {1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", NULL}}, /* twice */
+        {{1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", "b"}},   /* a heuristic text without an outcome */
+        {{1, 9, 1, 0, 0, 1, 0, 1, 0, 0, "a", NULL}},  /* ended and acknowledged: would have been dropped */
+        {{2, 1, 2, 0, 0, 1, 0, 1, 0, 0, "a", NULL}}, /* ended abort, session expired: would have been dropped */
+        {{1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", NULL}, {1, 1, 1, 0, 0, 0, 0, 1, 0, 0, "a", NULL}}, /* duplicate */
     };
 
     (void)state;
     assert_int_equal(restore_made(sessions, good, 0), 0);
-    assert_int_equal(restore_made(sessions, staged, 0), 0); /* acknowledged, and of a session that is over */
+    assert_int_equal(restore_made(sessions, staged, 0), 0); /* valid even if acknowledged or expired */
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++)
         assert_int_equal(restore_made(sessions, bad[i], 0), TX_ECORRUPT);
 }

@@ -1,4 +1,4 @@
-/* test_ledger_keys: the group's keys as the ledger has them, and what revoking one does to its sessions. */
+/* test_ledger_keys: the group's keys in the ledger, and what revoking a key does to its sessions. */
 #include "tests/unit/ledger_kit.h"
 
 static void test_added(void **state)
@@ -14,7 +14,7 @@ static void test_added(void **state)
     assert_int_equal(kit_known(&k, 1)->roles, ROLE_AGENT);
     assert_int_equal(kit_known(&k, 1)->added_ms, 1001);
     assert_false(kit_known(&k, 1)->revoked);
-    kit_key(&k, 1, "other", ROLE_OPERATOR, ""); /* the first one stands */
+    kit_key(&k, 1, "other", ROLE_OPERATOR, ""); /* adding the key again changes nothing */
     assert_string_equal(kit_known(&k, 1)->name, "bank_a");
     assert_int_equal(kit_counts(&k).keys, 1);
     kit_restore(&k);
@@ -22,7 +22,7 @@ static void test_added(void **state)
     kit_release(&k);
 }
 
-/* Several active keys of one name can all do the same. */
+/* All active keys of one name must have the same roles and grant. */
 static void test_names(void **state)
 {
     struct kit k;
@@ -39,7 +39,7 @@ static void test_names(void **state)
     kit_key(&k, 2, "bank_a", ROLE_AGENT, "bank_a");
     assert_non_null(kit_known(&k, 2));
     kit_key(&k, 1, "bank_a", 0, NULL);
-    kit_key(&k, 3, "bank_a", ROLE_OPERATOR, ""); /* key 2 still has it */
+    kit_key(&k, 3, "bank_a", ROLE_OPERATOR, ""); /* key 2 still uses the name */
     assert_null(kit_known(&k, 3));
     kit_key(&k, 2, "bank_a", 0, NULL);
     kit_key(&k, 3, "bank_a", ROLE_OPERATOR, "");
@@ -56,7 +56,7 @@ static void test_revoked_for_good(void **state)
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
     kit_key(&k, 1, "else", 0, NULL);
     assert_true(kit_known(&k, 1)->revoked);
-    assert_string_equal(kit_known(&k, 1)->name, "shop"); /* as it was added */
+    assert_string_equal(kit_known(&k, 1)->name, "shop"); /* the key keeps its original name */
     assert_int_equal(kit_known(&k, 1)->revoked_ms, 1002);
     kit_key(&k, 1, "shop", ROLE_CLIENT, "");
     assert_true(kit_known(&k, 1)->revoked);
@@ -67,7 +67,7 @@ static void test_revoked_for_good(void **state)
     kit_release(&k);
 }
 
-/* A key from a file, that the ledger has never heard of. */
+/* A key can be revoked even if it is only in a keys file and not in the ledger. */
 static void test_revoked_unheard(void **state)
 {
     struct kit k;
@@ -85,7 +85,8 @@ static void test_revoked_unheard(void **state)
     kit_release(&k);
 }
 
-/* Its sessions expire, and no others; what stands of them stays, what is not decided is aborted. */
+/* Revoking a key expires only its own sessions. Their decisions stay, and their undecided transactions
+ * abort. */
 static void test_revoking_is_a_fence(void **state)
 {
     struct kit k;
@@ -124,7 +125,7 @@ static void test_revoking_is_a_fence(void **state)
     kit_release(&k);
 }
 
-/* Proposed before the key was revoked, and applied behind. */
+/* A session may be proposed before its key is revoked, but applied afterwards. */
 static void test_revoked_opens_nothing(void **state)
 {
     struct kit k;
@@ -138,7 +139,7 @@ static void test_revoked_opens_nothing(void **state)
     kit_release(&k);
 }
 
-/* A nonce is no way into another's session; but one that is nobody's is whoever's comes. */
+/* Knowing the nonce gives no access to another key's session. Any key may use a session that has no owner. */
 static void test_nonce_of_another(void **state)
 {
     struct kit k;
@@ -174,7 +175,7 @@ static void test_version(void **state)
     kit_key(&k, 2, "shop", ROLE_AGENT, "*");
     kit_open(&k, 7);
     assert_int_equal(ledger_keys_version(k.l), last);
-    k.index--; /* two in one entry */
+    k.index--; /* two changes in one log entry */
     kit_key(&k, 2, "bank", ROLE_AGENT, "*");
     k.index--;
     kit_key(&k, 3, "bank", ROLE_AGENT, "*");
@@ -196,7 +197,7 @@ static void grant(struct kit *k, uint8_t number, const char *name, const char *r
                                  .key = {.key = {number}, .name = name, .grant = resources}});
 }
 
-/* All keys of a name may do the same. */
+/* A grant applies to all keys of the name. */
 static void test_granted(void **state)
 {
     struct kit k;
@@ -237,7 +238,7 @@ static void test_granted_in_vain(void **state)
     kit_key(&k, 2, "shop", ROLE_CLIENT, "");
     kit_key(&k, 3, "gone", ROLE_AGENT, "a");
     kit_key(&k, 3, "gone", 0, NULL);
-    grant(&k, 1, "bank", "b"); /* longer than a list may be */
+    grant(&k, 1, "bank", "b"); /* the grant would become too long */
     grant(&k, 2, "shop", "b");
     grant(&k, 3, "gone", "b");
     grant(&k, 4, "never", "b");
@@ -248,7 +249,7 @@ static void test_granted_in_vain(void **state)
     kit_release(&k);
 }
 
-/* The revoked ones count: they stay. */
+/* Revoked keys stay in the ledger and count against the limit. */
 static void test_bound(void **state)
 {
     struct record r = {.type = RECORD_ADD_KEY, .key = {.name = "shop", .roles = ROLE_CLIENT, .grant = ""}};
@@ -264,7 +265,7 @@ static void test_bound(void **state)
     assert_null(ledger_get_key(k.l, r.key.key));
     assert_int_equal(kit_counts(&k).keys, KEY_LIMIT);
     r.type = RECORD_REVOKE_KEY;
-    kit_apply(&k, r); /* never heard of, and no room */
+    kit_apply(&k, r); /* no room to record the revocation of an unknown key */
     assert_null(ledger_get_key(k.l, r.key.key));
     kit_key(&k, 1, "shop", 0, NULL);
     assert_true(kit_known(&k, 1)->revoked);
@@ -273,7 +274,7 @@ static void test_bound(void **state)
     kit_release(&k);
 }
 
-/* An agent may say what it likes of its own resource: the branch of that number in another's is not meant. */
+/* A heuristic outcome in one resource does not affect the branch with the same number in another resource. */
 static void test_heuristic_of_anothers_number(void **state)
 {
     const struct decision *d;
@@ -316,7 +317,7 @@ static void test_walk(void **state)
     kit_key(&k, 1, "d", ROLE_CLIENT, "");
     kit_restore(&k);
     ledger_each_key(k.l, take_name, names);
-    assert_string_equal(names, "cab"); /* as they came, until it says no */
+    assert_string_equal(names, "cab"); /* in insertion order, until the callback stops */
     kit_release(&k);
 }
 

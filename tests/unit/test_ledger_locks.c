@@ -2,7 +2,7 @@
 #include "coordinator/ledger/locks/lock_table.h"
 #include "tests/unit/ledger_kit.h"
 
-enum { EXCLUSIVE, SHARED, HANDLE = 9 /* its sequence number */ };
+enum { EXCLUSIVE, SHARED, HANDLE = 9 /* the sequence number of a lock handle */ };
 
 static struct kit k;
 
@@ -22,7 +22,7 @@ static int tear_down(void **state)
     return 0;
 }
 
-/* Every question goes through a snapshot first. */
+/* Reloads the ledger from a snapshot before the look-up, so that each check also covers snapshots. */
 static const struct locker *locker(uint64_t session, uint64_t sequence)
 {
     kit_restore(&k);
@@ -210,7 +210,7 @@ static void test_tokens_grow_across_restores(void **state)
     buf_release(&backups[1]);
 }
 
-/* A damaged snapshot is refused, or it is a ledger whose locks can be released. */
+/* A damaged snapshot is either refused or yields a ledger whose locks can be released. */
 static void test_damaged_snapshots(void **state)
 {
     struct buf b = snapshot_in(4);

@@ -1,16 +1,14 @@
-/* test_ledger_memory: the ledger where memory runs out, at every allocation. A record that could not be applied
- * says so, and what is there is a sound ledger; a snapshot or a backup that could not be read changes nothing,
- * and can be read again.
- */
+/* test_ledger_memory: fails each of the ledger's allocations in turn. A failed record returns an error and
+ * leaves the ledger consistent. A failed restore of a snapshot or backup changes nothing and can be retried. */
 #include "tests/unit/countdown.h"
 #include "tests/unit/ledger_kit.h"
 
-enum { TRIES = 200 }; /* more allocations than any of these makes */
+enum { TRIES = 200 }; /* more allocations than any tested operation makes */
 
 static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", NULL, NULL};
 
-/* 1 is open; 2 is closed, and of its only transaction a branch differs; 3 is gone; of 4 everything is there,
- * and its last is staged. */
+/* Session 1 is open. Session 2 is closed and has a heuristic outcome. Session 3 is gone. Session 4 has
+ * acknowledgements, a decision and a staged transaction. */
 static void fill(struct kit *k)
 {
     kit_init(k);
@@ -36,7 +34,7 @@ static void snapshot_of(struct kit *k, struct buf *out)
     assert_false(out->failed);
 }
 
-/* A node stops where it gets TX_ENOMEM; what it leaves behind can still be written and read. */
+/* A node stops on TX_ENOMEM, but its ledger must still yield a readable snapshot. */
 static void assert_apply_survives(void (*before)(struct kit *k), struct record r)
 {
     int rc = TX_ENOMEM;
@@ -54,7 +52,7 @@ static void assert_apply_survives(void (*before)(struct kit *k), struct record r
         kit_restore(&k);
         kit_release(&k);
     }
-    assert_true(n > 2); /* so something did fail */
+    assert_true(n > 2); /* at least one allocation failed */
 }
 
 static void test_apply(void **state)
@@ -91,7 +89,7 @@ static void test_apply(void **state)
         assert_apply_survives(fill, records[i]);
 }
 
-/* The first of each makes its table. */
+/* The first record of each kind also allocates its table. */
 static void test_tables(void **state)
 {
     (void)state;
@@ -130,7 +128,7 @@ static void test_snapshot(void **state)
     kit_release(&k);
 }
 
-/* What was there stands until the whole of it has been read. */
+/* The ledger stays unchanged until the whole snapshot has been read. */
 static void test_restore(void **state)
 {
     struct kit full, k, untouched;
@@ -159,7 +157,7 @@ static void test_restore(void **state)
     kit_release(&full);
 }
 
-/* Restored as a backup is: by a record. */
+/* Returns a RESTORE record for the ledger that `before` builds. The record points into `bytes`. */
 static struct record backup_of(void (*before)(struct kit *k), struct buf *bytes)
 {
     struct record r = {.type = RECORD_RESTORE, .at_ms = 1790000000000ULL};
@@ -174,7 +172,7 @@ static struct record backup_of(void (*before)(struct kit *k), struct buf *bytes)
     return r;
 }
 
-/* What was there stands until it is complete, and the same once more succeeds. */
+/* Checks that a failed restore leaves the ledger unchanged, and that a retry succeeds. */
 static void assert_backup_survives(void (*before)(struct kit *k), size_t sessions)
 {
     const struct txid later = {GROUP, 99, 1, 1};
@@ -206,7 +204,8 @@ static void test_backup(void **state)
     assert_backup_survives(kit_init, 0);
 }
 
-/* Of a session that may have gone on behind the backup, an operator decides: its record needs a home. */
+/* Restores an empty backup. An operator's decision for a session from the lost log must then allocate that
+ * session. */
 static void lost(struct kit *k)
 {
     struct buf backup;

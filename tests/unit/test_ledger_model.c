@@ -1,9 +1,8 @@
-/* Tests of ledger against a model of its rules: random histories, and a million transactions that must leave
- * nothing behind.
+/* Tests the ledger against a model of its rules, with random histories. Also checks that a million transactions
+ * leave nothing behind.
  *
- * The model says in arrays what the ledger says in tables, and takes away in one place, model_settle(),
- * whatever may go, instead of at each record. A failure prints the seed and the step.
- */
+ * The model uses plain arrays, and drops obsolete state in one place, model_settle(), instead of at each
+ * record. A failure prints the seed and the step. */
 #include "tests/unit/ledger_kit.h"
 
 enum { SESSIONS = 6, SEQUENCES = 4, BRANCHES = 3, KEYS = 3, STEPS = 400, SEEDS = 300 };
@@ -19,11 +18,11 @@ struct model_session {
     enum { MODEL_NEVER, MODEL_OPEN, MODEL_CLOSED, MODEL_EXPIRED, MODEL_GONE } state;
     bool over;
     uint64_t nonce;
-    uint8_t owner; /* number of a key; 0: nobody's */
+    uint8_t owner; /* a key's number, or 0 for no owner */
     struct model_transaction t[SEQUENCES + 1];
 };
 
-/* Keys 1 and 2 have one name. */
+/* Keys 1 and 2 share a name. */
 struct model_key {
     bool known, revoked;
     unsigned roles;
@@ -32,12 +31,12 @@ struct model_key {
 struct model {
     struct model_session s[SESSIONS + 1];
     struct model_key k[KEYS + 1];
-    uint64_t next, opened, key_changes; /* opened: by the last OPEN_SESSION */
+    uint64_t next, opened, key_changes; /* `opened` is the result of the last OPEN_SESSION */
 };
 
 static uint64_t random_state;
 
-/* xorshift64*; below n. */
+/* Returns a number below n, using xorshift64*. */
 static uint64_t random_below(uint64_t n)
 {
     random_state ^= random_state >> 12;
@@ -52,7 +51,7 @@ static enum heuristic model_worst(const struct model_transaction *t)
 
     for (int b = 1; b <= BRANCHES; b++) {
         if (t->heuristic[b] != HEURISTIC_NONE && t->heuristic[b] != HEURISTIC_HAZARD)
-            return HEURISTIC_COMMIT; /* or ROLLBACK: definite */
+            return HEURISTIC_COMMIT; /* stands for either definite outcome */
         if (t->heuristic[b] == HEURISTIC_HAZARD)
             worst = HEURISTIC_HAZARD;
     }
@@ -134,7 +133,8 @@ static enum verdict model_record(struct model_transaction *t, enum verdict verdi
     return verdict;
 }
 
-/* Whoever asks, but that an ABORT of who has not looked does nothing to what is staged. */
+/* The origin matters in one case only: a leader that has not inspected the branches cannot abort a staged
+ * transaction. */
 static enum verdict model_decide(struct model_session *s, struct model_transaction *t, enum verdict verdict,
                                  enum origin origin, size_t n_branches)
 {
@@ -220,7 +220,7 @@ struct draw {
     enum heuristic kind;
     uint16_t branch;
     size_t n_branches;
-    uint8_t key; /* 0 where it opens a session: nobody's */
+    uint8_t key; /* 0 opens a session without an owner */
     unsigned roles;
 };
 
@@ -235,7 +235,7 @@ static struct draw draw(void)
     struct draw d = {.type = types[random_below(sizeof types / sizeof types[0])]};
 
     if (random_below(100) == 0)
-        d.type = RECORD_REVOKE_KEY; /* rarely: it is for good */
+        d.type = RECORD_REVOKE_KEY; /* rare, because a revocation is permanent */
     d.nonce = 1 + random_below(4);
     d.session = 1 + random_below(SESSIONS);
     d.sequence = 1 + random_below(SEQUENCES);
@@ -276,7 +276,7 @@ static void tell_ledger(struct kit *k, const struct draw *d)
     }
 }
 
-/* Returns what a DECIDE is to be answered. */
+/* Applies the record to the model. For a DECIDE, returns the expected verdict. */
 static enum verdict tell_model(struct model *m, const struct draw *d)
 {
     struct model_session *s = &m->s[d->session];
@@ -374,7 +374,7 @@ static struct {
     int step;
 } at;
 
-/* One ledger goes through snapshots on the way, the other does not: nobody can tell them apart. */
+/* Only one of the two ledgers is reloaded from snapshots along the way. They must stay identical. */
 static void run_history(struct model *m, struct kit *k, struct kit *other)
 {
     for (at.step = 0; at.step < STEPS; at.step++) {

@@ -1,4 +1,4 @@
-/* test_ledger_registry: resources that operators declare and agents bring, as the ledger keeps them. */
+/* test_ledger_registry: how the ledger stores resources that operators declare or agents announce. */
 #include "tests/unit/ledger_kit.h"
 
 static void assert_resource(const struct kit *k, const char *kind, const char *settings, uint64_t added_ms,
@@ -19,12 +19,12 @@ static void test_declared_resources(void **state)
 
     (void)state;
     kit_init(&k);
-    kit_declare(&k, "bank_a", NULL, "host=x"); /* not there */
+    kit_declare(&k, "bank_a", NULL, "host=x"); /* alters a resource that does not exist */
     assert_null(ledger_get_resource(k.l, "bank_a"));
     kit_declare(&k, "bank_a", "postgresql", "host=a");
     assert_resource(&k, "postgresql", "host=a", 1002, 0);
-    kit_declare(&k, "bank_a", "mariadb", "host=b");           /* the first one stands, */
-    kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "redis"); /* also against an agent */
+    kit_declare(&k, "bank_a", "mariadb", "host=b");           /* ignored: already declared */
+    kit_resource(&k, RECORD_ADD_RESOURCE, "bank_a", "redis"); /* an agent cannot change it either */
     assert_resource(&k, "postgresql", "host=a", 1002, 0);
     kit_declare(&k, "bank_a", NULL, "host=c");
     assert_resource(&k, "postgresql", "host=c", 1002, 1005);
@@ -36,7 +36,7 @@ static void test_declared_resources(void **state)
     kit_release(&k);
 }
 
-/* What an agent brought becomes the registry's when it is altered. */
+/* A resource that an agent announced counts as declared once an operator alters it. */
 static void test_brought_resource_altered(void **state)
 {
     struct kit k;
@@ -52,7 +52,7 @@ static void test_brought_resource_altered(void **state)
     kit_release(&k);
 }
 
-/* What an agent's test leaves behind is rolled back, whatever session it names. */
+/* A trial branch that an agent leaves behind is rolled back, whatever session it names. */
 static void test_trial(void **state)
 {
     struct txid id = {.group = GROUP, .session = 1, .sequence = TXID_TRIAL, .nonce = 77};
@@ -76,7 +76,7 @@ static bool note_node(void *arg, const struct ledger_node *n)
     return strlen(seen) < 2;
 }
 
-/* In the order in which they came, as far as who asks wants to know. */
+/* Nodes are visited in insertion order, until the callback stops. */
 static void test_nodes_walked(void **state)
 {
     char seen[4] = "";

@@ -17,7 +17,7 @@ static struct txid id_of(uint64_t session, uint64_t sequence, uint64_t nonce)
     return (struct txid){GROUP, session, sequence, nonce};
 }
 
-/* Session 1 is open: 1 is decided, 2 acknowledged; session 2 is closed. */
+/* Session 1 is open, with transaction 1 decided and transaction 2 acknowledged. Session 2 is closed. */
 static void fill(struct kit *k)
 {
     kit_init(k);
@@ -45,7 +45,7 @@ static void feed(struct kit *k, const struct buf *b, size_t from, uint64_t at_ms
     }
 }
 
-/* A new group's ledger after all pieces; *k is to be released. */
+/* Restores a backup of fill()'s ledger into a new group. The caller releases *k. */
 static void restore_at(struct kit *k, uint64_t at_ms)
 {
     struct kit before;
@@ -84,7 +84,7 @@ static void test_what_the_backup_knows_stands(void **state)
     kit_release(&k);
 }
 
-/* The group's keys are the backup's, and what this group was told before is not. */
+/* The backup's keys replace those that the new group had. */
 static void test_keys_go_along(void **state)
 {
     struct kit k, before;
@@ -95,7 +95,7 @@ static void test_keys_go_along(void **state)
     assert_int_equal(kit_known(&k, 1)->roles, ROLE_OPERATOR);
     assert_true(kit_known(&k, 2)->revoked);
     assert_int_equal(kit_counts(&k).keys, 2);
-    /* no version that the lost log may have given out comes again */
+    /* No version of the keys that the lost log may have used is reused. */
     assert_true(ledger_keys_version(k.l) > ledger_keys_version(before.l) + (1 << 30));
     kit_key(&k, 3, "shop", ROLE_CLIENT, "");
     assert_true(ledger_keys_version(k.l) > ledger_keys_version(before.l) + (1 << 30));
@@ -109,7 +109,8 @@ static void assert_lost(struct kit *k, struct txid id)
     assert_int_equal(ledger_outcome(k->l, &id), STATUS_FORGOTTEN);
 }
 
-/* Whoever has seen that it began after the restore may abort it. The first decision stands, as ever. */
+/* An inspection may abort a transaction that it knows began after the restore. As always, the first decision
+ * wins. */
 static void test_what_began_later_is_aborted(void **state)
 {
     struct txid later = id_of(3, 1, 103);
@@ -125,7 +126,7 @@ static void test_what_began_later_is_aborted(void **state)
     kit_release(&k);
 }
 
-/* Neither its client nor recovery gets a verdict that the lost log may contradict. */
+/* Neither a client nor recovery gets a verdict that the lost log may contradict. */
 static void test_what_came_later_is_lost(void **state)
 {
     struct kit k;
@@ -171,9 +172,8 @@ static void test_an_operator_decides_what_is_lost(void **state)
     kit_release(&k);
 }
 
-/* What was staged when the backup was made may have been committed, and in part carried out, in the log that is
- * lost, whatever had become of its session: who looked at its branches now would take it for one to be aborted.
- */
+/* A transaction that is staged in the backup may have been committed and partly finished in the lost log,
+ * whatever the state of its session. Inspecting its branches now would wrongly abort it. */
 static void test_what_was_staged_is_lost(void **state)
 {
     struct txid ids[] = {id_of(1, 1, 101), id_of(2, 1, 102), id_of(1, 2, 101)};
@@ -210,9 +210,8 @@ static void test_what_was_staged_is_lost(void **state)
     kit_release(&k);
 }
 
-/* No number of a session is given out twice. */
-/* An abort that was finished says nothing once its session is over, as it is by the restore: it goes, and the
- * next snapshot can be read. */
+/* The restore ends all sessions, which makes their finished aborts obsolete. It must drop those, or the next
+ * snapshot would be unreadable. */
 static void test_what_the_restore_settles_goes(void **state)
 {
     struct kit before, k;
@@ -235,6 +234,7 @@ static void test_what_the_restore_settles_goes(void **state)
     kit_release(&k);
 }
 
+/* No session number that the lost log may have assigned is reused. */
 static void test_new_sessions_are_far_off(void **state)
 {
     struct kit k;
@@ -251,8 +251,8 @@ static void test_new_sessions_are_far_off(void **state)
     kit_release(&k);
 }
 
-/* The log of the first restore is lost as well: what it committed must not pass for a transaction of a session
- * that the second one opens, nor for one that has no record because it was rolled back. */
+/* The log after the first restore is lost too. After the second restore, a transaction committed in that log
+ * must not be attributed to a new session, or be presumed aborted. */
 static void test_the_same_backup_twice(void **state)
 {
     struct kit first, second;
@@ -275,7 +275,7 @@ static void test_the_same_backup_twice(void **state)
     kit_release(&second);
 }
 
-/* A clock that has just begun, a time that no clock shows, a counter at its end. */
+/* Includes a clock near zero and impossibly large times. */
 static void test_numbers_grow_whatever_the_clock_says(void **state)
 {
     static const uint64_t times[] = {1, NOW, UINT64_MAX >> 12, UINT64_MAX};
@@ -311,7 +311,7 @@ static void test_pieces_out_of_order(void **state)
     kit_release(&k);
 }
 
-/* The file */
+/* The backup file */
 
 static void write_file(const char *path, const uint8_t *data, size_t len)
 {
@@ -389,7 +389,7 @@ static void test_a_rewound_ledger_lacks_no_decision(void **state)
     kit_release(&k);
 }
 
-/* Nor can a node's own ledger be where the next session has no number, or the next change of the keys none. */
+/* Even a node's own snapshot is refused if it leaves no number for the next session or the next key change. */
 static void test_the_last_numbers(void **state)
 {
     enum { AT_NEXT_SESSION = 16, BEHIND_KEYS_VERSION = 16 };
@@ -410,8 +410,8 @@ static void test_the_last_numbers(void **state)
     kit_release(&k);
 }
 
-/* Its checksum is right, and its numbers are impossible for any group: what follows would have none
- * left. */
+/* A backup with a valid checksum is refused if its session counter is so large that too few numbers would
+ * remain. */
 static void test_numbers_without_an_end(void **state)
 {
     enum { AT_NEXT_SESSION = 16 };
@@ -429,8 +429,7 @@ static void test_numbers_without_an_end(void **state)
     b.data[AT_NEXT_SESSION + 7] = 0x7f;
     feed(&k, &b, 0, 0);
     assert_int_equal(kit_counts(&k).next_session, 1);
-    assert_int_equal(ledger_restore(k.l, b.data, b.len, NULL),
-                     0); /* as a node's own snapshot it is as good as any */
+    assert_int_equal(ledger_restore(k.l, b.data, b.len, NULL), 0); /* valid as a node's own snapshot */
     buf_reset(&b);
     backup_make(k.l, 77, &b);
     close(mkstemp(path));

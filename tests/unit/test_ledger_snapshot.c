@@ -1,9 +1,9 @@
-/* Tests of ledger's snapshot: it survives every kind of damage. */
+/* Tests that the ledger safely handles every kind of damage to a snapshot. */
 #include "tests/unit/ledger_kit.h"
 
 /* Snapshots */
 
-/* Something of everything. */
+/* Builds a ledger with resources, nodes and keys, and with sessions and decisions in various states. */
 static void fill(struct kit *k)
 {
     kit_init(k);
@@ -23,12 +23,12 @@ static void fill(struct kit *k)
     kit_decide(k, 2, 7, VERDICT_STAGED, ORIGIN_CLIENT, 2);
     kit_do(k, RECORD_END, 1, 1);
     kit_heuristic(k, 1, 3, 1, HEURISTIC_HAZARD);
-    kit_heuristic(k, 4, 5, 7, HEURISTIC_COMMIT); /* presumed */
+    kit_heuristic(k, 4, 5, 7, HEURISTIC_COMMIT); /* presumed aborted */
     kit_do(k, RECORD_EXPIRE_SESSION, 2, 0);
     kit_do(k, RECORD_CLOSE_SESSION, 3, 0);
     kit_do(k, RECORD_DROP_SESSION, 3, 0);
     kit_do(k, RECORD_CLOSE_SESSION, 5, 0);
-    kit_heuristic(k, 5, 1, 1, HEURISTIC_ROLLBACK); /* of a session that is gone */
+    kit_heuristic(k, 5, 1, 1, HEURISTIC_ROLLBACK); /* the session is already gone */
     kit_key(k, 1, "shop", ROLE_CLIENT | ROLE_OPERATOR, "");
     kit_key(k, 2, "bank_a", ROLE_AGENT, "bank_a,bank_b");
     kit_key(k, 2, "bank_a", 0, NULL);
@@ -66,10 +66,11 @@ static void test_restore_replaces(void **state)
     kit_release(&full);
 }
 
-/* Restores damaged bytes. Refused: nothing has changed. Taken: the ledger is a sound one, whatever it says. */
+/* Restores damaged bytes. The ledger must be unchanged if it refuses them, and consistent if it accepts
+ * them. */
 static void assert_survives(const void *data, size_t len)
 {
-    uint8_t *exact = malloc(len == 0 ? 1 : len); /* an overrun is seen by the sanitizer */
+    uint8_t *exact = malloc(len == 0 ? 1 : len); /* lets the sanitizer catch an overrun */
     struct tx_error e = {0};
     struct kit k, empty;
     int rc;
@@ -158,8 +159,8 @@ static void test_header(void **state)
 
 /* Nodes */
 
-/* Twelve bytes before the text are the node's number and the text's length, and before the first node is their
- * number. */
+/* Returns the offset of the first node. Its id and the length of its address take the 12 bytes before the
+ * address. The count of nodes comes just before this offset. */
 static size_t first_node(const struct buf *snapshot)
 {
     static const char text[] = "tcp://node";
@@ -172,7 +173,7 @@ static size_t first_node(const struct buf *snapshot)
     return 0;
 }
 
-/* The snapshot of a ledger with so many nodes, and in it one more. */
+/* Inserts the node `id` into a snapshot that has `nodes` nodes, and returns the result of restoring it. */
 static int restore_with_another_node(size_t nodes, uint64_t id)
 {
     struct buf snapshot, b;
@@ -203,7 +204,7 @@ static void test_nodes_refused(void **state)
 {
     (void)state;
     assert_int_equal(restore_with_another_node(1, 2), 0);
-    assert_int_equal(restore_with_another_node(1, 1), TX_ECORRUPT); /* twice */
+    assert_int_equal(restore_with_another_node(1, 1), TX_ECORRUPT); /* duplicate id */
     assert_int_equal(restore_with_another_node(1, 0), TX_ECORRUPT);
     assert_int_equal(restore_with_another_node(NODE_LIMIT - 1, 1000), 0);
     assert_int_equal(restore_with_another_node(NODE_LIMIT, 1000), TX_ECORRUPT);

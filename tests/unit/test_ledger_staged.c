@@ -1,6 +1,5 @@
-/* test_ledger_staged: what is staged (docs/architecture.md, «Parallel commit»): its application may have been
- * told that it is committed, so nothing but a decision of who knows takes it away.
- */
+/* test_ledger_staged: staged records (docs/architecture.md, "Parallel commit"). The application may already
+ * have got TX_OK, so only the client, an operator or an inspection can abort a staged transaction. */
 #include "tests/unit/ledger_situation.h"
 
 static const struct row rows[] = {
@@ -19,7 +18,7 @@ static const struct row rows[] = {
     {"oSxd", "X:S:ss", "C=X:C:cc>C1 A=X:A:aa>A1 a>S P=X:C:cc>C1 p=X:A:aa>A1 S>S I=X:C:cc>C1 i=X:A:aa>A1 t>S"},
     {"oSckd", "C:Sk:ss",
      "C=C:Ck:cc>C1 A=C:Ak:aa>A1 a>S P=C:Ck:cc>C1 p=C:Ak:aa>A1 S>S I=C:Ck:cc>C1 i=C:Ak:aa>A1 t>S"},
-    /* decided, it is as any */
+    /* Once decided, the transaction behaves like any other. */
     {"oSI", "o:C:cc",
      "x=x:C:cc c=c:C:cc C>C A>C a>C P>C p>C S>C I>C i>C t>C k=o:Ck:cc e=o:Ce:cc r=o:Cr:cc m=o:Cm:cc z=o:Cz:cc "
      "R=o:Cr:cc"},
@@ -44,7 +43,7 @@ static void test_every_record_twice(void **state)
         assert_twice(&rows[i]);
 }
 
-/* What was staged, to the letter, also through a snapshot. */
+/* A staged record keeps its exact content, also through a snapshot. */
 static void test_content(void **state)
 {
     const struct decision *d;
@@ -62,7 +61,7 @@ static void test_content(void **state)
     kit_release(&k);
 }
 
-/* Of the decision are its branches, with the proofs of what becomes of them, and who finishes them. */
+/* The decision replaces the staged record's branches, their proofs, and who finishes them. */
 static void test_the_decision_replaces_all(void **state)
 {
     static const struct branch_ref branch = {2, BRANCH_DIRECT, "bank_b", "xid=9", NULL};
@@ -90,7 +89,7 @@ static void test_the_decision_replaces_all(void **state)
     kit_release(&k);
 }
 
-/* One that says nothing of branches, too: the stage must go. */
+/* Even an ABORT that lists no branches must replace the staged record. */
 static void test_an_abort_without_branches(void **state)
 {
     struct kit k;
@@ -108,7 +107,7 @@ static void test_an_abort_without_branches(void **state)
     }
 }
 
-/* A revoked key ends its sessions, and spares what they have staged. */
+/* Revoking a key ends its sessions, but keeps their staged records. */
 static void test_a_revoked_key(void **state)
 {
     struct kit k;
@@ -127,7 +126,7 @@ static void test_a_revoked_key(void **state)
     kit_release(&k);
 }
 
-/* The session's entry stays as long as anything staged needs it: its nonce, its timeouts. */
+/* A session stays in the ledger while a staged transaction needs its nonce and timeouts. */
 static void test_the_session_stays(void **state)
 {
     const struct txid other = {GROUP, 1, 1, NONCE + 1};

@@ -1,4 +1,5 @@
-/* test_listener: which addresses can be listened on, who reaches them, and what is said of the others. */
+/* test_listener: which addresses a listener accepts, who can reach it there, and the errors for other
+ * addresses. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdbool.h>
@@ -19,14 +20,14 @@
 
 enum { LIMIT = 1 << 20 };
 
-/* Names, in the place of a name server's */
+/* A fake name server */
 
 static const struct {
     const char *name, *addresses[2];
 } names[] = {
     {"both.example", {"127.0.0.1", "::1"}},        {"partly-here.example", {"192.0.2.1", "127.0.0.1"}},
     {"twice.example", {"127.0.0.1", "127.0.0.1"}}, /* as from two lines in /etc/hosts */
-    {"elsewhere.example", {"192.0.2.1", NULL}},    {"localhost", {"192.0.2.1", NULL}}, /* it is not asked */
+    {"elsewhere.example", {"192.0.2.1", NULL}},    {"localhost", {"192.0.2.1", NULL}}, /* never looked up */
 };
 
 static struct addrinfo *make_info(const char *text, struct addrinfo *next)
@@ -199,7 +200,7 @@ static void test_what_is_refused(void **state)
     }
 }
 
-/* Callers that try the other address of the name would reach another process. */
+/* Listening fails if one of the name's addresses is in use, since callers would reach another process there. */
 static void test_a_name_that_is_taken_in_part(void **state)
 {
     uint16_t port = free_port();

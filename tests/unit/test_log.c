@@ -1,4 +1,4 @@
-/* test_log: whatever is told, a line of the log is one (log.h). */
+/* test_log: a log line stays one well-formed line, whatever its values contain (log.h). */
 #include <inttypes.h>
 #include <limits.h>
 #include <setjmp.h>
@@ -41,7 +41,7 @@ static void test_text_stays(void **state)
     assert_non_null(strstr(last, "error=\"«ä» – 😀\""));
 }
 
-/* What a text among the arguments becomes, by where it stands. */
+/* How a string argument is escaped depends on its position in the format. */
 static void test_no_text_forges_a_pair(void **state)
 {
     static const char text[] = "C:\\ \"x\" event=forged";
@@ -68,7 +68,7 @@ static void test_numbers(void **state)
                                  "e=18446744073709551615 f=4294967295 g=abc h=100%"));
 }
 
-/* A value that does not fit has an end all the same. */
+/* A truncated value still ends with a whole character and a closing quote. */
 static void test_a_long_line_ends(void **state)
 {
     static char much[8192];
@@ -87,7 +87,7 @@ static void test_a_long_line_ends(void **state)
     log_divert(NULL, NULL);
 }
 
-/* What is left of standard error, of a process that logs errors alone. */
+/* Audit lines reach standard error even if the log level is LOG_ERROR. */
 static void test_audit_is_always_written(void **state)
 {
     char text[1024] = "";
@@ -97,7 +97,7 @@ static void test_audit_is_always_written(void **state)
     assert_int_equal(log_level_parse("audit"), -1);
     assert_int_equal(pipe(ends), 0);
     dup2(ends[1], STDERR_FILENO);
-    log_line(LOG_AUDIT, "audit", "too=early"); /* a library is silent */
+    log_line(LOG_AUDIT, "audit", "too=early"); /* nothing is logged before log_init() */
     log_init("test", LOG_ERROR);
     log_line(LOG_WARN, "resource", "left=out");
     log_line(LOG_AUDIT, "audit", "name=ops");
