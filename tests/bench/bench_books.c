@@ -7,7 +7,7 @@
 
 enum { SETTLE_MS = 60000, PAUSE_MS = 2 };
 
-/* What a statement gives; its first value, as a number, into `value`, which may be NULL. */
+/* Runs a statement. Unless `value` is NULL, stores the first value of the result there as a number. */
 static bool ask(PGconn *c, const char *sql, long long *value)
 {
     PGresult *r = PQexec(c, sql);

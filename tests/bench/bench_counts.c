@@ -49,7 +49,7 @@ static bool add_nodes(struct bench_counts *c, const char *command)
     return false;
 }
 
-/* Several of the databases may be one server's, whose log they share. */
+/* Databases on the same server share its WAL, so each server must be counted only once. */
 static bool is_first_of_server(PGconn *const *conn, size_t i)
 {
     for (size_t k = 0; k < i; k++) {
@@ -59,7 +59,7 @@ static bool is_first_of_server(PGconn *const *conn, size_t i)
     return true;
 }
 
-/* PostgreSQL 18 has moved them. */
+/* PostgreSQL 18 moved the count of WAL syncs to pg_stat_io. */
 static bool add_server(struct bench_counts *c, PGconn *conn)
 {
     PGresult *r = PQexec(conn, PQserverVersion(conn) < 180000

@@ -1,6 +1,4 @@
-/* bench_counts: what coordinators and databases have counted since they were started: messages and forced
- * writes. Used by bench_profile.
- */
+/* bench_counts: reads the coordinators' and the databases' counters of messages and forced writes. */
 #ifndef ASSENT_BENCH_COUNTS_H
 #define ASSENT_BENCH_COUNTS_H
 
@@ -10,15 +8,17 @@ struct bench_counts {
     double at;               /* seconds, bench_now() */
     double nodes;            /* coordinators that were asked */
     double client_messages;  /* between applications and coordinators, both directions */
-    double agent_messages;   /* likewise, agents */
+    double agent_messages;   /* between agents and coordinators, both directions */
     double peer_messages;    /* between coordinators */
-    double forced;           /* writes of all coordinators' logs */
-    double leader_forced_ms; /* what they took the leader */
-    double database_syncs;   /* of the logs of all database servers (PostgreSQL 14 and later) */
+    double forced;           /* forced log writes of all coordinators */
+    double leader_forced_ms; /* the time that the leader spent in forced writes */
+    double database_syncs;   /* WAL syncs of all database servers (PostgreSQL 14 and later) */
 };
 
-/* status: a command of the shell that prints what `txadmin --json status` says of each coordinator, one after
- * the other; NULL: nobody is asked. False: somebody did not answer, and a message has been printed. */
+/*
+ * `status` is a shell command that prints `txadmin --json status` for each coordinator, or NULL to skip them.
+ * On failure, prints a message and returns false.
+ */
 bool bench_counts_take(const struct bench_setup *setup, const char *status, struct bench_counts *out);
 
 #endif

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-/* A decision with the names of two branches; and the file, which is written round and round. */
+/* DECISION_BYTES fits a decision with two gids. The file is a ring of FILE_BYTES. */
 enum { DECISION_BYTES = 200, MOST_AT_ONCE = 64, FILE_BYTES = 1 << 20 };
 
 static struct {
@@ -15,7 +15,7 @@ static struct {
     pthread_cond_t forced_more;
     int fd; /* 0: not open */
     bool writing, failed;
-    uint64_t asked, forced; /* decisions */
+    uint64_t asked, forced; /* the numbers of decisions submitted and on disk */
     off_t at;
 } journal = {.mutex = PTHREAD_MUTEX_INITIALIZER, .forced_more = PTHREAD_COND_INITIALIZER};
 
@@ -35,7 +35,7 @@ bool bench_journal_open(void)
     return journal.fd > 0 && fsync(journal.fd) == 0;
 }
 
-/* What has been asked for so far. The mutex is held, but for the write. */
+/* Writes and syncs the waiting decisions. The caller holds the mutex, which is released during the I/O. */
 static void write_some(void)
 {
     uint64_t waiting = journal.asked - journal.forced, n = waiting < MOST_AT_ONCE ? waiting : MOST_AT_ONCE;

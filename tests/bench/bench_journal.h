@@ -1,14 +1,15 @@
-/* bench_journal: a file of this process to which decisions are forced: the least that somebody has to do who
- * wants to know after a crash what was decided. Writers that wait at the same time share a write.
+/*
+ * bench_journal: syncs decisions to a local file, which is the minimum needed to recover them after a crash.
+ * Concurrent writers share one write.
  */
 #ifndef ASSENT_BENCH_JOURNAL_H
 #define ASSENT_BENCH_JOURNAL_H
 
 #include <stdbool.h>
 
-/* In $TMPDIR, else /tmp, without a name there; once. False: errno says why not. */
+/* Opens an unnamed file in $TMPDIR or /tmp, once per process. On failure, sets errno and returns false. */
 bool bench_journal_open(void);
-/* Returns when a decision is on the disk. */
+/* Writes one decision and waits until it is on disk. */
 bool bench_journal_force(void);
 
 #endif

@@ -1,6 +1,4 @@
-/* bench_large: a program that reads one large row after the other through an agent, beside a run; called by
- * txbench.
- */
+/* bench_large: a background load that keeps reading large rows through an agent during a run. */
 #ifndef ASSENT_BENCH_LARGE_H
 #define ASSENT_BENCH_LARGE_H
 
@@ -8,9 +6,12 @@
 
 enum { BENCH_LARGE_BYTES = 16000000 };
 
-/* Begins to read, from the first database and with a client of its own. False: a message was printed. */
+/*
+ * Starts reading from the first database with a separate client. On failure, prints a message and returns
+ * false.
+ */
 bool bench_large_begin(const struct bench_setup *setup, const struct tx_client_options *options);
-/* False: a row could not be read; a message was printed. */
+/* Stops the load. Prints a message and returns false if a read has failed. */
 bool bench_large_end(void);
 
 #endif

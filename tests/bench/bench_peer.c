@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-/* In the child. */
+/* Executes the peer's command in the child process. */
 static void become(const char *command, const struct bench_setup *setup, int in, int out)
 {
     char line[4096], accounts[16];

@@ -1,9 +1,10 @@
-/* bench_peer: another transaction manager that does the same transfers between the same databases, for
- * comparison: an external program, so that it may be written in whatever its users write.
+/*
+ * bench_peer: runs the same transfers with another transaction manager, for comparison. The peer is an external
+ * program, so it can be written in any language.
  *
- * It is started as COMMAND ACCOUNTS CONNINFO CONNINFO, with connection strings of libpq. It reads lines
- * «CLIENTS SECONDS», makes transfers with so many clients for so long, and answers each with a line
- * «TRANSACTIONS/S P50-MS P99-MS»; it ends at the end of its input. Used by txbench.
+ * It is started as COMMAND ACCOUNTS CONNINFO CONNINFO, with libpq connection strings. For each input line
+ * "CLIENTS SECONDS" it runs that load and prints "TRANSACTIONS/S P50-MS P99-MS". It exits at the end of its
+ * input.
  */
 #ifndef ASSENT_BENCH_PEER_H
 #define ASSENT_BENCH_PEER_H
@@ -14,15 +15,15 @@
 #include "tests/bench/bench.h"
 
 struct bench_peer {
-    pid_t pid; /* 0: there is none */
+    pid_t pid; /* 0 if no peer is running */
     FILE *to, *from;
 };
 
-/* Starts it. The command is the shell's. False: it cannot be started, and a message has been printed. */
+/* Starts the peer with a shell command. On failure, prints a message and returns false. */
 bool bench_peer_open(struct bench_peer *p, const char *command, const struct bench_setup *setup);
-/* One run. False: it failed, and a message has been printed. */
+/* Has the peer make one run. On failure, prints a message and returns false. */
 bool bench_peer_run(struct bench_peer *p, unsigned clients, unsigned seconds, struct bench_figures *out);
-/* Waits for its end. False: it did not end well. */
+/* Waits for the peer to exit. Returns false if it failed. */
 bool bench_peer_close(struct bench_peer *p);
 
 #endif

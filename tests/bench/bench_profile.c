@@ -10,9 +10,11 @@
 #include "tests/bench/bench_books.h"
 
 enum {
-    WARM_UP = 50, /* transfers: libtx learns which resources are written to */
-    /* A backend of PostgreSQL tells what it has counted when it ends, or when it has been idle for ten seconds:
-     * of an agent's connections nothing is known before. */
+    WARM_UP = 50, /* transfers in which libtx learns which resources are written to */
+    /*
+     * A PostgreSQL backend reports its statistics when it exits or has been idle for ten seconds. An agent's
+     * connections stay open, so their counts take that long to appear.
+     */
     AGENT_REPORT_S = 11,
 };
 
@@ -25,7 +27,7 @@ static void rest(unsigned seconds)
 
 /* Counts */
 
-/* The fields of *c that count, one after the other. */
+/* Returns the i-th counter of *c, or NULL after the last one. */
 static double *field(struct bench_counts *c, size_t i)
 {
     double *const fields[] = {&c->client_messages, &c->agent_messages,   &c->peer_messages,
@@ -49,8 +51,10 @@ bool bench_profile_rest(const struct bench_setup *setup, const struct bench_prof
     return true;
 }
 
-/* For one transfer, without what goes on by itself. Between the nodes that is heartbeats, which are left out
- * while there is something else to send: for `busy` seconds, if transfers have the coordinators decide. */
+/*
+ * Turns *after into counts per transfer, minus the idle traffic. Nodes send no heartbeats while they replicate
+ * decisions, so none are subtracted for the `busy` seconds if the transfers use the coordinators.
+ */
 static void take_difference(struct bench_counts *after, struct bench_counts *before,
                             const struct bench_counts *idle, double busy, size_t transfers)
 {
@@ -70,7 +74,7 @@ static void take_difference(struct bench_counts *after, struct bench_counts *bef
 
 struct steps {
     struct bench_samples of[BENCH_STEPS], total;
-    double decide; /* seconds, of all */
+    double decide; /* total seconds in BENCH_DECIDE */
 };
 
 static bool sample(struct steps *s, const struct bench_client *c)
@@ -86,7 +90,10 @@ static bool sample(struct steps *s, const struct bench_client *c)
     return bench_sample(&s->total, total) && ok;
 }
 
-/* Transfers by a client of its own, whose backends then end; `s` NULL: to warm up. */
+/*
+ * Runs transfers on new connections and closes them, so that the backends report. If `s` is NULL, only warms
+ * up.
+ */
 static bool transfers(const struct bench_setup *setup, enum bench_mode mode, unsigned seconds, struct steps *s)
 {
     struct bench_client c;
@@ -99,14 +106,16 @@ static bool transfers(const struct bench_setup *setup, enum bench_mode mode, uns
         fprintf(stderr, "txbench: %s: %s\n", bench_mode_names[mode], c.error);
     ok = ok && bench_books_settle(&c);
     bench_client_close(&c);
-    /* Agents have something to do only where the application leaves it to them. */
+    /* Wait for the agents' statistics only in the modes in which agents finish branches. */
     if (ok && (mode == BENCH_LOGGED || mode == BENCH_PARALLEL || mode == BENCH_REMOTE) && setup->branches > 1)
         rest(AGENT_REPORT_S);
     return ok;
 }
 
-/* The leader's writes are known by their sum alone: they take the share of the median decision that they take
- * of all of them. In parallel commit they pass while the branches prepare. */
+/*
+ * Estimates how much of the median decision is the leader's forced write. Only the total is known, so its share
+ * of all decisions is applied. Returns 0 for parallel commit, whose write overlaps the PREPAREs.
+ */
 static double append_of(const struct bench_profile *p, const struct steps *s)
 {
     double share = p->each.leader_forced_ms * (double)p->transfers / (s->decide * 1e3);

@@ -3,7 +3,7 @@
 set terminal svg size 1080,400 dynamic enhanced font "Helvetica,Arial,sans-serif,13" background "#ffffff" linewidth 1.3
 set encoding utf8
 
-# Grey is what gives no atomicity, black another program; the colours are ones that also the colour-blind tell apart.
+# Modes without atomicity are grey, and other programs are black. The palette suits colour-blind readers.
 color(m) = m eq "floor" ? 0x777777 : m eq "plain" ? 0xb0b0b0 : m eq "journal" ? 0x8c6d31 : m eq "direct" ? 0x0072b2 : m eq "logged" ? 0x009e73 : \
            m eq "parallel" ? 0xd55e00 : m eq "remote" ? 0xcc79a7 : m eq "clear" ? 0x56b4e9 : 0x000000
 point(m) = m eq "floor" ? 4 : m eq "plain" ? 6 : m eq "journal" ? 10 : m eq "direct" ? 5 : m eq "logged" ? 7 : m eq "parallel" ? 9 : \
@@ -46,7 +46,7 @@ do for [k=2:3] {
         pointtype point(mode(i)) pointsize 0.6
 }
 
-# The key is as wide as what is plotted, so it is a plot of its own.
+# A legend cannot be wider than its plot, so it gets a full-width plot of its own.
 unset title; unset border; unset tics; unset xlabel; unset grid; unset logscale
 set lmargin at screen 0.02
 set rmargin at screen 0.98

@@ -1,10 +1,11 @@
-/* failover: how long the group is away when its leader goes. `make bench-failover`.
+/*
+ * failover: measures how long commits stall when the leader fails. `make bench-failover`.
  *
- * Two PostgreSQL servers, an agent each, three coordinators, all real processes; a client that commits all the
- * time. The leader is killed, frozen, stopped, or told to hand the lead over, again and again, in each way in
- * which branches can work; measured is the time from the fault to the first commit of a transaction that began
- * behind it, and the longest that a commit took which was under way at the fault. Counted is what must not
- * happen: anything lost, half, in doubt, rolled back, or answered in two ways.
+ * It runs two PostgreSQL servers with an agent each, three coordinators, and a client that commits
+ * continuously. In each branch mode, the leader is repeatedly killed, frozen, stopped or asked to hand over.
+ * The program measures the time from the fault to the first commit of a later transaction, and the slowest
+ * commit that was in progress at the fault. It also counts transactions that are lost, half committed, in
+ * doubt, rolled back or reported inconsistently. There must be none.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -34,7 +35,7 @@ static const struct conf_key keys[] = {
     {NULL, CONF_STRING, NULL, NULL, NULL, NULL, 0, 0, NULL},
 };
 
-/* The names of a comma-separated list, as indexes of `names`. 0: one of them is no such name, which is said. */
+/* Parses a comma-separated list into indexes of `names`. Returns their number, or 0 after printing an error. */
 static size_t parse_list(const char *key, char *list, const char *const *names, size_t n_names, unsigned *out)
 {
     size_t n = 0;
@@ -74,7 +75,7 @@ static void stage_open(struct stage *s)
     }
 }
 
-/* Mode by mode; false where something happened that must not. */
+/* Measures each mode under each fault. Returns false if any transaction went wrong. */
 static bool measure(const unsigned *modes, size_t n_modes, const unsigned *faults, size_t n_faults)
 {
     static struct cell cells[FAILOVER_MODES * FAILOVER_FAULTS];

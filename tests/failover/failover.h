@@ -10,9 +10,9 @@
 
 enum { FAILOVER_THREADS = 4, FAILOVER_NODES = 3, FAILOVER_ROUNDS_MAX = 200 };
 
-/* How the two branches of a transfer work; LOGGED: direct, and the commit returns when it is decided. */
+/* The kinds of a transfer's two branches. LOGGED uses direct ones and returns once the decision is logged. */
 enum failover_mode { FAILOVER_DIRECT, FAILOVER_REMOTE, FAILOVER_MIXED, FAILOVER_LOGGED, FAILOVER_MODES };
-/* What becomes of the leader. */
+/* The fault that hits the leader. */
 enum failover_fault { FAILOVER_KILL, FAILOVER_FREEZE, FAILOVER_STOP, FAILOVER_TRANSFER, FAILOVER_FAULTS };
 
 extern const char *const failover_mode_names[FAILOVER_MODES];
@@ -22,40 +22,40 @@ extern const char *const failover_fault_names[FAILOVER_FAULTS];
 struct stage {
     struct world *world;
     struct world_server *bank[2];
-    struct world_process *node[FAILOVER_NODES + 1], *agent[2]; /* nodes by number */
-    const char *const *flags;                                  /* of coordinators; borrowed */
+    struct world_process *node[FAILOVER_NODES + 1], *agent[2]; /* `node` is indexed by node id */
+    const char *const *flags;                                  /* the coordinators' flags; borrowed */
 };
 
-/* One transfer, as the client told of it. Times are microseconds of the machine's monotonic clock. */
+/* One transfer, as the client reported it. Times are in microseconds of the monotonic clock. */
 struct told {
     unsigned thread;
-    long long key; /* the receipt's */
-    int rc;        /* of txn_commit(), or of the work in front of it */
-    int again;     /* enum tx_outcome, when it was asked for once more; -1: it was not, or nobody knew */
+    long long key; /* the receipt's id */
+    int rc;        /* the result of txn_commit(), or of an earlier call that failed */
+    int again;     /* the enum tx_outcome from a later lookup, or -1 without one */
     uint64_t begin_us, commit_us, end_us;
 };
 
-/* A mode under a fault. */
+/* The results for one mode and one fault. */
 struct cell {
     enum failover_mode mode;
     enum failover_fault fault;
-    size_t n;                                                      /* failovers */
-    double first_ms[FAILOVER_ROUNDS_MAX];                          /* from the fault to the first new commit */
-    double slowest_ms[FAILOVER_ROUNDS_MAX];                        /* of the commits under way at the fault */
-    size_t in_flight, committed, asked_again;                      /* asked_again: by tx_client_outcome() */
-    size_t lost, half, in_doubt, rolled_back, otherwise, failures; /* all but committed must be 0 */
+    size_t n;                                 /* the number of failovers */
+    double first_ms[FAILOVER_ROUNDS_MAX];     /* from the fault to the first new commit */
+    double slowest_ms[FAILOVER_ROUNDS_MAX];   /* the slowest commit in progress at the fault */
+    size_t in_flight, committed, asked_again; /* asked_again counts lookups */
+    size_t lost, half, in_doubt, rolled_back, otherwise, failures; /* these must all be 0 */
 };
 
 /* failover_client.c: the application. argv: name, mode, number, conninfo a, conninfo b. */
 int failover_job(int argc, char **argv);
-/* False: the line is no transfer's. */
+/* Parses a line of the client's output. Returns false if it does not describe a transfer. */
 bool failover_parse(const char *line, struct told *out);
 
 /* failover_cell.c */
 
-/* n failovers under load, and the books behind them. */
+/* Runs n failovers under load, and then checks the databases. */
 void cell_measure(struct stage *s, struct cell *c, size_t n);
-/* Nothing was lost, left in doubt, rolled back, or answered in two ways. */
+/* Returns true if no transaction was lost, left in doubt, rolled back or reported inconsistently. */
 bool cell_sound(const struct cell *c);
 
 /* failover_print.c */

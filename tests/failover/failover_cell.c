@@ -1,5 +1,6 @@
-/* failover_cell: one mode under one fault: the fault, again and again, while a client is at work, and what the
- * client and the databases say of it. Called by failover.c.
+/*
+ * failover_cell: repeats one fault while a client works in one mode, and compares the client's results with the
+ * databases.
  */
 #include <signal.h>
 #include <stdio.h>
@@ -12,8 +13,8 @@
 #include "tests/lib/keys.h"
 
 enum {
-    SETTLE_MS = 60000, /* more than any of it takes */
-    WARM_US = 300000,  /* of undisturbed work in front of a fault */
+    SETTLE_MS = 60000, /* longer than any recovery takes */
+    WARM_US = 300000,  /* undisturbed work before each fault */
     HEAR_MS = 5,
 };
 
@@ -23,8 +24,9 @@ struct run {
     struct cell *cell;
     struct world_process *client;
     struct keys committed, rolled_back;
-    uint64_t fault_us;                 /* 0: none yet */
-    uint64_t new_us[FAILOVER_THREADS]; /* end of each thread's first transfer that began behind the fault */
+    uint64_t fault_us; /* 0 before the fault */
+    /* when each thread finished the first transfer that it began after the fault */
+    uint64_t new_us[FAILOVER_THREADS];
     uint64_t first_us, slowest_us;
     unsigned leader;
 };
@@ -37,7 +39,7 @@ static uint64_t now_us(void)
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
-/* What the client tells */
+/* The client's reports */
 
 static void count(struct run *r, const struct told *t)
 {
@@ -93,7 +95,10 @@ static void hear_for(struct run *r, uint64_t us)
         hear(r, HEAR_MS);
 }
 
-/* Every thread has ended a transfer that it began behind the fault: what was in flight is told of, too. */
+/*
+ * Returns whether each thread has finished a transfer begun after the fault. Then all earlier ones are
+ * reported.
+ */
 static bool all_new(const struct run *r)
 {
     for (size_t i = 0; i < FAILOVER_THREADS; i++) {
@@ -117,7 +122,7 @@ static void await_new(struct run *r)
 
 /* The group */
 
-/* The client is heard all the while, so that it never waits to be. */
+/* Keeps reading the client's output while it waits, so that the client never blocks on its pipe. */
 static void await_group(struct run *r)
 {
     uint64_t until = now_us() + SETTLE_MS * 1000ull;

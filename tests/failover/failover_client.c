@@ -1,8 +1,9 @@
-/* failover_client: the application of the failover measurement: some threads that move money all the time, and
- * tell of each transfer when it began, when its commit was asked for and when that was answered.
+/*
+ * failover_client: the application of the failover measurement. Its threads move money continuously, and print
+ * when each transfer began, when it asked to commit and when it got the answer.
  *
- * It knows nothing of coordinators that come and go. What took long it asks for once more, as an application
- * would that doubts what it was told: a second answer that differs is counted.
+ * It knows nothing of failovers. After a slow commit it looks the outcome up again, and a different answer
+ * counts as an error.
  */
 #include <inttypes.h>
 #include <libpq-fe.h>
@@ -47,7 +48,7 @@ static uint64_t now_us(void)
     return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
 }
 
-/* The money and a receipt, in one statement; each thread has an account of its own. */
+/* Updates a balance and inserts a receipt in one statement. Each thread has its own account. */
 static int work(struct mover *m, txn *t, int bank, long long key, struct tx_error *e)
 {
     bool remote = m->mode == FAILOVER_REMOTE || (m->mode == FAILOVER_MIXED && bank == 1);
@@ -81,7 +82,7 @@ static int ask_again(struct mover *m, const char *id)
     return tx_client_outcome(m->client, id, &outcome, &e) == TX_OK ? (int)outcome : -1;
 }
 
-/* False: it failed, and the reason is told on standard error. */
+/* Returns false after printing the reason to stderr if the transfer fails. */
 static bool transfer(struct mover *m)
 {
     struct told told = {.thread = m->number, .key = ++m->key, .again = -1, .begin_us = now_us()};

@@ -1,4 +1,4 @@
-/* failover_print: the table of the failover measurement, and the same as JSON. Called by failover.c. */
+/* failover_print: prints the results of the failover measurement as a table or as JSON. */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-/* bench_locks [ROUNDS [MS]]: named locks beside etcd's, in groups of one and of three. The two take turns for
+/* bench_locks [ROUNDS [MS]]: compares named locks with etcd's, on one node and on three. The two take turns for
  * MS milliseconds in each round; the table has the medians of the rounds.
  *
  * Every thread has its own session and its own connection to the leader. Both systems answer a lock and an
@@ -16,7 +16,7 @@
 #include "tests/locks/etcd_lock.h"
 
 enum { THREADS = 101, ROUND_LIMIT = 99, SAMPLE_LIMIT = 4096 };
-/* An owner keeps the lock for KEEP_MS, so that the last one can queue up again. Each waiter also waits for
+/* An owner keeps the lock for KEEP_MS, so that the previous one can queue up again. Each waiter also waits for
  * SETTLE_MS more, because etcd may take 100 ms to start a new watch. */
 enum { KEEP_MS = 8, SETTLE_MS = 110 };
 

@@ -14,7 +14,7 @@ static void h2_check(const struct etcd_lock *c, bool holds, const char *what)
         world_fail(c->world, "etcd: %s failed", what);
 }
 
-/* Headers leave in one packet with their data. */
+/* MSG_MORE puts the headers into the same packet as their data. */
 static void h2_send(const struct etcd_lock *c, uint8_t type, uint8_t flags, const void *data, size_t len)
 {
     uint8_t frame[H2_HEAD + H2_ROOM] = {0, 0, (uint8_t)len, type, flags};

@@ -14,7 +14,7 @@ struct etcd_lock {
     uint8_t lease;
 };
 
-/* lease: 1 to 127, another one for each connection. It lasts for hours. */
+/* `lease` is an id from 1 to 127 that must differ for each connection. The lease lasts for hours. */
 void etcd_lock_connect(struct etcd_lock *c, struct world *w, unsigned port, uint8_t lease);
 void etcd_lock_take(struct etcd_lock *c, const char *name);
 void etcd_lock_release(struct etcd_lock *c, const char *name);

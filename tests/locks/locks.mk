@@ -1,4 +1,4 @@
-# Named locks beside etcd's, and their rules in the simulator. Included by the Makefile.
+# The benchmark of named locks against etcd's, and the simulator's checks of locks. Included by the Makefile.
 
 SIM_WRAP += ledger_lost_lock ledger_settle_locks ledger_apply_lock
 

@@ -1,5 +1,8 @@
-/* scrape_cost: what /metrics costs a leader and its agent with 64 resources and 10,000 transactions in flight.
- * The load's two resources have no agent, so their transactions stay. The two daemons are asked in turn. */
+/*
+ * scrape_cost: measures what /metrics costs a leader and its agent with 64 resources and 10,000 transactions in
+ * flight. The load's two resources have no agent, so their transactions stay unfinished. The two daemons are
+ * scraped in turn.
+ */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -1,5 +1,4 @@
-/* first: linked to a cmocka program, it ends that at the first assertion that fails: the mistake has been
- * noticed. */
+/* first: makes a cmocka program exit at its first failed assertion, which is enough to detect a mutant. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -1,9 +1,10 @@
-/* mistakes FILE.c lists the small mistakes that somebody could make in this file, one a line:
+/*
+ * mistakes FILE.c lists the possible mutations of a file, one per line, with tabs between the fields:
  *
- *     NUMBER  LINE  RULE  BEFORE  AFTER      (tabs between them; BEFORE and AFTER are the source lines
- * concerned)
+ *   NUMBER LINE RULE BEFORE AFTER
  *
- * mistakes FILE.c NUMBER prints the file with that mistake in it. tests/mutants/README.md has the rules.
+ * BEFORE and AFTER are the affected source lines. mistakes FILE.c NUMBER prints the file with that mutation
+ * applied. tests/mutants/README.md describes the rules.
  */
 #include <ctype.h>
 #include <stdbool.h>
@@ -16,7 +17,7 @@
 static const char *text;
 static const struct token *tokens;
 static size_t n_tokens;
-static size_t wanted, seen; /* the mistake that is to be printed, 0 for a list of all; those so far */
+static size_t wanted, seen; /* the mutation to apply (0 lists all); the number of mutations so far */
 
 static bool is(size_t i, const char *word)
 {
@@ -44,7 +45,7 @@ static size_t closing(size_t i)
     return i;
 }
 
-/* Source text on one line, with one blank for any white space. */
+/* Prints source text on one line, with each run of white space reduced to one blank. */
 static void print_folded(const char *from, const char *to)
 {
     for (bool blank = false; from < to; from++) {
@@ -59,7 +60,7 @@ static void print_folded(const char *from, const char *to)
     }
 }
 
-/* All other lines keep their numbers, which asserts contain. */
+/* Prints the mutated file. Line numbers are preserved, because asserts compile them into the object. */
 static void print_file(size_t from, size_t to, const char *with)
 {
     size_t lines = 0;
@@ -74,7 +75,7 @@ static void print_file(size_t from, size_t to, const char *with)
     fputs(text + to, stdout);
 }
 
-/* The mistake: `with` stands in place of the text from one offset to another. */
+/* Lists or applies the mutation that replaces the text between `from` and `to` with `with`. */
 static void offer(const char *rule, size_t line, size_t from, size_t to, const char *with)
 {
     size_t start = from, end = to;
@@ -111,7 +112,7 @@ static void try_comparison(size_t i)
     static const char *const changes[][2] = {{"<", "<="}, {"<=", "<"},  {">", ">="},
                                              {">=", ">"}, {"==", "!="}, {"!=", "=="}};
 
-    /* Descriptor 0 is the standard input's, and never another file's. */
+    /* An opened file never gets descriptor 0, so `fd < 0` and `fd <= 0` are equivalent. */
     if (is(i - 1, "fd") && is(i + 1, "0"))
         return;
     for (size_t c = 0; c < sizeof changes / sizeof *changes; c++)
@@ -135,7 +136,7 @@ static bool is_comparison(size_t i)
     return is_any(i, all);
 }
 
-/* A constant of a bound: in a comparison, or defined with a name. */
+/* Enlarges a limit: a number in a comparison, or the value of a named constant. */
 static void try_constant(size_t i)
 {
     char larger[64];
@@ -149,7 +150,7 @@ static void try_constant(size_t i)
     offer_token("constant", i, larger);
 }
 
-/* `if (a == b)` without more is negated by the changed comparison already. */
+/* Negates a condition. It skips a plain `if (a == b)`, which try_comparison() already negates. */
 static void try_negation(size_t i)
 {
     size_t end, comparisons = 0, joins = 0;
@@ -171,8 +172,7 @@ static void try_negation(size_t i)
     free(negated);
 }
 
-/* Asserts, log lines, points for tests to crash at, and what belongs to the language rather than to the
- * program. */
+/* Returns true for code that is never mutated: asserts, log lines, crash points, varargs and sizeof. */
 static bool is_for_people(size_t i)
 {
     static const char *const names[] = {"assert", "log_line", "crash_point", "va_start",
@@ -181,7 +181,7 @@ static bool is_for_people(size_t i)
     return is_any(i, names) || (is(i, "if") && is(closing(i + 1) + 1, "crash_point"));
 }
 
-/* A statement begins at i: a call or an assignment is forgotten. */
+/* Drops the statement that begins at i, if it is a call or an assignment. */
 static void try_dropped(size_t i)
 {
     static const char *const sets[] = {"=", "+=", "-=", "|=", "&=", "*=", "/=", "<<=", ">>=", "++", "--", NULL};
@@ -210,7 +210,7 @@ static void try_dropped(size_t i)
         offer("removed call", tokens[i].line, tokens[i].at, tokens[end].at + 1, ";");
 }
 
-/* Index of the comma or bracket behind the argument at i. */
+/* Returns the index of the comma or bracket that ends the argument at i. */
 static size_t argument_end(size_t i)
 {
     while (i < n_tokens - 1 && !is(i, ",") && !is(i, ")"))
@@ -218,8 +218,9 @@ static size_t argument_end(size_t i)
     return i;
 }
 
-/* The compiler would refuse to swap these, so it is not asked: an address for something else, or where errors
- * go. */
+/*
+ * Recognizes swaps that would not compile: only one argument is an address, or one is the error argument `e`.
+ */
 static bool differ_in_type(size_t a, size_t b)
 {
     return is(a, "&") != is(b, "&") || is(a, "e") || is(b, "e");
@@ -242,8 +243,9 @@ static void swap_arguments(size_t a, size_t comma, size_t end)
     free(swapped);
 }
 
-/* Two arguments next to each other; the compiler refuses most, whose types differ. Texts of errors are left
- * alone. */
+/*
+ * Swaps adjacent arguments, except in error messages. The compiler rejects most swaps because the types differ.
+ */
 static void try_arguments(size_t i)
 {
     static const char *const not_calls[] = {"if",       "while",  "for",     "switch", "return", "err_set",
@@ -259,7 +261,7 @@ static void try_arguments(size_t i)
     }
 }
 
-/* Whether a statement begins at i: behind another one, a brace, or the condition before it. */
+/* Returns whether a statement begins at i, that is, after a semicolon, a brace, `else` or a condition. */
 static bool begins_statement(size_t i, size_t condition_end)
 {
     return i > 0 &&

@@ -8,7 +8,7 @@
 
 struct reader {
     const char *text, *p;
-    size_t line, depth, enum_depth; /* enum_depth: braces around the enum's values, 0 outside of one */
+    size_t line, depth, enum_depth; /* enum_depth: the brace depth of the current enum's values, or 0 */
     bool define;
     struct token *tokens;
     size_t n, size;
@@ -34,14 +34,14 @@ static void skip(struct reader *r, size_t n)
         r->line += *r->p++ == '\n';
 }
 
-/* To the end of a line that no backslash continues. */
+/* Skips a preprocessor directive, including its continuation lines. */
 static void skip_directive(struct reader *r)
 {
     while (*r->p != 0 && (*r->p != '\n' || r->p[-1] == '\\'))
         skip(r, 1);
 }
 
-/* `#define NAME value` goes on behind the name; all other directives are skipped. */
+/* For `#define NAME number`, reading continues at the number. All other directives are skipped. */
 static void read_directive(struct reader *r)
 {
     size_t name = 0;
@@ -56,7 +56,7 @@ static void read_directive(struct reader *r)
     r->define = true;
 }
 
-/* Comments and white space; whether there was any. */
+/* Skips a comment or white space. Returns whether there was any. */
 static bool skip_blank(struct reader *r)
 {
     const char *start = r->p, *end;
@@ -117,7 +117,7 @@ static struct token measure(const struct reader *r)
     return t;
 }
 
-/* An enum's values stand in the braces behind it or behind its name. */
+/* Returns whether a brace at this position follows `enum` or `enum NAME`. */
 static bool opens_enum(const struct reader *r)
 {
     for (size_t i = 1; i <= 2 && i <= r->n; i++)

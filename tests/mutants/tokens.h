@@ -1,5 +1,4 @@
-/* tokens: a C file cut into words, numbers and signs, without comments. Of preprocessor lines only a #define of
- * a value is kept. */
+/* tokens: splits a C file into tokens. It drops comments and all directives except a #define of a number. */
 #ifndef TESTS_MUTANTS_TOKENS_H
 #define TESTS_MUTANTS_TOKENS_H
 
@@ -10,16 +9,21 @@ enum token_kind { TOKEN_WORD, TOKEN_NUMBER, TOKEN_TEXT, TOKEN_SIGN, TOKEN_END };
 
 struct token {
     enum token_kind kind;
-    size_t at, len, line; /* in bytes from the file's beginning; the first line is 1 */
-    size_t depth;         /* braces around it */
-    bool defines;         /* in a #define or an enum, so it gives a name its value */
+    size_t at, len, line; /* `at` is a byte offset; lines count from 1 */
+    size_t depth;         /* the number of enclosing braces */
+    bool defines;         /* the token is part of a #define or an enum */
 };
 
-/* The file's text, and its tokens; the last one is TOKEN_END. NULL: cannot be read, see errno. Both stay until
- * the process ends. */
+/*
+ * Returns the file's text and sets its tokens, which end with TOKEN_END. Neither is ever freed. Returns NULL
+ * and sets errno if the file cannot be read.
+ */
 const char *tokens_read(const char *path, const struct token **tokens, size_t *n);
 bool token_is(const char *text, const struct token *t, const char *word);
-/* A decimal number larger than 1: 0 and 1 are seldom bounds, and hexadecimal numbers are signs and masks. */
+/*
+ * Returns true for a decimal number above 1. Other numbers are rarely limits: hexadecimal ones are magics or
+ * masks.
+ */
 bool token_is_bound(const char *text, const struct token *t);
 
 #endif

@@ -7,8 +7,8 @@
 #include "tests/lib/doubts.h"
 
 enum {
-    CONNECTIONS = 4, /* to each database: with more, or fewer, the databases need more time for each branch */
-    BATCH = 16,      /* sent in one round trip */
+    CONNECTIONS = 4, /* per database; both more and fewer are slower */
+    BATCH = 16,      /* statements per round trip */
 };
 
 #define PREFIX "assent-00000000000000ff-1-"
@@ -20,7 +20,7 @@ struct committer {
     bool failed;
 };
 
-/* True: all that was sent is committed. */
+/* Reads the results of n statements. Returns true if all succeeded. */
 static bool take_batch(PGconn *conn, unsigned n)
 {
     unsigned done = 0;
@@ -38,7 +38,7 @@ static bool take_batch(PGconn *conn, unsigned n)
     return done == n;
 }
 
-/* Each is a transaction of its own. */
+/* Each statement gets its own sync, because COMMIT PREPARED cannot run inside a transaction block. */
 static bool commit_batch(struct committer *c)
 {
     char sql[96];

@@ -1,7 +1,6 @@
-/* floor: how fast the databases themselves finish prepared transactions. As many are prepared in each as a
- * recovery has to finish, under names of the same length, and a program that does nothing else commits them.
- *
- * Called by outage; calls world and doubts.
+/*
+ * floor: measures how fast the databases can finish prepared transactions without Assent. It prepares as many
+ * as the agent must recover, with gids of the same length, and then commits them directly.
  */
 #ifndef ASSENT_OUTAGE_FLOOR_H
 #define ASSENT_OUTAGE_FLOOR_H
@@ -11,7 +10,7 @@
 enum { BANKS_MAX = 16 };
 
 void floor_prepare(struct world *w, struct world_server *const banks[], int n_banks, unsigned transactions);
-/* Commits them in all databases at once, over a few connections to each, many in one round trip. */
+/* Commits the prepared transactions in all databases at once, pipelined over a few connections to each. */
 void floor_commit(struct world *w, struct world_server *const banks[], int n_banks, unsigned transactions);
 
 #endif

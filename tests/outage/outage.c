@@ -1,10 +1,10 @@
-/* outage: how an agent catches up after a long outage. The agent is stopped, applications commit transactions
- * over all databases and leave their branches to it (TXN_DECISION_LOGGED), and the agent is started again.
- * Prints how long it takes until nothing is prepared any more, and what that costs the two daemons and the
- * databases, beside what the databases need for the same without Assent (floor.h). Meanwhile another
- * application executes remote statements through the same agent, and the slowest transaction is told.
+/*
+ * outage: measures how an agent catches up after a long outage. `make bench-outage`.
  *
- * `make bench-outage` runs it. Calls floor, world and libtx.
+ * While the agent is stopped, applications commit across all databases and leave their branches to it
+ * (TXN_DECISION_LOGGED). Then the agent restarts. The program prints how long recovery takes and what it costs
+ * the daemons and the databases, compared with the floor (floor.h). During recovery another application runs
+ * remote statements through the agent, and its slowest transaction is reported.
  */
 #include <cjson/cJSON.h>
 #include <pthread.h>
@@ -63,7 +63,7 @@ static void stage_open(void)
     static char connections[32], transactions[48];
 
     snprintf(connections, sizeof connections, "--connections=%u", set.connections);
-    /* One application may have as many under way as it leaves to all others. */
+    /* One application may use only half of max_transactions. */
     snprintf(transactions, sizeof transactions, "--max_transactions=%u", 2 * set.transactions + 1000);
     world = world_new(&options);
     coordinator = world_coordinator_new(world, "coordinator", WORLD_ARGS(transactions));
@@ -75,7 +75,7 @@ static void stage_open(void)
         world_sql(banks[i], "GRANT SELECT, INSERT ON payments TO assent_agent");
     }
     agent = world_agent_new(world, "agent", banks, set.servers, WORLD_ARGS(connections));
-    /* Its first start registers the resources. */
+    /* The agent must run once to register the resources. */
     world_process_start_ready(agent, NULL);
     for (unsigned i = 0; i < set.servers; i++) {
         char up[64];
@@ -93,7 +93,7 @@ struct payer {
     pthread_t thread;
     tx_client *client;
     unsigned first;
-    char error[320]; /* "": none */
+    char error[320]; /* empty if there was no error */
 };
 
 static int pay(tx_client *client, PGconn *const conn[BANKS_MAX], unsigned id, struct tx_error *e)
@@ -159,7 +159,7 @@ static void pay_all(tx_client *client)
             world_fail(world, "%s", payers[i].error);
 }
 
-/* Remote statements meanwhile */
+/* Remote statements during recovery */
 
 struct prober {
     pthread_t thread;
@@ -168,7 +168,7 @@ struct prober {
     bool over;
     unsigned committed, failed;
     uint64_t longest_ms;
-    char error[256]; /* the last one */
+    char error[256]; /* the latest error */
 };
 
 static int probe(struct prober *p, struct tx_error *e)
@@ -246,10 +246,10 @@ static void prober_stop(struct prober *p)
 struct result {
     double seconds, agent_cpu, coordinator_cpu, servers_cpu;
     double floor_seconds, floor_cpu;
-    long agent_kib, coordinator_kib; /* at the peak */
+    long agent_kib, coordinator_kib; /* peak memory */
 };
 
-/* Seconds of processor time, user's and system's; ended: of its children that have ended, too. */
+/* Returns a process's user and system time in seconds. With `ended`, it includes children that have exited. */
 static double cpu_of(int pid, bool ended)
 {
     unsigned long user = 0, system = 0, ended_user = 0, ended_system = 0;
@@ -270,7 +270,7 @@ static double cpu_of(int pid, bool ended)
     return (double)(user + system + (ended ? ended_user + ended_system : 0)) / (double)sysconf(_SC_CLK_TCK);
 }
 
-/* Of all sessions that have ended. */
+/* Ends the database sessions so that their CPU time is counted, and returns the servers' total. */
 static double cpu_of_servers(void)
 {
     double sum = 0;
@@ -284,7 +284,7 @@ static double cpu_of_servers(void)
     return sum;
 }
 
-/* Without the joins of the view, which cost more the more is prepared. */
+/* Avoids the view pg_prepared_xacts, whose joins are slow with many prepared transactions. */
 static long long prepared(PGconn *conn)
 {
     PGresult *r =
@@ -318,7 +318,7 @@ static void await_recovery(void)
         }
         if (world_now_ms() - moved > STILL_MS)
             world_fail(world, "%lld branches are left, and nothing moves", left);
-        /* A look costs the more the more is left, and the servers have other things to do. */
+        /* Sleep longer after a slow query, so that polling does not load the servers. */
         world_sleep_ms(left == 0 ? 0 : LOOK_MS + LOOK_TIMES * (unsigned)looked);
     }
     for (unsigned i = 0; i < set.servers; i++)
@@ -366,7 +366,7 @@ static void check_books(void)
             world_fail(world, "payments are missing in %s", names[i]);
 }
 
-/* Microseconds for each branch. */
+/* Converts a total in seconds to microseconds per branch. */
 static double us(double seconds)
 {
     return seconds * 1e6 / (set.servers * set.transactions);

@@ -5,6 +5,6 @@ module.exports = [
   js.configs.recommended,
   { rules: { eqeqeq: 'error', 'no-shadow': 'error', 'no-var': 'error', 'prefer-const': 'error' } },
   { files: ['coordinator/**/*.js'], languageOptions: { globals: globals.browser } },
-  // A test passes functions to the browser, too.
+  // Tests also need the browser's globals, because they pass functions to it.
   { files: ['tests/**/*.js'], languageOptions: { sourceType: 'commonjs', globals: { ...globals.node, ...globals.browser } } },
 ];

@@ -114,7 +114,7 @@ static void stick(char *name)
     kit_exec(conn, sql);
 }
 
-/* The same in MariaDB. The session ends, and leaves its branch behind. */
+/* Leaves a prepared branch in MariaDB, from a session that then ends. */
 static void stick_in_mariadb(char *name)
 {
     MYSQL *my = kit_connect_mariadb(world_server_port(kit.bank[1]));
@@ -132,7 +132,9 @@ static void stick_in_mariadb(char *name)
     mysql_close(my);
 }
 
-/* Lets a session wait so many seconds for the newest stuck transaction. Answers with its thread. */
+/*
+ * Makes a session wait up to `seconds` for the newest stuck transaction. Answers with the session's thread id.
+ */
 static void block_in_mariadb(char *seconds)
 {
     char sql[256];

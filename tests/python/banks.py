@@ -42,7 +42,7 @@ def move(t, a, b, account=1):
 
 
 def assert_usable(conn):
-    """The driver begins and ends transactions of its own again."""
+    """Check that the driver can begin and end its own transactions again."""
     assert conn.info.transaction_status == 0
     sql(conn, "UPDATE accounts SET balance = 0 WHERE id = 2")
     conn.rollback()

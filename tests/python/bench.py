@@ -43,7 +43,7 @@ def time_c(twin, commit, count):
 
 
 def measure(programs, rounds, count):
-    """Return the (wall, cpu) microseconds a transfer of each variant and round, after one round to warm up."""
+    """Return (wall, cpu) microseconds per transfer for each variant and round, without the warm-up."""
     samples = {(commit, name): [] for commit in ("assent", "plain") for name in programs}
     for _ in range(rounds + 1):
         for commit, name in random.sample(list(samples), len(samples)):
@@ -82,7 +82,7 @@ def main():
     args = parser.parse_args()
     if args.rounds < 2 or args.transfers < 1:
         parser.error("it takes at least two rounds and one transfer")
-    new = [psycopg.connect(bank, prepare_threshold=None) for bank in BANKS]  # the others do not prepare either
+    new = [psycopg.connect(bank, prepare_threshold=None) for bank in BANKS]  # no variant prepares statements
     old = [psycopg2.connect(bank) for bank in BANKS]
     a, b = read_balances(new)
     with subprocess.Popen([os.environ["ASSENT_BUILD"] + "/tests/python/twin", *BANKS], text=True,

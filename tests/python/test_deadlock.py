@@ -14,7 +14,9 @@ NAMES = "bank_a", "bank_b"
 
 
 def collide(transaction):
-    """`transaction` adds in each resource that its argument yields. Returns the victim's exception."""
+    """Deadlock two calls of `transaction`, which updates the given resources in order. Return the victim's
+    exception.
+    """
     halfway = threading.Barrier(2, timeout=60)
 
     def order(first, second):

@@ -62,7 +62,7 @@ def test_the_benchmark_runs():
 
 @pytest.fixture
 def repository(tmp_path):
-    """The package's files as they are now, committed or not."""
+    """Return a Git repository with the package's current files, including uncommitted changes."""
     path = tmp_path / "repository"
     shutil.copytree(ROOT / "libtx/python", path / "libtx/python")
     run("cp", "--parents", "pyproject.toml", "LICENSE", "docs/python.md", path)

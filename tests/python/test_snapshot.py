@@ -1,4 +1,4 @@
-"""Reads as of one moment."""
+"""Consistent snapshots across databases."""
 
 from unittest import mock
 

@@ -1,10 +1,9 @@
-/* recovery: how fast branches in doubt are resolved, beside what the server allows. In each round the same
- * server gets the same number of prepared transactions twice: once they are finished by a program that does
- * nothing else, on as many connections as an agent has, COMMIT PREPARED and ROLLBACK PREPARED one after the
- * other on each (the floor); once they are in doubt, a half of them with a decision in the ledger and a half of
- * expired sessions, and an agent is started.
+/*
+ * recovery: measures how fast an agent resolves in-doubt branches. `make bench-recovery`.
  *
- * `make bench-recovery` runs it. Calls world and doubts.
+ * Each round prepares the same number of transactions twice on one server. The first batch gives the floor: it
+ * is finished directly with COMMIT PREPARED and ROLLBACK PREPARED, on as many connections as an agent has. An
+ * agent resolves the second batch, half of which has decisions in the ledger and half expired sessions.
  */
 #include <cjson/cJSON.h>
 #include <pthread.h>
@@ -51,15 +50,17 @@ static void stage_open(struct stage *s)
     world_process_start_ready(s->coordinator, NULL);
     s->bank = world_server_new(s->world, "bank", &server);
     s->agent = world_agent_new(s->world, "agent", &s->bank, 1, WORLD_ARGS(connections));
-    /* Its first start registers the resource. */
+    /* The agent must run once to register the resource. */
     world_process_start_ready(s->agent, NULL);
     world_process_await(s->agent, "event=resource name=bank state=up", 10000);
     world_sleep_ms(500);
     world_process_stop(s->agent);
 }
 
-/* The floor. Its branches have names of the same form, and are finished in the same order, as the agent's: the
- * server finds each by comparing its name with those of all that were prepared before it. */
+/*
+ * The floor uses the same form of gid and the same order as the agent. That matters because the server finds a
+ * gid by comparing it with all that were prepared before it.
+ */
 
 #define FLOOR_PREFIX "assent-00000000000000ff-1-"
 
@@ -89,7 +90,7 @@ static void *finisher_run(void *arg)
     return NULL;
 }
 
-/* Seconds. Connecting counts, as it does for the agent. */
+/* Returns the floor's duration in seconds. It includes connecting, as the agent's does. */
 static double floor_run(struct stage *s)
 {
     static struct finisher finishers[CONNECTIONS_MAX];
@@ -115,7 +116,7 @@ static double floor_run(struct stage *s)
 
 /* The agent */
 
-/* Without the joins of the view, which cost more the more is prepared. */
+/* Avoids the view pg_prepared_xacts, whose joins are slow with many prepared transactions. */
 static void await_nothing_prepared(struct stage *s)
 {
     PGconn *conn = world_server_connect(s->bank, "postgres");
@@ -155,7 +156,7 @@ static double agent_run(struct stage *s)
 /* Figures */
 
 struct result {
-    double floor, agent, ratio; /* seconds; ratio: of the rates, median of the rounds' ratios */
+    double floor, agent, ratio; /* two durations in seconds, and the median ratio of the rates */
 };
 
 static struct result measure(struct stage *s)

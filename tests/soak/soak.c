@@ -1,13 +1,13 @@
-/* soak: random faults under load, for as long as you like. `make soak MINUTES=n [SEED=s]`.
+/*
+ * soak: injects random faults under load. `make soak MINUTES=n [SEED=s]`.
  *
- * Coordinators, three banks (one of them MariaDB), their agents and several kinds of clients run as processes;
- * anything is killed, stopped, restarted, taken out and put in, often several at once. Clients write down what
- * they mean to do and what they were told. A checker asks the coordinators all the time. At the end everything
- * is brought up again, and must come to rest by itself; then the banks must agree with every client's record,
- * and the coordinators with both. Exit code 0: nothing was wrong; 1: something was, and its story is told and
- * the directory kept.
+ * Coordinators, three banks (one of them MariaDB), their agents and several kinds of clients run as processes.
+ * They are killed, frozen, restarted, removed and added, often several at once. Clients record each attempt and
+ * its result, and a checker keeps asking the coordinators for outcomes. At the end all processes are restarted
+ * and must recover unaided. Then the banks, the clients' records and the coordinators must agree. After a
+ * violation, soak prints the details, keeps its directory and exits with 1.
  *
- * The faults follow from the seed; their moments do not, for the machine has its own pace.
+ * The seed determines the faults, but their timing depends on the machine.
  */
 #include <getopt.h>
 #include <signal.h>
@@ -21,9 +21,11 @@
 
 enum {
     TICK_MS = 20,
-    PROGRESS = 5, /* commits that each client must be told of when all is well again */
-    /* A client that runs and is told of no commit for so long, while others are told of so many, is cut off for
-     * good: no fault lasts as long. */
+    PROGRESS = 5, /* commits that each client must complete after the faults stop */
+    /*
+     * A running client is stuck if it commits nothing for STUCK_MS while the others commit STUCK_OTHERS times.
+     * No fault lasts that long.
+     */
     STUCK_MS = 30000,
     STUCK_OTHERS = 100,
     SECONDS_LIMIT = 7 * 24 * 3600,
@@ -91,7 +93,7 @@ static void run(struct soak *s)
         tick(s);
 }
 
-/* No more faults: everything comes back. */
+/* Stops the faults and waits until every process is up again. */
 static void calm_down(struct soak *s)
 {
     uint64_t end = world_now_ms() + 2 * SOAK_SETTLE_MS;
@@ -105,7 +107,7 @@ static void calm_down(struct soak *s)
         soak_violation(s, "the group is not whole again");
 }
 
-/* Nobody hangs: each client commits. (One that is left in doubt each time has no coordinator.) */
+/* Checks that every client commits again. Results in doubt do not count, since they need no coordinator. */
 static void await_progress(struct soak *s)
 {
     uint64_t end = world_now_ms() + SOAK_SETTLE_MS;

@@ -15,7 +15,7 @@ bool bank_is_mariadb(const char *where)
     return strncmp(where, BANK_MARIADB, strlen(BANK_MARIADB)) == 0;
 }
 
-/* libtx ends a connection that it could not finish a branch on, and the next call then fails. */
+/* Pings first, because libtx closes a connection on which it could not finish a branch. */
 static bool connect_mariadb(struct bank *b)
 {
     unsigned port = (unsigned)atoi(b->where + strlen(BANK_MARIADB));

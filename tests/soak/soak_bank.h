@@ -1,6 +1,4 @@
-/* soak_bank: an application's own connection to a bank, be it PostgreSQL or MariaDB, with what the two say
- * differently. Used by soak_client; calls libpq, libmariadb and libtx for either.
- */
+/* soak_bank: an application's connection to a bank. It hides the differences between PostgreSQL and MariaDB. */
 #ifndef ASSENT_SOAK_BANK_H
 #define ASSENT_SOAK_BANK_H
 
@@ -13,26 +11,26 @@
 
 enum { BANK_VALUE_SIZE = 32 };
 
-/* What a client is told of a bank that is a MariaDB server: this and its port. Else it is a conninfo. */
+/* A MariaDB bank's address is this prefix and a port. Any other address is a PostgreSQL conninfo. */
 #define BANK_MARIADB "mariadb "
 
-/* One thread's. */
+/* A connection that belongs to one thread. */
 struct bank {
-    const char *where; /* borrowed */
+    const char *where; /* the bank's address; borrowed */
     PGconn *pg;        /* owned; NULL: not connected, or MariaDB */
     MYSQL *my;         /* owned; NULL: not connected, or PostgreSQL */
 };
 
 bool bank_is_mariadb(const char *where);
-/* There is a connection that works, be it a new one. */
+/* Connects or reconnects if necessary. Returns whether the connection works. */
 bool bank_connect(struct bank *b);
-/* The connection becomes a direct branch. TX_* as of txn_enlist_pg() and txn_enlist_mariadb(). */
+/* Enlists the connection as a direct branch. Returns the result of txn_enlist_pg() or txn_enlist_mariadb(). */
 int bank_enlist(struct bank *b, txn *t, const char *resource, struct tx_error *error);
-/* Runs one statement. TX_OK, or TX_ESTATEMENT. */
+/* Runs one statement. Returns TX_OK or TX_ESTATEMENT. */
 int bank_run(struct bank *b, const char *sql);
-/* The first value that a query returns. False: it failed. */
+/* Runs a query and copies its first value. Returns false if the query fails. */
 bool bank_ask(struct bank *b, const char *sql, char value[BANK_VALUE_SIZE]);
-/* Ends the connection, where there is one. */
+/* Closes the connection if it is open. */
 void bank_close(struct bank *b);
 
 #endif

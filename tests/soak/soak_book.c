@@ -38,7 +38,7 @@ enum book_word book_word_of(enum tx_outcome outcome)
     return of[outcome];
 }
 
-/* Writing, in a job */
+/* Writing, in a child process */
 
 void book_write(int fd, const char *format, ...)
 {
@@ -74,7 +74,7 @@ int book_open(const char *path, size_t *last)
     }
     if (f != NULL)
         fclose(f);
-    if (fd < 0 || write(fd, "\n", 1) != 1) /* behind a line that a kill has torn */
+    if (fd < 0 || write(fd, "\n", 1) != 1) /* ends a line that a kill may have torn */
         exit(3);
     return fd;
 }
@@ -201,7 +201,7 @@ static void note_asked(struct book *b, unsigned slot, const char *line)
     book_learn(b, of, number, n, who);
 }
 
-/* Up to `until`, where that is not negative. */
+/* Passes the file's new lines to take(). Stops at the offset `until`, unless that is negative. */
 static void read_page(struct book *b, struct book_page *p, unsigned slot, long until,
                       void (*take)(struct book *b, unsigned slot, const char *line))
 {
@@ -224,7 +224,9 @@ static void read_page(struct book *b, struct book_page *p, unsigned slot, long u
     fclose(f);
 }
 
-/* The checker asks about lines that are in the others' files already: these come first, up to no later moment.
+/*
+ * The checker's lines refer to the clients' lines. So read the clients' files first, and the checker's only up
+ * to the size that it had before.
  */
 void book_read(struct book *b)
 {

@@ -1,9 +1,9 @@
-/* soak_checker: asks, all the time and at every coordinator in turn, what became of transactions that clients
- * have in their records, those of this moment and those of long ago; and where the client was told that it is
- * committed, asks for the commit once more. It judges nothing: it writes down what it is answered, and the
- * parent compares (soak_book.c).
+/*
+ * soak_checker: keeps asking each coordinator for the outcomes of recent and old transactions from the clients'
+ * records. It also repeats the commit requests of committed ones. It only records the answers; the parent
+ * compares them (soak_book.c).
  *
- * It speaks to one node and no other, which libtx does not, so it uses the messages themselves (wire, channel).
+ * libtx cannot address a single node, so the checker sends wire messages itself.
  */
 #include <poll.h>
 #include <signal.h>
@@ -17,7 +17,7 @@
 #include "tests/soak/soak.h"
 
 enum {
-    WINDOW = 8192, /* bytes of a record that are looked at, at a time */
+    WINDOW = 8192, /* bytes of a client's file that are read at a time */
     ANSWER_MS = 400,
     PAUSE_MS = 10,
     WINDOW_TRIES = 128,
@@ -34,12 +34,12 @@ struct checker {
     struct wire_scratch scratch;
 };
 
-/* A transaction found in a record. */
+/* A transaction from a client's file. */
 struct find {
     unsigned slot, banks;
     size_t number;
     struct txid id;
-    bool committed; /* and so its client was told */
+    bool committed; /* the client recorded a commit */
 };
 
 static volatile sig_atomic_t stopping;
@@ -50,9 +50,9 @@ static void stop(int sig)
     stopping = 1;
 }
 
-/* Finding one */
+/* Picking a transaction */
 
-/* A piece of the file that begins with a whole line, in `text`; now and then the newest, else any. */
+/* Reads a window of the file into `text`, either at the end or at a random offset. */
 static bool read_window(struct checker *c, const char *path, char text[WINDOW + 1])
 {
     FILE *f = fopen(path, "r");
@@ -106,7 +106,7 @@ static bool find_one(struct checker *c, struct find *out)
     if (n == 0)
         return false;
     if (n > NEWEST && soak_random(&c->random) % 2 == 0)
-        *out = finds[n - 1 - soak_random(&c->random) % NEWEST]; /* under way, or just over */
+        *out = finds[n - 1 - soak_random(&c->random) % NEWEST]; /* in progress or just finished */
     else
         *out = finds[soak_random(&c->random) % n];
     return true;
@@ -128,7 +128,7 @@ static enum book_word word_of(const struct wire_message *m)
     return m->type == WIRE_ERROR && m->error.code == TX_ENOTFOUND ? BOOK_FORGOTTEN : BOOK_SILENCE;
 }
 
-/* True: this was the answer. */
+/* Returns true if the answer to the latest request has arrived. */
 static bool take_answer(struct checker *c, struct channel *node, enum book_word *word)
 {
     struct channel_message m;
@@ -172,7 +172,7 @@ static void ask_outcome(struct checker *c, const struct find *f, unsigned node)
     book_write(c->fd, "asked %u %zu %u outcome %d", f->slot, f->number, node + 1, ask(c, &c->nodes[node], &m));
 }
 
-/* The commit that was answered long ago, as a message that was lost on the way and comes late. */
+/* Repeats an old commit request, as if a duplicate arrived late. */
 static void ask_commit(struct checker *c, const struct find *f, unsigned node)
 {
     static const char *const banks[BOOK_BANKS] = {"bank_a", "bank_b", "bank_c"};

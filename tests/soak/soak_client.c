@@ -1,8 +1,7 @@
-/* soak_client: an application of the endurance run. It moves money between the banks in one of the ways of enum
- * book_mode, and writes down what it means to do before it does it, and what it was told. Runs as a process of
- * its own and knows nothing of faults: it reconnects where it has to, and goes on until SIGTERM.
- *
- * Called by world_client_main(); calls libtx and, by soak_bank, the databases as a user's program does.
+/*
+ * soak_client: an application of the soak test. It moves money between the banks in one book_mode, and records
+ * each transaction before the work and after the result. It runs as its own process and uses libtx as any user
+ * would. It knows nothing of the faults, reconnects when necessary, and runs until SIGTERM.
  */
 #include <pthread.h>
 #include <signal.h>
@@ -17,19 +16,19 @@
 
 enum {
     CROWD = 3,
-    DOWN_MS = 40,  /* pause where something cannot be reached */
+    DOWN_MS = 40,  /* the pause after a failed attempt */
     ASK_TIMES = 8, /* look-ups of a transaction in doubt */
     ASK_MS = 500,
-    PATIENT_MS = 120000, /* to open the first session */
+    PATIENT_MS = 120000, /* the time limit for opening the first session */
 };
 
-/* Why a transaction must not be committed. */
+/* How a transaction is meant to end. Only TO_COMMIT may commit. */
 enum purpose {
     TO_COMMIT,
     ROLL_BACK,
     FREE_ONLY,
-    FAIL_STATEMENT, /* then asks for the commit all the same */
-    FAIL_PREPARE,   /* a deferred constraint; in MariaDB, which has none, as FAIL_STATEMENT */
+    FAIL_STATEMENT, /* a statement fails, and the client still tries to commit */
+    FAIL_PREPARE,   /* violates a deferred constraint; MariaDB has none, so a statement fails instead */
     PURPOSES
 };
 
@@ -37,25 +36,25 @@ struct application {
     tx_client *client;
     enum book_mode mode;
     unsigned slot, pause_ms;
-    const char *where[BOOK_BANKS]; /* of each bank, see soak_bank.h */
+    const char *where[BOOK_BANKS]; /* the banks' addresses; see soak_bank.h */
     int fd;
     atomic_size_t number;
 };
 
-/* One thread's. */
+/* The state of one thread. */
 struct worker {
     struct application *app;
     struct bank bank[BOOK_BANKS];
     uint64_t random;
 };
 
-/* One transaction, as it is meant. */
+/* The plan for one transaction. */
 struct plan {
     size_t number;
-    unsigned banks, remote, reads; /* as bits; reads: of the banks only read */
+    unsigned banks, remote, reads; /* bit sets of banks: written, reached through agents, only read */
     long long delta[BOOK_BANKS];
     enum purpose purpose;
-    bool anonymous; /* nobody asks for its id */
+    bool anonymous; /* the client does not ask for the transaction's id */
 };
 
 static const char *const bank_names[BOOK_BANKS] = {"bank_a", "bank_b", "bank_c"};
@@ -150,7 +149,7 @@ static int give_receipt(struct worker *w, const struct plan *p, txn *t, int bank
     return run_sql(w, p, t, bank, sql, e);
 }
 
-/* The money and the receipt: in one round trip where the database can. */
+/* Updates a balance and inserts the receipt, in one round trip if the database allows it. */
 static int move(struct worker *w, const struct plan *p, txn *t, int bank, struct tx_error *e)
 {
     unsigned account = 1 + below(w, SOAK_ACCOUNTS);
@@ -185,8 +184,8 @@ static int work_in(struct worker *w, const struct plan *p, txn *t, int bank, str
     return run_sql(w, p, t, bank, sql, e);
 }
 
-/* The last bank that it writes to; but not MariaDB, where a deferred constraint is to fail and there is
- * another.
+/*
+ * Returns the last bank that the transaction writes to. FAIL_PREPARE avoids MariaDB if there is another bank.
  */
 static int bank_to_spoil(const struct worker *w, const struct plan *p)
 {
@@ -199,8 +198,10 @@ static int bank_to_spoil(const struct worker *w, const struct plan *p)
     return (banks & 4u) != 0 ? 2 : (banks & 2u) != 0 ? 1 : 0;
 }
 
-/* Makes it a transaction that cannot be committed. A division by zero is no error for MariaDB; a key that is
- * there already is, and the application could go on. */
+/*
+ * Makes the transaction unable to commit. Division by zero is not an error in MariaDB, so it gets a duplicate
+ * key. That error would let the application continue.
+ */
 static int spoil(struct worker *w, const struct plan *p, txn *t, struct tx_error *e)
 {
     int bank = bank_to_spoil(w, p), rc;
@@ -228,7 +229,7 @@ static int work(struct worker *w, const struct plan *p, txn *t, struct tx_error 
 
 /* The end of a transaction */
 
-/* What was done in vain, or on purpose, is rolled back; and that is told as such. */
+/* Ends the transaction as planned, or rolls it back if the work failed. A rollback returns TX_EROLLBACK. */
 static int finish(struct worker *w, const struct plan *p, txn *t, bool worked, struct tx_error *e)
 {
     if (!worked || p->purpose == ROLL_BACK)
@@ -238,7 +239,7 @@ static int finish(struct worker *w, const struct plan *p, txn *t, bool worked, s
     return txn_commit(t, w->app->mode == BOOK_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, e);
 }
 
-/* Told COMPLETED, it must read its own writes. */
+/* After a commit with TXN_COMPLETED, the client must see its own writes. */
 static void look_for_receipts(struct worker *w, const struct plan *p)
 {
     char sql[128], value[BANK_VALUE_SIZE];
@@ -253,7 +254,7 @@ static void look_for_receipts(struct worker *w, const struct plan *p)
     }
 }
 
-/* In doubt: asks until it is known, to a bound. */
+/* Looks up an in-doubt transaction until its outcome is known, at most ASK_TIMES times. */
 static void look_up(struct worker *w, const struct plan *p, const char *id)
 {
     enum tx_outcome outcome;
@@ -317,7 +318,7 @@ static void *run_worker(void *arg)
     return NULL;
 }
 
-/* The coordinators may just be down. */
+/* Retries, because a fault may have taken the coordinators down. */
 static bool open_client(struct application *a)
 {
     char name[32];
@@ -379,7 +380,7 @@ int soak_client_job(int argc, char **argv)
     seed = strtoull(argv[4], NULL, 10) + BOOK_KEY(a.slot, last);
     if (!open_client(&a))
         return 1;
-    mysql_library_init(0, NULL, NULL); /* which threads must not do at once */
+    mysql_library_init(0, NULL, NULL); /* not thread-safe, so it runs before the threads start */
     if (a.client != NULL)
         run_workers(&a, seed);
     tx_client_close(a.client);

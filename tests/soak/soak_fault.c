@@ -1,5 +1,6 @@
-/* soak_fault: what befalls the parts of the endurance run. One table: a kind of fault, how often it is chosen,
- * and the function that does it. Which kind, whom and for how long is random, from the seed. See soak.h.
+/*
+ * soak_fault: the faults of the soak test. A table lists each kind with its weight and its function. The seed
+ * determines the kind, the victim and the duration. See soak.h.
  */
 #include <libpq-fe.h>
 #include <stdio.h>
@@ -8,16 +9,16 @@
 #include "tests/soak/soak.h"
 
 enum {
-    PAUSE_MS = 1200, /* between two faults, at most */
+    PAUSE_MS = 1200, /* the longest pause between two faults */
     DOWN_MS = 1500,
-    LONG_MS = 5000,        /* longer than a client's session, an agent's scan, a leader's term */
+    LONG_MS = 5000,        /* longer than the session timeout, the scan interval and the election timeout */
     AGENT_GONE_MS = 11500, /* longer than an agent may be silent */
     FAULTS_AT_ONCE = 4,
     TRIES = 20,
     CHOICES = 4,
 };
 
-/* Whom */
+/* Choosing a victim */
 
 static unsigned nodes_up(struct soak *s)
 {
@@ -42,7 +43,7 @@ static bool node_may_go(struct soak *s)
     return s->options.nodes == 1 || nodes_up(s) > s->majority;
 }
 
-/* One that is up; NULL: none that may go. */
+/* Returns a random running part of this kind, or NULL if none may be taken down. */
 static struct part *pick(struct soak *s, enum part_kind kind)
 {
     if (kind == PART_NODE && !node_may_go(s))
@@ -63,7 +64,7 @@ static struct part *pick_leader(struct soak *s)
     return p != NULL && p->state == PART_UP ? p : NULL;
 }
 
-/* What: each returns whether it did it */
+/* The faults. Each function returns whether it injected its fault. */
 
 static bool killed(struct soak *s, struct part *p, unsigned ms)
 {
@@ -124,7 +125,7 @@ static bool roll(struct soak *s)
     return true;
 }
 
-/* A majority of them at the same moment, killed or frozen. */
+/* Kills or freezes a majority of the nodes at once. */
 static bool fell_majority(struct soak *s)
 {
     unsigned n = s->majority, ms = soak_between(s, 500, LONG_MS);
@@ -190,7 +191,7 @@ static bool stop_client(struct soak *s)
     return stopped(s, pick(s, PART_CLIENT));
 }
 
-/* A bank of this kind that is up; NULL: none was found. */
+/* Returns a running bank of this kind, or NULL. */
 static struct part *pick_server(struct soak *s, bool mariadb)
 {
     struct part *p;
@@ -211,7 +212,7 @@ static bool kill_mariadb(struct soak *s)
     return killed(s, pick_server(s, true), DOWN_MS);
 }
 
-/* One that ends meanwhile is none that can be killed. */
+/* Kills random MariaDB sessions. The handler skips a session that has ended in the meantime. */
 static bool kill_sessions(struct soak *s)
 {
     struct part *p = pick_server(s, true);
@@ -266,7 +267,7 @@ static bool backup(struct soak *s)
     return admin(s, WORLD_ARGS("--timeout", "2500ms", "backup", file));
 }
 
-/* What an operator looks at while things go wrong. */
+/* Runs a read-only txadmin command, as an operator would during an incident. */
 static bool look(struct soak *s)
 {
     switch (soak_below(s, 4)) {
@@ -345,7 +346,7 @@ static struct kind *choose(struct soak *s)
     return k;
 }
 
-/* False: just now it cannot be done. */
+/* Injects and counts a fault. Returns false if it is not possible right now. */
 static bool befall(struct soak *s, struct kind *k)
 {
     bool done = k->act(s);
@@ -367,7 +368,7 @@ static bool storm(struct soak *s)
     return true;
 }
 
-/* One node after the other, each when all are up. */
+/* Continues a rolling restart: stops the next node once all nodes are up. */
 static void go_on_rolling(struct soak *s)
 {
     struct part *p;

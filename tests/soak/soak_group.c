@@ -1,7 +1,8 @@
-/* soak_group: the coordinators' group as an operator changes it, with txadmin alone. See soak.h.
+/*
+ * soak_group: changes the group's membership with txadmin, as an operator would. See soak.h.
  *
- * A change that gets no answer may have happened or not. group_mend() therefore goes by what `txadmin node
- * list` says, and brings the group back to its size step by step, whatever it finds.
+ * A change that gets no answer may or may not have happened. So group_mend() relies on `txadmin node list`, and
+ * restores the group's size one step at a time.
  */
 #include <cjson/cJSON.h>
 #include <stdio.h>
@@ -11,18 +12,18 @@
 #include "tests/soak/soak.h"
 
 enum {
-    MEND_MS = 700,         /* between two looks */
-    CATCHING_UP_MS = 8000, /* then a node is put out again, and added anew */
+    MEND_MS = 700,         /* the interval between membership checks */
+    CATCHING_UP_MS = 8000, /* a node that takes longer to catch up is removed and added again */
 };
 
-/* Of txadmin, which gives a node that is down a second before it asks the next; two of them may be. */
+/* txadmin's timeout. It waits a second for each node that is down, and two nodes may be down. */
 #define PATIENCE "3500ms"
 
-/* What txadmin says */
+/* The membership according to txadmin */
 
 struct members {
     bool known;
-    unsigned leader, voters, learners; /* leader: its number; the others: bits, by number */
+    unsigned leader, voters, learners; /* `leader` is a node id; the others are bit sets of node ids */
 };
 
 struct cJSON *group_ask(struct soak *s, const char *const *args)
@@ -95,7 +96,7 @@ static bool all_up(struct soak *s)
     return up == s->options.nodes && !s->unsure;
 }
 
-/* One that follows, and is up; NULL: there is none. */
+/* Returns a running follower, or NULL. */
 static struct part *pick_follower(struct soak *s)
 {
     struct part *leader = group_leader(s), *p;
@@ -180,7 +181,7 @@ bool group_transfer(struct soak *s)
     return group_admin(s, "transfer", soak_below(s, 3) == 0 ? NULL : number(p->number, id), NULL, NULL) == 0;
 }
 
-/* Mending */
+/* Repairing the group */
 
 static void add_one(struct soak *s)
 {
@@ -194,7 +195,7 @@ static void add_one(struct soak *s)
         p->state = PART_UP;
 }
 
-/* What is no member must not run, nor keep what it knew; what is one belongs to the world again. */
+/* Matches the parts to the membership: stops and wipes nodes that are not members, and brings members back. */
 static void agree(struct soak *s, const struct members *m)
 {
     for (size_t i = 0; i < s->n_parts; i++) {
@@ -229,7 +230,7 @@ static void remove_learner(struct soak *s, const struct members *m)
     since = 0;
 }
 
-/* Of too many, one that does not lead. */
+/* Removes a follower from a group that has too many voters. */
 static void remove_spare(struct soak *s, const struct members *m)
 {
     unsigned id = 1;

@@ -1,6 +1,4 @@
-/* soak_report: what the endurance run prints: a line now and then, and the table at the end; for programs, the
- * same as JSON. See soak.h.
- */
+/* soak_report: prints progress lines, and the final results as a table or as JSON. See soak.h. */
 #include <cjson/cJSON.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -9,7 +7,7 @@
 
 enum { LINE_MS = 10000 };
 
-/* Of one mode, or of all. */
+/* Transaction counts for one mode, or for all modes. */
 struct tally {
     unsigned long long tried, committed, aborted, doubt, untold, late, purpose;
 };
@@ -25,7 +23,7 @@ static void tally_add(struct tally *t, const struct book_entry *e)
     t->purpose += e->told == BOOK_ABORTED && e->purpose;
 }
 
-/* tally[BOOK_MODES]: of all. */
+/* Counts the transactions of each mode. tally[BOOK_MODES] gets the totals. */
 static void tally_make(const struct book *b, struct tally tally[BOOK_MODES + 1])
 {
     for (unsigned slot = 0; slot < b->n_pages; slot++) {
@@ -33,7 +31,7 @@ static void tally_make(const struct book *b, struct tally tally[BOOK_MODES + 1])
             const struct book_entry *e = &b->pages[slot].items[i];
 
             if (e->banks == 0)
-                continue; /* its line was torn */
+                continue; /* the "try" line was torn */
             tally_add(&tally[e->mode], e);
             tally_add(&tally[BOOK_MODES], e);
         }
@@ -52,7 +50,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* The longest time in which no client was told of a commit, and when it ended. */
+/* The longest period in which no client committed, and when it ended. */
 struct gap {
     unsigned ms, end_ms;
 };
@@ -88,7 +86,7 @@ static unsigned faults(void)
     return n;
 }
 
-/* With --json the standard output is for the result. */
+/* With --json, progress goes to stderr so that stdout holds only the result. */
 void report_progress(struct soak *s)
 {
     struct tally tally[BOOK_MODES + 1] = {{0}};

@@ -1,5 +1,6 @@
-/* soak_stage: the world of the endurance run: three banks (bank_c may be a MariaDB server), their agents
- * (bank_b has two), the coordinators and the clients; how its parts are felled and come back. See soak.h.
+/*
+ * soak_stage: starts, kills and restarts the processes of the soak test: three banks (bank_c may be MariaDB),
+ * their agents (bank_b has two), the coordinators and the clients. See soak.h.
  */
 #include <assert.h>
 #include <signal.h>
@@ -14,10 +15,10 @@
 #include "tests/soak/soak_bank.h"
 
 enum {
-    STOP_MS = 20000, /* a part that got SIGTERM has so long to end */
-    YOUNG_MS = 5000, /* since its start: it may not yet know what to do at SIGTERM */
+    STOP_MS = 20000, /* the time limit for exiting after SIGTERM */
+    YOUNG_MS = 5000, /* a younger process may not have its SIGTERM handler yet */
     CRASH_PASSAGES = 120,
-    CRASH_FROZEN_MS = 1500, /* one that a crash point stopped */
+    CRASH_FROZEN_MS = 1500, /* how long a crash point may freeze a process */
     CRASH_DOWN_MS = 300,
 };
 
@@ -25,7 +26,7 @@ static const char *const bank_names[BOOK_BANKS] = {"bank_a", "bank_b", "bank_c"}
 static const char *const agent_names[SOAK_AGENTS] = {"agent_a", "agent_b", "agent_c", "agent_b2"};
 static const unsigned agent_banks[SOAK_AGENTS] = {0, 1, 2, 1};
 
-/* What is random */
+/* Random numbers */
 
 /* xorshift64*, by Vigna. */
 uint64_t soak_random(uint64_t *state)
@@ -49,7 +50,7 @@ unsigned soak_between(struct soak *s, unsigned from, unsigned to)
     return from + soak_below(s, to - from + 1);
 }
 
-/* What happens */
+/* The event log */
 
 static void write_event(struct soak *s, const char *text)
 {
@@ -131,7 +132,7 @@ static void open_bank(struct soak *s, unsigned i)
 
     p->server = bank;
     world_accounts(bank, SOAK_ACCOUNTS, SOAK_BALANCE);
-    /* Who waits for a row that a branch in doubt holds gives up. */
+    /* A lock timeout keeps clients from waiting forever for a row that an in-doubt branch holds. */
     if (is_mariadb) {
         world_sql(bank, "CREATE TABLE receipts (id bigint PRIMARY KEY, delta bigint NOT NULL)");
         return;
@@ -181,7 +182,7 @@ void stage_open(struct soak *s)
     }
 }
 
-/* As a client is told it. */
+/* Formats the bank's address for a client (soak_bank.h). */
 static void tell_where(const struct world_server *bank, char out[WORLD_PATH_SIZE])
 {
     if (world_server_is_mariadb(bank))
@@ -190,7 +191,7 @@ static void tell_where(const struct world_server *bank, char out[WORLD_PATH_SIZE
         world_server_conninfo(bank, "app", out);
 }
 
-/* Slots have the modes in turn. */
+/* The modes are assigned to the slots round-robin. */
 static void start_client(struct soak *s, unsigned slot)
 {
     char name[32], number[16], mode[16], pause[16], seed[32], where[BOOK_BANKS][WORLD_PATH_SIZE];
@@ -226,7 +227,7 @@ void stage_start_clients(struct soak *s)
         WORLD_ARGS("checker", world_dir(s->world), number, seed, world_coordinators(s->world)));
 }
 
-/* Felling a part */
+/* Taking a part down */
 
 void part_kill(struct soak *s, struct part *p, unsigned ms)
 {
@@ -260,7 +261,7 @@ void part_freeze(struct soak *s, struct part *p, unsigned ms)
     p->due_ms = world_now_ms() + ms;
 }
 
-/* How long it may take to end. */
+/* Returns how long the part may take to exit. */
 static unsigned stop_ms(const struct part *p)
 {
     return STOP_MS + (p->kind == PART_CLIENT ? 2 * SOAK_COMMIT_MS : 0);
@@ -276,9 +277,9 @@ void part_stop(struct soak *s, struct part *p)
     p->due_ms = world_now_ms() + stop_ms(p);
 }
 
-/* Coming back */
+/* Restarting a part */
 
-/* Now and then with a crash point ahead. */
+/* Sometimes arms a random crash point for the part's next start. */
 static void choose_crash(struct soak *s, struct part *p)
 {
     static const char *const prefixes[] = {"coord.", "agent.", "", "client."};
@@ -327,7 +328,7 @@ static void part_return(struct soak *s, struct part *p)
     }
 }
 
-/* Ended, though nobody told it to: at its crash point, or it is wrong. */
+/* Handles a process that ended by itself. Only a crash point or a membership change may cause that. */
 static void part_ended(struct soak *s, struct part *p)
 {
     int code = world_process_wait(p->process, 0);
@@ -401,7 +402,7 @@ void stage_tick(struct soak *s)
         soak_violation(s, "the checker ended, code %d", world_process_wait(s->checker, 0));
 }
 
-/* A crash point that was not reached yet is taken away by one more kill. */
+/* A part whose crash point is still armed is killed, so that it restarts without one. */
 bool stage_is_whole(struct soak *s)
 {
     bool whole = true;

@@ -12,15 +12,15 @@
 #include "tests/soak/soak.h"
 
 enum {
-    STORIES = 5,   /* told in full */
-    SAMPLES = 150, /* transactions asked about at every leader */
-    LINGER = 64,   /* told, and not acknowledged when its client was killed */
+    STORIES = 5,   /* violations that are printed with their full history */
+    SAMPLES = 150, /* transactions that are looked up at each leader */
+    LINGER = 64,   /* results that a killed client may have received but not acknowledged */
     EVENTS = 60,
 };
 
-/* The story of a transaction */
+/* The history of a transaction */
 
-/* What a shell command finds in the directory's files. */
+/* Prints the output of a shell command under a title. */
 static void print_found(const char *title, const char *command)
 {
     char line[1024];
@@ -33,7 +33,7 @@ static void print_found(const char *title, const char *command)
         pclose(f);
 }
 
-/* Branches of the transaction; in MariaDB, of all of them. */
+/* Counts the transaction's prepared branches. In MariaDB it counts those of all transactions. */
 static long long prepared_of(struct world_server *bank, const char *id)
 {
     if (world_server_is_mariadb(bank))
@@ -92,7 +92,7 @@ void soak_wrong(struct soak *s, unsigned slot, size_t number, const char *what)
         verdict_story(s, slot, number);
 }
 
-/* Waiting until it is quiet */
+/* Waiting for recovery to finish */
 
 static void end_clients(struct soak *s)
 {
@@ -126,7 +126,7 @@ struct quiet {
     int transactions, sessions, heuristic;
 };
 
-/* The ledger has nothing to do any more: what it still keeps are answers for clients that are gone. */
+/* Returns whether the ledger has no work left. It may still keep outcomes for clients that have gone. */
 static bool ledger_is_quiet(void *arg)
 {
     struct quiet *q = arg;
@@ -187,8 +187,10 @@ static void note_receipt(struct soak *s, unsigned bank, uint64_t key)
         e->receipts |= (uint8_t)(1u << bank);
 }
 
-/* A piece at a time: MariaDB returns no value that is longer than a packet. The last piece has all that no
- * client can have written. */
+/*
+ * Loads one client's receipts at a time, because MariaDB limits a value to one packet. The last query catches
+ * ids that belong to no client.
+ */
 static void load_receipts(struct soak *s, unsigned bank)
 {
     struct world_server *server = stage_part(s, PART_SERVER, bank)->server;
@@ -225,7 +227,7 @@ static void check_money(struct soak *s)
     }
 }
 
-/* One transaction: where it is, against what anybody was told. */
+/* Compares a transaction's receipts with every outcome that was reported for it. */
 static void judge(struct soak *s, unsigned slot, size_t number, const struct book_entry *e)
 {
     bool done = e->receipts == e->banks;
@@ -255,7 +257,7 @@ static void judge_all(struct soak *s)
     }
 }
 
-/* Look-ups by id, at every node in the lead */
+/* Lookups by id, with each node as the leader in turn */
 
 static enum book_word look_up(struct soak *s, tx_client *client, const char *id)
 {
@@ -269,8 +271,10 @@ static enum book_word look_up(struct soak *s, tx_client *client, const char *id)
     return BOOK_SILENCE;
 }
 
-/* A client that was told nothing for certain must be able to learn it. One that was killed may just have heard,
- * and let the coordinators know, and not have written it down. */
+/*
+ * A client in doubt must be able to learn the outcome. A killed client is exempt, because it may have
+ * acknowledged the outcome without recording it.
+ */
 static void look_up_entry(struct soak *s, tx_client *client, unsigned slot, size_t number)
 {
     struct book_entry *e = book_entry(&s->book, slot, number);
@@ -336,9 +340,9 @@ static void look_up_everywhere(struct soak *s)
     tx_client_close(client);
 }
 
-/* All of it */
+/* The final checks */
 
-/* Records are kept for clients that were not told, or could not say that they were. */
+/* The ledger may keep records only for clients that got no outcome, or died before acknowledging it. */
 static void check_decisions(struct soak *s)
 {
     long long owed = 0, deaths = s->crashes;
@@ -357,7 +361,7 @@ static void check_decisions(struct soak *s)
                        s->decisions, owed);
 }
 
-/* What a broken coordinator might do. */
+/* Deletes a receipt, to imitate the damage that a broken coordinator could do. */
 static void forge(struct soak *s)
 {
     world_sql(stage_part(s, PART_SERVER, 0)->server,

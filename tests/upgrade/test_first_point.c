@@ -1,4 +1,4 @@
-/* test_first_point: restore points and snapshots beside the released version's programs. */
+/* test_first_point: restore points and snapshots work while programs of the released version are running. */
 #include "tests/e2e/points_kit.h"
 #include "tests/lib/versions.h"
 
@@ -45,7 +45,7 @@ static long long money_in(PGconn *bank)
     return sum;
 }
 
-/* They don't know the request to report finished branches at once. */
+/* Released clients do not understand the request to report finished branches at once. */
 static void test_snapshots_while_old_clients_write(void **state)
 {
     (void)state;

@@ -1,5 +1,6 @@
-/* test_inherited: one version takes over what the other has left: staged transactions of a parallel commit,
- * data directories, backups. A group of one, and PostgreSQL.
+/*
+ * test_inherited: one version takes over the other's staged transactions, data directories and backups. The
+ * tests use a single coordinator and PostgreSQL.
  */
 #include <stdio.h>
 #include <string.h>
@@ -18,7 +19,7 @@ static int set_up(void **state)
     return 0;
 }
 
-/* The client dies at this point. */
+/* Waits for the client to die at the crash point, and collects the results that it has printed. */
 static void leave(struct world_process *client, const char *point, struct kit_account *account)
 {
     kit_await_crash(client, point);
@@ -35,7 +36,7 @@ static void leave_staged(enum version from, enum version to, const char *point)
     snprintf(env, sizeof env, "ASSENT_CRASH=%s:2=kill", point);
     versions_use(&kit, from);
     leave(kit_start_transfers(&kit, KIT_PARALLEL, A_FEW, env), point, &account);
-    /* Agents settle what is staged when the session is over, after two seconds. */
+    /* Kill the agents, or they would settle the staged transaction when its session expires in two seconds. */
     for (int i = 0; i < 2; i++)
         world_process_kill(kit.agent[i]);
     versions_change_all(&kit, to);
@@ -53,7 +54,7 @@ static void test_staged_by_the_other_version(void **state)
     }
 }
 
-/* Its branch in bank_a is remote, and that in bank_b is direct. */
+/* Begins a named transaction with a remote branch in bank_a and a direct one in bank_b. */
 static txn *begin_named(tx_client *client, PGconn *conn)
 {
     txn *t = kit_begin(client);
@@ -95,7 +96,7 @@ static void test_business_names_beside_released_programs(void **state)
     PQfinish(conn);
 }
 
-/* The node's data is lost; what it had decided since the backup is left to an operator. */
+/* Wipes the node and restores the backup. Transactions decided since the backup are left to an operator. */
 static void restore(const char *file, enum version v)
 {
     struct world_process *restored;
@@ -148,7 +149,7 @@ static void test_backup_of_the_other_version(void **state)
     restore_with(CURRENT, RELEASED);
 }
 
-/* What the released version cannot read stands in the log: it says so, and takes a backup. */
+/* The released version refuses a log with a record that it cannot read, but it can restore a backup. */
 static void test_no_way_back_with_a_new_record(void **state)
 {
     char file[WORLD_PATH_SIZE], key[KEY_TEXT_SIZE];

@@ -1,5 +1,7 @@
-/* test_large_values: the released version knows no parts (wire_part.h). Large statements and rows still pass
- * between its programs and the current ones. */
+/*
+ * test_large_values: the released version cannot split messages into parts (wire_part.h). Large statements and
+ * rows must still pass between its programs and the current ones.
+ */
 #include <dlfcn.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,7 +14,7 @@ enum { LARGE = 3 << 20 };
 static struct kit kit;
 static char text[LARGE + 1];
 
-/* The library in use; at first the current one. */
+/* The functions of the libtx under test. They start out as the current version's. */
 static struct {
     __typeof__(tx_client_open) *tx_client_open;
     __typeof__(txn_begin) *txn_begin;

@@ -1,5 +1,6 @@
-/* test_restored: an application with the released libtx goes on with a group of this version that was restored
- * from a backup while it was at work.
+/*
+ * test_restored: a running application with the released libtx keeps working after a group of this version is
+ * restored from a backup.
  */
 #include <stdio.h>
 

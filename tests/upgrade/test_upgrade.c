@@ -1,5 +1,6 @@
-/* test_upgrade: a group of three, its agents and its clients are upgraded one after the other under load, and
- * go back. PostgreSQL and MariaDB, with direct and remote branches.
+/*
+ * test_upgrade: upgrades three coordinators, their agents and their clients one at a time under load, and then
+ * downgrades them. It uses PostgreSQL and MariaDB, with direct and remote branches.
  */
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,11 +11,11 @@
 enum {
     NODES = 3,
     A_FEW = 5,
-    QUIET_MS = 100,       /* nothing told for so long: all that was on the way has arrived */
-    LOG_LINES_LIMIT = 60, /* of a daemon between its start and its end, half a minute at most; it has some 20 */
+    QUIET_MS = 100,       /* after this much silence, all of a client's output has arrived */
+    LOG_LINES_LIMIT = 60, /* per run of a daemon, which lasts up to 30 s and normally logs about 20 */
 };
 
-/* One world, with a client of each version that is always at work. */
+/* Both kits share one world. Each has a client of its version that runs continuously. */
 static struct kit kits[2];
 
 static int set_up(void **state)
@@ -22,7 +23,7 @@ static int set_up(void **state)
     (void)state;
     for (int v = RELEASED; v <= CURRENT; v++) {
         if (kits[v].load.client != NULL)
-            world_process_kill(kits[v].load.client); /* a test that failed has left it */
+            world_process_kill(kits[v].load.client); /* left over from a failed test */
     }
     kit_settle(&kits[CURRENT]);
     return 0;
@@ -42,8 +43,7 @@ static void load_progress(void)
     kit_load_progress(&kits[CURRENT], KIT_LOAD_PROGRESS);
 }
 
-/* An agent that stops takes the work with it that it was doing and had not prepared: one transaction of a
- * client with remote branches. */
+/* A stopping agent rolls back its unprepared work. So each stop may cost a client one transaction. */
 static void assert_committed(const struct kit *k, size_t agents_stopped)
 {
     size_t rolled_back = 0;
@@ -92,7 +92,7 @@ static void assert_operators_served(struct kit *k)
     }
 }
 
-/* One after the other */
+/* Rolling upgrade */
 
 static void change(struct world_process *daemon, enum version v)
 {
@@ -151,7 +151,7 @@ static void test_the_next_protocol(void **state)
     transfer_a_few(k, "ASSENT_WIRE=7-9");
 }
 
-/* A node without data gets the others' snapshot, and leads. */
+/* Adds an empty node of version `v`, which gets a snapshot from the others, and makes it the leader. */
 static void join_and_lead(struct kit *k, enum version v)
 {
     kit_make_leader(k, 1);
@@ -175,11 +175,11 @@ static void test_new_node_of_the_other_version(void **state)
         versions_change(k, k->node[id], RELEASED);
 }
 
-/* What one version leaves, and the other finishes */
+/* Branches that one version leaves and the other finishes */
 
 static const struct left {
     enum kit_mode mode;
-    const char *client, *agent; /* where the client dies, or bank_b's agent; else NULL */
+    const char *client, *agent; /* the crash point of the client or of bank_b's agent, or NULL */
 } lefts[] = {
     {KIT_DIRECT, "client.all_prepared", NULL},  {KIT_DIRECT, "client.decided", NULL},
     {KIT_DIRECT, "client.one_committed", NULL}, {KIT_REMOTE, NULL, "agent.prepared"},
@@ -222,7 +222,7 @@ static void test_branches_left_by_the_other_version(void **state)
     }
 }
 
-/* Also while the last one of them is down. */
+/* The new record is also refused while the last old node is down. */
 static void test_a_new_record_waits_for_all_nodes(void **state)
 {
     struct kit *k = &kits[CURRENT];
@@ -251,10 +251,10 @@ static int open_group(void **state)
     struct kit_options options = {.nodes = NODES, .mariadb = true, .coordinator_flags = often};
 
     (void)state;
-    setenv("KIT_ROW", "2", 1); /* the released client knows only the first, so they don't wait for each other */
+    setenv("KIT_ROW", "2", 1); /* the released client always uses row 1, so this avoids lock waits */
     versions_open(&kits[RELEASED], "upgrade", &options);
     kits[CURRENT] = kits[RELEASED];
-    kits[CURRENT].n_clients = 100; /* names of its own */
+    kits[CURRENT].n_clients = 100; /* keeps the two kits' client names distinct */
     return 0;
 }
 
@@ -266,7 +266,8 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup(test_the_next_protocol, set_up),
         cmocka_unit_test_setup(test_new_node_of_the_other_version, set_up),
         cmocka_unit_test_setup(test_branches_left_by_the_other_version, set_up),
-        cmocka_unit_test_setup(test_a_new_record_waits_for_all_nodes, set_up), /* no way back behind it */
+        /* last: it prevents a downgrade */
+        cmocka_unit_test_setup(test_a_new_record_waits_for_all_nodes, set_up),
     };
 
     kit_main(argc, argv);

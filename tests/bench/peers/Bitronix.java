@@ -1,8 +1,8 @@
-/* Bitronix: txbench's transfer by Bitronix and PostgreSQL's JDBC driver, as its users write it: a pool of XA connections for
- * each database, the journal on disk, every write of it forced.
+/*
+ * Bitronix: txbench's transfer with Bitronix and PostgreSQL's JDBC driver, in a typical set-up: a pool of XA
+ * connections for each database, and a journal on disk with forced writes.
  *
- * Run by tests/bench/peers/bitronix for txbench's mode `peer`. Reads lines «CLIENTS SECONDS», and answers each with a line
- * «TRANSACTIONS/S P50-MS P99-MS».
+ * tests/bench/bench_peer.h describes the input and the output.
  */
 import bitronix.tm.BitronixTransactionManager;
 import bitronix.tm.Configuration;
@@ -31,7 +31,7 @@ public final class Bitronix {
         configuration.setLogPart1Filename(journal + "/btm1.tlog");
         configuration.setLogPart2Filename(journal + "/btm2.tlog");
         configuration.setForcedWriteEnabled(true);
-        configuration.setForceBatchingEnabled(true); // its group commit
+        configuration.setForceBatchingEnabled(true); // group commit
         configuration.setWarnAboutZeroResourceTransaction(false);
         for (int i = 0; i < 2; i++) {
             String[] at = bank[i].split("/"); // host/port/database
