@@ -45,6 +45,8 @@ static void finish_begin_vote(struct finish *f)
     for (size_t i = 0; i < t->n_branches; i++)
         writers += finish_writes(f, t->branches[i]);
     predict = writers > 1 || t->logged || finish_remote(f) > 0;
+    if (writers > 1 && finish_remote(f) == 0 && t->lock_requests == 0) /* others may wait for a named lock */
+        calls_expect_decision(t->client->calls, t->waiter);
     for (size_t i = 0; i < t->n_branches; i++) {
         struct txn_branch *b = t->branches[i];
 

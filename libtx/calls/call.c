@@ -44,6 +44,21 @@ void calls_free(struct calls *cs)
     free(cs);
 }
 
+void calls_set_commit_delay(struct calls *cs, enum commit_delay delay)
+{
+    cs->siblings.delay = delay;
+    cs->siblings.read_ticks = siblings_read_ticks;
+}
+
+void calls_expect_decision(struct calls *cs, struct waiter *w)
+{
+    if (w == NULL)
+        return;
+    calls_lock(cs);
+    siblings_add(&cs->siblings, &w->sibling, call_now_ms());
+    calls_unlock(cs);
+}
+
 unsigned calls_generation(struct calls *cs, struct peer *p)
 {
     unsigned generation;
@@ -133,7 +148,10 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     calls_lock(cs);
     c->id = calls_number(cs);
     LIST_INSERT_HEAD(&cs->pending[c->id % CALL_BUCKETS], c, pending);
-    call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
+    if (w != NULL && siblings_remove(&w->sibling) && c->route == ROUTE_BATCH)
+        call_place_with_siblings(c, cs->leader, now);
+    else
+        call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
     calls_unlock(cs);
     return TX_OK;
 }

@@ -12,7 +12,8 @@
  * connection any more: whatever was sent on it is resent as soon as there is a new one.
  *
  * Decisions that many threads ask for at the same time go in batches (wire_many.h): while one batch is in
- * flight, new requests gather for the next one. There is no timer, so a single request is not delayed.
+ * flight, new requests gather for the next one. On a busy machine they also wait for threads that are
+ * about to ask (siblings.h). A lone request is never delayed.
  *
  * A large statement or reply travels in parts (wire_part.h). A connection carries one part at a time, and large
  * calls take turns. So a small call waits for one part at most.
@@ -32,6 +33,7 @@
 #include <sys/queue.h>
 
 #include "libtx/calls/peers/peers.h"
+#include "libtx/calls/peers/siblings.h"
 #include "libtx/shared/line/channel.h"
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/util/buf.h"
@@ -82,7 +84,8 @@ struct call {
     unsigned election_ms;     /* how long it pauses after the next "no leader" or "busy" */
     unsigned held_ms;         /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
-    uint64_t look_ms; /* when to check next whether the connection still exists */
+    uint64_t look_ms;        /* when to check next whether the connection still exists */
+    uint64_t delay_until_ms; /* the end of its wait for siblings; 0: it does not wait for them */
     struct buf request;
     struct wire_part part; /* what it sends instead of the request: PART_RUN, PART_PUT, PART_GET or PART_NONE */
     uint8_t *fetched;      /* PART_GET: the reply, filled up to part.offset */
@@ -99,6 +102,12 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
               struct tx_error *e);
 /* No call may be open. `cs` may be NULL. */
 void calls_free(struct calls *cs);
+
+/* Sets when requests wait for siblings; at first they never do. Call it before the first commit. */
+void calls_set_commit_delay(struct calls *cs, enum commit_delay delay);
+/* Announces that this waiter's next call will probably ask for a decision, and may wait for siblings. `w` may
+ * be NULL. */
+void calls_expect_decision(struct calls *cs, struct waiter *w);
 
 /* Returns the generation of the peer's connection. It changes with every new connection: another process may
  * then answer, which does not know the earlier requests. */

@@ -271,7 +271,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
             calls_take(cs, p, &m, m.id, now);
     }
     if (answered)
-        peer_send_gathered(cs, p, now);
+        peer_offer_batch(cs, p, now);
     calls_look(cs, p, now);
     if (!p->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
         calls_each(cs, p, now, call_mismatched);

@@ -91,10 +91,15 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     c->look_ms = now + CALL_LOOK_MS;
 }
 
+static bool call_fits_batch(const struct call *c)
+{
+    return c->route == ROUTE_BATCH && c->request.len <= MANY_BYTES_LIMIT / 4;
+}
+
 /* Adds the call to the next batch if one is in flight. Returns false if it can be sent now. */
 static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
-    if (c->route != ROUTE_BATCH || c->request.len > MANY_BYTES_LIMIT / 4)
+    if (!call_fits_batch(c))
         return false;
     if (p->batch == 0 || now - p->batch_ms >= CALL_GATHER_MS)
         return false;
@@ -187,7 +192,7 @@ static void send_apart(struct peer *p, uint64_t now)
     }
 }
 
-void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
+static void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
 {
     uint32_t id = calls_number(cs);
     size_t n;
@@ -201,6 +206,44 @@ void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
     }
     while (n-- > 0)
         call_sent(take_gathered(p), p, id, now);
+}
+
+/* A batch waits only if each of its calls may. */
+static bool batch_awaits_siblings(struct calls *cs, const struct peer *p, uint64_t now)
+{
+    const struct call *c;
+    unsigned n = 0;
+
+    TAILQ_FOREACH(c, &p->gathered, queue)
+    {
+        if (now >= c->delay_until_ms || ++n == SIBLINGS_ENOUGH)
+            return false;
+    }
+    return n > 0 && siblings_are_worth_waiting(&cs->siblings, now);
+}
+
+void peer_offer_batch(struct calls *cs, struct peer *p, uint64_t now)
+{
+    p->batch = 0;
+    if (!batch_awaits_siblings(cs, p, now))
+        peer_send_gathered(cs, p, now);
+}
+
+void call_place_with_siblings(struct call *c, struct peer *p, uint64_t now)
+{
+    struct calls *cs = c->calls;
+    bool is_first = TAILQ_EMPTY(&p->gathered);
+
+    if (!call_fits_batch(c) || (is_first && !siblings_are_worth_waiting(&cs->siblings, now)) ||
+        wire_rewrite(&c->request, p->contact.version, p->contact.address, &cs->scratch, NULL) != TX_OK) {
+        call_place(c, p, now);
+        return;
+    }
+    call_attach(c, p, CALL_GATHERED);
+    c->delay_until_ms = now + SIBLINGS_WAIT_MS;
+    c->again_ms = is_first ? c->delay_until_ms : now + CALL_GATHER_MS; /* the first call sends for all */
+    if (p->batch == 0)
+        peer_offer_batch(cs, p, now);
 }
 
 /* resending */
@@ -263,7 +306,7 @@ void call_again(struct call *c, uint64_t now)
     struct peer *last = c->at;
 
     if (c->state == CALL_GATHERED) {
-        peer_send_gathered(c->calls, last, now); /* the message under way is late: do not wait for it */
+        peer_send_gathered(c->calls, last, now); /* the previous batch or a sibling is late */
         return;
     }
     if (call_moves(c)) {

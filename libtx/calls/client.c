@@ -61,6 +61,7 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
 {
     struct app_session *s = &c->session;
     const struct client_settings settings = {o->coordinators, o->identity, o->keys, o->insecure};
+    enum commit_delay delay = COMMIT_DELAY_OFF;
     int rc = client_set_name(s->name, o->application_name, e);
 
     if (rc != TX_OK)
@@ -72,9 +73,13 @@ static int client_configure(struct tx_client *c, const struct tx_client_options 
     c->commit_timeout_ms = value_or_default(o->commit_timeout_ms, DEFAULT_COMMIT_MS);
     rc = settings_parallel(o->parallel_commit, &c->parallel, e);
     if (rc == TX_OK)
+        rc = settings_commit_delay(&delay, e);
+    if (rc == TX_OK)
         rc = settings_security(&settings, &c->security, e);
     if (rc == TX_OK)
         rc = calls_new(&c->calls, settings_coordinators(o->coordinators), &c->security, e);
+    if (rc == TX_OK)
+        calls_set_commit_delay(c->calls, delay);
     s->calls = c->calls;
     return rc;
 }

@@ -48,3 +48,18 @@ int settings_parallel(int option, bool *out, struct tx_error *e)
         return err_set(e, TX_EINVAL, "ASSENT_PARALLEL_COMMIT «%.40s»; write on or off", value);
     return TX_OK;
 }
+
+int settings_commit_delay(enum commit_delay *out, struct tx_error *e)
+{
+    const char *value = secure_getenv("ASSENT_COMMIT_DELAY");
+
+    if (value == NULL || *value == '\0' || strcmp(value, "auto") == 0)
+        *out = COMMIT_DELAY_AUTO;
+    else if (strcmp(value, "on") == 0)
+        *out = COMMIT_DELAY_ON;
+    else if (strcmp(value, "off") == 0)
+        *out = COMMIT_DELAY_OFF;
+    else
+        return err_set(e, TX_EINVAL, "ASSENT_COMMIT_DELAY is \"%.40s\"; write auto, on or off", value);
+    return TX_OK;
+}

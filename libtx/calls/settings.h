@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 
+#include "libtx/calls/peers/siblings.h"
 #include "libtx/shared/secure/security.h"
 #include "libtx/shared/util/err.h"
 
@@ -24,5 +25,7 @@ int settings_security(const struct client_settings *s, struct security *out, str
 /* Returns whether parallel commit is allowed: from the option, else ASSENT_PARALLEL_COMMIT, else the default.
  * TX_EINVAL: any other value. */
 int settings_parallel(int option, bool *out, struct tx_error *e);
+/* Reads ASSENT_COMMIT_DELAY. TX_EINVAL: it is neither auto, on nor off. */
+int settings_commit_delay(enum commit_delay *out, struct tx_error *e);
 
 #endif

@@ -23,6 +23,7 @@ enum bench_mode {
     BENCH_PARALLEL, /* likewise, logged while the branches prepare */
     BENCH_APART,    /* as BENCH_REMOTE, with a tx_client for each thread instead of one for all */
     BENCH_LARGE,    /* as BENCH_REMOTE, while another client reads large rows */
+    BENCH_EAGER,    /* like BENCH_DIRECT, with ASSENT_COMMIT_DELAY=off */
     BENCH_PEER,     /* another transaction manager, see bench_peer.h: no client of this program's is involved */
     BENCH_MODES
 };
@@ -42,6 +43,7 @@ struct bench_setup {
     tx_client *client;   /* NULL where only floor, plain and journal run */
     tx_client *clear;    /* NULL where BENCH_CLEAR does not run */
     tx_client *parallel; /* NULL where BENCH_PARALLEL does not run */
+    tx_client *eager;    /* NULL if BENCH_EAGER does not run */
     bool through_agents; /* every mode: only the first client needs connections, to look after the books */
     const struct tx_client_options *apart; /* NULL where BENCH_APART does not run */
 };

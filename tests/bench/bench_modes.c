@@ -17,7 +17,7 @@ enum { SQL_SIZE = 256 };
 typedef char statement[SQL_SIZE];
 
 const char *const bench_mode_names[BENCH_MODES] = {"floor",  "plain",    "journal", "direct", "remote", "clear",
-                                                   "logged", "parallel", "apart",   "large",  "peer"};
+                                                   "logged", "parallel", "apart",   "large",  "eager",  "peer"};
 
 double bench_now(void)
 {
@@ -245,6 +245,11 @@ static bool clear_transfer(struct bench_client *c)
     return transfer_by(c, c->setup->clear, c->setup->when);
 }
 
+static bool eager_transfer(struct bench_client *c)
+{
+    return transfer_by(c, c->setup->eager, c->setup->when);
+}
+
 static bool logged_transfer(struct bench_client *c)
 {
     return transfer_by(c, c->setup->client, TXN_DECISION_LOGGED);
@@ -309,8 +314,8 @@ static bool apart_transfer(struct bench_client *c)
 bool bench_transfer(struct bench_client *c, enum bench_mode mode)
 {
     static bool (*const ways[BENCH_PEER])(struct bench_client *) = {
-        floor_transfer, plain_transfer,  journal_transfer,  direct_transfer, remote_transfer,
-        clear_transfer, logged_transfer, parallel_transfer, apart_transfer,  remote_transfer};
+        floor_transfer,  plain_transfer,    journal_transfer, direct_transfer, remote_transfer, clear_transfer,
+        logged_transfer, parallel_transfer, apart_transfer,   remote_transfer, eager_transfer};
     bool ok;
 
     memset(c->steps, 0, sizeof c->steps);

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "libtx/calls/client.h"
 #include "libtx/shared/conf/conf.h"
 #include "tests/bench/bench_books.h"
 #include "tests/bench/bench_journal.h"
@@ -17,7 +18,7 @@
 #include "tests/bench/bench_profile.h"
 #include "tests/bench/bench_table.h"
 
-#define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, apart, large, peer"
+#define MODES "floor, plain, journal, direct, remote, clear, logged, parallel, apart, large, eager, peer"
 
 enum { LIST_MAX = 16, CLIENTS_MAX = 1000 };
 
@@ -315,6 +316,14 @@ static bool open_one(tx_client **out, const struct tx_client_options *options)
     return false;
 }
 
+static bool open_eager(tx_client **out)
+{
+    if (!open_one(out, &secured))
+        return false;
+    calls_set_commit_delay((*out)->calls, COMMIT_DELAY_OFF);
+    return true;
+}
+
 static bool open_journal(void)
 {
     if (bench_journal_open())
@@ -344,6 +353,8 @@ static bool open_clients(struct bench_setup *setup, const enum bench_mode *modes
             ok = open_one(&setup->clear, &clear);
         else if (modes[i] == BENCH_PARALLEL)
             ok = open_one(&setup->parallel, &parallel);
+        else if (modes[i] == BENCH_EAGER)
+            ok = open_eager(&setup->eager);
         else if (modes[i] == BENCH_PEER)
             ok = peer.pid != 0 || bench_peer_open(&peer, set.peer, setup);
         else if (modes[i] == BENCH_APART)
@@ -479,6 +490,7 @@ int main(int argc, char **argv)
     ok = bench(&setup, &plan);
     tx_client_close(setup.client);
     tx_client_close(setup.clear);
+    tx_client_close(setup.eager);
     tx_client_close(setup.parallel);
     conf_release(keys);
     return ok ? 0 : 1;

@@ -382,6 +382,7 @@ int main(int argc, char **argv)
     run.story = story;
     while ((option = getopt_long(argc, argv, "", options, NULL)) != -1)
         take_option(option);
+    setenv("ASSENT_COMMIT_DELAY", "on", 1); /* a seed must not depend on the machine's load */
     unsetenv("ASSENT_CRASH");
     sim_tally = mmap(NULL, sizeof *sim_tally, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (sim_tally == MAP_FAILED)

@@ -8,6 +8,7 @@
 #include <sys/queue.h>
 
 #include "libtx/calls/peers/peers.h"
+#include "libtx/calls/peers/siblings.h"
 #include "libtx/shared/contact/trusted.h"
 
 enum { CALL_BUCKETS = 256, ROUSED_MOST = 64 };
@@ -47,7 +48,7 @@ struct peer {
     const struct peer *agent; /* the agent's first connection; NULL: this is the first one */
     unsigned branches;        /* branches that send their requests on it */
     struct call_slots requests, parts;
-    struct call_list gathered; /* the next batch; it is sent when `batch` gets its first answer */
+    struct call_list gathered; /* the next batch; it waits for an answer to `batch`, or for siblings */
     uint32_t batch;            /* the number of the batch in flight; 0: none */
     uint64_t batch_ms;         /* when that batch was sent; it may be lost, so the wait for it is limited */
 };
@@ -58,6 +59,7 @@ struct waiter {
     bool woken; /* one of its calls has changed */
     bool asleep;
     bool roused;              /* was notified since it fell asleep */
+    struct sibling sibling;   /* the transaction that this thread commits */
     TAILQ_ENTRY(waiter) link; /* in `idle`, or in `asleep` unless it is the poller */
 };
 
@@ -74,6 +76,7 @@ struct calls {
     bool admitted; /* a coordinator has accepted this program's key before */
     struct waiter *poller;
     struct waiters asleep, idle;
+    struct siblings siblings;
     int roused[ROUSED_MOST]; /* descriptors to notify as soon as the mutex is free */
     size_t n_roused;
     uint32_t last_id;

@@ -1,0 +1,57 @@
+/* siblings: see siblings.h. */
+#include "libtx/calls/peers/siblings.h"
+
+#include <stdio.h>
+
+void siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms)
+{
+    (void)siblings_remove(one);
+    one->is_preparing = true;
+    one->since_ms = now_ms;
+    LIST_INSERT_HEAD(&s->preparing, one, link);
+}
+
+bool siblings_remove(struct sibling *one)
+{
+    if (!one->is_preparing)
+        return false;
+    LIST_REMOVE(one, link);
+    one->is_preparing = false;
+    return true;
+}
+
+static void siblings_sample_load(struct siblings *s, uint64_t now_ms)
+{
+    struct processor_ticks ticks = s->read_ticks();
+    int64_t busy = ticks.busy - s->sample.busy, idle = ticks.idle - s->sample.idle;
+
+    s->is_busy = s->sampled_ms != 0 && busy > 0 && 100 * busy >= SIBLINGS_BUSY_PERCENT * (busy + idle);
+    s->sample = ticks;
+    s->sampled_ms = now_ms;
+}
+
+bool siblings_are_worth_waiting(struct siblings *s, uint64_t now_ms)
+{
+    const struct sibling *newest = LIST_FIRST(&s->preparing);
+
+    if (s->delay == COMMIT_DELAY_OFF || newest == NULL || now_ms >= newest->since_ms + SIBLINGS_STUCK_MS)
+        return false;
+    if (s->delay == COMMIT_DELAY_AUTO && now_ms >= s->sampled_ms + SIBLINGS_SAMPLE_MS)
+        siblings_sample_load(s, now_ms);
+    return s->delay == COMMIT_DELAY_ON || s->is_busy;
+}
+
+struct processor_ticks siblings_read_ticks(void)
+{
+    long long user, low, kernel, idle, iowait, irq, softirq, stolen;
+    struct processor_ticks ticks = {0, 0};
+    FILE *f = fopen("/proc/stat", "re");
+
+    if (f == NULL)
+        return ticks;
+    if (fscanf(f, "cpu %lld %lld %lld %lld %lld %lld %lld %lld", &user, &low, &kernel, &idle, &iowait, &irq,
+               &softirq, &stolen) == 8)
+        ticks = (struct processor_ticks){user + low + kernel + irq + softirq + stolen, idle + iowait};
+    fclose(f);
+    return ticks;
+}

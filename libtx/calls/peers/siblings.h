@@ -1,0 +1,61 @@
+/* siblings: decides whether a request for a decision should wait for the requests of other threads.
+ *
+ * A sibling is a transaction of the same client whose branches are preparing, so it will ask for its decision
+ * soon. Requests that travel together share one message, one forced write and the context switches for both.
+ * That pays when processors are short. With an idle processor the wait would only add latency.
+ *
+ * The caller provides the locking.
+ */
+#ifndef LIBTX_SIBLINGS_H
+#define LIBTX_SIBLINGS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/queue.h>
+
+enum {
+    SIBLINGS_WAIT_MS = 10,      /* the longest time that a request waits for siblings */
+    SIBLINGS_ENOUGH = 16,        /* a batch of this many requests waits for no more */
+    SIBLINGS_STUCK_MS = 20,     /* nobody waits for a sibling that has been preparing for this long */
+    SIBLINGS_SAMPLE_MS = 250,   /* the shortest time between two samples of the machine's load */
+    SIBLINGS_BUSY_PERCENT = 80, /* the processors count as busy from this load on */
+};
+
+enum commit_delay {
+    COMMIT_DELAY_OFF,
+    COMMIT_DELAY_AUTO, /* requests wait only while the machine's processors are busy */
+    COMMIT_DELAY_ON,
+};
+
+/* All zero is a transaction that is not preparing. */
+struct sibling {
+    bool is_preparing;
+    uint64_t since_ms;
+    LIST_ENTRY(sibling) link;
+};
+
+/* The time of all processors since the machine started, in clock ticks. */
+struct processor_ticks {
+    int64_t busy, idle;
+};
+
+/* All zero is an empty set with COMMIT_DELAY_OFF. */
+struct siblings {
+    enum commit_delay delay;
+    LIST_HEAD(, sibling) preparing;             /* the newest comes first */
+    struct processor_ticks (*read_ticks)(void); /* needed for COMMIT_DELAY_AUTO */
+    struct processor_ticks sample;
+    uint64_t sampled_ms; /* 0: there is no sample yet */
+    bool is_busy;        /* the processors were busy between the last two samples */
+};
+
+void siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms);
+/* Returns false if the transaction was not in the set. */
+bool siblings_remove(struct sibling *one);
+/* Returns whether a sibling is about to ask for its decision, and waiting for it pays. */
+bool siblings_are_worth_waiting(struct siblings *s, uint64_t now_ms);
+
+/* Reads /proc/stat. Returns zeros if that fails, so the processors count as idle. */
+struct processor_ticks siblings_read_ticks(void);
+
+#endif

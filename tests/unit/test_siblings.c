@@ -1,0 +1,215 @@
+/* test_siblings: when a request for a decision waits for those of other threads. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#include <cmocka.h>
+
+#include "libtx/calls/call.h"
+#include "libtx/calls/settings.h"
+#include "tests/unit/coordinator_kit.h"
+
+enum { THREADS = SIBLINGS_ENOUGH + 1 };
+
+static _Thread_local uint64_t frozen_ms; /* 0: the clock runs */
+
+int clock_gettime(clockid_t clock, struct timespec *t)
+{
+    if (frozen_ms == 0)
+        return (int)syscall(SYS_clock_gettime, clock, t);
+    *t = (struct timespec){(time_t)(frozen_ms / 1000), (long)(frozen_ms % 1000) * 1000000};
+    return 0;
+}
+
+static struct {
+    struct kit *coordinator;
+    struct calls *client;
+    struct waiter *waiters[THREADS];
+    struct call calls[THREADS];
+} x;
+
+/* Asks for the decision of thread i, and returns whether the request has left. */
+static bool ask(unsigned i)
+{
+    static const struct branch_ref direct = {1, BRANCH_DIRECT, "a", NULL, NULL};
+    struct wire_message m = {.type = WIRE_DECIDE};
+
+    m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, i + 1, 1};
+    m.decide.verdict = VERDICT_COMMIT;
+    m.decide.n_branches = 1;
+    m.decide.branches = &direct;
+    assert_int_equal(call_start(&x.calls[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, call_now_ms() + 60000, NULL), TX_OK);
+    return call_has_left(&x.calls[i]);
+}
+
+static void await_answer(unsigned i)
+{
+    const struct wire_message *reply;
+
+    while (!call_step(&x.calls[i]))
+        calls_wait(x.client, x.waiters[i], NULL, 0, call_due_ms(&x.calls[i]));
+    assert_int_equal(call_result(&x.calls[i], &reply, NULL), TX_OK);
+    call_end(&x.calls[i]);
+}
+
+/* Connects, stops the clock, and lets the first threads begin to prepare. */
+static void begin(enum commit_delay delay, unsigned preparing)
+{
+    frozen_ms = 0;
+    x.coordinator = kit_start(NULL);
+    assert_int_equal(calls_new(&x.client, x.coordinator->address, NULL, NULL), TX_OK);
+    calls_set_commit_delay(x.client, delay);
+    for (unsigned i = 0; i < THREADS; i++) {
+        x.waiters[i] = calls_waiter_take(x.client);
+        assert_non_null(x.waiters[i]);
+    }
+    (void)ask(0);
+    await_answer(0);
+    frozen_ms = call_now_ms();
+    for (unsigned i = 0; i < preparing; i++)
+        calls_expect_decision(x.client, x.waiters[i]);
+}
+
+/* Checks that every request gets its answer. */
+static void end(void)
+{
+    frozen_ms = 0;
+    for (unsigned i = 0; i < THREADS; i++) {
+        if (x.calls[i].calls != NULL)
+            await_answer(i);
+        calls_waiter_give(x.client, x.waiters[i]);
+    }
+    calls_free(x.client);
+    kit_stop(x.coordinator);
+}
+
+static void test_the_last_sibling_sends_for_all(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 3);
+    assert_false(ask(1));
+    assert_false(ask(2));
+    assert_true(ask(0));
+    assert_true(call_has_left(&x.calls[1]) && call_has_left(&x.calls[2]));
+    end();
+}
+
+static void test_a_full_batch_leaves(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, THREADS);
+    for (unsigned i = 1; i < SIBLINGS_ENOUGH; i++)
+        assert_false(ask(i));
+    assert_true(ask(0));
+    end();
+}
+
+static void test_the_wait_is_limited(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 3);
+    assert_false(ask(0));
+    assert_int_equal(call_due_ms(&x.calls[0]), frozen_ms + SIBLINGS_WAIT_MS);
+    frozen_ms += SIBLINGS_WAIT_MS - 1;
+    assert_false(ask(1));
+    frozen_ms++;
+    assert_false(call_step(&x.calls[0]));
+    assert_true(call_has_left(&x.calls[0]) && call_has_left(&x.calls[1]));
+    end();
+}
+
+static void test_nobody_waits_for_a_stuck_or_ended_sibling(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 2);
+    frozen_ms += SIBLINGS_STUCK_MS;
+    assert_true(ask(0));
+    end();
+    begin(COMMIT_DELAY_ON, 2);
+    calls_waiter_give(x.client, x.waiters[1]);
+    x.waiters[1] = NULL;
+    assert_true(ask(0));
+    end();
+}
+
+static void test_requests_that_never_wait(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_OFF, 2);
+    assert_true(ask(0));
+    end();
+    begin(COMMIT_DELAY_ON, 2);
+    assert_true(ask(2)); /* was not announced */
+    end();
+}
+
+static struct processor_ticks ticks;
+
+static struct processor_ticks read_scripted_ticks(void)
+{
+    return ticks;
+}
+
+static void test_auto_follows_the_load(void **state)
+{
+    static const struct {
+        unsigned ms, busy, idle;
+        bool waits;
+    } steps[] = {
+        {1000, 900, 0, false}, /* the first sample only shows the load since the machine started */
+        {250, 80, 20, true},
+        {249, 79, 21, true}, /* too soon for another sample */
+        {1, 0, 0, false},
+        {250, 0, 0, false},
+    };
+    struct siblings s = {.delay = COMMIT_DELAY_AUTO, .read_ticks = read_scripted_ticks};
+    struct sibling one = {.is_preparing = false};
+    uint64_t now = 0;
+
+    (void)state;
+    for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
+        now += steps[i].ms;
+        ticks.busy += steps[i].busy;
+        ticks.idle += steps[i].idle;
+        siblings_add(&s, &one, now);
+        assert_int_equal(siblings_are_worth_waiting(&s, now), steps[i].waits);
+    }
+    assert_true(siblings_read_ticks().busy > 0);
+}
+
+static void test_the_setting(void **state)
+{
+    enum commit_delay delay;
+    struct tx_error e;
+
+    (void)state;
+    setenv("ASSENT_COMMIT_DELAY", "5ms", 1);
+    assert_int_equal(settings_commit_delay(&delay, &e), TX_EINVAL);
+    assert_string_equal(e.msg, "ASSENT_COMMIT_DELAY is \"5ms\"; write auto, on or off");
+    setenv("ASSENT_COMMIT_DELAY", "on", 1);
+    assert_true(settings_commit_delay(&delay, &e) == TX_OK && delay == COMMIT_DELAY_ON);
+    setenv("ASSENT_COMMIT_DELAY", "off", 1);
+    assert_true(settings_commit_delay(&delay, &e) == TX_OK && delay == COMMIT_DELAY_OFF);
+    unsetenv("ASSENT_COMMIT_DELAY");
+    assert_true(settings_commit_delay(&delay, &e) == TX_OK && delay == COMMIT_DELAY_AUTO);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_the_last_sibling_sends_for_all),
+        cmocka_unit_test(test_a_full_batch_leaves),
+        cmocka_unit_test(test_the_wait_is_limited),
+        cmocka_unit_test(test_nobody_waits_for_a_stuck_or_ended_sibling),
+        cmocka_unit_test(test_requests_that_never_wait),
+        cmocka_unit_test(test_auto_follows_the_load),
+        cmocka_unit_test(test_the_setting),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
