@@ -214,27 +214,27 @@ static void test_keys_and_insecure(void **state)
     assert_refuses("txagentd", WORLD_ARGS("--identity", mine, "--resource.a", "postgresql dbname=bank"),
                    "identity|mine.key|chmod 600");
     assert_refuses("txcoordd", WORLD_ARGS("--keys", "/no/such/keys"), "keys|/no/such/keys");
-    assert_refuses("txcoordd", WORLD_ARGS("--insecure=true", "--listen", "tcp://192.0.2.1:7401"),
+    assert_refuses("txcoordd", WORLD_ARGS("--insecure=true", "--listen", "tcp://233.252.0.1:7401"),
                    "listen|insecure|loopback");
     snprintf(text, sizeof text, "tcp://127.0.0.1:%u", world_port(kit.world));
     assert_refuses("txcoordd",
-                   WORLD_ARGS("--insecure=true", "--listen", text, "--peer_listen", "tcp://192.0.2.1:7402",
-                              "--peer_advertise", "tcp://10.0.0.1:7402"),
+                   WORLD_ARGS("--insecure=true", "--listen", text, "--peer_listen", "tcp://233.252.0.1:7402",
+                              "--peer_advertise", "tcp://233.252.0.2:7402"),
                    "peer_listen|insecure|loopback");
     assert_refuses("txcoordd",
-                   WORLD_ARGS("--insecure=true", "--listen", text, "--advertise", "tcp://192.0.2.1:7401"),
+                   WORLD_ARGS("--insecure=true", "--listen", text, "--advertise", "tcp://233.252.0.1:7401"),
                    "advertise|insecure|loopback");
     snprintf(peer, sizeof peer, "tcp://127.0.0.1:%u", world_port(kit.world));
     assert_refuses("txcoordd",
                    WORLD_ARGS("--insecure=true", "--listen", text, "--peer_listen", peer, "--peer_advertise",
-                              "tcp://10.0.0.1:7402"),
+                              "tcp://233.252.0.2:7402"),
                    "peer_advertise|insecure|loopback");
     assert_refuses("txagentd",
-                   WORLD_ARGS("--insecure=true", "--listen", "tcp://192.0.2.1:7501", "--resource.a",
+                   WORLD_ARGS("--insecure=true", "--listen", "tcp://233.252.0.1:7501", "--resource.a",
                               "postgresql dbname=bank"),
                    "listen|insecure|loopback");
     assert_refuses("txagentd",
-                   WORLD_ARGS("--insecure=true", "--coordinators", "tcp://10.0.0.1:7401", "--resource.a",
+                   WORLD_ARGS("--insecure=true", "--coordinators", "tcp://233.252.0.2:7401", "--resource.a",
                               "postgresql dbname=bank"),
                    "coordinators|insecure|loopback");
 }

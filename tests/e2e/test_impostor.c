@@ -120,7 +120,8 @@ static void test_clear_text_to_secure_daemons(void **state)
     assert_int_equal(world_process_stop(agent), 0);
 }
 
-#define FAR "tcp://192.0.2.1:7401"
+/* A multicast address: TCP cannot connect to it, so no packet leaves even if a guard fails. */
+#define FAR "tcp://233.252.0.1:7401"
 #define REFUSED "insecure works only on this machine, and «" FAR "» is not a loopback address"
 
 static void test_secure_callers_of_an_insecure_daemon(void **state)
@@ -155,7 +156,7 @@ static void test_insecure_elsewhere(void **state)
     (void)state;
     snprintf(data, sizeof data, "%.400s/far.data", world_dir(kit.world));
     assert_not_opened(&options, TX_EREFUSED, "coordinators: " REFUSED);
-    options.coordinators = "tcp://127.0.0.1:7401," FAR;
+    options.coordinators = "tcp://127.0.0.1:0," FAR;
     assert_not_opened(&options, TX_EREFUSED, "coordinators: " REFUSED);
     assert_ends("txadmin", WORLD_ARGS("--insecure", "--coordinators", FAR, "status"), 2, REFUSED);
     assert_ends("txcoordd", WORLD_ARGS("--insecure=true", "--data_dir", data, "--listen", FAR), -1,

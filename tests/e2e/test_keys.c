@@ -119,7 +119,7 @@ static void test_clear_text(void **state)
 {
     (void)state;
     assert_admin(WORLD_ARGS("--insecure", "status"), DENIED, "requires encryption");
-    assert_admin(WORLD_ARGS("--insecure", "--coordinators", "tcp://192.0.2.1:7401", "status"), USAGE,
+    assert_admin(WORLD_ARGS("--insecure", "--coordinators", "tcp://233.252.0.1:7401", "status"), USAGE,
                  "loopback");
 }
 

@@ -43,7 +43,9 @@ static bool ask(unsigned i)
     m.decide.verdict = VERDICT_COMMIT;
     m.decide.n_branches = 1;
     m.decide.branches = &direct;
-    assert_int_equal(call_start(&x.calls[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, call_now_ms() + 60000, NULL), TX_OK);
+    assert_int_equal(
+        call_start(&x.calls[i], x.client, x.waiters[i], &m, NULL, WIRE_DECIDED, call_now_ms() + 60000, NULL),
+        TX_OK);
     return call_has_left(&x.calls[i]);
 }
 
@@ -162,10 +164,8 @@ static void test_auto_follows_the_load(void **state)
         bool waits;
     } steps[] = {
         {1000, 900, 0, false}, /* the first sample only shows the load since the machine started */
-        {250, 80, 20, true},
-        {249, 79, 21, true}, /* too soon for another sample */
-        {1, 0, 0, false},
-        {250, 0, 0, false},
+        {250, 80, 20, true},   {249, 79, 21, true}, /* too soon for another sample */
+        {1, 0, 0, false},      {250, 0, 0, false},
     };
     struct siblings s = {.delay = COMMIT_DELAY_AUTO, .read_ticks = read_scripted_ticks};
     struct sibling one = {.is_preparing = false};

@@ -15,7 +15,7 @@
 
 enum {
     SIBLINGS_WAIT_MS = 10,      /* the longest time that a request waits for siblings */
-    SIBLINGS_ENOUGH = 16,        /* a batch of this many requests waits for no more */
+    SIBLINGS_ENOUGH = 16,       /* a batch of this many requests waits for no more */
     SIBLINGS_STUCK_MS = 20,     /* nobody waits for a sibling that has been preparing for this long */
     SIBLINGS_SAMPLE_MS = 250,   /* the shortest time between two samples of the machine's load */
     SIBLINGS_BUSY_PERCENT = 80, /* the processors count as busy from this load on */
