@@ -1,4 +1,4 @@
-/* bench: one transfer between databases in several ways, and what a run of it measured. */
+/* bench: the modes in which txbench transfers money between databases, and the results of a run. */
 #ifndef ASSENT_BENCH_H
 #define ASSENT_BENCH_H
 
@@ -12,19 +12,22 @@
 enum { BENCH_DATABASES = 16 };
 
 enum bench_mode {
-    BENCH_FLOOR,   /* hand-written two-phase commit, pipelined over all databases, no decision logged: unsafe */
-    BENCH_PLAIN,   /* separate commits, no atomicity: what a user pays today */
-    BENCH_JOURNAL, /* the floor, with what it takes to recover: each branch's xid asked for with its PREPARE,
-                      the decision forced to a file of this process */
-    BENCH_DIRECT,  /* Assent, on the application's own connections */
-    BENCH_REMOTE,  /* Assent, statements through agents */
-    BENCH_CLEAR,   /* as BENCH_DIRECT, by a coordinator that is insecure: what encryption costs */
-    BENCH_LOGGED,  /* as BENCH_DIRECT, but a commit returns when the decision is logged */
-    BENCH_PARALLEL, /* likewise, logged while the branches prepare */
-    BENCH_APART,    /* as BENCH_REMOTE, with a tx_client for each thread instead of one for all */
-    BENCH_LARGE,    /* as BENCH_REMOTE, while another client reads large rows */
+    BENCH_FLOOR, /* hand-written two-phase commit, pipelined over all databases, no decision logged: unsafe */
+    BENCH_PLAIN, /* separate commits, no atomicity: what a user pays today */
+    /*
+     * the floor plus the minimum that recovery needs: it reads each xid with the PREPARE, and syncs the
+     * decision to a local file
+     */
+    BENCH_JOURNAL,
+    BENCH_DIRECT,   /* Assent, on the application's own connections */
+    BENCH_REMOTE,   /* Assent, statements through agents */
+    BENCH_CLEAR,    /* like BENCH_DIRECT, but unencrypted, to show the cost of encryption */
+    BENCH_LOGGED,   /* like BENCH_DIRECT, but a commit returns when the decision is logged */
+    BENCH_PARALLEL, /* like BENCH_LOGGED, but the log write overlaps the PREPAREs */
+    BENCH_APART,    /* like BENCH_REMOTE, with a tx_client for each thread instead of one for all */
+    BENCH_LARGE,    /* like BENCH_REMOTE, while another client reads large rows */
     BENCH_EAGER,    /* like BENCH_DIRECT, with ASSENT_COMMIT_DELAY=off */
-    BENCH_PEER,     /* another transaction manager, see bench_peer.h: no client of this program's is involved */
+    BENCH_PEER,     /* another transaction manager, in its own process: see bench_peer.h */
     BENCH_MODES
 };
 
@@ -32,26 +35,26 @@ extern const char *const bench_mode_names[BENCH_MODES];
 
 /* What every client of a run shares. */
 struct bench_setup {
-    size_t databases;                      /* that there are */
+    size_t databases;                      /* the number of configured databases */
     const char *conninfo[BENCH_DATABASES]; /* the application's connections */
     const char *resource[BENCH_DATABASES];
-    unsigned branches; /* of a transfer: the first so many databases take part; 1 to `databases` */
+    unsigned branches; /* a transfer uses the first `branches` databases */
     enum txn_return when;
     unsigned accounts;
-    bool prepared;       /* see the setting */
-    unsigned statements; /* of a branch, through agents: all but the last one read */
-    tx_client *client;   /* NULL where only floor, plain and journal run */
-    tx_client *clear;    /* NULL where BENCH_CLEAR does not run */
-    tx_client *parallel; /* NULL where BENCH_PARALLEL does not run */
+    bool prepared;       /* use prepared statements */
+    unsigned statements; /* statements per remote branch; only the last one writes */
+    tx_client *client;   /* NULL if only floor, plain and journal run */
+    tx_client *clear;    /* NULL if BENCH_CLEAR does not run */
+    tx_client *parallel; /* NULL if BENCH_PARALLEL does not run */
     tx_client *eager;    /* NULL if BENCH_EAGER does not run */
-    bool through_agents; /* every mode: only the first client needs connections, to look after the books */
+    bool through_agents; /* all modes are remote, so only the first client connects, for the checks */
     const struct tx_client_options *apart; /* NULL where BENCH_APART does not run */
 };
 
-/* What a transfer does one after the other. Each way passes those that it has. */
+/* The steps of a transfer, in order. Some modes skip steps. */
 enum bench_step {
     BENCH_WORK,    /* BEGIN and the statement */
-    BENCH_PREPARE, /* and, in parallel commit, what is logged meanwhile */
+    BENCH_PREPARE, /* in parallel commit, this overlaps the log write */
     BENCH_DECIDE,
     BENCH_COMMIT,
     BENCH_STEPS
@@ -64,17 +67,17 @@ struct bench_client {
     tx_client *own; /* NULL where BENCH_APART does not run */
     unsigned id, seed;
     unsigned n_prepared;      /* connections that have the prepared statement */
-    unsigned long long count; /* transactions ever, for names */
+    unsigned long long count; /* transactions so far; makes the gids unique */
     enum bench_step step;
-    double since;              /* when it began */
-    double steps[BENCH_STEPS]; /* seconds that the last transfer spent in each */
-    char error[512];           /* of the failed transaction */
+    double since;              /* when the current step began */
+    double steps[BENCH_STEPS]; /* seconds that the last transfer spent in each step */
+    char error[512];           /* why the last transfer failed */
 };
 
 bool bench_client_open(struct bench_client *c, const struct bench_setup *setup, unsigned id);
 void bench_client_close(struct bench_client *c);
 
-/* One transfer, in any mode but BENCH_PEER. False: error says why; the run ends. */
+/* Runs one transfer in any mode except BENCH_PEER. On failure, sets c->error and returns false. */
 bool bench_transfer(struct bench_client *c, enum bench_mode mode);
 
 double bench_now(void); /* seconds, monotonic */
@@ -91,9 +94,9 @@ struct bench_figures {
 };
 
 bool bench_sample(struct bench_samples *s, double seconds);
-/* Sorts the samples. */
+/* Computes the rate and the percentiles. Sorts the samples in place. */
 struct bench_figures bench_figures_of(struct bench_samples *s, double elapsed);
-/* Median of n numbers, which it sorts. */
+/* Returns the median of n numbers. Sorts them in place. */
 double bench_median(double *values, size_t n);
 
 #endif

@@ -1,4 +1,4 @@
-/* bench_modes: the transfer, in each of the ways. Called by a client's thread in txbench.c. */
+/* bench_modes: the transfer in each mode. It runs in a client's thread. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -36,7 +36,7 @@ static void enter(struct bench_client *c, enum bench_step step)
     c->step = step;
 }
 
-/* Which of this thread's clients transfers: libtx passes its phases without saying whose. */
+/* The client that is transferring in this thread. libtx's phase callback has no argument for it. */
 static _Thread_local struct bench_client *transferring;
 
 static void observe(enum finish_phase phase)
@@ -123,7 +123,7 @@ static bool send_same(struct bench_client *c, const char *text)
     return send_all(c, sql);
 }
 
-/* The verb with the floor's name of each branch. */
+/* Sends `verb` to each database, followed by the gid of its branch. */
 static bool send_named(struct bench_client *c, const char *verb)
 {
     statement sql[BENCH_DATABASES];
@@ -134,11 +134,11 @@ static bool send_named(struct bench_client *c, const char *verb)
 }
 
 struct transfer {
-    int amount[BENCH_DATABASES]; /* to be added */
+    int amount[BENCH_DATABASES]; /* added to the balance */
     unsigned account[BENCH_DATABASES];
 };
 
-/* The first database gives to each of the others. */
+/* Chooses a random transfer in which the first database pays each of the others. */
 static struct transfer choose(struct bench_client *c)
 {
     struct transfer t = {{0}, {0}};
@@ -176,7 +176,7 @@ static bool work(struct bench_client *c)
     return send_same(c, "BEGIN") && send_all(c, sql);
 }
 
-/* Ways */
+/* Modes */
 
 static bool floor_transfer(struct bench_client *c)
 {
@@ -260,7 +260,7 @@ static bool parallel_transfer(struct bench_client *c)
     return transfer_by(c, c->setup->parallel, TXN_DECISION_LOGGED);
 }
 
-/* One statement after the other. */
+/* Reads the account in each database through its agent, one statement at a time. */
 static bool read_accounts(struct bench_client *c, txn *t, const char *values[BENCH_DATABASES][2])
 {
     struct tx_error e = {0, ""};

@@ -92,7 +92,7 @@ static const char *name_of(enum bench_mode mode)
     return mode == BENCH_PEER ? set.peer_name : bench_mode_names[mode];
 }
 
-/* Of the transfer that is just over. */
+/* Returns the latency of the client's last transfer, in seconds. */
 static double latency_of(const struct bench_client *c)
 {
     double sum = set.commit_alone ? 0 : c->steps[BENCH_WORK];
@@ -119,9 +119,11 @@ static void *worker_run(void *arg)
     return NULL;
 }
 
-/* One run of one mode, but of BENCH_PEER. It is over when all branches are committed, by whomever: what agents
- * still have to do counts, and is not left to the mode that runs next. False: a transfer failed, and the
- * message has been printed. */
+/*
+ * Makes one run of any mode except BENCH_PEER. The run lasts until all branches have committed, so that the
+ * agents' remaining work counts here and does not slow the next mode. On failure, prints a message and returns
+ * false.
+ */
 static bool run_clients(struct worker *workers, unsigned n, enum bench_mode mode, struct bench_figures *out)
 {
     struct timespec length = {(time_t)set.seconds, 0};
@@ -187,8 +189,10 @@ static void tell_progress(unsigned n, unsigned round, const char *mode)
         fprintf(stderr, "\r%u clients, round %u of %u: %-12s", n, round, set.rounds, mode);
 }
 
-/* All modes with n clients, interleaved round by round. What compiles itself as it runs has a run before that
- * is not counted. */
+/*
+ * Runs all modes with n clients, interleaved round by round. The peer first gets an uncounted run to warm up
+ * its JIT compiler.
+ */
 static bool run_rounds(struct worker *workers, unsigned n, const enum bench_mode *modes, size_t n_modes,
                        struct bench_figures figures[BENCH_MODES][BENCH_ROUNDS])
 {
@@ -240,7 +244,7 @@ static bool measure(const struct bench_setup *setup, unsigned n, const enum benc
     return ok;
 }
 
-/* The names of a comma-separated list, as indexes of bench_mode_names. 0: a name is not one of them. */
+/* Parses a comma-separated list of modes. Returns their number, or 0 after printing an error. */
 static size_t parse_modes(char *list, enum bench_mode out[BENCH_MODES])
 {
     size_t n = 0;
@@ -259,7 +263,7 @@ static size_t parse_modes(char *list, enum bench_mode out[BENCH_MODES])
     return n;
 }
 
-/* The numbers of a comma-separated list. 0: one of them is none, or not from 1 to `max`. */
+/* Parses a comma-separated list of numbers from 1 to `max`. Returns how many, or 0 after printing an error. */
 static size_t parse_numbers(const char *key, char *list, unsigned max, unsigned out[LIST_MAX])
 {
     size_t n = 0;
@@ -277,7 +281,7 @@ static size_t parse_numbers(const char *key, char *list, unsigned max, unsigned 
     return n;
 }
 
-/* The words of a list, with blanks around them or not; how many there are. */
+/* Splits a list at `separator` and skips each item's leading blanks. Returns the number of items. */
 static size_t parse_words(char *list, const char *separator, const char *out[BENCH_DATABASES])
 {
     size_t n = 0;
@@ -367,7 +371,7 @@ static bool open_clients(struct bench_setup *setup, const enum bench_mode *modes
     return ok;
 }
 
-/* What is measured is transfers: no money may come or go. */
+/* Checks that the transfers have left the sum of all balances unchanged. */
 static bool check_books(const struct bench_setup *setup, long long before)
 {
     long long after;
@@ -379,14 +383,14 @@ static bool check_books(const struct bench_setup *setup, long long before)
     return after == before;
 }
 
-/* What is to be run. */
+/* The modes, client counts and branch counts to measure. */
 struct plan {
     enum bench_mode modes[BENCH_MODES];
     unsigned clients[LIST_MAX], branches[LIST_MAX];
     size_t n_modes, n_clients, n_branches;
 };
 
-/* What was measured: `rows`, or with set.profile `profiles`. */
+/* The results go to `profiles` if set.profile is on, and otherwise to `rows`. */
 static struct {
     struct bench_row rows[LIST_MAX * LIST_MAX * BENCH_MODES];
     struct bench_profile profiles[LIST_MAX * BENCH_MODES];
@@ -447,12 +451,12 @@ static bool bench(struct bench_setup *setup, const struct plan *plan)
     return ok;
 }
 
-/* False: it is wrong, and a message has been printed. */
+/* Prints a message and returns false if the settings are invalid. */
 static bool parse_plan(struct plan *plan, size_t databases)
 {
     char branches[64];
 
-    snprintf(branches, sizeof branches, "%s", set.branches); /* parsing cuts it apart */
+    snprintf(branches, sizeof branches, "%s", set.branches); /* parsing modifies the string */
     plan->n_modes = parse_modes(set.modes, plan->modes);
     plan->n_clients = parse_numbers("clients", set.clients, CLIENTS_MAX, plan->clients);
     plan->n_branches = parse_numbers("branches", branches, (unsigned)databases, plan->branches);
@@ -482,7 +486,7 @@ int main(int argc, char **argv)
     }
     if (!parse_latency() || !parse_databases(&setup) || !parse_plan(&plan, setup.databases))
         return 2;
-    signal(SIGPIPE, SIG_IGN); /* a peer that has gone is told of by what it does not answer */
+    signal(SIGPIPE, SIG_IGN); /* a dead peer is detected by its missing answer */
     setup.accounts = set.accounts;
     setup.prepared = set.prepared;
     setup.statements = set.statements;
