@@ -48,7 +48,7 @@ struct bench_setup {
     tx_client *parallel; /* NULL if BENCH_PARALLEL does not run */
     tx_client *eager;    /* NULL if BENCH_EAGER does not run */
     bool through_agents; /* all modes are remote, so only the first client connects, for the checks */
-    const struct tx_client_options *apart; /* NULL where BENCH_APART does not run */
+    const struct tx_client_options *apart; /* NULL if BENCH_APART does not run */
 };
 
 /* The steps of a transfer, in order. Some modes skip steps. */
@@ -64,7 +64,7 @@ enum bench_step {
 struct bench_client {
     const struct bench_setup *setup;
     PGconn *conn[BENCH_DATABASES];
-    tx_client *own; /* NULL where BENCH_APART does not run */
+    tx_client *own; /* NULL if BENCH_APART does not run */
     unsigned id, seed;
     unsigned n_prepared;      /* connections that have the prepared statement */
     unsigned long long count; /* transactions so far; makes the gids unique */
