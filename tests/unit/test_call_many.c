@@ -1,5 +1,4 @@
-/* test_call_many: decisions that are asked for at the same time go together (call_send.c), with real sockets.
- */
+/* test_call_many: concurrent requests for decisions are batched into one message. Uses real sockets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -41,7 +40,7 @@ static unsigned messages_of(struct kit *k)
     return n;
 }
 
-/* The others are asked once the first one has come to the coordinator. */
+/* Starts n requests. Waits until the first has reached the coordinator before it starts the others. */
 static void start_decisions(struct call *calls, size_t n, struct kit *k, struct calls *cs, struct waiter *w)
 {
     uint64_t until = call_now_ms() + 5000;
@@ -58,7 +57,7 @@ static void start_decisions(struct call *calls, size_t n, struct kit *k, struct 
     }
 }
 
-/* Each has the answer to its own question. */
+/* Waits for all calls, and checks that each got the answer to its own request. */
 static void end_decisions(struct call *calls, size_t n, struct calls *cs, struct waiter *w)
 {
     const struct wire_message *reply;
@@ -79,7 +78,7 @@ static void end_decisions(struct call *calls, size_t n, struct calls *cs, struct
 
 enum { TOGETHER = 40 };
 
-/* While the first is under way the others gather, and go in one message. */
+/* While the first request is in flight, the others accumulate and then go in one message. */
 static void decisions_go_together(void **state)
 {
     static struct call calls[TOGETHER];
@@ -93,7 +92,7 @@ static void decisions_go_together(void **state)
     w = calls_waiter_take(cs);
     start_decisions(calls, TOGETHER, k, cs, w);
     pthread_mutex_lock(&k->mutex);
-    assert_in_range(k->messages, 1, 3); /* the first one, which may have been sent again */
+    assert_in_range(k->messages, 1, 3); /* only the first request, possibly resent */
     k->answer = NULL;
     pthread_mutex_unlock(&k->mutex);
     end_decisions(calls, TOGETHER, cs, w);
@@ -109,7 +108,7 @@ static int loses_the_first(struct kit *k, const struct wire_message *in, struct 
     return k->asked[WIRE_DECIDE] > 1 ? kit_answer_well(in, out) : 0;
 }
 
-/* One that gets no answer holds the others up for a few milliseconds, not until it is asked again. */
+/* An unanswered request delays the others for a few milliseconds only, not until it is resent. */
 static void a_lost_decision_holds_up_no_other(void **state)
 {
     static struct call calls[4];
@@ -132,7 +131,7 @@ static void a_lost_decision_holds_up_no_other(void **state)
     kit_stop(k);
 }
 
-/* Those that have not gone yet can be ended, and go nowhere. */
+/* A call that is ended while it waits for its batch is never sent. */
 static void gathered_calls_can_be_ended(void **state)
 {
     static struct call calls[4];
