@@ -80,7 +80,7 @@ static struct txn_branch *finish_failed_vote(const struct finish *f)
     return NULL;
 }
 
-/* Returns a branch whose agent would look for it in another database; NULL: none. */
+/* Returns a branch whose connection leads to a different database than its resource's agent serves, or NULL. */
 static struct txn_branch *finish_mistaken(const struct finish *f)
 {
     for (size_t i = 0; i < f->txn->n_branches; i++) {

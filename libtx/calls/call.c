@@ -25,7 +25,8 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
         return rc;
     }
     cs->leader = cs->peers[0];
-    cs->turn = cs->peers[call_now_ms() % cs->n_peers]; /* so that not all clients begin with the same one */
+    /* Spreads the clients' first look-ups over the coordinators. */
+    cs->turn = cs->peers[call_now_ms() % cs->n_peers];
     *out = cs;
     return TX_OK;
 }
@@ -70,7 +71,7 @@ unsigned calls_generation(struct calls *cs, struct peer *p)
     return generation;
 }
 
-/* one call */
+/* Starting, advancing and ending a call */
 
 static int call_encode(struct call *c, const struct wire_message *m, size_t limit, struct tx_error *e)
 {
@@ -84,9 +85,9 @@ static int call_encode(struct call *c, const struct wire_message *m, size_t limi
     return err_set(e, rc, "%s message: %s", wire_type_name(m->type), tx_strerror(rc));
 }
 
-/* Returns whether other calls may wait for something that this request ends, such as a database connection.
- * Only a request that begins something may wait for a slot: a first statement holds no database connection
- * yet. */
+/* Returns whether the request may free something that other calls wait for, such as a database connection. Such
+ * a request must not queue behind them for a slot. A branch's first statement may, because it holds no database
+ * connection yet. */
 static bool call_frees(const struct wire_message *m)
 {
     switch (m->type) {

@@ -66,34 +66,37 @@ enum slot_need {
 /* The caller provides the storage. It may read `sent`, `sent_before` and `generation` of a call that is over.
  */
 struct call {
-    struct calls *calls;   /* NULL: not started, or ended */
-    struct waiter *waiter; /* NULL: no thread waits for it */
+    struct calls *calls;   /* NULL before call_start() and after call_end() */
+    struct waiter *waiter; /* NULL if no thread waits for the call */
     enum call_state state;
     enum slot_need slot;
     enum wire_type want; /* expected type of the answer */
     uint32_t id;
     struct peer *agent; /* the connection to an agent; NULL: the leading coordinator */
     enum call_route route;
-    struct peer *at;          /* its peer while it is queued, gathered or under way; otherwise NULL */
-    struct call_slots *slots; /* the slots of which it holds or awaits one; NULL: it needs none */
-    bool sent;                /* has left this process at least once, so a peer may have taken it */
-    bool sent_before;         /* an earlier attempt had left too, so another peer may have taken it */
-    unsigned generation;      /* the connection's generation when it was sent (contact.h) */
-    unsigned redirects;       /* redirects followed at once since the last pause */
-    unsigned pause_ms;        /* how long it waits for an answer before the next resend */
-    unsigned election_ms;     /* how long it pauses after the next "no leader" or "busy" */
-    unsigned held_ms;         /* extra time for the answer, if the leader delays it on purpose */
+    struct peer *at; /* the peer where the call is queued, gathered or under way; otherwise NULL */
+    /* The slot pool in which the call holds or awaits a slot; NULL if it needs none. */
+    struct call_slots *slots;
+    bool sent;            /* the request was sent at least once, so a peer may have acted on it */
+    bool sent_before;     /* an earlier attempt was sent too, so another peer may have acted on it */
+    unsigned generation;  /* the connection's generation (contact.h) when the request was sent */
+    unsigned redirects;   /* redirects followed at once since the last pause */
+    unsigned pause_ms;    /* how long to wait for an answer before the next resend */
+    unsigned election_ms; /* how long to pause after the next "no leader" or "busy" */
+    unsigned held_ms;     /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms;        /* when to check next whether the connection still exists */
     uint64_t delay_until_ms; /* the end of its wait for siblings; 0: it does not wait for them */
     struct buf request;
-    struct wire_part part; /* what it sends instead of the request: PART_RUN, PART_PUT, PART_GET or PART_NONE */
-    uint8_t *fetched;      /* PART_GET: the reply, filled up to part.offset */
+    /* The next step of a large transfer (PART_RUN, PART_PUT or PART_GET); PART_NONE: the request is sent
+     * whole. */
+    struct wire_part part;
+    uint8_t *fetched;               /* PART_GET: the reply, filled up to part.offset */
     struct channel_message message; /* owns what `reply` borrows */
     struct wire_message reply;
     struct tx_error error;
     LIST_ENTRY(call) pending;
-    TAILQ_ENTRY(call) queue; /* while it is queued or gathered */
+    TAILQ_ENTRY(call) queue; /* links the call into its peer's queue or next batch */
 };
 
 /* Connects to the coordinators of a list "address[,…]". `security` is borrowed; NULL: no encryption. TX_EINVAL:

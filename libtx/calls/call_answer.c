@@ -33,7 +33,7 @@ void calls_look(struct calls *cs, struct peer *p, uint64_t now)
         calls_each(cs, p, now, call_opened);
 }
 
-/* answers */
+/* Handling replies */
 
 void call_finish(struct call *c, uint64_t now)
 {
@@ -247,7 +247,7 @@ static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const
         call_leave(c, now);
         c->pause_ms = call_first_pause_ms(c);
         call_place(c, p, now);
-        waiter_wake(c->waiter); /* its next deadline has changed */
+        waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 

@@ -15,7 +15,7 @@
 #include "libtx/calls/peers/peers_inside.h"
 
 enum {
-    CALL_FIRST_PAUSE_MS = 250, /* the wait before the first resend; it doubles up to the next value */
+    CALL_FIRST_PAUSE_MS = 250, /* the wait before the first resend; later waits double, up to a limit */
     CALL_LAST_PAUSE_MS = 1000,
     CALL_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
     CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
@@ -23,14 +23,14 @@ enum {
     CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
     CALL_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
     CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
-    CALL_DENIED_MS = 1200,      /* how long a call endures refusals if the key was accepted before */
-    CALL_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */
-    CALL_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
-    REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
-    RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
+    CALL_DENIED_MS = 1200, /* how long a call keeps retrying after refusals, if the key was accepted before */
+    CALL_DENIED_AGENT_MS = 50, /* a call to an agent fails with TX_EDENIED no sooner than this */
+    CALL_GATHER_MS = 20,       /* the longest wait for the answer to the previous batch */
+    REDIRECT_LIMIT = 4,        /* redirects followed at once; after more, the call waits for the election */
+    RECEIVE_LIMIT = 256,       /* messages taken from one socket before the others get their turn */
 };
 
-/* call_answer.c */
+/* Defined in call_answer.c */
 
 /* Takes the messages that have arrived from this peer, and wakes the threads that they concern. */
 void calls_receive(struct calls *cs, struct peer *p, uint64_t now);
@@ -39,7 +39,7 @@ void calls_look(struct calls *cs, struct peer *p, uint64_t now);
 /* Makes the call CALL_DONE, and wakes its thread. */
 void call_finish(struct call *c, uint64_t now);
 
-/* call_send.c */
+/* Defined in call_send.c */
 
 /* Returns the number for the next message; never 0. */
 uint32_t calls_number(struct calls *cs);
@@ -59,7 +59,7 @@ void call_place_with_siblings(struct call *c, struct peer *p, uint64_t now);
 /* The peer has no batch in flight. Sends the next one, unless that waits for siblings. */
 void peer_offer_batch(struct calls *cs, struct peer *p, uint64_t now);
 
-/* call_parts.c */
+/* Defined in call_parts.c */
 
 /* Decides whether the request, which is `m` encoded, is sent in parts. */
 void call_begin_parts(struct call *c, const struct wire_message *m);

@@ -10,8 +10,8 @@ uint32_t calls_number(struct calls *cs)
 
 /* slots */
 
-/* Returns the slots of which the call needs one; NULL: it needs none. An agent answers a part at once, so even
- * a call that frees something may wait for that slot. */
+/* Returns the slot pool that limits this call, or NULL if it needs no slot. Parts of a large message always
+ * need one. Waiting for that slot cannot deadlock, because an agent answers a part at once. */
 static struct call_slots *call_slots_for(const struct call *c, struct peer *p)
 {
     if (call_carries_part(c))
@@ -70,13 +70,13 @@ void call_leave(struct call *c, uint64_t now)
     while (slots != NULL && slots->vacant > 0 && (c = TAILQ_FIRST(&slots->queue)) != NULL) {
         call_detach(c, p);
         call_place(c, p, now);
-        waiter_wake(c->waiter); /* its next deadline has changed */
+        waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 
-/* sending */
+/* Sending requests */
 
-/* The call was just sent to p, in the message `id`. */
+/* Records that the call was just sent to `p`, in the message `id`. */
 static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
 {
     if (c->route == ROUTE_BATCH) {
@@ -188,7 +188,7 @@ static void send_apart(struct peer *p, uint64_t now)
     while (n-- > 0) {
         c = take_gathered(p);
         call_place(c, p, now);
-        waiter_wake(c->waiter); /* its next deadline has changed */
+        waiter_wake(c->waiter); /* the call's next deadline has changed */
     }
 }
 
@@ -261,7 +261,7 @@ void call_opened(struct call *c, struct peer *p, uint64_t now)
     } else {
         return;
     }
-    waiter_wake(c->waiter); /* its next deadline has changed */
+    waiter_wake(c->waiter); /* the call's next deadline has changed */
 }
 
 static bool call_is_large(const struct call *c)
@@ -300,7 +300,7 @@ static void call_note_silence(struct call *c, uint64_t now)
                                                          : CALL_LAST_PAUSE_MS;
 }
 
-/* The next coordinator may be a follower, but then it can name the leader. */
+/* Trying the next coordinator helps even if that is a follower, because it can name the leader. */
 void call_again(struct call *c, uint64_t now)
 {
     struct peer *last = c->at;

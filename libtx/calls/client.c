@@ -16,7 +16,7 @@ enum {
     DEFAULT_TRANSACTION_MS = 60000,
     DEFAULT_COMMIT_MS = 30000,
     NEW_KEY_MS = 5000,   /* after this time the coordinator knows the new key of a restarted agent */
-    MARK_FRESH_MS = 500, /* an older mark may be from before a restart that nobody has noticed */
+    MARK_FRESH_MS = 500, /* how long an agent's mark is used; an older one may predate an unnoticed restart */
 };
 
 struct client_memory {
@@ -32,8 +32,8 @@ static uint32_t value_or_default(unsigned value, unsigned otherwise)
     return value != 0 ? value : otherwise;
 }
 
-/* Replaces invalid characters only in the program's own name. A name that the application sets must be valid.
- */
+/* Sets the client's name. A name from the application must be valid. The default is the program's name, with
+ * invalid characters replaced. */
 static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct tx_error *e)
 {
     const char *name = wanted != NULL ? wanted : program_invocation_short_name;
@@ -169,9 +169,9 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size)
 
 /* outcomes */
 
-/* Corrects the coordinators' answer "pending" for a transaction that is over in this client: it knows the
- * outcome before they do, or knows that nothing more will come. For a transaction that is not over the answer
- * stands: the client may still ask for an abort, but others can decide otherwise. */
+/* Refines the coordinators' answer "pending" if the transaction is over in this client, which then knows the
+ * outcome before they do, or knows that none will be logged. Otherwise "pending" stands: the client may still
+ * ask for an abort, but others can decide differently. */
 static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t reported)
 {
     if (!over || reported != TX_OUTCOME_PENDING)

@@ -33,32 +33,32 @@ struct peer {
     int fd;
     enum peer_kind kind;
     unsigned n_calls;    /* calls that are queued, gathered or under way here */
-    const char *why;     /* why the last call to it failed; a string literal */
+    const char *why;     /* why the last call to this peer failed; a string literal */
     bool answers;        /* `why` describes an answer from the peer, not its silence */
     bool garbled;        /* has sent an answer that cannot be decoded */
-    bool leaderless;     /* its last answer was that it knows of no leader */
+    bool leaderless;     /* the peer last answered that it knows of no leader */
     uint64_t silent_ms;  /* when a request first timed out; 0: the peer has answered since */
     uint64_t unheard_ms; /* like silent_ms, but failed sends count too and redirects do not reset it */
     bool redial;         /* the client must reconnect before the next poll */
-    uint64_t refused_ms; /* when handshakes began to be refused, by either side; 0: they are not */
+    uint64_t refused_ms; /* since when either side has been refusing handshakes; 0: no refusal */
     /* Agents only: the only trusted key, and whether a process with another key has answered. */
     uint8_t key[KEY_SIZE];
     bool has_other_key;
     struct channel_security security;
     const struct peer *agent; /* the agent's first connection; NULL: this is the first one */
-    unsigned branches;        /* branches that send their requests on it */
+    unsigned branches;        /* number of branches that use this connection */
     struct call_slots requests, parts;
     struct call_list gathered; /* the next batch; it waits for an answer to `batch`, or for siblings */
     uint32_t batch;            /* the number of the batch in flight; 0: none */
-    uint64_t batch_ms;         /* when that batch was sent; it may be lost, so the wait for it is limited */
+    uint64_t batch_ms;         /* when `batch` was sent; it may be lost, so the wait for it is limited */
 };
 
 struct waiter {
     struct calls *calls;
     int fd;     /* eventfd: other threads write to it to end this thread's poll() */
-    bool woken; /* one of its calls has changed */
+    bool woken; /* one of this waiter's calls has changed */
     bool asleep;
-    bool roused;              /* was notified since it fell asleep */
+    bool roused;              /* the thread has been notified since it went to sleep */
     struct sibling sibling;   /* the transaction that this thread commits */
     TAILQ_ENTRY(waiter) link; /* in `idle`, or in `asleep` unless it is the poller */
 };
@@ -85,7 +85,7 @@ struct calls {
     struct buf many; /* the batch that is being encoded */
 };
 
-/* waiter.c */
+/* Defined in waiter.c */
 
 void calls_lock(struct calls *cs);
 /* Unlocks, and then notifies the threads that waiter_wake() has marked. An earlier notification would only make
@@ -124,7 +124,7 @@ const char *peer_why(const struct peer *p);
 bool peer_doubtful(const struct peer *p, uint64_t now);
 /* Returns the next coordinator in the list, which is circular. */
 struct peer *peer_after(struct calls *cs, const struct peer *p);
-/* Returns the next coordinator that is not doubtful; if all are, simply the next one. */
+/* Returns the next coordinator that has not been silent recently; if all have, simply the next one. */
 struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
 /* Returns the coordinator to ask a question that any of them may answer. Each gets its turn. */
 struct peer *calls_turn(struct calls *cs, uint64_t now);
