@@ -113,12 +113,12 @@ static void finish_enter_rollback(struct finish *f)
     }
 }
 
-static size_t finish_untold(const struct finish *f)
+static size_t finish_pending_rollbacks(const struct finish *f)
 {
     size_t n = 0;
 
     for (size_t i = 0; i < f->txn->n_branches; i++)
-        n += finish_branch(f, i)->untold;
+        n += finish_branch(f, i)->rollback_pending;
     return n;
 }
 
@@ -138,7 +138,7 @@ static bool finish_refused(const struct finish *f)
 static bool finish_step_rollback(struct finish *f)
 {
     size_t lost = finish_count(f, BRANCH_DIRECT, BRANCH_LEFT) + finish_count(f, BRANCH_DIRECT, BRANCH_UNKNOWN) +
-                  finish_untold(f);
+                  finish_pending_rollbacks(f);
     bool asks = (lost > 0 || f->asked) && f->verdict != VERDICT_ABORT;
 
     finish_enter(f, asks || finish_refused(f) ? PHASE_HAND_OVER : PHASE_OVER);
@@ -162,7 +162,7 @@ static bool finish_rolled_back(const struct finish *f)
     for (size_t i = 0; i < f->txn->n_branches; i++) {
         const struct txn_branch *b = finish_branch(f, i);
 
-        if (!b->untold && (b->state == BRANCH_ROLLED_BACK || b->state == BRANCH_REFUSED))
+        if (!b->rollback_pending && (b->state == BRANCH_ROLLED_BACK || b->state == BRANCH_REFUSED))
             return true;
     }
     return false;

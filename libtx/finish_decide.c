@@ -29,8 +29,8 @@ static const char *finish_proof(const struct txn_branch *b)
 
 /* Lists the branches for a request to the coordinator. A request to stage lists all branches, which are about
  * to be prepared, and the sessions that work in them. A request to abort lists the direct branches that may be
- * prepared, and the remote ones with `untold` set. The client has already asked the agents of the other remote
- * branches, and an agent rolls back a branch that it hears nothing about. */
+ * prepared, and the remote ones with `rollback_pending` set. The client has already asked the agents of the
+ * other remote branches, and an agent rolls back a branch that it hears nothing about. */
 static size_t finish_refs(const struct finish *f, enum verdict verdict, struct branch_ref *refs)
 {
     bool stage = verdict == VERDICT_STAGED;
@@ -39,7 +39,7 @@ static size_t finish_refs(const struct finish *f, enum verdict verdict, struct b
     for (size_t i = 0; i < f->txn->n_branches; i++) {
         const struct txn_branch *b = finish_branch(f, i);
 
-        if (!stage && !finish_was_prepared(b) && !b->untold &&
+        if (!stage && !finish_was_prepared(b) && !b->rollback_pending &&
             (b->kind == BRANCH_DIRECT || verdict == VERDICT_ABORT))
             continue;
         refs[n++] = (struct branch_ref){b->number, b->kind, b->resource, stage ? b->session : finish_proof(b),
@@ -109,7 +109,7 @@ int finish_answer(struct finish *f, char *reason, struct tx_error *e)
     int rc = call_result(&f->call, &reply, e);
 
     if (rc == TX_OK && reply->decided.verdict == VERDICT_STAGED && f->proposed != VERDICT_STAGED)
-        rc = err_set(e, TX_EPROTO, "the coordinator answered «staged» to a decision");
+        rc = err_set(e, TX_EPROTO, "the coordinator answered \"staged\" to a decision");
     if (rc == TX_OK) {
         f->verdict = (enum verdict)reply->decided.verdict;
         f->completed = reply->decided.completed;

@@ -94,7 +94,7 @@ void finish_enter_confirm(struct finish *f)
 
 /* The transaction is committed. Reports this to the coordinators in the background, so that agents commit the
  * branches. If this client dies first, recovery finds the outcome by itself. */
-static void finish_tell(struct finish *f)
+static void finish_report_commit(struct finish *f)
 {
     crash_point(CRASH_CLIENT_STAGED);
     finish_keep_resending(f, VERDICT_COMMIT);
@@ -117,7 +117,7 @@ bool finish_step_confirm(struct finish *f)
     else
         finish_asked(f, rc);
     if (rc == TX_OK && f->verdict == VERDICT_STAGED)
-        finish_tell(f);
+        finish_report_commit(f);
     if (rc == TX_OK || rc == TX_ESESSION)
         finish_obey(f, rc, reason, &e);
     else

@@ -50,7 +50,7 @@ static int resource_parse(struct resource_config *r, const char *name, const cha
     r->ops = rm_find(kind);
     if (r->ops == NULL)
         return err_set(e, TX_EINVAL,
-                       "resource %s: there is no kind «%s»; write --resource.%s=\"KIND SETTINGS\" with %s",
+                       "resource %s: there is no kind \"%s\"; write --resource.%s=\"KIND SETTINGS\" with %s",
                        name, kind, name, rm_kinds());
     r->name = strdup(name);
     r->settings = strdup(value[n] == '\0' ? value + n : value + n + 1);
@@ -64,7 +64,7 @@ static struct resource_config *resource_place(const char *name, struct tx_error 
     size_t i = 0;
 
     if (!wire_name_valid(name)) {
-        err_set(e, TX_EINVAL, "«%.80s» is not a valid resource name; use 1 to %d of a-z A-Z 0-9 _ . -", name,
+        err_set(e, TX_EINVAL, "\"%.80s\" is not a valid resource name; use 1 to %d of a-z A-Z 0-9 _ . -", name,
                 NAME_LIMIT);
         return NULL;
     }
@@ -274,7 +274,7 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     int level = log_level_parse(conf.log_level);
 
     if (level < 0)
-        return err_set(e, TX_EINVAL, "log_level «%s»; write error, warn, info or debug", conf.log_level);
+        return err_set(e, TX_EINVAL, "log_level \"%s\"; write error, warn, info or debug", conf.log_level);
     log_init("txagentd", (enum log_level)level);
     if (address_check(&address, e) != TX_OK)
         return e->code;
@@ -290,7 +290,7 @@ static int run_options(struct agent_options *o, char name[NAME_LIMIT + 1], struc
     o->name = conf.name == NULL ? name : conf.name;
     if (!wire_name_valid(o->name))
         return err_set(e, TX_EINVAL,
-                       "«%s» is not a valid agent name; use 1 to %d of a-z A-Z 0-9 _ . -; write --name NAME",
+                       "\"%s\" is not a valid agent name; use 1 to %d of a-z A-Z 0-9 _ . -; write --name NAME",
                        o->name, NAME_LIMIT);
     o->coordinators = conf.coordinators;
     o->listen = address.listen;

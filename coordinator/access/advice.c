@@ -6,16 +6,16 @@
 
 /* Facts about a transaction that the advice rules test for, as bits. */
 enum sign {
-    PREPARED = 1 << 0,    /* a branch is prepared and waits for the decision */
-    COMMITTED = 1 << 1,   /* a resource proves that its branch is committed */
-    TOLD_COMMIT = 1 << 2, /* an agent remembers that the group decided COMMIT */
-    TOLD_ABORT = 1 << 3,
+    PREPARED = 1 << 0,        /* a branch is prepared and waits for the decision */
+    COMMITTED = 1 << 1,       /* a resource proves that its branch is committed */
+    RECEIVED_COMMIT = 1 << 2, /* an agent remembers that the group decided COMMIT */
+    RECEIVED_ABORT = 1 << 3,
     YOUNG = 1 << 4,
     UNSEEN = 1 << 5,  /* a resource cannot be asked */
     MISSING = 1 << 6, /* there may be a branch of which nothing is known */
 };
 
-static const char undoes_told[] = "abort may undo what its application was told is committed";
+static const char undoes_reported[] = "abort may undo what its application was told is committed";
 static const char splits_commit[] = "abort would undo a part of what is committed";
 static const char splits_abort[] = "commit would keep a part of what is rolled back";
 static const char splits[] = "the wrong decision leaves one part committed and another rolled back";
@@ -32,15 +32,15 @@ struct advice_rule {
 };
 
 static const struct advice_rule advice_rules[] = {
-    {PREPARED | COMMITTED | TOLD_ABORT, ADVICE_LOOK, COMMITTED, "it is committed in ",
+    {PREPARED | COMMITTED | RECEIVED_ABORT, ADVICE_LOOK, COMMITTED, "it is committed in ",
      ", but an agent was told to roll it back: compare the data", splits},
-    {PREPARED | TOLD_COMMIT | TOLD_ABORT, ADVICE_LOOK, TOLD_ABORT, "the agent of ",
+    {PREPARED | RECEIVED_COMMIT | RECEIVED_ABORT, ADVICE_LOOK, RECEIVED_ABORT, "the agent of ",
      " was told to roll it back, and another one to commit it: compare the data", splits},
     {PREPARED | COMMITTED, ADVICE_COMMIT, COMMITTED, "it is committed in ", ", so that was the decision",
      splits_commit},
-    {PREPARED | TOLD_COMMIT, ADVICE_COMMIT, TOLD_COMMIT, "the agent of ",
+    {PREPARED | RECEIVED_COMMIT, ADVICE_COMMIT, RECEIVED_COMMIT, "the agent of ",
      " was told to commit it, so that was the decision", splits_commit},
-    {PREPARED | TOLD_ABORT, ADVICE_ABORT, TOLD_ABORT, "the agent of ",
+    {PREPARED | RECEIVED_ABORT, ADVICE_ABORT, RECEIVED_ABORT, "the agent of ",
      " was told to roll it back, so no application was told that it is committed", splits_abort},
     {PREPARED | YOUNG, ADVICE_WAIT, PREPARED, "it was prepared in ",
      " a moment ago, and its application may still be working on it", NULL},
@@ -53,15 +53,15 @@ static const struct advice_rule advice_rules[] = {
      "every branch that is known is prepared and none is finished, so its application may have been told that "
      "it is "
      "committed",
-     "", undoes_told},
+     "", undoes_reported},
     {0, ADVICE_FORGET, 0, "no branch of it is prepared any more, and only its record is left", "", NULL},
 };
 
 static unsigned signs_of_witness(const struct advice_witness *w)
 {
     return (w->prepared != 0 ? PREPARED : 0) | (w->committed != 0 ? COMMITTED : 0) |
-           (w->told == VERDICT_COMMIT ? TOLD_COMMIT : 0) | (w->told == VERDICT_ABORT ? TOLD_ABORT : 0) |
-           (w->unanswered != NULL ? UNSEEN : 0);
+           (w->received == VERDICT_COMMIT ? RECEIVED_COMMIT : 0) |
+           (w->received == VERDICT_ABORT ? RECEIVED_ABORT : 0) | (w->unanswered != NULL ? UNSEEN : 0);
 }
 
 /* Whether the transaction may have had a branch that no resource reports.

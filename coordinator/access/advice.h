@@ -35,8 +35,8 @@ struct advice_witness {
     const char *resource;
     const char *unanswered; /* why the resource cannot be asked now; NULL if it has answered */
     uint64_t prepared, committed;
-    uint64_t begun;    /* branches that its agent remembers starting */
-    enum verdict told; /* the decision that its agent got from the lost group; NONE: the agent remembers none */
+    uint64_t begun;        /* branches that its agent remembers starting */
+    enum verdict received; /* the decision that its agent got from the lost group; NONE: it remembers none */
 };
 
 struct advice_case {

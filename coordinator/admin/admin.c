@@ -43,7 +43,7 @@ static const struct admin_verb admin_verbs[] = {
     {"node_transfer", admin_node_transfer, true, ACTING, "transfer leadership", "node"},
     {"keys", admin_keys, true, READING, "list keys", NULL},
     {"key_add", admin_key_add, true, ACTING, "add a key", "name"},
-    {"key_untold", admin_key_untold, true, READING, "ask who has received a key", NULL},
+    {"key_untold", admin_key_stale_peers, true, READING, "ask who has received a key", NULL},
     {"key_revoke", admin_key_revoke, true, ACTING, "revoke a key", "key"},
 };
 

@@ -44,16 +44,16 @@ static uint64_t set_of(const cJSON *numbers)
 static struct advice_witness witness_of(const cJSON *item)
 {
     const cJSON *trace = json_member(item, "trace");
-    const char *told = json_text(trace, "told");
+    const char *received = json_text(trace, "told");
 
     return (struct advice_witness){.resource = json_text(item, "resource"),
                                    .unanswered = trace == NULL ? json_text(item, "unanswered") : NULL,
                                    .prepared = set_of(json_member(trace, "prepared")),
                                    .committed = set_of(json_member(trace, "committed")),
                                    .begun = set_of(json_member(trace, "begun")),
-                                   .told = strcmp(told, "commit") == 0  ? VERDICT_COMMIT
-                                           : strcmp(told, "abort") == 0 ? VERDICT_ABORT
-                                                                        : VERDICT_NONE};
+                                   .received = strcmp(received, "commit") == 0  ? VERDICT_COMMIT
+                                               : strcmp(received, "abort") == 0 ? VERDICT_ABORT
+                                                                                : VERDICT_NONE};
 }
 
 /* Reads the transaction's branches: which ones a staged record lists, and how long ago the last one was

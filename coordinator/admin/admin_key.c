@@ -150,35 +150,36 @@ int admin_key_add(struct admin_task *t, struct tx_error *e)
 /* key_untold: {version} -> untold, some. "untold" counts the sessions and agents that have not received this
  * version of the keys. "some" names the first few, as {session, name} or {agent}. */
 
-enum { UNTOLD_NAMED = 10 };
+enum { STALE_PEERS_NAMED = 10 };
 
-struct untold {
+struct stale_peers {
     cJSON *some;
     uint64_t n;
 };
 
-static void add_untold(void *arg, const struct leader_stale_peer *u)
+static void add_stale_peer(void *arg, const struct leader_stale_peer *u)
 {
-    struct untold *untold = arg;
+    struct stale_peers *stale_peers = arg;
     cJSON *o;
 
-    if (untold->n++ >= UNTOLD_NAMED)
+    if (stale_peers->n++ >= STALE_PEERS_NAMED)
         return;
     o = cJSON_CreateObject();
     if (u->session != 0)
         json_add_number(o, "session", u->session);
     cJSON_AddStringToObject(o, u->session != 0 ? "name" : "agent", u->name);
-    cJSON_AddItemToArray(untold->some, o);
+    cJSON_AddItemToArray(stale_peers->some, o);
 }
 
-int admin_key_untold(struct admin_task *t, struct tx_error *e)
+int admin_key_stale_peers(struct admin_task *t, struct tx_error *e)
 {
-    struct untold untold = {.some = cJSON_AddArrayToObject(t->answer, "some")};
+    struct stale_peers stale_peers = {.some = cJSON_AddArrayToObject(t->answer, "some")};
 
-    if (untold.some == NULL)
+    if (stale_peers.some == NULL)
         return err_set(e, TX_ENOMEM, "no memory for the answer");
-    leader_each_stale_peer(t->with->leader, t->now, admin_task_number(t, "version", 0), add_untold, &untold);
-    json_add_number(t->answer, "untold", untold.n);
+    leader_each_stale_peer(t->with->leader, t->now, admin_task_number(t, "version", 0), add_stale_peer,
+                           &stale_peers);
+    json_add_number(t->answer, "untold", stale_peers.n);
     return TX_OK;
 }
 
@@ -194,13 +195,13 @@ static int read_revocation(const struct admin_task *t, uint8_t key[KEY_SIZE],
     if (rc != TX_OK)
         return rc;
     if (!key_parse(text, key))
-        return err_set(e, TX_EINVAL, "«%.80s» is not a public key", text);
+        return err_set(e, TX_EINVAL, "\"%.80s\" is not a public key", text);
     known = ledger_get_key(leader_ledger(t->with->leader), key);
     revocation->key = key;
     revocation->name = known != NULL ? known->name : json_string(t->question, "name");
     revocation->force = json_is_true(t->question, "force");
     if (revocation->name != NULL && !wire_name_valid(revocation->name))
-        return err_set(e, TX_EINVAL, "«%.80s» is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -",
+        return err_set(e, TX_EINVAL, "\"%.80s\" is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -",
                        revocation->name, NAME_LIMIT);
     return TX_OK;
 }

@@ -172,10 +172,10 @@ static int check_address(const struct admin_task *t, const char *address, struct
 {
     if (strlen(address) > ADDRESS_LIMIT || strstr(address, "://") == NULL)
         return err_set(e, TX_EINVAL,
-                       "«%s» is not an address; give the new node's peer address, tcp://host:port", address);
+                       "\"%s\" is not an address; give the new node's peer address, tcp://host:port", address);
     if (t->with->keys == NULL && !security_is_local(address))
         return err_set(e, TX_EREFUSED,
-                       "insecure works only on this machine, and «%s» is not a loopback address: create keys "
+                       "insecure works only on this machine, and \"%s\" is not a loopback address: create keys "
                        "(txadmin keygen) and turn insecure off",
                        address);
     return TX_OK;

@@ -36,7 +36,7 @@ static int parse_verdict(const char *text, enum verdict *out, struct tx_error *e
     else if (strcmp(text, "abort") == 0)
         *out = VERDICT_ABORT;
     else
-        return err_set(e, TX_EINVAL, "a verdict is commit or abort, not «%s»", text);
+        return err_set(e, TX_EINVAL, "a verdict is commit or abort, not \"%s\"", text);
     return TX_OK;
 }
 

@@ -104,7 +104,7 @@ static int check_name(const char *name, const char *what, struct tx_error *e)
 {
     return wire_name_valid(name)
                ? TX_OK
-               : err_set(e, TX_EINVAL, "«%.80s» is not a valid %s; use 1 to %d of a-z A-Z 0-9 _ . -", name,
+               : err_set(e, TX_EINVAL, "\"%.80s\" is not a valid %s; use 1 to %d of a-z A-Z 0-9 _ . -", name,
                          what, NAME_LIMIT);
 }
 
@@ -217,7 +217,7 @@ static void warn_kind(struct admin_task *t, const char *kind)
     if (l.known || is_service(kind))
         return;
     snprintf(text, sizeof text,
-             "no agent here serves anything of kind «%s» (kinds that are served: %s); txadmin "
+             "no agent here serves anything of kind \"%s\" (kinds that are served: %s); txadmin "
              "resource list shows if an agent rejects the kind",
              kind, *l.text == '\0' ? "none" : l.text);
     cJSON_AddStringToObject(t->answer, "note", text);

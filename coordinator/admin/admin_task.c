@@ -158,7 +158,7 @@ void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome)
 int admin_task_string(const struct admin_task *t, const char *name, const char **out, struct tx_error *e)
 {
     *out = json_string(t->question, name);
-    return *out != NULL ? TX_OK : err_set(e, TX_EINVAL, "the question lacks «%s»", name);
+    return *out != NULL ? TX_OK : err_set(e, TX_EINVAL, "the question lacks \"%s\"", name);
 }
 
 uint64_t admin_task_number(const struct admin_task *t, const char *name, uint64_t missing)
@@ -173,7 +173,7 @@ int admin_task_id(const struct admin_task *t, struct txid *id, struct tx_error *
 
     if (rc != TX_OK)
         return rc;
-    return txid_parse(text, id) ? TX_OK : err_set(e, TX_EINVAL, "«%s» is not a transaction's id", text);
+    return txid_parse(text, id) ? TX_OK : err_set(e, TX_EINVAL, "\"%s\" is not a transaction's id", text);
 }
 
 /* Changes */

@@ -197,7 +197,7 @@ int admin_test_resource(struct admin_task *t, struct tx_error *e);
 
 int admin_keys(struct admin_task *t, struct tx_error *e);
 int admin_key_add(struct admin_task *t, struct tx_error *e);
-int admin_key_untold(struct admin_task *t, struct tx_error *e);
+int admin_key_stale_peers(struct admin_task *t, struct tx_error *e);
 int admin_key_revoke(struct admin_task *t, struct tx_error *e);
 
 int admin_doctor(struct admin_task *t, struct tx_error *e);

@@ -110,7 +110,7 @@ int admin_transactions(struct admin_task *t, struct tx_error *e)
     struct txid after;
 
     if (text != NULL && !txid_parse(text, &after))
-        return err_set(e, TX_EINVAL, "«%s» is not a transaction's id", text);
+        return err_set(e, TX_EINVAL, "\"%s\" is not a transaction's id", text);
     admin_list_init(&w.list, t);
     leader_each_transaction(t->with->leader, t->now, t->wall, text == NULL ? NULL : &after, add_transaction,
                             &w);

@@ -9,8 +9,8 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Answers with WIRE_IDENTITY, at once or after the agent's answer. The identity is missing if nobody can name
- * it now. */
+/* Replies with WIRE_IDENTITY, after asking the resource's agent if necessary. The reply has no identity if no
+ * agent can supply one now. */
 void identities_ask(struct leader *ld, const struct reply_to *from, const char *resource);
 
 #endif

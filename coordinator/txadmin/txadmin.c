@@ -79,7 +79,8 @@ static const struct verb verbs[] = {
      "decided transaction with unfinished branches."},
     {"unlock", "NAME", 1, 1, "yes ", "break a lock", verb_unlock,
      "Takes the lock from its owners, whose transactions are then rolled back at their commit.\n"
-     "A transaction that is already decided keeps it. The command asks before it acts."},
+     "A transaction that is already decided keeps the lock until its branches are finished.\n"
+     "The command asks before it acts."},
     {"doctor", "", 0, 0, "", "find problems and say how to fix them", verb_doctor,
      "Checks the coordinators and, through the agents, the settings of each resource.\n"
      "The exit status is 3 if there are errors, and 0 if there are only warnings."},
@@ -313,7 +314,7 @@ static int arguments_read(int argc, char **argv, const struct verb **verb, struc
         } else if (*verb == NULL) {
             *verb = verb_find(argv[i]);
             if (*verb == NULL)
-                rc = err_set(e, TX_EINVAL, "unknown verb «%s»; txadmin --help lists them", argv[i]);
+                rc = err_set(e, TX_EINVAL, "unknown verb \"%s\"; txadmin --help lists them", argv[i]);
         } else if (parsed.n_operands < OPERAND_LIMIT) {
             parsed.operands[parsed.n_operands++] = argv[i];
         }
@@ -345,7 +346,7 @@ static enum exit_status verb_run(const struct verb *v)
         complain("usage: txadmin [OPTION...] %s%s%s", v->name, *v->operands != '\0' ? " " : "", v->operands);
     else if (strncmp(v->operands, "ID", 2) == 0 && parsed.n_operands > 0 &&
              !txid_parse(parsed.operands[0], &id))
-        complain("«%s» is not a transaction's id; txadmin transactions lists them", parsed.operands[0]);
+        complain("\"%s\" is not a transaction's id; txadmin transactions lists them", parsed.operands[0]);
     else
         return v->run(&parsed);
     return EXIT_USAGE;

@@ -149,7 +149,7 @@ static enum exit_status key_add(const struct arguments *a)
     resources = json_text(answer, "resources");
     snprintf(done, sizeof done, "%s now has the role %s%s%s.", a->operands[1], a->operands[2],
              *resources != '\0' ? ", and may serve " : "", resources);
-    key_await_told(a, answer);
+    key_await_delivery(a, answer);
     return caller_print_act(a, answer, done);
 }
 

@@ -76,7 +76,7 @@ static bool parse_id(const char *text, uint64_t *id)
     *id = strtoull(text, &end, 10);
     if (*text >= '0' && *text <= '9' && *end == '\0' && errno == 0 && *id >= 1)
         return true;
-    complain("«%s» is not a node's number", text);
+    complain("\"%s\" is not a node's number", text);
     return false;
 }
 

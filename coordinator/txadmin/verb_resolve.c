@@ -122,7 +122,7 @@ enum exit_status verb_resolve(const struct arguments *a)
         return resolve_all(a);
     if (verdict == NULL || is_verdict(verdict))
         return resolve_transaction(a, verdict);
-    complain("a transaction is resolved as commit or abort, not «%s»", verdict);
+    complain("a transaction is resolved as commit or abort, not \"%s\"", verdict);
     return EXIT_USAGE;
 }
 

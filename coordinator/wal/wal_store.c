@@ -30,8 +30,8 @@ static int check_empty(const struct wal_store *s, struct tx_error *e)
         rc = wal_dir_list(&s->dir, prefixes[i], &numbers, &n, e);
         if (rc == 0 && n > 0) {
             wal_dir_name(name, prefixes[i], numbers[0]);
-            rc =
-                wal_dir_damaged(&s->dir, name, "the file «meta», with the node's term and vote, is missing", e);
+            rc = wal_dir_damaged(&s->dir, name, "the file \"meta\", with the node's term and vote, is missing",
+                                 e);
         }
         free(numbers);
     }

@@ -103,9 +103,9 @@ struct txn_branch {
     enum branch_state state;
     enum branch_op op; /* the operation in progress, or OP_NONE */
     enum branch_answer answer;
-    bool wrote;    /* after ASK and PREPARE: the branch has written */
-    bool poisoned; /* can only be rolled back; `cause` says why */
-    bool untold;   /* the agent of this remote branch has not heard of the rollback */
+    bool wrote;            /* after ASK and PREPARE: the branch has written */
+    bool poisoned;         /* can only be rolled back; `cause` says why */
+    bool rollback_pending; /* the agent of this remote branch has not heard of the rollback */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */

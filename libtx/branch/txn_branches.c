@@ -20,7 +20,7 @@ static int txn_check_branch(const struct txn *t, const char *resource, struct tx
     if (t->over)
         return err_set(e, TX_EINVAL, "the transaction is over already");
     if (resource == NULL || !wire_name_valid(resource))
-        return err_set(e, TX_EINVAL, "resource «%.80s»: write 1 to %d of a-z A-Z 0-9 _ . -",
+        return err_set(e, TX_EINVAL, "resource \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -",
                        resource != NULL ? resource : "", NAME_LIMIT);
     if (txn_find_branch(t, resource) != NULL)
         return err_set(e, TX_EINVAL, "%s has a branch in this transaction already", resource);

@@ -133,7 +133,7 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
     if (reply->type == WIRE_ERROR)
         err_set(&c->error, err->code, "%s", err->text != NULL ? err->text : tx_strerror(err->code));
     else if (reply->type != c->want)
-        err_set(&c->error, TX_EPROTO, "%s answered a request with «%s»; is it another version?",
+        err_set(&c->error, TX_EPROTO, "%s answered a request with \"%s\"; is it another version?",
                 from->contact.address, wire_type_name(reply->type));
     if (c->agent == NULL && c->route != ROUTE_ANY && from->kind == PEER_COORDINATOR) {
         c->calls->leader = from;
@@ -237,7 +237,8 @@ static void calls_take_part(struct calls *cs, struct peer *p, uint32_t id, const
 
     if (c == NULL || c->agent != p || !call_awaits_part(c, part))
         return;
-    calls_each(cs, p, now, call_opened); /* Small calls that this part held up go before the next part. */
+    /* Send waiting calls first, so that a large message does not delay them until its last part. */
+    calls_each(cs, p, now, call_opened);
     if (!call_apply_part(c, part)) {
         err_set(&c->error, TX_ENOMEM, "out of memory for the rows of a statement");
         call_finish(c, now);

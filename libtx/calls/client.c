@@ -40,7 +40,7 @@ static int client_set_name(char out[NAME_LIMIT + 1], const char *wanted, struct 
     size_t n = strnlen(name, NAME_LIMIT + 1);
 
     if (wanted != NULL && !wire_name_valid(wanted))
-        return err_set(e, TX_EINVAL, "application_name «%.80s»: write 1 to %d of a-z A-Z 0-9 _ . -", wanted,
+        return err_set(e, TX_EINVAL, "application_name \"%.80s\": write 1 to %d of a-z A-Z 0-9 _ . -", wanted,
                        NAME_LIMIT);
     if (n > NAME_LIMIT)
         n = NAME_LIMIT;
@@ -195,7 +195,7 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
         return rc;
     if (id == NULL || !txid_parse(id, &m.outcome.id))
         return err_set(error, TX_EINVAL,
-                       "«%.100s» is not a transaction id; pass the text that txn_id() returned",
+                       "\"%.100s\" is not a transaction id; pass the text that txn_id() returned",
                        id != NULL ? id : "");
     over = session_is_over(&client->session, &m.outcome.id);
     kept = resends_verdict(&client->session.resends, &m.outcome.id);

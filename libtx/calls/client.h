@@ -20,7 +20,7 @@ struct resource_note {
     bool wrote;              /* the last branch on this resource wrote */
     struct peer *agent;      /* the resource's agent; NULL: ask the coordinator */
     uint64_t mark;           /* the last wire_rows.mark from the resource's agent; 0: none */
-    struct peer *marked;     /* the connection on which the mark arrived */
+    struct peer *marked;     /* the connection over which the agent sent `mark` */
     unsigned generation;     /* the generation of `marked` when the mark arrived */
     uint64_t marked_ms;      /* when the mark came */
     struct peer *old_agent;  /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */

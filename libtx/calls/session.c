@@ -117,9 +117,9 @@ int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
 /* Ends a long sleep of the keeper. The caller must hold the mutex. */
 static void session_wake(struct app_session *s)
 {
-    if (s->dozing)
+    if (s->sleeps_long)
         pthread_cond_broadcast(&s->changed);
-    s->dozing = false;
+    s->sleeps_long = false;
 }
 
 void session_doubt(struct app_session *s, uint64_t session)
@@ -288,18 +288,18 @@ static uint64_t session_due(struct app_session *s, uint64_t now)
     return beat < ask ? beat : ask;
 }
 
-static void session_doze(struct app_session *s, uint64_t now, uint64_t due)
+static void session_sleep(struct app_session *s, uint64_t now, uint64_t due)
 {
     struct timespec until = {(time_t)(due / 1000), (long)(due % 1000) * 1000000};
 
     /* A short sleep ends in time for any new acknowledgement, so nobody needs to interrupt it. A busy client
      * therefore wakes the keeper at most once in ACK_DELAY_MS. */
-    s->dozing = due - now > ACK_DELAY_MS;
+    s->sleeps_long = due - now > ACK_DELAY_MS;
     if (due == UINT64_MAX)
         pthread_cond_wait(&s->changed, &s->mutex);
     else
         pthread_cond_timedwait(&s->changed, &s->mutex, &until);
-    s->dozing = false;
+    s->sleeps_long = false;
 }
 
 /* Sends one heartbeat. The caller holds the mutex; it is released meanwhile. */
@@ -326,7 +326,7 @@ static void *session_keep(void *arg)
         now = call_now_ms();
         due = session_due(s, now);
         if (now < due) {
-            session_doze(s, now, due);
+            session_sleep(s, now, due);
             continue;
         }
         if (now >= session_beat_due(s, now))

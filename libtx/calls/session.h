@@ -44,7 +44,7 @@ struct app_session {
     bool opening, lost, closing;
     bool doubt; /* a transaction of this session ended in doubt */
     /* The background thread sleeps longer than ACK_DELAY_MS, so a new acknowledgement must wake it. */
-    bool dozing;
+    bool sleeps_long;
     uint64_t group, id, nonce, sequence;
     struct tx_error failure; /* why the last attempt to open a session failed */
     uint64_t beat_ms;  /* when the last heartbeat was sent; only heartbeats bring the list of coordinators */

@@ -45,7 +45,7 @@ int settings_parallel(int option, bool *out, struct tx_error *e)
         return TX_OK;
     *out = strcmp(value, "on") == 0;
     if (!*out && strcmp(value, "off") != 0)
-        return err_set(e, TX_EINVAL, "ASSENT_PARALLEL_COMMIT «%.40s»; write on or off", value);
+        return err_set(e, TX_EINVAL, "ASSENT_PARALLEL_COMMIT \"%.40s\"; write on or off", value);
     return TX_OK;
 }
 

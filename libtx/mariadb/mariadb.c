@@ -134,8 +134,9 @@ static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
         b->answer = ANSWER_READ_ONLY;
 }
 
-/* XA ROLLBACK has not found the branch. If the vote had found it, the server has rolled it back, and a ROLLBACK
- * cleans up the session. Otherwise somebody else has ended the branch, and libtx asks how. */
+/* Writes the next statement after XA ROLLBACK failed to find the branch. If the session was still in the
+ * branch at the vote, the server has rolled it back, and a ROLLBACK cleans up the session. Otherwise the branch
+ * was ended outside libtx, and the statement asks for its outcome. */
 static void mariadb_gone_sql(struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
 {
     l->asking = !l->held;
@@ -220,8 +221,8 @@ static void mariadb_explain_answer(struct txn_branch *b, struct mariadb_reply *r
         mariadb_explain(&b->cause, b->resource, b->op, r);
 }
 
-/* Ends a session that may still hold a branch which it cannot finish, and a session whose answer no one waits
- * for any more. */
+/* Breaks the connection if libtx has given up on an answer, or if a commit or rollback failed. In both cases
+ * the session may still hold the branch. */
 static void mariadb_end_session(const struct txn_branch *b)
 {
     const struct mariadb_link *l = b->link;

@@ -154,7 +154,7 @@ static void remote_send(struct txn_branch *b, enum wire_finish_op op)
                                     .resource = b->resource,
                                     .proof = *b->proof != '\0' ? b->proof : NULL};
     l->again_ms = 0;
-    b->untold = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
+    b->rollback_pending = op == FINISH_ROLLBACK && (l->prepares || (l->exported && l->agent == NULL));
     l->calling = l->agent != NULL && call_start(&l->call, calls, b->txn->waiter, &m, l->agent, WIRE_FINISHED,
                                                 l->deadline_ms, &b->cause) == TX_OK;
 }
@@ -195,7 +195,7 @@ static void remote_finished(struct txn_branch *b, const struct wire_finished *w)
     if (l->proving && w->code == TX_OK)
         snprintf(b->proof, sizeof b->proof, "%s", w->proof != NULL ? w->proof : "");
     l->is_unknowable = b->op == OP_STATUS && w->code == TX_EINDOUBT && w->proof == NULL;
-    b->untold = b->untold && w->code != TX_OK;
+    b->rollback_pending = b->rollback_pending && w->code != TX_OK;
     b->answer = w->code == TX_OK ? ANSWER_YES : w->code == TX_EROLLBACK ? ANSWER_NO : remote_lost(b);
     remote_explain(b, w->code, w->text != NULL ? w->text : tx_strerror(w->code));
 }

@@ -54,8 +54,8 @@ static int named_line(void *arg, char *line, unsigned number, struct tx_error *e
     if (!wire_name_valid(name))
         return err_set(
             e, TX_EINVAL,
-            "«%.80s» is not a valid statement name; use 1 to %d of a-z A-Z 0-9 _ . -, then = and its SQL", name,
-            NAME_LIMIT);
+            "\"%.80s\" is not a valid statement name; use 1 to %d of a-z A-Z 0-9 _ . -, then = and its SQL",
+            name, NAME_LIMIT);
     if (*sql == '\0')
         return err_set(e, TX_EINVAL, "%s has no SQL after the =", name);
     if (named_find(t, name) != NULL)
@@ -109,7 +109,7 @@ const char *named_resolve(const struct named *t, const char *statement, struct t
                 "this agent has no statement of this name; see the file in its setting statements");
     else
         err_set(e, TX_EDENIED,
-                "this agent executes only named statements, «@name»; see the file in its setting "
+                "this agent executes only named statements, \"@name\"; see the file in its setting "
                 "statements");
     return NULL;
 }

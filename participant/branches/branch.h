@@ -36,7 +36,7 @@
     X(NONE)              /* the agent knows nothing of the branch */                             \
     X(ACTIVE)            /* statements run on the branch's connection */                         \
     X(LEAVING)           /* the branch's connection is rolling back */                           \
-    X(DOUBLE)            /* a duplicate is rolling back; the branch itself was found prepared */ \
+    X(DOUBLE)            /* already prepared; a duplicate request's work is being rolled back */ \
     X(ONE_PHASE)         /* a commit in one phase is under way */                                \
     X(ONE_PHASE_UNKNOWN) /* a one-phase commit has an unknown result; the proof will show it */  \
     X(PREPARING)         /* the resource is preparing the branch */                              \

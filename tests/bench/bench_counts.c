@@ -36,7 +36,7 @@ static bool add_nodes(struct bench_counts *c, const char *command)
     cJSON *status;
 
     if (f == NULL || text == NULL || fread(text, 1, STATUS_LIMIT, f) == 0)
-        fprintf(stderr, "txbench: «%s» prints nothing\n", command);
+        fprintf(stderr, "txbench: \"%s\" prints nothing\n", command);
     while (at != NULL && (status = cJSON_ParseWithOpts(at, &at, false)) != NULL) {
         add_node(c, status);
         cJSON_Delete(status);

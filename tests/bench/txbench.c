@@ -183,7 +183,7 @@ static bool run(struct worker *workers, unsigned n, enum bench_mode mode, struct
     return bench_large_end() && ok;
 }
 
-static void tell_progress(unsigned n, unsigned round, const char *mode)
+static void print_progress(unsigned n, unsigned round, const char *mode)
 {
     if (!set.json)
         fprintf(stderr, "\r%u clients, round %u of %u: %-12s", n, round, set.rounds, mode);
@@ -201,12 +201,12 @@ static bool run_rounds(struct worker *workers, unsigned n, const enum bench_mode
     for (size_t m = 0; ok && m < n_modes; m++) {
         if (modes[m] != BENCH_PEER)
             continue;
-        tell_progress(n, 0, name_of(modes[m]));
+        print_progress(n, 0, name_of(modes[m]));
         ok = run(workers, n, modes[m], &figures[modes[m]][0]);
     }
     for (unsigned r = 0; ok && r < set.rounds; r++) {
         for (size_t m = 0; ok && m < n_modes; m++) {
-            tell_progress(n, r + 1, name_of(modes[m]));
+            print_progress(n, r + 1, name_of(modes[m]));
             ok = run(workers, n, modes[m], &figures[modes[m]][r]);
         }
     }

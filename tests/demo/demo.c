@@ -166,13 +166,13 @@ static void play(struct story *s)
 }
 
 /* Counts the receipts that contradict the reported outcome, in both databases. */
-static size_t wrong(const struct keys *told, const struct keys receipts[2], bool should_be_there)
+static size_t wrong(const struct keys *reported, const struct keys receipts[2], bool should_be_there)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < told->n; i++) {
+    for (size_t i = 0; i < reported->n; i++) {
         for (int b = 0; b < 2; b++)
-            n += keys_contain(&receipts[b], told->items[i]) != should_be_there;
+            n += keys_contain(&receipts[b], reported->items[i]) != should_be_there;
     }
     return n;
 }

@@ -75,7 +75,7 @@ static int transfer(tx_client *client, PGconn *const conn[2], long long key, uns
     return rc;
 }
 
-static const char *told(int rc)
+static const char *result_word(int rc)
 {
     if (rc == TX_OK || rc == TX_ETIMEOUT)
         return "committed";
@@ -102,7 +102,7 @@ int transfer_job(int argc, char **argv)
             continue;
         }
         key++;
-        world_client_tell("%s %lld", told(transfer(client, conn, key, &seed)), key);
+        world_client_report("%s %lld", result_word(transfer(client, conn, key, &seed)), key);
     }
     tx_client_close(client);
     PQfinish(conn[0]);

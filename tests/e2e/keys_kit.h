@@ -58,7 +58,7 @@ static inline void assert_admin(const char *const *args, int code, const char *w
                  o.error);
     while ((word = strsep(&rest, "|")) != NULL) {
         if (strstr(o.text, word) == NULL && strstr(o.error, word) == NULL)
-            fail_msg("txadmin %s does not say «%s»: %s%s", args[0], word, o.text, o.error);
+            fail_msg("txadmin %s does not say \"%s\": %s%s", args[0], word, o.text, o.error);
     }
     world_output_release(&o);
 }
@@ -127,7 +127,7 @@ struct line {
     struct wire_scratch scratch;
 };
 
-static inline bool believes_all(void *ctx, const uint8_t key[KEY_SIZE])
+static inline bool trusts_all(void *ctx, const uint8_t key[KEY_SIZE])
 {
     (void)ctx;
     (void)key;
@@ -167,7 +167,7 @@ static inline bool line_open_at(struct line *l, const char *who, const char *add
     memset(l, 0, sizeof *l);
     if (security_open(&l->security, &options, &e) != TX_OK)
         fail_msg("%s", e.msg);
-    l->speaks = (struct channel_security){.self = &l->security.self, .accept = believes_all};
+    l->speaks = (struct channel_security){.self = &l->security.self, .accept = trusts_all};
     assert_int_equal(channel_dial(&l->channel, address, MESSAGE_LIMIT, &l->speaks, &e), TX_OK);
     if (!world_wait(LINE_MS, line_settled, l))
         fail_msg("nobody answers %s", who);

@@ -112,7 +112,7 @@ static inline void assert_rolled_back(txn *t, const char *reason)
 
     assert_int_equal(commit(t, &e), TX_EROLLBACK);
     if (strstr(e.msg, reason) == NULL)
-        fail_msg("«%s» does not tell of «%s»", e.msg, reason);
+        fail_msg("\"%s\" does not tell of \"%s\"", e.msg, reason);
 }
 
 /* Asserts that the MariaDB connection answers and is outside any transaction. */

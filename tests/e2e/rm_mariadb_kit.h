@@ -24,7 +24,7 @@ static uint64_t last_sequence;
 
 /* The results of the latest callbacks. */
 static struct {
-    bool came, rows_came, up, told, lost, rows_lost;
+    bool came, rows_came, up, reported, lost, rows_lost;
     enum rm_outcome outcome;
     char text[256], proof[PROOF_LIMIT + 1], error[256], gids[4096];
     int code, n;
@@ -97,7 +97,7 @@ static inline void listed(void *arg, const struct rm_list *list)
 static inline void status(void *arg, bool up, const char *error)
 {
     (void)arg;
-    seen.told = true;
+    seen.reported = true;
     seen.up = up;
     snprintf(seen.error, sizeof seen.error, "%s", error == NULL ? "" : error);
 }
@@ -122,10 +122,10 @@ static inline void open_rm(const char *more)
     struct tx_error e;
 
     snprintf(settings, sizeof settings, "%s %s", world_server_conninfo(bank, "assent_agent", conninfo), more);
-    seen.told = false;
+    seen.reported = false;
     if (ops->open(&rm, &options, &e) != TX_OK)
         fail_msg("open: %s", e.msg);
-    turn_until(&seen.told);
+    turn_until(&seen.reported);
 }
 
 static inline void close_rm(void)

@@ -34,7 +34,7 @@ static void assert_admin(const char *const *args, int code, const char *words)
         fail_msg("txadmin %s ended with %d: %s%s", args[0], o.code, o.text, o.error);
     while ((word = strsep(&rest, "|")) != NULL) {
         if (strstr(o.text, word) == NULL && strstr(o.error, word) == NULL)
-            fail_msg("txadmin %s does not say «%s»: %s%s", args[0], word, o.text, o.error);
+            fail_msg("txadmin %s does not say \"%s\": %s%s", args[0], word, o.text, o.error);
     }
     world_output_release(&o);
 }
@@ -86,7 +86,7 @@ static void leave_stuck(const char *env, char id[KIT_ID_SIZE])
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), -SIGKILL);
     assert_int_equal(account.n, 1);
-    snprintf(id, KIT_ID_SIZE, "%s", account.told[0].id);
+    snprintf(id, KIT_ID_SIZE, "%s", account.results[0].id);
 }
 
 /* Leaves an undecided transaction with two prepared branches, and waits until both agents report it. */
@@ -387,7 +387,7 @@ static void test_doctor_finds_an_orphan(void **state)
 
 /* The only coordinator loses its disk and starts a new group in an empty directory. The old group's agents make
  * it notice the mistake. Prepared branches stay untouched, and work resumes when the disk is back. */
-static void test_a_lost_data_directory_is_told(void **state)
+static void test_a_lost_data_directory_is_reported(void **state)
 {
     char data[WORLD_PATH_SIZE], away[WORLD_PATH_SIZE], empty[WORLD_PATH_SIZE], id[KIT_ID_SIZE];
     size_t n = WORLD_PATH_SIZE - 32;
@@ -589,7 +589,7 @@ int main(int argc, char **argv)
         TEST(test_a_heuristic_outcome_stays_until_it_is_forgotten),
         TEST(test_committed_by_hand_before_it_was_rolled_back),
         TEST(test_doctor_finds_an_orphan),
-        TEST(test_a_lost_data_directory_is_told),
+        TEST(test_a_lost_data_directory_is_reported),
         TEST(test_doctor_finds_a_name_that_is_no_branch),
         TEST(test_two_agents_of_one_name),
         TEST(test_a_wrong_password),

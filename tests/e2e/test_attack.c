@@ -130,7 +130,7 @@ static void run_transfers(enum kit_mode mode)
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, RECORDED);
     for (size_t i = 0; i < account.n; i++)
-        assert_int_equal(account.told[i].rc, TX_OK);
+        assert_int_equal(account.results[i].rc, TX_OK);
 }
 
 static bool recorded_enough(void)

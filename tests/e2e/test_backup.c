@@ -24,7 +24,7 @@ static void leave_in_doubt(char id[KIT_ID_SIZE])
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), -SIGKILL);
     assert_int_equal(account.n, 1);
-    snprintf(id, KIT_ID_SIZE, "%s", account.told[0].id);
+    snprintf(id, KIT_ID_SIZE, "%s", account.results[0].id);
 }
 
 static bool in_doubt(void *arg)

@@ -50,7 +50,7 @@ static void expect_failure(const char *const *more, int code, const char *says)
 
     assert_int_equal(o.code, code);
     if (strstr(o.error, says) == NULL)
-        fail_msg("it does not say «%s»: %s", says, o.error);
+        fail_msg("it does not say \"%s\": %s", says, o.error);
     assert_string_equal(o.text, "");
     world_output_release(&o);
 }

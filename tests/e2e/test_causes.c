@@ -45,7 +45,7 @@ static tx_client *open_client(unsigned transaction_ms, unsigned commit_ms)
 }
 
 /* Commits, and expects the code `want` and all `words` in the error. Frees `t` and closes the client. */
-static void assert_told(tx_client *client, txn *t, int want, const char *const *words)
+static void assert_reported(tx_client *client, txn *t, int want, const char *const *words)
 {
     struct tx_error e = {.msg = ""};
     int rc = txn_commit(t, TXN_COMPLETED, &e);
@@ -54,7 +54,7 @@ static void assert_told(tx_client *client, txn *t, int want, const char *const *
         fail_msg("told %d %s", rc, e.msg);
     for (; *words != NULL; words++) {
         if (strstr(e.msg, *words) == NULL)
-            fail_msg("«%s» does not say «%s»", e.msg, *words);
+            fail_msg("\"%s\" does not say \"%s\"", e.msg, *words);
     }
     txn_free(t);
     tx_client_close(client);
@@ -79,8 +79,8 @@ static void test_server_that_does_not_prepare(void **state)
 
     (void)state;
     assert_int_equal(kill(backend, SIGSTOP), 0);
-    assert_told(client, t, TX_EROLLBACK,
-                WORLD_ARGS("bank_b: prepare: no answer within 1500 ms", "transaction_timeout_ms"));
+    assert_reported(client, t, TX_EROLLBACK,
+                    WORLD_ARGS("bank_b: prepare: no answer within 1500 ms", "transaction_timeout_ms"));
     kill(backend, SIGCONT);
     kit_assert_sound(&kit);
 }
@@ -97,7 +97,7 @@ static void test_agent_that_does_not_prepare(void **state)
     if (txn_exec(t, "bank_b", "INSERT INTO receipts VALUES ('slow')", 0, NULL, NULL, &e) != TX_OK)
         fail_msg("txn_exec: %s", e.msg);
     world_process_signal(kit.agent[1], SIGSTOP);
-    assert_told(client, t, TX_EINDOUBT, WORLD_ARGS("the agent of bank_b", "2000 ms", "commit_timeout_ms"));
+    assert_reported(client, t, TX_EINDOUBT, WORLD_ARGS("the agent of bank_b", "2000 ms", "commit_timeout_ms"));
     world_process_signal(kit.agent[1], SIGCONT);
     assert_true(world_wait_nothing_prepared(kit.world, KIT_SETTLE_MS));
 }

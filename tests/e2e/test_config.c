@@ -34,7 +34,7 @@ static void assert_says(const char *text, const char *words)
     snprintf(copy, sizeof copy, "%s", words);
     while ((word = strsep(&rest, "|")) != NULL) {
         if (strstr(text, word) == NULL)
-            fail_msg("«%s» does not say «%s»", text, word);
+            fail_msg("\"%s\" does not say \"%s\"", text, word);
     }
 }
 

@@ -145,7 +145,7 @@ static void test_kill(void **state)
     else
         crash_daemon(c, point, env, &account);
     assert_true(account.n > 0);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 /* A client stops at the point, and a server is killed meanwhile */
@@ -167,7 +167,7 @@ static void stop_and_kill_server(const char *point, enum kit_mode mode)
     kit_hear(client, &account, 2 * KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     assert_true(account.n >= 4);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 static void test_server_dies_before_prepare(void **state)

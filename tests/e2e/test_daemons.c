@@ -11,9 +11,9 @@
 
 #include "tests/lib/kit.h"
 
-static struct kit kit;  /* holds the world, two coordinators and an agent */
-static int manager;     /* the service manager's socket */
-static char told[4096]; /* the notifications received so far */
+static struct kit kit;           /* holds the world, two coordinators and an agent */
+static int manager;              /* the service manager's socket */
+static char notifications[4096]; /* the notifications received so far */
 
 static void open_manager(char env[2 * WORLD_PATH_SIZE])
 {
@@ -43,36 +43,36 @@ static int open_group(void **state)
 
 /* The service manager */
 
-static bool was_told(void *text)
+static bool was_notified(void *text)
 {
-    size_t n = strlen(told);
-    ssize_t more = recv(manager, told + n, sizeof told - n - 2, 0);
+    size_t n = strlen(notifications);
+    ssize_t more = recv(manager, notifications + n, sizeof notifications - n - 2, 0);
 
     if (more > 0) {
-        told[n + (size_t)more] = '\n';
-        told[n + (size_t)more + 1] = '\0';
+        notifications[n + (size_t)more] = '\n';
+        notifications[n + (size_t)more + 1] = '\0';
     }
-    return strstr(told, text) != NULL;
+    return strstr(notifications, text) != NULL;
 }
 
-static void await_told(const char *text)
+static void await_notified(const char *text)
 {
-    if (!world_wait(KIT_SETTLE_MS, was_told, (void *)(uintptr_t)text))
-        fail_msg("not told: %s; but: %s", text, told);
+    if (!world_wait(KIT_SETTLE_MS, was_notified, (void *)(uintptr_t)text))
+        fail_msg("not told: %s; but: %s", text, notifications);
 }
 
-static void assert_not_told(const char *text)
+static void assert_not_notified(const char *text)
 {
-    if (was_told((void *)(uintptr_t)text))
-        fail_msg("told: %s", told);
+    if (was_notified((void *)(uintptr_t)text))
+        fail_msg("told: %s", notifications);
 }
 
 /* Discards all earlier notifications. */
-static void forget_told(void)
+static void forget_notifications(void)
 {
-    while (recv(manager, told, sizeof told, 0) >= 0)
+    while (recv(manager, notifications, sizeof notifications, 0) >= 0)
         ;
-    told[0] = '\0';
+    notifications[0] = '\0';
 }
 
 /* A node that waits to be added reports READY. An agent that waits for a coordinator does not. */
@@ -81,25 +81,25 @@ static void test_a_service_is_ready(void **state)
     struct world_process *agent = kit.agent[0], *node = kit.node[1];
 
     (void)state;
-    forget_told();
+    forget_notifications();
     world_process_start(agent, environment);
-    await_told("STATUS=Waits for a coordinator\n");
+    await_notified("STATUS=Waits for a coordinator\n");
     world_process_start(node, environment);
-    await_told("READY=1\nSTATUS=Waits to be added: txadmin node add 1 tcp://");
+    await_notified("READY=1\nSTATUS=Waits to be added: txadmin node add 1 tcp://");
     assert_false(world_process_logged(agent, "event=ready"));
     kit_assert_admin(&kit, WORLD_ARGS("node", "init", "--coordinators", world_node_address(kit.world, 1)), 0,
                      "");
-    await_told("STATUS=Leads its group\n");
-    await_told("READY=1\nSTATUS=Serves 1 resource");
-    forget_told();
+    await_notified("STATUS=Leads its group\n");
+    await_notified("READY=1\nSTATUS=Serves 1 resource");
+    forget_notifications();
     world_process_signal(node, SIGTERM);
-    await_told("STOPPING=1\n");
+    await_notified("STOPPING=1\n");
     assert_int_equal(world_process_wait(node, KIT_SETTLE_MS), 0);
     world_process_start(node, environment);
-    await_told("READY=1\n");
-    forget_told();
+    await_notified("READY=1\n");
+    forget_notifications();
     world_process_signal(agent, SIGTERM);
-    await_told("STOPPING=1\n");
+    await_notified("STOPPING=1\n");
     assert_int_equal(world_process_wait(agent, KIT_SETTLE_MS), 0);
 }
 
@@ -112,16 +112,16 @@ static void test_a_service_without_a_leader(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("node", "add", "2", world_node_peer(kit.world, 2)), 0, "");
     assert_int_equal(world_process_stop(kit.node[2]), 0);
     world_process_kill(kit.node[1]);
-    forget_told();
+    forget_notifications();
     world_process_start(kit.node[1], environment);
     world_sleep_ms(1000); /* more than an election takes */
-    assert_not_told("READY=1");
+    assert_not_notified("READY=1");
     world_process_start(kit.node[2], NULL);
-    await_told("READY=1\n");
-    forget_told();
+    await_notified("READY=1\n");
+    forget_notifications();
     world_process_kill(kit.node[2]);
-    await_told("STATUS=Knows no leader");
-    assert_not_told("READY=1");
+    await_notified("STATUS=Knows no leader");
+    assert_not_notified("READY=1");
     world_process_start_ready(kit.node[2], NULL);
     world_process_kill(kit.node[1]);
 }

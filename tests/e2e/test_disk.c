@@ -38,7 +38,7 @@ static void assert_said(const struct world_process *p, const char *file, const c
     char *log = world_process_output(p);
 
     if (strstr(log, file) == NULL || strstr(log, error) == NULL || strstr(log, remedy) == NULL)
-        fail_msg("not said: «%s», «%s» and «%s»:\n%s", file, error, remedy, log);
+        fail_msg("not said: \"%s\", \"%s\" and \"%s\":\n%s", file, error, remedy, log);
     free(log);
 }
 

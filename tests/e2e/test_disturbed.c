@@ -8,7 +8,7 @@ static struct kit *const kit = &middle.kit;
 
 enum {
     DISTURBED_MS = 1000,
-    MISCHIEF = 2, /* at least this many messages must be disturbed in that time */
+    MIN_DISTURBED = 2, /* at least this many messages must be disturbed in that time */
 };
 
 static int set_up(void **state)
@@ -36,14 +36,14 @@ static bool cross(void *ctx, struct relay *r, struct relay_message *m)
  * alternate, so it takes every second one of those. */
 static void disturb(const struct relay_plan *plan, int first, int last, enum kit_mode mode)
 {
-    size_t before = middle_mischief(&middle);
+    size_t before = middle_disturbed(&middle);
 
     kit_load_begin(kit, mode);
     for (int i = first; i <= last; i += first < MIDDLE_FIRST_AGENT ? 2 : 1)
         relay_plan(middle.relays[i], plan);
     kit_hear(kit->load.client, &kit->load.account, DISTURBED_MS);
-    if (middle_mischief(&middle) - before < MISCHIEF)
-        fail_msg("%zu messages alone were disturbed", middle_mischief(&middle) - before);
+    if (middle_disturbed(&middle) - before < MIN_DISTURBED)
+        fail_msg("%zu messages alone were disturbed", middle_disturbed(&middle) - before);
     middle_plan(&middle, NULL);
     kit_load_end_mixed(kit);
 }
@@ -147,7 +147,7 @@ static void test_answers_misplaced(void **state)
     middle_plan(&middle, &plan);
     kit_load_progress(kit, 10 * KIT_LOAD_PROGRESS);
     middle_plan(&middle, NULL);
-    assert_true(middle_mischief(&middle) > 0);
+    assert_true(middle_disturbed(&middle) > 0);
     kit_load_end(kit);
 }
 

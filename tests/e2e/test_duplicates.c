@@ -1,4 +1,4 @@
-/* test_doubles: a service restarts and then receives a duplicate request, either as a context or as a
+/* test_duplicates: a service restarts and then receives a duplicate request, either as a context or as a
  * statement. Also covers a restarted service whose branch has an age of 0 and no outcome yet.
  *
  * This program runs two services. Each stores one branch, and the store outlives the participant, so closing a
@@ -13,7 +13,7 @@
 #include "libtx/shared/wire/wire.h"
 #include "tests/lib/kit.h"
 
-enum { SCAN_MS = 300, TRANSACTION_MS = 3000, COMMIT_MS = 15000, DOUBLE_MS = 5000 };
+enum { SCAN_MS = 300, TRANSACTION_MS = 3000, COMMIT_MS = 15000, DUPLICATE_MS = 5000 };
 
 enum state { NOTHING, WORKING, PREPARED, COMMITTED, ROLLED_BACK };
 
@@ -337,11 +337,11 @@ static int execute(const struct service *s, const char *context)
                                 .statement = "work"};
     assert_int_equal(channel_dial(&a.channel, s->address, MESSAGE_LIMIT, world_security(world, "client"), NULL),
                      TX_OK);
-    assert_true(world_wait(DOUBLE_MS, is_dialled, &a));
+    assert_true(world_wait(DUPLICATE_MS, is_dialled, &a));
     buf_init(&out);
     assert_int_equal(wire_encode(&m, &out), TX_OK);
     assert_int_equal(channel_send(&a.channel, 1, out.data, out.len), TX_OK);
-    assert_true(world_wait(DOUBLE_MS, has_rows, &a));
+    assert_true(world_wait(DUPLICATE_MS, has_rows, &a));
     assert_int_equal(wire_decode(&m, a.message.data, a.message.len, scratch, NULL), TX_OK);
     assert_int_equal(m.type, WIRE_ROWS);
     channel_release(&a.message);

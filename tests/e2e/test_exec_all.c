@@ -177,7 +177,7 @@ static void test_the_agent_dies_meanwhile(void **state)
 {
     struct job j = {.t = NULL};
     pthread_t thread;
-    long long told;
+    long long reported;
 
     (void)state;
     warm_up();
@@ -187,11 +187,11 @@ static void test_the_agent_dies_meanwhile(void **state)
     world_process_kill(kit.agent[0]);
     world_process_start_ready(kit.agent[0], NULL);
     pthread_join(thread, NULL);
-    told = j.rc == TX_OK ? atoll(txn_rows_value(j.rows[0], 0, 0)) : -1;
+    reported = j.rc == TX_OK ? atoll(txn_rows_value(j.rows[0], 0, 0)) : -1;
     txn_rows_free(j.rows[0]);
     txn_rows_free(j.rows[1]);
     if (txn_commit(j.t, TXN_COMPLETED, &j.e) == TX_OK)
-        assert_int_equal(world_sql_number(kit.bank[0], "SELECT max(id) FROM numbered"), told);
+        assert_int_equal(world_sql_number(kit.bank[0], "SELECT max(id) FROM numbered"), reported);
     txn_free(j.t);
     kit_settle(&kit);
 }

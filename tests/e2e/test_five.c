@@ -13,7 +13,7 @@ enum { FIVE = 5, SIXTH = 6 };
 static const char even[] = "an even number of nodes survives no more failures than one node less";
 
 /* `node list` and `doctor` must warn if, and only if, the number of nodes is even. */
-static void assert_told_of_size(void)
+static void assert_size_reported(void)
 {
     struct world_output list = world_admin(kit.world, WORLD_ARGS("node", "list"));
     struct world_output doctor = world_admin(kit.world, WORLD_ARGS("doctor"));
@@ -33,7 +33,7 @@ static void grow_to(unsigned n)
         kit_add_node(&kit, kit.n_nodes + 1);
         kit.n_nodes++;
         (void)kit_await_group(&kit);
-        assert_told_of_size();
+        assert_size_reported();
         kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     }
 }
@@ -44,7 +44,7 @@ static void shrink_to(unsigned n)
     while (kit.n_nodes > n) {
         kit_remove_node(&kit, kit.n_nodes--);
         (void)kit_await_group(&kit);
-        assert_told_of_size();
+        assert_size_reported();
         kit_load_progress(&kit, KIT_LOAD_PROGRESS);
     }
 }

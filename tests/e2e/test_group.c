@@ -47,7 +47,7 @@ static void assert_admin_first(unsigned id, const char *const *args, int code, c
     kit_assert_admin(&kit, all, code, part);
 }
 
-static void test_doctor_examines_resources_whoever_is_named_first(void **state)
+static void test_doctor_examines_resources_whichever_node_is_first(void **state)
 {
     unsigned follower = kit_await_group(&kit) % NODES + 1;
 
@@ -59,7 +59,7 @@ static void test_doctor_examines_resources_whoever_is_named_first(void **state)
 
 /* Node `id` is not a member, so txadmin must not take its answers for the group's. It asks the other nodes, and
  * fails with `says` if they are silent. */
-static void assert_not_believed(unsigned id, const char *says)
+static void assert_not_trusted(unsigned id, const char *says)
 {
     unsigned a = id % NODES + 1, b = a % NODES + 1;
 
@@ -230,7 +230,7 @@ static void test_lookups_are_spread(void **state)
     kit_assert_sound(&kit);
     asking = kit_client(&kit);
     for (int i = 0; i < 6 * NODES; i++) {
-        assert_int_equal(tx_client_outcome(asking, account.told[0].id, &outcome, NULL), TX_OK);
+        assert_int_equal(tx_client_outcome(asking, account.results[0].id, &outcome, NULL), TX_OK);
         assert_int_equal(outcome, TX_OUTCOME_COMMITTED);
     }
     tx_client_close(asking);
@@ -350,7 +350,7 @@ static void test_added_node_is_up(void **state)
     assert_admin_at(id, WORLD_ARGS("node", "list"), 0, "belongs to no group yet");
     assert_admin_at(id, WORLD_ARGS("sessions"), 1, "belongs to no group yet");
     assert_admin_at(id, WORLD_ARGS("doctor"), 3, "node init");
-    assert_not_believed(id, "belongs to no group yet");
+    assert_not_trusted(id, "belongs to no group yet");
     o = world_admin(kit.world, WORLD_ARGS("node", "add", number, world_node_peer(kit.world, id)));
     assert_int_equal(o.code, 0);
     if (strstr(o.text, "bring back") != NULL)
@@ -375,7 +375,7 @@ static void test_removed_node_says_so(void **state)
     assert_admin_at(id, WORLD_ARGS("node", "list"), 0, "no longer a member of its group");
     assert_admin_at(id, WORLD_ARGS("doctor"), 3, "no longer a member of its group");
     assert_admin_at(id, WORLD_ARGS("backup", "removed.backup"), 1, "no longer a member of its group");
-    assert_not_believed(id, "no longer a member of its group");
+    assert_not_trusted(id, "no longer a member of its group");
     world_process_kill(kit.node[id]);
     world_node_wipe(kit.world, id);
     kit_add_node(&kit, id);
@@ -520,7 +520,7 @@ static int open_group(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        TEST(test_doctor_examines_resources_whoever_is_named_first),
+        TEST(test_doctor_examines_resources_whichever_node_is_first),
         TEST(test_leader_killed),
         TEST(test_leader_killed_with_agents_at_work),
         TEST(test_leader_dies_during_a_commit),

@@ -130,7 +130,7 @@ static void assert_takes_no_signals(const char *thread)
 
     for (size_t i = 0; i < sizeof signals / sizeof *signals; i++) {
         if (!blocks(mask, signals[i]))
-            fail_msg("a thread of the library takes the signal «%s»", strsignal(signals[i]));
+            fail_msg("a thread of the library takes the signal \"%s\"", strsignal(signals[i]));
     }
 }
 

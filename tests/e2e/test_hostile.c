@@ -408,7 +408,7 @@ static void test_lies_about_others(void **state)
     while (world_now_ms() < end) {
         kit_load_progress(&kit, 1);
         n = kit.load.account.n;
-        assert_true(txid_parse(kit.load.account.told[n - 1].id, &id));
+        assert_true(txid_parse(kit.load.account.results[n - 1].id, &id));
         for (uint16_t branch = 1; branch <= 2; branch++) {
             for (enum report_kind kind = REPORT_PREPARED; kind <= REPORT_STUCK; kind++) {
                 (void)lie(kind, &id, branch, "bank_l");

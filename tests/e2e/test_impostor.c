@@ -39,9 +39,9 @@ static void assert_not_opened(const struct tx_client_options *options, int code,
     tx_client *client;
 
     if (tx_client_open(&client, options, &e) == TX_OK)
-        fail_msg("a session was opened, where «%s» was expected", part);
+        fail_msg("a session was opened, where \"%s\" was expected", part);
     if (e.code != code || strstr(e.msg, part) == NULL)
-        fail_msg("tx_client_open: %d «%s», not %d with «%s»", e.code, e.msg, code, part);
+        fail_msg("tx_client_open: %d \"%s\", not %d with \"%s\"", e.code, e.msg, code, part);
 }
 
 /* Runs the program, and expects `part` in its output and this exit code. A negative `code` means any failure.
@@ -60,7 +60,7 @@ static void assert_ends(const char *program, const char *const *args, int code, 
     o = world_run(kit.world, argv);
     if ((code < 0 ? o.code == 0 : o.code != code) ||
         (strstr(o.error, part) == NULL && strstr(o.text, part) == NULL))
-        fail_msg("%s: exit code %d, not %d with «%s»: %s%s", program, o.code, code, part, o.text, o.error);
+        fail_msg("%s: exit code %d, not %d with \"%s\": %s%s", program, o.code, code, part, o.text, o.error);
     world_output_release(&o);
 }
 
@@ -122,7 +122,7 @@ static void test_clear_text_to_secure_daemons(void **state)
 
 /* A multicast address: TCP cannot connect to it, so no packet leaves even if a guard fails. */
 #define FAR "tcp://233.252.0.1:7401"
-#define REFUSED "insecure works only on this machine, and «" FAR "» is not a loopback address"
+#define REFUSED "insecure works only on this machine, and \"" FAR "\" is not a loopback address"
 
 static void test_secure_callers_of_an_insecure_daemon(void **state)
 {
@@ -310,7 +310,7 @@ static void impostor_open(struct impostor *i)
     assert_int_equal(pthread_create(&i->thread, NULL, pose, i), 0);
 }
 
-static void assert_nobody_believes(struct impostor *i, const char *why)
+static void assert_nobody_trusts(struct impostor *i, const char *why)
 {
     struct tx_client_options options = {.coordinators = i->address, .connect_timeout_ms = OPEN_MS};
 
@@ -332,22 +332,22 @@ static void load_identity(const char *who, struct identity *i)
         fail_msg("%s", e.msg);
 }
 
-static void test_keys_of_his_own(void **state)
+static void test_an_impostor_with_its_own_keys(void **state)
 {
     static struct impostor i;
     struct identity node;
 
     (void)state;
     identity_generate(&i.identity);
-    assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
+    assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
     load_identity("client", &i.identity); /* a known key without the coordinator role */
-    assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
+    assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
     load_identity("agent", &i.identity);
-    assert_nobody_believes(&i, "is not in the keys file, or lacks the required role");
+    assert_nobody_trusts(&i, "is not in the keys file, or lacks the required role");
     load_identity("node_1", &node);
     identity_generate(&i.identity); /* claims a coordinator's public key */
     memcpy(i.identity.public_key, node.public_key, KEY_SIZE);
-    assert_nobody_believes(&i, "its signature is wrong: somebody may be intercepting");
+    assert_nobody_trusts(&i, "its signature is wrong: somebody may be intercepting");
 }
 
 /* Revoked keys */
@@ -549,7 +549,7 @@ int main(int argc, char **argv)
         TEST(test_secure_callers_of_an_insecure_daemon),
         TEST(test_insecure_elsewhere),
         TEST(test_answers_in_clear_text),
-        TEST(test_keys_of_his_own),
+        TEST(test_an_impostor_with_its_own_keys),
         TEST(test_a_revoked_client),
         TEST(test_a_revoked_agent),
         TEST(test_a_revoked_coordinator),

@@ -38,8 +38,8 @@ static void test_a_group(void **state)
     kit_hear(client, &account, ENDED_MS);
     assert_int_equal(account.n, TRANSFERS);
     for (size_t i = 0; i < account.n; i++)
-        assert_int_equal(account.told[i].rc, TX_OK);
-    kit_assert_told(&kit, &account);
+        assert_int_equal(account.results[i].rc, TX_OK);
+    kit_assert_results(&kit, &account);
     kit_assert_admin(&kit, WORLD_ARGS("node", "list"), 0, "tcp://[::1]:");
 }
 

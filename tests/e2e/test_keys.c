@@ -94,7 +94,7 @@ static void test_a_wrong_key(void **state)
 }
 
 /* Authentication is mutual: the server must prove that it is a coordinator. */
-static void test_a_coordinator_that_is_not_believed(void **state)
+static void test_an_untrusted_coordinator(void **state)
 {
     char keys[WORLD_PATH_SIZE], text[KEY_TEXT_SIZE], entry[256];
     FILE *f = fopen(in_world("other-keys", keys), "w");
@@ -320,7 +320,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_keygen),
         cmocka_unit_test(test_a_key_that_others_can_read),
         cmocka_unit_test(test_a_wrong_key),
-        cmocka_unit_test(test_a_coordinator_that_is_not_believed),
+        cmocka_unit_test(test_an_untrusted_coordinator),
         cmocka_unit_test(test_clear_text),
         cmocka_unit_test(test_keys_from_a_file_have_a_plausible_age),
         cmocka_unit_test(test_a_key_is_added_while_it_runs),

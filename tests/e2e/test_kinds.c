@@ -241,11 +241,11 @@ static void test_client_killed_between_the_prepares(void **state)
         kit_hear(p, &account, KIT_SETTLE_MS);
         assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), -SIGKILL);
         for (size_t k = 0; account.n != 2 && k < account.n; k++)
-            print_message("# transfer %zu: %d\n", k, account.told[k].rc);
+            print_message("# transfer %zu: %d\n", k, account.results[k].rc);
         assert_in_range(account.n, 2, 4);
-        assert_int_equal(account.told[account.n - 2].rc, TX_OK);
-        assert_int_equal(account.told[account.n - 1].rc, 1);
-        kit_assert_told(&kit, &account);
+        assert_int_equal(account.results[account.n - 2].rc, TX_OK);
+        assert_int_equal(account.results[account.n - 1].rc, 1);
+        kit_assert_results(&kit, &account);
     }
 }
 

@@ -114,7 +114,7 @@ static int sleeper_job(int argc, char **argv)
     if (tx_client_open(&a.client, &options, NULL) != TX_OK)
         return 1;
     for (;;)
-        world_client_tell("%d", increment_locked(&a, argv[1]));
+        world_client_report("%d", increment_locked(&a, argv[1]));
 }
 
 struct lane {

@@ -258,8 +258,8 @@ static void test_many_at_once(void **state)
     assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, 600);
     for (size_t i = 0; i < account.n; i++)
-        assert_int_equal(account.told[i].rc, TX_OK);
-    kit_assert_told(&kit, &account);
+        assert_int_equal(account.results[i].rc, TX_OK);
+    kit_assert_results(&kit, &account);
 }
 
 /* A procedure commits the branch itself. Both txn_commit() and txn_rollback() must report that. */
@@ -369,10 +369,10 @@ static void test_rollback_is_not_durable(void **state)
     p = kit_start_transfers(&kit, KIT_REFUSED, 1, NULL);
     kit_hear(p, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(p, KIT_SETTLE_MS), 0);
-    assert_int_equal(account.told[0].rc, TX_EROLLBACK);
+    assert_int_equal(account.results[0].rc, TX_EROLLBACK);
     world_server_kill(kit.bank[1]);
     world_server_start(kit.bank[1]);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 /* The agent dies after the decision, and its successor commits the prepared branch. */
@@ -452,7 +452,7 @@ static cJSON *finding_of(cJSON *answer, const char *check)
                 return f;
         }
     }
-    fail_msg("bank_b has no finding «%s»: %s", check, cJSON_PrintUnformatted(answer));
+    fail_msg("bank_b has no finding \"%s\": %s", check, cJSON_PrintUnformatted(answer));
     return NULL;
 }
 

@@ -258,7 +258,7 @@ static void assert_refused(txn *t, const char *resource, MYSQL *conn, const char
 
     assert_int_equal(txn_enlist_mariadb(t, resource, conn, &e), TX_EINVAL);
     if (strstr(e.msg, reason) == NULL)
-        fail_msg("«%s» does not tell of «%s»", e.msg, reason);
+        fail_msg("\"%s\" does not tell of \"%s\"", e.msg, reason);
 }
 
 static void test_refusals(void **state)

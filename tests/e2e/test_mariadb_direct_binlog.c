@@ -83,7 +83,7 @@ static void await(const char *state, const char *statement)
     struct waiting w = {state, statement};
 
     if (!world_wait(KIT_SETTLE_MS, is_waiting, &w))
-        fail_msg("%s: nobody is «%s»", statement, state);
+        fail_msg("%s: nobody is \"%s\"", statement, state);
 }
 
 /* Makes commits and prepares wait at `point` for a semi-synchronous replica that does not exist. */

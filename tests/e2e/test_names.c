@@ -98,7 +98,7 @@ static void leave_behind(enum kit_mode mode, const char *point)
     client = kit_start_transfers(&kit, mode, 4, env);
     kit_hear(client, &account, KIT_SETTLE_MS);
     kit_await_crash(client, point);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 static void test_agents(void **state)

@@ -63,7 +63,7 @@ static void test_agent_dies_before_commit(void **state)
 
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "before", false);
-    assert_told(&c, TX_EROLLBACK);
+    assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "before"), 0);
 }
 
@@ -73,7 +73,7 @@ static void test_agent_dies_when_committed(void **state)
 
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "after", false);
-    assert_told(&c, TX_OK);
+    assert_reported(&c, TX_OK);
     assert_int_equal(kit_receipts(&kit, "after"), 1);
 }
 
@@ -91,7 +91,7 @@ static void test_agent_dies_before_it_is_asked(void **state)
     world_process_kill(kit.agent[0]);
     world_process_start_ready(kit.agent[0], NULL);
     end_commit(&c);
-    assert_told(&c, TX_EROLLBACK);
+    assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "unasked"), 0);
 }
 
@@ -124,7 +124,7 @@ static void test_agent_dies_in_a_branch_that_read(void **state)
     assert_int_equal(world_process_wait(kit.agent[0], KIT_SETTLE_MS), -SIGKILL);
     world_process_start_ready(kit.agent[0], NULL);
     end_commit(&c);
-    assert_told(&c, TX_EROLLBACK);
+    assert_reported(&c, TX_EROLLBACK);
 }
 
 /* The server crashes together with the agent */
@@ -136,7 +136,7 @@ static void test_both_die_before_commit(void **state)
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.before_commit=kill", "both before", true);
     if (c.rc != TX_EINDOUBT)
-        assert_told(&c, TX_EROLLBACK);
+        assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "both before"), 0);
 }
 
@@ -147,7 +147,7 @@ static void test_both_die_when_committed(void **state)
     (void)state;
     crash_agent(&c, "ASSENT_CRASH=agent.committed=kill", "both after", true);
     if (c.rc != TX_OK)
-        assert_told(&c, TX_EINDOUBT);
+        assert_reported(&c, TX_EINDOUBT);
     assert_int_equal(kit_receipts(&kit, "both after"), 1);
 }
 
@@ -185,7 +185,7 @@ static void check_reuse(bool kill_agent)
 
     for (int i = 0; i < 4; i++) {
         if (crash_and_reuse(&c, kill_agent)) {
-            assert_told(&c, TX_EINDOUBT);
+            assert_reported(&c, TX_EINDOUBT);
             assert_non_null(strstr(c.e.msg, "the server crashed or was replaced"));
             return;
         }
@@ -287,7 +287,7 @@ static void test_connection_lost_while_proving(void **state)
     end_commit(&c);
     /* The backend may have answered, and even received COMMIT, before it exited. */
     if (c.rc != TX_OK)
-        assert_told(&c, TX_EROLLBACK);
+        assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "lost"), c.rc == TX_OK);
     assert_agent_serves();
 }
@@ -306,7 +306,7 @@ static void test_times_out_while_proving(void **state)
     start_commit(&c, t);
     end_commit(&c);
     kill(backend, SIGCONT);
-    assert_told(&c, TX_EROLLBACK);
+    assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "silent"), 0);
     assert_agent_serves();
 }

@@ -66,7 +66,7 @@ static void test_answer_is_lost(void **state)
     cable_mend(cable);
     end_commit(&c);
     PQfinish(conn);
-    assert_told(&c, TX_OK);
+    assert_reported(&c, TX_OK);
     assert_int_equal(kit_receipts(&kit, "answer"), 1);
 }
 
@@ -80,7 +80,7 @@ static void test_request_is_lost(void **state)
     cable_mend(cable);
     end_commit(&c);
     PQfinish(conn);
-    assert_told(&c, TX_EROLLBACK);
+    assert_reported(&c, TX_EROLLBACK);
     assert_int_equal(kit_receipts(&kit, "request"), 0);
 }
 
@@ -145,7 +145,7 @@ static void check_reuse(void (*crash)(void))
     for (int i = 0; i < 4 && !reused; i++)
         reused = lose_and_reuse(&c, crash);
     assert_true(reused);
-    assert_told(&c, TX_EINDOUBT);
+    assert_reported(&c, TX_EINDOUBT);
     assert_non_null(strstr(c.e.msg, "the server crashed or was replaced"));
 }
 

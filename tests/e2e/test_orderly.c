@@ -27,7 +27,7 @@ static void run_transfers(enum kit_mode mode, int rc)
     assert_int_equal(world_process_wait(client, ENDED_MS), 0);
     assert_int_equal(account.n - before, TRANSFERS);
     for (size_t i = before; i < account.n; i++)
-        assert_int_equal(account.told[i].rc, rc);
+        assert_int_equal(account.results[i].rc, rc);
 }
 
 static void test_commits(void **state)
@@ -38,7 +38,7 @@ static void test_commits(void **state)
     run_transfers(KIT_REMOTE, TX_OK);
     run_transfers(KIT_REFUSED, TX_EROLLBACK);
     run_transfers(KIT_SINGLE, TX_OK);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 static bool has_stopped(void *arg)
@@ -79,12 +79,12 @@ static void test_restarts(void **state)
     run_victim();
     stop_daemons();
     start_daemons();
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
     world_process_kill(kit.coordinator);
     world_process_start_ready(kit.coordinator, NULL);
     kit_await_agents(&kit);
     run_transfers(KIT_MIXED, TX_OK);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 static void test_the_end(void **state)

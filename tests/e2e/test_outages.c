@@ -90,8 +90,8 @@ static void test_commit_waits_for_the_coordinator(void **state)
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, 3);
     for (size_t i = 0; i < account.n; i++)
-        assert_int_equal(account.told[i].rc, TX_OK);
-    kit_assert_told(&kit, &account);
+        assert_int_equal(account.results[i].rc, TX_OK);
+    kit_assert_results(&kit, &account);
 }
 
 /* The coordinator dies before the request is sent. No decision can exist, so libtx rolls back. */
@@ -234,14 +234,14 @@ static void test_agents_survive_a_restart_of_postgresql(void **state)
     world_sleep_ms(300);
     world_server_start(kit.bank[0]);
     /* The agent needs a moment to be back; then remote branches work as before. */
-    for (int i = 0; i < 50 && (account.n == 0 || account.told[account.n - 1].rc != TX_OK); i++) {
+    for (int i = 0; i < 50 && (account.n == 0 || account.results[account.n - 1].rc != TX_OK); i++) {
         account.n = 0;
         client = kit_start_transfers(&kit, KIT_REMOTE, 2, NULL);
         kit_hear(client, &account, KIT_SETTLE_MS);
         assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     }
-    assert_int_equal(account.told[account.n - 1].rc, TX_OK);
-    kit_assert_told(&kit, &account);
+    assert_int_equal(account.results[account.n - 1].rc, TX_OK);
+    kit_assert_results(&kit, &account);
 }
 
 /* A server is down when its branch must commit, and returns after the other branch has finished. */
@@ -258,8 +258,8 @@ static void test_server_away_in_phase_two(void **state)
     world_server_kill(kit.bank[1]);
     world_sleep_ms(2500);
     world_server_start(kit.bank[1]);
-    kit_assert_told(&kit, &account);
-    assert_int_equal(kit_receipts(&kit, account.told[0].id), 2);
+    kit_assert_results(&kit, &account);
+    assert_int_equal(kit_receipts(&kit, account.results[0].id), 2);
 }
 
 /* The fence */
@@ -283,10 +283,10 @@ static void test_expired_session_cannot_commit(void **state)
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, TRANSFERS);
-    assert_int_equal(account.told[0].rc, TX_EROLLBACK);
+    assert_int_equal(account.results[0].rc, TX_EROLLBACK);
     /* libtx opened a new session when a heartbeat showed that the old one had expired. */
-    assert_int_equal(account.told[TRANSFERS - 1].rc, TX_OK);
-    kit_assert_told(&kit, &account);
+    assert_int_equal(account.results[TRANSFERS - 1].rc, TX_OK);
+    kit_assert_results(&kit, &account);
 }
 
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)

@@ -24,17 +24,17 @@ static int set_up(void **state)
 static const char *last_id(void)
 {
     assert_true(account.n > 0);
-    return account.told[account.n - 1].id;
+    return account.results[account.n - 1].id;
 }
 
 static int rc_of(const char *id)
 {
     size_t i = account.n;
 
-    while (i > 0 && strcmp(account.told[i - 1].id, id) != 0)
+    while (i > 0 && strcmp(account.results[i - 1].id, id) != 0)
         i--;
     assert_true(i > 0);
-    return account.told[i - 1].rc;
+    return account.results[i - 1].rc;
 }
 
 /* A client dies */
@@ -64,7 +64,7 @@ static void test_client_dies(void **state)
     client = kit_start_transfers(&kit, KIT_PARALLEL, A_FEW, env);
     kit_hear(client, &account, KIT_SETTLE_MS);
     kit_await_crash(client, d->point);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
     if (d->receipts != ANY)
         assert_int_equal(kit_receipts(&kit, last_id()), d->receipts);
 }
@@ -79,8 +79,8 @@ static void test_second_transaction_is_the_first_to_be_staged(void **state)
     kit_hear(client, &account, KIT_SETTLE_MS);
     kit_await_crash(client, "client.stage_sent");
     assert_int_equal(account.n, 2);
-    assert_int_equal(account.told[0].rc, TX_OK);
-    kit_assert_told(&kit, &account);
+    assert_int_equal(account.results[0].rc, TX_OK);
+    kit_assert_results(&kit, &account);
 }
 
 /* A client is stopped until its session expires, while its backends stay alive */
@@ -132,7 +132,7 @@ static void go_on(struct world_process *client)
     world_process_signal(client, SIGCONT);
     kit_hear(client, &account, 2 * KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 /* The client's backends could still prepare, so the agents end them before reporting "not prepared". */
@@ -222,7 +222,7 @@ static void test_daemon_dies(void **state)
     kit_hear(client, &account, 2 * KIT_SETTLE_MS);
     if (!f->lost)
         assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
     if (f->lost)
         assert_int_equal(kit_receipts(&kit, last_id()), NONE);
 }
@@ -291,7 +291,7 @@ static void test_a_refused_branch_rolls_back_all(void **state)
 
 /* The client rolls back, but the coordinator dies right after staging and stays down beyond commit_timeout_ms.
  * The application keeps using the connections. Recovery of the staged transaction must not end them. */
-static void test_an_abort_that_did_not_get_through_costs_nobody_his_session(void **state)
+static void test_a_lost_abort_ends_no_session(void **state)
 {
     const struct tx_client_options options = {.coordinators = world_coordinators(kit.world),
                                               .session_timeout_ms = 10000,
@@ -418,7 +418,7 @@ int main(int argc, char **argv)
         SERVER_TEST("client.staged"),
         SERVER_TEST("client.parallel_told"),
         TEST(test_a_refused_branch_rolls_back_all),
-        TEST(test_an_abort_that_did_not_get_through_costs_nobody_his_session),
+        TEST(test_a_lost_abort_ends_no_session),
         TEST(test_a_lost_connection_rolls_back_all),
         TEST(test_closing_at_once_loses_nothing),
     };

@@ -71,7 +71,7 @@ static void await_admin(const char *const *args, const char *part)
     struct saying s = {.args = args, .part = part};
 
     if (!world_wait(KIT_SETTLE_MS, admin_says, &s))
-        fail_msg("txadmin %s does not say «%s»", args[0], part);
+        fail_msg("txadmin %s does not say \"%s\"", args[0], part);
 }
 
 /* Waits until the node itself reports that it is a follower. */
@@ -88,12 +88,12 @@ static void await_stepped_down(unsigned id)
 /* Sends lookups for the newest committed transfers, from number `first` on. Returns how many it sent. */
 static uint32_t send_questions(struct kit_asker *a, size_t first)
 {
-    size_t last = kit_load_told(&kit);
+    size_t last = kit_load_results(&kit);
 
     if (last > first + QUESTIONS)
         first = last - QUESTIONS;
     for (size_t i = first; i < last; i++)
-        kit_ask_send(a, (uint32_t)i, kit.load.account.told[i].id);
+        kit_ask_send(a, (uint32_t)i, kit.load.account.results[i].id);
     return (uint32_t)(last - first);
 }
 
@@ -103,13 +103,13 @@ static void assert_no_wrong_answer(struct kit_asker *a, uint32_t n)
     struct kit_answer answer;
 
     for (; n > 0 && kit_ask_answer(a, &answer); n--) {
-        const struct kit_told *t = &kit.load.account.told[answer.number];
+        const struct kit_commit_result *t = &kit.load.account.results[answer.number];
 
         if (answer.code == TX_OK && answer.outcome != TX_OUTCOME_COMMITTED &&
             answer.outcome != TX_OUTCOME_FORGOTTEN)
             fail_msg("%s was told %d, and the outcome is said to be %d", t->id, t->rc, answer.outcome);
         if (answer.code != TX_OK && answer.code != TX_ENOTLEADER && answer.code != TX_EUNKNOWN)
-            fail_msg("the question for %s was answered with «%s»", t->id, tx_strerror(answer.code));
+            fail_msg("the question for %s was answered with \"%s\"", t->id, tx_strerror(answer.code));
     }
 }
 
@@ -131,7 +131,7 @@ static void test_leader_frozen(void **state)
         world_process_signal(kit.node[leader], SIGSTOP);
         from_peers(leader, world_host_cut);
         kit_load_drain(&kit);
-        before = kit_load_told(&kit) + 1;
+        before = kit_load_results(&kit) + 1;
         kit_load_progress(&kit, KIT_LOAD_PROGRESS);
         asked = send_questions(&asker, before);
         assert_true(asked > 0);
@@ -157,7 +157,7 @@ static void cut_leader(enum kit_mode mode, cut *how)
     kit_ask_open(&kit, leader, &asker);
     from_peers(leader, how);
     kit_load_drain(&kit);
-    before = kit_load_told(&kit);
+    before = kit_load_results(&kit);
     kit_load_progress(&kit, 1);
     assert_no_wrong_answer(&asker, send_questions(&asker, before));
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
@@ -209,20 +209,20 @@ static void hear_for(unsigned ms)
         kit_hear(kit.load.client, &kit.load.account, 50);
 }
 
-static size_t count_told(size_t first, int rc)
+static size_t count_results(size_t first, int rc)
 {
     size_t n = 0;
 
-    for (size_t i = first; i < kit_load_told(&kit); i++)
-        n += kit.load.account.told[i].rc == rc;
+    for (size_t i = first; i < kit_load_results(&kit); i++)
+        n += kit.load.account.results[i].rc == rc;
     return n;
 }
 
-static void await_told(int rc)
+static void await_reported(int rc)
 {
-    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; count_told(0, rc) == 0;) {
+    for (uint64_t end = world_now_ms() + KIT_SETTLE_MS; count_results(0, rc) == 0;) {
         if (world_now_ms() > end)
-            fail_msg("the client was not told «%s»", tx_strerror(rc));
+            fail_msg("the client was not told \"%s\"", tx_strerror(rc));
         kit_hear(kit.load.client, &kit.load.account, 50);
     }
 }
@@ -238,8 +238,8 @@ static void test_no_majority(void **state)
         from_peers(id, world_host_mute);
     kit_load_drain(&kit);
     before = kit.load.account.n;
-    await_told(TX_EINDOUBT);
-    assert_int_equal(count_told(before, TX_OK), 0);
+    await_reported(TX_EINDOUBT);
+    assert_int_equal(count_results(before, TX_OK), 0);
     assert_true(world_process_logged(kit.load.client, "for want of a majority"));
     await_admin(WORLD_ARGS("node", "list"), "no majority");
     await_admin(WORLD_ARGS("status"), "no leader is known");
@@ -259,9 +259,9 @@ static void client_reaches(unsigned node, const char *complaint)
         if (id != node)
             world_host_cut(edge, host(id));
     }
-    await_told(TX_EINDOUBT);
+    await_reported(TX_EINDOUBT);
     if (!world_process_logged(kit.load.client, complaint))
-        fail_msg("the client does not say «%s»", complaint);
+        fail_msg("the client does not say \"%s\"", complaint);
     world_heal(kit.world);
     (void)kit_await_group(&kit);
     kit_load_end_mixed(&kit);
@@ -332,7 +332,7 @@ static void test_loss(void **state)
 
     (void)state;
     kit_load_begin(&kit, KIT_MIXED);
-    before = kit_load_told(&kit);
+    before = kit_load_results(&kit);
     for (unsigned id = 1; id <= NODES; id++) {
         for (unsigned other = 1; other <= NODES; other++) {
             if (other != id)
@@ -341,7 +341,7 @@ static void test_loss(void **state)
     }
     hear_for(LOSS_MS);
     printf("# transfers told in %d s with %d %% of the packets lost: %zu\n", LOSS_MS / 1000, LOSS_PERCENT,
-           kit_load_told(&kit) - before);
+           kit_load_results(&kit) - before);
     world_heal(kit.world);
     (void)kit_await_group(&kit);
     kit_load_end_mixed(&kit);

@@ -25,7 +25,7 @@ static void transfer(enum kit_mode mode)
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, 2);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 /* Returns test_decoding's output for all changes since the previous call. */

@@ -117,7 +117,7 @@ static bool waits(void *query)
 static void await_wait(const char *query)
 {
     if (!world_wait(KIT_SETTLE_MS, waits, (void *)(uintptr_t)query))
-        fail_msg("«%s» does not wait for the standby", query);
+        fail_msg("\"%s\" does not wait for the standby", query);
 }
 
 /* A failover could lose a branch that the standby lacks, so this PREPARE does not count as a yes vote. */

@@ -251,7 +251,7 @@ static void crash_client(int i)
     client = kit_start_transfers(&kit, i == 1 ? KIT_DIRECT : KIT_PARALLEL, 100, crashes[i]);
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), -SIGKILL);
-    memcpy(crashed_ids[i], account.told[account.n - 1].id, KIT_ID_SIZE);
+    memcpy(crashed_ids[i], account.results[account.n - 1].id, KIT_ID_SIZE);
     unsetenv("KIT_ROW");
 }
 

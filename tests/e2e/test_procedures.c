@@ -132,7 +132,7 @@ static void act(void *arg, const char *host, const char *request)
         move_identity(name, "old");
         move_identity(next, name);
     } else {
-        fail_msg("who does «%s»?", request);
+        fail_msg("who does \"%s\"?", request);
     }
 }
 

@@ -41,7 +41,7 @@ static void assert_says(const struct tx_error *e, const char *words)
     snprintf(copy, sizeof copy, "%s", words);
     while ((word = strsep(&rest, "|")) != NULL) {
         if (strcasestr(e->msg, word) == NULL)
-            fail_msg("«%s» does not say «%s»", e->msg, word);
+            fail_msg("\"%s\" does not say \"%s\"", e->msg, word);
     }
 }
 

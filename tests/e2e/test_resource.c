@@ -156,7 +156,7 @@ static void test_kinds_that_nobody_serves(void **state)
     (void)state;
     kit_await_agents(&kit);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "bank_z", "postgres", "host=x"), DONE,
-                     "of kind «postgres» (kinds that are served: postgresql)");
+                     "of kind \"postgres\" (kinds that are served: postgresql)");
     assert_done(WORLD_ARGS("resource", "remove", "bank_z"));
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "shop", "service", "host=x"), REFUSED, "no settings");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "add", "shop", "service"), DONE, "participant of this name");
@@ -248,16 +248,16 @@ static void test_altered_with_a_branch_prepared(void **state)
     client = kit_start_patient(&kit, "ASSENT_CRASH=client.all_prepared=kill");
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), -SIGKILL);
-    await_json(WORLD_ARGS("transactions", "--in-doubt", "--resource", "bank_b"), account.told[0].id);
+    await_json(WORLD_ARGS("transactions", "--in-doubt", "--resource", "bank_b"), account.results[0].id);
     alter(1, "application_name=altered");
     assert_true(world_wait(KIT_SETTLE_MS, is_known_to_bank_b, "altered"));
     assert_int_equal(world_prepared_count(kit.bank[1]), 1);
     kit_assert_admin(&kit, WORLD_ARGS("resource", "remove", "bank_b"), REFUSED, "that is not finished");
-    assert_done(WORLD_ARGS("resolve", account.told[0].id, "commit", "--yes"));
+    assert_done(WORLD_ARGS("resolve", account.results[0].id, "commit", "--yes"));
     kit_assert_sound(&kit);
-    assert_int_equal(kit_receipts(&kit, account.told[0].id), 2);
-    await_json(WORLD_ARGS("show", account.told[0].id), "\"state\":\"heuristic\"");
-    assert_done(WORLD_ARGS("forget", account.told[0].id, "--yes"));
+    assert_int_equal(kit_receipts(&kit, account.results[0].id), 2);
+    await_json(WORLD_ARGS("show", account.results[0].id), "\"state\":\"heuristic\"");
+    assert_done(WORLD_ARGS("forget", account.results[0].id, "--yes"));
 }
 
 static void test_unusable_settings_change_nothing(void **state)
@@ -322,10 +322,10 @@ static void test_removed_while_transactions_run(void **state)
     kit_hear(client, &account, KIT_SETTLE_MS);
     assert_int_equal(world_process_wait(client, KIT_SETTLE_MS), 0);
     assert_int_equal(account.n, 1);
-    assert_int_equal(account.told[0].rc, TX_EROLLBACK);
+    assert_int_equal(account.results[0].rc, TX_EROLLBACK);
     assert_true(world_process_logged(client, "no resource bank_b: txadmin resource add bank_b"));
     kit_assert_sound(&kit);
-    assert_int_equal(kit_receipts(&kit, account.told[0].id), 0);
+    assert_int_equal(kit_receipts(&kit, account.results[0].id), 0);
     add(1);
     kit_await_agents(&kit);
     kit_load_begin(&kit, KIT_REMOTE);

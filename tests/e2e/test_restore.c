@@ -12,8 +12,8 @@
 enum { TRANSFERS = 50, A_FEW = 5 };
 
 static struct kit kit;
-static char told[TRANSFERS][KIT_ID_SIZE]; /* ids of the transactions that were reported as committed */
-static int n_told;
+static char reported[TRANSFERS][KIT_ID_SIZE]; /* ids of the transactions that were reported as committed */
+static int n_reported;
 static struct kit_account heard; /* the results that a client program reported */
 static char backup[WORLD_PATH_SIZE + 32];
 
@@ -74,7 +74,7 @@ static void commit(tx_client *client, PGconn *conn[2], int account)
         snprintf(sql, sizeof sql, "INSERT INTO receipts VALUES ('%s')", txn_id(t));
         kit_exec(conn[i], sql);
     }
-    snprintf(told[account], KIT_ID_SIZE, "%s", txn_id(t));
+    snprintf(reported[account], KIT_ID_SIZE, "%s", txn_id(t));
     kit_commit(t, TXN_DECISION_LOGGED);
 }
 
@@ -83,7 +83,7 @@ static void commit_some(int n)
     tx_client *client = kit_client(&kit);
     PGconn *conn[2];
 
-    n_told = n;
+    n_reported = n;
     kit_connect_both(&kit, conn);
     for (int i = 0; i < n; i++)
         commit(client, conn, i);
@@ -95,8 +95,8 @@ static void commit_some(int n)
 static void assert_nothing_undone(void)
 {
     kit_assert_sound(&kit);
-    for (int i = 0; i < n_told; i++)
-        assert_int_equal(kit_receipts(&kit, told[i]), 2);
+    for (int i = 0; i < n_reported; i++)
+        assert_int_equal(kit_receipts(&kit, reported[i]), 2);
 }
 
 static void stop_agents(bool a, bool b)
@@ -132,7 +132,7 @@ static const char *leave_in_doubt(struct world_process *client)
 {
     kit_hear(client, &heard, KIT_SETTLE_MS);
     kit_await_crash(client, "client.all_prepared");
-    return heard.told[0].id;
+    return heard.results[0].id;
 }
 
 static void assert_outcome(const char *id, enum tx_outcome expected)
@@ -151,7 +151,7 @@ static void resolve_all(void)
 }
 
 /* The application saw its commits succeed, but in the databases all branches are still only prepared. */
-static void test_told_while_both_agents_were_away(void **state)
+static void test_committed_while_both_agents_were_away(void **state)
 {
     (void)state;
     stop_agents(true, true);
@@ -161,14 +161,14 @@ static void test_told_while_both_agents_were_away(void **state)
     kit_await_admin(&kit, WORLD_ARGS("doctor"), 3, "wait for an operator: 50");
     resolve_all();
     assert_nothing_undone();
-    assert_outcome(told[0], TX_OUTCOME_COMMITTED);
+    assert_outcome(reported[0], TX_OUTCOME_COMMITTED);
     kit_assert_admin(&kit, WORLD_ARGS("forget", "--all", "--yes"), 0, "Forgotten: 50 transactions");
     kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "no heuristic outcome");
-    assert_outcome(told[0], TX_OUTCOME_FORGOTTEN);
+    assert_outcome(reported[0], TX_OUTCOME_FORGOTTEN);
 }
 
 /* Only bank_a has committed. After the restore, only its agent still knows the decision. */
-static void test_told_while_one_agent_was_away(void **state)
+static void test_committed_while_one_agent_was_away(void **state)
 {
     (void)state;
     stop_agents(false, true);
@@ -177,7 +177,7 @@ static void test_told_while_one_agent_was_away(void **state)
     lose_and_restore();
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "bank_b");
     start_agents();
-    kit_await_admin(&kit, WORLD_ARGS("show", told[0]), 0,
+    kit_await_admin(&kit, WORLD_ARGS("show", reported[0]), 0,
                     "Advice: commit: the agent of bank_a was told to commit it");
     resolve_all();
     assert_nothing_undone();
@@ -197,9 +197,9 @@ static void test_nobody_remembers(void **state)
     lose_and_restore();
     start_agents();
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, unproved);
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", told[0], "--yes"), 1, unproved);
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", reported[0], "--yes"), 1, unproved);
     assert_int_equal(world_prepared_count(kit.bank[1]), 1);
-    kit_assert_admin(&kit, WORLD_ARGS("resolve", told[0], "commit", "--yes"), 0, "Decided: commit");
+    kit_assert_admin(&kit, WORLD_ARGS("resolve", reported[0], "commit", "--yes"), 0, "Decided: commit");
     assert_nothing_undone();
 }
 
@@ -231,7 +231,7 @@ static void assert_typed(const char *typed, const char *command, int code, const
              command);
     o = world_run(kit.world, WORLD_ARGS("/bin/sh", "-c", line));
     if (o.code != code || strstr(o.text, part) == NULL)
-        fail_msg("txadmin %s, and «%s»: exit code %d: %s%s", command, typed, o.code, o.text, o.error);
+        fail_msg("txadmin %s, and \"%s\": exit code %d: %s%s", command, typed, o.code, o.text, o.error);
     world_output_release(&o);
 }
 
@@ -249,8 +249,8 @@ static void test_resource_is_gone(void **state)
     start_agents();
     kit_await_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 3, "gone may have a branch of it");
     kit_assert_admin(&kit, WORLD_ARGS("resource", "remove", "gone"), 0, "gone");
-    snprintf(command, sizeof command, "resolve %s abort", told[0]);
-    kit_await_admin(&kit, WORLD_ARGS("show", told[0]), 0, "Advice: commit");
+    snprintf(command, sizeof command, "resolve %s abort", reported[0]);
+    kit_await_admin(&kit, WORLD_ARGS("show", reported[0]), 0, "Advice: commit");
     assert_typed("yes", command, 1, "abort may undo what its application was told is committed");
     assert_typed("yes", "resolve --all", 0, "Nothing is left");
     assert_nothing_undone();
@@ -279,7 +279,7 @@ static void test_staged_in_the_backup(void **state)
     kit_await_admin(&kit, WORLD_ARGS("--json", "resolve", "--all"), 3, "\"action\":\t\"forget\"");
     kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Resolved 1 transaction. ");
     kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all"), 0, "Nothing is left");
-    kit_assert_told(&kit, &heard);
+    kit_assert_results(&kit, &heard);
 }
 
 /* A transaction that began after the restore and has a live session needs no operator. */
@@ -338,8 +338,8 @@ static int open_banks_and_stock(void **state)
 int main(int argc, char **argv)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup(test_told_while_both_agents_were_away, back_up),
-        cmocka_unit_test_setup(test_told_while_one_agent_was_away, back_up),
+        cmocka_unit_test_setup(test_committed_while_both_agents_were_away, back_up),
+        cmocka_unit_test_setup(test_committed_while_one_agent_was_away, back_up),
         cmocka_unit_test_setup(test_nobody_remembers, back_up),
         cmocka_unit_test_setup(test_rolled_back_while_one_agent_was_away, back_up),
         cmocka_unit_test_setup(test_resource_is_gone, back_up),

@@ -232,12 +232,12 @@ static void test_rolled_back_after_a_scan(void **state)
     kit_assert_admin(&kit, WORLD_ARGS("resolve", "--all", "--yes"), 0, "Nothing is left");
 }
 
-static size_t count_told(int rc)
+static size_t count_results(int rc)
 {
     size_t n = 0;
 
-    for (size_t i = 0; i < kit_load_told(&kit); i++)
-        n += kit.load.account.told[i].rc == rc;
+    for (size_t i = 0; i < kit_load_results(&kit); i++)
+        n += kit.load.account.results[i].rc == rc;
     return n;
 }
 
@@ -252,7 +252,7 @@ static void test_under_load(void **state)
     restore();
     kit_resolve_all(&kit);
     kit_load_progress(&kit, KIT_LOAD_PROGRESS);
-    assert_in_range(count_told(TX_EINDOUBT), 0, KIT_CROWD_THREADS);
+    assert_in_range(count_results(TX_EINDOUBT), 0, KIT_CROWD_THREADS);
     kit_load_end_mixed(&kit);
 }
 

@@ -350,15 +350,15 @@ static void test_lock_wait_poisons(void **state)
 }
 
 /* The result of a statement in one of two concurrent branches. */
-struct told {
+struct reported {
     bool came, lost;
     int code;
     char text[256];
 };
 
-static void told_rows(void *arg, const struct wire_rows *rows, bool lost)
+static void on_reported_rows(void *arg, const struct wire_rows *rows, bool lost)
 {
-    struct told *t = arg;
+    struct reported *t = arg;
 
     t->came = true;
     t->lost = lost;
@@ -366,12 +366,12 @@ static void told_rows(void *arg, const struct wire_rows *rows, bool lost)
     snprintf(t->text, sizeof t->text, "%s", rows->text == NULL ? "" : rows->text);
 }
 
-static void exec_at_once(struct rm_work *w, const char *sql, struct told *t)
+static void exec_at_once(struct rm_work *w, const char *sql, struct reported *t)
 {
     struct rm_statement s = {sql, 0, NULL, false};
     struct tx_error e;
 
-    assert_int_equal(ops->exec(w, &s, told_rows, t, &e), TX_OK);
+    assert_int_equal(ops->exec(w, &s, on_reported_rows, t, &e), TX_OK);
 }
 
 /* The server rolls back one of the deadlocked branches, which must then vote no. */
@@ -380,18 +380,18 @@ static void test_deadlock(void **state)
     char gids[2][GID_SIZE];
     struct rm_work *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
                             begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
-    struct told told[2] = {{.came = false}};
+    struct reported reported[2] = {{.came = false}};
     int loser;
 
     (void)state;
-    exec_at_once(w[0], "UPDATE accounts SET balance = 1 WHERE id = 2", &told[0]);
-    exec_at_once(w[1], "UPDATE accounts SET balance = 1 WHERE id = 1", &told[1]);
-    turn_until(&told[0].came);
-    turn_until(&told[1].came);
-    loser = told[1].code == TX_ESTATEMENT;
-    assert_int_equal(told[loser].code, TX_ESTATEMENT);
-    assert_int_equal(told[!loser].code, TX_OK);
-    assert_non_null(strstr(told[loser].text, "1213: Deadlock"));
+    exec_at_once(w[0], "UPDATE accounts SET balance = 1 WHERE id = 2", &reported[0]);
+    exec_at_once(w[1], "UPDATE accounts SET balance = 1 WHERE id = 1", &reported[1]);
+    turn_until(&reported[0].came);
+    turn_until(&reported[1].came);
+    loser = reported[1].code == TX_ESTATEMENT;
+    assert_int_equal(reported[loser].code, TX_ESTATEMENT);
+    assert_int_equal(reported[!loser].code, TX_OK);
+    assert_non_null(strstr(reported[loser].text, "1213: Deadlock"));
     assert_int_equal(prepare(w[loser], gids[loser]), RM_REFUSED);
     assert_non_null(strstr(seen.text, "1213: Deadlock"));
     ops->end(w[loser]);
@@ -404,22 +404,22 @@ static void test_deadlock_in_a_procedure(void **state)
     char gids[2][GID_SIZE];
     struct rm_work *w[2] = {begin(gids[0], "UPDATE accounts SET balance = 1 WHERE id = 1"),
                             begin(gids[1], "UPDATE accounts SET balance = 1 WHERE id = 2")};
-    struct told told[2] = {{.came = false}};
+    struct reported reported[2] = {{.came = false}};
     int loser;
 
     (void)state;
     world_sql(bank, "CREATE OR REPLACE PROCEDURE goes_on(other int) BEGIN"
                     " DECLARE CONTINUE HANDLER FOR SQLEXCEPTION BEGIN END;"
                     " UPDATE accounts SET balance = 1 WHERE id = other; END");
-    exec_at_once(w[0], "CALL goes_on(2)", &told[0]);
-    exec_at_once(w[1], "CALL goes_on(1)", &told[1]);
-    turn_until(&told[0].came);
-    turn_until(&told[1].came);
-    loser = told[1].code != TX_OK;
-    assert_int_equal(told[!loser].code, TX_OK);
-    assert_int_equal(told[loser].code, TX_EROLLBACK);
-    assert_true(told[loser].lost);
-    assert_non_null(strstr(told[loser].text, "victim of a deadlock"));
+    exec_at_once(w[0], "CALL goes_on(2)", &reported[0]);
+    exec_at_once(w[1], "CALL goes_on(1)", &reported[1]);
+    turn_until(&reported[0].came);
+    turn_until(&reported[1].came);
+    loser = reported[1].code != TX_OK;
+    assert_int_equal(reported[!loser].code, TX_OK);
+    assert_int_equal(reported[loser].code, TX_EROLLBACK);
+    assert_true(reported[loser].lost);
+    assert_non_null(strstr(reported[loser].text, "victim of a deadlock"));
     ops->end(w[loser]);
     abandon(w[!loser]);
 }

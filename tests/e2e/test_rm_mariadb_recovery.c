@@ -131,11 +131,11 @@ static void test_work_is_lost_with_the_server(void **state)
     struct rm_work *w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
 
     (void)state;
-    seen.lost = seen.told = false;
+    seen.lost = seen.reported = false;
     world_server_kill(bank);
     turn_until(&seen.lost);
     ops->end(w);
-    turn_until(&seen.told);
+    turn_until(&seen.reported);
     assert_false(seen.up);
     world_server_start(bank);
     turn_until(&seen.up);
@@ -182,11 +182,11 @@ static void test_number_of_a_lost_session(void **state)
     w = begin(gid, "UPDATE accounts SET balance = balance + 1 WHERE id = 1");
     number = (unsigned long)world_sql_number(
         bank, "SELECT MAX(ID) FROM information_schema.PROCESSLIST WHERE USER = 'assent_agent'");
-    seen.lost = seen.told = false;
+    seen.lost = seen.reported = false;
     world_server_kill(bank);
     turn_until(&seen.lost);
     world_server_start(bank);
-    turn_until(&seen.told);
+    turn_until(&seen.reported);
     if (!seen.up)
         turn_until(&seen.up);
     my = session_numbered("app", number);
@@ -203,9 +203,9 @@ static void await_reason(const char *words)
 
     while (seen.up || strstr(seen.error, words) == NULL) {
         if (world_now_ms() > end)
-            fail_msg("«%s» never says «%s»", seen.error, words);
-        seen.told = false;
-        turn_until(&seen.told);
+            fail_msg("\"%s\" never says \"%s\"", seen.error, words);
+        seen.reported = false;
+        turn_until(&seen.reported);
     }
 }
 
@@ -371,7 +371,7 @@ static void test_closed_meanwhile(void **state)
 
 /* for the operator */
 
-static void told_json(void *arg, const char *json, const char *error)
+static void on_reported_json(void *arg, const char *json, const char *error)
 {
     (void)error;
     *(char **)arg = strdup(json == NULL ? "" : json);
@@ -383,7 +383,7 @@ static char *inspect(const char *gid)
     char *json = NULL;
 
     seen.came = false;
-    ops->inspect(rm, gid, told_json, &json);
+    ops->inspect(rm, gid, on_reported_json, &json);
     turn_until(&seen.came);
     return json;
 }
@@ -547,7 +547,7 @@ static void assert_down(const char *settings, const char *words)
     open_rm(settings);
     assert_false(seen.up);
     if (strstr(seen.error, words) == NULL)
-        fail_msg("«%s» does not say «%s»", seen.error, words);
+        fail_msg("\"%s\" does not say \"%s\"", seen.error, words);
 }
 
 static void test_unfit_servers(void **state)
@@ -590,7 +590,7 @@ static void test_settings(void **state)
         options.settings = cases[i][0];
         assert_int_equal(ops->open(&opened, &options, &e), TX_EINVAL);
         if (strstr(e.msg, cases[i][1]) == NULL || strstr(e.msg, "secret") != NULL)
-            fail_msg("«%s» gives «%s»", cases[i][0], e.msg);
+            fail_msg("\"%s\" gives \"%s\"", cases[i][0], e.msg);
     }
 }
 

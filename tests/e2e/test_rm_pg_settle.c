@@ -269,10 +269,10 @@ static void test_who_has_the_pid_now_is_left_alone(void **state)
 
 /* forged backend identities */
 
-static void assert_told(const char *part)
+static void assert_reported(const char *part)
 {
     if (strstr(seen.text, part) == NULL)
-        fail_msg("«%s» is not in «%s»", part, seen.text);
+        fail_msg("\"%s\" is not in \"%s\"", part, seen.text);
 }
 
 static struct session session_where(const char *condition)
@@ -304,7 +304,7 @@ static void test_only_clients_of_this_database_are_ended(void **state)
         struct session other = session_where(others[i]);
 
         assert_int_equal(settle("others", other.text), RM_FAILED);
-        assert_told("is not ended");
+        assert_reported("is not ended");
         assert_true(is_alive(&other));
     }
     PQfinish(pg);
@@ -325,7 +325,7 @@ static void test_a_stranger_cannot_name_anothers_session(void **state)
         assert_int_equal(seen.outcome, i < TRIES ? RM_NOT_FOUND : RM_UNKNOWN);
     }
     assert_true(is_alive(&victim));
-    assert_told("too many");
+    assert_reported("too many");
     assert_true(pg_rm_of(guessed_at.rm)->wrong_names.is_logged); /* the warning is logged only once */
     /* A minute later, requests are accepted again. */
     pg_rm_of(guessed_at.rm)->wrong_names.minute_ms -= 60000;
@@ -419,16 +419,16 @@ static void test_a_session_inside_prepare_is_waited_for(void **state)
 
 /* rights */
 
-static void test_without_rights_it_tells_what_to_do(void **state)
+static void test_without_rights_it_names_the_remedy(void **state)
 {
     struct session s = session_of("app");
 
     (void)state;
     assert_int_equal(settle_by(&stranger, "rights", s.text), RM_FAILED);
-    assert_told("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
+    assert_reported("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
     world_sql(bank, "GRANT pg_read_all_stats TO stranger"); /* can see the session, but not end it */
     assert_int_equal(settle_by(&stranger, "rights", s.text), RM_FAILED);
-    assert_told("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
+    assert_reported("GRANT pg_signal_backend, pg_read_all_stats TO \"stranger\"");
     assert_true(is_alive(&s));
     world_sql(bank, "GRANT pg_signal_backend TO stranger");
     assert_int_equal(settle_by(&stranger, "rights", s.text), RM_NOT_FOUND);
@@ -460,9 +460,9 @@ static void test_a_superusers_session_is_not_ended(void **state)
 
     (void)state;
     assert_int_equal(settle("superuser", s.text), RM_FAILED);
-    assert_told("a superuser's");
+    assert_reported("a superuser's");
     assert_int_equal(settle_by(&member, "superuser", s.text), RM_FAILED);
-    assert_told("a superuser's");
+    assert_reported("a superuser's");
     assert_true(is_alive(&s));
     assert_true(can_prepare(&s, "superuser"));
     assert_int_equal(settle("superuser", s.text), RM_DONE);
@@ -477,7 +477,7 @@ static void test_nobody_is_named(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         assert_int_equal(settle("nobody", texts[i]), RM_FAILED);
-        assert_told("no session is named");
+        assert_reported("no session is named");
     }
 }
 
@@ -577,7 +577,7 @@ int main(void)
         cmocka_unit_test(test_a_stranger_cannot_name_anothers_session),
         cmocka_unit_test_teardown(test_a_stopped_session_is_waited_for, let_go),
         cmocka_unit_test_teardown(test_a_session_inside_prepare_is_waited_for, let_go),
-        cmocka_unit_test(test_without_rights_it_tells_what_to_do),
+        cmocka_unit_test(test_without_rights_it_names_the_remedy),
         cmocka_unit_test(test_a_member_ends_it_as_the_role),
         cmocka_unit_test(test_a_superusers_session_is_not_ended),
         cmocka_unit_test(test_nobody_is_named),

@@ -149,7 +149,7 @@ static void assert_not_kept_elsewhere(struct world_process *agent)
 }
 
 /* Asserts that txadmin never prints the password, as text or as JSON. */
-static void assert_not_told(void)
+static void assert_not_reported(void)
 {
     static const char *const questions[][3] = {
         {"status"},
@@ -225,13 +225,13 @@ static void assert_works(const char *const settings[2], const char *env)
     world_process_start_ready(agent, env);
     await_resources(true);
     transfer();
-    assert_not_told();
+    assert_not_reported();
     assert_not_kept_elsewhere(agent);
     assert_int_equal(world_process_stop(agent), 0);
     set_password("another");
     world_process_start_ready(agent, env);
     await_resources(false);
-    assert_not_told();
+    assert_not_reported();
     assert_int_equal(world_process_stop(agent), 0);
     set_password(SECRET);
     assert_not_logged();
@@ -275,7 +275,7 @@ static void assert_refuses(struct world_process *agent, const char *part, const 
     assert_int_equal(world_process_wait(agent, KIT_SETTLE_MS), 1);
     log = world_process_output(agent);
     if (strstr(log, part) == NULL || strstr(log, remedy) == NULL || strstr(log, SECRET) != NULL)
-        fail_msg("not «%s» and «%s», or the password: %s", part, remedy, log);
+        fail_msg("not \"%s\" and \"%s\", or the password: %s", part, remedy, log);
     free(log);
 }
 

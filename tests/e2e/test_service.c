@@ -33,14 +33,14 @@ static long count_pieces(void)
 
 /* Orders */
 
-struct told {
+struct reported {
     char receipt[32];
     int rc; /* the result of txn_commit(), or the error before it */
     char id[KIT_ID_SIZE];
 };
 
-static struct told told[ORDERS * 64];
-static size_t n_told;
+static struct reported reported[ORDERS * 64];
+static size_t n_reported;
 
 /* The place in its journal where the service dies during the next transaction: in the "prepared" line or, if
  * `second` is set, in the "committed" or "rolledback" line. */
@@ -68,14 +68,14 @@ static void tear_the_journal(const char *id)
 
 /* Inserts a receipt and takes pieces from the stock in one transaction. `refused` adds a branch that votes
  * no. */
-static struct told *order(int pieces, bool refused)
+static struct reported *order(int pieces, bool refused)
 {
-    struct told *o = &told[n_told];
+    struct reported *o = &reported[n_reported];
     char context[TXN_CONTEXT_SIZE], request[LINE], answer[LINE];
     struct tx_error e = {0};
     txn *t;
 
-    snprintf(o->receipt, sizeof o->receipt, "order_%zu", n_told++);
+    snprintf(o->receipt, sizeof o->receipt, "order_%zu", n_reported++);
     o->rc = txn_begin(client, &t, &e);
     if (o->rc != TX_OK)
         fail_msg("txn_begin: %s", e.msg);
@@ -113,13 +113,13 @@ static bool stock_agrees(void *arg)
 }
 
 /* Asserts that the bank and the stock agree with the results that the application got. */
-static void assert_told(void)
+static void assert_reported(void)
 {
     if (!world_wait(KIT_SETTLE_MS, stock_agrees, NULL))
         fail_msg("%ld pieces are given away, %lld receipts are there", PIECES - count_pieces(),
                  world_sql_number(kit.bank[0], "SELECT count(*) FROM receipts"));
-    for (size_t i = 0; i < n_told; i++) {
-        const struct told *o = &told[i];
+    for (size_t i = 0; i < n_reported; i++) {
+        const struct reported *o = &reported[i];
         long n = receipts(o->receipt);
 
         if (((o->rc == TX_OK || o->rc == TX_ETIMEOUT) && n != 1) || (o->rc == TX_EROLLBACK && n != 0))
@@ -157,7 +157,7 @@ static int tear_down(void **state)
 static void fill_up(void)
 {
     stock_fill(&kit.stock);
-    n_told = 0;
+    n_reported = 0;
 }
 
 static void takes_part(void **state)
@@ -168,7 +168,7 @@ static void takes_part(void **state)
     assert_int_equal(PIECES - count_pieces(), 1);
     /* The order exceeds the stock, so the application rolls back. */
     assert_int_equal(order(PIECES, false)->rc, TX_EROLLBACK);
-    assert_told();
+    assert_reported();
 }
 
 static void several_requests(void **state)
@@ -223,7 +223,7 @@ static void lost_request(void **state)
     assert_int_equal(txn_export(t, "stock", context, &e), TX_OK);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     txn_free(t);
-    assert_told();
+    assert_reported();
 }
 
 /* The service restarts between its work and its vote. It has forgotten the branch, so it cannot vote yes. */
@@ -239,7 +239,7 @@ static void restarted_at_work(void **state)
     world_process_start_ready(service, NULL);
     assert_int_equal(txn_commit(t, TXN_COMPLETED, &e), TX_EROLLBACK);
     txn_free(t);
-    assert_told();
+    assert_reported();
 }
 
 static bool has_given_it_up(void *arg)
@@ -250,7 +250,7 @@ static bool has_given_it_up(void *arg)
 
 /* A committed transaction's request arrives again after a restart. The service's own records reject it, and the
  * branch that the duplicate opened ends by itself. */
-static void doubled_after_a_restart(void **state)
+static void duplicated_after_a_restart(void **state)
 {
     char context[TXN_CONTEXT_SIZE], request[LINE], answer[LINE];
     struct tx_error e;
@@ -291,7 +291,7 @@ static void rolled_back_by_the_application(void **state)
         assert_int_equal(txn_rollback(t, &e), TX_OK);
         txn_free(t);
     }
-    assert_told();
+    assert_reported();
 }
 
 static const char *const points[] = {
@@ -322,7 +322,7 @@ static void killed_at_every_point(void **state)
     for (size_t i = 0; i < sizeof points / sizeof *points; i++) {
         print_message("# %s\n", points[i]);
         die_at(points[i]);
-        assert_told();
+        assert_reported();
     }
 }
 
@@ -347,7 +347,7 @@ static void torn_last_line(void **state)
     world_process_start_ready(service, NULL);
     stock_await(kit.world);
     assert_int_equal(PIECES - count_pieces(), 2);
-    assert_told();
+    assert_reported();
 }
 
 /* The service dies while it writes a journal line: at its start, in its middle, and before its last byte. */
@@ -363,10 +363,10 @@ static void killed_while_it_writes(void **state)
         order(1, false);
         tear = NULL;
         assert_int_equal(world_process_wait(service, KIT_SETTLE_MS), -SIGXFSZ);
-        assert_int_equal(told[n_told - 1].rc, tears[i].second ? TX_OK : TX_EROLLBACK);
+        assert_int_equal(reported[n_reported - 1].rc, tears[i].second ? TX_OK : TX_EROLLBACK);
         world_process_start_ready(service, NULL);
         stock_await(kit.world);
-        assert_told();
+        assert_reported();
     }
 }
 
@@ -435,7 +435,7 @@ int main(int argc, char **argv)
         cmocka_unit_test_setup_teardown(several_requests, set_up, tear_down),
         cmocka_unit_test_setup_teardown(lost_request, set_up, tear_down),
         cmocka_unit_test_setup_teardown(restarted_at_work, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(doubled_after_a_restart, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(duplicated_after_a_restart, set_up, tear_down),
         cmocka_unit_test_setup_teardown(rolled_back_by_the_application, set_up, tear_down),
         cmocka_unit_test_setup_teardown(torn_last_line, set_up, tear_down),
         cmocka_unit_test_setup_teardown(killed_while_it_writes, set_up, tear_down),

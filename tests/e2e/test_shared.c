@@ -40,7 +40,7 @@ static int write_receipt(txn *t, const char *resource, int number, struct tx_err
     return txn_exec(t, resource, sql, 0, NULL, NULL, e);
 }
 
-static void *tell(void *arg)
+static void *run_teller(void *arg)
 {
     struct teller *w = arg;
     txn *t;
@@ -103,7 +103,7 @@ static void test_those_who_hold_connections_go_on(void **state)
     }
     for (int i = 0; i < THREADS; i++) {
         tellers[i] = (struct teller){.client = client, .number = i};
-        assert_int_equal(pthread_create(&tellers[i].thread, NULL, tell, &tellers[i]), 0);
+        assert_int_equal(pthread_create(&tellers[i].thread, NULL, run_teller, &tellers[i]), 0);
     }
     assert_true(world_wait(KIT_SETTLE_MS, all_have_begun, NULL));
     for (int i = 0; i < HOLDERS; i++) {

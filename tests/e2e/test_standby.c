@@ -39,7 +39,7 @@ static void hear_last(struct world_process *client, size_t n, char id[KIT_ID_SIZ
     kit_hear(client, &account, KIT_SETTLE_MS);
     world_process_wait(client, KIT_SETTLE_MS);
     assert_int_equal(account.n, n);
-    snprintf(id, KIT_ID_SIZE, "%s", account.told[n - 1].id);
+    snprintf(id, KIT_ID_SIZE, "%s", account.results[n - 1].id);
 }
 
 /* Leaves a transaction with a COMMIT decision. bank_b's agent is down, and the client dies at the point
@@ -105,7 +105,7 @@ static void assert_hazard(const char *id, const char *const *words)
         fail_msg("not a hazard: %s", s.json);
     for (; *words != NULL; words++) {
         if (strstr(s.json, *words) == NULL)
-            fail_msg("it does not say «%s»: %s", *words, s.json);
+            fail_msg("it does not say \"%s\": %s", *words, s.json);
     }
     free(s.json);
     assert_true(world_wait(KIT_SETTLE_MS, bank_a_has_it, &s));

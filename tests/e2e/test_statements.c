@@ -341,7 +341,7 @@ static void another_clients_work_after_a_restart(void **state)
 
 /* After an agent restart, a duplicate request begins the branch again. The client never saw the results of that
  * branch, so it must not commit, even if later statements succeed. */
-static void a_double_after_a_restart(void **state)
+static void a_duplicate_after_a_restart(void **state)
 {
     static const char update[] = "UPDATE accounts SET balance = balance - 1";
     const struct wire_message twice = {
@@ -364,7 +364,7 @@ static void a_double_after_a_restart(void **state)
 }
 
 /* The answer to a statement that ended its branch may be lost, so a duplicate must get the same answer. */
-static void a_double_of_a_row_that_is_too_large(void **state)
+static void a_duplicate_of_a_row_that_is_too_large(void **state)
 {
     static const char large[] = "SELECT repeat('x', 20000000)";
     const struct wire_message twice = {
@@ -400,7 +400,7 @@ static void large_rows_of_one_statement(void **state)
     tx_client_close(client);
 }
 
-static bool is_told(void *client)
+static bool is_informed(void *client)
 {
     struct tx_error e;
     txn *t;
@@ -438,12 +438,12 @@ static void a_key_comes_and_goes(void **state)
     assert_true(world_wait(SETTLE_MS, is_refused, t)); /* once the revocation reaches the agent */
     assert_int_not_equal(txn_commit(t, TXN_COMPLETED, &e), TX_OK);
     txn_free(t);
-    assert_true(world_wait(SETTLE_MS, is_told, client)); /* the client finds out at its next heartbeat */
+    assert_true(world_wait(SETTLE_MS, is_informed, client)); /* the client finds out at its next heartbeat */
     tx_client_close(client);
     assert_balance(BALANCE);
 }
 
-static void an_unknown_key_is_told_so(void **state)
+static void an_unknown_key_learns_why_it_is_refused(void **state)
 {
     char text[KEY_TEXT_SIZE], identity[WORLD_PATH_SIZE];
     /* A refusal must not wait for the timeout, which is longer than the test may run. */
@@ -475,12 +475,17 @@ static void an_unknown_key_is_told_so(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(named_statements_alone),      TEST(a_denied_statement_leaves_rollback),
-        TEST(no_statements_but_recovery),  TEST(a_bad_file_ends_the_agent),
-        TEST(another_clients_branch),      TEST(another_clients_work_after_a_restart),
-        TEST(a_double_after_a_restart),    TEST(a_double_of_a_row_that_is_too_large),
-        TEST(large_rows_of_one_statement), TEST(a_key_comes_and_goes),
-        TEST(an_unknown_key_is_told_so),
+        TEST(named_statements_alone),
+        TEST(a_denied_statement_leaves_rollback),
+        TEST(no_statements_but_recovery),
+        TEST(a_bad_file_ends_the_agent),
+        TEST(another_clients_branch),
+        TEST(another_clients_work_after_a_restart),
+        TEST(a_duplicate_after_a_restart),
+        TEST(a_duplicate_of_a_row_that_is_too_large),
+        TEST(large_rows_of_one_statement),
+        TEST(a_key_comes_and_goes),
+        TEST(an_unknown_key_learns_why_it_is_refused),
     };
 
     return cmocka_run_group_tests(tests, open_group, close_group);

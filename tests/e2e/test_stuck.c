@@ -88,7 +88,7 @@ static void write_remotely(void)
 }
 
 /* Asserts that `txadmin doctor` reports the recovery's progress. */
-static void assert_doctor_tells(void)
+static void assert_doctor_reports(void)
 {
     struct world_output o = world_admin(world, WORLD_ARGS("doctor"));
 
@@ -111,7 +111,7 @@ static void test_stuck_branches_hold_up_nothing_else(void **state)
     assert_true(world_wait(KIT_SETTLE_MS, are_resolved, &healthy));
     write_remotely();
     assert_int_equal(world_prepared_count(banks[0]), STUCK);
-    assert_doctor_tells();
+    assert_doctor_reports();
 
     world_sql(banks[0], "GRANT app TO assent_agent");
     assert_int_equal(world_process_stop(agent), 0);

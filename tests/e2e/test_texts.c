@@ -71,7 +71,7 @@ static void test_an_error_in_latin_1(void **state)
     tx_client_close(client);
 }
 
-static bool all_reasons_told(void *arg)
+static bool all_reasons_reported(void *arg)
 {
     struct world_output o = world_admin(kit.world, WORLD_ARGS("--json", "resources"));
     int n = 0;
@@ -100,7 +100,7 @@ static void test_a_long_reason_in_json(void **state)
     }
     agent = world_agent_new(kit.world, "agent_c", NULL, 0, list);
     world_process_start_ready(agent, NULL);
-    assert_true(world_wait(KIT_SETTLE_MS, all_reasons_told, NULL));
+    assert_true(world_wait(KIT_SETTLE_MS, all_reasons_reported, NULL));
     for (int json = 0; json < 2; json++) {
         o = json ? world_admin(kit.world, WORLD_ARGS("--json", "resources"))
                  : world_admin(kit.world, WORLD_ARGS("resources"));

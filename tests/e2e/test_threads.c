@@ -63,7 +63,7 @@ static int transfer(struct teller *w, int i, struct tx_error *e)
     return rc;
 }
 
-static void *tell(void *arg)
+static void *run_teller(void *arg)
 {
     struct teller *w = arg;
 
@@ -79,7 +79,7 @@ static void start(struct teller *w, pthread_t *thread, tx_client *client, int nu
     *w = (struct teller){.client = client, .number = number};
     for (int bank = 0; bank < 2; bank++)
         w->conn[bank] = kit_connect(&kit, bank);
-    assert_int_equal(pthread_create(thread, NULL, tell, w), 0);
+    assert_int_equal(pthread_create(thread, NULL, run_teller, w), 0);
 }
 
 static void join(struct teller *w, pthread_t thread)

@@ -27,8 +27,8 @@ static void assert_transfers(enum kit_mode mode, const char *env)
     kit_hear(kit_start_transfers(&kit, mode, A_FEW, env), &account, KIT_SETTLE_MS);
     assert_true(account.n > 0);
     for (size_t i = 0; i < account.n; i++)
-        assert_int_equal(account.told[i].rc, TX_OK);
-    kit_assert_told(&kit, &account);
+        assert_int_equal(account.results[i].rc, TX_OK);
+    kit_assert_results(&kit, &account);
 }
 
 static void test_newer_applications(void **state)

@@ -46,7 +46,7 @@ static size_t parse_list(const char *key, char *list, const char *const *names, 
         while (i < n_names && strcmp(names[i], name) != 0)
             i++;
         if (i == n_names || n == n_names) {
-            fprintf(stderr, "failover: %s: «%s» is no such name, or one too many\n", key, name);
+            fprintf(stderr, "failover: %s: \"%s\" is no such name, or one too many\n", key, name);
             return 0;
         }
         out[n++] = i;

@@ -27,7 +27,7 @@ struct stage {
 };
 
 /* One transfer, as the client reported it. Times are in microseconds of the monotonic clock. */
-struct told {
+struct attempt {
     unsigned thread;
     long long key; /* the receipt's id */
     int rc;        /* the result of txn_commit(), or of an earlier call that failed */
@@ -49,7 +49,7 @@ struct cell {
 /* failover_client.c: the application. argv: name, mode, number, conninfo a, conninfo b. */
 int failover_job(int argc, char **argv);
 /* Parses a line of the client's output. Returns false if it does not describe a transfer. */
-bool failover_parse(const char *line, struct told *out);
+bool failover_parse(const char *line, struct attempt *out);
 
 /* failover_cell.c */
 

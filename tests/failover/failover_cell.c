@@ -41,7 +41,7 @@ static uint64_t now_us(void)
 
 /* The client's reports */
 
-static void count(struct run *r, const struct told *t)
+static void count(struct run *r, const struct attempt *t)
 {
     struct cell *c = r->cell;
     bool committed = t->rc == TX_OK || t->rc == TX_ETIMEOUT;
@@ -61,7 +61,7 @@ static void count(struct run *r, const struct told *t)
         c->otherwise += (t->again == TX_OUTCOME_COMMITTED) != committed;
 }
 
-static void take(struct run *r, const struct told *t)
+static void take(struct run *r, const struct attempt *t)
 {
     count(r, t);
     if (r->fault_us == 0 || t->end_us < r->fault_us)
@@ -81,7 +81,7 @@ static void take(struct run *r, const struct told *t)
 static void hear(struct run *r, unsigned timeout_ms)
 {
     char line[WORLD_LINE_SIZE];
-    struct told t;
+    struct attempt t;
 
     while (world_client_hear(r->client, line, timeout_ms)) {
         if (failover_parse(line, &t))

@@ -85,36 +85,36 @@ static int ask_again(struct mover *m, const char *id)
 /* Returns false after printing the reason to stderr if the transfer fails. */
 static bool transfer(struct mover *m)
 {
-    struct told told = {.thread = m->number, .key = ++m->key, .again = -1, .begin_us = now_us()};
+    struct attempt attempt = {.thread = m->number, .key = ++m->key, .again = -1, .begin_us = now_us()};
     struct tx_error e = {0};
     char id[128];
     txn *t;
 
-    told.rc = txn_begin(m->client, &t, &e);
-    if (told.rc != TX_OK)
+    attempt.rc = txn_begin(m->client, &t, &e);
+    if (attempt.rc != TX_OK)
         goto out;
     snprintf(id, sizeof id, "%s", txn_id(t));
-    for (int i = 0; told.rc == TX_OK && i < 2; i++)
-        told.rc = work(m, t, i, told.key, &e);
-    told.commit_us = now_us();
-    if (told.rc == TX_OK)
-        told.rc = txn_commit(t, m->mode == FAILOVER_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
-    told.end_us = now_us();
+    for (int i = 0; attempt.rc == TX_OK && i < 2; i++)
+        attempt.rc = work(m, t, i, attempt.key, &e);
+    attempt.commit_us = now_us();
+    if (attempt.rc == TX_OK)
+        attempt.rc = txn_commit(t, m->mode == FAILOVER_LOGGED ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
+    attempt.end_us = now_us();
     txn_free(t);
-    if (told.rc != TX_OK || told.end_us - told.commit_us > SLOW_US)
-        told.again = ask_again(m, id);
+    if (attempt.rc != TX_OK || attempt.end_us - attempt.commit_us > SLOW_US)
+        attempt.again = ask_again(m, id);
 
 out:
-    if (told.end_us == 0)
-        told.commit_us = told.end_us = now_us();
-    if (told.rc != TX_OK)
-        fprintf(stderr, "transfer %lld: %s: %s\n", told.key, tx_strerror(told.rc), e.msg);
-    world_client_tell("%u %lld %d %d %" PRIu64 " %" PRIu64 " %" PRIu64, told.thread, told.key, told.rc,
-                      told.again, told.begin_us, told.commit_us, told.end_us);
-    return told.rc == TX_OK;
+    if (attempt.end_us == 0)
+        attempt.commit_us = attempt.end_us = now_us();
+    if (attempt.rc != TX_OK)
+        fprintf(stderr, "transfer %lld: %s: %s\n", attempt.key, tx_strerror(attempt.rc), e.msg);
+    world_client_report("%u %lld %d %d %" PRIu64 " %" PRIu64 " %" PRIu64, attempt.thread, attempt.key,
+                        attempt.rc, attempt.again, attempt.begin_us, attempt.commit_us, attempt.end_us);
+    return attempt.rc == TX_OK;
 }
 
-bool failover_parse(const char *line, struct told *out)
+bool failover_parse(const char *line, struct attempt *out)
 {
     return sscanf(line, "%u %lld %d %d %" SCNu64 " %" SCNu64 " %" SCNu64, &out->thread, &out->key, &out->rc,
                   &out->again, &out->begin_us, &out->commit_us, &out->end_us) == 7 &&

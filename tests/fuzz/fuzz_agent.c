@@ -56,15 +56,15 @@ static bool is_true(const struct fuzz_branch *b, uint8_t kind)
 {
     switch (kind) {
     case REPORT_PREPARED:
-        return b->truth == TRUTH_PREPARED || (b->truth == TRUTH_COMMITTED && b->commit_told) ||
-               (b->truth == TRUTH_ROLLED_BACK && b->rollback_told);
+        return b->truth == TRUTH_PREPARED || (b->truth == TRUTH_COMMITTED && b->commit_delivered) ||
+               (b->truth == TRUTH_ROLLED_BACK && b->rollback_delivered);
     case REPORT_READ_ONLY:
         return b->truth == TRUTH_READ_ONLY;
     case REPORT_COMMITTED:
         return b->truth == TRUTH_COMMITTED || b->truth == TRUTH_READ_ONLY;
     case REPORT_REFUSED:
-        if ((b->truth == TRUTH_PREPARED || (b->truth == TRUTH_COMMITTED && b->commit_told)) &&
-            (b->prepare_told & (b->owner | BY_ANYBODY)) == 0)
+        if ((b->truth == TRUTH_PREPARED || (b->truth == TRUTH_COMMITTED && b->commit_delivered)) &&
+            (b->prepare_delivered & (b->owner | BY_ANYBODY)) == 0)
             return true; /* another client's last statement has prepared it */
         /* fallthrough */
     case REPORT_ROLLED_BACK:
@@ -79,8 +79,8 @@ static void check_vote(struct fuzz_branch *b, uint8_t kind)
 {
     b->voted[kind] = true;
     fuzz_check(!b->voted[REPORT_READ_ONLY] || !b->voted[REPORT_PREPARED]);
-    fuzz_check(kind != REPORT_PREPARED || !b->voted[REPORT_REFUSED] || b->rollback_told);
-    fuzz_check(kind != REPORT_REFUSED || !b->voted[REPORT_PREPARED] || b->rollback_told);
+    fuzz_check(kind != REPORT_PREPARED || !b->voted[REPORT_REFUSED] || b->rollback_delivered);
+    fuzz_check(kind != REPORT_REFUSED || !b->voted[REPORT_PREPARED] || b->rollback_delivered);
 }
 
 static void check_report(const struct wire_report *r)
@@ -219,11 +219,11 @@ static void allow(const struct wire_work *w)
 
         if (b == NULL)
             continue;
-        b->commit_told |= item->kind == WORK_COMMIT;
-        b->rollback_told |= item->kind == WORK_ROLLBACK;
+        b->commit_delivered |= item->kind == WORK_COMMIT;
+        b->rollback_delivered |= item->kind == WORK_ROLLBACK;
         for (size_t k = 0; item->kind == WORK_PREPARE && k < sizeof owners / sizeof *owners; k++) {
             if (item->owner == owners[k])
-                b->prepare_told |= owner_bits[k];
+                b->prepare_delivered |= owner_bits[k];
         }
     }
 }
@@ -296,8 +296,8 @@ static void near_finish(struct wire_finish *f, uint8_t flags, struct question *q
  */
 static void undo(struct fuzz_branch *b, unsigned speaker)
 {
-    if (b != NULL && b->last && b->owner == speaker && b->prepare_told == 0 && !b->commit_told)
-        b->rollback_told = true;
+    if (b != NULL && b->last && b->owner == speaker && b->prepare_delivered == 0 && !b->commit_delivered)
+        b->rollback_delivered = true;
 }
 
 static void near_exec(struct wire_exec *x, uint8_t flags)

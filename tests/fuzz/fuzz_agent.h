@@ -19,15 +19,15 @@ enum { BY_ANYBODY = 1, BY_SHOP = 2, BY_TILL = 4 };
 
 struct fuzz_branch {
     enum truth truth;
-    char resource;                   /* 'a' or 'b'; 0 if the branch is still unused */
-    bool by_hand;                    /* the branch was finished by hand or restored, so reports may be wrong */
-    bool commit_told, rollback_told; /* the coordinator has given this order */
-    unsigned prepare_told;           /* BY_*: the owners named in orders to prepare */
-    bool last;                       /* the owner has sent the last statement */
-    bool proved, one_phase_asked;    /* the application has got a proof; has asked to commit with it */
-    char proof[PROOF_LIMIT + 1];     /* the proof that the application got; empty if the branch wrote nothing */
-    bool voted[4];                   /* indexed by the kind of report */
-    unsigned owner;                  /* BY_*: the client that began the branch */
+    char resource; /* 'a' or 'b'; 0 if the branch is still unused */
+    bool by_hand;  /* the branch was finished by hand or restored, so reports may be wrong */
+    bool commit_delivered, rollback_delivered; /* the coordinator has given this order */
+    unsigned prepare_delivered;                /* BY_*: the owners named in orders to prepare */
+    bool last;                                 /* the owner has sent the last statement */
+    bool proved, one_phase_asked; /* the application has got a proof; has asked to commit with it */
+    char proof[PROOF_LIMIT + 1];  /* the proof that the application got; empty if the branch wrote nothing */
+    bool voted[4];                /* indexed by the kind of report */
+    unsigned owner;               /* BY_*: the client that began the branch */
 };
 
 /* Returns NULL if the id or the number is outside the target's range. */

@@ -154,7 +154,7 @@ static int on_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb d
 static void on_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
 {
     fuzz_check(branch_named(w->rm, gid) == w->branch);
-    fuzz_check((w->branch->prepare_told & (w->branch->owner | BY_ANYBODY)) != 0 || w->branch->last);
+    fuzz_check((w->branch->prepare_delivered & (w->branch->owner | BY_ANYBODY)) != 0 || w->branch->last);
     begin_work(PREPARE, w, (void (*)(void))done, arg);
 }
 
@@ -197,7 +197,7 @@ static void on_commit(struct rm *rm, const struct rm_finish *f, rm_answer_cb don
     struct pending *p = begin(COMMIT, rm, NULL, (void (*)(void))done, arg);
 
     p->branch = branch_named(rm, f->gid);
-    fuzz_check(p->branch->commit_told);
+    fuzz_check(p->branch->commit_delivered);
 }
 
 static void on_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb done, void *arg)
@@ -205,7 +205,7 @@ static void on_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb d
     struct pending *p = begin(ROLLBACK, rm, NULL, (void (*)(void))done, arg);
 
     p->branch = branch_named(rm, f->gid);
-    fuzz_check(p->branch->rollback_told);
+    fuzz_check(p->branch->rollback_delivered);
 }
 
 static void on_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)

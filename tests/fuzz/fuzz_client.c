@@ -28,9 +28,10 @@ enum fate { FATE_OPEN, FATE_PREPARED, FATE_COMMITTED, FATE_READ_ONLY, FATE_ROLLE
 struct known {
     struct txid id;
     enum verdict stands;
-    bool commit_asked, commit_told, abort_told; /* asked: the request was sent; told: the answer arrived */
-    unsigned commits_taken;                     /* commit requests that a group has accepted */
-    bool heuristic_told;
+    bool commit_asked, commit_delivered,
+        abort_delivered;    /* asked: the request was sent; delivered: the answer arrived */
+    unsigned commits_taken; /* commit requests that a group has accepted */
+    bool heuristic_delivered;
     enum fate one_phase; /* the remote branch's outcome; FATE_OPEN until COMMIT is requested */
     bool one_phase_writes;
     enum fate direct[BRANCHES];
@@ -100,9 +101,9 @@ static void decided(const struct txid *id, struct wire_decided *d)
     if (k->stands == VERDICT_NONE)
         k->stands = (enum verdict)d->verdict;
     d->verdict = (uint8_t)k->stands;
-    k->commit_told |= k->stands == VERDICT_COMMIT;
-    k->abort_told |= k->stands == VERDICT_ABORT;
-    k->heuristic_told |= d->heuristic != HEURISTIC_NONE;
+    k->commit_delivered |= k->stands == VERDICT_COMMIT;
+    k->abort_delivered |= k->stands == VERDICT_ABORT;
+    k->heuristic_delivered |= d->heuristic != HEURISTIC_NONE;
 }
 
 static void outcome(const struct txid *id, struct wire_outcome_is *o)
@@ -282,7 +283,7 @@ static void on_sleeps(void *ctx, uint64_t ms)
         fuzz_net_pass(50);
 }
 
-static void on_dozes(void *ctx)
+static void on_goes_idle(void *ctx)
 {
     (void)ctx;
     world.client->session.closing = true; /* makes the session's thread return */
@@ -311,9 +312,9 @@ static void direct_start(struct txn_branch *b, enum branch_op op, uint64_t deadl
 
     (void)deadline_ms;
     if (op == OP_COMMIT_PREPARED)
-        fuzz_check(k->commit_told);
+        fuzz_check(k->commit_delivered);
     if (op == OP_ROLLBACK_PREPARED)
-        fuzz_check(!k->commit_asked || k->abort_told);
+        fuzz_check(!k->commit_asked || k->abort_delivered);
     if (op == OP_COMMIT)
         fuzz_check(!k->commit_asked && b->txn->n_branches >= 1 && !b->txn->logged);
     if (op == OP_PREPARE || op == OP_ASK)
@@ -398,22 +399,22 @@ static void check_done(const struct known *k, const struct txn *t)
         enum fate fate = k->direct[i];
 
         if (b->kind == BRANCH_REMOTE)
-            fuzz_check(k->commit_told || k->one_phase == FATE_COMMITTED);
+            fuzz_check(k->commit_delivered || k->one_phase == FATE_COMMITTED);
         else
             fuzz_check(fate == FATE_COMMITTED || fate == FATE_READ_ONLY ||
-                       (fate == FATE_PREPARED && k->commit_told));
+                       (fate == FATE_PREPARED && k->commit_delivered));
     }
 }
 
 static void check_undone(const struct known *k, const struct txn *t)
 {
-    fuzz_check(!k->commit_told || !k->commit_asked);
+    fuzz_check(!k->commit_delivered || !k->commit_asked);
     fuzz_check(k->one_phase != FATE_COMMITTED || !k->one_phase_writes);
     for (size_t i = 0; i < t->n_branches; i++)
         fuzz_check(k->direct[i] != FATE_COMMITTED);
 }
 
-static void check_told(const struct known *k, const struct txn *t, int rc)
+static void check_reported(const struct known *k, const struct txn *t, int rc)
 {
     switch (rc) {
     case TX_OK:
@@ -428,7 +429,7 @@ static void check_told(const struct known *k, const struct txn *t, int rc)
         break;
     case TX_EHEURISTIC:
     case TX_EHAZARD:
-        fuzz_check(k->heuristic_told || (k->commit_told && !k->commit_asked));
+        fuzz_check(k->heuristic_delivered || (k->commit_delivered && !k->commit_asked));
         break;
     default:
         fuzz_check(rc == TX_ENOMEM);
@@ -471,7 +472,7 @@ static void step_transaction(void)
         (void)txn_id(t);
     if ((end & 3) != 3) {
         rc = txn_commit(t, (end & 3) == 2 ? TXN_DECISION_LOGGED : TXN_COMPLETED, NULL);
-        check_told(world.at, t, rc);
+        check_reported(world.at, t, rc);
     } else {
         rc = txn_rollback(t, NULL);
         fuzz_check(rc != TX_EINDOUBT);
@@ -482,14 +483,14 @@ static void step_transaction(void)
 
 static void step_outcome(void)
 {
-    enum tx_outcome told;
+    enum tx_outcome reported;
     const struct known *k = world.at;
 
-    if (k == NULL || tx_client_outcome(world.client, world.last, &told, NULL) != TX_OK)
+    if (k == NULL || tx_client_outcome(world.client, world.last, &reported, NULL) != TX_OK)
         return;
-    fuzz_check(told != TX_OUTCOME_COMMITTED || k->stands == VERDICT_COMMIT);
+    fuzz_check(reported != TX_OUTCOME_COMMITTED || k->stands == VERDICT_COMMIT);
     /* A client that never asked to commit knows of its own rollback before ABORT is decided. */
-    fuzz_check(told != TX_OUTCOME_ABORTED || k->stands == VERDICT_ABORT ||
+    fuzz_check(reported != TX_OUTCOME_ABORTED || k->stands == VERDICT_ABORT ||
                (k->stands == VERDICT_NONE && !k->commit_asked));
 }
 
@@ -517,7 +518,7 @@ static void step(void)
 
 void fuzz_client_run(const uint8_t *data, size_t len)
 {
-    static const struct fuzz_net_ops net = {.sent = on_sent, .sleeps = on_sleeps, .dozes = on_dozes};
+    static const struct fuzz_net_ops net = {.sent = on_sent, .sleeps = on_sleeps, .goes_idle = on_goes_idle};
     static const struct tx_client_options options = {.coordinators =
                                                          "tcp://127.0.0.1:7401,tcp://127.0.0.1:7402",
                                                      .application_name = "shop",

@@ -19,7 +19,7 @@ static int take_each(void *target, const char *rest, const char *value, struct t
 {
     (void)target;
     fuzz_check(*rest != '\0');
-    return strcmp(value, "wrong") == 0 ? err_set(e, TX_EINVAL, "«%s» is wrong", value) : TX_OK;
+    return strcmp(value, "wrong") == 0 ? err_set(e, TX_EINVAL, "\"%s\" is wrong", value) : TX_OK;
 }
 
 static const struct conf_key keys[] = {

@@ -32,7 +32,7 @@ struct world {
     struct entry entries[ENTRIES];
     uint32_t asked;
     struct txid about[STEPS]; /* the transaction of each request */
-    enum verdict told[SESSIONS + 1][SEQUENCES + 1];
+    enum verdict reported[SESSIONS + 1][SEQUENCES + 1];
 };
 
 static struct wire_scratch scratch, reply_scratch;
@@ -47,18 +47,18 @@ static uint64_t wall(const struct world *w)
 static void note_verdict(struct world *w, const struct txid *id, enum verdict verdict)
 {
     const struct session *s = ledger_session(leader_ledger(w->d), id->session);
-    enum verdict *told;
+    enum verdict *reported;
 
     if (s == NULL || s->nonce != id->nonce || id->group != FUZZ_GROUP || id->session > SESSIONS ||
         id->sequence > SEQUENCES)
         return;
-    told = &w->told[id->session][id->sequence];
+    reported = &w->reported[id->session][id->sequence];
     if (verdict == VERDICT_STAGED) { /* STAGED is valid only before the decision */
-        fuzz_check(*told == VERDICT_NONE);
+        fuzz_check(*reported == VERDICT_NONE);
         return;
     }
-    fuzz_check(*told == VERDICT_NONE || *told == verdict);
-    *told = verdict;
+    fuzz_check(*reported == VERDICT_NONE || *reported == verdict);
+    *reported = verdict;
 }
 
 static void on_reply(void *ctx, const struct reply_to *to, const struct wire_message *m)

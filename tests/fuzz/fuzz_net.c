@@ -513,7 +513,7 @@ WRAP(int, pthread_cond_timedwait, pthread_cond_t *c, pthread_mutex_t *m, const s
 {
     if (!net.begun)
         return __real_pthread_cond_timedwait(c, m, until);
-    net.ops.dozes(net.ops.ctx);
+    net.ops.goes_idle(net.ops.ctx);
     return 0;
 }
 
@@ -521,7 +521,7 @@ WRAP(int, pthread_cond_wait, pthread_cond_t *c, pthread_mutex_t *m)
 {
     if (!net.begun)
         return __real_pthread_cond_wait(c, m);
-    net.ops.dozes(net.ops.ctx);
+    net.ops.goes_idle(net.ops.ctx);
     return 0;
 }
 

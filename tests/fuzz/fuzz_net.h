@@ -26,7 +26,7 @@ struct fuzz_net_ops {
      */
     void (*sleeps)(void *ctx, uint64_t ms);
     /* Called when the program's background thread goes idle. NULL for a program with an event loop. */
-    void (*dozes)(void *ctx);
+    void (*goes_idle)(void *ctx);
 };
 
 void fuzz_net_begin(const struct fuzz_net_ops *ops);

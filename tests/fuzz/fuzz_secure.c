@@ -62,7 +62,7 @@ static unsigned caller_of(const uint8_t key[KEY_SIZE])
     return i;
 }
 
-static bool believed(unsigned caller)
+static bool is_trusted(unsigned caller)
 {
     return caller != STRANGER && caller != FALSE_CALLER;
 }
@@ -230,7 +230,7 @@ static enum secure_event to_server(const struct message *from, unsigned server, 
     if (event == SECURE_DATA) {
         s = secret_take(&r, true, request);
         fuzz_check(server == 0 && s->session == r.session && caller_of(r.key) == s->caller);
-        fuzz_check(believed(s->caller));
+        fuzz_check(is_trusted(s->caller));
     }
     return event;
 }
@@ -252,7 +252,7 @@ static enum secure_event to_caller(const struct message *from, unsigned caller, 
         fuzz_check(s->caller == caller && (s->session == c->link.id || s->session == c->old.id));
     }
     if (event == SECURE_OPENED)
-        fuzz_check(believed(caller) && c->open && key_equal(c->peer, w->servers[0].public_key));
+        fuzz_check(is_trusted(caller) && c->open && key_equal(c->peer, w->servers[0].public_key));
     if (event == SECURE_REFUSED)
         fuzz_check(*c->why != '\0');
     return event;
@@ -272,7 +272,7 @@ static void step_meet(unsigned caller, unsigned server)
     event = to_server(pool_get(0), server, 0);
     fuzz_check(event == (caller == FALSE_CALLER ? SECURE_NOTHING : SECURE_ANSWER));
     if (event == SECURE_ANSWER)
-        fuzz_check(to_caller(pool_get(0), caller, 0) == (believed(caller) ? SECURE_OPENED : SECURE_REFUSED));
+        fuzz_check(to_caller(pool_get(0), caller, 0) == (is_trusted(caller) ? SECURE_OPENED : SECURE_REFUSED));
 }
 
 static void step_flip(const struct message *from, uint16_t bit, uint8_t times)

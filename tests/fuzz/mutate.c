@@ -16,7 +16,7 @@ static size_t below(uint64_t *state, size_t n)
 }
 
 /* Returns a byte that is usually a boundary value for a length or a count. */
-static uint8_t telling(uint64_t *state)
+static uint8_t boundary_byte(uint64_t *state)
 {
     static const uint8_t values[] = {0, 1, 2, 4, 8, 16, 32, 63, 64, 65, 127, 128, 129, 254, 255};
 
@@ -53,7 +53,7 @@ static void change_bytes(struct buf *b, uint64_t *state)
         if (draw(state) % 2 == 0)
             b->data[at] ^= (uint8_t)(1 << draw(state) % 8);
         else
-            b->data[at] = telling(state);
+            b->data[at] = boundary_byte(state);
     }
 }
 

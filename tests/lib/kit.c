@@ -103,8 +103,8 @@ void kit_assert_admin(struct kit *k, const char *const *args, int code, const ch
     struct world_output o = world_admin(k->world, args);
 
     if (o.code != code || (strstr(o.text, part) == NULL && strstr(o.error, part) == NULL))
-        fail_msg("txadmin %s %s: exit code %d, not %d with «%s»: %s%s", args[0], args[1] != NULL ? args[1] : "",
-                 o.code, code, part, o.text, o.error);
+        fail_msg("txadmin %s %s: exit code %d, not %d with \"%s\": %s%s", args[0],
+                 args[1] != NULL ? args[1] : "", o.code, code, part, o.text, o.error);
     world_output_release(&o);
 }
 
@@ -454,7 +454,7 @@ void kit_assert_sound(struct kit *k)
     for (int i = 0; i < 2; i++)
         receipts[i] = kit_all_receipts(k, i);
     if (strcmp(receipts[0], receipts[1]) != 0)
-        fail_msg("half a transaction: bank_a has receipts «%s», bank_b has «%s»", receipts[0], receipts[1]);
+        fail_msg("half a transaction: bank_a has receipts \"%s\", bank_b has \"%s\"", receipts[0], receipts[1]);
     free(receipts[0]);
     free(receipts[1]);
     assert_int_equal(world_sum_balances(k->world), 2 * KIT_ACCOUNTS * KIT_BALANCE);

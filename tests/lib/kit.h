@@ -20,20 +20,20 @@
 enum {
     KIT_ACCOUNTS = 100,
     KIT_BALANCE = 1000,
-    KIT_SETTLE_MS = 30000,  /* more than any recovery takes */
-    KIT_TOLD_LIMIT = 16384, /* maximum number of transfers in one test */
+    KIT_SETTLE_MS = 30000,    /* more than any recovery takes */
+    KIT_RESULT_LIMIT = 16384, /* maximum number of transfers in one test */
     KIT_ID_SIZE = 96,
     KIT_NODES = 6, /* enough for a full group plus one node that is refused */
 };
 
 /* The result that a client got for one transfer. */
-struct kit_told {
+struct kit_commit_result {
     char id[KIT_ID_SIZE]; /* the transaction's id, which also names the receipt */
     int rc;               /* the result of txn_commit(), or 1 if the client reported none */
 };
 
 struct kit_account {
-    struct kit_told told[KIT_TOLD_LIMIT];
+    struct kit_commit_result results[KIT_RESULT_LIMIT];
     size_t n;
 };
 
@@ -163,7 +163,7 @@ void kit_await_crash(struct world_process *p, const char *point);
 void kit_hear(struct world_process *client, struct kit_account *account, unsigned timeout_ms);
 /* Runs kit_assert_sound(), then asserts that the client's results, the databases and the coordinator's current
  * answers all agree. */
-void kit_assert_told(struct kit *k, const struct kit_account *account);
+void kit_assert_results(struct kit *k, const struct kit_account *account);
 
 /* Outcome queries to a single node, as from a client that thinks it is the leader (kit_ask.c) */
 
@@ -196,7 +196,7 @@ uint64_t kit_load_progress(struct kit *k, size_t more);
 /* Reads the reports that the client sent before a fault and that are still in the pipe. */
 void kit_load_drain(struct kit *k);
 /* Counts the transfers for which the client has reported a result. */
-size_t kit_load_told(const struct kit *k);
+size_t kit_load_results(const struct kit *k);
 /* Kills the client. Asserts that every reported result was a commit, and that the databases agree. */
 void kit_load_end(struct kit *k);
 /* Like kit_load_end(), but allows results other than a commit. */

@@ -140,7 +140,7 @@ static bool transfer(struct run *r)
     if (rc == TX_OK && r->stock != 0)
         rc = stock_take(r->stock, t, 1, &e);
     worked = rc == TX_OK;
-    world_client_tell("try %s", id);
+    world_client_report("try %s", id);
     if (worked)
         rc = txn_commit(t, is_logged(r) ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
     else if (txn_rollback(t, NULL) == TX_OK)
@@ -148,7 +148,7 @@ static bool transfer(struct run *r)
     txn_free(t);
     if (rc != TX_OK)
         fprintf(stderr, "%s: %s: %s\n", tx_strerror(rc), id, e.msg);
-    world_client_tell("told %d %s %.*s", rc, id, rc == TX_OK ? 0 : (int)strcspn(e.msg, "\n"), e.msg);
+    world_client_report("told %d %s %.*s", rc, id, rc == TX_OK ? 0 : (int)strcspn(e.msg, "\n"), e.msg);
     return worked;
 }
 
@@ -286,11 +286,11 @@ void kit_await_crash(struct world_process *p, const char *point)
 
 /* Finds the latest attempt with this id. It need not be the last entry, because the threads' lines
  * interleave. */
-static struct kit_told *find_try(struct kit_account *account, const char *id)
+static struct kit_commit_result *find_try(struct kit_account *account, const char *id)
 {
     for (size_t i = account->n; i > 0; i--) {
-        if (strcmp(account->told[i - 1].id, id) == 0)
-            return &account->told[i - 1];
+        if (strcmp(account->results[i - 1].id, id) == 0)
+            return &account->results[i - 1];
     }
     fail_msg("the client was told of %s, which it never tried", id);
     return NULL;
@@ -298,15 +298,15 @@ static struct kit_told *find_try(struct kit_account *account, const char *id)
 
 static void note(struct kit_account *account, const char *line)
 {
-    struct kit_told t = {.rc = 1};
+    struct kit_commit_result t = {.rc = 1};
 
     if (sscanf(line, "try %95s", t.id) == 1) {
-        assert_true(account->n < KIT_TOLD_LIMIT);
-        account->told[account->n++] = t;
+        assert_true(account->n < KIT_RESULT_LIMIT);
+        account->results[account->n++] = t;
     } else if (sscanf(line, "told %d %95s", &t.rc, t.id) == 2) {
         find_try(account, t.id)->rc = t.rc;
     } else {
-        fail_msg("the client told «%s»", line);
+        fail_msg("the client told \"%s\"", line);
     }
 }
 
@@ -346,7 +346,7 @@ static enum tx_outcome ask_outcome(tx_client *client, const char *id)
     return q.outcome;
 }
 
-static void check_told(const struct kit_told *t, bool done, enum tx_outcome outcome)
+static void check_reported(const struct kit_commit_result *t, bool done, enum tx_outcome outcome)
 {
     bool committed = t->rc == TX_OK || t->rc == TX_ETIMEOUT;
 
@@ -364,7 +364,7 @@ static void check_told(const struct kit_told *t, bool done, enum tx_outcome outc
         fail_msg("%s was not told its outcome, and asked for it the coordinator says %d", t->id, outcome);
 }
 
-void kit_assert_told(struct kit *k, const struct kit_account *account)
+void kit_assert_results(struct kit *k, const struct kit_account *account)
 {
     tx_client *client = kit_client(k);
     enum tx_outcome first, again;
@@ -374,12 +374,12 @@ void kit_assert_told(struct kit *k, const struct kit_account *account)
     receipts = kit_all_receipts(k, 0);
     journal = k->stock.process != NULL ? stock_journal(&k->stock) : NULL;
     for (size_t i = 0; i < account->n; i++) {
-        const struct kit_told *t = &account->told[i];
+        const struct kit_commit_result *t = &account->results[i];
 
         if (strcmp(t->id, "-") == 0)
             continue;
         first = ask_outcome(client, t->id);
-        check_told(t, strstr(receipts, t->id) != NULL, first);
+        check_reported(t, strstr(receipts, t->id) != NULL, first);
         if (journal != NULL && stock_committed(journal, t->id) != (strstr(receipts, t->id) != NULL))
             fail_msg("%s is in the service's journal or in the banks, not in both", t->id);
         again = ask_outcome(client, t->id);

@@ -7,21 +7,21 @@ enum {
     DRAIN_MS = 90, /* limit on draining, in case the fault does not stop the client */
 };
 
-size_t kit_load_told(const struct kit *k)
+size_t kit_load_results(const struct kit *k)
 {
     size_t n = k->load.account.n;
 
-    return n > 0 && k->load.account.told[n - 1].rc == 1 ? n - 1 : n;
+    return n > 0 && k->load.account.results[n - 1].rc == 1 ? n - 1 : n;
 }
 
 uint64_t kit_load_progress(struct kit *k, size_t more)
 {
     uint64_t start = world_now_ms();
-    size_t goal = kit_load_told(k) + more;
+    size_t goal = kit_load_results(k) + more;
 
-    while (kit_load_told(k) < goal) {
+    while (kit_load_results(k) < goal) {
         if (world_now_ms() > start + KIT_SETTLE_MS)
-            fail_msg("the client has come to a standstill after %zu transfers", kit_load_told(k));
+            fail_msg("the client has come to a standstill after %zu transfers", kit_load_results(k));
         kit_hear(k->load.client, &k->load.account, 5);
     }
     return world_now_ms() - start;
@@ -57,17 +57,17 @@ static void stop(struct kit *k)
 void kit_load_end(struct kit *k)
 {
     stop(k);
-    for (size_t i = 0; i < kit_load_told(k); i++) {
-        const struct kit_told *t = &k->load.account.told[i];
+    for (size_t i = 0; i < kit_load_results(k); i++) {
+        const struct kit_commit_result *t = &k->load.account.results[i];
 
         if (t->rc != TX_OK && t->rc != 1)
             fail_msg("%s, number %zu, was told %s", t->id, i, tx_strerror(t->rc));
     }
-    kit_assert_told(k, &k->load.account);
+    kit_assert_results(k, &k->load.account);
 }
 
 void kit_load_end_mixed(struct kit *k)
 {
     stop(k);
-    kit_assert_told(k, &k->load.account);
+    kit_assert_results(k, &k->load.account);
 }

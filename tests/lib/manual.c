@@ -57,7 +57,7 @@ static char *find_block(const struct manual *m, char *page, const char *heading)
     at = at != NULL ? strstr(at, begin) : NULL;
     stop = at != NULL ? strstr(at + strlen(begin), end) : NULL;
     if (stop == NULL)
-        world_fail(m->world, "%s has no commands behind «%s»", m->page, heading);
+        world_fail(m->world, "%s has no commands behind \"%s\"", m->page, heading);
     stop[1] = '\0';
     return at + strlen(begin);
 }
@@ -148,6 +148,6 @@ void manual_follow(const struct manual *m, const char *heading)
         answer(m, line);
     if (world_process_wait(p, END_MS) != 0) {
         log = world_process_output(p);
-        world_fail(m->world, "«%s» of %s failed: %s", heading, m->page, log);
+        world_fail(m->world, "\"%s\" of %s failed: %s", heading, m->page, log);
     }
 }

@@ -1,5 +1,5 @@
-/* mariadb_mock: MariaDB's side of db_mock.h. MariaDB documentation, «Client/Server
- * Protocol». */
+/* mariadb_mock: MariaDB's side of db_mock.h. MariaDB documentation, "Client/Server
+ * Protocol". */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>

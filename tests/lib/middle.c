@@ -7,17 +7,17 @@
 static void open_agent(struct middle *m, int i)
 {
     static const char *const names[2] = {"agent_a", "agent_b"};
-    char told[WORLD_PATH_SIZE], moved[WORLD_PATH_SIZE + 8];
+    char advertised[WORLD_PATH_SIZE], moved[WORLD_PATH_SIZE + 8];
     struct kit *k = &m->kit;
 
-    snprintf(told, sizeof told, "ipc://%.80s/%s.socket", world_dir(k->world), names[i]);
-    snprintf(moved, sizeof moved, "%s.moved", told);
+    snprintf(advertised, sizeof advertised, "ipc://%.80s/%s.socket", world_dir(k->world), names[i]);
+    snprintf(moved, sizeof moved, "%s.moved", advertised);
     k->agent[i] = world_agent_new(k->world, names[i], &k->bank[i], 1,
-                                  WORLD_ARGS("--scan_interval", "500ms", "--listen", told));
+                                  WORLD_ARGS("--scan_interval", "500ms", "--listen", advertised));
     world_process_start_ready(k->agent[i], NULL);
-    if (rename(told + 6, moved + 6) != 0)
-        fail_msg("%s cannot be moved", told);
-    m->relays[MIDDLE_FIRST_AGENT + i] = relay_new(told, moved);
+    if (rename(advertised + 6, moved + 6) != 0)
+        fail_msg("%s cannot be moved", advertised);
+    m->relays[MIDDLE_FIRST_AGENT + i] = relay_new(advertised, moved);
 }
 
 void middle_open(struct middle *m, const char *name)
@@ -62,11 +62,11 @@ void middle_plan(struct middle *m, const struct relay_plan *plan)
         relay_plan(m->relays[i], plan);
 }
 
-size_t middle_mischief(struct middle *m)
+size_t middle_disturbed(struct middle *m)
 {
     size_t n = 0;
 
     for (int i = 0; i < MIDDLES; i++)
-        n += relay_mischief(m->relays[i]);
+        n += relay_disturbed(m->relays[i]);
     return n;
 }

@@ -27,7 +27,7 @@ void middle_settle(struct middle *m);
 struct world_process *middle_daemon(struct middle *m, int relay);
 /* Gives every relay this plan. */
 void middle_plan(struct middle *m, const struct relay_plan *plan);
-/* Returns the sum of relay_mischief() over all relays. */
-size_t middle_mischief(struct middle *m);
+/* Returns the sum of relay_disturbed() over all relays. */
+size_t middle_disturbed(struct middle *m);
 
 #endif

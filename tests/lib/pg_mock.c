@@ -1,4 +1,4 @@
-/* pg_mock: PostgreSQL's side of db_mock.h. PostgreSQL 15 manual, «Message Formats». */
+/* pg_mock: PostgreSQL's side of db_mock.h. PostgreSQL 15 manual, "Message Formats". */
 #include <arpa/inet.h>
 #include <assert.h>
 #include <stdio.h>

@@ -50,7 +50,7 @@ struct relay {
     int listener, wake;
     bool ends, records;
     unsigned seed, n_connections;
-    size_t mischief;
+    size_t disturbed;
     struct relay_plan plan;
     struct line lines[LINES];
     struct late late[LATE_LIMIT]; /* in no order */
@@ -126,7 +126,7 @@ static bool line_write(struct relay *r, struct line *l, const struct relay_messa
         size_t at = sp_frame_size(r->listen) - 1 - (unsigned)rand_r(&r->seed) % 3;
 
         frame[at] ^= (uint8_t)(1U << (rand_r(&r->seed) % 8));
-        r->mischief++;
+        r->disturbed++;
     }
     return write_all(l->flow[m->way].to, frame, sp_frame_size(r->listen)) &&
            write_all(l->flow[m->way].to, m->body, m->len);
@@ -157,7 +157,7 @@ static void delay(struct relay *r, const struct relay_message *m)
 {
     struct late *late = &r->late[r->n_late];
 
-    r->mischief++;
+    r->disturbed++;
     if (r->n_late == LATE_LIMIT)
         return; /* the queue is full, so the message is dropped */
     late->due_ms = world_now_ms() + (unsigned)rand_r(&r->seed) % LATE_MS;
@@ -185,14 +185,14 @@ static bool misplace(struct relay *r, struct line *l, const struct relay_message
     memcpy(wrong.body, other, SP_HEADER);
     written = line_write(r, l, &wrong);
     free(wrong.body);
-    r->mischief++;
+    r->disturbed++;
     return written;
 }
 
 static void flip(struct relay *r, struct relay_message *m)
 {
     m->body[(size_t)rand_r(&r->seed) % m->len] ^= (uint8_t)(1U << (rand_r(&r->seed) % 8));
-    r->mischief++;
+    r->disturbed++;
 }
 
 /* Applies the plan to a message and forwards it. Returns false if the connection must be closed. */
@@ -204,7 +204,7 @@ static bool pass(struct relay *r, struct line *l, struct relay_message *m)
     keep(r, m);
     note_number(l, m);
     if (plan->hook != NULL && !plan->hook(plan->ctx, r, m)) {
-        r->mischief++;
+        r->disturbed++;
         return true;
     }
     if (m->len >= SP_HEADER && m->way == RELAY_TO_CALLER && chance(r, plan->misplace))
@@ -212,7 +212,7 @@ static bool pass(struct relay *r, struct line *l, struct relay_message *m)
     if (m->len > 0 && chance(r, plan->flip))
         flip(r, m);
     if (chance(r, plan->lose)) {
-        r->mischief++;
+        r->disturbed++;
         return written;
     }
     if (chance(r, plan->twice))
@@ -415,12 +415,12 @@ void relay_plan(struct relay *r, const struct relay_plan *plan)
     pthread_mutex_unlock(&r->mutex);
 }
 
-size_t relay_mischief(struct relay *r)
+size_t relay_disturbed(struct relay *r)
 {
     size_t n;
 
     pthread_mutex_lock(&r->mutex);
-    n = r->mischief;
+    n = r->disturbed;
     pthread_mutex_unlock(&r->mutex);
     return n;
 }

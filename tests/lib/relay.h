@@ -42,7 +42,7 @@ const char *relay_address(const struct relay *r);
 /* Replaces the plan. With NULL, all messages pass unchanged. */
 void relay_plan(struct relay *r, const struct relay_plan *plan);
 /* Counts the messages that the relay has interfered with. */
-size_t relay_mischief(struct relay *r);
+size_t relay_disturbed(struct relay *r);
 
 /* Discards the previous recording, and starts recording messages up to a limit. */
 void relay_record(struct relay *r);

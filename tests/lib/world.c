@@ -54,12 +54,12 @@ static void take_ports(struct world *w)
 /* Uses $ASSENT_BUILD, or else the nearest directory above the running program that contains txcoordd. */
 static void find_build(struct world *w)
 {
-    const char *told = getenv("ASSENT_BUILD");
+    const char *from_env = getenv("ASSENT_BUILD");
     char path[WORLD_PATH_SIZE + 16], *slash;
     ssize_t n;
 
-    if (told != NULL) {
-        snprintf(w->build, sizeof w->build, "%s", told);
+    if (from_env != NULL) {
+        snprintf(w->build, sizeof w->build, "%s", from_env);
         return;
     }
     n = readlink("/proc/self/exe", w->build, sizeof w->build - 1);

@@ -305,7 +305,7 @@ struct world_job {
 /* Call this first in main(). If the process was started as a client, it runs the job and exits. */
 void world_client_main(int argc, char **argv, const struct world_job *jobs);
 /* Sends one line from the client to its parent. */
-void world_client_tell(const char *format, ...) __attribute__((format(printf, 1, 2)));
+void world_client_report(const char *format, ...) __attribute__((format(printf, 1, 2)));
 /* Starts a client. args[0] selects the job, and `name` names the process and its log. */
 struct world_process *world_client_start(struct world *w, const char *name, const char *env,
                                          const char *const *args);

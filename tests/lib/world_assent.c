@@ -53,18 +53,18 @@ struct world_process *world_coordinator_new(struct world *w, const char *name, c
     return make_on(h, w, name, argv, flags);
 }
 
-/* Puts a relay or proxy in front of a node's `listen` address if the options ask for one. Sets `told` to the
- * address that its callers, or its peers, must use. */
-static void put_between(struct world *w, unsigned id, int peers, const struct world_host *h, char *told,
+/* Puts a relay or proxy in front of a node's `listen` address if the options ask for one. Sets `reported` to
+ * the address that its callers, or its peers, must use. */
+static void put_between(struct world *w, unsigned id, int peers, const struct world_host *h, char *reported,
                         const char *listen)
 {
-    memcpy(told, listen, WORLD_NAME_SIZE);
+    memcpy(reported, listen, WORLD_NAME_SIZE);
     if (w->options.relays) {
-        new_address(w, h, told);
-        w->relays[id][peers] = relay_new(told, listen);
+        new_address(w, h, reported);
+        w->relays[id][peers] = relay_new(reported, listen);
     } else if (w->options.disorder && peers) {
-        new_address(w, h, told);
-        proxy_start(w, id, told, listen);
+        new_address(w, h, reported);
+        proxy_start(w, id, reported, listen);
     }
 }
 
@@ -86,7 +86,7 @@ void world_relays_release(struct world *w)
 struct world_process *world_node_new(struct world *w, unsigned id, bool listed, const char *const *flags)
 {
     char program[WORLD_PATH_SIZE], data[2 * WORLD_PATH_SIZE], name[WORLD_NAME_SIZE], number[16];
-    char peer_listen[WORLD_NAME_SIZE], told[WORLD_NAME_SIZE];
+    char peer_listen[WORLD_NAME_SIZE], reported[WORLD_NAME_SIZE];
     struct world_host *h = new_host(w);
     char *peer = w->node_peers[id], *listen = w->node_addresses[id];
     const char *argv[WORLD_ARG_LIMIT + 1] = {world_program(w, "txcoordd", program),
@@ -95,7 +95,7 @@ struct world_process *world_node_new(struct world *w, unsigned id, bool listed, 
                                              "--listen",
                                              listen,
                                              "--advertise",
-                                             told,
+                                             reported,
                                              "--peer_listen",
                                              peer_listen,
                                              "--peer_advertise",
@@ -109,10 +109,10 @@ struct world_process *world_node_new(struct world *w, unsigned id, bool listed, 
     snprintf(data, sizeof data, "%s/%s.data", w->dir, name);
     new_address(w, h, listen);
     new_address(w, h, peer_listen);
-    put_between(w, id, 0, h, told, listen);
+    put_between(w, id, 0, h, reported, listen);
     put_between(w, id, 1, h, peer, peer_listen);
     if (listed)
-        snprintf(w->coordinators + n, sizeof w->coordinators - n, "%s%s", n > 0 ? "," : "", told);
+        snprintf(w->coordinators + n, sizeof w->coordinators - n, "%s%s", n > 0 ? "," : "", reported);
     world_keys_flags(w, name, argv, 13);
     return make_on(h, w, name, argv, flags);
 }

@@ -24,7 +24,7 @@ void world_client_main(int argc, char **argv, const struct world_job *jobs)
 }
 
 /* Uses a single write, so that a killed client never leaves half a line. */
-void world_client_tell(const char *format, ...)
+void world_client_report(const char *format, ...)
 {
     char line[WORLD_LINE_SIZE];
     va_list args;

@@ -174,7 +174,7 @@ size_t world_keys_flags(const struct world *w, const char *who, const char **arg
     return n;
 }
 
-static bool believes(void *ctx, const uint8_t key[KEY_SIZE])
+static bool trusts(void *ctx, const uint8_t key[KEY_SIZE])
 {
     const struct key_entry *k = keyring_find(&((struct world_security *)ctx)->security.ring, key);
 
@@ -185,7 +185,7 @@ static int open_security(struct world_security *s, const char *identity, const c
 {
     const struct security_options options = {.identity = identity, .keys = keys, .purpose = "the test"};
 
-    s->channel = (struct channel_security){.self = &s->security.self, .accept = believes, .ctx = s};
+    s->channel = (struct channel_security){.self = &s->security.self, .accept = trusts, .ctx = s};
     return security_open(&s->security, &options, e);
 }
 

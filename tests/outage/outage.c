@@ -297,7 +297,7 @@ static long long prepared(PGconn *conn)
 
 static void await_recovery(void)
 {
-    uint64_t moved = world_now_ms(), told = moved, looked;
+    uint64_t moved = world_now_ms(), printed = moved, looked;
     long long left = -1, before = -1;
     PGconn *conn[BANKS_MAX];
 
@@ -312,8 +312,8 @@ static void await_recovery(void)
         if (left != before)
             moved = world_now_ms();
         before = left;
-        if (!set.json && world_now_ms() - told >= 5000) {
-            told = world_now_ms();
+        if (!set.json && world_now_ms() - printed >= 5000) {
+            printed = world_now_ms();
             fprintf(stderr, "%lld branches are left\n", left);
         }
         if (world_now_ms() - moved > STILL_MS)

@@ -35,22 +35,22 @@ enum {
     X(LAST_WINS, "a later decision overrides the first", 120)                               \
     X(DROP_UNACKNOWLEDGED, "a record is dropped before its client has acknowledged it", 60) \
     X(DROP_UNRESOLVED, "a record is dropped before all branches have reported", 60)         \
-    X(DECIDED_ANEW, "a number that was acknowledged is decided anew", 60)                   \
-    X(LYING_DISK, "a forced write is acknowledged and not forced", 60)                      \
+    X(DECIDED_ANEW, "an acknowledged transaction is decided again", 60)                     \
+    X(LYING_DISK, "the disk acknowledges a sync without doing it", 60)                      \
     X(DOUBLE_VOTE, "a vote for a leader does not survive a crash", 120)                     \
-    X(NOT_FOUND_IS_SUCCESS, "«not found» at commit is taken for success", 150)              \
-    X(NOT_FOUND_IS_ROLLED_BACK, "«not found» at rollback is taken for success", 400)        \
-    X(PRESUME_OPEN, "an agent rolls back what it is told to wait for", 60)                  \
+    X(NOT_FOUND_IS_SUCCESS, "\"not found\" at commit counts as success", 150)               \
+    X(NOT_FOUND_IS_ROLLED_BACK, "\"not found\" at rollback counts as success", 400)         \
+    X(PRESUME_OPEN, "an agent rolls back a branch that must wait", 60)                      \
     X(UNFORCED_TAIL, "the tail of the log that recovery read is not forced", 150)           \
-    X(EARLY_PROOF, "the transaction id of a branch is believed without its vote", 300)      \
-    X(DOUBLE_PREPARED, "an agent prepares what late doubles have begun anew", 250)          \
+    X(EARLY_PROOF, "a branch's transaction id is trusted without its vote", 300)            \
+    X(DUPLICATE_PREPARED, "an agent prepares a branch that a late duplicate began", 250)    \
     X(VOTE_LOST, "a branch that voted yes is not durable", 60)                              \
-    X(CLIENT_GIVES_UP, "a client that gets no answer takes it for an abort", 60)            \
-    X(DOUBT_WAITS, "a client that is in doubt goes on asking for nothing", 200)             \
+    X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                  \
+    X(DOUBT_WAITS, "a client in doubt does not resend its request", 200)                    \
     X(SILENCE_IS_YES, "the leader commits without waiting for every vote", 60)              \
     X(NO_SCAN, "agents never look for branches in doubt", 60)                               \
     X(NO_END, "records are never ended", 60)                                                \
-    X(UNORDERED, "a node applies its entries otherwise than the others", 60)                \
+    X(UNORDERED, "a node applies its entries differently from the others", 60)              \
     X(NO_HOLD, "commits go on during a restore point or snapshot", 60)                      \
     X(HOLD_UNFINISHED, "a snapshot does not wait for decided branches", 60)                 \
     X(HOLD_UNCONFIRMED, "a snapshot counts although its hold was not confirmed", 200)       \
@@ -59,16 +59,16 @@ enum {
     X(LOCK_ONE_PHASE, "a transaction with a lock commits in one phase", 60)                 \
     X(LOCK_GRANTED_TWICE, "a new leader grants locks that are held", 100)                   \
     X(LOCK_RELEASED_EARLY, "a lock is released before the branches are finished", 60)       \
-    X(PHASE_TWO_EARLY, "a client commits what is but staged", 60)                           \
-    X(FENCE_HITS_STAGED, "what is staged is aborted with its session", 60)                  \
+    X(PHASE_TWO_EARLY, "a client commits branches that are only staged", 60)                \
+    X(FENCE_HITS_STAGED, "a staged transaction is aborted when its session ends", 60)       \
     X(BACKEND_LIVES, "a branch counts as missing while its session lives", 400)             \
-    X(TIMEOUT_HITS_STAGED, "a leader aborts what was staged by then", 120)                  \
-    X(ABORT_UNSEEN, "what is staged is aborted without a look", 60)                         \
-    X(TELL_UNSTAGED, "a client does not wait for the stage", 60)                            \
-    X(LOST_IS_NO, "a staged branch's lost vote is taken for a no", 250)                     \
-    X(STAGED_IS_PRESUMED, "what is staged counts as not there", 60)                         \
-    X(SOME_PREPARED, "what is staged is committed for one branch", 60)                      \
-    X(NO_RECOVERY, "nobody looks at the branches of what is staged", 60)
+    X(TIMEOUT_HITS_STAGED, "a leader's timeout aborts a staged transaction", 120)           \
+    X(ABORT_UNSEEN, "a staged transaction is aborted without checking its branches", 60)    \
+    X(TELL_UNSTAGED, "a client reports a commit before the staged record is logged", 60)    \
+    X(LOST_IS_NO, "a staged branch's lost vote counts as a no", 250)                        \
+    X(STAGED_IS_PRESUMED, "a staged transaction is treated as having no record", 60)        \
+    X(SOME_PREPARED, "one prepared branch commits a staged transaction", 60)                \
+    X(NO_RECOVERY, "the branches of staged transactions are never checked", 60)
 
 enum sabotage {
 #define SABOTAGE_ENUM(name, text, seeds) SABOTAGE_##name,
@@ -98,7 +98,7 @@ enum sabotage {
     X(slow_answer)       \
     X(slow_prepare)      \
     X(settle_waits)      \
-    X(tell_lost)         \
+    X(final_lost)        \
     X(unforced_lost)     \
     X(torn_write)        \
     X(disk_error)        \
@@ -118,7 +118,7 @@ enum sabotage {
     X(fenced)            \
     X(decided_twice)     \
     X(decided_otherwise) \
-    X(late_double)       \
+    X(late_duplicate)    \
     X(staged)            \
     X(spared)            \
     X(restore_point)     \
@@ -143,8 +143,8 @@ enum outcome {
     OUTCOME_LATE,  /* TX_ETIMEOUT: committed, but some branches are unfinished */
     OUTCOME_DOUBT, /* TX_EINDOUBT */
     OUTCOME_HEURISTIC,
-    OUTCOME_FAILED, /* any other error */
-    OUTCOME_UNTOLD, /* the application died before it got the outcome */
+    OUTCOME_FAILED,     /* any other error */
+    OUTCOME_UNREPORTED, /* the application died before it got the outcome */
     OUTCOME_COUNT
 };
 
@@ -242,7 +242,7 @@ void proc_kill(struct proc *p);
 void sim_point(const char *what);
 
 /* Adds a line to the story, which is the event log of the run. */
-void sim_tell(const char *who, const char *format, ...) __attribute__((format(printf, 2, 3)));
+void sim_log(const char *who, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Chooses the transaction whose lines are highlighted when the story is saved. */
 void sim_about(uint64_t session, uint64_t sequence);
 /* Reports a failed check and ends the run of this seed. */

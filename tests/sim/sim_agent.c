@@ -12,7 +12,7 @@ struct rm {
     struct rm_options options;
     struct proc *proc;
     unsigned incarnation, server;
-    bool told;
+    bool reported;
 };
 
 struct rm_work {
@@ -286,7 +286,7 @@ static void sim_list(struct rm *rm, const char *prefix, const char *after, unsig
 
 /* availability of the resource */
 
-static void tell_status(void *arg)
+static void report_status(void *arg)
 {
     struct rm *rm = arg;
     bool up = server_up(rm->server);
@@ -294,7 +294,7 @@ static void tell_status(void *arg)
     rm->options.status(rm->options.arg, up, up ? NULL : "the server is down");
 }
 
-static void tell_lost(void *arg)
+static void report_lost(void *arg)
 {
     struct rm_work *w = arg;
 
@@ -313,9 +313,9 @@ void agent_server_changed(unsigned server)
         for (struct rm_work *w = works; w != NULL && !server_up(server); w = w->next) {
             if (w->rm == rm && !w->ended && !w->over && w->pending == NULL &&
                 w->work->state == WORK_ROLLED_BACK)
-                loop_post(rm->proc, 0, tell_lost, w);
+                loop_post(rm->proc, 0, report_lost, w);
         }
-        loop_post(rm->proc, sim_random(5000), tell_status, rm);
+        loop_post(rm->proc, sim_random(5000), report_status, rm);
     }
 }
 
@@ -330,7 +330,7 @@ static int sim_open(struct rm **out, const struct rm_options *options, struct tx
     rm->incarnation = rm->proc->incarnation;
     rm->server = (unsigned)atoi(options->settings);
     open_rms[rm->proc->number] = rm;
-    loop_post(rm->proc, 1000, tell_status, rm);
+    loop_post(rm->proc, 1000, report_status, rm);
     *out = rm;
     return TX_OK;
 }

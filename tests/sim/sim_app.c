@@ -323,13 +323,13 @@ static void remember_doubt(struct app *a, struct txn *t)
     a->doubt_ids[a->n_doubts++] = t->id;
 }
 
-static void tell_result(struct app *a, struct txn *t, int code, const char *what, const struct tx_error *e)
+static void log_result(struct app *a, struct txn *t, int code, const char *what, const struct tx_error *e)
 {
-    sim_tell(a->proc->name, "%llu/%llu %s -> %s%s%s", (unsigned long long)t->id.session,
-             (unsigned long long)t->id.sequence, what, tx_strerror(code), code == TX_OK ? "" : ": ",
-             code == TX_OK ? "" : e->msg);
+    sim_log(a->proc->name, "%llu/%llu %s -> %s%s%s", (unsigned long long)t->id.session,
+            (unsigned long long)t->id.sequence, what, tx_strerror(code), code == TX_OK ? "" : ": ",
+            code == TX_OK ? "" : e->msg);
     sim_tally->outcomes[outcome_of(code)]++;
-    check_told(&t->id, code);
+    check_reported(&t->id, code);
 }
 
 /* Sometimes ends a branch behind libtx's back. Returns the error that libtx must report, or TX_OK for none. */
@@ -350,7 +350,7 @@ static int end_taken(struct txn *t, int want, struct tx_error *e)
     int rc = commits ? txn_commit(t, TXN_COMPLETED, e) : txn_rollback(t, e);
 
     if (rc != (commits || want != TX_EROLLBACK ? want : TX_OK))
-        sim_fail("truth: a branch was ended by the application, and it was told «%s»", tx_strerror(rc));
+        sim_fail("truth: a branch was ended by the application, and it was told \"%s\"", tx_strerror(rc));
     return TX_EROLLBACK;
 }
 
@@ -369,9 +369,9 @@ static void one_transaction(struct worker *w)
         return;
     }
     sim_tally->transactions++;
-    sim_tally->outcomes[OUTCOME_UNTOLD]++; /* undone when the application gets the outcome */
-    sim_tell(a->proc->name, "%llu/%llu begins", (unsigned long long)t->id.session,
-             (unsigned long long)t->id.sequence);
+    sim_tally->outcomes[OUTCOME_UNREPORTED]++; /* undone when the application gets the outcome */
+    sim_log(a->proc->name, "%llu/%llu begins", (unsigned long long)t->id.session,
+            (unsigned long long)t->id.sequence);
     sim_lock_take(t);
     if (logged)
         (void)txn_id(t);
@@ -379,19 +379,19 @@ static void one_transaction(struct worker *w)
     if (good)
         taken = take_a_branch(t);
     if (taken != TX_OK) {
-        tell_result(a, t, end_taken(t, taken, &e), "ended by the application", &e);
+        log_result(a, t, end_taken(t, taken, &e), "ended by the application", &e);
     } else if (!good && sim_chance(7000)) {
         rc = txn_rollback(t, &e);
-        tell_result(a, t, rc == TX_OK ? TX_EROLLBACK : rc, "rollback", &e);
+        log_result(a, t, rc == TX_OK ? TX_EROLLBACK : rc, "rollback", &e);
     } else {
         rc = txn_commit(t, m.logged ? TXN_DECISION_LOGGED : TXN_COMPLETED, &e);
-        tell_result(a, t, rc, "commit", &e);
+        log_result(a, t, rc, "commit", &e);
         if (rc == TX_OK || rc == TX_ETIMEOUT)
             check_committed(&t->id, rc == TX_OK && !m.logged);
         if (rc == TX_EINDOUBT || logged)
             remember_doubt(a, t);
     }
-    sim_tally->outcomes[OUTCOME_UNTOLD]--;
+    sim_tally->outcomes[OUTCOME_UNREPORTED]--;
     txn_free(t);
 }
 
@@ -403,13 +403,13 @@ static bool ask_doubt(struct app *a, size_t i)
 
     if (tx_client_outcome(a->client, a->doubts[i], &outcome, &e) != TX_OK)
         return false;
-    sim_tell(a->proc->name, "%s: outcome %d", a->doubts[i], (int)outcome);
+    sim_log(a->proc->name, "%s: outcome %d", a->doubts[i], (int)outcome);
     if (outcome == TX_OUTCOME_PENDING)
         return false;
     if (outcome == TX_OUTCOME_FORGOTTEN)
         check_forgotten(&a->doubt_ids[i]);
     else
-        check_told(&a->doubt_ids[i], outcome == TX_OUTCOME_COMMITTED ? TX_ETIMEOUT : TX_EROLLBACK);
+        check_reported(&a->doubt_ids[i], outcome == TX_OUTCOME_COMMITTED ? TX_ETIMEOUT : TX_EROLLBACK);
     return true;
 }
 
@@ -507,7 +507,7 @@ void app_main(void *arg)
     tx_client_close(a->client);
     sim_lock_check();
     a->finished = true;
-    sim_tell(p->name, "has finished");
+    sim_log(p->name, "has finished");
 }
 
 bool app_finished(const struct proc *p)

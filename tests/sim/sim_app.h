@@ -11,7 +11,7 @@
  * Checks a result of txn_commit(), txn_rollback() or tx_client_outcome(). TX_OK means committed in every
  * branch; TX_ETIMEOUT means committed, but possibly unfinished.
  */
-void check_told(const struct txid *id, int code);
+void check_reported(const struct txid *id, int code);
 /*
  * Checks a commit that was just reported to the application. If `completed`, every branch must have committed.
  */
@@ -19,7 +19,7 @@ void check_committed(const struct txid *id, bool completed);
 /*
  * Notes that the client's final request was lost, so the transaction may stay undecided until its session ends.
  */
-void check_untold(const struct txid *id);
+void check_final_lost(const struct txid *id);
 /* Called when the application is still in doubt long after the faults have stopped. */
 void check_doubt_ends(const struct txid *id);
 /* Checks that the group was allowed to answer that it has forgotten the transaction. */

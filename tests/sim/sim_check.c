@@ -28,10 +28,10 @@ struct truth {
     struct branch_truth branches[BRANCHES]; /* indexed by branch number */
     struct txid id;                         /* set when the first branch is seen */
     enum verdict stands;
-    uint64_t promised; /* the step at which told_commit was set */
+    uint64_t promised; /* the step at which reported_commit was set */
     bool meddled, heuristic;
-    bool told_commit, told_rollback, told_doubt;
-    bool untold; /* the client's final request was lost */
+    bool reported_commit, reported_rollback, reported_doubt;
+    bool final_lost; /* the client's final request was lost */
 };
 
 /* The time at which each session ended, indexed by session id. It is 0 for an open session. */
@@ -116,20 +116,20 @@ static void look(const struct truth *t)
         return;
     if (committed && rolled_back)
         fail_of(t, "atomicity", "one branch is committed and another rolled back");
-    if (committed && t->told_rollback)
-        fail_of(t, "truth", "the application was told «rolled back», and a branch is committed");
-    if (rolled_back && t->told_commit)
-        fail_of(t, "truth", "the application was told «committed», and a branch is rolled back");
+    if (committed && t->reported_rollback)
+        fail_of(t, "truth", "the application was told \"rolled back\", and a branch is committed");
+    if (rolled_back && t->reported_commit)
+        fail_of(t, "truth", "the application was told \"committed\", and a branch is rolled back");
     if (committed && t->stands == VERDICT_ABORT)
         fail_of(t, "decision", "ABORT stands, and a branch is committed");
     if (rolled_back && t->stands == VERDICT_COMMIT)
         fail_of(t, "decision", "COMMIT stands, and a branch is rolled back");
-    if (t->told_commit && t->told_rollback)
-        fail_of(t, "one answer", "it was told «committed» and «rolled back»");
-    if (t->told_commit && t->stands == VERDICT_ABORT)
-        fail_of(t, "truth", "the application was told «committed», and ABORT stands");
-    if (t->told_rollback && t->stands == VERDICT_COMMIT)
-        fail_of(t, "truth", "the application was told «rolled back», and COMMIT stands");
+    if (t->reported_commit && t->reported_rollback)
+        fail_of(t, "one answer", "it was told \"committed\" and \"rolled back\"");
+    if (t->reported_commit && t->stands == VERDICT_ABORT)
+        fail_of(t, "truth", "the application was told \"committed\", and ABORT stands");
+    if (t->reported_rollback && t->stands == VERDICT_COMMIT)
+        fail_of(t, "truth", "the application was told \"rolled back\", and COMMIT stands");
 }
 
 void check_work(const struct work_item *w)
@@ -166,18 +166,18 @@ bool check_promised_before(const struct txid *id, uint64_t step)
 {
     const struct truth *t = truth_of(id->session, id->sequence);
 
-    return t->told_commit && t->promised < step;
+    return t->reported_commit && t->promised < step;
 }
 
-void check_told(const struct txid *id, int code)
+void check_reported(const struct txid *id, int code)
 {
     struct truth *t = truth_of(id->session, id->sequence);
 
-    if (!t->told_commit)
+    if (!t->reported_commit)
         t->promised = sim_tally->steps;
-    t->told_commit = t->told_commit || code == TX_OK || code == TX_ETIMEOUT;
-    t->told_rollback = t->told_rollback || code == TX_EROLLBACK;
-    t->told_doubt = t->told_doubt || code == TX_EINDOUBT;
+    t->reported_commit = t->reported_commit || code == TX_OK || code == TX_ETIMEOUT;
+    t->reported_rollback = t->reported_rollback || code == TX_EROLLBACK;
+    t->reported_doubt = t->reported_doubt || code == TX_EINDOUBT;
     look(t);
     if ((code == TX_EHEURISTIC || code == TX_EHAZARD) && !t->meddled)
         fail_of(t, "truth", "told of a heuristic outcome that nobody has caused");
@@ -189,20 +189,20 @@ void check_committed(const struct txid *id, bool completed)
 
     if (!t->meddled && server_lacks(id, !completed))
         fail_of(t, "truth",
-                completed ? "told «committed», and a branch is not committed"
-                          : "told «committed», and a branch is not even prepared");
+                completed ? "told \"committed\", and a branch is not committed"
+                          : "told \"committed\", and a branch is not even prepared");
 }
 
-void check_untold(const struct txid *id)
+void check_final_lost(const struct txid *id)
 {
-    truth_of(id->session, id->sequence)->untold = true;
+    truth_of(id->session, id->sequence)->final_lost = true;
 }
 
 void check_doubt_ends(const struct txid *id)
 {
     const struct truth *t = truth_of(id->session, id->sequence);
 
-    if (!t->untold)
+    if (!t->final_lost)
         fail_of(t, "liveness", "its application lives, and is in doubt for ever");
 }
 
@@ -219,7 +219,7 @@ void check_forgotten(const struct txid *id)
     struct truth *t = truth_of(id->session, id->sequence);
     uint64_t ended = id->session < sessions.n ? sessions.ended_us[id->session] : 0;
 
-    if (t->told_doubt && !t->told_commit && !t->told_rollback && !t->meddled &&
+    if (t->reported_doubt && !t->reported_commit && !t->reported_rollback && !t->meddled &&
         (ended == 0 || sim_now_us - ended < RETENTION_US))
         fail_of(t, "truth", "it is forgotten, and the application has never been told");
 }
@@ -241,8 +241,8 @@ void check_outcome(const struct txid *id, bool committed)
 
     if (!t->meddled && committed != (t->stands == VERDICT_COMMIT))
         fail_of(t, "one answer",
-                committed ? "somebody was told «committed», and ABORT stands"
-                          : "somebody was told «rolled back», and COMMIT stands");
+                committed ? "somebody was told \"committed\", and ABORT stands"
+                          : "somebody was told \"rolled back\", and COMMIT stands");
 }
 
 /* `at_ms` is the time at which the leader proposed the record, which may be applied much later. */
@@ -273,8 +273,8 @@ static void check_decide(const struct record *r, const struct ledger_result *res
         fail_of(t, "one answer", "a decision stood, and another one stands now");
     if (t->stands == VERDICT_NONE) {
         t->stands = result->verdict;
-        sim_tell("log", "%llu/%llu is decided: %s", (unsigned long long)r->session,
-                 (unsigned long long)r->sequence, verdict_name(result->verdict));
+        sim_log("log", "%llu/%llu is decided: %s", (unsigned long long)r->session,
+                (unsigned long long)r->sequence, verdict_name(result->verdict));
         decided.list[decided.n++ % RECENT] = t;
     }
     look(t);
@@ -464,7 +464,7 @@ static const char *check_truths(void)
 
     HASH_ITER(hh, truths, t, next)
     {
-        if (!t->meddled && (any_committed(t) || t->told_commit) && !all_committed(t))
+        if (!t->meddled && (any_committed(t) || t->reported_commit) && !all_committed(t))
             what = "is not committed in every branch";
         else if (t->meddled && t->stands == VERDICT_COMMIT && any_rolled_back(t) && !t->heuristic)
             what = "was rolled back by hand in a branch, and nobody was told";

@@ -24,7 +24,7 @@ static const struct cover_never never[] = {
     {"COMMIT_PENDING", "WORK_PREPARE", NULL, late_vote, true},
     {"ROLLBACK_PENDING", "ANSWERED_HEURISTIC_COMMIT", NULL, "a double, found prepared, and committed by hand",
      true},
-    {"DOUBLE", "ANSWERED_HEURISTIC_COMMIT", NULL, "committed by another agent while a double is given up",
+    {"DOUBLE", "ANSWERED_HEURISTIC_COMMIT", NULL, "committed by another agent while a duplicate rolls back",
      true},
     {"LEAVING", "WORK_COMMIT", NULL, "a commit that comes as the agent gives a double up", true},
     {"LEAVING", "FINISH_ONE_PHASE", NULL, "a commit that comes as the agent gives the application up", true},

@@ -103,7 +103,7 @@ static void check_cut(const struct sim_cut *c)
 
 static void mark_server(struct sim_cut *c, unsigned server)
 {
-    sim_tell(sim_self()->name, "marks %s", server_name(server));
+    sim_log(sim_self()->name, "marks %s", server_name(server));
     c->marks[server] = sim_tally->steps;
 }
 
@@ -174,7 +174,7 @@ static void on_point_event(void *arg, enum hold_event event, const struct tx_err
 {
     struct sim_cut *c = arg;
 
-    sim_tell(sim_self()->name, "restore point: %s", e != NULL ? e->msg : event == HOLD_READY ? "held" : "made");
+    sim_log(sim_self()->name, "restore point: %s", e != NULL ? e->msg : event == HOLD_READY ? "held" : "made");
     if (event == HOLD_READY && sim_options.sabotage != SABOTAGE_LATE_BACKUP)
         leader_snapshot(node_leader(sim_self()), &c->backup);
     if (event == HOLD_READY)

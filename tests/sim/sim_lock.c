@@ -52,8 +52,8 @@ static void take_one_lock(txn *t)
 
     g.mode = sim_chance(3000) ? TX_LOCK_SHARED : TX_LOCK_EXCLUSIVE;
     rc = sim_chance(2500) ? take_through_handle(t, &g, wait_ms) : txn_lock(t, g.name, g.mode, wait_ms, NULL);
-    sim_tell(sim_self()->name, "%" PRIu64 "/%" PRIu64 " lock %s -> %s", g.id.session, g.id.sequence, g.name,
-             tx_strerror(rc));
+    sim_log(sim_self()->name, "%" PRIu64 "/%" PRIu64 " lock %s -> %s", g.id.session, g.id.sequence, g.name,
+            tx_strerror(rc));
     if (rc == TX_EDEADLOCK)
         sim_count(FAULT_lock_deadlock);
     if (rc != TX_OK || n_grants == GRANT_LIMIT)

@@ -33,7 +33,8 @@ static const char *const fault_names[] = {
 };
 
 static const char *const outcome_names[OUTCOME_COUNT] = {
-    "committed", "rolled back", "committed, not everywhere yet", "in doubt", "heuristic", "failed", "untold"};
+    "committed", "rolled back", "committed, not everywhere yet", "in doubt", "heuristic",
+    "failed",    "unreported"};
 
 static struct {
     uint64_t seeds, from;
@@ -279,7 +280,7 @@ static uint64_t whole_number(const char *option)
     n = strtoull(optarg, &end, 10);
     if (*optarg >= '0' && *optarg <= '9' && *end == '\0' && errno == 0)
         return n;
-    fprintf(stderr, "sim: --%s: «%s» is not a number\n", option, optarg);
+    fprintf(stderr, "sim: --%s: \"%s\" is not a number\n", option, optarg);
     exit(2);
 }
 
@@ -290,7 +291,7 @@ static double duration(const char *option)
 
     if (end != optarg && *end == '\0' && n > 0 && n < 1e6)
         return n;
-    fprintf(stderr, "sim: --%s: «%s» is no duration\n", option, optarg);
+    fprintf(stderr, "sim: --%s: \"%s\" is no duration\n", option, optarg);
     exit(2);
 }
 

@@ -86,7 +86,7 @@ static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *
     if (n->leader != NULL) {
         learn_group(n);
         replog_get_status(n->replog, &status);
-        sim_tell(n->proc->name, "is given a snapshot of %zu bytes", len);
+        sim_log(n->proc->name, "is given a snapshot of %zu bytes", len);
         sim_count(FAULT_install);
         return leader_restore(n->leader, data, len, e);
     }
@@ -110,8 +110,8 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
     (void)ctx;
     learn_group(n);
     n->leading = role == REPLOG_LEADER;
-    sim_tell(n->proc->name, "%s in term %" PRIu64 ", the leader is %" PRIu64, n->leading ? "leads" : "follows",
-             term, leader_id);
+    sim_log(n->proc->name, "%s in term %" PRIu64 ", the leader is %" PRIu64, n->leading ? "leads" : "follows",
+            term, leader_id);
     if (n->leading)
         check_leader(term, places[n->proc->number].id);
     leader_set_role(n->leader, uv_now(&n->loop), server_wall_ms(), n->leading, leader_id);
@@ -124,7 +124,7 @@ static void stop(const char *what, const struct tx_error *e)
 
     if (!p->disk_failed)
         sim_fail("%s %s: %s", p->name, what, e->msg);
-    sim_tell(p->name, "%s: %s", what, e->msg);
+    sim_log(p->name, "%s: %s", what, e->msg);
     proc_kill(p);
 }
 
@@ -311,8 +311,8 @@ static void on_changed(void *arg, int rc, const char *why)
 {
     struct order *o = arg;
 
-    sim_tell(o->proc->name, "%s node %" PRIu64 ": %s %s", o->add ? "adds" : "removes", places[o->place].id,
-             tx_strerror(rc), why != NULL ? why : "");
+    sim_log(o->proc->name, "%s node %" PRIu64 ": %s %s", o->add ? "adds" : "removes", places[o->place].id,
+            tx_strerror(rc), why != NULL ? why : "");
     if (o == newest_order)
         node_change_rc = rc;
 }
@@ -346,7 +346,7 @@ void node_change(struct proc *leader, bool add, unsigned place, uint64_t replace
 static void on_transferred(void *arg, int rc, const char *why)
 {
     (void)why;
-    sim_tell(((struct proc *)arg)->name, "has handed over: %s", tx_strerror(rc));
+    sim_log(((struct proc *)arg)->name, "has handed over: %s", tx_strerror(rc));
 }
 
 static void run_transfer(void *arg)
@@ -371,8 +371,8 @@ static bool pick_doubt(void *arg, const struct leader_transaction *t)
 
 static void on_resolved(void *arg, int rc, enum verdict stands)
 {
-    sim_tell(((struct proc *)arg)->name, "operator's decision: %s, %s stands", tx_strerror(rc),
-             verdict_name(stands));
+    sim_log(((struct proc *)arg)->name, "operator's decision: %s, %s stands", tx_strerror(rc),
+            verdict_name(stands));
 }
 
 static void run_resolve(void *arg)
@@ -446,8 +446,8 @@ static void run_propose_late(void *arg)
     r.decide.origin = ORIGIN_RECOVERY;
     if (!n->leading || !pick_late(&r))
         return;
-    sim_tell(((struct proc *)arg)->name, "%" PRIu64 "/%" PRIu64 " is proposed by another: %s", r.session,
-             r.sequence, verdict_name((enum verdict)r.decide.verdict));
+    sim_log(((struct proc *)arg)->name, "%" PRIu64 "/%" PRIu64 " is proposed by another: %s", r.session,
+            r.sequence, verdict_name((enum verdict)r.decide.verdict));
     sim_count(FAULT_late_proposal);
     buf_init(&entry);
     record_begin(&entry);

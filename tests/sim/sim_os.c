@@ -316,7 +316,7 @@ void proc_start(struct proc *p)
     p->crash_in = p->power_cut && !p->falls ? 1 + (unsigned)sim_random(80) : 0;
     p->trips = false;
     p->paused_us = 0;
-    sim_tell(p->name, "starts");
+    sim_log(p->name, "starts");
     fiber_new(p, p->main, p);
 }
 
@@ -326,7 +326,7 @@ void proc_kill(struct proc *p)
 
     if (!p->up)
         return;
-    sim_tell(p->name, "dies");
+    sim_log(p->name, "dies");
     p->up = false;
     net_proc_gone(p);
     posix_proc_gone(p);
@@ -353,7 +353,7 @@ void sim_point(const char *what)
 
     if (p == NULL || p->crash_in == 0 || --p->crash_in > 0)
         return;
-    sim_tell(p->name, "is killed at %s", what);
+    sim_log(p->name, "is killed at %s", what);
     sim_count(FAULT_crash_point);
     proc_kill(p);
 }
@@ -384,7 +384,7 @@ void sim_about(uint64_t session, uint64_t sequence)
              (unsigned long long)sequence);
 }
 
-void sim_tell(const char *who, const char *format, ...)
+void sim_log(const char *who, const char *format, ...)
 {
     char *line = os.story[os.lines % STORY_LINES];
     uint64_t us = sim_now_us - 1700000000ULL * 1000000;
@@ -421,7 +421,7 @@ void sim_fail(const char *format, ...)
     va_start(args, format);
     vsnprintf(sim_tally->why, sizeof sim_tally->why, format, args);
     va_end(args);
-    sim_tell("CHECK", "%s", sim_tally->why);
+    sim_log("CHECK", "%s", sim_tally->why);
     sim_tally->failed = true;
     story_save();
     fflush(stdout);
@@ -431,7 +431,7 @@ void sim_fail(const char *format, ...)
 /* Saves the story after a crash or failed assert, then raises the signal again to get a core dump. */
 static void on_signal(int number)
 {
-    sim_tell("CHECK", "%s in %s", strsignal(number), sim_self() != NULL ? sim_self()->name : "the simulator");
+    sim_log("CHECK", "%s in %s", strsignal(number), sim_self() != NULL ? sim_self()->name : "the simulator");
     story_save();
     signal(number, SIG_DFL);
     raise(number);

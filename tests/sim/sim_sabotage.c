@@ -131,7 +131,7 @@ static void count_rare(const struct ledger *l, const struct record *r, const str
         sim_count(d->verdict == (enum verdict)r->decide.verdict ? FAULT_decided_twice
                                                                 : FAULT_decided_otherwise);
     if (result->verdict == VERDICT_NONE)
-        sim_count(FAULT_late_double);
+        sim_count(FAULT_late_duplicate);
 }
 
 static void break_after(struct ledger *l, uint64_t index, const struct record *r)
@@ -215,5 +215,5 @@ int __wrap_wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal
 
 bool __wrap_branches_knew(const struct branches *t, const struct agent_branch *h, uint64_t mark)
 {
-    return __real_branches_knew(t, h, mark) || sim_options.sabotage == SABOTAGE_DOUBLE_PREPARED;
+    return __real_branches_knew(t, h, mark) || sim_options.sabotage == SABOTAGE_DUPLICATE_PREPARED;
 }

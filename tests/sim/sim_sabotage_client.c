@@ -50,11 +50,11 @@ static void add_proofs(const struct finish *f, const struct wire_message *m, str
 }
 
 /* Sometimes drops a request that nobody waits for, as if the client had no memory to queue it. */
-static bool tell_lost(const struct waiter *w)
+static bool final_lost(const struct waiter *w)
 {
     if (w != NULL || world_calm() || !sim_chance(1000))
         return false;
-    sim_count(FAULT_tell_lost);
+    sim_count(FAULT_final_lost);
     return true;
 }
 
@@ -66,8 +66,8 @@ int __wrap_call_start(struct call *c, struct calls *cs, struct waiter *w, const 
 
     if (sim_options.sabotage == SABOTAGE_DOUBT_WAITS && w == NULL)
         return TX_ENOMEM;
-    if (tell_lost(w)) {
-        check_untold(&m->decide.id);
+    if (final_lost(w)) {
+        check_final_lost(&m->decide.id);
         return TX_ENOMEM;
     }
     if (sim_options.sabotage == SABOTAGE_EARLY_PROOF && w != NULL && m->type == WIRE_DECIDE) {

@@ -65,8 +65,8 @@ static void move(struct work_item *w, enum work_state to, const char *why)
 {
     if (w->state == to)
         return;
-    sim_tell(server_name(w->server), "%llu/%llu branch %u: %s -> %s (%s)", (unsigned long long)w->id.session,
-             (unsigned long long)w->id.sequence, w->number, state_names[w->state], state_names[to], why);
+    sim_log(server_name(w->server), "%llu/%llu branch %u: %s -> %s (%s)", (unsigned long long)w->id.session,
+            (unsigned long long)w->id.sequence, w->number, state_names[w->state], state_names[to], why);
     w->after_vote = w->state == WORK_PREPARED && to == WORK_ROLLED_BACK;
     w->state = to;
     w->reached[to] = sim_tally->steps;
@@ -505,7 +505,7 @@ static void comes_back(void *arg, uint64_t server)
 {
     (void)arg;
     servers[server].down = false;
-    sim_tell(server_name((unsigned)server), "is up again, %zu prepared", server_prepared((unsigned)server));
+    sim_log(server_name((unsigned)server), "is up again, %zu prepared", server_prepared((unsigned)server));
     agent_server_changed((unsigned)server);
 }
 
@@ -523,7 +523,7 @@ void server_crash(unsigned server, uint64_t down_us)
 {
     if (servers[server].down)
         return;
-    sim_tell(server_name(server), "crashes");
+    sim_log(server_name(server), "crashes");
     sim_count(FAULT_server_crash);
     servers[server].down = true;
     servers[server].epoch++;

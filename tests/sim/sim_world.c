@@ -120,7 +120,7 @@ void world_trip(struct proc *p)
     sim_count(FAULT_trip);
     p->trips = !p->falls;
     world.stumbles[p - sim_procs] = true;
-    sim_tell(p->name, "%s before a sync", p->falls ? "loses power" : "is killed");
+    sim_log(p->name, "%s before a sync", p->falls ? "loses power" : "is killed");
     proc_kill(p);
 }
 
@@ -244,7 +244,7 @@ static void cut(void)
     bool both = sim_chance(5000);
 
     sim_count(both ? FAULT_cut : FAULT_one_way_cut);
-    sim_tell("network", "%s is cut from %s%s", sim_procs[a].name, sim_procs[b].name, both ? "" : " one way");
+    sim_log("network", "%s is cut from %s%s", sim_procs[a].name, sim_procs[b].name, both ? "" : " one way");
     net_cut(a, b, true);
     net_cut(b, a, both || net_is_cut(&sim_procs[b], &sim_procs[a]));
 }
@@ -254,7 +254,7 @@ static void isolate(void)
     unsigned a = (unsigned)sim_random(SIM_NODES);
 
     sim_count(FAULT_cut);
-    sim_tell("network", "%s is cut off", sim_procs[a].name);
+    sim_log("network", "%s is cut off", sim_procs[a].name);
     for (unsigned b = 0; b < SIM_PROCS; b++) {
         net_cut(a, b, true);
         net_cut(b, a, true);
@@ -277,7 +277,7 @@ static void pause_one(void)
 
     sim_count(FAULT_pause);
     p->paused_us = sim_now_us + sim_random(sim_chance(2000) ? 8000000 : 3000000);
-    sim_tell(p->name, "stands still");
+    sim_log(p->name, "stands still");
 }
 
 static void meddle(void)
@@ -370,7 +370,7 @@ static void log_to_story(void *arg, const char *line)
     const char *event = strstr(line, "event=");
 
     (void)arg;
-    sim_tell(p != NULL ? p->name : "?", "%s", event != NULL ? event + 6 : line);
+    sim_log(p != NULL ? p->name : "?", "%s", event != NULL ? event + 6 : line);
 }
 
 static void make_procs(void)
@@ -414,7 +414,7 @@ static void form_group(void)
 
 static void begin_calm(void)
 {
-    sim_tell("world", "no faults from here on");
+    sim_log("world", "no faults from here on");
     world.calm = true;
     net_heal();
     net_weather = (struct net_weather){0};
@@ -450,7 +450,7 @@ static void come_to_rest(void)
             sim_fail("liveness: %s", left);
         run_until(sim_now_us + 500000);
     }
-    sim_tell("world", "is at rest");
+    sim_log("world", "is at rest");
 }
 
 void __wrap_crash_point(enum crash_site point);

@@ -119,10 +119,11 @@ void book_learn(struct book *b, unsigned slot, size_t number, enum book_word wor
         return;
     if (e->known == BOOK_NOTHING)
         e->known = (uint8_t)word;
-    if (e->known == word && (e->told == word || (e->told != BOOK_COMMITTED && e->told != BOOK_ABORTED)))
+    if (e->known == word &&
+        (e->reported == word || (e->reported != BOOK_COMMITTED && e->reported != BOOK_ABORTED)))
         return;
     snprintf(what, sizeof what, "%s: %s; others: %s; its client: %s", who, words[word], words[e->known],
-             words[e->told]);
+             words[e->reported]);
     b->wrong(b->arg, slot, number, what);
 }
 
@@ -142,20 +143,20 @@ static enum book_word word_of(int rc)
     }
 }
 
-static void note_told(struct book *b, unsigned slot, size_t number, int rc, uint64_t ms, const char *text)
+static void note_reported(struct book *b, unsigned slot, size_t number, int rc, uint64_t ms, const char *text)
 {
     struct book_entry *e = book_entry(b, slot, number);
     char what[512];
 
     if (e == NULL)
         return;
-    e->told = (uint8_t)word_of(rc);
+    e->reported = (uint8_t)word_of(rc);
     e->rc = rc;
     e->late = rc == TX_ETIMEOUT;
-    e->told_ms = (uint32_t)(ms - b->started_ms);
-    b->pages[slot].committed += e->told == BOOK_COMMITTED;
+    e->reported_ms = (uint32_t)(ms - b->started_ms);
+    b->pages[slot].committed += e->reported == BOOK_COMMITTED;
     snprintf(what, sizeof what, "its client was told %s%s", tx_strerror(rc), text);
-    if (e->told == BOOK_ODD || (e->purpose && e->told == BOOK_COMMITTED))
+    if (e->reported == BOOK_ODD || (e->purpose && e->reported == BOOK_COMMITTED))
         b->wrong(b->arg, slot, number, what);
     else if (e->known != BOOK_NOTHING)
         book_learn(b, slot, number, e->known, "a look-up before");
@@ -177,7 +178,7 @@ static void note(struct book *b, unsigned slot, const char *line)
         e->banks = (uint8_t)banks;
         e->purpose = (uint8_t)purpose;
     } else if (sscanf(line, "told %zu %d %llu%n", &number, &rc, &ms, &end) == 3) {
-        note_told(b, slot, number, rc, ms, line + end);
+        note_reported(b, slot, number, rc, ms, line + end);
     } else if (sscanf(line, "saw %zu %u", &number, &n) == 2) {
         b->lookups[n]++;
         book_learn(b, slot, number, n, "its client's look-up");

@@ -60,12 +60,12 @@ enum book_word book_word_of(enum tx_outcome outcome);
 struct book_entry {
     char id[BOOK_ID_SIZE]; /* empty if the client did not ask for the id */
     uint8_t mode, banks, purpose;
-    uint8_t told;     /* enum book_word */
+    uint8_t reported; /* enum book_word */
     uint8_t known;    /* COMMITTED or ABORTED, if any look-up said so */
     uint8_t receipts; /* bit set of the banks that have the receipt; filled in at the end */
     bool late;        /* reported as committed while some branches were unfinished */
     int rc;
-    uint32_t told_ms; /* since the start of the run */
+    uint32_t reported_ms; /* since the start of the run */
 };
 
 /* The transactions of one client, numbered from 1. */

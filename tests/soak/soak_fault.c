@@ -347,7 +347,7 @@ static struct kind *choose(struct soak *s)
 }
 
 /* Injects and counts a fault. Returns false if it is not possible right now. */
-static bool befall(struct soak *s, struct kind *k)
+static bool inject_fault(struct soak *s, struct kind *k)
 {
     bool done = k->act(s);
 
@@ -362,7 +362,7 @@ static bool storm(struct soak *s)
 
         if (k->act == storm)
             continue;
-        (void)befall(s, k);
+        (void)inject_fault(s, k);
         n--;
     }
     return true;
@@ -401,6 +401,6 @@ void fault_tick(struct soak *s)
     if (s->rolling > 0)
         go_on_rolling(s);
     else if (parts_down(s) < FAULTS_AT_ONCE)
-        for (int i = 0; i < CHOICES && !befall(s, choose(s)); i++)
+        for (int i = 0; i < CHOICES && !inject_fault(s, choose(s)); i++)
             continue;
 }

@@ -9,18 +9,18 @@ enum { LINE_MS = 10000 };
 
 /* Transaction counts for one mode, or for all modes. */
 struct tally {
-    unsigned long long tried, committed, aborted, doubt, untold, late, purpose;
+    unsigned long long tried, committed, aborted, doubt, unreported, late, purpose;
 };
 
 static void tally_add(struct tally *t, const struct book_entry *e)
 {
     t->tried++;
-    t->committed += e->told == BOOK_COMMITTED;
-    t->aborted += e->told == BOOK_ABORTED;
-    t->doubt += e->told == BOOK_DOUBT;
-    t->untold += e->told == BOOK_NOTHING;
+    t->committed += e->reported == BOOK_COMMITTED;
+    t->aborted += e->reported == BOOK_ABORTED;
+    t->doubt += e->reported == BOOK_DOUBT;
+    t->unreported += e->reported == BOOK_NOTHING;
     t->late += e->late;
-    t->purpose += e->told == BOOK_ABORTED && e->purpose;
+    t->purpose += e->reported == BOOK_ABORTED && e->purpose;
 }
 
 /* Counts the transactions of each mode. tally[BOOK_MODES] gets the totals. */
@@ -63,8 +63,8 @@ static struct gap longest_gap(const struct book *b, unsigned long long committed
 
     for (unsigned slot = 0; times != NULL && slot < b->n_pages; slot++) {
         for (size_t i = 1; i <= b->pages[slot].n; i++) {
-            if (b->pages[slot].items[i].told == BOOK_COMMITTED && n < committed)
-                times[n++] = b->pages[slot].items[i].told_ms;
+            if (b->pages[slot].items[i].reported == BOOK_COMMITTED && n < committed)
+                times[n++] = b->pages[slot].items[i].reported_ms;
         }
     }
     if (n > 0)
@@ -118,7 +118,7 @@ static void print_table(struct soak *s, const struct tally *tally, struct gap ga
            "on purpose", "in doubt", "never told");
     for (int i = 0; i <= BOOK_MODES; i++)
         printf("# %-10s %10llu %10llu %12llu %12llu %9llu %10llu\n", tally_name(i), tally[i].tried,
-               tally[i].committed, tally[i].aborted, tally[i].purpose, tally[i].doubt, tally[i].untold);
+               tally[i].committed, tally[i].aborted, tally[i].purpose, tally[i].doubt, tally[i].unreported);
     printf("#\n# %-58s %8llu\n", "committed, but not finished everywhere in time", tally[BOOK_MODES].late);
     printf("# %-58s %8u\n", "look-ups during the run: committed", looked[BOOK_COMMITTED]);
     printf("# %-58s %8u\n", "                         rolled back", looked[BOOK_ABORTED]);
@@ -160,7 +160,7 @@ static void print_json(struct soak *s, const struct tally *tally, struct gap gap
         cJSON_AddNumberToObject(item, "rolled_back", (double)tally[i].aborted);
         cJSON_AddNumberToObject(item, "on_purpose", (double)tally[i].purpose);
         cJSON_AddNumberToObject(item, "in_doubt", (double)tally[i].doubt);
-        cJSON_AddNumberToObject(item, "never_told", (double)tally[i].untold);
+        cJSON_AddNumberToObject(item, "never_told", (double)tally[i].unreported);
     }
     list = cJSON_AddObjectToObject(o, "lookups");
     for (int i = BOOK_COMMITTED; i <= BOOK_SILENCE; i++)

@@ -183,7 +183,7 @@ void stage_open(struct soak *s)
 }
 
 /* Formats the bank's address for a client (soak_bank.h). */
-static void tell_where(const struct world_server *bank, char out[WORLD_PATH_SIZE])
+static void format_location(const struct world_server *bank, char out[WORLD_PATH_SIZE])
 {
     if (world_server_is_mariadb(bank))
         snprintf(out, WORLD_PATH_SIZE, BANK_MARIADB "%u", world_server_port(bank));
@@ -204,7 +204,7 @@ static void start_client(struct soak *s, unsigned slot)
     snprintf(seed, sizeof seed, "%llu", (unsigned long long)s->options.seed);
     snprintf(page->path, sizeof page->path, "%.400s/%s.told", world_dir(s->world), name);
     for (unsigned i = 0; i < BOOK_BANKS; i++)
-        tell_where(stage_part(s, PART_SERVER, i)->server, where[i]);
+        format_location(stage_part(s, PART_SERVER, i)->server, where[i]);
     add_part(s, PART_CLIENT, slot,
              world_client_start(
                  s->world, name, NULL,

@@ -69,7 +69,7 @@ void verdict_story(struct soak *s, unsigned slot, size_t number)
         return;
     fprintf(stderr, "#   transaction %zu of client %u (%s), id %s, banks %u, told %s, look-ups: %s\n", number,
             slot, book_mode_name(e->mode), *e->id != 0 ? e->id : "not asked for", e->banks,
-            book_word_name(e->told), book_word_name(e->known));
+            book_word_name(e->reported), book_word_name(e->known));
     snprintf(command, sizeof command,
              "cd '%s'; grep -aE '^(try|told|saw|blind) %zu ' client_%u.told; grep -a '^asked %u %zu ' "
              "checker.told | tail -n 20",
@@ -237,7 +237,7 @@ static void judge(struct soak *s, unsigned slot, size_t number, const struct boo
             soak_wrong(s, slot, number, "there are receipts of it, and its client never wrote that it began");
     } else if (e->receipts != 0 && !done) {
         soak_wrong(s, slot, number, "committed in one bank, not in another");
-    } else if ((e->told == BOOK_COMMITTED && !done) || (e->told == BOOK_ABORTED && done)) {
+    } else if ((e->reported == BOOK_COMMITTED && !done) || (e->reported == BOOK_ABORTED && done)) {
         soak_wrong(s, slot, number,
                    done ? "told rolled back, and it is committed" : "told committed, and it is not");
     } else if ((e->known == BOOK_COMMITTED && !done) || (e->known == BOOK_ABORTED && done)) {
@@ -286,7 +286,7 @@ static void look_up_entry(struct soak *s, tx_client *client, unsigned slot, size
     book_learn(&s->book, slot, number, word, "a look-up at the end");
     if (word == BOOK_DOUBT)
         soak_wrong(s, slot, number, "still pending at the end");
-    else if (e->told == BOOK_DOUBT && word == BOOK_FORGOTTEN)
+    else if (e->reported == BOOK_DOUBT && word == BOOK_FORGOTTEN)
         soak_wrong(s, slot, number, "told in doubt, its client cannot learn the outcome: it is forgotten");
 }
 
@@ -296,7 +296,7 @@ static void look_up_open(struct soak *s, tx_client *client)
         for (size_t i = 1; i <= s->book.pages[slot].n; i++) {
             const struct book_entry *e = book_entry(&s->book, slot, i);
 
-            if (e->told == BOOK_DOUBT || e->told == BOOK_NOTHING)
+            if (e->reported == BOOK_DOUBT || e->reported == BOOK_NOTHING)
                 look_up_entry(s, client, slot, i);
         }
     }
@@ -345,20 +345,20 @@ static void look_up_everywhere(struct soak *s)
 /* The ledger may keep records only for clients that got no outcome, or died before acknowledging it. */
 static void check_decisions(struct soak *s)
 {
-    long long owed = 0, deaths = s->crashes;
+    long long unresolved = 0, deaths = s->crashes;
 
     for (unsigned slot = 0; slot < s->book.n_pages; slot++) {
         for (size_t i = 1; i <= s->book.pages[slot].n; i++) {
             const struct book_entry *e = book_entry(&s->book, slot, i);
 
-            owed += *e->id != 0 && (e->told == BOOK_DOUBT || e->told == BOOK_NOTHING);
+            unresolved += *e->id != 0 && (e->reported == BOOK_DOUBT || e->reported == BOOK_NOTHING);
         }
     }
     for (size_t k = 0; k < fault_kinds(); k++)
         deaths += fault_count(k);
-    if (s->decisions > owed + deaths * LINGER)
+    if (s->decisions > unresolved + deaths * LINGER)
         soak_violation(s, "the ledger keeps %lld decisions, though only %lld transactions have an open end",
-                       s->decisions, owed);
+                       s->decisions, unresolved);
 }
 
 /* Deletes a receipt, to imitate the damage that a broken coordinator could do. */

@@ -120,8 +120,8 @@ static inline void kit_pool_order(const struct kit_pool *p)
     kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid}, kit_answered, &k);
     kit_ops->commit(k.rm, &(struct rm_finish){.gid = p->kind->gid, .awaited = true}, kit_answered, &k);
     kit_ops->list(k.rm, "assent-", "", 1, kit_listed, &k);
-    kit_ops->inspect(k.rm, p->kind->gid, kit_told, &k);
-    kit_ops->identify(k.rm, kit_told, &k);
+    kit_ops->inspect(k.rm, p->kind->gid, kit_on_inspected, &k);
+    kit_ops->identify(k.rm, kit_on_inspected, &k);
     if (p->kind == &kit_mariadb) {
         kit_ops->committed(k.rm, &(struct txid){1, 2, 3, 4}, kit_listed, &k);
         kit_ops->test(k.rm, p->kind->gid, kit_checked, &k);
@@ -256,9 +256,9 @@ static inline void kit_pool_long_error(const struct kit_pool *p)
     kit_assert_longest_reason(&k);
     kit_ask(&k, &(struct kit_question){.asked = p->kind == &kit_pg ? SETTLE : ROLLBACK});
     kit_assert_longest_reason(&k);
-    kit_ops->identify(k.rm, kit_told, &k);
+    kit_ops->identify(k.rm, kit_on_inspected, &k);
     kit_assert_longest_reason(&k);
-    kit_ops->inspect(k.rm, p->kind->gid, kit_told, &k);
+    kit_ops->inspect(k.rm, p->kind->gid, kit_on_inspected, &k);
     kit_assert_longest_reason(&k);
     kit_ops->diagnose(k.rm, "assent-", kit_found, &k);
     kit_assert_longest_reason(&k);

@@ -33,7 +33,7 @@ static inline void kit_found(void *arg, const char *json, const char *error)
     cJSON_Delete(o);
 }
 
-static inline void kit_told(void *arg, const char *text, const char *error)
+static inline void kit_on_inspected(void *arg, const char *text, const char *error)
 {
     kit_keep_text(arg, error);
     kit_log(arg, "%s%s\n", text == NULL ? "-" : text, text == NULL ? kit_why(error) : "");

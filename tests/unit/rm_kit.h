@@ -43,7 +43,7 @@ struct kit {
     struct rm *rm;
     struct tx_error e;
     bool closed, up, tried;
-    unsigned told;              /* calls of the status callback */
+    unsigned reported;          /* calls of the status callback */
     char error[256];            /* why the resource is down */
     unsigned asked;             /* statements that the server has received */
     unsigned batch, most;       /* statements that came in one turn of the loop, and the most in any */
@@ -295,7 +295,7 @@ static inline void kit_status(void *arg, bool up, const char *error)
     struct kit *k = arg;
 
     snprintf(k->error, sizeof k->error, "%s", error == NULL ? "" : error);
-    k->told++;
+    k->reported++;
     k->up = up;
 }
 

@@ -28,7 +28,7 @@ struct both {
     struct identity server_identity, caller_identity;
     struct secure_server *server;
     struct secure_caller caller;
-    bool server_believes, caller_believes;
+    bool server_trusts, caller_trusts;
     bool silent; /* a refused caller gets no answer */
     unsigned refused;
     uint64_t now_ms;
@@ -38,14 +38,14 @@ static inline bool server_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct both *b = ctx;
 
-    return b->server_believes && key_equal(key, b->caller_identity.public_key);
+    return b->server_trusts && key_equal(key, b->caller_identity.public_key);
 }
 
 static inline bool caller_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct both *b = ctx;
 
-    return b->caller_believes && key_equal(key, b->server_identity.public_key);
+    return b->caller_trusts && key_equal(key, b->server_identity.public_key);
 }
 
 static inline bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
@@ -59,7 +59,7 @@ static inline bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
 
 static inline void both_limited(struct both *b, const struct secure_limits *limits)
 {
-    *b = (struct both){.server_believes = true, .caller_believes = true, .now_ms = 1000};
+    *b = (struct both){.server_trusts = true, .caller_trusts = true, .now_ms = 1000};
     assert_true(sodium_init() >= 0);
     identity_generate(&b->server_identity);
     identity_generate(&b->caller_identity);

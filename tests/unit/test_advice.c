@@ -14,7 +14,7 @@ enum { FIRST = 1, SECOND = 2, THIRD = 4, SILENT = 1 << 8, LONG_AGO = 60000 };
 /* What one resource knows about the transaction. */
 struct seen {
     unsigned prepared, committed; /* `prepared` is SILENT if the resource is unreachable */
-    enum verdict told;
+    enum verdict received;
     unsigned begun;
 };
 
@@ -256,7 +256,7 @@ static struct advice_witness witness(const char *resource, const struct seen *s)
                                    .prepared = silent ? 0 : s->prepared,
                                    .committed = s->committed,
                                    .begun = s->begun,
-                                   .told = s->told};
+                                   .received = s->received};
 }
 
 static void test_rows(void **state)

@@ -29,7 +29,7 @@ static struct fixture {
     tx_participant *participant;
     /* What the coordinator sends to the agent. Guarded by the kit's mutex. */
     uint64_t version;
-    unsigned told; /* one bit for each client whose key is sent */
+    unsigned keys_sent; /* one bit for each client whose key is sent */
     size_t n_items;
     struct wire_work_item item;
     /* This mutex guards `audit`. */
@@ -59,7 +59,7 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
     if (x.version == 0 || in->pull.keys_version == x.version)
         return 0;
     for (int i = 0; i < CLIENTS; i++) {
-        if ((x.told & 1U << i) != 0)
+        if ((x.keys_sent & 1U << i) != 0)
             list[n++] = (struct wire_client_key){x.clients[i].self.public_key, names[i]};
     }
     *out = (struct wire_message){.type = WIRE_WORK};
@@ -73,11 +73,11 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
     return 1;
 }
 
-static void tell(unsigned clients)
+static void send_client_keys(unsigned clients)
 {
     pthread_mutex_lock(&x.kit->mutex);
     x.version++;
-    x.told = clients;
+    x.keys_sent = clients;
     pthread_mutex_unlock(&x.kit->mutex);
 }
 
@@ -132,7 +132,7 @@ static bool is_audited(const char *what)
 static void assert_audit(const char *what)
 {
     if (!is_audited(what))
-        fail_msg("«%s»", x.audit);
+        fail_msg("\"%s\"", x.audit);
 }
 
 static void begin_agent(void)
@@ -257,12 +257,12 @@ static int roll_back_as(int client, struct tx_error *e)
     return ask(client, &m, WIRE_FINISHED, 3000, e);
 }
 
-static void a_branch_is_his_who_began_it(void **state)
+static void a_branch_belongs_to_the_client_that_began_it(void **state)
 {
     struct tx_error e;
 
     (void)state;
-    tell(1U << SHOP | 1U << SHOP_LATER | 1U << BANK);
+    send_client_keys(1U << SHOP | 1U << SHOP_LATER | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     assert_int_equal(exec_as(BANK, 2, 3000, &e), TX_EDENIED);
     assert_audit("name=bank");
@@ -280,7 +280,7 @@ static void a_stranger_is_refused(void **state)
     struct tx_error e;
 
     (void)state;
-    tell(1U << SHOP);
+    send_client_keys(1U << SHOP);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     /* A refusal must not wait for the timeout, which is longer than the test may run. */
     assert_int_equal(exec_as(STRANGER, 2, 3600000, &e), TX_EDENIED);
@@ -295,10 +295,10 @@ static void a_revoked_key_is_worth_nothing(void **state)
     struct tx_error e;
 
     (void)state;
-    tell(1U << SHOP | 1U << BANK);
+    send_client_keys(1U << SHOP | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     assert_int_equal(exec_as(BANK, 1, 3000, &e), TX_EDENIED); /* BANK is now connected */
-    tell(1U << SHOP);
+    send_client_keys(1U << SHOP);
     for (int i = 0; i < 100 && !is_audited("act=handshake"); i++) {
         (void)exec_as(BANK, 1, 100, &e);
         usleep(50000);
@@ -318,7 +318,7 @@ static void a_branch_that_no_client_began(void **state)
     x.item = (struct wire_work_item){
         .kind = WORK_ROLLBACK, .id = branch, .branch = 1, .branch_kind = BRANCH_DIRECT, .resource = "stock"};
     x.n_items = 1;
-    tell(1U << SHOP | 1U << BANK);
+    send_client_keys(1U << SHOP | 1U << BANK);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_EROLLBACK);
     assert_int_equal(roll_back_as(BANK, &e), TX_OK);
 }
@@ -331,7 +331,7 @@ static void nobody_is_refused_before_the_clients_are_known(void **state)
     (void)state;
     assert_int_equal(exec_as(SHOP, 1, 1000, &e), TX_EUNREACHABLE);
     assert_false(is_audited("audit"));
-    tell(1U << SHOP);
+    send_client_keys(1U << SHOP);
     assert_int_equal(exec_as(SHOP, 1, 5000, &e), TX_OK);
     assert_false(is_audited("audit"));
 }
@@ -341,7 +341,7 @@ static void nobody_is_refused_before_the_clients_are_known(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(a_branch_is_his_who_began_it),
+        TEST(a_branch_belongs_to_the_client_that_began_it),
         TEST(a_stranger_is_refused),
         TEST(a_revoked_key_is_worth_nothing),
         TEST(a_branch_that_no_client_began),

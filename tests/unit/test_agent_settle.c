@@ -17,7 +17,7 @@ enum { WAIT_MS = 10000, RESEND_MS = 50, QUIET_MS = 1500, ANSWERS = 4, REPORTS = 
 
 static const struct txid id = {KIT_GROUP, KIT_SESSION, 2, 1};
 
-struct told {
+struct reported {
     uint8_t kind;
     char text[TEXT_LIMIT + 1], proof[PROOF_LIMIT + 1];
 };
@@ -30,9 +30,9 @@ static struct fixture {
     /* The coordinator's state. Guarded by the kit's mutex. */
     bool due; /* `item` has yet to be sent */
     struct wire_work_item item;
-    struct told reports[REPORTS];
-    size_t n_reports, n_told; /* reports stored, and reports received */
-    uint64_t heard;           /* number of the last PULL that carried reports */
+    struct reported reports[REPORTS];
+    size_t n_reports, n_reported; /* reports stored, and reports received */
+    uint64_t heard;               /* number of the last PULL that carried reports */
 } x;
 
 /* The fake resource manager. Only the loop's thread uses it. */
@@ -148,10 +148,10 @@ static void note_reports(const struct wire_pull *pull)
         return;
     if (pull->n_reports > 0)
         x.heard = pull->number;
-    x.n_told += pull->n_reports;
+    x.n_reported += pull->n_reports;
     for (size_t i = 0; i < pull->n_reports && x.n_reports < REPORTS; i++) {
         const struct wire_report *r = &pull->reports[i];
-        struct told *t = &x.reports[x.n_reports++];
+        struct reported *t = &x.reports[x.n_reports++];
 
         t->kind = r->kind;
         snprintf(t->text, sizeof t->text, "%s", r->text == NULL ? "" : r->text);
@@ -176,7 +176,7 @@ static int coordinate(struct kit *k, const struct wire_message *in, struct wire_
     return 1;
 }
 
-static void tell(uint8_t kind, const char *proof)
+static void send_work(uint8_t kind, const char *proof)
 {
     pthread_mutex_lock(&x.kit->mutex);
     x.item = (struct wire_work_item){
@@ -187,10 +187,10 @@ static void tell(uint8_t kind, const char *proof)
 }
 
 /* Waits for report number n, counted from 0, and returns it. */
-static struct told report(size_t n)
+static struct reported report(size_t n)
 {
     uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
-    struct told t = {0};
+    struct reported t = {0};
     size_t have = 0;
 
     while (have <= n && uv_hrtime() / 1000000 < end) {
@@ -218,19 +218,19 @@ static const struct rm_answer prepared = {RM_DONE, NULL, "xid=5"}, gone = {RM_NO
 
 static void votes_yes_for_what_is_prepared(void **state)
 {
-    struct told t;
+    struct reported t;
 
     (void)state;
     answers(prepared, prepared);
-    tell(WORK_SETTLE, BACKEND);
+    send_work(WORK_SETTLE, BACKEND);
     t = report(0);
     assert_int_equal(t.kind, REPORT_PREPARED);
     assert_string_equal(t.proof, "xid=5");
     assert_string_equal(rm.backend, BACKEND);
-    tell(WORK_SETTLE, BACKEND); /* the vote was lost */
+    send_work(WORK_SETTLE, BACKEND); /* the vote was lost */
     assert_int_equal(report(1).kind, REPORT_PREPARED);
     assert_int_equal(rm.n_looks, 1);
-    tell(WORK_COMMIT, NULL);
+    send_work(WORK_COMMIT, NULL);
     assert_int_equal(report(2).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "xid=5");
     assert_true(rm.by_application);
@@ -239,16 +239,16 @@ static void votes_yes_for_what_is_prepared(void **state)
 /* The agent must not use the name of the database session as the branch's proof. */
 static void votes_no_when_the_session_is_gone(void **state)
 {
-    struct told t;
+    struct reported t;
 
     (void)state;
     answers(gone, gone);
-    tell(WORK_SETTLE, BACKEND);
+    send_work(WORK_SETTLE, BACKEND);
     t = report(0);
     assert_int_equal(t.kind, REPORT_REFUSED);
     assert_string_equal(t.text, "it is gone");
     assert_string_equal(t.proof, "");
-    tell(WORK_COMMIT, NULL); /* the coordinator counted another agent's vote */
+    send_work(WORK_COMMIT, NULL); /* the coordinator counted another agent's vote */
     assert_int_equal(report(1).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "nothing");
 }
@@ -265,7 +265,7 @@ static void ask_until(unsigned looks)
     uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
 
     while (rm.n_looks < looks && uv_hrtime() / 1000000 < end) {
-        tell(WORK_SETTLE, BACKEND);
+        send_work(WORK_SETTLE, BACKEND);
         turn_for(RESEND_MS);
     }
     assert_true(rm.n_looks >= looks);
@@ -273,7 +273,7 @@ static void ask_until(unsigned looks)
 
 static void no_vote_while_the_session_lives(void **state)
 {
-    struct told t;
+    struct reported t;
 
     (void)state;
     answers(alive, gone);
@@ -305,9 +305,9 @@ static void what_nobody_asks_for_any_more_is_not_looked_for(void **state)
     }
 }
 
-static void tells_why_it_cannot_vote(void **state)
+static void reports_why_it_cannot_vote(void **state)
 {
-    struct told t;
+    struct reported t;
 
     (void)state;
     answers(forbidden, prepared);
@@ -327,7 +327,7 @@ static void what_could_not_be_settled_is_finished(void **state)
     answers(alive, alive);
     ask_until(1);
     turn_for(QUIET_MS);
-    tell(WORK_COMMIT, "xid=7"); /* decided by other agents' votes, or by the client */
+    send_work(WORK_COMMIT, "xid=7"); /* decided by other agents' votes, or by the client */
     assert_int_equal(report(0).kind, REPORT_COMMITTED);
     assert_string_equal(rm.committed_by, "xid=7");
 }
@@ -338,7 +338,7 @@ static void a_session_that_is_not_named(void **state)
     (void)state;
     answers(forbidden, forbidden);
     snprintf(rm.backend, sizeof rm.backend, "untouched");
-    tell(WORK_SETTLE, NULL);
+    send_work(WORK_SETTLE, NULL);
     assert_int_equal(report(0).kind, REPORT_STUCK);
     assert_string_equal(rm.backend, "");
 }
@@ -347,9 +347,9 @@ static void a_no_is_looked_for_anew(void **state)
 {
     (void)state;
     answers(gone, prepared);
-    tell(WORK_SETTLE, BACKEND);
+    send_work(WORK_SETTLE, BACKEND);
     assert_int_equal(report(0).kind, REPORT_REFUSED);
-    tell(WORK_SETTLE, BACKEND);
+    send_work(WORK_SETTLE, BACKEND);
     assert_int_equal(report(1).kind, REPORT_PREPARED);
     assert_int_equal(rm.n_looks, 2);
 }
@@ -359,18 +359,18 @@ static void many_reports_at_once(void **state)
 {
     const uint64_t end = uv_hrtime() / 1000000 + WAIT_MS;
     const struct wire_report r = {.kind = REPORT_COMMITTED, .id = id, .branch = 1, .resource = "bank"};
-    size_t told = 0;
+    size_t reported = 0;
 
     (void)state;
     for (int i = 0; i < 12 * REPORT_LIMIT; i++)
         agent_report(&x.agent, &r);
-    while (told < 12 * REPORT_LIMIT && uv_hrtime() / 1000000 < end) {
+    while (reported < 12 * REPORT_LIMIT && uv_hrtime() / 1000000 < end) {
         uv_run(&x.loop, UV_RUN_ONCE);
         pthread_mutex_lock(&x.kit->mutex);
-        told = x.n_told;
+        reported = x.n_reported;
         pthread_mutex_unlock(&x.kit->mutex);
     }
-    assert_int_equal(told, 12 * REPORT_LIMIT);
+    assert_int_equal(reported, 12 * REPORT_LIMIT);
 }
 
 static int set_up(void **state)
@@ -418,7 +418,7 @@ int main(void)
         TEST(votes_yes_for_what_is_prepared),
         TEST(votes_no_when_the_session_is_gone),
         TEST(no_vote_while_the_session_lives),
-        TEST(tells_why_it_cannot_vote),
+        TEST(reports_why_it_cannot_vote),
         TEST(a_session_that_is_not_named),
         TEST(a_no_is_looked_for_anew),
         TEST(what_could_not_be_settled_is_finished),

@@ -351,7 +351,7 @@ static void test_the_same_again_is_counted(void **state)
     audit_close(a);
 }
 
-static void test_what_is_counted_is_told_at_the_end(void **state)
+static void test_counts_are_logged_at_the_end(void **state)
 {
     struct audit *a = open_audit();
 
@@ -455,7 +455,7 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_without_a_file, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_a_full_disk, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_the_same_again_is_counted, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_what_is_counted_is_told_at_the_end, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_counts_are_logged_at_the_end, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_acts_are_not_counted, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_many_keys, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_many_known_keys, set_up, tear_down),

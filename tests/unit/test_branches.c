@@ -81,7 +81,7 @@ static void test_knows_no_other_agents_marks(void **state)
 
 /* After a restart, a late duplicate begins the branch again while the coordinator asks for the original's
  * vote. */
-static void test_a_double_is_not_the_branch_that_answered(void **state)
+static void test_a_duplicate_is_not_the_branch_that_answered(void **state)
 {
     struct branches *t = &agent.branches;
     struct agent_branch *h = add(0);
@@ -226,7 +226,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_remembers_until_one_that_is_younger_goes, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_knows_no_other_agents_marks, set_up, tear_down),
-        cmocka_unit_test_setup_teardown(test_a_double_is_not_the_branch_that_answered, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(test_a_duplicate_is_not_the_branch_that_answered, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_each_resource_has_a_share, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_recovery_leaves_room_to_applications, set_up, tear_down),
         cmocka_unit_test_setup_teardown(test_what_has_ended_makes_room, set_up, tear_down),

@@ -416,7 +416,7 @@ static void passes_over_who_is_not_there(void **state)
     kit_stop(k);
 }
 
-static void tells_never_sent_from_not_answered(void **state)
+static void distinguishes_unsent_from_unanswered(void **state)
 {
     struct kit *k = kit_start(mute);
     struct tx_error e;
@@ -559,9 +559,9 @@ static void await_sent(struct call *c, struct calls *cs, struct waiter *w)
 
 /* A call without a waiter does not count against OUTSTANDING_LIMIT. A call that ends unanswered frees its
  * slot. */
-static void tells_without_a_place(void **state)
+static void a_call_without_a_waiter_needs_no_slot(void **state)
 {
-    static struct call calls[OUTSTANDING_LIMIT], told;
+    static struct call calls[OUTSTANDING_LIMIT], unawaited;
     struct kit *k = kit_start(mute);
     struct wire_message m = question(7);
     struct tx_error e;
@@ -580,12 +580,12 @@ static void tells_without_a_place(void **state)
     pthread_mutex_lock(&k->mutex);
     k->answer = echo;
     pthread_mutex_unlock(&k->mutex);
-    assert_int_equal(call_start(&told, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
+    assert_int_equal(call_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
     await_asked(k, OUTSTANDING_LIMIT + 1);
-    for (uint64_t end = call_now_ms() + 200; !call_step(&told) && call_now_ms() < end;)
+    for (uint64_t end = call_now_ms() + 200; !call_step(&unawaited) && call_now_ms() < end;)
         calls_wait(cs, w, NULL, 0, call_now_ms() + 5);
-    assert_true(call_step(&told));
-    call_end(&told);
+    assert_true(call_step(&unawaited));
+    call_end(&unawaited);
     for (size_t i = 0; i < OUTSTANDING_LIMIT; i++)
         call_end(&calls[i]);
     assert_int_equal(ask_one(cs, &m, WIRE_OUTCOME_IS, &e), TX_OK);
@@ -630,11 +630,11 @@ static void what_frees_others_waits_for_no_place(void **state)
 
 /* A call without a waiter that starts while the coordinator is down is sent as soon as there is a
  * connection. */
-static void tells_whoever_comes(void **state)
+static void a_call_without_a_waiter_is_sent_on_connect(void **state)
 {
     struct kit *k = kit_start(echo);
     struct wire_message m = question(7);
-    static struct call told;
+    static struct call unawaited;
     struct tx_error e;
     struct waiter *w;
     struct calls *cs;
@@ -643,15 +643,15 @@ static void tells_whoever_comes(void **state)
     kit_silence(k);
     assert_int_equal(calls_new(&cs, k->address, NULL, &e), TX_OK);
     w = calls_waiter_take(cs);
-    assert_int_equal(call_start(&told, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
+    assert_int_equal(call_start(&unawaited, cs, NULL, &m, NULL, WIRE_OUTCOME_IS, call_now_ms() + 10000, &e), 0);
     calls_wait(cs, w, NULL, 0, call_now_ms() + 50);
-    assert_false(call_step(&told));
+    assert_false(call_step(&unawaited));
     kit_listen(k);
-    while (!call_step(&told))
+    while (!call_step(&unawaited))
         calls_wait(cs, w, NULL, 0, call_now_ms() + 5);
-    assert_int_equal(told.error.code, TX_OK);
+    assert_int_equal(unawaited.error.code, TX_OK);
     assert_int_equal(k->asked[WIRE_OUTCOME], 1);
-    call_end(&told);
+    call_end(&unawaited);
     calls_waiter_give(cs, w);
     calls_free(cs);
     kit_stop(k);
@@ -700,14 +700,14 @@ int main(void)
         cmocka_unit_test(asks_all_when_the_leader_is_gone),
         cmocka_unit_test(survives_two_who_send_it_to_each_other),
         cmocka_unit_test(passes_over_who_is_not_there),
-        cmocka_unit_test(tells_never_sent_from_not_answered),
+        cmocka_unit_test(distinguishes_unsent_from_unanswered),
         cmocka_unit_test(knows_passing_errors_from_final_ones),
         cmocka_unit_test(refuses_bad_addresses),
         cmocka_unit_test(gives_every_thread_its_own_answer),
         cmocka_unit_test(keeps_within_the_limit),
-        cmocka_unit_test(tells_without_a_place),
+        cmocka_unit_test(a_call_without_a_waiter_needs_no_slot),
         cmocka_unit_test(what_frees_others_waits_for_no_place),
-        cmocka_unit_test(tells_whoever_comes),
+        cmocka_unit_test(a_call_without_a_waiter_is_sent_on_connect),
         cmocka_unit_test(forgets_who_is_gone),
     };
 

@@ -128,7 +128,7 @@ static void denied(const char *address, const struct security *as, const char *w
 
     assert_int_equal(ask_once(address, as, &e, &lasted), TX_EDENIED);
     if (strstr(e.msg, why) == NULL)
-        fail_msg("«%s»", e.msg);
+        fail_msg("\"%s\"", e.msg);
     assert_in_range(lasted, 0, PATIENCE_MS / 2); /* fails well before the deadline */
 }
 
@@ -197,7 +197,7 @@ static void a_restarted_coordinator_costs_next_to_nothing(void **state)
 
 /* A coordinator that has just started may not know all of the group's keys yet. So a client that was accepted
  * before retries for a while before it reports a refusal. */
-static void a_refusal_is_not_believed_at_once_by_whom_was_let_in_before(void **state)
+static void a_caller_accepted_before_doubts_a_refusal(void **state)
 {
     struct kit *k = start(FIRST);
     uint64_t lasted;
@@ -221,16 +221,16 @@ static void a_refusal_is_not_believed_at_once_by_whom_was_let_in_before(void **s
     kit_stop(k);
 }
 
-/* The coordinator keys that tell_keys() sends. */
-static const uint8_t *told;
+/* The coordinator keys that answer_with_keys() sends. */
+static const uint8_t *relayed;
 
-static int tell_keys(struct kit *k, const struct wire_message *in, struct wire_message *out)
+static int answer_with_keys(struct kit *k, const struct wire_message *in, struct wire_message *out)
 {
     if (in->type != WIRE_HEARTBEAT)
         return answer(k, in, out);
     *out = (struct wire_message){.type = WIRE_HEARTBEAT_OK};
     out->heartbeat_ok.nodes.n_keys = 2;
-    out->heartbeat_ok.nodes.keys = told;
+    out->heartbeat_ok.nodes.keys = relayed;
     return 1;
 }
 
@@ -253,9 +253,9 @@ static void beat(struct calls *cs)
 }
 
 /* FIRST sends its own key and FOREIGN's. SECOND is in the client's keys file, but has been revoked. */
-static void believes_whom_the_group_tells(void **state)
+static void trusts_the_keys_that_the_group_sends(void **state)
 {
-    struct kit *k = kit_start_secure(&parties[FIRST].security, tell_keys),
+    struct kit *k = kit_start_secure(&parties[FIRST].security, answer_with_keys),
                *second = kit_start_secure(&parties[SECOND].security, leave_beats), *foreign = start(FOREIGN);
     uint8_t keys[2 * KEY_SIZE];
     char list[512];
@@ -265,7 +265,7 @@ static void believes_whom_the_group_tells(void **state)
     (void)state;
     memcpy(keys, parties[FIRST].self.public_key, KEY_SIZE);
     memcpy(keys + KEY_SIZE, parties[FOREIGN].self.public_key, KEY_SIZE);
-    told = keys;
+    relayed = keys;
     snprintf(list, sizeof list, "%s,%s,%s", k->address, second->address, foreign->address);
     assert_int_equal(calls_new(&cs, list, &client, &e), TX_OK);
     for (int i = 0; i < 6; i++)
@@ -287,7 +287,7 @@ static void believes_whom_the_group_tells(void **state)
 }
 
 /* The client trusts only the key that the coordinator last named for the agent. */
-static void an_agent_is_believed_by_its_key(void **state)
+static void an_agent_is_trusted_by_its_key(void **state)
 {
     struct kit *k = start(AGENT);
     uint64_t lasted;
@@ -323,9 +323,9 @@ int main(void)
         TEST(a_key_of_another_role_is_no_coordinator),
         TEST(one_who_serves_is_enough),
         TEST(a_restarted_coordinator_costs_next_to_nothing),
-        TEST(a_refusal_is_not_believed_at_once_by_whom_was_let_in_before),
-        TEST(believes_whom_the_group_tells),
-        TEST(an_agent_is_believed_by_its_key),
+        TEST(a_caller_accepted_before_doubts_a_refusal),
+        TEST(trusts_the_keys_that_the_group_sends),
+        TEST(an_agent_is_trusted_by_its_key),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

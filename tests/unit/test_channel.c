@@ -27,7 +27,7 @@ struct line {
     struct identity server_identity, caller_identity;
     struct channel_security server_security, caller_security;
     struct channel server, caller;
-    bool server_believes, caller_believes;
+    bool server_trusts, caller_trusts;
     unsigned refused;
     uint8_t seen[KEY_SIZE]; /* the key of the last request's sender */
     char address[64];
@@ -37,14 +37,14 @@ static bool server_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct line *l = ctx;
 
-    return l->server_believes && key_equal(key, l->caller_identity.public_key);
+    return l->server_trusts && key_equal(key, l->caller_identity.public_key);
 }
 
 static bool caller_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct line *l = ctx;
 
-    return l->caller_believes && key_equal(key, l->server_identity.public_key);
+    return l->caller_trusts && key_equal(key, l->server_identity.public_key);
 }
 
 static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
@@ -69,7 +69,7 @@ static void line_open(struct line *l, bool server_secure, bool caller_secure)
 {
     static unsigned n;
 
-    *l = (struct line){.server_believes = true, .caller_believes = true};
+    *l = (struct line){.server_trusts = true, .caller_trusts = true};
     assert_true(sodium_init() >= 0);
     snprintf(l->address, sizeof l->address, "ipc:///tmp/assent-channel-%d-%u", (int)getpid(), n++);
     identity_generate(&l->server_identity);
@@ -190,7 +190,7 @@ static void test_the_server_is_restarted(void **state)
     line_close(&l);
 }
 
-static void test_a_dropped_key_comes_back_only_if_believed(void **state)
+static void test_a_dropped_key_comes_back_only_if_trusted(void **state)
 {
     struct line l;
     uint64_t begun_ms;
@@ -200,7 +200,7 @@ static void test_a_dropped_key_comes_back_only_if_believed(void **state)
     assert_true(ask(&l, 1, "hello"));
     channel_drop(&l.server, l.caller_identity.public_key);
     assert_true(ask(&l, 2, "still believed"));
-    l.server_believes = false;
+    l.server_trusts = false;
     channel_drop(&l.server, l.caller_identity.public_key);
     begun_ms = stream_now_ms();
     (void)channel_send(&l.caller, 3, "x", 1);
@@ -217,7 +217,7 @@ static void test_an_unknown_server(void **state)
 
     (void)state;
     line_open(&l, true, true);
-    l.caller_believes = false;
+    l.caller_trusts = false;
     run(&l, 500);
     assert_false(channel_ready(&l.caller));
     assert_non_null(strstr(channel_why(&l.caller), "is not in the keys file"));
@@ -314,7 +314,7 @@ int main(void)
         cmocka_unit_test(test_clear),
         cmocka_unit_test(test_kept_ready),
         cmocka_unit_test(test_the_server_is_restarted),
-        cmocka_unit_test(test_a_dropped_key_comes_back_only_if_believed),
+        cmocka_unit_test(test_a_dropped_key_comes_back_only_if_trusted),
         cmocka_unit_test(test_an_unknown_server),
         cmocka_unit_test(test_one_end_in_clear_text),
         cmocka_unit_test(test_a_child_says_nothing),

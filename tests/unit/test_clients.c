@@ -55,7 +55,7 @@ static void take(struct clients *c, uint64_t version, const struct wire_client_k
     assert_int_equal(clients_take(c, &work, note_gone, &gone, &e), TX_OK);
 }
 
-static void knows_whom_it_was_told(void **state)
+static void knows_the_listed_clients(void **state)
 {
     struct clients c = {0};
 
@@ -72,7 +72,7 @@ static void knows_whom_it_was_told(void **state)
     clients_release(&c);
 }
 
-static void tells_who_is_gone(void **state)
+static void reports_removed_clients(void **state)
 {
     const struct wire_client_key twice[] = {list[0], list[0]};
     struct clients c = {0};
@@ -162,8 +162,8 @@ static void refusals_are_counted_where_there_are_many(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        TEST(knows_whom_it_was_told),
-        TEST(tells_who_is_gone),
+        TEST(knows_the_listed_clients),
+        TEST(reports_removed_clients),
         TEST(keeps_whom_it_knew_without_memory),
         TEST(refusals_are_counted_where_there_are_many),
     };

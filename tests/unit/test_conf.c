@@ -31,7 +31,7 @@ static int each(void *target, const char *rest, const char *value, struct tx_err
     size_t n = strlen(out);
 
     if (strcmp(value, "bad") == 0)
-        return err_set(e, TX_EINVAL, "«%s» is no address", value);
+        return err_set(e, TX_EINVAL, "\"%s\" is no address", value);
     snprintf(out + n, sizeof each_seen - n, "%s=%s;", rest, value);
     return 0;
 }
@@ -294,16 +294,17 @@ static void limits_belong_to_the_range(void **state)
 static void unknown_names_are_refused(void **state)
 {
     (void)state;
-    assert_file_says("\n\nlistn = x\n", "3: unknown key «listn»; did you mean «listen»?");
-    assert_file_says("data-dir = x\n", "1: unknown key «data-dir»; did you mean «data_dir»?");
-    assert_file_says("resouce.bank_a = x\n", "1: unknown key «resouce.bank_a»; did you mean «resource.NAME»?");
-    assert_file_says("resource. = x\n", "1: unknown key «resource.»; did you mean «resource.NAME»?");
-    assert_file_says("colour = x\n", "1: unknown key «colour»; txtest --help lists them");
-    assert_file_says("config = x\n", "1: unknown key «config»; txtest --help lists them");
+    assert_file_says("\n\nlistn = x\n", "3: unknown key \"listn\"; did you mean \"listen\"?");
+    assert_file_says("data-dir = x\n", "1: unknown key \"data-dir\"; did you mean \"data_dir\"?");
+    assert_file_says("resouce.bank_a = x\n",
+                     "1: unknown key \"resouce.bank_a\"; did you mean \"resource.NAME\"?");
+    assert_file_says("resource. = x\n", "1: unknown key \"resource.\"; did you mean \"resource.NAME\"?");
+    assert_file_says("colour = x\n", "1: unknown key \"colour\"; txtest --help lists them");
+    assert_file_says("config = x\n", "1: unknown key \"config\"; txtest --help lists them");
     assert_flags_say("--sesion-timeout 3s",
-                     "unknown flag «--sesion-timeout»; did you mean «--session_timeout»?");
-    assert_flags_say("--verbose", "unknown flag «--verbose»; txtest --help lists them");
-    assert_flags_say("--listen2=x", "unknown flag «--listen2»; did you mean «--listen»?");
+                     "unknown flag \"--sesion-timeout\"; did you mean \"--session_timeout\"?");
+    assert_flags_say("--verbose", "unknown flag \"--verbose\"; txtest --help lists them");
+    assert_flags_say("--listen2=x", "unknown flag \"--listen2\"; did you mean \"--listen\"?");
 }
 
 static void malformed_lines_are_refused(void **state)
@@ -311,11 +312,11 @@ static void malformed_lines_are_refused(void **state)
     char arguments[128];
 
     (void)state;
-    assert_file_says("nodes 3\n", "1: «nodes 3» is not «key = value»");
-    assert_file_says("= 3\n", "1: «= 3» is not «key = value»");
-    assert_file_says("nodes = 3\nlisten = x\n nodes = 4\n", "3: «nodes» is set in line 1 already");
+    assert_file_says("nodes 3\n", "1: \"nodes 3\" is not \"key = value\"");
+    assert_file_says("= 3\n", "1: \"= 3\" is not \"key = value\"");
+    assert_file_says("nodes = 3\nlisten = x\n nodes = 4\n", "3: \"nodes\" is set in line 1 already");
     assert_file_says("resource.a = 3\nresource.b = x\nresource.a = 4\n",
-                     "3: «resource.a» is set in line 1 already");
+                     "3: \"resource.a\" is set in line 1 already");
     write_file("nodes = 3\0\n", 11);
     snprintf(arguments, sizeof arguments, "--config %s", path);
     assert_int_equal(load(arguments), TX_EINVAL);
@@ -329,11 +330,11 @@ static void malformed_flags_are_refused(void **state)
     assert_flags_say("--listen --nodes 3", "--listen needs a value");
     assert_flags_say("--config", "--config needs a value");
     assert_flags_say("--resource.a", "--resource.a needs a value");
-    assert_flags_say("start", "«start» is not a flag; txtest --help lists them");
-    assert_flags_say("--nodes 3 4", "«4» is not a flag; txtest --help lists them");
-    assert_flags_say("-n 3", "«-n» is not a flag; txtest --help lists them");
-    assert_flags_say("--", "«--» is not a flag; txtest --help lists them");
-    assert_flags_say("--=3", "«--=3» is not a flag; txtest --help lists them");
+    assert_flags_say("start", "\"start\" is not a flag; txtest --help lists them");
+    assert_flags_say("--nodes 3 4", "\"4\" is not a flag; txtest --help lists them");
+    assert_flags_say("-n 3", "\"-n\" is not a flag; txtest --help lists them");
+    assert_flags_say("--", "\"--\" is not a flag; txtest --help lists them");
+    assert_flags_say("--=3", "\"--=3\" is not a flag; txtest --help lists them");
 }
 
 /* Returns how many of the two words conf_read_option() takes, or its error. */
@@ -367,7 +368,7 @@ static void malformed_options_are_refused(void **state)
     assert_int_equal(read_option("--note", NULL), TX_EINVAL);
     assert_says("--note needs a value");
     assert_int_equal(read_option("--config", "file"), TX_EINVAL);
-    assert_says("unknown flag «--config»; txtest run --help lists them");
+    assert_says("unknown flag \"--config\"; txtest run --help lists them");
     assert_int_equal(read_option("--nodes", "9"), TX_EINVAL);
     assert_non_null(strstr(error.msg, "--nodes: "));
 }
@@ -391,34 +392,34 @@ static void malformed_values_are_refused(void **state)
 
         snprintf(line, sizeof line, "session_timeout = %s", times[i]);
         snprintf(want, sizeof want,
-                 "1: session_timeout: «%s» is not a duration; write 250ms, 30s, 5min, 24h or 2d", times[i]);
+                 "1: session_timeout: \"%s\" is not a duration; write 250ms, 30s, 5min, 24h or 2d", times[i]);
         assert_file_says(line, want);
     }
     assert_flags_say("--session-timeout=10parsecs",
-                     "--session_timeout: «10parsecs» is not a duration; write 250ms, 30s, 5min, 24h or 2d");
-    assert_flags_say("--nodes three", "--nodes: «three» is not a number; write digits only");
-    assert_flags_say("--nodes 3k", "--nodes: «3k» is not a number; write digits only");
-    assert_flags_say("--cache 3T", "--cache: «3T» is not a size; write bytes, or 64k, 16M, 1G");
+                     "--session_timeout: \"10parsecs\" is not a duration; write 250ms, 30s, 5min, 24h or 2d");
+    assert_flags_say("--nodes three", "--nodes: \"three\" is not a number; write digits only");
+    assert_flags_say("--nodes 3k", "--nodes: \"3k\" is not a number; write digits only");
+    assert_flags_say("--cache 3T", "--cache: \"3T\" is not a size; write bytes, or 64k, 16M, 1G");
     assert_flags_say("--fsync maybe",
-                     "--fsync: «maybe» is neither on nor off; write true, false, on, off, yes or no");
-    assert_flags_say("--resource.a bad", "--resource.a: «bad» is no address");
-    assert_file_says("resource.a = bad\n", "1: resource.a: «bad» is no address");
+                     "--fsync: \"maybe\" is neither on nor off; write true, false, on, off, yes or no");
+    assert_flags_say("--resource.a bad", "--resource.a: \"bad\" is no address");
+    assert_file_says("resource.a = bad\n", "1: resource.a: \"bad\" is no address");
 }
 
 static void values_out_of_range_are_refused(void **state)
 {
     (void)state;
-    assert_flags_say("--nodes 0", "--nodes: «0» is out of range; it may be 1 to 5");
-    assert_flags_say("--nodes 6", "--nodes: «6» is out of range; it may be 1 to 5");
+    assert_flags_say("--nodes 0", "--nodes: \"0\" is out of range; it may be 1 to 5");
+    assert_flags_say("--nodes 6", "--nodes: \"6\" is out of range; it may be 1 to 5");
     assert_flags_say("--session_timeout 999ms",
-                     "--session_timeout: «999ms» is out of range; it may be 1s to 1d");
-    assert_flags_say("--session_timeout 25h", "--session_timeout: «25h» is out of range; it may be 1s to 1d");
-    assert_flags_say("--cache 4095", "--cache: «4095» is out of range; it may be 4k to 1G");
-    assert_flags_say("--quick 50d", "--quick: «50d» is out of range; it may be 0ms to 4294967295ms");
+                     "--session_timeout: \"999ms\" is out of range; it may be 1s to 1d");
+    assert_flags_say("--session_timeout 25h", "--session_timeout: \"25h\" is out of range; it may be 1s to 1d");
+    assert_flags_say("--cache 4095", "--cache: \"4095\" is out of range; it may be 4k to 1G");
+    assert_flags_say("--quick 50d", "--quick: \"50d\" is out of range; it may be 0ms to 4294967295ms");
     assert_flags_say("--quick 18446744073709551617ms",
-                     "--quick: «18446744073709551617ms» is out of range; it may be 0ms to 4294967295ms");
+                     "--quick: \"18446744073709551617ms\" is out of range; it may be 0ms to 4294967295ms");
     assert_flags_say("--quick 18446744073709551615d",
-                     "--quick: «18446744073709551615d» is out of range; it may be 0ms to 4294967295ms");
+                     "--quick: \"18446744073709551615d\" is out of range; it may be 0ms to 4294967295ms");
 }
 
 static void long_input_does_no_harm(void **state)
@@ -486,7 +487,7 @@ static void help_is_a_table(void **state)
     printed("--nodes 3 --help", out, sizeof out);
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++) {
         if (strstr(out, lines[i]) == NULL)
-            fail_msg("«%s» is not in:\n%s", lines[i], out);
+            fail_msg("\"%s\" is not in:\n%s", lines[i], out);
     }
 }
 

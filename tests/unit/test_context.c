@@ -82,7 +82,7 @@ static void what_is_not_written_is_not_read(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (context_parse(bad[i], &c))
-            fail_msg("«%s» was read", bad[i]);
+            fail_msg("\"%s\" was read", bad[i]);
     }
 }
 
@@ -95,7 +95,7 @@ static void no_beginning_is_read(void **state)
     for (size_t n = 0; n + sizeof "stock" <= strlen(good); n++) {
         snprintf(text, sizeof text, "%.*s", (int)n, good);
         if (context_parse(text, &c))
-            fail_msg("«%s» was read", text);
+            fail_msg("\"%s\" was read", text);
     }
 }
 

@@ -19,7 +19,7 @@ static struct {
     bool silent;      /* answer no request for a decision */
     bool silent_once; /* answer no request that waits for completion */
     int abort_code;   /* the error for a request for ABORT, or 0 to grant it */
-    bool tells_outcomes;
+    bool reports_outcomes;
     uint64_t hurried;       /* the transaction whose finished branches must be reported at once */
     char asked[8];          /* what each request waited for: c for completion, d for the decision */
     unsigned acks[COMMITS]; /* how many transactions each request acknowledged */
@@ -54,7 +54,7 @@ static int decide(struct kit *k, const struct wire_message *in, struct wire_mess
     kit_answer_well(in, out);
     if (in->type == WIRE_OUTCOME) {
         out->outcome_is.outcome = TX_OUTCOME_PENDING;
-        return play.tells_outcomes;
+        return play.reports_outcomes;
     }
     if (in->type != WIRE_DECIDE)
         return 1;
@@ -88,8 +88,8 @@ static bool step(struct txn_branch *b)
     b->answer = b->op == OP_PREPARE && strncmp(b->resource, "lost", 4) == 0 ? ANSWER_LOST : ANSWER_YES;
     if (b->op == OP_COMMIT_PREPARED && strcmp(b->resource, "dies") == 0)
         b->answer = ANSWER_LOST;
-    b->untold = strcmp(b->resource, "untold") == 0;
-    if (b->untold && b->op == OP_PREPARE)
+    b->rollback_pending = strcmp(b->resource, "untold") == 0;
+    if (b->rollback_pending && b->op == OP_PREPARE)
         b->answer = ANSWER_NO;
     b->wrote = true;
     if (b->answer != ANSWER_YES)
@@ -212,10 +212,10 @@ static void test_an_agent_is_silent(void **state)
 
     (void)state;
     play.silent = true;
-    play.tells_outcomes = true;
+    play.reports_outcomes = true;
     assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_EINDOUBT);
     assert_non_null(strstr(e.msg, "no answer from the agent of a or b"));
-    play.tells_outcomes = false;
+    play.reports_outcomes = false;
     assert_int_equal(commit(client, BRANCH_REMOTE, "a", "b", &e), TX_EINDOUBT);
     assert_null(strstr(e.msg, "agent"));
     tx_client_close(client);

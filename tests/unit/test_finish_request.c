@@ -19,7 +19,8 @@ enum { STATES = sizeof states / sizeof *states };
 
 /* Builds a request from one branch in each state. `expected` has the states that the request must list, each
  * with its proof or session. */
-static void assert_named(enum verdict verdict, enum branch_kind kind, bool untold, const char *expected)
+static void assert_named(enum verdict verdict, enum branch_kind kind, bool rollback_pending,
+                         const char *expected)
 {
     struct txn_branch branches[STATES];
     struct branch_ref refs[BRANCH_LIMIT];
@@ -32,7 +33,7 @@ static void assert_named(enum verdict verdict, enum branch_kind kind, bool untol
         branches[i] = (struct txn_branch){.number = (uint16_t)i,
                                           .kind = (uint8_t)kind,
                                           .state = (enum branch_state)i,
-                                          .untold = untold,
+                                          .rollback_pending = rollback_pending,
                                           .proof = "xid=7",
                                           .session = "pid=1"};
         t.branches[i] = &branches[i];

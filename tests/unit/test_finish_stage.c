@@ -55,7 +55,7 @@ static const struct row rows[] = {
     {"not staged in time: abort", "yy", "-a-", TX_EROLLBACK, "SC", "BB", "as the test", ANY_ORDER},
     {"not staged in time: no answer", "yy", "---", TX_EINDOUBT, "SC", "PP", NULL, ANY_ORDER},
     {"not staged in time: session gone", "yy", "-g-", TX_EINDOUBT, "SC", "PP", NULL, ANY_ORDER},
-    {"«staged» is no decision", "yy", "-s-", TX_EINDOUBT, "SC", "PP", "staged", ANY_ORDER},
+    {"\"staged\" is no decision", "yy", "-s-", TX_EINDOUBT, "SC", "PP", "staged", ANY_ORDER},
     {"refused to stage: commit", "yy", "rc-", TX_OK, "SC", "LL", NULL, ANY_ORDER},
     {"refused to stage: refused again", "yy", "rr-", TX_EINDOUBT, "SC", "PP", NULL, ANY_ORDER},
 };
@@ -338,7 +338,7 @@ static void plays_a_row(void **state)
     assert_int_equal(txn_commit(t, TXN_DECISION_LOGGED, &e), r->rc);
     pthread_join(thread, NULL);
     if (r->why != NULL && strstr(e.msg, r->why) == NULL)
-        fail_msg("told «%s», not «%s»", e.msg, r->why);
+        fail_msg("told \"%s\", not \"%s\"", e.msg, r->why);
     assert_asked(r->asked);
     for (size_t i = 0; i < BRANCHES; i++) {
         assert_int_equal(t->branches[i]->state, ends[(int)r->end[i]]);
@@ -497,7 +497,7 @@ static void rolls_back_what_nobody_was_asked(void **state)
 }
 
 /* A client that is closed right after a commit sends the final COMMIT first. */
-static void tells_before_the_session_is_closed(void **state)
+static void sends_commit_before_the_session_is_closed(void **state)
 {
     (void)state;
     for (int i = 0; i < 50; i++) {
@@ -602,32 +602,32 @@ static enum tx_outcome outcome_of(struct tx_client *client, const struct txid *i
     return outcome;
 }
 
-static bool comes_to_be_owed_nothing(struct tx_client *client, const struct txid *id)
+static bool stops_resending(struct tx_client *client, const struct txid *id)
 {
     for (int i = 0; i < SOON_MS && resends_verdict(&client->session.resends, id) != VERDICT_NONE; i++)
         usleep(1000);
     return resends_verdict(&client->session.resends, id) == VERDICT_NONE;
 }
 
-struct debt_row {
+struct resend_row {
     const char *name;
     struct row unanswered, answered;
-    enum verdict owed;
+    enum verdict pending;
     enum tx_outcome outcome; /* the result of a look-up while the coordinator answers "pending" */
 };
 
-static const struct debt_row debt_rows[] = {
-    {"an abort of what was staged is owed",
+static const struct resend_row resend_rows[] = {
+    {"the abort of a staged transaction is resent",
      {.votes = "yn", .says = "s--", .rc = TX_EROLLBACK},
      {.votes = "yn", .says = "s-a"},
      VERDICT_ABORT,
      TX_OUTCOME_ABORTED},
-    {"an abort in doubt is owed, and told to nobody",
+    {"an abort in doubt is resent, but not reported",
      {.votes = "yl", .says = "s--", .rc = TX_EINDOUBT},
      {.votes = "yl", .says = "s-a"},
      VERDICT_ABORT,
      TX_OUTCOME_PENDING},
-    {"a commit is owed",
+    {"a commit is resent",
      {.votes = "yy", .says = "s--", .rc = TX_OK},
      {.votes = "yy", .says = "sc-"},
      VERDICT_COMMIT,
@@ -635,19 +635,19 @@ static const struct debt_row debt_rows[] = {
 };
 
 /* The client resends the decision in the background until it gets an answer, and then stops. */
-static void is_owed(void **state)
+static void resends_until_answered(void **state)
 {
-    const struct debt_row *r = *state;
+    const struct resend_row *r = *state;
     struct txid id;
     struct tx_client *client = ends(&r->unanswered, &id);
     unsigned asked;
 
-    assert_int_equal(resends_verdict(&client->session.resends, &id), r->owed);
+    assert_int_equal(resends_verdict(&client->session.resends, &id), r->pending);
     assert_int_equal(outcome_of(client, &id), r->outcome);
     usleep(400000);
-    assert_int_equal(resends_verdict(&client->session.resends, &id), r->owed);
+    assert_int_equal(resends_verdict(&client->session.resends, &id), r->pending);
     now_plays(&r->answered);
-    assert_true(comes_to_be_owed_nothing(client, &id));
+    assert_true(stops_resending(client, &id));
     asked = decides_asked();
     usleep(400000);
     assert_int_equal(decides_asked(), asked);
@@ -655,7 +655,7 @@ static void is_owed(void **state)
 }
 
 /* An answered request leaves the list of resends, even though nobody waited for the answer. */
-static void owes_nothing_that_was_answered_at_once(void **state)
+static void does_not_resend_an_answered_request(void **state)
 {
     static const struct row well = {.votes = "yy", .says = "sc-", .rc = TX_OK};
     unsigned asked = decides_asked();
@@ -663,7 +663,7 @@ static void owes_nothing_that_was_answered_at_once(void **state)
     struct tx_client *client = ends(&well, &id);
 
     (void)state;
-    assert_true(comes_to_be_owed_nothing(client, &id));
+    assert_true(stops_resending(client, &id));
     usleep(400000);
     assert_int_equal(decides_asked(), asked + 2);
     tx_client_close(client);
@@ -671,7 +671,7 @@ static void owes_nothing_that_was_answered_at_once(void **state)
 
 static void asks_once_more_when_it_is_closed(void **state)
 {
-    const struct debt_row *r = &debt_rows[0];
+    const struct resend_row *r = &resend_rows[0];
     struct txid id;
     struct tx_client *client = ends(&r->unanswered, &id);
     unsigned asked = decides_asked();
@@ -685,7 +685,7 @@ static void asks_once_more_when_it_is_closed(void **state)
 /* Closing a client waits in resends_settle(). Without a deadline, only the answer can end the wait. */
 static void settling_ends_with_the_answer(void **state)
 {
-    const struct debt_row *r = &debt_rows[0];
+    const struct resend_row *r = &resend_rows[0];
     struct txid id;
     struct tx_client *client = ends(&r->unanswered, &id);
 
@@ -697,30 +697,30 @@ static void settling_ends_with_the_answer(void **state)
 }
 
 /* The list of unanswered requests is bounded and keeps the newest. */
-static void owes_so_much_and_no_more(void **state)
+static void limits_the_list_of_resends(void **state)
 {
     static const struct row mute = {.votes = "yy", .says = "---"};
     struct wire_message m = {.type = WIRE_DECIDE,
                              .decide = {.verdict = VERDICT_ABORT, .wait = WAIT_DECIDED, .agents_finish = 1}};
-    struct resends *owed;
+    struct resends *pending;
     struct tx_client *client;
 
     (void)state;
     begin(&mute);
     client = open_client(1);
-    owed = &client->session.resends;
+    pending = &client->session.resends;
     m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, 0, 5};
     for (unsigned i = 0; i < RESENDS_LIMIT + 50; i++) {
         m.decide.id.sequence++;
-        resends_add(owed, &m);
+        resends_add(pending, &m);
     }
-    pthread_mutex_lock(&owed->mutex);
-    assert_int_equal(owed->n, RESENDS_LIMIT);
-    assert_true(owed->bytes <= RESENDS_BYTES);
-    pthread_mutex_unlock(&owed->mutex);
-    assert_int_equal(resends_verdict(owed, &m.decide.id), VERDICT_ABORT);
+    pthread_mutex_lock(&pending->mutex);
+    assert_int_equal(pending->n, RESENDS_LIMIT);
+    assert_true(pending->bytes <= RESENDS_BYTES);
+    pthread_mutex_unlock(&pending->mutex);
+    assert_int_equal(resends_verdict(pending, &m.decide.id), VERDICT_ABORT);
     m.decide.id.sequence = 50;
-    assert_int_equal(resends_verdict(owed, &m.decide.id), VERDICT_NONE);
+    assert_int_equal(resends_verdict(pending, &m.decide.id), VERDICT_NONE);
     tx_client_close(client);
 }
 
@@ -751,24 +751,25 @@ int main(void)
         cmocka_unit_test(is_off_by_default),
         cmocka_unit_test(is_switched_on_by_the_environment),
         cmocka_unit_test(rolls_back_what_nobody_was_asked),
-        cmocka_unit_test(tells_before_the_session_is_closed),
+        cmocka_unit_test(sends_commit_before_the_session_is_closed),
         cmocka_unit_test(what_may_be_staged_is_in_doubt),
-        cmocka_unit_test(owes_nothing_that_was_answered_at_once),
+        cmocka_unit_test(does_not_resend_an_answered_request),
         cmocka_unit_test(asks_once_more_when_it_is_closed),
         cmocka_unit_test(settling_ends_with_the_answer),
-        cmocka_unit_test(owes_so_much_and_no_more),
+        cmocka_unit_test(limits_the_list_of_resends),
     };
     enum {
         ROWS = sizeof rows / sizeof *rows,
-        DEBTS = sizeof debt_rows / sizeof *debt_rows,
+        RESEND_ROWS = sizeof resend_rows / sizeof *resend_rows,
         OTHERS = sizeof others / sizeof *others,
     };
-    struct CMUnitTest tests[ROWS + DEBTS + OTHERS];
+    struct CMUnitTest tests[ROWS + RESEND_ROWS + OTHERS];
 
     for (size_t i = 0; i < ROWS; i++)
         tests[i] = (struct CMUnitTest){rows[i].name, plays_a_row, NULL, NULL, (void *)&rows[i]};
-    for (size_t i = 0; i < DEBTS; i++)
-        tests[ROWS + i] = (struct CMUnitTest){debt_rows[i].name, is_owed, NULL, NULL, (void *)&debt_rows[i]};
-    memcpy(tests + ROWS + DEBTS, others, sizeof others);
+    for (size_t i = 0; i < RESEND_ROWS; i++)
+        tests[ROWS + i] = (struct CMUnitTest){resend_rows[i].name, resends_until_answered, NULL, NULL,
+                                              (void *)&resend_rows[i]};
+    memcpy(tests + ROWS + RESEND_ROWS, others, sizeof others);
     return cmocka_run_group_tests(tests, open_kit, close_kit);
 }

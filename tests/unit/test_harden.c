@@ -136,7 +136,7 @@ static void assert_hears(int fd, const char *want)
     assert_string_equal(message, want);
 }
 
-static void assert_told_at(const char *path)
+static void assert_notified_at(const char *path)
 {
     int fd = listen_at(path);
 
@@ -147,24 +147,24 @@ static void assert_told_at(const char *path)
     close(fd);
 }
 
-static void a_socket_file_is_told(void **state)
+static void notifies_a_socket_file(void **state)
 {
     char path[80];
 
     (void)state;
     snprintf(path, sizeof path, "%s/notify", directory);
-    assert_told_at(path);
+    assert_notified_at(path);
     notify("READY=1"); /* the file exists, but nobody listens */
     unlink(path);
 }
 
-static void an_abstract_socket_is_told(void **state)
+static void notifies_an_abstract_socket(void **state)
 {
     char path[80];
 
     (void)state;
     snprintf(path, sizeof path, "@%s/notify", directory);
-    assert_told_at(path);
+    assert_notified_at(path);
 }
 
 /* The longest possible address works. A longer one is ignored instead of truncated. */
@@ -176,7 +176,7 @@ static void long_addresses(void **state)
     (void)state;
     memset(path + n, 'x', sizeof path - (size_t)n);
     path[sizeof path - 2] = '\0';
-    assert_told_at(path);
+    assert_notified_at(path);
     fd = listen_at(path);
     path[sizeof path - 2] = 'y';
     path[sizeof path - 1] = '\0';
@@ -203,7 +203,7 @@ static void a_long_status(void **state)
     close(fd);
 }
 
-static void nobody_is_told(void **state)
+static void notifies_nobody(void **state)
 {
     static const char *const none[] = {"", "@", "/", "relative/path", "/no/such/socket", "@nobody"};
 
@@ -235,11 +235,11 @@ int main(void)
         cmocka_unit_test(nothing_is_left),
         cmocka_unit_test(low_ports_are_left),
         cmocka_unit_test(low_ports_are_known),
-        cmocka_unit_test(a_socket_file_is_told),
-        cmocka_unit_test(an_abstract_socket_is_told),
+        cmocka_unit_test(notifies_a_socket_file),
+        cmocka_unit_test(notifies_an_abstract_socket),
         cmocka_unit_test(long_addresses),
         cmocka_unit_test(a_long_status),
-        cmocka_unit_test(nobody_is_told),
+        cmocka_unit_test(notifies_nobody),
     };
 
     return cmocka_run_group_tests(tests, make_directory, remove_directory);

@@ -27,7 +27,7 @@ static void expect_identity(struct kit *k, uint32_t number, const char *identity
 }
 
 /* Checks that `pull` was answered with an inquiry, and replies with `json`. Returns the agent's next PULL. */
-static uint32_t agent_tells(struct kit *k, uint32_t pull, const char *json)
+static uint32_t agent_replies(struct kit *k, uint32_t pull, const char *json)
 {
     const struct wire_work_item *w = kit_work(k, pull, WORK_INQUIRE, 0);
     struct wire_report r = {.kind = REPORT_ANSWER, .resource = "bank_a", .text = json};
@@ -45,7 +45,7 @@ static void test_asked_once(void **state)
 
     (void)state;
     kit_expect_silence(k, first);
-    (void)agent_tells(k, pull, "{\"identity\":\"7/1 bank\"}");
+    (void)agent_replies(k, pull, "{\"identity\":\"7/1 bank\"}");
     expect_identity(k, first, "7/1 bank");
     expect_identity(k, second, "7/1 bank");
     expect_identity(k, ask_identity(k, "bank_a"), "7/1 bank"); /* answered from the cache */
@@ -60,7 +60,7 @@ static void test_not_known(void **state)
     (void)state;
     expect_identity(k, ask_identity(k, "nobody's"), NULL);
     asked = ask_identity(k, "bank_a");
-    (void)agent_tells(k, pull, "{\"error\":\"the agent does not understand the question\"}");
+    (void)agent_replies(k, pull, "{\"error\":\"the agent does not understand the question\"}");
     expect_identity(k, asked, NULL);
     asked = ask_identity(k, "bank_a"); /* this time the agent does not answer */
     kit_pass(k, 1200);
@@ -77,7 +77,7 @@ static void test_asked_again_after_an_outage(void **state)
     uint32_t pull = kit_pull(k, NULL, 0), asked = ask_identity(k, "bank_a");
 
     (void)state;
-    (void)agent_tells(k, pull, "{\"identity\":\"7/1 bank\"}");
+    (void)agent_replies(k, pull, "{\"identity\":\"7/1 bank\"}");
     expect_identity(k, asked, "7/1 bank");
     for (unsigned up = 0; up < 2; up++) {
         r.up = (uint8_t)up;
@@ -90,7 +90,7 @@ static void test_asked_again_after_an_outage(void **state)
         pull = kit_ask(k, &m);
     }
     asked = ask_identity(k, "bank_a");
-    (void)agent_tells(k, pull, "{\"identity\":\"8/1 other\"}");
+    (void)agent_replies(k, pull, "{\"identity\":\"8/1 other\"}");
     expect_identity(k, asked, "8/1 other");
     kit_free(k);
 }

@@ -271,7 +271,7 @@ static void test_what_a_keys_file_says_wrongly(void **state)
         write_file(path_of("keys"), cases[i].text, 0644);
         assert_int_equal(keyring_load(&r, path_of("keys"), &e), TX_EINVAL);
         if (strstr(e.msg, cases[i].says) == NULL)
-            fail_msg("«%s» is not in «%s»", cases[i].says, e.msg);
+            fail_msg("\"%s\" is not in \"%s\"", cases[i].says, e.msg);
     }
     unlink(path_of("keys"));
     assert_int_equal(keyring_load(&r, path_of("keys"), &e), TX_EIO);
@@ -376,7 +376,7 @@ static void test_settings(void **state)
     assert_int_equal(security_check_address(&s, "listen", "tcp://127.0.0.1:1,tcp://localhost:2", &e), TX_OK);
     assert_int_equal(security_check_address(&s, "listen", "tcp://127.0.0.1:1,tcp://10.0.0.1:2", &e),
                      TX_EREFUSED);
-    assert_non_null(strstr(e.msg, "«tcp://10.0.0.1:2» is not a loopback address"));
+    assert_non_null(strstr(e.msg, "\"tcp://10.0.0.1:2\" is not a loopback address"));
     security_release(&s);
 }
 

@@ -109,9 +109,9 @@ static void test_restored(void **state)
     ledger_free(now);
 }
 
-static void test_told(void **state)
+static void test_relayed_keys(void **state)
 {
-    static struct relayed_keys told;
+    static struct relayed_keys relayed;
     const uint8_t comes[KEY_SIZE] = {COMES}, left[KEY_SIZE] = {LEFT}, client[KEY_SIZE] = {CLIENT},
                   stays[KEY_SIZE] = {STAYS};
     struct ledger *l = two_nodes();
@@ -125,16 +125,16 @@ static void test_told(void **state)
     apply(l, key_record(RECORD_ADD_KEY, CLIENT, ROLE_CLIENT));
     apply(l, key_record(RECORD_REVOKE_KEY, LEFT, 0));
     relayed_keys_write(l, &new);
-    assert_true(relayed_keys_read(&told, stays, old.data, old.len));
-    assert_string_equal(relayed_keys_name(&told, left), "left");
-    assert_null(relayed_keys_name(&told, comes));
-    assert_true(relayed_keys_read(&told, stays, new.data, new.len));
-    assert_true(relayed_keys_read(&told, stays, old.data, old.len)); /* an older list is ignored */
-    assert_null(relayed_keys_name(&told, left));
-    assert_string_equal(relayed_keys_name(&told, comes), "comes");
-    assert_null(relayed_keys_name(&told, client));
+    assert_true(relayed_keys_read(&relayed, stays, old.data, old.len));
+    assert_string_equal(relayed_keys_name(&relayed, left), "left");
+    assert_null(relayed_keys_name(&relayed, comes));
+    assert_true(relayed_keys_read(&relayed, stays, new.data, new.len));
+    assert_true(relayed_keys_read(&relayed, stays, old.data, old.len)); /* an older list is ignored */
+    assert_null(relayed_keys_name(&relayed, left));
+    assert_string_equal(relayed_keys_name(&relayed, comes), "comes");
+    assert_null(relayed_keys_name(&relayed, client));
     for (size_t len = 0; len < new.len; len++)
-        assert_false(relayed_keys_read(&told, stays, new.data, len));
+        assert_false(relayed_keys_read(&relayed, stays, new.data, len));
     buf_release(&old);
     buf_release(&new);
     ledger_free(l);
@@ -145,7 +145,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_added_and_revoked),
         cmocka_unit_test(test_restored),
-        cmocka_unit_test(test_told),
+        cmocka_unit_test(test_relayed_keys),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

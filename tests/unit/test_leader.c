@@ -32,7 +32,7 @@ static void test_direct_commit(void **state)
 }
 
 /* Duplicate requests get the same verdict, and the transaction is decided only once. */
-static void test_doubles(void **state)
+static void test_duplicates(void **state)
 {
     struct kit *k = kit_new(NULL);
     uint32_t a, b, c, late;
@@ -519,7 +519,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_direct_commit),
-        cmocka_unit_test(test_doubles),
+        cmocka_unit_test(test_duplicates),
         cmocka_unit_test(test_direct_by_agent_after_grace),
         cmocka_unit_test(test_agents_finish),
         cmocka_unit_test(test_remote_commit),

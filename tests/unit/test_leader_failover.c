@@ -28,7 +28,7 @@ struct play {
     int fail_at, fail_again, step; /* the leader is replaced at these steps */
     bool late_commit;              /* the old leader's proposals are still committed */
     enum branch branches[2];
-    enum verdict told;
+    enum verdict reported;
     uint32_t asked, pull;
     bool asking, introduce, staged;
     struct wire_report reports[8];
@@ -83,7 +83,7 @@ static void finish_own(struct play *p)
 {
     for (int i = 0; i < 2 && !is_remote(p); i++)
         if (p->branches[i] == PREPARED)
-            p->branches[i] = p->told == VERDICT_COMMIT ? COMMITTED : ROLLED_BACK;
+            p->branches[i] = p->reported == VERDICT_COMMIT ? COMMITTED : ROLLED_BACK;
 }
 
 static void client_hears(struct play *p)
@@ -96,9 +96,9 @@ static void client_hears(struct play *p)
         p->staged = true;
         return;
     }
-    if (p->told != VERDICT_NONE)
-        assert_int_equal(p->told, m.decided.verdict);
-    p->told = (enum verdict)m.decided.verdict;
+    if (p->reported != VERDICT_NONE)
+        assert_int_equal(p->reported, m.decided.verdict);
+    p->reported = (enum verdict)m.decided.verdict;
     p->asking = false;
     finish_own(p);
 }
@@ -113,14 +113,14 @@ static void staged_client_acts(struct play *p)
     const struct range one = {1, 1};
 
     if (p->asking && p->staged && p->branches[1] == PREPARED) {
-        p->told = VERDICT_COMMIT;
+        p->reported = VERDICT_COMMIT;
         p->asking = p->scenario == STAGED;
     }
     if (p->asking && !p->staged)
         p->asked = kit_decide(p->k, 1, VERDICT_STAGED, WAIT_DECIDED, staged);
-    else if (p->asking && p->told == VERDICT_COMMIT)
+    else if (p->asking && p->reported == VERDICT_COMMIT)
         p->asked = kit_decide(p->k, 1, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
-    else if (p->told != VERDICT_NONE && p->scenario == STAGED)
+    else if (p->reported != VERDICT_NONE && p->scenario == STAGED)
         (void)kit_beat(p->k, WIRE_HEARTBEAT, &one, p->branches[1] != PREPARED ? &one : NULL);
     if (p->scenario == STAGED_NEVER_PREPARED)
         p->asking = false;
@@ -137,7 +137,7 @@ static void client_acts(struct play *p)
     }
     if (p->asking)
         p->asked = kit_decide(p->k, 1, VERDICT_COMMIT, WAIT_DECIDED, is_remote(p) ? kit_remote : kit_direct);
-    else if (p->told != VERDICT_NONE && !dies)
+    else if (p->reported != VERDICT_NONE && !dies)
         (void)kit_beat(p->k, WIRE_HEARTBEAT, &one, is_remote(p) ? NULL : &one);
     if (dies)
         p->asking = false;
@@ -263,12 +263,12 @@ static void check(const struct play *p)
     size_t unended = 0;
 
     assert_true(settled(p));
-    if (p->told != VERDICT_NONE)
-        assert_int_equal(p->branches[0], p->told == VERDICT_COMMIT ? COMMITTED : ROLLED_BACK);
+    if (p->reported != VERDICT_NONE)
+        assert_int_equal(p->branches[0], p->reported == VERDICT_COMMIT ? COMMITTED : ROLLED_BACK);
     if (p->scenario == VOTE_NO || p->scenario == STAGED_NEVER_PREPARED)
         assert_int_equal(p->branches[0], ROLLED_BACK);
     if (p->scenario == STAGED || p->scenario == STAGED_CLIENT_DIES)
-        assert_int_equal(p->told, VERDICT_COMMIT);
+        assert_int_equal(p->reported, VERDICT_COMMIT);
     ledger_each_decision(leader_ledger(p->k->d), count_unended, &unended);
     assert_int_equal(unended, 0);
 }

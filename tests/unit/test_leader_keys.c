@@ -12,7 +12,7 @@ static int refused(struct kit *k, uint8_t number, const char *name, unsigned rol
     int rc = kit_propose_key(k, number, name, roles, &e);
 
     if (strstr(e.msg, why) == NULL)
-        fail_msg("«%s» does not say «%s»", e.msg, why);
+        fail_msg("\"%s\" does not say \"%s\"", e.msg, why);
     kit_turn(k);
     assert_int_equal(k->done_rc, 1); /* the callback has not run */
     return rc;
@@ -42,7 +42,7 @@ static int add_agent(struct kit *k, const char *resources, const char *why)
     snprintf(entry.grant, sizeof entry.grant, "%s", resources);
     rc = leader_add_key(k->d, k->now, KIT_WALL, &entry, kit_on_done, k, &e);
     if (strstr(e.msg, why) == NULL)
-        fail_msg("«%s» does not say «%s»", e.msg, why);
+        fail_msg("\"%s\" does not say \"%s\"", e.msg, why);
     kit_turn(k);
     return rc;
 }
@@ -120,7 +120,7 @@ static int revoke(struct kit *k, uint8_t number, bool force, const char *why)
     revocation.force = force;
     rc = leader_revoke_key(k->d, k->now, KIT_WALL, &revocation, kit_on_done, k, &e);
     if (strstr(e.msg, why) == NULL)
-        fail_msg("«%s» does not say «%s»", e.msg, why);
+        fail_msg("\"%s\" does not say \"%s\"", e.msg, why);
     kit_turn(k);
     return rc;
 }

@@ -9,7 +9,7 @@ static const struct session *session_of(const struct kit *k, uint64_t id)
 
 /* Opening and closing */
 
-static void test_open_doubles(void **state)
+static void test_duplicate_opens(void **state)
 {
     struct kit *k = kit_new(NULL);
     uint32_t a = kit_open(k, 5), b = kit_open(k, 5), c;
@@ -240,13 +240,13 @@ static void test_standstill(void **state)
 
 static void test_bad_requests(void **state)
 {
-    static const struct branch_ref doubled[] = {{.number = 1, .resource = "bank_a"},
-                                                {.number = 1, .resource = "bank_b"}};
+    static const struct branch_ref duplicate[] = {{.number = 1, .resource = "bank_a"},
+                                                  {.number = 1, .resource = "bank_b"}};
     struct kit *k = kit_new(NULL);
     struct wire_message m = {.type = WIRE_CLOSED};
 
     (void)state;
-    kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, doubled), TX_EINVAL);
+    kit_expect_error(k, kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, duplicate), TX_EINVAL);
     kit_expect_error(k, kit_decide(k, 0, VERDICT_COMMIT, WAIT_DECIDED, kit_direct), TX_EINVAL);
     kit_expect_error(k, kit_ask(k, &m), TX_EPROTO);
     (void)kit_decide(k, 2, VERDICT_COMMIT, WAIT_DECIDED, kit_direct);
@@ -335,7 +335,7 @@ static void test_large_entries(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_open_doubles),
+        cmocka_unit_test(test_duplicate_opens),
         cmocka_unit_test(test_open_refused),
         cmocka_unit_test(test_close),
         cmocka_unit_test(test_close_in_flight),

@@ -124,18 +124,18 @@ static void test_nodes_keys(void **state)
     kit_free(k);
 }
 
-static void count_untold(void *arg, const struct leader_stale_peer *u)
+static void count_stale_peers(void *arg, const struct leader_stale_peer *u)
 {
     assert_string_equal(u->name, u->session != 0 ? "app" : "agent-a");
     ++*(size_t *)arg;
 }
 
 /* Returns how many clients and agents have not been sent the current coordinator keys. */
-static size_t untold(struct kit *k)
+static size_t stale_peers(struct kit *k)
 {
     size_t n = 0;
 
-    leader_each_stale_peer(k->d, k->now, version(k), count_untold, &n);
+    leader_each_stale_peer(k->d, k->now, version(k), count_stale_peers, &n);
     return n;
 }
 
@@ -144,13 +144,13 @@ static void test_who_has_not_heard_of_a_node(void **state)
     struct kit *k = kit_new(NULL);
 
     (void)state;
-    assert_int_equal(untold(k), 0);
+    assert_int_equal(stale_peers(k), 0);
     kit_set_key(k, NODE, "node1", ROLE_COORDINATOR);
-    assert_int_equal(untold(k), 1); /* only the client: the agent's open PULL was answered at once */
+    assert_int_equal(stale_peers(k), 1); /* only the client: the agent's open PULL was answered at once */
     (void)kit_beat(k, WIRE_HEARTBEAT, NULL, NULL);
-    assert_int_equal(untold(k), 0);
+    assert_int_equal(stale_peers(k), 0);
     kit_fail_over(k); /* the new leader does not know what the old one sent */
-    assert_int_equal(untold(k), 1);
+    assert_int_equal(stale_peers(k), 1);
     kit_free(k);
 }
 

@@ -250,7 +250,7 @@ static struct draw draw(void)
     return d;
 }
 
-static void tell_ledger(struct kit *k, const struct draw *d)
+static void apply_to_ledger(struct kit *k, const struct draw *d)
 {
     switch (d->type) {
     case RECORD_OPEN_SESSION:
@@ -277,7 +277,7 @@ static void tell_ledger(struct kit *k, const struct draw *d)
 }
 
 /* Applies the record to the model. For a DECIDE, returns the expected verdict. */
-static enum verdict tell_model(struct model *m, const struct draw *d)
+static enum verdict apply_to_model(struct model *m, const struct draw *d)
 {
     struct model_session *s = &m->s[d->session];
     struct model_transaction *t = &s->t[d->sequence];
@@ -384,9 +384,9 @@ static void run_history(struct model *m, struct kit *k, struct kit *other)
 
         if (d.type == RECORD_OPEN_SESSION && m->next > SESSIONS)
             continue;
-        tell_ledger(k, &d);
-        tell_ledger(other, &d);
-        stands = tell_model(m, &d);
+        apply_to_ledger(k, &d);
+        apply_to_ledger(other, &d);
+        stands = apply_to_model(m, &d);
         if (d.type == RECORD_DECIDE)
             assert_int_equal(k->result.verdict, stands);
         if (d.type == RECORD_OPEN_SESSION)

@@ -63,7 +63,7 @@ static void leaves_what_it_cannot_finish(void **state)
     assert_int_equal(branch_next(OP_ROLLBACK_PREPARED, judge(OP_ROLLBACK_PREPARED, 2013)), BRANCH_LEFT);
 }
 
-static void assert_told(unsigned error, const char *text, const char *message)
+static void assert_reported(unsigned error, const char *text, const char *message)
 {
     struct mariadb_reply r = {.error = error};
     struct tx_error e;
@@ -74,24 +74,24 @@ static void assert_told(unsigned error, const char *text, const char *message)
     assert_string_equal(e.msg, message);
 }
 
-static void tells_what_to_do(void **state)
+static void names_the_remedy(void **state)
 {
     (void)state;
-    assert_told(
+    assert_reported(
         1142, "INSERT command denied",
         "bank_b: prepare: 1142 INSERT command denied; run sql/setup-mariadb.sql with the connection's user "
         "among its @applications");
-    assert_told(1213, "Deadlock found", "bank_b: prepare: 1213 Deadlock found; retry the transaction");
-    assert_told(1021, "Disk full", "bank_b: prepare: 1021 Disk full");
-    assert_told(2013, "gone", "bank_b: prepare: connection lost: 2013 gone");
-    assert_told(MARIADB_FAILED, "", "bank_b: prepare: a statement on its connection had failed");
-    assert_told(MARIADB_FAILED, "1062 Duplicate entry",
-                "bank_b: prepare: a statement on its connection had failed: 1062 Duplicate entry");
-    assert_told(
+    assert_reported(1213, "Deadlock found", "bank_b: prepare: 1213 Deadlock found; retry the transaction");
+    assert_reported(1021, "Disk full", "bank_b: prepare: 1021 Disk full");
+    assert_reported(2013, "gone", "bank_b: prepare: connection lost: 2013 gone");
+    assert_reported(MARIADB_FAILED, "", "bank_b: prepare: a statement on its connection had failed");
+    assert_reported(MARIADB_FAILED, "1062 Duplicate entry",
+                    "bank_b: prepare: a statement on its connection had failed: 1062 Duplicate entry");
+    assert_reported(
         MARIADB_UNDONE, "1213 Deadlock found",
         "bank_b: prepare: the server had rolled the branch back, as it does for a deadlock: 1213 Deadlock "
         "found");
-    assert_told(MARIADB_LATE, "no answer within 4 s", "bank_b: prepare: no answer within 4 s");
+    assert_reported(MARIADB_LATE, "no answer within 4 s", "bank_b: prepare: no answer within 4 s");
 }
 
 int main(void)
@@ -99,7 +99,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(not_found_is_never_success), cmocka_unit_test(no_answer_is_not_a_refusal),
         cmocka_unit_test(a_deadlock_is_rolled_back),  cmocka_unit_test(leaves_what_it_cannot_finish),
-        cmocka_unit_test(tells_what_to_do),
+        cmocka_unit_test(names_the_remedy),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

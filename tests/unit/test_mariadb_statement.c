@@ -12,7 +12,7 @@ static void assert_all(const char *const *sql, size_t n, bool want)
 {
     for (size_t i = 0; i < n; i++) {
         if (rm_mariadb_ends_transaction(sql[i]) != want)
-            fail_msg("«%s» %s", sql[i], want ? "passes" : "is refused");
+            fail_msg("\"%s\" %s", sql[i], want ? "passes" : "is refused");
     }
 }
 

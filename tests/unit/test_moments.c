@@ -138,7 +138,7 @@ static void test_no_room(void **state)
 }
 
 /* Until the abort is logged, a new leader might not know of it. */
-static void test_told_when_it_is_logged(void **state)
+static void test_abort_is_sent_after_it_is_logged(void **state)
 {
     static const char *const later[2] = {"xid=1001 sys=7 tli=1", NULL};
     struct kit *k = restored("{\"moment\":\"xid=1000 sys=7 tli=1\"}");
@@ -187,8 +187,10 @@ int main(void)
 {
     enum { ROWS = sizeof rows / sizeof *rows, OTHERS = 5 };
     struct CMUnitTest tests[ROWS + OTHERS] = {
-        cmocka_unit_test(test_another_branch_turns_up), cmocka_unit_test(test_no_room),
-        cmocka_unit_test(test_told_when_it_is_logged),  cmocka_unit_test(test_an_older_agent),
+        cmocka_unit_test(test_another_branch_turns_up),
+        cmocka_unit_test(test_no_room),
+        cmocka_unit_test(test_abort_is_sent_after_it_is_logged),
+        cmocka_unit_test(test_an_older_agent),
         cmocka_unit_test(test_the_client_is_refused),
     };
 

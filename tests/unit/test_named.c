@@ -46,7 +46,7 @@ static void assert_denied(const struct named *t, const char *statement, const ch
     assert_null(named_resolve(t, statement, &e));
     assert_int_equal(e.code, TX_EDENIED);
     if (strstr(e.msg, why) == NULL)
-        fail_msg("«%s»", e.msg);
+        fail_msg("\"%s\"", e.msg);
 }
 
 static void any_lets_everything_through(void **state)
@@ -110,7 +110,7 @@ static void assert_refused(const char *text, const char *why)
     write_file(text);
     assert_int_equal(named_load(&t, path, &e), TX_EINVAL);
     if (strstr(e.msg, why) == NULL || strstr(e.msg, path) == NULL)
-        fail_msg("«%s»", e.msg);
+        fail_msg("\"%s\"", e.msg);
     assert_int_equal(t.n, 0);
     assert_null(t.list);
 }
@@ -122,7 +122,7 @@ static void a_bad_file_is_refused(void **state)
 
     (void)state;
     assert_refused("debit = SELECT 1\nSELECT 1\n", ":2: write NAME = SQL");
-    assert_refused("a b = SELECT 1\n", ":1: «a b» is not a valid statement name");
+    assert_refused("a b = SELECT 1\n", ":1: \"a b\" is not a valid statement name");
     assert_refused("@debit = SELECT 1\n", "is not a valid statement name");
     assert_refused("= SELECT 1\n", "is not a valid statement name");
     assert_refused("debit =   \n", "debit has no SQL");

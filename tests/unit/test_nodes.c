@@ -12,7 +12,7 @@ static const char *address_of(struct kit *k, uint64_t id)
     return n != NULL ? n->address : NULL;
 }
 
-static void tell(struct kit *k, uint64_t id, const char *address)
+static void announce_node(struct kit *k, uint64_t id, const char *address)
 {
     leader_set_node_address(k->d, k->now, id, address);
     kit_flush(k);
@@ -20,7 +20,7 @@ static void tell(struct kit *k, uint64_t id, const char *address)
 }
 
 /* Opens a session and returns the number of nodes that the answer lists. */
-static size_t told_nodes(struct kit *k, uint64_t nonce, struct wire_message *m)
+static size_t reported_nodes(struct kit *k, uint64_t nonce, struct wire_message *m)
 {
     uint32_t request = kit_open(k, nonce);
 
@@ -31,18 +31,18 @@ static size_t told_nodes(struct kit *k, uint64_t nonce, struct wire_message *m)
     return m->session.nodes.n;
 }
 
-static void test_nodes_are_told(void **state)
+static void test_nodes_are_reported(void **state)
 {
     const struct leader_options options = {.node_id = KIT_NODE, .address = "tcp://one:7401"};
     struct kit *k = kit_bare(&options);
     struct wire_message m;
 
     (void)state;
-    assert_int_equal(told_nodes(k, 71, &m), 0);
+    assert_int_equal(reported_nodes(k, 71, &m), 0);
     leader_set_members(k->d, k->now, members, MEMBERS);
-    tell(k, 2, "tcp://two:7401");
+    announce_node(k, 2, "tcp://two:7401");
     assert_string_equal(address_of(k, KIT_NODE), "tcp://one:7401");
-    assert_int_equal(told_nodes(k, 72, &m), 2);
+    assert_int_equal(reported_nodes(k, 72, &m), 2);
     assert_string_equal(m.session.nodes.addresses[0], "tcp://one:7401");
     assert_string_equal(m.session.nodes.addresses[1], "tcp://two:7401");
     kit_free(k);
@@ -54,8 +54,8 @@ static void test_a_node_moves(void **state)
 
     (void)state;
     leader_set_members(k->d, k->now, members, MEMBERS);
-    tell(k, 2, "tcp://two:7401");
-    tell(k, 2, "tcp://two:7777");
+    announce_node(k, 2, "tcp://two:7401");
+    announce_node(k, 2, "tcp://two:7777");
     assert_string_equal(address_of(k, 2), "tcp://two:7777");
     leader_set_node_address(k->d, k->now, 2, "tcp://two:7777");
     kit_flush(k);
@@ -68,10 +68,10 @@ static void test_strangers_are_not_listed(void **state)
     struct kit *k = kit_bare(NULL);
 
     (void)state;
-    tell(k, 2, "tcp://two:7401");
+    announce_node(k, 2, "tcp://two:7401");
     assert_null(address_of(k, 2));
     leader_set_members(k->d, k->now, members, MEMBERS);
-    tell(k, 4, "tcp://four:7401");
+    announce_node(k, 4, "tcp://four:7401");
     assert_null(address_of(k, 4));
     kit_free(k);
 }
@@ -82,8 +82,8 @@ static void test_removed_nodes_go(void **state)
 
     (void)state;
     leader_set_members(k->d, k->now, members, MEMBERS);
-    tell(k, 2, "tcp://two:7401");
-    tell(k, 3, "tcp://three:7401");
+    announce_node(k, 2, "tcp://two:7401");
+    announce_node(k, 3, "tcp://three:7401");
     leader_set_members(k->d, k->now, members, 2);
     kit_flush(k);
     kit_apply(k);
@@ -99,7 +99,7 @@ static void test_the_next_leader_corrects_the_list(void **state)
 
     (void)state;
     leader_set_members(k->d, k->now, members, MEMBERS);
-    tell(k, 3, "tcp://three:7401");
+    announce_node(k, 3, "tcp://three:7401");
     leader_set_role(k->d, k->now, KIT_WALL + k->now, false, 0);
     leader_set_members(k->d, k->now, members, 2);
     kit_flush(k);
@@ -154,7 +154,7 @@ static void test_lookups_wait_for_the_log(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_nodes_are_told),
+        cmocka_unit_test(test_nodes_are_reported),
         cmocka_unit_test(test_a_node_moves),
         cmocka_unit_test(test_strangers_are_not_listed),
         cmocka_unit_test(test_removed_nodes_go),

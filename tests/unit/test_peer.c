@@ -485,7 +485,7 @@ static unsigned say(struct node *from, struct node *to, int ms)
     return to->received - before;
 }
 
-static void test_a_key_that_is_not_believed(void **state)
+static void test_an_untrusted_key(void **state)
 {
     (void)state;
     revoked = a.identity.public_key;
@@ -584,7 +584,7 @@ int main(void)
         BOTH(test_garbage),
         TEST(test_other_versions),
         TEST(test_no_line),
-        SECURED(test_a_key_that_is_not_believed),
+        SECURED(test_an_untrusted_key),
         SECURED(test_a_key_is_revoked),
         SECURED(test_a_number_belongs_to_a_key),
         SECURED(test_a_node_has_a_new_key),

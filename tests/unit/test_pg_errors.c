@@ -65,7 +65,7 @@ static void loses_no_answer_that_came(void **state)
     }
 }
 
-static void tells_writers_from_readers(void **state)
+static void distinguishes_writers_from_readers(void **state)
 {
     struct pg_response r = tag("SELECT 1");
 
@@ -205,7 +205,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(votes_yes_on_the_exact_tag_alone),
         cmocka_unit_test(loses_no_answer_that_came),
-        cmocka_unit_test(tells_writers_from_readers),
+        cmocka_unit_test(distinguishes_writers_from_readers),
         cmocka_unit_test(waits_for_a_synchronous_standby),
         cmocka_unit_test(finishes_prepared_branches),
         cmocka_unit_test(names_a_remedy),

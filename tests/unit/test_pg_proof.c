@@ -102,7 +102,7 @@ static void refuses_other_texts(void **state)
     assert_false(pg_proof_parse(NULL, &p));
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (pg_proof_parse(texts[i], &p))
-            fail_msg("taken for a proof: «%s»", texts[i]);
+            fail_msg("taken for a proof: \"%s\"", texts[i]);
     }
 }
 
@@ -163,7 +163,7 @@ static void refuses_what_names_no_backend(void **state)
     assert_false(pg_backend_parse(NULL, &b));
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (pg_backend_parse(texts[i], &b))
-            fail_msg("taken for a backend: «%s»", texts[i]);
+            fail_msg("taken for a backend: \"%s\"", texts[i]);
     }
 }
 
@@ -269,7 +269,7 @@ static void knows_a_server_for_a_while(void **state)
 }
 
 /* Behind a pooler, the next transaction may run in another backend. */
-static void believes_no_backend_of_another_pid(void **state)
+static void trusts_no_backend_of_another_pid(void **state)
 {
     static const char *const texts[] = {"", "pid=8 start=1763675418123456", "pid=7", "pid=07 start=5"};
     struct pg_system s = {.backend = "of before", .timeline = 2};
@@ -320,7 +320,7 @@ int main(void)
         cmocka_unit_test(knows_the_same_server_from_another),
         cmocka_unit_test(one_phase_proof_holds_an_incarnation),
         cmocka_unit_test(knows_a_server_for_a_while),
-        cmocka_unit_test(believes_no_backend_of_another_pid),
+        cmocka_unit_test(trusts_no_backend_of_another_pid),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

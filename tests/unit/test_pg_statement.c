@@ -12,7 +12,7 @@ static void assert_all(const char *const *sql, size_t n, enum pg_statement want)
 {
     for (size_t i = 0; i < n; i++) {
         if (rm_pg_statement(sql[i]) != want)
-            fail_msg("«%s»: %d", sql[i], (int)rm_pg_statement(sql[i]));
+            fail_msg("\"%s\": %d", sql[i], (int)rm_pg_statement(sql[i]));
     }
 }
 
@@ -124,11 +124,11 @@ static void knows_a_write_by_its_text(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof writes / sizeof *writes; i++) {
         if (!rm_pg_statement_writes(writes[i]))
-            fail_msg("«%s» writes", writes[i]);
+            fail_msg("\"%s\" writes", writes[i]);
     }
     for (size_t i = 0; i < sizeof others / sizeof *others; i++) {
         if (rm_pg_statement_writes(others[i]))
-            fail_msg("«%s» does not write", others[i]);
+            fail_msg("\"%s\" does not write", others[i]);
     }
 }
 

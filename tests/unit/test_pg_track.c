@@ -54,7 +54,7 @@ static void knows_a_rollback_from_one_to_a_savepoint(void **state)
     assert_fate(AFTER("SAVEPOINT", "ROLLBACK", "BEGIN", "!22012"), PQTRANS_INERROR, PG_ROLLED_BACK);
 }
 
-static void believes_the_marker_unless_it_can_be_gone(void **state)
+static void trusts_the_marker_unless_it_can_be_gone(void **state)
 {
     struct pg_track plain = AFTER("SAVEPOINT", "ROLLBACK"), reset = AFTER("SAVEPOINT", "RESET", "ROLLBACK"),
                     both = AFTER("SAVEPOINT", "RESET", "ROLLBACK", "BEGIN"), block = IN_BLOCK_AFTER("ROLLBACK");
@@ -178,7 +178,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(holds_what_was_not_ended),
         cmocka_unit_test(knows_a_rollback_from_one_to_a_savepoint),
-        cmocka_unit_test(believes_the_marker_unless_it_can_be_gone),
+        cmocka_unit_test(trusts_the_marker_unless_it_can_be_gone),
         cmocka_unit_test(remembers_how_it_ended),
         cmocka_unit_test(knows_a_commit_that_failed),
         cmocka_unit_test(knows_a_lost_session),

@@ -339,7 +339,7 @@ static void test_all_arrive_in_secret(void **state)
 }
 
 /* The agent sends no report to a key that lacks the coordinator role. */
-static void test_nothing_goes_to_whom_is_not_believed(void **state)
+static void test_nothing_goes_to_an_untrusted_peer(void **state)
 {
     (void)state;
     secure(ROLE_CLIENT | ROLE_OPERATOR);
@@ -384,7 +384,7 @@ int main(void)
         TEST(test_a_refused_report_is_left_out),
         TEST(test_none_is_to_blame_for_what_is_refused_anyway),
         TEST(test_all_arrive_in_secret),
-        TEST(test_nothing_goes_to_whom_is_not_believed),
+        TEST(test_nothing_goes_to_an_untrusted_peer),
         TEST(test_clear_text_is_not_spoken),
         TEST(test_a_large_answer_takes_its_time),
     };

@@ -344,7 +344,7 @@ static void proposes_from_callback(void **state)
 static void every_proposal_ends(void **state)
 {
     struct machine m;
-    unsigned told;
+    unsigned reported;
 
     (void)state;
     machine_init(&m);
@@ -356,9 +356,9 @@ static void every_proposal_ends(void **state)
         propose(&m, 20);
         machine_stop(&m);
         assert_int_equal(m.committed + m.refused + m.unknown, 40);
-        told = (unsigned)m.value;
+        reported = (unsigned)m.value;
         machine_start(&m);
-        assert_true(m.value >= told);
+        assert_true(m.value >= reported);
         machine_stop(&m);
     }
     machine_release(&m);

@@ -337,7 +337,7 @@ static void rolling_transfer(void **state)
     net_close(&net);
 }
 
-static void removed_node_is_told(void **state)
+static void removed_node_is_notified(void **state)
 {
     static struct net net;
     uint64_t leader, term;
@@ -577,7 +577,7 @@ int main(void)
         cmocka_unit_test(one_three_one),
         cmocka_unit_test(begun_by_hand),
         cmocka_unit_test(rolling_transfer),
-        cmocka_unit_test(removed_node_is_told),
+        cmocka_unit_test(removed_node_is_notified),
         cmocka_unit_test(silent_newcomer),
         cmocka_unit_test(refuses_changes),
         cmocka_unit_test(emptied_node_stops),

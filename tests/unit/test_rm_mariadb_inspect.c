@@ -240,11 +240,11 @@ static void ask(struct kit *k, const struct situation *s)
     if (s->asked == DIAGNOSE)
         kit_ops->diagnose(k->rm, "assent-0000000000000001-", kit_found, k);
     else if (s->asked == INSPECT)
-        kit_ops->inspect(k->rm, k->kind->gid, kit_told, k);
+        kit_ops->inspect(k->rm, k->kind->gid, kit_on_inspected, k);
     else if (s->asked == LIST)
         kit_ops->list(k->rm, "assent-0000000000000001-", "assent-0000000000000001-2-2", 1, kit_listed, k);
     else if (s->asked == IDENTIFY)
-        kit_ops->identify(k->rm, kit_told, k);
+        kit_ops->identify(k->rm, kit_on_inspected, k);
     else if (s->asked == TRY)
         kit_ops->test(k->rm, k->kind->gid, kit_checked, k);
     else

@@ -120,7 +120,7 @@ static void test_answers(void **state)
 
 /* Batches: several commits are sent together, and each gets its own answer. */
 
-enum { MANY = 12, NOT_TOLD = 99 };
+enum { MANY = 12, NOT_REPORTED = 99 };
 
 static int outcomes[MANY + 1];
 
@@ -128,7 +128,7 @@ static void one_answered(void *arg, const struct rm_answer *a)
 {
     int *outcome = arg;
 
-    assert_int_equal(*outcome, NOT_TOLD);
+    assert_int_equal(*outcome, NOT_REPORTED);
     *outcome = (int)a->outcome;
 }
 
@@ -154,7 +154,7 @@ static void commit_many(struct kit *k, bool by_application)
     char gid[8];
 
     for (unsigned i = 1; i <= MANY; i++) {
-        outcomes[i] = NOT_TOLD;
+        outcomes[i] = NOT_REPORTED;
         snprintf(gid, sizeof gid, "%u", i);
         kit_ops->commit(k->rm,
                         &(struct rm_finish){.gid = gid,

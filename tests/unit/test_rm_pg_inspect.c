@@ -104,11 +104,11 @@ static void test_findings(void **state)
 
 static void ask_all(struct kit *k)
 {
-    kit_ops->inspect(k->rm, "g", kit_told, k);
+    kit_ops->inspect(k->rm, "g", kit_on_inspected, k);
     kit_settle(k);
-    kit_ops->identify(k->rm, kit_told, k);
+    kit_ops->identify(k->rm, kit_on_inspected, k);
     kit_settle(k);
-    kit_ops->moment(k->rm, kit_told, k);
+    kit_ops->moment(k->rm, kit_on_inspected, k);
     kit_settle(k);
     kit_ops->list(k->rm, "assent-1-", "assent-1-5", 10, kit_listed, k);
     kit_settle(k);

@@ -9,7 +9,7 @@ static const char *step(enum point_step which, const char *answer)
 
     answers[0] = answer;
     kit_set_answers(&k, answers);
-    kit_ops->point(k.rm, which, "t-1", kit_told, &k);
+    kit_ops->point(k.rm, which, "t-1", kit_on_inspected, &k);
     kit_settle(&k);
     return k.log;
 }

@@ -71,11 +71,11 @@ static void begin(const struct kit_kind *kind, const char *where)
 /* Waits for the n-th report of the resource's status. */
 static bool is_up(unsigned n)
 {
-    for (int i = 0; i < 3000 && k.told < n; i++) {
+    for (int i = 0; i < 3000 && k.reported < n; i++) {
         usleep(1000);
         kit_settle(&k);
     }
-    assert_int_equal(k.told, n);
+    assert_int_equal(k.reported, n);
     return k.up;
 }
 

@@ -117,7 +117,7 @@ static size_t reported(void)
 }
 
 /* The branch ended after the page was requested. */
-static void an_old_page_is_not_believed(void **state)
+static void an_old_page_is_not_trusted(void **state)
 {
     static const enum agent_branch_state ends[] = {AT_COMMITTED,        AT_ROLLED_BACK,        AT_REFUSED,
                                                    AT_HEURISTIC_COMMIT, AT_HEURISTIC_ROLLBACK, AT_HAZARD};
@@ -248,7 +248,7 @@ static void a_request_for_all_outlasts_a_running_scan(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(an_old_page_is_not_believed, set_up, tear_down),
+        cmocka_unit_test_setup_teardown(an_old_page_is_not_trusted, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_turns_up_is_asked_about, set_up, tear_down),
         cmocka_unit_test_setup_teardown(a_stranger_is_asked_about, set_up, tear_down),
         cmocka_unit_test_setup_teardown(what_is_gone_is_forgotten, set_up, tear_down),

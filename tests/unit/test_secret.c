@@ -29,7 +29,7 @@ static void test_passwords(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (!secret_within(texts[i]))
-            fail_msg("no secret: «%s»", texts[i]);
+            fail_msg("no secret: \"%s\"", texts[i]);
     }
 }
 
@@ -51,7 +51,7 @@ static void test_none(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         if (secret_within(texts[i]))
-            fail_msg("a secret: «%s»", texts[i]);
+            fail_msg("a secret: \"%s\"", texts[i]);
     }
 }
 

@@ -209,7 +209,7 @@ static void test_an_unknown_caller_is_refused(void **state)
 
     (void)state;
     both_open(&b);
-    b.server_believes = false;
+    b.server_trusts = false;
     shake(&b, &h);
     assert_int_equal(b.refused, 1);
     assert_int_equal(to_caller(&b, &h.ready, &r), SECURE_REFUSED);
@@ -227,7 +227,7 @@ static void test_a_caller_that_is_not_known_yet(void **state)
 
     (void)state;
     both_open(&b);
-    b.server_believes = false;
+    b.server_trusts = false;
     b.silent = true;
     hello.len = secure_caller_hello(&b.caller, hello.bytes);
     assert_int_equal(to_server(&b, &hello, &r), SECURE_ANSWER);
@@ -235,7 +235,7 @@ static void test_a_caller_that_is_not_known_yet(void **state)
     assert_int_equal(to_caller(&b, &m, &r), SECURE_ANSWER);
     take_out(&m, &r);
     assert_int_equal(to_server(&b, &m, &r), SECURE_NOTHING);
-    b.server_believes = true;
+    b.server_trusts = true;
     meet(&b);
     both_close(&b);
 }
@@ -249,7 +249,7 @@ static void test_an_unknown_server_learns_nothing(void **state)
 
     (void)state;
     both_open(&b);
-    b.caller_believes = false;
+    b.caller_trusts = false;
     m.len = secure_caller_hello(&b.caller, m.bytes);
     assert_int_equal(to_server(&b, &m, &r), SECURE_ANSWER);
     take_out(&m, &r);

@@ -87,16 +87,16 @@ static void may_wake(void *arg)
 
 /* The agent */
 
-static struct rm_answer told;
-static char told_text[TEXT_LIMIT + 1];
-static unsigned n_told;
+static struct rm_answer reported;
+static char reported_text[TEXT_LIMIT + 1];
+static unsigned n_reported;
 
-static void on_told(void *arg, const struct rm_answer *a)
+static void on_reported(void *arg, const struct rm_answer *a)
 {
     (void)arg;
-    told = *a;
-    snprintf(told_text, sizeof told_text, "%s", a->text != NULL ? a->text : "");
-    n_told++;
+    reported = *a;
+    snprintf(reported_text, sizeof reported_text, "%s", a->text != NULL ? a->text : "");
+    n_reported++;
 }
 
 static unsigned n_status;
@@ -153,7 +153,7 @@ static int set_up(void **state)
                                                           .exec = on_exec};
     service.wake = may_wake;
     n_answers = 0;
-    n_listed = n_told = 0;
+    n_listed = n_reported = 0;
     calls[0] = '\0';
     if (service_ops.open(&rm, &options, &e) != TX_OK)
         return -1;
@@ -196,14 +196,14 @@ static void one_of_a_branch_at_a_time(void **state)
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
-    service_ops.commit(rm, &f, on_told, NULL);
+    service_ops.commit(rm, &f, on_reported, NULL);
     service_ops.inspect(rm, BRANCH, NULL, NULL);
-    service_ops.commit(rm, &g, on_told, NULL);
+    service_ops.commit(rm, &g, on_reported, NULL);
     assert_true(run_one(0));
     assert_true(run_one(0)); /* the other branch's */
     assert_string_equal(calls, "commit1 commit2");
     assert_false(run_one(0));
-    assert_int_equal(n_told, 1);
+    assert_int_equal(n_reported, 1);
     /* No job can run before the answer, so no wake-up is due. */
     assert_true(service_due_ms(&service) == UINT64_MAX);
     service_close(&service);
@@ -216,21 +216,21 @@ static void answered_later(void **state)
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
-    service_ops.commit(rm, &f, on_told, NULL);
+    service_ops.commit(rm, &f, on_reported, NULL);
     run_all();
     service_answer(&service, OTHER, TX_OK, NULL); /* no job of this branch awaits an answer */
-    assert_int_equal(n_told, 0);
+    assert_int_equal(n_reported, 0);
     service_answer(&service, BRANCH, TX_ENOTFOUND, NULL);
     service_answer(&service, BRANCH, TX_OK, NULL); /* the first answer counts */
     job = service_find(&service, BRANCH);
     assert_true(job->answered);
     service_done(&service, job);
-    assert_int_equal(told.outcome, RM_HAZARD);
+    assert_int_equal(reported.outcome, RM_HAZARD);
 }
 
 static void settle(void)
 {
-    service_ops.look(rm, &(struct rm_look){.gid = BRANCH, .backend = "pid=1 start=1"}, on_told, NULL);
+    service_ops.look(rm, &(struct rm_look){.gid = BRANCH, .backend = "pid=1 start=1"}, on_reported, NULL);
 }
 
 /* A service has no session to terminate, so an unprepared branch may still become prepared. */
@@ -239,12 +239,12 @@ static void a_branch_is_settled_only_by_being_prepared(void **state)
     (void)state;
     settle();
     run_all();
-    assert_int_equal(told.outcome, RM_FAILED);
-    assert_non_null(strstr(told_text, "cannot rule out"));
+    assert_int_equal(reported.outcome, RM_FAILED);
+    assert_non_null(strstr(reported_text, "cannot rule out"));
     n_listed = 1;
     settle();
     run_all();
-    assert_int_equal(told.outcome, RM_DONE);
+    assert_int_equal(reported.outcome, RM_DONE);
 }
 
 /* A list callback cannot defer its answer, and a deferred answer for another job must not complete the list. */
@@ -254,17 +254,17 @@ static void a_list_is_not_answered_later(void **state)
 
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER;
-    service_ops.look(rm, &(struct rm_look){.gid = BRANCH}, on_told, NULL);
+    service_ops.look(rm, &(struct rm_look){.gid = BRANCH}, on_reported, NULL);
     run_all();
-    assert_int_equal(n_told, 1);
-    assert_int_equal(told.outcome, RM_UNKNOWN);
-    service_ops.look(rm, &(struct rm_look){.gid = BRANCH}, on_told, NULL);
+    assert_int_equal(n_reported, 1);
+    assert_int_equal(reported.outcome, RM_UNKNOWN);
+    service_ops.look(rm, &(struct rm_look){.gid = BRANCH}, on_reported, NULL);
     job = service_take(&service, 0);
     service_answer(&service, BRANCH, TX_OK, NULL);
     assert_false(job->answered);
     job->answer = service_call(&service, job);
     service_done(&service, job);
-    assert_int_equal(told.outcome, RM_NOT_FOUND);
+    assert_int_equal(reported.outcome, RM_NOT_FOUND);
 }
 
 static char row[SERVICE_TEXT + 8];
@@ -355,48 +355,48 @@ static void a_rollback_goes_on_until_it_is_done(void **state)
     answers[n_answers++] = TX_EBUSY;
     answers[n_answers++] = TX_OK; /* for the list callback */
     uv_update_time(&loop);
-    service_ops.abandon(w, on_told, NULL);
+    service_ops.abandon(w, on_reported, NULL);
     assert_true(run_one(uv_now(&loop)));
     assert_true(run_one(uv_now(&loop)));
     assert_false(run_one(uv_now(&loop))); /* the retry comes after a pause */
     assert_true(service_due_ms(&service) > uv_now(&loop));
-    assert_int_equal(n_told, 0);
+    assert_int_equal(n_reported, 0);
     run_all();
-    assert_int_equal(n_told, 1);
-    assert_int_equal(told.outcome, RM_DONE);
+    assert_int_equal(n_reported, 1);
+    assert_int_equal(reported.outcome, RM_DONE);
     assert_string_equal(calls, "rollback1 rollback1 rollback1");
     service_ops.end(w);
 }
 
 /* A duplicate request's work has the prepared branch's name, so the program cannot tell them apart. */
-static void a_double_does_not_end_a_prepared_branch(void **state)
+static void a_duplicate_does_not_end_a_prepared_branch(void **state)
 {
     struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     n_listed = 1;
     answers[n_answers++] = TX_EIO; /* for the list callback */
-    service_ops.abandon(w, on_told, NULL);
+    service_ops.abandon(w, on_reported, NULL);
     run_all();
     assert_string_equal(calls, "");
-    assert_int_equal(n_told, 1);
-    assert_int_equal(told.outcome, RM_UNKNOWN);
+    assert_int_equal(n_reported, 1);
+    assert_int_equal(reported.outcome, RM_UNKNOWN);
     service_ops.end(w);
 }
 
 /* The program refuses to roll back a committed branch, and the rollback is not retried. */
-static void a_double_of_a_committed_branch_ends(void **state)
+static void a_duplicate_of_a_committed_branch_ends(void **state)
 {
     struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     answers[n_answers++] = TX_EHEURISTIC;
     answers[n_answers++] = TX_OK; /* for the list callback */
-    service_ops.abandon(w, on_told, NULL);
+    service_ops.abandon(w, on_reported, NULL);
     run_all();
     assert_string_equal(calls, "rollback1");
-    assert_int_equal(n_told, 1);
-    assert_int_equal(told.outcome, RM_HEURISTIC_COMMIT);
+    assert_int_equal(n_reported, 1);
+    assert_int_equal(reported.outcome, RM_HEURISTIC_COMMIT);
     service_ops.end(w);
 }
 
@@ -460,11 +460,11 @@ static void a_commit_in_one_phase_goes_on_until_it_is_done(void **state)
     (void)state;
     answers[n_answers++] = TX_EIO;
     answers[n_answers++] = TX_OK; /* for the prepare callback */
-    service_ops.one_phase(w, on_told, NULL);
+    service_ops.one_phase(w, on_reported, NULL);
     run_all();
     assert_string_equal(calls, "prepare1 commit1 commit1");
-    assert_int_equal(n_told, 1);
-    assert_int_equal(told.outcome, RM_DONE);
+    assert_int_equal(n_reported, 1);
+    assert_int_equal(reported.outcome, RM_DONE);
     service_ops.end(w);
 }
 
@@ -490,9 +490,9 @@ static void answers_mean(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
         answers[n_answers++] = rows[i].answer;
-        (rows[i].commit ? service_ops.commit : service_ops.rollback)(rm, &f, on_told, NULL);
+        (rows[i].commit ? service_ops.commit : service_ops.rollback)(rm, &f, on_reported, NULL);
         run_all();
-        assert_int_equal(told.outcome, rows[i].outcome);
+        assert_int_equal(reported.outcome, rows[i].outcome);
     }
 }
 
@@ -503,36 +503,36 @@ static void a_strange_proof_commits_nothing(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof proofs / sizeof *proofs; i++) {
-        service_ops.status(rm, proofs[i], on_told, NULL);
+        service_ops.status(rm, proofs[i], on_reported, NULL);
         run_all();
-        assert_int_equal(told.outcome, RM_HAZARD);
+        assert_int_equal(reported.outcome, RM_HAZARD);
     }
     assert_string_equal(calls, "");
 }
 
-static void a_proof_tells(void **state)
+static void a_proof_shows_the_outcome(void **state)
 {
     struct rm_work *w;
 
     (void)state;
     answers[n_answers++] = TX_ENOTFOUND;
     answers[n_answers++] = TX_OK; /* for the list callback */
-    service_ops.status(rm, "branch=" BRANCH, on_told, NULL);
+    service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
     run_all();
-    assert_int_equal(told.outcome, RM_REFUSED);
-    service_ops.status(rm, "branch=" BRANCH, on_told, NULL);
+    assert_int_equal(reported.outcome, RM_REFUSED);
+    service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
     run_all();
-    assert_int_equal(told.outcome, RM_DONE);
+    assert_int_equal(reported.outcome, RM_DONE);
     assert_string_equal(calls, "commit1 commit1");
     w = service_ops.begin(rm, BRANCH, NULL, NULL);
-    service_ops.status(rm, "branch=" BRANCH, on_told, NULL);
+    service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
     run_all();
-    assert_int_equal(told.outcome, RM_UNKNOWN);
+    assert_int_equal(reported.outcome, RM_UNKNOWN);
     service_ops.end(w);
     n_listed = 1;
-    service_ops.status(rm, "branch=" BRANCH, on_told, NULL);
+    service_ops.status(rm, "branch=" BRANCH, on_reported, NULL);
     run_all();
-    assert_int_equal(told.outcome, RM_UNKNOWN);
+    assert_int_equal(reported.outcome, RM_UNKNOWN);
     assert_string_equal(calls, "commit1 commit1"); /* the last two requests committed nothing */
 }
 
@@ -545,14 +545,14 @@ static void closing_rolls_back_what_is_at_work(void **state)
     (void)state;
     answers[n_answers++] = TX_PARTICIPANT_LATER; /* for the commit callback */
     answers[n_answers++] = TX_OK;
-    service_ops.one_phase(busy, on_told, NULL);
+    service_ops.one_phase(busy, on_reported, NULL);
     run_all();
     assert_string_equal(calls, "prepare1 commit1");
     calls[0] = '\0';
     close_and_run();
     assert_string_equal(calls, "rollback2");
-    assert_int_equal(n_told, 1); /* the pending commit */
-    assert_int_equal(told.outcome, RM_UNKNOWN);
+    assert_int_equal(n_reported, 1); /* the pending commit */
+    assert_int_equal(reported.outcome, RM_UNKNOWN);
     service_ops.end(idle);
     service_ops.end(busy);
 }
@@ -560,13 +560,13 @@ static void closing_rolls_back_what_is_at_work(void **state)
 /* A duplicate request may have begun work under the name of a prepared branch. */
 static void closing_spares_what_is_prepared(void **state)
 {
-    struct rm_work *doubled = service_ops.begin(rm, BRANCH, NULL, NULL);
+    struct rm_work *duplicate = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
     n_listed = 1;
     close_and_run();
     assert_string_equal(calls, "");
-    service_ops.end(doubled);
+    service_ops.end(duplicate);
 }
 
 /* A one-phase commit has prepared the branch but not yet committed it. The branch stays in doubt. */
@@ -575,7 +575,7 @@ static void closing_between_the_phases(void **state)
     struct rm_work *w = service_ops.begin(rm, BRANCH, NULL, NULL);
 
     (void)state;
-    service_ops.one_phase(w, on_told, NULL);
+    service_ops.one_phase(w, on_reported, NULL);
     assert_true(run_one(0));
     close_and_run();
     assert_string_equal(calls, "prepare1");
@@ -593,14 +593,14 @@ int main(void)
         TEST(a_statement_s_result_is_bounded),
         TEST(lists_come_in_pages),
         TEST(a_rollback_goes_on_until_it_is_done),
-        TEST(a_double_does_not_end_a_prepared_branch),
-        TEST(a_double_of_a_committed_branch_ends),
+        TEST(a_duplicate_does_not_end_a_prepared_branch),
+        TEST(a_duplicate_of_a_committed_branch_ends),
         TEST(a_name_in_doubt_is_not_taken_again),
         TEST(nothing_is_taken_before_the_first_list),
         TEST(a_commit_in_one_phase_goes_on_until_it_is_done),
         TEST(answers_mean),
         TEST(a_strange_proof_commits_nothing),
-        TEST(a_proof_tells),
+        TEST(a_proof_shows_the_outcome),
         TEST(closing_rolls_back_what_is_at_work),
         TEST(closing_spares_what_is_prepared),
         TEST(closing_between_the_phases),

@@ -309,7 +309,7 @@ static void test_addresses(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (stream_open(&s, bad[i], LIMIT, NULL) != TX_EINVAL)
-            fail_msg("«%s» is taken for an address", bad[i]);
+            fail_msg("\"%s\" is taken for an address", bad[i]);
     }
     for (size_t i = 0; i < sizeof good / sizeof *good; i++) {
         assert_int_equal(stream_open(&s, good[i], LIMIT, NULL), TX_OK);

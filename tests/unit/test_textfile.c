@@ -136,7 +136,7 @@ static void test_values_and_comments(void **state)
         assert_int_equal(conf_line_split(line, &key, &value, NULL), TX_OK);
         assert_string_equal(key, "key");
         if (strcmp(value, cases[i].value) != 0)
-            fail_msg("«%s» is taken for «%s»", cases[i].line, value);
+            fail_msg("\"%s\" is taken for \"%s\"", cases[i].line, value);
     }
 }
 
@@ -154,7 +154,7 @@ static void test_what_is_not_certain_is_refused(void **state)
         {"key = \"/x/data", "key: the value has no closing quote"},
         {"key = '/x' /y", "key: unexpected text after the quoted value"},
         {"key = “/x/data”", "key: the value begins with a typographic quote"},
-        {"key", "«key» is not «key = value»"},
+        {"key", "\"key\" is not \"key = value\""},
     };
     char line[128], *key, *value;
     struct tx_error e;
@@ -164,7 +164,7 @@ static void test_what_is_not_certain_is_refused(void **state)
         strcpy(line, cases[i].line);
         assert_int_equal(conf_line_split(line, &key, &value, &e), TX_EINVAL);
         if (strstr(e.msg, cases[i].says) != e.msg)
-            fail_msg("«%s»: «%s»", cases[i].line, e.msg);
+            fail_msg("\"%s\": \"%s\"", cases[i].line, e.msg);
     }
 }
 

@@ -108,7 +108,7 @@ static void malformed_ids_are_refused(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (txid_parse(bad[i], &id))
-            fail_msg("«%s» was taken for an id", bad[i]);
+            fail_msg("\"%s\" was taken for an id", bad[i]);
     }
 }
 
@@ -146,11 +146,11 @@ static void malformed_gids_are_refused(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof bad / sizeof *bad; i++) {
         if (gid_parse(bad[i], &id, &branch))
-            fail_msg("«%s» was taken for a gid", bad[i]);
+            fail_msg("\"%s\" was taken for a gid", bad[i]);
     }
 }
 
-static void every_part_tells_ids_apart(void **state)
+static void every_part_distinguishes_ids(void **state)
 {
     const struct txid id = {1, 2, 3, 4}, others[] = {{9, 2, 3, 4}, {1, 9, 3, 4}, {1, 2, 9, 4}, {1, 2, 3, 9}};
 
@@ -314,7 +314,7 @@ int main(void)
         cmocka_unit_test(spelling_is_fixed),
         cmocka_unit_test(malformed_ids_are_refused),
         cmocka_unit_test(malformed_gids_are_refused),
-        cmocka_unit_test(every_part_tells_ids_apart),
+        cmocka_unit_test(every_part_distinguishes_ids),
         cmocka_unit_test(numbers_and_strings_come_back),
         cmocka_unit_test(memory_is_kept_or_handed_over),
         cmocka_unit_test(cursor_stops_at_the_end),

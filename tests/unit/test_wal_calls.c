@@ -11,7 +11,7 @@ enum { APPENDS = 12, CALLS = 400 /* more system calls than any test makes */ };
 
 /* Replacements for the C library's functions */
 
-static atomic_bool whimsical; /* calls transfer only half the bytes, and every third is interrupted */
+static atomic_bool short_io; /* calls transfer only half the bytes, and every third is interrupted */
 static atomic_long calls, failing;
 static atomic_int failure;
 
@@ -27,7 +27,7 @@ static int due(void)
 {
     long n = atomic_fetch_add(&calls, 1) + 1;
 
-    if (whimsical && n % 3 == 0)
+    if (short_io && n % 3 == 0)
         return EINTR;
     return n == failing ? failure : 0;
 }
@@ -40,7 +40,7 @@ static ssize_t refuse(int error)
 
 static size_t bit_of(size_t len)
 {
-    return whimsical && len > 7 ? len / 2 + 1 : len;
+    return short_io && len > 7 ? len / 2 + 1 : len;
 }
 
 ssize_t pwrite(int fd, const void *data, size_t len, off_t offset)
@@ -52,7 +52,7 @@ ssize_t pwrite(int fd, const void *data, size_t len, off_t offset)
 
 ssize_t pread(int fd, void *data, size_t len, off_t offset)
 {
-    int error = whimsical ? due() : 0;
+    int error = short_io ? due() : 0;
 
     return error != 0 ? refuse(error) : (ssize_t)syscall(SYS_pread64, fd, data, bit_of(len), offset);
 }
@@ -60,7 +60,7 @@ ssize_t pread(int fd, void *data, size_t len, off_t offset)
 /* Skips the real sync to save time. Nothing crashes here, so no data is lost. */
 int fdatasync(int fd)
 {
-    int error = whimsical ? 0 : due();
+    int error = short_io ? 0 : due();
 
     (void)fd;
     return error != 0 ? (int)refuse(error) : 0;
@@ -68,7 +68,7 @@ int fdatasync(int fd)
 
 int fsync(int fd)
 {
-    int error = whimsical ? 0 : due();
+    int error = short_io ? 0 : due();
 
     (void)fd;
     return error != 0 ? (int)refuse(error) : 0;
@@ -76,7 +76,7 @@ int fsync(int fd)
 
 int openat(int dir, const char *name, int flags, ...)
 {
-    int error = whimsical ? 0 : due();
+    int error = short_io ? 0 : due();
 
     return error != 0 ? (int)refuse(error) : (int)syscall(SYS_openat, dir, name, flags, 0600);
 }
@@ -94,7 +94,7 @@ static void short_calls(void **state)
     struct kit k;
 
     (void)state;
-    whimsical = true;
+    short_io = true;
     kit_init(&k);
     kit_must_open(&k);
     kit_bootstrap(&k);
@@ -106,7 +106,7 @@ static void short_calls(void **state)
     assert_true(kit_count(k.dir, "log-") > 3);
     kit_close(&k);
     kit_release(&k);
-    whimsical = false;
+    short_io = false;
 }
 
 /* Makes the n-th system call fail. Returns false if the log made fewer calls. */

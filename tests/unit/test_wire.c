@@ -40,7 +40,7 @@ static const struct wire_client_key some_clients[] = {{some_keys, "shop"}, {some
     {                               \
         2, some_nodes, 2, some_keys \
     }
-#define NEWS                           \
+#define SAMPLE_ACKS                    \
     {                                  \
         2, 3, some_ranges, some_ranges \
     }
@@ -50,11 +50,12 @@ static const struct wire_client_key some_clients[] = {{some_keys, "shop"}, {some
 static struct wire_message samples[] = {
     {WIRE_OPEN_SESSION, .open_session = {0xABCDEF0123456789, 30000, 60000, "transfer"}},
     {WIRE_SESSION, .session = {0x8899AABBCCDDEEFF, 42, NODES}},
-    {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, NEWS, "order 1"}},
+    {WIRE_DECIDE,
+     .decide = {SAMPLE_ID, VERDICT_COMMIT, WAIT_COMPLETED, 1, 3, some_branches, SAMPLE_ACKS, "order 1"}},
     {WIRE_DECIDED, .decided = {VERDICT_ABORT, 1, HEURISTIC_HAZARD, "bank_a: serialization failure", 1}},
-    {WIRE_HEARTBEAT, .heartbeat = {12, 0x1234567890, NEWS}},
+    {WIRE_HEARTBEAT, .heartbeat = {12, 0x1234567890, SAMPLE_ACKS}},
     {WIRE_HEARTBEAT_OK, .heartbeat_ok = {NODES}},
-    {WIRE_CLOSE_SESSION, .heartbeat = {12, 0x1234567890, NEWS}},
+    {WIRE_CLOSE_SESSION, .heartbeat = {12, 0x1234567890, SAMPLE_ACKS}},
     {.type = WIRE_CLOSED},
     {WIRE_OUTCOME, .outcome = {SAMPLE_ID}},
     {WIRE_OUTCOME_IS, .outcome_is = {TX_OUTCOME_FORGOTTEN}},
@@ -82,7 +83,8 @@ static struct wire_message samples[] = {
     {WIRE_RESOLVED, .outcome = {SAMPLE_ID}},
     /* variants with the optional fields empty or NULL */
     {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_ABORT, WAIT_DECIDED, 0, 0, NULL, {0, 0, NULL, NULL}}},
-    {WIRE_DECIDE, .decide = {SAMPLE_ID, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, NEWS, "order 1"}},
+    {WIRE_DECIDE,
+     .decide = {SAMPLE_ID, VERDICT_STAGED, WAIT_DECIDED, 0, 3, some_branches, SAMPLE_ACKS, "order 1"}},
     {WIRE_DECIDED, .decided = {VERDICT_COMMIT, 0, HEURISTIC_NONE, NULL}},
     {WIRE_DECIDED, .decided = {VERDICT_STAGED, 0, HEURISTIC_NONE, NULL}},
     {WIRE_LOCATED, .located = {"tcp://10.0.0.1:7501", NULL}},

@@ -53,7 +53,7 @@ static inline void assert_refused(struct buf *b, const char *why)
     assert_int_equal(decode_exact(b->data, b->len, &e), TX_EPROTO);
     assert_int_equal(e.code, TX_EPROTO);
     if (strstr(e.msg, why) == NULL)
-        fail_msg("«%s» does not say «%s»", e.msg, why);
+        fail_msg("\"%s\" does not say \"%s\"", e.msg, why);
     buf_release(b);
 }
 

@@ -40,7 +40,7 @@ static void leave_staged(enum version from, enum version to, const char *point)
     for (int i = 0; i < 2; i++)
         world_process_kill(kit.agent[i]);
     versions_change_all(&kit, to);
-    kit_assert_told(&kit, &account);
+    kit_assert_results(&kit, &account);
 }
 
 static void test_staged_by_the_other_version(void **state)
@@ -126,7 +126,7 @@ static void restore_with(enum version from, enum version to)
 {
     static struct kit_account account;
     char file[WORLD_PATH_SIZE];
-    const char *id = account.told[0].id;
+    const char *id = account.results[0].id;
 
     versions_change_all(&kit, from);
     kit_await_agents(&kit);

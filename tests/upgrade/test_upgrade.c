@@ -48,8 +48,8 @@ static void assert_committed(const struct kit *k, size_t agents_stopped)
 {
     size_t rolled_back = 0;
 
-    for (size_t i = 0; i < kit_load_told(k); i++) {
-        const struct kit_told *t = &k->load.account.told[i];
+    for (size_t i = 0; i < kit_load_results(k); i++) {
+        const struct kit_commit_result *t = &k->load.account.results[i];
 
         rolled_back += t->rc == TX_EROLLBACK;
         if (t->rc != TX_OK && (t->rc != TX_EROLLBACK || rolled_back > agents_stopped))
@@ -65,7 +65,7 @@ static void load_end(const size_t agents_stopped[2])
     for (int v = RELEASED; v <= CURRENT; v++) {
         kit_hear(kits[v].load.client, &kits[v].load.account, QUIET_MS);
         assert_committed(&kits[v], agents_stopped[v]);
-        kit_assert_told(&kits[v], &kits[v].load.account);
+        kit_assert_results(&kits[v], &kits[v].load.account);
     }
 }
 
@@ -138,7 +138,7 @@ static void transfer_a_few(struct kit *k, const char *env)
     account.n = 0;
     kit_hear(kit_start_transfers(k, KIT_MIXED, A_FEW, env), &account, KIT_SETTLE_MS);
     assert_int_equal(account.n, A_FEW);
-    kit_assert_told(k, &account);
+    kit_assert_results(k, &account);
 }
 
 /* An application whose messages are one version ahead (wire_version.h). */
@@ -208,7 +208,7 @@ static void leave_and_finish(struct kit *k, const struct left *left, enum versio
         versions_change(k, k->agent[i], to);
     account.n = 0;
     kit_hear(client, &account, KIT_SETTLE_MS);
-    kit_assert_told(k, &account);
+    kit_assert_results(k, &account);
 }
 
 static void test_branches_left_by_the_other_version(void **state)

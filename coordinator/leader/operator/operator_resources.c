@@ -22,8 +22,8 @@ struct unfinished_search {
     const struct decision *seen;
 };
 
-/* Skips transactions that were staged before a restore. Nobody waits for them, and the operator says that the
- * resource is gone. */
+/* Stops at the first unfinished transaction with a branch in the resource. Transactions that were staged
+ * before a restore do not prevent removing the resource, because no client waits for them. */
 static bool search_unfinished(void *arg, const struct decision *decision)
 {
     struct unfinished_search *s = arg;

@@ -13,6 +13,6 @@ enum exit_status act_run(const struct arguments *a, const char *verb, const stru
         complain("usage: txadmin [OPTION...] %s %s%s", verb, act->name, act->operands);
         return EXIT_USAGE;
     }
-    complain("unknown action «%s %s»; see txadmin help %s", verb, a->operands[0], verb);
+    complain("unknown action \"%s %s\"; see txadmin help %s", verb, a->operands[0], verb);
     return EXIT_USAGE;
 }

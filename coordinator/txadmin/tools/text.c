@@ -101,7 +101,7 @@ enum exit_status confirm_word(const char *question, const char *word)
 {
     char answer[16] = "";
 
-    printf("\n%s\nType «%s» to go on: ", question, word);
+    printf("\n%s\nType \"%s\" to go on: ", question, word);
     fflush(stdout);
     if (fgets(answer, sizeof answer, stdin) != NULL && strcspn(answer, "\n") == strlen(word) &&
         strncmp(answer, word, strlen(word)) == 0 && strchr(answer, '\n') != NULL)

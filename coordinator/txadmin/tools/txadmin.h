@@ -107,7 +107,7 @@ enum exit_status nodes_wait(const struct arguments *a);
 /* Call this with the answer to `key add` for a coordinator's key. Waits until all sessions and agents have
  * received the key, at most for a->timeout_ms, or 15 s if no timeout was given. Adds "untold" to the answer,
  * the number of those that have not received it, and prints their names. */
-void key_await_told(const struct arguments *a, cJSON *answer);
+void key_await_delivery(const struct arguments *a, cJSON *answer);
 
 /* credentials.c */
 

@@ -124,10 +124,10 @@ static int unknown_key(const struct conf_run *c, const char *name, size_t n, boo
     int shown = n > 60 ? 60 : (int)n;
 
     if (meant == NULL)
-        return err_set(c->e, TX_EINVAL, "unknown %s «%s%.*s»; %s --help lists them", what, dashes, shown, name,
-                       c->program);
-    return err_set(c->e, TX_EINVAL, "unknown %s «%s%.*s»; did you mean «%s%s%s»?", what, dashes, shown, name,
-                   dashes, meant->name, is_prefix_key(meant) ? "NAME" : "");
+        return err_set(c->e, TX_EINVAL, "unknown %s \"%s%.*s\"; %s --help lists them", what, dashes, shown,
+                       name, c->program);
+    return err_set(c->e, TX_EINVAL, "unknown %s \"%s%.*s\"; did you mean \"%s%s%s\"?", what, dashes, shown,
+                   name, dashes, meant->name, is_prefix_key(meant) ? "NAME" : "");
 }
 
 /* Finds the key for the n bytes at `name`. The caller must free entry->rest. */
@@ -213,7 +213,7 @@ static int parse_flag(const struct conf_run *c, int argc, char **argv, int *at, 
     int rc;
 
     if (strncmp(word, "--", 2) != 0 || n == 2)
-        return err_set(c->e, TX_EINVAL, "«%.60s» is not a flag; %s --help lists them", word, c->program);
+        return err_set(c->e, TX_EINVAL, "\"%.60s\" is not a flag; %s --help lists them", word, c->program);
     rc = find_key(c, word + 2, n - 2, true, entry);
     if (rc != 0)
         return rc;
@@ -357,7 +357,7 @@ static int apply_entry(struct conf_run *c, const char *name, const char *value, 
     before = entries_find(&c->lines, 0, &entry);
     if (before != NULL) {
         free(entry.rest);
-        return err_set(c->e, TX_EINVAL, "«%.60s» is set in line %u already", name, before->line);
+        return err_set(c->e, TX_EINVAL, "\"%.60s\" is set in line %u already", name, before->line);
     }
     if (secret_within(value) && secret_check_file(c->fd, c->e) != TX_OK)
         rc = TX_EINVAL;

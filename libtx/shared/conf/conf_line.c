@@ -129,7 +129,7 @@ int conf_line_split(char *line, char **key, char **value, struct tx_error *e)
     if (*start == '\0' || *start == '#')
         return TX_OK;
     if (equals == NULL || equals == start)
-        return err_set(e, TX_EINVAL, "«%.60s» is not «key = value»", start);
+        return err_set(e, TX_EINVAL, "\"%.60s\" is not \"key = value\"", start);
     *equals = '\0';
     *key = textfile_trim(start);
     *value = textfile_trim(equals + 1);

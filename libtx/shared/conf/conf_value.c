@@ -122,11 +122,11 @@ static int read_number(const struct conf_key *k, const char *text, unsigned long
     char range[CONF_RANGE_SIZE];
 
     if (!parse_number(text, type->units, v))
-        return err_set(e, TX_EINVAL, "«%.60s» is not %s; %s", text, type->what, type->examples);
+        return err_set(e, TX_EINVAL, "\"%.60s\" is not %s; %s", text, type->what, type->examples);
     if (*v >= k->min && *v <= largest_value(k))
         return 0;
     format_range(k, range);
-    return err_set(e, TX_EINVAL, "«%.60s» is out of range; it may be %s", text, range);
+    return err_set(e, TX_EINVAL, "\"%.60s\" is out of range; it may be %s", text, range);
 }
 
 static int read_bool(const char *text, bool *v, struct tx_error *e)
@@ -139,7 +139,8 @@ static int read_bool(const char *text, bool *v, struct tx_error *e)
             return 0;
         }
     }
-    return err_set(e, TX_EINVAL, "«%.60s» is neither on nor off; write true, false, on, off, yes or no", text);
+    return err_set(e, TX_EINVAL, "\"%.60s\" is neither on nor off; write true, false, on, off, yes or no",
+                   text);
 }
 
 static int set_string(char **target, const char *text, struct tx_error *e)

@@ -8,7 +8,7 @@
 static int address_list_put(struct address_list *list, const char *address, size_t len, struct tx_error *e)
 {
     if (len > ADDRESS_LIMIT)
-        return err_set(e, TX_EINVAL, "the address «%.40s…» is longer than %d bytes", address, ADDRESS_LIMIT);
+        return err_set(e, TX_EINVAL, "the address \"%.40s…\" is longer than %d bytes", address, ADDRESS_LIMIT);
     for (size_t i = 0; i < list->n; i++) {
         if (strncmp(list->items[i], address, len) == 0 && list->items[i][len] == '\0')
             return (int)i;

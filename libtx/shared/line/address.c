@@ -35,7 +35,7 @@ int address_check(const struct address *a, struct tx_error *e)
     if (advertised == NULL ||
         (*advertised != '\0' && strlen(advertised) <= ADDRESS_LIMIT && !address_is_wildcard(advertised)))
         return TX_OK;
-    return err_set(e, TX_EINVAL, "%s: others cannot reach «%s»; write tcp://host:port as they see it%s%s",
+    return err_set(e, TX_EINVAL, "%s: others cannot reach \"%s\"; write tcp://host:port as they see it%s%s",
                    a->advertise != NULL ? a->advertise_key : a->listen_key, advertised,
                    a->advertise != NULL ? "" : ", into ", a->advertise != NULL ? "" : a->advertise_key);
 }

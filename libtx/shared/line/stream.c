@@ -332,7 +332,7 @@ int stream_open(struct stream **out, const char *address, size_t max_bytes, stru
     buf_init(&s->rest);
     if (!endpoint_parse(&s->endpoint, address)) {
         stream_free(s);
-        return err_set(e, TX_EINVAL, "cannot connect to «%s»; write tcp://host:port or ipc:///path", address);
+        return err_set(e, TX_EINVAL, "cannot connect to \"%s\"; write tcp://host:port or ipc:///path", address);
     }
     if (!stream_open_descriptors(s)) {
         stream_free(s);

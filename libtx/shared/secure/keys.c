@@ -273,7 +273,7 @@ int grant_check(const char *grant, struct tx_error *e)
         snprintf(name, sizeof name, "%.*s", (int)n, grant);
         if (!wire_name_valid(name))
             return err_set(e, TX_EINVAL,
-                           "«%s» is not a valid resource name; separate names with commas, or write *", name);
+                           "\"%s\" is not a valid resource name; separate names with commas, or write *", name);
         if (grant[n] == '\0')
             return TX_OK;
     }
@@ -297,15 +297,16 @@ static int entry_fill(struct key_entry *out, char *const field[4], size_t n, str
     if (n < 3)
         return err_set(e, TX_EINVAL, "write NAME ROLE[,ROLE] KEY [RESOURCE[,RESOURCE]]");
     if (!wire_name_valid(field[0]))
-        return err_set(e, TX_EINVAL, "«%.80s» is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -", field[0],
-                       NAME_LIMIT);
+        return err_set(e, TX_EINVAL, "\"%.80s\" is not a valid name; use 1 to %d of a-z A-Z 0-9 _ . -",
+                       field[0], NAME_LIMIT);
     if (out->roles == 0)
         return err_set(e, TX_EINVAL,
-                       "«%.80s»: roles are client, agent, operator, observer, coordinator, with commas",
+                       "\"%.80s\": roles are client, agent, operator, observer, coordinator, with commas",
                        field[1]);
     if (!key_parse(field[2], out->key))
-        return err_set(e, TX_EINVAL, "«%.80s» is not a public key; txadmin keygen prints one of %d characters",
-                       field[2], KEY_TEXT_SIZE - 1);
+        return err_set(e, TX_EINVAL,
+                       "\"%.80s\" is not a public key; txadmin keygen prints one of %d characters", field[2],
+                       KEY_TEXT_SIZE - 1);
     if (n == 4 && (out->roles & ROLE_AGENT) == 0)
         return err_set(e, TX_EINVAL, "only the role agent takes a list of resources");
     if (n < 4 && (out->roles & ROLE_AGENT) != 0)
@@ -329,7 +330,7 @@ int key_entry_parse(const char *line, struct key_entry *out, struct tx_error *e)
         if (*word == '\0')
             continue;
         if (n == 4)
-            return err_set(e, TX_EINVAL, "unexpected «%.80s»; separate resources with commas, without blanks",
+            return err_set(e, TX_EINVAL, "unexpected \"%.80s\"; separate resources with commas, without blanks",
                            word);
         field[n++] = word;
     }

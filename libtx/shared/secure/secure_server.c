@@ -15,7 +15,7 @@
 enum {
     IDLE_MS = 2 * 3600000, /* idle timeout of a session; callers renew theirs every hour */
     PENDING = 4096,        /* slots for handshakes in progress */
-    CONNECTIONS = 1024,    /* per-connection handshake counters; connections may share one */
+    CONNECTIONS = 1024,    /* counters that limit handshakes; each connection is hashed to one */
     FIRST_SESSIONS = 64,
     DEFAULT_HANDSHAKES = 1000,
     DEFAULT_PER_CONNECTION = 20,

@@ -29,7 +29,7 @@ static int insecure_environment(bool *out, struct tx_error *e)
     return value == NULL
                ? TX_OK
                : err_set(e, TX_EINVAL,
-                         "ASSENT_INSECURE «%.40s» is invalid; write 1, true, yes, on, or 0, false, no, off",
+                         "ASSENT_INSECURE \"%.40s\" is invalid; write 1, true, yes, on, or 0, false, no, off",
                          value);
 }
 
@@ -120,7 +120,7 @@ int security_check_address(const struct security *s, const char *setting, const 
 
         if (is_address(a, n) && !security_is_local(a))
             return err_set(e, TX_EREFUSED,
-                           "%s: insecure works only on this machine, and «%.*s» is not a loopback address: "
+                           "%s: insecure works only on this machine, and \"%.*s\" is not a loopback address: "
                            "create keys (txadmin keygen) and turn insecure off",
                            setting, (int)n, a);
         a += n;
