@@ -67,6 +67,8 @@ $(B)/txbench: $(BENCH) $(LIBTX)
 
 # Two members, so that only a program that calls tx_participant_*() links the agent. The agent uses the client's hidden
 # symbols, so those cannot be made local. They get the suffix ".libtx" instead, which no name in a program can have.
+# objcopy cannot rename symbols in the bytecode of link-time optimization, which some distributions switch on.
+$(LIBTX): ALL_CFLAGS += -fno-lto
 $(B)/libtx.a: $(LIBTX)
 	$(say) AR $@
 	$(Q)$(LD) -r -o $(B)/libtx-client.o $(CLIENT)

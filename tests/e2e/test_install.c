@@ -131,6 +131,18 @@ static void test_exported_symbols(void **state)
     free(archive);
 }
 
+/* With the flags of Ubuntu and Fedora. To save time, each member of this archive has only a few files. */
+static void test_archive_with_link_time_optimization(void **state)
+{
+    (void)state;
+    free(shell("b=%s/lto; u=$b/libtx/shared/util; make -s -C %s V=release B=$b CLIENT=\"$u/err.o $u/utf8.o\""
+               " EMBED=$u/json.o CFLAGS='-g -flto=auto -ffat-lto-objects' WERROR= $b/libtx.a",
+               root, source));
+    free(shell("cd %s/lto && echo 'int err_set = 1; int main(void) { return !tx_strerror(0); }' >app.c &&"
+               " cc -include ../usr/include/libtx.h -o app app.c libtx.a && ./app",
+               root));
+}
+
 static void test_pkg_config(void **state)
 {
     char *version = shell("PKG_CONFIG_PATH=%s/own/lib/pkgconfig pkg-config --modversion libtx", root);
@@ -256,6 +268,7 @@ int main(void)
         cmocka_unit_test(test_man_pages_name_installed_files),
         cmocka_unit_test(test_uninstall),
         cmocka_unit_test(test_exported_symbols),
+        cmocka_unit_test(test_archive_with_link_time_optimization),
         cmocka_unit_test(test_pkg_config),
         cmocka_unit_test(test_an_example_is_built_against_it),
         cmocka_unit_test(test_without_libmariadb),
