@@ -114,11 +114,33 @@ void rm_pg_command_send(struct pg_finish *f)
 
 /* Finding the role that owns a branch */
 
+bool rm_pg_command_reset_role(struct pg_finish *f, void (*resume)(struct pg_finish *f))
+{
+    if (f->conn->role[0] == '\0')
+        return false;
+    f->phase = PG_FINISH_RESET;
+    f->resume = resume;
+    rm_pg_send(f->conn, "RESET ROLE");
+    return true;
+}
+
+void rm_pg_command_take_reset(struct pg_finish *f, const PGresult *r)
+{
+    if (!rm_pg_is_tag(r, "RESET")) {
+        rm_conn_lost(&f->conn->base, "cannot return to the agent's role");
+        return;
+    }
+    f->conn->role[0] = '\0';
+    f->resume(f);
+}
+
 void rm_pg_command_ask_owner(struct pg_finish *f)
 {
     char sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
     const char *const batch[] = {sql, PG_OTHER_OWNERS};
 
+    if (rm_pg_command_reset_role(f, rm_pg_command_ask_owner))
+        return;
     f->phase = PG_FINISH_OWNER;
     f->looked_up = true;
     f->owner[0] = '\0';

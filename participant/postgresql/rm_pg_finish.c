@@ -33,20 +33,21 @@ static void finish_ask_proof(struct pg_finish *f)
         "SELECT pg_catalog.pg_xact_status($1::pg_catalog.xid8), pg_catalog.pg_current_wal_insert_lsn()", 1,
         &xid, false};
 
+    if (rm_pg_command_reset_role(f, finish_ask_proof))
+        return;
     f->phase = PG_FINISH_XID_STATUS;
     rm_pg_send_statement(f->conn, &s);
 }
 
-/* Queries the timeline history. Only the agent's own role may read it, so the query first leaves any
- * application role that is still set. */
 static void finish_ask_history(struct pg_finish *f)
 {
-    char question[96], sql[128];
+    char question[96];
 
+    if (rm_pg_command_reset_role(f, finish_ask_history))
+        return;
     f->phase = PG_FINISH_HISTORY;
     rm_pg_lineage_question(f->conn, question);
-    snprintf(sql, sizeof sql, "%s%s", f->conn->role[0] != '\0' ? "SET LOCAL role TO DEFAULT; " : "", question);
-    rm_pg_send(f->conn, sql);
+    rm_pg_send(f->conn, question);
 }
 
 static void finish_ask_status(struct pg_finish *f)
@@ -62,6 +63,8 @@ static void finish_ask_status(struct pg_finish *f)
 
 static void finish_ask_standby(struct pg_finish *f)
 {
+    if (rm_pg_command_reset_role(f, finish_ask_standby))
+        return;
     f->phase = PG_FINISH_STANDBY;
     rm_pg_standby_ask(f->conn);
 }
@@ -318,6 +321,9 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
         return;
     case PG_FINISH_COMMAND:
         finish_take_results(f, reply);
+        return;
+    case PG_FINISH_RESET:
+        rm_pg_command_take_reset(f, first);
         return;
     case PG_FINISH_HISTORY:
         finish_take_history(f, rm_pg_result(reply, reply->n - 1));

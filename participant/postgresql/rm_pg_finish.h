@@ -25,6 +25,7 @@ enum pg_finish_phase {
     /* The branch is missing after a failover: asks whether its xid still means the same transaction. */
     PG_FINISH_HISTORY,
     PG_FINISH_XID_STATUS, /* the branch is missing: asks what became of its xid */
+    PG_FINISH_RESET,      /* returns to the agent's role before a question */
     PG_FINISH_LOOK,       /* only checks whether the branch is prepared */
     PG_FINISH_ONE_PHASE,  /* only asks for the outcome of a commit in one phase */
     PG_FINISH_STANDBY,    /* waits until the standby has the result, too */
@@ -40,6 +41,7 @@ struct pg_finish {
     bool alone;         /* the branch failed in a batch, so it is retried alone */
     unsigned n_batched; /* number of branches that are sent together with this one, which owns them */
     struct pg_finish *batched[PG_BATCH - 1];
+    void (*resume)(struct pg_finish *f); /* PG_FINISH_RESET: the next step */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
@@ -58,6 +60,10 @@ void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *
 void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r);
 /* Sends COMMIT PREPARED or ROLLBACK PREPARED for this branch, in one batch with other queued branches. */
 void rm_pg_command_send(struct pg_finish *f);
+/* Questions need the agent's own role, because an application's role may lack the rights. If the connection has
+ * another role, this resets it, returns true, and calls `resume` later. */
+bool rm_pg_command_reset_role(struct pg_finish *f, void (*resume)(struct pg_finish *f));
+void rm_pg_command_take_reset(struct pg_finish *f, const PGresult *r);
 /* Asks who has prepared the branch. */
 void rm_pg_command_ask_owner(struct pg_finish *f);
 /* Takes the reply to rm_pg_command_ask_owner(), and sends the command as that owner. */

@@ -540,6 +540,34 @@ static void test_the_list_leaves_out_what_only_waits(void **state)
     world_sql(bank, "ROLLBACK PREPARED '" GROUP "1-18446744073709551615-0000000000000001-1'");
 }
 
+static void commit_for_application(const char *proof)
+{
+    const struct rm_finish f = {.gid = GID, .proof = proof, .by_application = true};
+
+    seen.came = false;
+    rm_find("postgresql")->commit(rm, &f, answered, NULL);
+    turn_until(&seen.came);
+    assert_int_equal(seen.outcome, RM_DONE);
+}
+
+/* The agent first tries the previous branch's owner, who may have fewer rights than the agent itself. */
+static void test_questions_need_only_the_agents_rights(void **state)
+{
+    (void)state;
+    world_sql(bank, "CREATE ROLE other ROLE assent_agent;"
+                    "REVOKE ALL ON pg_prepared_xacts FROM PUBLIC;"
+                    "REVOKE ALL ON FUNCTION pg_xact_status FROM PUBLIC;"
+                    "GRANT SELECT ON pg_prepared_xacts TO assent_agent;"
+                    "GRANT EXECUTE ON FUNCTION pg_xact_status TO assent_agent");
+    world_sql(bank, "BEGIN; SET LOCAL ROLE other; PREPARE TRANSACTION 'later'");
+    world_sql(bank, "BEGIN; SET LOCAL ROLE app; PREPARE TRANSACTION '" GID "'");
+    commit_for_application(NULL);
+    commit_for_application(seen.proof);           /* a duplicate: asks what became of the xid */
+    world_sql(bank, "ROLLBACK PREPARED 'later'"); /* it kept the agent from assuming a sole owner */
+    world_sql(bank, "BEGIN; SET LOCAL ROLE other; PREPARE TRANSACTION '" GID "'");
+    commit_for_application("xid=7"); /* asks for the owner */
+}
+
 static int open_group(void **state)
 {
     struct world_options options = {.name = "rm-pg", .fail = kit_fail};
@@ -598,6 +626,7 @@ int main(void)
         cmocka_unit_test(test_a_branch_votes_by_what_it_holds),
         cmocka_unit_test(test_a_write_to_a_foreign_table_commits_alone),
         cmocka_unit_test(test_the_list_leaves_out_what_only_waits),
+        cmocka_unit_test(test_questions_need_only_the_agents_rights),
         cmocka_unit_test(test_nothing_is_done_that_the_standby_lacks),
         cmocka_unit_test(test_the_standby_is_asked_where_no_slot_is_free),
         cmocka_unit_test(test_one_phase_waits_for_the_standby),

@@ -99,8 +99,8 @@ static void test_a_role_is_kept_only_for_the_next_branch(void **state)
     kit_ops->status(k.rm, "xid=7", kit_answered, &k);
     assert_string_equal(commit(""), "-?!");
     kit_pass(&k, 5000);
-    kit_script(&k, "=SET", "!42501", "(agent|7|9|t|f)", "(1)", "=RESET", DONE);
-    assert_string_equal(commit("A"), "+A?\?-A.");
+    kit_script(&k, "=SET", "!42501", "=RESET", "(agent|7|9|t|f)", "(1)", DONE);
+    assert_string_equal(commit("A"), "+A-??A.");
     kit_end(&k);
 }
 
@@ -144,7 +144,6 @@ static void test_facts_about_the_agents_role(void **state)
     kit_end(&k);
 }
 
-/* The application's role stays set, because another branch waits. */
 static void test_the_history_is_read_in_the_agents_role(void **state)
 {
     const struct rm_finish gone = {.gid = "B", .proof = "xid=7 sys=71 tli=2 lsn=0/100", .by_application = true};
@@ -153,10 +152,22 @@ static void test_the_history_is_read_in_the_agents_role(void **state)
     begin("(1|2024|agent|f|f|71|000000010000000000000001|t|f)");
     kit_script(&k, "!42501", OWNED, "=SET", DONE);
     commit("A");
-    kit_script(&k, "!42704", "!58P01", DONE);
+    kit_script(&k, "!42704", "=RESET", "!58P01", "=SET", DONE);
     kit_ops->commit(k.rm, &gone, kit_answered, &k);
     commit("C");
-    kit_assert_has(k.sql, "SET LOCAL role TO DEFAULT; SELECT assent.timeline_history()\n");
+    kit_assert_has(k.sql, "RESET ROLE\nSELECT assent.timeline_history()\n");
+    kit_end(&k);
+}
+
+static void test_the_standby_is_asked_in_the_agents_role_or_not_at_all(void **state)
+{
+    (void)state;
+    begin(NULL);
+    kit_script(&k, "!42501", OWNED, "=SET", "~COMMIT PREPARED", "=RESET", "(f)");
+    assert_string_equal(commit("A"), "A??+A-?.");
+    kit_script(&k, "=SET", "~COMMIT PREPARED", "!57014");
+    assert_string_equal(commit("A"), "+A-!");
+    assert_false(db_mock_is_open(k.server, 1));
     kit_end(&k);
 }
 
@@ -201,6 +212,7 @@ int main(void)
         cmocka_unit_test(test_a_remembered_owner_is_tried_once),
         cmocka_unit_test(test_facts_about_the_agents_role),
         cmocka_unit_test(test_the_history_is_read_in_the_agents_role),
+        cmocka_unit_test(test_the_standby_is_asked_in_the_agents_role_or_not_at_all),
         cmocka_unit_test(test_the_standby_is_waited_for),
     };
 
