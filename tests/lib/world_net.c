@@ -118,7 +118,9 @@ void world_net_open(struct world *w)
     w->hub = open_namespace(w);
     snprintf(w->address, sizeof w->address, "10.77.0.254");
     run(w, NULL, "ip", "link set lo up");
-    run(w, NULL, "ip", "link add hub type bridge");
+    /* Without an address of its own, a bridge takes the lowest one of its ports. A new host could then cut the
+     * others off from the databases until their ARP entries expire. */
+    run(w, NULL, "ip", "link add hub address 02:00:00:00:00:fe type bridge");
     run(w, NULL, "ip", "addr add %s/24 dev hub", w->address);
     run(w, NULL, "ip", "link set hub up");
 }
