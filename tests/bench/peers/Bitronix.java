@@ -18,7 +18,8 @@ import java.util.Random;
 
 public final class Bitronix {
     private static final int MOST_CLIENTS = 1000;
-    private static final int SAMPLES = 1 << 20;
+    private static final int WARM_UP_CLIENTS = 4;
+    private static final int WARM_UP_SECONDS = 30; // the JIT compiler must not compete with a measured run
 
     private final PoolingDataSource[] banks = new PoolingDataSource[2];
     private final BitronixTransactionManager manager;
@@ -69,7 +70,7 @@ public final class Bitronix {
     }
 
     private static final class Client extends Thread {
-        final double[] samples = new double[SAMPLES];
+        double[] samples = new double[1024];
         int n;
         Exception failure;
         private final Bitronix bench;
@@ -85,7 +86,9 @@ public final class Bitronix {
         @Override
         public void run() {
             try {
-                for (long start; (start = System.nanoTime()) < end && n < SAMPLES; n++) {
+                for (long start; (start = System.nanoTime()) < end; n++) {
+                    if (n == samples.length)
+                        samples = Arrays.copyOf(samples, 2 * n);
                     bench.transfer(random);
                     samples[n] = (System.nanoTime() - start) / 1e6;
                 }
@@ -124,6 +127,7 @@ public final class Bitronix {
         Bitronix bench = new Bitronix(args[0], args[1], Integer.parseInt(args[2]), new String[] {args[3], args[4]});
         BufferedReader in = new BufferedReader(new InputStreamReader(System.in));
 
+        bench.run(WARM_UP_CLIENTS, WARM_UP_SECONDS);
         for (String line; (line = in.readLine()) != null;) {
             String[] words = line.trim().split(" ");
 
