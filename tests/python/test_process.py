@@ -85,6 +85,26 @@ def test_another_threads_statement_prevents_the_commit(client, driver, a, b, thr
     assert balances() == UNCHANGED
 
 
+@pytest.mark.parametrize("driver", [psycopg2])
+def test_a_statement_that_is_being_sent_prevents_the_commit(client, a, b, monkeypatch):
+    """While a thread sends, it holds psycopg2's mutex, and libpq's status is not yet "active"."""
+    lib, mutex = assent._libtx.libtx(), id(a) + object.__basicsize__
+    with pytest.raises(assent.RolledBack, match="bank_a.*busy"), client.transaction() as t:
+        move(t, a, b)
+        lib.pthread_mutex_lock(mutex)
+
+        def unlock_before(name):
+            def method(loan, *arguments):
+                monkeypatch.undo()
+                lib.pthread_mutex_unlock(mutex)
+                return getattr(loan, name)(*arguments)
+            monkeypatch.setattr(assent._drivers.Psycopg2Loan, name, method)
+
+        unlock_before("_execute")
+        unlock_before("fence")
+    assert balances() == UNCHANGED
+
+
 def test_a_statement_during_the_commit_waits_and_commits_nothing(client, a, b, threads):
     pid = b.info.backend_pid
     with client.transaction() as t:

@@ -169,9 +169,22 @@ class Psycopg2Loan(Loan):
         with self.connection.cursor() as cursor:
             cursor.execute(statement)
 
+    def _mutex(self) -> int | None:
+        """Return the address of the mutex that psycopg2 takes for each statement, if it is known."""
+        is_known = sys.modules["psycopg2"].__version__.startswith(PSYCOPG2_KNOWN_LAYOUTS)
+        return id(self.connection) + object.__basicsize__ if is_known else None
+
+    def _is_busy(self) -> bool:
+        """libpq's status changes only after a statement was sent, so this tests the mutex too."""
+        lib, mutex = libtx(), self._mutex()
+        # One call of any() locks and unlocks, so no signal handler can run in between.
+        steps = [lib.pthread_mutex_trylock, lib.pthread_mutex_unlock] if mutex else []
+        is_locked = any(map(operator.methodcaller("__call__", mutex), steps))
+        return is_locked or bool(self.connection.get_transaction_status() == PQTRANS_ACTIVE)
+
     def seize(self) -> bool:
         conn = self.connection
-        if conn.closed or conn.get_transaction_status() != PQTRANS_ACTIVE:
+        if conn.closed or not self._is_busy():
             return True
         with contextlib.suppress(conn.Error):
             conn.cancel()
@@ -181,9 +194,9 @@ class Psycopg2Loan(Loan):
 
     def fence(self) -> tuple[Steps, Steps]:
         """Hold the mutex that psycopg2 takes for each statement. It has no method for that."""
-        if not sys.modules["psycopg2"].__version__.startswith(PSYCOPG2_KNOWN_LAYOUTS):
+        lib, mutex = libtx(), self._mutex()
+        if mutex is None:
             return [], []
-        lib, mutex = libtx(), id(self.connection) + object.__basicsize__
         # psycopg2 sends no BEGIN until give_back(). So a write that has waited would commit on its own.
         # The maps are lazy: they read the pointer under the mutex.
         begin = map(lib.PQclear, map(lib.PQexec, map(getattr, [self.connection], ["pgconn_ptr"]),
