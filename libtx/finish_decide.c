@@ -42,8 +42,8 @@ static size_t finish_refs(const struct finish *f, enum verdict verdict, struct b
         if (!stage && !finish_was_prepared(b) && !b->rollback_pending &&
             (b->kind == BRANCH_DIRECT || verdict == VERDICT_ABORT))
             continue;
-        refs[n++] = (struct branch_ref){b->number, b->kind, b->resource, stage ? b->session : finish_proof(b),
-                                        b->agent};
+        refs[n++] = (struct branch_ref){
+            b->number, b->kind, b->resource, stage ? b->session : finish_proof(b), b->agent, b->early_vote};
     }
     return n;
 }

@@ -111,6 +111,9 @@ struct txn_branch {
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */
     struct tx_error cause;
     char proof[PROOF_LIMIT + 1];
+    /* The vote that came with a remote branch's last statement (struct wire_rows), or NULL. The driver owns it.
+     */
+    const char *early_vote;
     /* For parallel commit, the result of the driver's session(); NULL until that is called. */
     const char *session;
     const char *agent;       /* remote: address of the agent that has the connection; NULL: none yet */

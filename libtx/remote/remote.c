@@ -127,6 +127,7 @@ void remote_abort_victim(struct txn_branch *b)
 
     if (b->driver != &remote_driver || l->agent == NULL)
         return;
+    b->early_vote = NULL;
     m.finish = (struct wire_finish){FINISH_ROLLBACK, b->txn->id, b->number, b->resource, b->proof};
     (void)call_sync(&call, b->txn->client->calls, &m, l->agent, WIRE_FINISHED,
                     call_now_ms() + REMOTE_ROLLBACK_MS, &reply, NULL);

@@ -182,6 +182,8 @@ static void exec_answered(struct execution *x)
     if (rows->code != TX_OK)
         x->rc = err_set(&x->error, rows->code, "%s: %s", b->resource,
                         rows->text != NULL ? rows->text : tx_strerror(rows->code));
+    else if (rows->early_vote != NULL)
+        b->early_vote = strcpy(exec_link(x)->early_vote, rows->early_vote);
 }
 
 /* Resends the statement as WIRE_EXEC to an older agent, which has refused WIRE_EXEC_BINARY without executing

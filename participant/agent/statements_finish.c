@@ -181,7 +181,8 @@ static struct agent_branch *statements_find_to_end(struct statements *s, const s
 }
 
 /* Whether only the coordinator may end this branch. The application may still roll back a branch that its last
- * statement has prepared, but only until the coordinator knows of it. */
+ * statement has prepared, but only until the coordinator has asked about it. After an early vote the
+ * coordinator does not ask; libtx never rolls back a branch whose commit it may have requested. */
 static bool statements_is_decided_elsewhere(const struct agent_branch *branch)
 {
     return branch->asked && branch_is_voting(branch->state);

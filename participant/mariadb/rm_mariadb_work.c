@@ -58,7 +58,7 @@ static void maria_work_rows_result(struct maria_work *w, const struct maria_resu
         rm_mariadb_error_text(r, text, sizeof text);
         maria_work_fail(w, TX_ESTATEMENT, text);
     } else {
-        rm_caller_answer_rows(&w->caller, r->affected, false);
+        rm_caller_answer_rows(&w->caller, r->affected, NULL, false);
     }
 }
 

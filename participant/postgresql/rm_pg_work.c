@@ -49,7 +49,17 @@ static uint64_t work_affected(const PGresult *r)
     return 0;
 }
 
-static void work_rows_result(struct pg_work *w, const PGresult *r, bool lost)
+/* Returns the branch's proof if its last statement has prepared it, otherwise NULL. A branch that the
+ * synchronous standby may lack does not count as prepared. */
+static const char *work_early_vote(struct pg_work *w, const struct pg_reply *reply)
+{
+    if (!w->prepared || w->conn->gave_up)
+        return NULL;
+    rm_pg_proof_of_vote(w->conn, rm_pg_vote_result(reply, VOTE_PROOF), w->caller.proof);
+    return rm_caller_proof(&w->caller);
+}
+
+static void work_rows_result(struct pg_work *w, const PGresult *r, const char *early_vote, bool lost)
 {
     ExecStatusType status = PQresultStatus(r);
 
@@ -64,7 +74,7 @@ static void work_rows_result(struct pg_work *w, const PGresult *r, bool lost)
     }
     if (status == PGRES_TUPLES_OK && w->caller.n_rows == 0)
         work_names(w, r);
-    rm_caller_answer_rows(&w->caller, work_affected(r), lost);
+    rm_caller_answer_rows(&w->caller, work_affected(r), early_vote, lost);
 }
 
 /* Whether the statement has ended the transaction, though its text did not look like it. The earlier work is
@@ -118,7 +128,7 @@ static void work_executed(struct pg_work *w, const struct pg_reply *reply)
         w->phase = RM_WORK_READY;
     else
         rm_pg_work_over(w);
-    work_rows_result(w, r, !open); /* frees `w`, if the transaction has ended */
+    work_rows_result(w, r, work_early_vote(w, reply), !open); /* frees `w`, if the transaction has ended */
     if (!votes)
         return;
     w->votes = false;

@@ -52,7 +52,8 @@ struct rm_statement {
     int n_values;
     const char *const *values; /* a NULL entry is the SQL value NULL */
     /* The branch's last statement. If it succeeds, prepare() is called from within its `done` callback. So a
-     * resource manager can do both in one round trip. */
+     * resource manager can do both in one round trip. It may set `early_vote` in the rows only if that
+     * prepare() is going to answer RM_DONE, before any other event. */
     bool last;
 };
 /* The reason that comes with TX_EHEURISTIC. */

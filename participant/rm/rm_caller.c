@@ -85,14 +85,15 @@ static void caller_answer_statement(struct rm_caller *c, const struct wire_rows 
     buf_release(&large);
 }
 
-void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, bool lost)
+void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, const char *early_vote, bool lost)
 {
     const struct wire_rows rows = {.code = TX_OK,
                                    .affected = affected,
                                    .n_rows = c->n_rows,
                                    .n_columns = c->n_columns,
                                    .cells = c->cells.data,
-                                   .cells_len = c->cells.len};
+                                   .cells_len = c->cells.len,
+                                   .early_vote = early_vote};
 
     caller_answer_statement(c, &rows, lost);
 }

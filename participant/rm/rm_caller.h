@@ -62,8 +62,8 @@ void rm_caller_expect_rows(struct rm_caller *c, rm_rows_cb done, void *arg);
 void rm_caller_count_row(struct rm_caller *c);
 /* Drops the rows collected so far, and all further ones. `why` must be a constant. */
 void rm_caller_refuse_rows(struct rm_caller *c, const char *why);
-/* These complete exec(), with the collected rows or with an error. */
-void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, bool lost);
+/* These complete exec(), with the collected rows or with an error. `early_vote` may be NULL. */
+void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, const char *early_vote, bool lost);
 void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, bool lost);
 /* Completes exec() with an error when the work has ended during the statement. Also completes abandon(), if
  * that was called. */

@@ -33,7 +33,7 @@ static struct line line; /* static because it is large */
 /* Messages */
 
 static const struct txid nobodys = {.group = 1, .session = 4711, .sequence = 1, .nonce = 2};
-static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", NULL, NULL};
+static const struct branch_ref branch = {1, BRANCH_DIRECT, "bank_a", NULL, NULL, NULL};
 
 /* Each request that a coordinator accepts, and some that no role may send, with the roles allowed to send
  * them. */

@@ -3,6 +3,7 @@
  *
  *   -DN=2|3       branches
  *   -DREMOTE=n    the last n branches run through an agent; the others are direct
+ *   -DEARLY       the last statement of a remote branch may prepare it, and the client passes its vote on
  *   -DPARALLEL    parallel commit: stage while preparing
  *   -DSTALE       a node that lags behind answers, too: a follower, or a leader that does not know it was deposed
  *   -DBY_HAND     somebody finishes a prepared branch by hand, once
@@ -87,6 +88,13 @@ bool seen[N], do_commit[N], do_rollback[N], reported[N];
 /* The client, and its messages. */
 mtype client = VOTING;
 bool ask_commit, ask_abort, tell_acknowledged, tell_resolved, tell_close;
+
+#ifdef EARLY
+bool early_vote[N]; /* the client has this remote branch's yes, and sends it with its request */
+#define VOUCHED(i) (DIRECT(i) || early_vote[i])
+#else
+#define VOUCHED(i) DIRECT(i)
+#endif
 
 #ifdef PARALLEL
 bool tell_stage, client_staged;
@@ -340,9 +348,9 @@ end:
 /* The leader */
 
 #ifdef BREAK_LOST_VOTE_IS_YES
-#define VOTED_YES(i)      (DIRECT(i) || vote[i] == YES || vote[i] == LOST)
+#define VOTED_YES(i)      (VOUCHED(i) || vote[i] == YES || vote[i] == LOST)
 #else
-#define VOTED_YES(i)      (DIRECT(i) || vote[i] == YES)
+#define VOTED_YES(i)      (VOUCHED(i) || vote[i] == YES)
 #endif
 #define VOTED_NO(i)       (!DIRECT(i) && vote[i] == NO)
 #define RESOLVED(i)       (reported[i] || (DIRECT(i) && tell_resolved) || (log_record == ABORT && VOTED_NO(i)))
@@ -363,10 +371,10 @@ active proctype Leader()
 end:
     do
     /* decide_request() */
-    :: d_step { ask_commit && flight == NONE && ledger_status(log) == OPEN && REMOTE > 0 ->
+    :: d_step { ask_commit && flight == NONE && ledger_status(log) == OPEN && !ALL(VOUCHED) ->
             flight = VOTES; asked_votes = true }
     :: d_step { MAY_COMMIT && ask_commit && flight == NONE &&
-                (ledger_status(log) == OPEN && REMOTE == 0 || ledger_status(log) == STAGED) ->
+                (ledger_status(log) == OPEN && ALL(VOUCHED) || ledger_status(log) == STAGED) ->
             flight = DECIDING; propose_commit = true }
     :: d_step { ask_abort && (flight == NONE || flight == VOTES) &&
                 (ledger_status(log) == OPEN || ledger_status(log) == STAGED) ->
@@ -463,6 +471,17 @@ end:
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && asked_votes -> db[i] = PREPARING }
     :: d_step { !DIRECT(i) && db[i] == ACTIVE && (!calm || client != VOTING && client != ASKING) ->
             vote[i] = NO; roll_back(i) }
+#ifdef EARLY
+    /* A yes may reach the client late, when recovery has already rolled the branch back. */
+    :: d_step { !DIRECT(i) && db[i] == ACTIVE && client == VOTING -> db[i] = PREPARING }
+#ifdef BREAK_ROWS_ARE_YES
+    :: d_step { !DIRECT(i) && !early_vote[i] && client == VOTING && vote[i] != NONE -> early_vote[i] = true }
+#else
+    :: d_step { !DIRECT(i) && !early_vote[i] && client == VOTING && vote[i] == YES -> early_vote[i] = true }
+#endif
+    /* The agent cannot know whether the leader has the vote, so it obeys the client's FINISH_ROLLBACK. */
+    :: d_step { !DIRECT(i) && client == ROLLING_BACK && db[i] == PREPARED -> roll_back(i) }
+#endif
 #ifdef BREAK_VOTES_BLIND
     :: d_step { !DIRECT(i) && vote[i] == LOST -> vote[i] = YES }
 #else

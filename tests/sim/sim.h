@@ -44,6 +44,7 @@ enum {
     X(UNFORCED_TAIL, "the tail of the log that recovery read is not forced", 150)           \
     X(EARLY_PROOF, "a branch's transaction id is trusted without its vote", 300)            \
     X(DUPLICATE_PREPARED, "an agent prepares a branch that a late duplicate began", 250)    \
+    X(ROWS_ARE_YES, "the rows of a last statement count as a yes vote", 60)                 \
     X(VOTE_LOST, "a branch that voted yes is not durable", 60)                              \
     X(CLIENT_GIVES_UP, "a client treats a missing answer as an abort", 60)                  \
     X(DOUBT_WAITS, "a client in doubt does not resend its request", 200)                    \
@@ -119,6 +120,7 @@ enum sabotage {
     X(decided_twice)     \
     X(decided_otherwise) \
     X(late_duplicate)    \
+    X(early_vote)        \
     X(staged)            \
     X(spared)            \
     X(restore_point)     \

@@ -22,6 +22,9 @@ struct rm_work {
     void (*lost)(void *arg, const char *why);
     void *arg;
     bool ended, over;
+    bool votes_early;     /* PREPARE follows the pending statement, and the rows wait for its result */
+    rm_answer_cb on_vote; /* the callback of a prepare() whose result came with the rows */
+    void *vote_arg;
     struct rm_work *next;
 };
 
@@ -58,34 +61,79 @@ static void answered(struct server_request *r)
     ((rm_answer_cb)r->callback)(r->arg, &a);
 }
 
-static void work_answered(struct server_request *r)
+/* Returns the work that waited for this request, or NULL if it was abandoned. */
+static struct rm_work *take_pending(const struct server_request *r)
 {
-    struct rm_work *w = NULL;
+    struct rm_work *w = works;
 
-    for (w = works; w != NULL && w->pending != r; w = w->next)
-        ;
+    while (w != NULL && w->pending != r)
+        w = w->next;
     if (w != NULL)
         w->pending = NULL;
+    return w;
+}
+
+static void work_answered(struct server_request *r)
+{
+    (void)take_pending(r);
     answered(r);
+}
+
+static void answer_rows(struct server_request *r, bool lost, const char *early_vote)
+{
+    struct rm_work *w = take_pending(r);
+    struct wire_rows rows = {.code = TX_OK, .affected = 1, .early_vote = early_vote};
+
+    if (w != NULL)
+        w->over = lost;
+    if (lost)
+        rows = (struct wire_rows){.code = TX_EUNREACHABLE, .text = "connection lost"};
+    ((rm_rows_cb)r->callback)(r->arg, &rows, lost);
 }
 
 static void rows_answered(struct server_request *r)
 {
-    struct wire_rows rows = {.code = TX_OK, .affected = 1};
-    struct rm_work *w;
-    bool lost = r->outcome != RM_DONE;
+    answer_rows(r, r->outcome != RM_DONE, NULL);
+}
 
-    for (w = works; w != NULL && w->pending != r; w = w->next)
-        ;
-    if (w != NULL) {
-        w->pending = NULL;
-        w->over = lost;
+/* Answers a last statement and then its prepare(), as the PostgreSQL driver does after one round trip. */
+static void early_vote_answered(struct server_request *r)
+{
+    struct rm_work *w;
+    bool is_yes = r->outcome == RM_DONE || sim_options.sabotage == SABOTAGE_ROWS_ARE_YES;
+
+    if (r->outcome == RM_UNKNOWN && sim_chance(5000)) {
+        rows_answered(r);
+        return;
     }
-    if (lost) {
-        rows.code = TX_EUNREACHABLE;
-        rows.text = "connection lost";
-    }
-    ((rm_rows_cb)r->callback)(r->arg, &rows, lost);
+    w = take_pending(r);
+    if (is_yes)
+        sim_count(FAULT_early_vote);
+    answer_rows(r, false, is_yes ? r->answer : NULL);
+    assert(w != NULL && w->on_vote != NULL);
+    r->callback = (void *)w->on_vote;
+    r->arg = w->vote_arg;
+    answered(r);
+}
+
+static void send_pending(struct rm_work *w, enum server_op op, const char *text,
+                         void (*done)(struct server_request *r), void *callback, void *arg)
+{
+    struct server_request *r = server_ask(w->rm->server, op, w->work, text, NULL);
+
+    r->done = done;
+    r->callback = callback;
+    r->arg = arg;
+    w->pending = r;
+    server_send(r);
+}
+
+static void last_statement_answered(struct server_request *r)
+{
+    if (r->outcome == RM_DONE)
+        send_pending(take_pending(r), SERVER_PREPARE, NULL, early_vote_answered, r->callback, r->arg);
+    else
+        rows_answered(r);
 }
 
 /* operations on an open branch */
@@ -110,32 +158,25 @@ static struct rm_work *sim_begin(struct rm *rm, const char *gid, void (*lost)(vo
 
 static void ask_work(struct rm_work *w, enum server_op op, const char *gid, rm_answer_cb done, void *arg)
 {
-    struct server_request *r = server_ask(w->rm->server, op, w->work, gid, NULL);
-
-    r->done = work_answered;
-    r->callback = (void *)done;
-    r->arg = arg;
-    w->pending = r;
-    server_send(r);
+    send_pending(w, op, gid, work_answered, (void *)done, arg);
 }
 
 static int sim_exec(struct rm_work *w, const struct rm_statement *s, rm_rows_cb done, void *arg,
                     struct tx_error *e)
 {
-    struct server_request *r = server_ask(w->rm->server, SERVER_WORK, w->work, s->text, NULL);
-
     (void)e;
-    r->done = rows_answered;
-    r->callback = (void *)done;
-    r->arg = arg;
-    w->pending = r;
-    server_send(r);
+    w->votes_early = s->last && sim_chance(5000);
+    send_pending(w, SERVER_WORK, s->text, w->votes_early ? last_statement_answered : rows_answered,
+                 (void *)done, arg);
     return TX_OK;
 }
 
 static void sim_prepare(struct rm_work *w, const char *gid, rm_answer_cb done, void *arg)
 {
-    ask_work(w, SERVER_PREPARE, gid, done, arg);
+    w->on_vote = done;
+    w->vote_arg = arg;
+    if (!w->votes_early)
+        ask_work(w, SERVER_PREPARE, gid, done, arg);
 }
 
 static void sim_prove(struct rm_work *w, rm_answer_cb done, void *arg)
@@ -153,7 +194,7 @@ static void answer_pending(void *arg)
     struct server_request *r = arg;
 
     r->outcome = RM_REFUSED;
-    if (r->op == SERVER_WORK)
+    if (r->done != work_answered)
         rows_answered(r);
     else
         answered(r);

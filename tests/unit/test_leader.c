@@ -158,6 +158,41 @@ static void test_remote_commit(void **state)
     kit_free(k);
 }
 
+static void test_early_votes_are_not_asked_for(void **state)
+{
+    static const struct branch_ref voted[] = {{1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7"},
+                                              {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, "xid=8"}};
+    struct kit *k = kit_new(NULL);
+    uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, voted);
+
+    (void)state;
+    kit_turn(k);
+    assert_int_equal(kit_expect_decided(k, ask, VERDICT_COMMIT).completed, 0);
+    assert_null(kit_work(k, pull, WORK_PREPARE, 1));
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 1)->proof, "xid=7");
+    assert_string_equal(kit_work(k, pull, WORK_COMMIT, 2)->proof, "xid=8");
+    kit_free(k);
+}
+
+static void test_an_early_vote_counts_only_for_its_branch(void **state)
+{
+    static const struct branch_ref half[] = {{1, BRANCH_REMOTE, "bank_a", "statements=1", NULL, "xid=7"},
+                                             {2, BRANCH_REMOTE, "bank_b", "statements=1", NULL, NULL}};
+    struct kit *k = kit_new(NULL);
+    uint32_t pull = kit_pull(k, NULL, 0), ask = kit_decide(k, 1, VERDICT_COMMIT, WAIT_DECIDED, half);
+
+    (void)state;
+    kit_turn(k);
+    kit_expect_silence(k, ask);
+    assert_null(kit_work(k, pull, WORK_PREPARE, 1));
+    assert_string_equal(kit_work(k, pull, WORK_PREPARE, 2)->proof, "statements=1");
+    pull = kit_report(k, 1, 2, REPORT_REFUSED);
+    kit_turn(k);
+    (void)kit_expect_decided(k, ask, VERDICT_ABORT);
+    assert_string_equal(kit_work(k, pull, WORK_ROLLBACK, 1)->proof, "xid=7");
+    kit_free(k);
+}
+
 static void test_vote_no(void **state)
 {
     struct kit *k = kit_new(NULL);
@@ -523,6 +558,8 @@ int main(void)
         cmocka_unit_test(test_direct_by_agent_after_grace),
         cmocka_unit_test(test_agents_finish),
         cmocka_unit_test(test_remote_commit),
+        cmocka_unit_test(test_early_votes_are_not_asked_for),
+        cmocka_unit_test(test_an_early_vote_counts_only_for_its_branch),
         cmocka_unit_test(test_vote_no),
         cmocka_unit_test(test_no_vote),
         cmocka_unit_test(test_read_only_votes),

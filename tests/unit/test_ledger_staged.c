@@ -64,7 +64,7 @@ static void test_content(void **state)
 /* The decision replaces the staged record's branches, their proofs, and who finishes them. */
 static void test_the_decision_replaces_all(void **state)
 {
-    static const struct branch_ref branch = {2, BRANCH_DIRECT, "bank_b", "xid=9", NULL};
+    static const struct branch_ref branch = {2, BRANCH_DIRECT, "bank_b", "xid=9", NULL, NULL};
     const struct decision *d;
     struct kit k;
 

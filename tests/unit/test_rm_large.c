@@ -91,7 +91,7 @@ static void test_a_branch_keeps_no_large_buffer(void **state)
         assert_null(c.refused);
         for (int part = 0; part < i; part++)
             buf_put_bytes(&c.cells, zeros, sizeof zeros - 1);
-        rm_caller_answer_rows(&c, 0, false);
+        rm_caller_answer_rows(&c, 0, NULL, false);
         assert_int_equal(c.cells.cap, i == 1 ? sizeof zeros : 0);
     }
     rm_caller_release(&c);

@@ -36,7 +36,7 @@ static struct {
 /* Asks for the decision of thread i, and returns whether the request has left. */
 static bool ask(unsigned i)
 {
-    static const struct branch_ref direct = {1, BRANCH_DIRECT, "a", NULL, NULL};
+    static const struct branch_ref direct = {1, BRANCH_DIRECT, "a", NULL, NULL, NULL};
     struct wire_message m = {.type = WIRE_DECIDE};
 
     m.decide.id = (struct txid){KIT_GROUP, KIT_SESSION, i + 1, 1};

@@ -12,9 +12,10 @@ static struct wire_scratch scratch;
     }
 static const struct txid id = SAMPLE_ID;
 static const struct range some_ranges[] = {{1, 1}, {3, 9}, {12, UINT64_MAX}};
-static const struct branch_ref some_branches[] = {{1, BRANCH_DIRECT, "bank_a", "xid=77", NULL},
-                                                  {2, BRANCH_REMOTE, "bank.b-2", NULL, "tcp://10.0.0.1:7402"},
-                                                  {UINT16_MAX, BRANCH_DIRECT, "c", "", NULL}};
+static const struct branch_ref some_branches[] = {
+    {1, BRANCH_DIRECT, "bank_a", "xid=77", NULL, NULL},
+    {2, BRANCH_REMOTE, "bank.b-2", NULL, "tcp://10.0.0.1:7402", "xid=78"},
+    {UINT16_MAX, BRANCH_DIRECT, "c", "", NULL, NULL}};
 static const struct wire_resource some_resources[] = {
     {"bank_a", "postgresql", 1, UINT64_MAX, 1, 3, 99000, 7, 4, 2, NULL},
     {"bank_b", "mariadb", 0, 0, 0, 0, 0, 0, 0, 0, "connection refused"},
@@ -67,7 +68,7 @@ static struct wire_message samples[] = {
     {WIRE_ADMIN, .admin = {"{\"verb\":\"status\"}"}},
     {WIRE_ADMIN_REPLY, .admin = {"{\"ok\":true}"}},
     {WIRE_EXEC, .exec = {SAMPLE_ID, 3, 4, 60000, 7, "bank_a", "SELECT $1, $2, $3", 3, NULL, 0, "order 1"}},
-    {WIRE_ROWS, .rows = {TX_OK, NULL, 9, 2, 2, NULL, 0}},
+    {WIRE_ROWS, .rows = {TX_OK, NULL, 9, 2, 2, NULL, 0, 7, "xid=78"}},
     {WIRE_FINISH, .finish = {FINISH_STATUS, SAMPLE_ID, 3, "bank_a", "xid=5"}},
     {WIRE_FINISHED, .finished = {TX_EINDOUBT, "connection lost", "xid=5"}},
     {WIRE_ERROR, .error = {TX_ENOTLEADER, "node 2 leads", "tcp://10.0.0.2:7401"}},
@@ -183,6 +184,7 @@ static void same_decide(const struct wire_decide *a, const struct wire_decide *b
         same_text(a->branches[i].resource, b->branches[i].resource);
         same_text(a->branches[i].proof, b->branches[i].proof);
         same_text(a->branches[i].agent, b->branches[i].agent);
+        same_text(a->branches[i].early_vote, b->branches[i].early_vote);
     }
     same_acks(&a->acks, &b->acks);
 }
@@ -280,6 +282,7 @@ static void same_rows(const struct wire_rows *a, const struct wire_rows *b)
     assert_int_equal(a->code, b->code);
     same_text(a->text, b->text);
     assert_int_equal(a->affected, b->affected);
+    same_text(a->early_vote, b->early_vote);
     assert_int_equal(a->n_rows, b->n_rows);
     assert_int_equal(a->n_columns, b->n_columns);
     assert_int_equal(a->cells_len, b->cells_len);
@@ -524,8 +527,8 @@ static void foreign_headers_are_refused(void **state)
 /* Tries the values just outside the range of each enumerated field. */
 static void enumerated_fields_are_checked(void **state)
 {
-    struct branch_ref branch = {1, BRANCH_REMOTE + 1, "a", NULL, NULL};
-    struct branch_ref unnumbered = {0, BRANCH_REMOTE, "a", NULL, NULL};
+    struct branch_ref branch = {1, BRANCH_REMOTE + 1, "a", NULL, NULL, NULL};
+    struct branch_ref unnumbered = {0, BRANCH_REMOTE, "a", NULL, NULL, NULL};
     struct wire_resource half_up = {.name = "a", .kind = "postgresql", .up = 2};
     struct wire_resource half_by_registry = {.name = "a", .kind = "postgresql", .by_registry = 2};
     struct wire_resource kindless = {.name = "a"}, bad_kind = {.name = "a", .kind = "", .by_registry = 1};
@@ -642,14 +645,37 @@ static void each_side_says_its_version(void **state)
     assert_int_equal(wire_wants_older(0, answer, 4), 0);
 }
 
+/* An older leader must get the proof with which it asks the agent for the vote. */
+static void test_version_7_has_no_early_vote(void **state)
+{
+    static const struct branch_ref voted = {1, BRANCH_REMOTE, "a", "statements=1", NULL, "xid=7"};
+    struct wire_message m = {
+        WIRE_DECIDE, .decide = {.id = id, .verdict = VERDICT_COMMIT, .n_branches = 1, .branches = &voted}};
+    struct buf out;
+
+    (void)state;
+    buf_init(&out);
+    assert_int_equal(wire_encode_in(7, &m, &out), TX_OK);
+    assert_int_equal(wire_decode(&m, out.data, out.len, &scratch, NULL), TX_OK);
+    assert_null(m.decide.branches[0].early_vote);
+    assert_string_equal(m.decide.branches[0].proof, "statements=1");
+    buf_release(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(every_type_comes_back),         cmocka_unit_test(encoding_appends),
-        cmocka_unit_test(every_truncation_is_refused),   cmocka_unit_test(trailing_bytes_are_refused),
-        cmocka_unit_test(damaged_bytes_do_no_harm),      cmocka_unit_test(foreign_headers_are_refused),
-        cmocka_unit_test(enumerated_fields_are_checked), cmocka_unit_test(names_are_checked),
-        cmocka_unit_test(each_side_says_its_version),    cmocka_unit_test(types_have_names),
+        cmocka_unit_test(every_type_comes_back),
+        cmocka_unit_test(encoding_appends),
+        cmocka_unit_test(every_truncation_is_refused),
+        cmocka_unit_test(trailing_bytes_are_refused),
+        cmocka_unit_test(damaged_bytes_do_no_harm),
+        cmocka_unit_test(foreign_headers_are_refused),
+        cmocka_unit_test(enumerated_fields_are_checked),
+        cmocka_unit_test(names_are_checked),
+        cmocka_unit_test(each_side_says_its_version),
+        cmocka_unit_test(types_have_names),
+        cmocka_unit_test(test_version_7_has_no_early_vote),
     };
 
     return cmocka_run_group_tests(tests, blocks_init, blocks_release);

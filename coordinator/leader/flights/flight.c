@@ -55,6 +55,17 @@ static const char *flight_pack_text(char **at, const char *text)
     return copy;
 }
 
+static const char *best_proof(const struct branch_ref *ref)
+{
+    return ref->early_vote != NULL ? ref->early_vote : ref->proof;
+}
+
+/* The client reports the votes of direct branches, and the early votes of remote ones. */
+static enum commit_branch_state reported_vote(const struct branch_ref *ref)
+{
+    return ref->kind == BRANCH_DIRECT || ref->early_vote != NULL ? BRANCH_VOTED_YES : BRANCH_VOTING;
+}
+
 /* Copies the branches and their strings into one allocation. */
 static struct commit_branch *copy_branches(const struct branch_ref *branches, size_t n)
 {
@@ -63,7 +74,7 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
     char *at;
 
     for (size_t i = 0; i < n; i++)
-        size += flight_text_size(branches[i].resource) + flight_text_size(branches[i].proof);
+        size += flight_text_size(branches[i].resource) + flight_text_size(best_proof(&branches[i]));
     if (size == 0)
         return NULL;
     copies = leader_alloc(1, size);
@@ -72,8 +83,8 @@ static struct commit_branch *copy_branches(const struct branch_ref *branches, si
         struct branch_ref ref = branches[i];
 
         ref.resource = flight_pack_text(&at, ref.resource);
-        ref.proof = flight_pack_text(&at, ref.proof);
-        commit_branch_init(&copies[i], &ref, ref.kind == BRANCH_REMOTE ? BRANCH_VOTING : BRANCH_VOTED_YES);
+        ref.proof = flight_pack_text(&at, best_proof(&ref));
+        commit_branch_init(&copies[i], &ref, reported_vote(&ref));
     }
     return copies;
 }

@@ -62,6 +62,8 @@ struct branch_ref {
     const char *proof;
     /* In a request about a remote branch, the address of the agent that holds its connection. May be NULL. */
     const char *agent;
+    /* In a request about a remote branch, the early vote from its agent (struct wire_rows). May be NULL. */
+    const char *early_vote;
 };
 
 /* The sequence numbers from..to, including both. */

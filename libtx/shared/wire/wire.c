@@ -494,6 +494,7 @@ static void encode_rows(struct wire_writer *w, const struct wire_message *m)
     buf_put_u16(w->to, x->n_columns);
     wire_put_block(w, x->cells, x->cells_len);
     buf_put_u64(w->to, x->mark);
+    wire_put_early_vote(w, x->early_vote);
 }
 
 static void decode_rows(struct wire_reader *r, struct wire_message *m)
@@ -507,6 +508,7 @@ static void decode_rows(struct wire_reader *r, struct wire_message *m)
     x->n_columns = wire_get_u16(r, "columns");
     x->cells = wire_get_cells(r, "cells", x->n_columns, (uint64_t)x->n_rows * x->n_columns, &x->cells_len);
     x->mark = wire_get_u64(r, "mark");
+    x->early_vote = wire_get_early_vote(r);
 }
 
 static void encode_finish(struct wire_writer *w, const struct wire_message *m)

@@ -140,8 +140,8 @@ struct wire_decide {
     uint8_t wait;          /* enum wire_wait */
     uint8_t agents_finish; /* 1: agents also finish the direct branches, at once (DECISION_LOGGED, hand-over) */
     size_t n_branches;
-    /* Direct branches are prepared already. Remote ones are not, and their `proof` has the format of a
-     * FINISH_PROOF request. */
+    /* Direct branches are prepared already. A remote branch still has to vote, unless it has an `early_vote`.
+     * Its `proof` has the format of a FINISH_PROOF request. */
     const struct branch_ref *branches;
     struct wire_acks acks;
     const char *label; /* the name from txn_set_name(); may be NULL */
@@ -363,6 +363,9 @@ struct wire_rows {
     size_t cells_len;
     /* The agent's current mark: it counts the branches that the agent has begun, from a random start. */
     uint64_t mark;
+    /* The branch's proof if this statement has also prepared the branch, otherwise NULL. It is a yes vote,
+     * which the client passes on to the leader. Since version 8. */
+    const char *early_vote;
 };
 
 enum wire_finish_op {

@@ -74,6 +74,14 @@ void wire_put_acks(struct wire_writer *w, const struct wire_acks *acks)
     wire_put_ranges(w, acks->resolved, acks->n_resolved);
 }
 
+enum { EARLY_VOTE_VERSION = 8 };
+
+void wire_put_early_vote(struct wire_writer *w, const char *proof)
+{
+    if (w->version >= EARLY_VOTE_VERSION)
+        wire_put_optional(w, proof, PROOF_LIMIT);
+}
+
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n)
 {
     n = wire_put_count(w, n, BRANCH_LIMIT);
@@ -83,6 +91,8 @@ void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches,
         wire_put_str(w, branches[i].resource, NAME_LIMIT);
         wire_put_optional(w, branches[i].proof, PROOF_LIMIT);
         wire_put_optional(w, branches[i].agent, ADDRESS_LIMIT);
+        if (branches[i].kind == BRANCH_REMOTE)
+            wire_put_early_vote(w, branches[i].early_vote);
     }
 }
 
@@ -260,6 +270,11 @@ void wire_get_acks(struct wire_reader *r, struct wire_acks *acks)
     acks->n_resolved = wire_get_ranges(r, "resolved", r->scratch->resolved);
 }
 
+const char *wire_get_early_vote(struct wire_reader *r)
+{
+    return r->version >= EARLY_VOTE_VERSION ? wire_get_optional(r, "early vote", PROOF_LIMIT) : NULL;
+}
+
 const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
 {
     struct branch_ref *branches = r->scratch->branches;
@@ -273,6 +288,7 @@ const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n)
         branches[i].resource = wire_get_name(r, "resource");
         branches[i].proof = wire_get_optional(r, "proof", PROOF_LIMIT);
         branches[i].agent = wire_get_optional(r, "agent", ADDRESS_LIMIT);
+        branches[i].early_vote = branches[i].kind == BRANCH_REMOTE ? wire_get_early_vote(r) : NULL;
     }
     return branches;
 }

@@ -37,6 +37,7 @@ size_t wire_put_count(struct wire_writer *w, size_t n, size_t limit);
 void wire_put_txid(struct wire_writer *w, const struct txid *id);
 void wire_put_acks(struct wire_writer *w, const struct wire_acks *acks);
 void wire_put_branches(struct wire_writer *w, const struct branch_ref *branches, size_t n);
+void wire_put_early_vote(struct wire_writer *w, const char *proof);
 void wire_put_nodes(struct wire_writer *w, const struct wire_nodes *nodes);
 /* `key` may be NULL. */
 void wire_put_key(struct wire_writer *w, const uint8_t *key);
@@ -64,6 +65,7 @@ size_t wire_get_count(struct wire_reader *r, const char *field, size_t limit);
 struct txid wire_get_txid(struct wire_reader *r);
 void wire_get_acks(struct wire_reader *r, struct wire_acks *acks);
 const struct branch_ref *wire_get_branches(struct wire_reader *r, size_t *n);
+const char *wire_get_early_vote(struct wire_reader *r);
 void wire_get_nodes(struct wire_reader *r, struct wire_nodes *nodes);
 const uint8_t *wire_get_key(struct wire_reader *r, const char *field);
 const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n);
