@@ -53,6 +53,8 @@ void finish_enter(struct finish *f, enum finish_phase phase)
 {
     if (finish_observer != NULL)
         finish_observer(phase);
+    if (phase != PHASE_DECIDE)
+        calls_expect_no_decision(f->txn->client->calls, f->txn->waiter);
     f->phase = phase;
     f->deadline_ms = call_now_ms() + finish_timeout_ms(f, phase);
     f->is_entering = true;

@@ -48,15 +48,38 @@ void calls_free(struct calls *cs)
 void calls_set_commit_delay(struct calls *cs, enum commit_delay delay)
 {
     cs->siblings.delay = delay;
-    cs->siblings.read_ticks = siblings_read_ticks;
+}
+
+/* The file is read without the mutex, because that takes long on a machine with many processors. */
+static void calls_sample_load(struct calls *cs)
+{
+    struct processor_ticks ticks = siblings_read_ticks();
+
+    calls_lock(cs);
+    siblings_take_sample(&cs->siblings, ticks);
+    calls_unlock(cs);
 }
 
 void calls_expect_decision(struct calls *cs, struct waiter *w)
 {
-    if (w == NULL)
+    bool needs_sample;
+
+    if (w == NULL || cs->siblings.delay == COMMIT_DELAY_OFF)
         return;
     calls_lock(cs);
-    siblings_add(&cs->siblings, &w->sibling, call_now_ms());
+    needs_sample = siblings_add(&cs->siblings, &w->sibling, call_now_ms());
+    calls_unlock(cs);
+    if (needs_sample)
+        calls_sample_load(cs);
+}
+
+void calls_expect_no_decision(struct calls *cs, struct waiter *w)
+{
+    if (w == NULL || !w->sibling.is_preparing) /* only the waiter's own thread changes this flag */
+        return;
+    calls_lock(cs);
+    (void)siblings_remove(&w->sibling);
+    peer_offer_batch(cs, cs->leader, call_now_ms());
     calls_unlock(cs);
 }
 
@@ -149,10 +172,10 @@ int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct 
     calls_lock(cs);
     c->id = calls_number(cs);
     LIST_INSERT_HEAD(&cs->pending[c->id % CALL_BUCKETS], c, pending);
-    if (w != NULL && siblings_remove(&w->sibling) && c->route == ROUTE_BATCH)
-        call_place_with_siblings(c, cs->leader, now);
-    else
-        call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
+    if (w != NULL && siblings_remove(&w->sibling))
+        c->delay_until_ms = now + SIBLINGS_WAIT_MS;
+    call_place(c, agent != NULL ? agent : c->route == ROUTE_ANY ? calls_turn(cs, now) : cs->leader, now);
+    peer_offer_batch(cs, cs->leader, now);
     calls_unlock(cs);
     return TX_OK;
 }

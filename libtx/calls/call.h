@@ -111,6 +111,8 @@ void calls_set_commit_delay(struct calls *cs, enum commit_delay delay);
 /* Announces that this waiter's next call will probably ask for a decision, and may wait for siblings. `w` may
  * be NULL. */
 void calls_expect_decision(struct calls *cs, struct waiter *w);
+/* Withdraws that announcement, if there is one, and sends the requests that waited only for this sibling. */
+void calls_expect_no_decision(struct calls *cs, struct waiter *w);
 
 /* Returns the generation of the peer's connection. It changes with every new connection: another process may
  * then answer, which does not know the earlier requests. */

@@ -271,8 +271,10 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
         else
             calls_take(cs, p, &m, m.id, now);
     }
-    if (answered)
+    if (answered) {
+        p->batch = 0;
         peer_offer_batch(cs, p, now);
+    }
     calls_look(cs, p, now);
     if (!p->contact.seen.open && trusted_channel(&cs->trusted) == NULL)
         calls_each(cs, p, now, call_mismatched);

@@ -54,9 +54,7 @@ void call_again(struct call *c, uint64_t now);
 /* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
  * the previous connection, and will get no answer there, resends it. */
 void call_opened(struct call *c, struct peer *p, uint64_t now);
-/* Places a new call like call_place(), but lets it wait for siblings, or takes along those that waited. */
-void call_place_with_siblings(struct call *c, struct peer *p, uint64_t now);
-/* The peer has no batch in flight. Sends the next one, unless that waits for siblings. */
+/* Sends the peer's next batch, unless that waits for the previous one or for siblings. */
 void peer_offer_batch(struct calls *cs, struct peer *p, uint64_t now);
 
 /* Defined in call_parts.c */

@@ -50,6 +50,7 @@ static void call_detach(struct call *c, struct peer *p)
     p->n_calls--;
     c->at = NULL;
     c->state = CALL_PAUSED;
+    c->delay_until_ms = 0;
 }
 
 /* A call without a waiter skips the queue only on its first attempt. */
@@ -96,15 +97,23 @@ static bool call_fits_batch(const struct call *c)
     return c->route == ROUTE_BATCH && c->request.len <= MANY_BYTES_LIMIT / 4;
 }
 
-/* Adds the call to the next batch if one is in flight. Returns false if it can be sent now. */
+static bool batch_is_in_flight(const struct peer *p, uint64_t now)
+{
+    return p->batch != 0 && now < p->batch_ms + CALL_GATHER_MS;
+}
+
+/* Adds the call to the next batch if one is in flight, or if the call has siblings to travel with. Returns
+ * false if it can be sent now. Each call watches its own time limit, because the others may end early. */
 static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
-    if (!call_fits_batch(c))
-        return false;
-    if (p->batch == 0 || now - p->batch_ms >= CALL_GATHER_MS)
+    bool may_wait = now < c->delay_until_ms;
+    bool has_siblings =
+        may_wait && (!TAILQ_EMPTY(&p->gathered) || siblings_are_worth_waiting(&c->calls->siblings, now));
+
+    if (!call_fits_batch(c) || !(has_siblings || batch_is_in_flight(p, now)))
         return false;
     call_attach(c, p, CALL_GATHERED);
-    c->again_ms = p->batch_ms + CALL_GATHER_MS;
+    c->again_ms = may_wait ? c->delay_until_ms : p->batch_ms + CALL_GATHER_MS;
     return true;
 }
 
@@ -198,7 +207,7 @@ static void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
     size_t n;
 
     p->batch = 0;
-    n = TAILQ_EMPTY(&p->gathered) ? 0 : encode_batch(cs, p);
+    n = encode_batch(cs, p);
     if (n < 2 || cs->many.failed || p->redial ||
         channel_send(&p->channel, id, cs->many.data, cs->many.len) != TX_OK) {
         send_apart(p, now);
@@ -219,31 +228,13 @@ static bool batch_awaits_siblings(struct calls *cs, const struct peer *p, uint64
         if (now >= c->delay_until_ms || ++n == SIBLINGS_ENOUGH)
             return false;
     }
-    return n > 0 && siblings_are_worth_waiting(&cs->siblings, now);
+    return siblings_are_worth_waiting(&cs->siblings, now);
 }
 
 void peer_offer_batch(struct calls *cs, struct peer *p, uint64_t now)
 {
-    p->batch = 0;
-    if (!batch_awaits_siblings(cs, p, now))
+    if (!TAILQ_EMPTY(&p->gathered) && !batch_is_in_flight(p, now) && !batch_awaits_siblings(cs, p, now))
         peer_send_gathered(cs, p, now);
-}
-
-void call_place_with_siblings(struct call *c, struct peer *p, uint64_t now)
-{
-    struct calls *cs = c->calls;
-    bool is_first = TAILQ_EMPTY(&p->gathered);
-
-    if (!call_fits_batch(c) || (is_first && !siblings_are_worth_waiting(&cs->siblings, now)) ||
-        wire_rewrite(&c->request, p->contact.version, p->contact.address, &cs->scratch, NULL) != TX_OK) {
-        call_place(c, p, now);
-        return;
-    }
-    call_attach(c, p, CALL_GATHERED);
-    c->delay_until_ms = now + SIBLINGS_WAIT_MS;
-    c->again_ms = is_first ? c->delay_until_ms : now + CALL_GATHER_MS; /* the first call sends for all */
-    if (p->batch == 0)
-        peer_offer_batch(cs, p, now);
 }
 
 /* resending */

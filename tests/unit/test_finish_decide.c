@@ -8,6 +8,7 @@
 #include <cmocka.h>
 
 #include "libtx/branch/txn.h"
+#include "libtx/calls/peers/peers_inside.h"
 #include "tests/unit/coordinator_kit.h"
 
 enum { COMMITS = 3, SHORT_MS = 400, LONG_MS = 2200 };
@@ -76,11 +77,13 @@ static bool ready(struct txn_branch *b)
     return true;
 }
 
+static unsigned sibling_ops; /* a bit for each operation that began while its transaction was a sibling */
+
 static void start(struct txn_branch *b, enum branch_op op, uint64_t deadline_ms)
 {
-    (void)b;
-    (void)op;
     (void)deadline_ms;
+    if (b->txn->waiter->sibling.is_preparing)
+        sibling_ops |= 1U << op;
 }
 
 static bool step(struct txn_branch *b)
@@ -287,6 +290,25 @@ static void test_a_branch_that_may_be_prepared_is_handed_over(void **state)
     tx_client_close(client);
 }
 
+static void test_a_transaction_is_a_sibling_while_it_prepares(void **state)
+{
+    struct tx_client *client = open_client(LONG_MS);
+    struct tx_error e;
+
+    (void)state;
+    calls_set_commit_delay(client->calls, COMMIT_DELAY_ON);
+    client_note_write(client, "a", true);
+    client_note_write(client, "b", true);
+    client_note_write(client, "untold", true);
+    sibling_ops = 0;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "a", "b", &e), TX_OK);
+    assert_int_equal(sibling_ops, 1U << OP_PREPARE);
+    sibling_ops = 0;
+    assert_int_equal(commit(client, BRANCH_DIRECT, "a", "untold", &e), TX_EROLLBACK);
+    assert_int_equal(sibling_ops, 1U << OP_PREPARE);
+    tx_client_close(client);
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -300,6 +322,7 @@ int main(void)
         TEST(test_nobody_can_roll_back),
         TEST(test_one_branch_is_rolled_back),
         TEST(test_branches_are_reported_at_once_only_on_request),
+        TEST(test_a_transaction_is_a_sibling_while_it_prepares),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -125,6 +125,38 @@ static void test_the_wait_is_limited(void **state)
     end();
 }
 
+static void expect_to_leave_at_the_limit(unsigned i)
+{
+    frozen_ms += SIBLINGS_WAIT_MS;
+    assert_int_equal(call_due_ms(&x.calls[i]), frozen_ms);
+    assert_false(call_step(&x.calls[i]));
+    assert_true(call_has_left(&x.calls[i]));
+}
+
+static void test_the_limit_holds_if_the_first_call_ends(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 3);
+    assert_false(ask(0));
+    assert_false(ask(1));
+    call_end(&x.calls[0]);
+    expect_to_leave_at_the_limit(1);
+    end();
+}
+
+static void test_the_limit_holds_behind_a_batch_in_flight(void **state)
+{
+    (void)state;
+    begin(COMMIT_DELAY_ON, 2);
+    assert_true(ask(2));
+    assert_false(ask(3));
+    assert_false(ask(0));
+    expect_to_leave_at_the_limit(0);
+    assert_false(ask(1)); /* has no sibling left */
+    expect_to_leave_at_the_limit(1);
+    end();
+}
+
 static void test_nobody_waits_for_a_stuck_or_ended_sibling(void **state)
 {
     (void)state;
@@ -150,11 +182,16 @@ static void test_requests_that_never_wait(void **state)
     end();
 }
 
-static struct processor_ticks ticks;
-
-static struct processor_ticks read_scripted_ticks(void)
+static void test_the_last_sibling_to_abort_releases_the_batch(void **state)
 {
-    return ticks;
+    (void)state;
+    begin(COMMIT_DELAY_ON, 3);
+    assert_false(ask(0));
+    calls_expect_no_decision(x.client, x.waiters[1]);
+    assert_false(call_has_left(&x.calls[0]));
+    calls_expect_no_decision(x.client, x.waiters[2]);
+    assert_true(call_has_left(&x.calls[0]));
+    end();
 }
 
 static void test_auto_follows_the_load(void **state)
@@ -167,16 +204,19 @@ static void test_auto_follows_the_load(void **state)
         {250, 80, 20, true},   {249, 79, 21, true}, /* too soon for another sample */
         {1, 0, 0, false},      {250, 0, 0, false},
     };
-    struct siblings s = {.delay = COMMIT_DELAY_AUTO, .read_ticks = read_scripted_ticks};
-    struct sibling one = {.is_preparing = false};
-    uint64_t now = 0;
+    struct siblings s = {.delay = COMMIT_DELAY_AUTO};
+    struct sibling one = {.is_preparing = false}, other = one;
+    struct processor_ticks ticks = {0, 0};
+    uint64_t now = 1000;
 
     (void)state;
+    assert_false(siblings_add(&s, &other, now));
     for (size_t i = 0; i < sizeof steps / sizeof *steps; i++) {
         now += steps[i].ms;
         ticks.busy += steps[i].busy;
         ticks.idle += steps[i].idle;
-        siblings_add(&s, &one, now);
+        if (siblings_add(&s, &one, now))
+            siblings_take_sample(&s, ticks);
         assert_int_equal(siblings_are_worth_waiting(&s, now), steps[i].waits);
     }
     assert_true(siblings_read_ticks().busy > 0);
@@ -205,8 +245,11 @@ int main(void)
         cmocka_unit_test(test_the_last_sibling_sends_for_all),
         cmocka_unit_test(test_a_full_batch_leaves),
         cmocka_unit_test(test_the_wait_is_limited),
+        cmocka_unit_test(test_the_limit_holds_if_the_first_call_ends),
+        cmocka_unit_test(test_the_limit_holds_behind_a_batch_in_flight),
         cmocka_unit_test(test_nobody_waits_for_a_stuck_or_ended_sibling),
         cmocka_unit_test(test_requests_that_never_wait),
+        cmocka_unit_test(test_the_last_sibling_to_abort_releases_the_batch),
         cmocka_unit_test(test_auto_follows_the_load),
         cmocka_unit_test(test_the_setting),
     };

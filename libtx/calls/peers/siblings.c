@@ -3,12 +3,17 @@
 
 #include <stdio.h>
 
-void siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms)
+bool siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms)
 {
     (void)siblings_remove(one);
     one->is_preparing = true;
     one->since_ms = now_ms;
     LIST_INSERT_HEAD(&s->preparing, one, link);
+    if (s->delay != COMMIT_DELAY_AUTO || LIST_NEXT(one, link) == NULL ||
+        now_ms < s->sampled_ms + SIBLINGS_SAMPLE_MS)
+        return false;
+    s->sampled_ms = now_ms;
+    return true;
 }
 
 bool siblings_remove(struct sibling *one)
@@ -20,24 +25,20 @@ bool siblings_remove(struct sibling *one)
     return true;
 }
 
-static void siblings_sample_load(struct siblings *s, uint64_t now_ms)
+void siblings_take_sample(struct siblings *s, struct processor_ticks ticks)
 {
-    struct processor_ticks ticks = s->read_ticks();
     int64_t busy = ticks.busy - s->sample.busy, idle = ticks.idle - s->sample.idle;
 
-    s->is_busy = s->sampled_ms != 0 && busy > 0 && 100 * busy >= SIBLINGS_BUSY_PERCENT * (busy + idle);
+    s->is_busy = s->sample.busy != 0 && busy > 0 && 100 * busy >= SIBLINGS_BUSY_PERCENT * (busy + idle);
     s->sample = ticks;
-    s->sampled_ms = now_ms;
 }
 
-bool siblings_are_worth_waiting(struct siblings *s, uint64_t now_ms)
+bool siblings_are_worth_waiting(const struct siblings *s, uint64_t now_ms)
 {
     const struct sibling *newest = LIST_FIRST(&s->preparing);
 
-    if (s->delay == COMMIT_DELAY_OFF || newest == NULL || now_ms >= newest->since_ms + SIBLINGS_STUCK_MS)
+    if (newest == NULL || now_ms >= newest->since_ms + SIBLINGS_STUCK_MS)
         return false;
-    if (s->delay == COMMIT_DELAY_AUTO && now_ms >= s->sampled_ms + SIBLINGS_SAMPLE_MS)
-        siblings_sample_load(s, now_ms);
     return s->delay == COMMIT_DELAY_ON || s->is_busy;
 }
 

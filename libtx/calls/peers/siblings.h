@@ -42,18 +42,20 @@ struct processor_ticks {
 /* All zero is an empty set with COMMIT_DELAY_OFF. */
 struct siblings {
     enum commit_delay delay;
-    LIST_HEAD(, sibling) preparing;             /* the newest comes first */
-    struct processor_ticks (*read_ticks)(void); /* needed for COMMIT_DELAY_AUTO */
+    LIST_HEAD(, sibling) preparing; /* the newest comes first */
     struct processor_ticks sample;
-    uint64_t sampled_ms; /* 0: there is no sample yet */
+    uint64_t sampled_ms; /* when siblings_add() last asked for a sample */
     bool is_busy;        /* the processors were busy between the last two samples */
 };
 
-void siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms);
+/* Returns true if the caller must now pass a new sample of the load to siblings_take_sample(). A transaction
+ * without siblings needs none. */
+bool siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms);
+void siblings_take_sample(struct siblings *s, struct processor_ticks ticks);
 /* Returns false if the transaction was not in the set. */
 bool siblings_remove(struct sibling *one);
 /* Returns whether a sibling is about to ask for its decision, and waiting for it pays. */
-bool siblings_are_worth_waiting(struct siblings *s, uint64_t now_ms);
+bool siblings_are_worth_waiting(const struct siblings *s, uint64_t now_ms);
 
 /* Reads /proc/stat. Returns zeros if that fails, so the processors count as idle. */
 struct processor_ticks siblings_read_ticks(void);
