@@ -1,7 +1,6 @@
 /* pull_lines: see pull_lines.h. */
 #include "participant/line/pull_lines.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -57,9 +56,10 @@ static int pull_add(struct pull *p, const char *address, bool is_configured, str
     if (l == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
     l->pull = p;
+    rc = contact_init(&l->contact, address, p->options.security, e);
     l->contact.is_configured = is_configured;
-    snprintf(l->contact.address, sizeof l->contact.address, "%s", address);
-    rc = line_dial(l, e);
+    if (rc == TX_OK)
+        rc = line_dial(l, e);
     if (rc == TX_OK)
         p->lines[p->n_lines++] = l;
     else
@@ -83,7 +83,7 @@ void pull_learn_address(struct pull *p, const char *address)
         if (strcmp(p->lines[i]->contact.address, address) == 0)
             return;
     }
-    if (p->n_lines < COORDINATOR_LIMIT && strlen(address) <= ADDRESS_LIMIT)
+    if (p->n_lines < COORDINATOR_LIMIT)
         (void)pull_add(p, address, false, NULL);
 }
 

@@ -45,6 +45,19 @@ static void a_list_has_limits(void **state)
     assert_int_equal(list.n, COORDINATOR_LIMIT);
 }
 
+static void an_insecure_program_accepts_only_local_addresses(void **state)
+{
+    const struct security insecure = {.insecure = true}, secure = {.insecure = false};
+    struct contact c;
+
+    (void)state;
+    assert_int_equal(contact_init(&c, "tcp://192.0.2.1:1", &insecure, NULL), TX_EREFUSED);
+    assert_int_equal(contact_init(&c, "tcp://node.invalid:1", &insecure, NULL), TX_EREFUSED);
+    assert_int_equal(contact_init(&c, "tcp://192.0.2.1:1", &secure, NULL), TX_OK);
+    assert_int_equal(contact_init(&c, "tcp://127.0.0.2:1", &insecure, NULL), TX_OK);
+    assert_string_equal(c.address, "tcp://127.0.0.2:1");
+}
+
 static void each_handshake_is_reported_once(void **state)
 {
     struct contact c = {.version = 3};
@@ -130,6 +143,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_list_keeps_its_order_and_drops_duplicates),
         cmocka_unit_test(a_list_has_limits),
+        cmocka_unit_test(an_insecure_program_accepts_only_local_addresses),
         cmocka_unit_test(each_handshake_is_reported_once),
         cmocka_unit_test(silence_leads_to_one_redial_per_timeout),
         cmocka_unit_test(progress_postpones_a_redial),

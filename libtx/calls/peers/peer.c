@@ -76,16 +76,13 @@ int peer_add(struct calls *cs, const char *address, enum peer_kind kind, struct 
     if (cs->n_peers == PEER_LIMIT || (coordinator && cs->n_coordinators == COORDINATOR_LIMIT))
         return err_set(e, TX_EBUSY, "cannot connect to %s: the client has reached its limit of connections",
                        address);
-    if (strlen(address) > ADDRESS_LIMIT)
-        return err_set(e, TX_EINVAL, "an address is longer than %d bytes", ADDRESS_LIMIT);
-    if (cs->security != NULL && security_check_address(cs->security, "address", address, e) != TX_OK)
-        return TX_EREFUSED;
     p = calloc(1, sizeof *p);
     if (p == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
-    strcpy(p->contact.address, address);
     p->kind = kind;
-    rc = peer_dial(cs, p, e);
+    rc = contact_init(&p->contact, address, cs->security, e);
+    if (rc == TX_OK)
+        rc = peer_dial(cs, p, e);
     if (rc != TX_OK) {
         free(p);
         return rc;

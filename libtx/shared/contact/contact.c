@@ -42,6 +42,17 @@ int address_list_parse(struct address_list *list, const char *text, struct tx_er
     return TX_OK;
 }
 
+int contact_init(struct contact *c, const char *address, const struct security *security, struct tx_error *e)
+{
+    if (strlen(address) > ADDRESS_LIMIT)
+        return err_set(e, TX_EINVAL, "an address is longer than %d bytes", ADDRESS_LIMIT);
+    if (security != NULL && security_check_address(security, "address", address, e) != TX_OK)
+        return TX_EREFUSED;
+    memset(c, 0, sizeof *c);
+    strcpy(c->address, address);
+    return TX_OK;
+}
+
 /* Starts a new generation, and forgets the negotiated protocol version, because a newer process may answer from
  * now on. */
 static void contact_next_generation(struct contact *c)

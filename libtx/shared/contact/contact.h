@@ -8,6 +8,7 @@
 #define ASSENT_CONTACT_H
 
 #include "libtx/shared/line/channel.h"
+#include "libtx/shared/secure/security.h"
 #include "libtx/shared/wire/wire.h"
 
 enum {
@@ -40,6 +41,10 @@ struct contact {
     unsigned generation;       /* goes up whenever the requests sent so far can no longer be answered */
 };
 
+/* Checks an address, whether it is configured or a server has named it, before the program dials it. `security`
+ * may be NULL. TX_EINVAL: it is too long. TX_EREFUSED: the program is insecure, and the address is not local.
+ */
+int contact_init(struct contact *c, const char *address, const struct security *security, struct tx_error *e);
 /* Records that a new connection replaces the old one. */
 void contact_dialled(struct contact *c, struct channel_state state, uint64_t now_ms);
 /* Records the connection's state. Returns true if a handshake has succeeded since the last call. */
