@@ -62,21 +62,22 @@ static bool call_may_ask(struct peer *p, uint64_t now)
 /* A follower answered. If it names no leader, and the presumed leader is not available either, the next one to
  * ask is the coordinator after this follower. (The call may have come to this follower only because it is next
  * in the list after the presumed leader.) */
-static void call_redirect(struct call *c, struct peer *from, const char *leader, uint64_t now)
+static void call_redirect(struct call *c, struct peer *from, const struct wire_error *err, uint64_t now)
 {
     struct calls *cs = c->calls;
-    struct peer *p;
+    struct peer *p = NULL;
+    struct tx_error e;
 
-    from->leaderless = leader == NULL;
-    from->answers = true;
-    if (leader == NULL || peer_find_or_add(cs, leader, PEER_COORDINATOR, &p, NULL) != TX_OK) {
-        from->why = "knows of no leader";
+    from->leaderless = err->leader == NULL;
+    peer_note_answer(from, from->leaderless ? "knows of no leader" : "does not lead", err->text);
+    if (err->leader != NULL && peer_find_or_add(cs, err->leader, PEER_COORDINATOR, &p, &e) != TX_OK)
+        peer_note_answer(from, "names a leader at an unusable address", e.msg);
+    if (p == NULL) {
         if (cs->leader == from || !call_may_ask(cs->leader, now))
             cs->leader = peer_next(cs, from, now);
         call_pause(c, now);
         return;
     }
-    from->why = "does not lead";
     if (!call_may_ask(p, now)) {
         cs->leader = peer_next(cs, from, now); /* the named leader seems to be down; expect an election */
         call_pause(c, now);
@@ -122,11 +123,10 @@ static void call_answer(struct call *c, struct peer *from, struct channel_messag
         if (from != c->at)
             return; /* a late answer: the call was sent to another peer since */
         if (err->code == TX_ENOTLEADER && c->agent == NULL) {
-            call_redirect(c, from, err->leader, now);
+            call_redirect(c, from, err, now);
             return;
         }
-        from->why = tx_strerror(err->code);
-        from->answers = true;
+        peer_note_answer(from, tx_strerror(err->code), err->text);
         call_pause(c, now);
         return;
     }
@@ -179,12 +179,24 @@ static void call_send_older(struct call *c, struct peer *p, uint8_t version, uin
     (void)call_transmit(c, p);
 }
 
+/* An answer that cannot be decoded counts as lost, so the call is resent. An operator's question fails instead,
+ * because the group may have acted on it. */
+static void call_take_garbled(struct call *c, struct peer *p, const char *why, uint64_t now)
+{
+    p->garbled = true;
+    if (c->want != WIRE_ADMIN_REPLY)
+        return;
+    err_set(&c->error, TX_EPROTO, "%s sent an invalid answer: %s", p->contact.address, why);
+    call_finish(c, now);
+}
+
 /* Takes an answer to the call with this number. The message is released, or given to the call if it still
- * exists. An answer that cannot be decoded counts as lost, and the call is resent. */
+ * exists. */
 static void calls_take(struct calls *cs, struct peer *p, struct channel_message *m, uint32_t id, uint64_t now)
 {
     struct call *c = calls_find(cs, id);
     struct wire_message reply;
+    struct tx_error e;
     uint8_t older = 0;
 
     if (c != NULL)
@@ -193,8 +205,8 @@ static void calls_take(struct calls *cs, struct peer *p, struct channel_message 
         calls_take_unasked(cs, p, m);
     else if (older != 0)
         call_send_older(c, p, older, now);
-    else if (wire_decode(&reply, m->data, m->len, &cs->scratch, NULL) != TX_OK)
-        p->garbled = true;
+    else if (wire_decode(&reply, m->data, m->len, &cs->scratch, &e) != TX_OK)
+        call_take_garbled(c, p, e.msg, now);
     else
         call_answer(c, p, m, &reply, now);
     if (m->data != NULL)
@@ -260,6 +272,7 @@ void calls_receive(struct calls *cs, struct peer *p, uint64_t now)
 
     for (int i = 0; i < RECEIVE_LIMIT && channel_receive(&p->channel, &m) == 1; i++) {
         p->silent_ms = p->unheard_ms = 0;
+        p->heard_ms = now;
         answered = answered || m.id == p->batch;
         if (part_decode(&part, m.data, m.len)) {
             calls_take_part(cs, p, m.id, &part, now);

@@ -19,6 +19,7 @@ enum {
     CALL_LAST_PAUSE_MS = 1000,
     CALL_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
     CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
+    CALL_ADMIN_MS = 5000,       /* the same for an operator's question; the leader may wait 3 s for agents */
     CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
     CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
     CALL_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */

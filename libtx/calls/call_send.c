@@ -86,7 +86,7 @@ static void call_sent(struct call *c, struct peer *p, uint32_t id, uint64_t now)
     }
     call_attach(c, p, CALL_UNDER_WAY);
     c->sent_before = c->sent;
-    c->sent = true;
+    c->sent = p->was_asked = true;
     c->generation = p->contact.generation;
     c->again_ms = now + c->pause_ms + c->held_ms;
     c->look_ms = now + CALL_LOOK_MS;
@@ -262,6 +262,8 @@ static bool call_is_large(const struct call *c)
 
 unsigned call_first_pause_ms(const struct call *c)
 {
+    if (c->want == WIRE_ADMIN_REPLY)
+        return CALL_ADMIN_MS;
     if (call_is_large(c))
         return CALL_LARGE_PAUSE_MS;
     return c->part.kind == PART_GET ? CALL_LAST_PAUSE_MS : CALL_FIRST_PAUSE_MS;
@@ -286,9 +288,8 @@ static void call_note_silence(struct call *c, uint64_t now)
     peer_unheard(c->calls, p, now);
     if (p->silent_ms == 0)
         p->silent_ms = now;
-    c->pause_ms = call_is_large(c)                       ? CALL_LARGE_PAUSE_MS
-                  : c->pause_ms * 2 < CALL_LAST_PAUSE_MS ? c->pause_ms * 2
-                                                         : CALL_LAST_PAUSE_MS;
+    if (c->pause_ms < CALL_LAST_PAUSE_MS)
+        c->pause_ms *= 2;
 }
 
 /* Trying the next coordinator helps even if that is a follower, because it can name the leader. */

@@ -2,7 +2,6 @@
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stdint.h>
-#include <stdio.h>
 #include <string.h>
 
 #include <cmocka.h>
@@ -22,26 +21,23 @@ static void a_list_keeps_its_order_and_drops_duplicates(void **state)
     assert_string_equal(list.items[0], "tcp://a:12");
     assert_string_equal(list.items[1], "tcp://a:1");
     assert_string_equal(list.items[2], "tcp://a:123");
-    assert_int_equal(address_list_add(&list, "tcp://a:1"), 1);
-    assert_int_equal(address_list_add(&list, "tcp://b:1"), 3);
     assert_int_equal(address_list_parse(&list, " , ", NULL), TX_EINVAL);
 }
 
 static void a_list_has_limits(void **state)
 {
     char text[ADDRESS_LIMIT + 2] = "";
+    struct contact c;
     struct address_list list;
 
     (void)state;
     memset(text, 'a', ADDRESS_LIMIT + 1);
     assert_int_equal(address_list_parse(&list, text, NULL), TX_EINVAL);
     assert_int_equal(address_list_parse(&list, text + 1, NULL), TX_OK);
-    for (int i = 1; i < COORDINATOR_LIMIT; i++) {
-        snprintf(text, sizeof text, "tcp://a:%d", i);
-        assert_int_equal(address_list_add(&list, text), i);
-    }
-    assert_int_equal(address_list_add(&list, "tcp://b:1"), TX_EBUSY);
-    assert_int_equal(address_list_add(&list, "tcp://a:1"), 1);
+    assert_int_equal(contact_init(&c, text, NULL, NULL), TX_EINVAL);
+    assert_int_equal(contact_init(&c, text + 1, NULL, NULL), TX_OK);
+    assert_int_equal(address_list_parse(&list, "a b c d e f g h i j k l m n o p q", NULL), TX_EBUSY);
+    assert_int_equal(address_list_parse(&list, "a b c d e f g h i j k l m n o p a", NULL), TX_OK);
     assert_int_equal(list.n, COORDINATOR_LIMIT);
 }
 

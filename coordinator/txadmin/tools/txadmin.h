@@ -111,10 +111,11 @@ void key_await_delivery(const struct arguments *a, cJSON *answer);
 
 /* credentials.c */
 
-struct channel_security;
-/* Reads this program's key and the keys of the coordinators that it trusts. Sets *out to NULL for clear text.
- * On failure it prints the error and returns EXIT_USAGE. */
-enum exit_status credentials_open(const struct arguments *a, const struct channel_security **out);
+struct security;
+struct tx_error;
+/* Reads this program's key and the keys of the coordinators that it trusts. *out is valid until
+ * credentials_close(). Errors are those of security_open() and security_check_address(). */
+int credentials_open(const struct arguments *a, const struct security **out, struct tx_error *e);
 /* Wipes and frees the keys. Call it at the end of the program. */
 void credentials_close(void);
 

@@ -7,6 +7,7 @@
  */
 #include "libtx/calls/peers/peers_inside.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -208,6 +209,13 @@ bool calls_has_other_key(struct calls *cs, const struct peer *agent)
     has_other_key = agent->has_other_key && !agent->redial;
     calls_unlock(cs);
     return has_other_key;
+}
+
+void peer_note_answer(struct peer *p, const char *why, const char *text)
+{
+    p->why = why;
+    p->answers = true;
+    snprintf(p->said, sizeof p->said, "%s", text != NULL ? text : why);
 }
 
 const char *peer_why(const struct peer *p)

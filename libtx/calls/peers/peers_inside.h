@@ -32,15 +32,19 @@ struct peer {
     struct channel channel;
     int fd;
     enum peer_kind kind;
-    unsigned n_calls;    /* calls that are queued, gathered or under way here */
-    const char *why;     /* why the last call to this peer failed; a string literal */
-    bool answers;        /* `why` describes an answer from the peer, not its silence */
-    bool garbled;        /* has sent an answer that cannot be decoded */
-    bool leaderless;     /* the peer last answered that it knows of no leader */
-    uint64_t silent_ms;  /* when a request first timed out; 0: the peer has answered since */
-    uint64_t unheard_ms; /* like silent_ms, but failed sends count too and redirects do not reset it */
-    bool redial;         /* the client must reconnect before the next poll */
-    uint64_t refused_ms; /* since when either side has been refusing handshakes; 0: no refusal */
+    unsigned n_calls;          /* calls that are queued, gathered or under way here */
+    const char *why;           /* why the last call to this peer failed; a string literal */
+    bool answers;              /* `why` describes an answer from the peer, not its silence */
+    char said[TEXT_LIMIT + 1]; /* the full text of that answer */
+    bool was_asked;            /* a call has been sent to the peer */
+    bool is_outside;           /* the coordinator has answered that it belongs to no group */
+    bool garbled;              /* has sent an answer that cannot be decoded */
+    bool leaderless;           /* the peer last answered that it knows of no leader */
+    uint64_t heard_ms;         /* when the peer's last message arrived */
+    uint64_t silent_ms;        /* when a request first timed out; 0: the peer has answered since */
+    uint64_t unheard_ms;       /* like silent_ms, but failed sends count too and redirects do not reset it */
+    bool redial;               /* the client must reconnect before the next poll */
+    uint64_t refused_ms;       /* since when either side has been refusing handshakes; 0: no refusal */
     /* Agents only: the only trusted key, and whether a process with another key has answered. */
     uint8_t key[KEY_SIZE];
     bool has_other_key;
@@ -118,6 +122,8 @@ int peer_keep_ms(const struct peer *p, uint64_t now);
 bool peer_look(struct calls *cs, struct peer *p, uint64_t now);
 /* Returns true if waiting longer would not help: the peer rejects this program's key, or is not trusted. */
 bool peer_denies(const struct calls *cs, const struct peer *p, uint64_t now);
+/* Records an answer that did not help a call. `why` is a short string literal; `text` may be NULL. */
+void peer_note_answer(struct peer *p, const char *why, const char *text);
 /* Returns why calls to the peer fail, for an error message. Valid until the next call on its channel. */
 const char *peer_why(const struct peer *p);
 /* Returns true if the peer did not answer recently, so that another one is the better choice. */

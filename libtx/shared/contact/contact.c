@@ -11,18 +11,13 @@ static int address_list_put(struct address_list *list, const char *address, size
         return err_set(e, TX_EINVAL, "the address \"%.40s…\" is longer than %d bytes", address, ADDRESS_LIMIT);
     for (size_t i = 0; i < list->n; i++) {
         if (strncmp(list->items[i], address, len) == 0 && list->items[i][len] == '\0')
-            return (int)i;
+            return TX_OK;
     }
     if (list->n == COORDINATOR_LIMIT)
         return err_set(e, TX_EBUSY, "too many coordinators; name at most %d", COORDINATOR_LIMIT);
     memcpy(list->items[list->n], address, len);
-    list->items[list->n][len] = '\0';
-    return (int)list->n++;
-}
-
-int address_list_add(struct address_list *list, const char *address)
-{
-    return address_list_put(list, address, strlen(address), NULL);
+    list->items[list->n++][len] = '\0';
+    return TX_OK;
 }
 
 int address_list_parse(struct address_list *list, const char *text, struct tx_error *e)
@@ -33,7 +28,7 @@ int address_list_parse(struct address_list *list, const char *text, struct tx_er
         size_t len = strcspn(text, ADDRESS_SEPARATORS);
         int rc = address_list_put(list, text, len, e);
 
-        if (rc < 0)
+        if (rc != TX_OK)
             return rc;
         text += len + strspn(text + len, ADDRESS_SEPARATORS);
     }

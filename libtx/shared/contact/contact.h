@@ -1,8 +1,8 @@
 /* contact: the rules by which clients, agents and txadmin keep track of the servers that they call: which
  * addresses they know, when they reconnect, and when they forget a coordinator. Pure: no I/O and no clock.
  *
- * Each program chooses by itself which coordinator to ask. Clients and txadmin send the request itself to one
- * coordinator at a time. An agent must find a new leader even without a request, so it probes all at once.
+ * Clients and txadmin find the leader through libtx/calls, which sends the request itself to one coordinator at
+ * a time. An agent must find a new leader even without a request, so it probes all at once.
  */
 #ifndef ASSENT_CONTACT_H
 #define ASSENT_CONTACT_H
@@ -27,9 +27,6 @@ struct address_list {
 /* Splits the setting `coordinators` at commas and blanks. The syntax of an address is checked only when it is
  * dialled. TX_EINVAL: there is no address, or one is too long. TX_EBUSY: there are too many. */
 int address_list_parse(struct address_list *list, const char *text, struct tx_error *e);
-/* Returns the index of the address, and adds it if it is new. Errors are those of address_list_parse(); they
- * leave the list unchanged. */
-int address_list_add(struct address_list *list, const char *address);
 
 /* What a program knows about one server and its connection to it. */
 struct contact {

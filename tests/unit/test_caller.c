@@ -1,0 +1,116 @@
+/* test_caller: which coordinator gets txadmin's question, and how often. The coordinators are scripted. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+#include <sys/syscall.h>
+#include <time.h>
+
+#include <cmocka.h>
+
+#include "coordinator/txadmin/tools/txadmin.h"
+#include "libtx/calls/call_inside.h"
+#include "tests/unit/coordinator_kit.h"
+
+enum node_mood { LEADS, FOLLOWS, LEADERLESS, OUTSIDE, REFUSES, HANGS, WORKS_LONG };
+
+static struct scripted_node {
+    struct kit *kit;
+    enum node_mood mood;
+    unsigned questions; /* does not count probes */
+} nodes[2];
+
+static atomic_uint skipped_s; /* the nodes move the clock forward instead of letting time pass */
+
+int clock_gettime(clockid_t clock, struct timespec *t)
+{
+    int rc = (int)syscall(SYS_clock_gettime, clock, t);
+
+    t->tv_sec += atomic_load(&skipped_s);
+    return rc;
+}
+
+static int answer_by_mood(struct kit *k, const struct wire_message *in, struct wire_message *out)
+{
+    struct scripted_node *node = k->arg;
+    bool is_probe = strstr(in->admin.json, "\"nodes\"") != NULL;
+
+    node->questions += !is_probe;
+    out->type = WIRE_ADMIN_REPLY;
+    out->admin.json = node->mood == OUTSIDE ? "{\"ok\":true,\"outside\":\"no group\"}" : "{\"ok\":true}";
+    switch (node->mood) {
+    case FOLLOWS:
+        return kit_error(out, TX_ENOTLEADER, nodes[1].kit->address);
+    case LEADERLESS:
+        atomic_fetch_add(&skipped_s, 1);
+        return kit_error(out, TX_ENOTLEADER, NULL);
+    case REFUSES:
+        return kit_error(out, TX_EREFUSED, NULL);
+    case HANGS:
+    case WORKS_LONG:
+        atomic_fetch_add(&skipped_s, 1);
+        return is_probe && node->mood == WORKS_LONG;
+    default:
+        return 1;
+    }
+}
+
+static const struct caller_case {
+    const char *name, *verb;
+    unsigned timeout_ms;
+    enum node_mood moods[2];
+    enum exit_status status;
+    bool may_repeat; /* the second node may get the question more than once */
+    const char *complaint;
+} cases[] = {
+    {"a follower redirects", "forget", 20000, {FOLLOWS, LEADS}, EXIT_DONE, false, ""},
+    {"an outsider is skipped", "status", 20000, {OUTSIDE, LEADS}, EXIT_DONE, false, ""},
+    {"only outsiders answer", "status", 20000, {OUTSIDE, OUTSIDE}, EXIT_DONE, true, ""},
+    {"only outsiders refuse", "forget", 20000, {REFUSES, REFUSES}, EXIT_REFUSED, true, "wants it; ipc://"},
+    {"nobody leads", "forget", 30000, {LEADERLESS, LEADERLESS}, EXIT_SILENCE, true, "majority: ipc://"},
+    {"no early repeat", "forget", 2500, {FOLLOWS, HANGS}, EXIT_SILENCE, false, "socket: no answer"},
+    {"no repeat while probes are answered",
+     "node_add",
+     3 * CALL_ADMIN_MS,
+     {FOLLOWS, WORKS_LONG},
+     EXIT_SILENCE,
+     false,
+     "socket: no answer"},
+    {"a node that hangs is left", "node_add", 20000, {HANGS, LEADS}, EXIT_DONE, false, ""},
+};
+
+static void run_case(void **state)
+{
+    const struct caller_case *c = *state;
+    char list[2 * sizeof nodes->kit->address];
+    const struct arguments a = {.coordinators = list, .timeout_ms = c->timeout_ms, .insecure = true};
+    enum exit_status status;
+    cJSON *answer;
+
+    for (size_t i = 0; i < 2; i++)
+        nodes[i] = (struct scripted_node){kit_start(answer_by_mood), c->moods[i], 0};
+    for (size_t i = 0; i < 2; i++) {
+        pthread_mutex_lock(&nodes[i].kit->mutex);
+        nodes[i].kit->arg = &nodes[i];
+        pthread_mutex_unlock(&nodes[i].kit->mutex);
+    }
+    snprintf(list, sizeof list, "%s,%s", nodes[0].kit->address, nodes[1].kit->address);
+    status = caller_ask(&a, caller_question(c->verb), &answer);
+    cJSON_Delete(answer);
+    credentials_close();
+    kit_stop(nodes[0].kit);
+    kit_stop(nodes[1].kit);
+    assert_int_equal(status, c->status);
+    assert_non_null(strstr(complaint(), c->complaint));
+    assert_in_range(nodes[1].questions, 1, c->may_repeat ? 100 : 1);
+}
+
+int main(void)
+{
+    struct CMUnitTest tests[sizeof cases / sizeof *cases];
+
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++)
+        tests[i] = (struct CMUnitTest){
+            .name = cases[i].name, .test_func = run_case, .initial_state = (void *)&cases[i]};
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
