@@ -42,6 +42,8 @@ static enum exit_status description_write(void *point, FILE *f)
     char *text = cJSON_Print(point);
     bool is_written = text != NULL && fprintf(f, "%s\n", text) > 0;
 
+    if (!is_written)
+        complain("cannot write the file: %s", strerror(errno));
     cJSON_free(text);
     return is_written ? EXIT_DONE : EXIT_REFUSED;
 }

@@ -108,6 +108,20 @@ bool save_sync_directory(const char *path)
     return done;
 }
 
+/* Gives the finished file its name, durably. */
+static enum exit_status save_publish(const char *part, const char *path)
+{
+    if (rename(part, path) != 0) {
+        complain("cannot rename \"%s\" to \"%s\": %s", part, path, strerror(errno));
+        return EXIT_REFUSED;
+    }
+    if (!save_sync_directory(path)) {
+        complain("cannot sync the directory of %s, so a crash may lose the file: %s", path, strerror(errno));
+        return EXIT_REFUSED;
+    }
+    return EXIT_DONE;
+}
+
 enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg, FILE *f), void *arg)
 {
     size_t size = strlen(path) + sizeof ".part";
@@ -115,8 +129,10 @@ enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg,
     enum exit_status status;
     FILE *f;
 
-    if (part == NULL)
+    if (part == NULL) {
+        complain("%s: out of memory", path);
         return EXIT_REFUSED;
+    }
     if (!may_replace(path)) {
         free(part);
         return EXIT_USAGE;
@@ -134,8 +150,8 @@ enum exit_status save_file(const char *path, enum exit_status (*fill)(void *arg,
         status = EXIT_REFUSED;
     }
     fclose(f);
-    if (status == EXIT_DONE && (rename(part, path) != 0 || !save_sync_directory(path)))
-        status = EXIT_REFUSED;
+    if (status == EXIT_DONE)
+        status = save_publish(part, path);
     if (status == EXIT_REFUSED)
         complain("%s: no backup was made", path);
     if (status != EXIT_DONE)
