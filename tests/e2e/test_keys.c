@@ -278,6 +278,14 @@ static void test_rotation(void **state)
     assert_admin(WORLD_ARGS("key", "revoke", "watch", "--yes"), DONE, text);
 }
 
+static void test_each_revoked_key_has_a_json_document(void **state)
+{
+    (void)state;
+    add_key("pair_1", "pair", "observer", NULL);
+    add_key("pair_2", "pair", "observer", NULL);
+    assert_admin(WORLD_ARGS("key", "revoke", "pair", "--yes", "--json"), DONE, "}\n{\n\t\"ok\":\ttrue");
+}
+
 static void test_doctor_on_keys(void **state)
 {
     char keys[WORLD_PATH_SIZE], mine[WORLD_PATH_SIZE + 16];
@@ -329,6 +337,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_a_file_does_not_bring_it_back),
         cmocka_unit_test(test_a_key_that_nobody_knows_is_revoked),
         cmocka_unit_test(test_rotation),
+        cmocka_unit_test(test_each_revoked_key_has_a_json_document),
         cmocka_unit_test(test_doctor_on_keys),
         cmocka_unit_test(test_the_last_operator),
     };
