@@ -25,7 +25,7 @@
 SELECT 'Prepared in the whole server' AS '';
 XA RECOVER FORMAT = 'SQL';
 
-SELECT 'Receipts of branches that are not committed: open, prepared or, without a thread and a row above, lost' AS '';
+SELECT 'Up to 100 receipts of uncommitted branches: open, prepared or, without a thread and a row above, lost' AS '';
 CREATE TEMPORARY TABLE IF NOT EXISTS assent.committed (gid VARBINARY(64) NOT NULL PRIMARY KEY) ENGINE = InnoDB;
 SET SESSION TRANSACTION ISOLATION LEVEL READ COMMITTED;
 INSERT IGNORE INTO assent.committed SELECT gid FROM assent.receipt WHERE at > NOW() - INTERVAL 7 DAY;
@@ -41,7 +41,7 @@ ORDER BY r.at
 LIMIT 100;
 DROP TEMPORARY TABLE assent.committed;
 
-SELECT 'Sessions that wait for a branch without a session, and for which table' AS '';
+SELECT 'Up to 100 sessions that wait for a branch without a session, and for which table' AS '';
 SELECT t.trx_mysql_thread_id AS thread, p.USER AS user, TIMEDIFF(NOW(), t.trx_wait_started) AS waiting,
        l.lock_table, l.lock_mode, LEFT(t.trx_query, 80) AS query
 FROM information_schema.INNODB_LOCK_WAITS w

@@ -20,7 +20,7 @@ SELECT pg_catalog.current_setting('search_path') AS assent_search_path
 \gset
 SET search_path = pg_catalog, pg_temp;
 
-\echo 'Prepared here, oldest first'
+\echo 'Prepared here, oldest first (up to 100)'
 SELECT gid, owner, date_trunc('second', clock_timestamp() - prepared) AS age, transaction AS xid
 FROM pg_prepared_xacts
 WHERE database = current_database() AND starts_with(gid, 'assent-')
@@ -35,7 +35,7 @@ WHERE starts_with(gid, 'assent-')
 GROUP BY 1, 2
 ORDER BY 1, 2;
 
-\echo 'What they lock'
+\echo 'What they lock (up to 200)'
 -- The locks of a prepared transaction have no pid. Its lock on its own transaction id leads to the others.
 SELECT p.gid, l.locktype, l.relation::regclass AS relation, l.mode, count(*)
 FROM pg_prepared_xacts p
@@ -46,7 +46,7 @@ GROUP BY 1, 2, 3, 4
 ORDER BY 1, 2, 3
 LIMIT 200;
 
-\echo 'Sessions that wait for a prepared transaction'
+\echo 'Sessions that wait for a prepared transaction (up to 100)'
 SELECT pid, usename, application_name, clock_timestamp() - state_change AS waiting, left(query, 80) AS query
 FROM pg_stat_activity
 WHERE 0 = ANY (pg_blocking_pids(pid))

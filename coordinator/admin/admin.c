@@ -30,6 +30,7 @@ static const struct admin_verb admin_verbs[] = {
     {"locks", admin_locks, true, READING, "list locks", NULL},
     {"unlock", admin_unlock, true, ACTING, "break a lock", "name"},
     {"doctor", admin_doctor, false, READING, "run doctor", NULL},
+    {"doctor_page", admin_doctor_page, true, READING, "run doctor", NULL},
     {"backup", admin_backup, false, ACTING, "make a backup", NULL},
     {"point_create", admin_point_create, true, ACTING, "create a restore point", "name"},
     {"point_ledger", admin_point_ledger, true, ACTING, "fetch a restore point's ledger", NULL},

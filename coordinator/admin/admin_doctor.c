@@ -1,8 +1,11 @@
 /* admin_doctor: the verb doctor, which reports what is wrong and what to do about it. The coordinator checks
  * its own state; each resource's agent checks the resource and its settings.
  *
- * doctor: {} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text, remedy}]}],
- * errors, warnings. The first subject is the coordinator, the others are resources.
+ * doctor: {paged} -> subjects: [{subject, findings: [{level: "ok" | "warning" | "error", check, text,
+ * remedy}]}], errors, warnings, next. The first subject is the coordinator, the others are resources.
+ *
+ * If more resources follow, a paged answer has "next", the number of resources so far. doctor_page: {from}
+ * continues there, with an answer of the same form.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -16,10 +19,11 @@
 #include "libtx/shared/util/utf8.h"
 
 enum {
-    STALE_MS = 60000,        /* doctor reports unfinished transactions that are older than this */
-    DISK_FREE_PERCENT = 5,   /* doctor warns if less than this share of the disk is free */
-    DISK_FREE_LOGS = 2,      /* doctor warns if the free space is below this multiple of the log's size */
-    DOCTOR_RESOURCES = 1000, /* most resources that one run examines */
+    STALE_MS = 60000,      /* doctor reports unfinished transactions that are older than this */
+    DISK_FREE_PERCENT = 5, /* doctor warns if less than this share of the disk is free */
+    DISK_FREE_LOGS = 2,    /* doctor warns if the free space is below this multiple of the log's size */
+    DOCTOR_PAGE = 100,     /* resources in a page; the leader lets only 256 questions wait for agents */
+    DOCTOR_UNPAGED = 1000, /* resources for an older txadmin, which fetches no further pages */
     LIMIT_RECENT_MS = 600000,
 };
 
@@ -132,25 +136,27 @@ static void check_ledger(struct admin_task *t, cJSON *findings)
         add_finding(findings, "ok", "heuristic", NULL, "no heuristic outcome");
 }
 
+struct stale_count {
+    uint64_t n, oldest_ms;
+};
+
 struct stale {
-    uint64_t decided, in_doubt, oldest_ms;
+    struct stale_count decided, in_doubt;
     uint64_t left; /* transactions that only an operator can decide, of any age */
 };
 
 static bool count_stale(void *arg, const struct leader_transaction *t)
 {
     struct stale *s = arg;
+    struct stale_count *count = t->verdict != VERDICT_NONE ? &s->decided : &s->in_doubt;
 
     s->left += t->left_to_operator;
     if (t->left_to_operator || t->age_ms < STALE_MS || strcmp(t->state, "open") == 0 ||
         strcmp(t->state, "finished") == 0 || strcmp(t->state, "heuristic") == 0)
         return true;
-    if (t->verdict != VERDICT_NONE)
-        s->decided++;
-    else
-        s->in_doubt++;
-    if (t->age_ms > s->oldest_ms)
-        s->oldest_ms = t->age_ms;
+    count->n++;
+    if (t->age_ms > count->oldest_ms)
+        count->oldest_ms = t->age_ms;
     return true;
 }
 
@@ -167,16 +173,16 @@ static void check_transactions(struct admin_task *t, cJSON *findings)
             "txadmin resolve --all inspects their databases and proposes a decision for each",
             "transactions whose decision is not in the backup, and which wait for an operator: %" PRIu64,
             s.left);
-    if (s.decided > 0)
+    if (s.decided.n > 0)
         add_finding(findings, "warning", "transactions", remedy,
                     "%" PRIu64 " decided transactions have been unfinished for over a minute (oldest %" PRIu64
                     " s)",
-                    s.decided, s.oldest_ms / 1000);
-    if (s.in_doubt > 0)
+                    s.decided.n, s.decided.oldest_ms / 1000);
+    if (s.in_doubt.n > 0)
         add_finding(findings, "warning", "transactions", remedy,
-                    "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s", s.in_doubt,
-                    s.oldest_ms / 1000);
-    if (s.decided + s.in_doubt == 0)
+                    "undecided for over a minute: %" PRIu64 ", the oldest for %" PRIu64 " s", s.in_doubt.n,
+                    s.in_doubt.oldest_ms / 1000);
+    if (s.decided.n + s.in_doubt.n == 0)
         add_finding(findings, "ok", "transactions", NULL, "none has been unfinished for over a minute");
 }
 
@@ -311,10 +317,11 @@ static void check_keys(struct admin_task *t, cJSON *findings)
 /* Reports each program that was refused within the last minutes. */
 static void check_lockouts(struct admin_task *t, cJSON *findings)
 {
+    const struct lockouts *lockouts = audit_lockouts(t->with->audit);
     const struct lockout *o;
     char key[KEY_TEXT_SIZE];
 
-    for (size_t i = 0; (o = lockouts_get(audit_lockouts(t->with->audit), t->now, i)) != NULL; i++) {
+    for (size_t i = 0; (o = lockouts_get(lockouts, t->now, i)) != NULL; i++) {
         key_format(o->key, key);
         add_finding(findings, "warning", "locked out",
                     "check the key with txadmin key list. To admit the program, run txadmin key add. If "
@@ -322,6 +329,9 @@ static void check_lockouts(struct admin_task *t, cJSON *findings)
                     "%s with the key %s was refused %llu s ago: %s", *o->name != '\0' ? o->name : "a program",
                     key, (unsigned long long)((t->now - o->seen_ms) / 1000), o->why);
     }
+    if (lockouts_get(lockouts, t->now, LOCKOUT_LIMIT - 1) != NULL)
+        add_finding(findings, "warning", "locked out", "look for others in the audit log",
+                    "only the last %d refused programs are listed", LOCKOUT_LIMIT);
 }
 
 /* The resources */
@@ -331,7 +341,8 @@ struct doctor_walk {
     cJSON *subjects;
     struct tx_error *error;
     int rc;
-    uint64_t n;
+    uint64_t from, limit; /* the walk skips `from` resources, and then examines up to `limit` */
+    uint64_t n;           /* counts all resources */
 };
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
@@ -394,8 +405,9 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     struct admin_inquiry q = {.resource = r->name, .name = "answer"};
     cJSON *findings;
 
-    if (w->n++ >= DOCTOR_RESOURCES)
-        return false;
+    w->n++;
+    if (w->n <= w->from || w->n - w->from > w->limit)
+        return true;
     findings = add_subject(w->subjects, r->name, &q.into);
     check_agent(r, findings);
     check_recovery(r, findings);
@@ -405,6 +417,23 @@ static bool examine_resource(void *arg, const struct leader_resource *r)
     cJSON_AddStringToObject(q.question, "diagnose", r->name);
     w->rc = admin_inquire(w->task, &q, w->error);
     return w->rc == TX_OK;
+}
+
+static void examine_page(struct doctor_walk *w)
+{
+    w->limit = DOCTOR_PAGE;
+    leader_each_resource(w->task->with->leader, w->task->now, examine_resource, w);
+    if (w->n > w->from && w->n - w->from > DOCTOR_PAGE)
+        json_add_number(w->task->answer, "next", w->from + DOCTOR_PAGE);
+}
+
+static void examine_unpaged(struct doctor_walk *w, cJSON *findings)
+{
+    w->limit = DOCTOR_UNPAGED;
+    leader_each_resource(w->task->with->leader, w->task->now, examine_resource, w);
+    if (w->n > DOCTOR_UNPAGED)
+        add_finding(findings, "warning", "resources", "upgrade txadmin", "only %d of %" PRIu64 " were examined",
+                    DOCTOR_UNPAGED, w->n);
 }
 
 static void check_names(struct admin_task *t, cJSON *findings)
@@ -485,9 +514,22 @@ int admin_doctor(struct admin_task *t, struct tx_error *e)
     /* Agents report only to the leader. */
     if (leader_is_active(t->with->leader)) {
         check_names(t, findings);
-        leader_each_resource(t->with->leader, t->now, examine_resource, &walk);
+        if (json_is_true(t->question, "paged"))
+            examine_page(&walk);
+        else
+            examine_unpaged(&walk, findings);
     } else if (*leader_address(t->with->leader) != '\0') {
         cJSON_AddStringToObject(t->answer, "follows", leader_address(t->with->leader));
     }
+    return walk.rc;
+}
+
+int admin_doctor_page(struct admin_task *t, struct tx_error *e)
+{
+    struct doctor_walk walk = {.task = t, .error = e, .from = admin_task_number(t, "from", 0)};
+
+    t->finish = doctor_finish;
+    walk.subjects = cJSON_AddArrayToObject(t->answer, "subjects");
+    examine_page(&walk);
     return walk.rc;
 }

@@ -201,6 +201,7 @@ int admin_key_stale_peers(struct admin_task *t, struct tx_error *e);
 int admin_key_revoke(struct admin_task *t, struct tx_error *e);
 
 int admin_doctor(struct admin_task *t, struct tx_error *e);
+int admin_doctor_page(struct admin_task *t, struct tx_error *e);
 int admin_backup(struct admin_task *t, struct tx_error *e);
 int admin_point_create(struct admin_task *t, struct tx_error *e);
 int admin_point_ledger(struct admin_task *t, struct tx_error *e);

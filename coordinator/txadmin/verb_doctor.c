@@ -2,6 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "coordinator/txadmin/tools/list.h"
 #include "coordinator/txadmin/tools/txadmin.h"
 #include "libtx/shared/util/json.h"
 
@@ -38,6 +39,14 @@ static void print_summary(const cJSON *answer)
         printf("\n%s, %s.\n", count_text(errors, "error"), count_text(warnings, "warning"));
 }
 
+static cJSON *doctor_question(void)
+{
+    cJSON *question = caller_question("doctor");
+
+    cJSON_AddTrueToObject(question, "paged");
+    return question;
+}
+
 /* Only the leader can examine resources. So if the operator named several nodes and a follower found no error,
  * the leader's answer replaces the follower's. The follower's stays if the leader doesn't answer. */
 static void prefer_leader(const struct arguments *a, cJSON **answer)
@@ -49,22 +58,58 @@ static void prefer_leader(const struct arguments *a, cJSON **answer)
     leader.json = false; /* a failure must not print a second JSON document */
     if (leader.coordinators == NULL || strchr(a->coordinators, ',') == NULL || number_of(*answer, "errors") > 0)
         return;
-    if (caller_ask(&leader, caller_question("doctor"), &better) != EXIT_DONE)
+    if (caller_ask(&leader, doctor_question(), &better) != EXIT_DONE)
         return;
     cJSON_Delete(*answer);
     *answer = better;
+}
+
+static void add_page_count(cJSON *answer, const cJSON *page, const char *name)
+{
+    uint64_t sum = number_of(answer, name) + number_of(page, name);
+
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, name);
+    json_add_number(answer, name, sum);
+}
+
+/* Adds the resources that did not fit into the first answer. Frees the answer if that fails. */
+static enum exit_status add_further_pages(const struct arguments *a, cJSON *answer)
+{
+    uint64_t next = number_of(answer, "next");
+
+    cJSON_DeleteItemFromObjectCaseSensitive(answer, "next");
+    while (next > 0) {
+        cJSON *question = caller_question("doctor_page"), *page;
+        enum exit_status status;
+
+        json_add_number(question, "from", next);
+        status = caller_ask(a, question, &page);
+        if (status != EXIT_DONE) {
+            cJSON_Delete(answer);
+            return status;
+        }
+        list_move_items(json_member(page, "subjects"), json_member(answer, "subjects"));
+        add_page_count(answer, page, "errors");
+        add_page_count(answer, page, "warnings");
+        next = number_of(page, "next");
+        cJSON_Delete(page);
+    }
+    return EXIT_DONE;
 }
 
 enum exit_status verb_doctor(const struct arguments *a)
 {
     cJSON *answer;
     const cJSON *subject;
-    enum exit_status status = caller_ask(a, caller_question("doctor"), &answer);
+    enum exit_status status = caller_ask(a, doctor_question(), &answer);
     bool first = true;
 
     if (status != EXIT_DONE)
         return status;
     prefer_leader(a, &answer);
+    status = add_further_pages(a, answer);
+    if (status != EXIT_DONE)
+        return status;
     if (a->json)
         return caller_print_answer(answer);
     cJSON_ArrayForEach(subject, json_member(answer, "subjects"))

@@ -8,6 +8,9 @@
 #include "libtx/shared/util/json.h"
 #include "libtx/shared/util/utf8.h"
 
+/* An agent reports at most this many locks and blocked sessions of a branch. */
+enum { SHOWN_LOCKS = 100, SHOWN_BLOCKED = 50 };
+
 static bool is_none(const char *text)
 {
     return *text == '\0' || strcmp(text, "none") == 0;
@@ -87,6 +90,18 @@ static void print_branches(const cJSON *branches)
     print_section(&table);
 }
 
+static void print_omissions(const cJSON *branches, const char *list, int limit)
+{
+    const cJSON *b;
+
+    cJSON_ArrayForEach(b, branches)
+    {
+        if (cJSON_GetArraySize(json_member(json_member(b, "inspection"), list)) >= limit)
+            printf("(only the first %d of branch %" PRIu64 " in %s are listed)\n", limit,
+                   number_of(b, "branch"), json_text(b, "resource"));
+    }
+}
+
 static void print_locks(const cJSON *branches)
 {
     struct table table;
@@ -104,6 +119,7 @@ static void print_locks(const cJSON *branches)
         }
     }
     print_section(&table);
+    print_omissions(branches, "locks", SHOWN_LOCKS);
 }
 
 static void print_blocked(const cJSON *branches)
@@ -125,6 +141,7 @@ static void print_blocked(const cJSON *branches)
         }
     }
     print_section(&table);
+    print_omissions(branches, "blocked", SHOWN_BLOCKED);
 }
 
 static void print_uncertain_blocking(const cJSON *branches)

@@ -195,19 +195,35 @@ void rm_mariadb_inspect(struct rm *rm, const char *gid, rm_json_cb done, void *a
 static const char *format_branches(const struct rm_list *list, const char *prefix, bool foreign,
                                    char text[INSPECT_LIST_SIZE])
 {
+    int n = 0;
+
     text[0] = '\0';
-    for (int k = 0, named = 0; k < list->n && named < INSPECT_NAMED; k++) {
+    for (int k = 0; k < list->n; k++) {
         const struct rm_found *found = &list->found[k];
         bool ours = strncmp(found->gid, prefix, strlen(prefix)) == 0;
         size_t at = strlen(text);
 
         if (foreign ? ours : !ours || found->age_ms < INSPECT_OLD_MS)
             continue;
-        snprintf(text + at, INSPECT_LIST_SIZE - at, "%s%s (%" PRIu64 " s)", named > 0 ? ", " : "", found->gid,
-                 found->age_ms / 1000);
-        named++;
+        if (n < INSPECT_NAMED)
+            snprintf(text + at, INSPECT_LIST_SIZE - at, "%s%s (%" PRIu64 " s)", n > 0 ? ", " : "", found->gid,
+                     found->age_ms / 1000);
+        n++;
     }
+    if (n > INSPECT_NAMED)
+        snprintf(text + strlen(text), INSPECT_LIST_SIZE - strlen(text), " and %d more", n - INSPECT_NAMED);
     return text;
+}
+
+static void diagnose_unexamined(struct maria_inspect *i, const struct rm_list *list)
+{
+    char text[128];
+
+    if (list->total <= INSPECT_BRANCHES)
+        return;
+    snprintf(text, sizeof text, "only %d of %" PRIu32 " prepared branches were checked for their age and group",
+             list->n, list->total);
+    rm_report_finding(i->answer, "warning", "in doubt", text, "sql/in-doubt-mariadb.sql lists all of them");
 }
 
 static void diagnose_branches(void *arg, const struct rm_list *list)
@@ -220,6 +236,7 @@ static void diagnose_branches(void *arg, const struct rm_list *list)
     } else {
         rm_report_old_branches(i->answer, format_branches(list, i->name, false, gids), "purge");
         rm_report_orphans(i->answer, format_branches(list, i->name, true, gids), "sql/in-doubt-mariadb.sql");
+        diagnose_unexamined(i, list);
     }
     inspect_end(i, NULL);
 }

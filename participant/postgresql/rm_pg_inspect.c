@@ -68,6 +68,16 @@ enum resource_fact {
     FACT_MAY_CREATE_POINTS,
 };
 
+/* Names the ten oldest of these prepared transactions, and counts the others. */
+#define PG_OLDEST_OF(rows)                                                                               \
+    "(SELECT string_agg(gid || ' (' || date_trunc('second', clock_timestamp() - prepared) || ')', ', ')" \
+    "   || coalesce(' and ' || nullif(max(total) - count(*), 0) || ' more', '')"                         \
+    " FROM (SELECT *, count(*) OVER () AS total FROM " rows " ORDER BY prepared LIMIT 10) s)"
+#define PG_OLD_BRANCHES PG_OLDEST_OF("mine WHERE prepared < clock_timestamp() - interval '1 hour'")
+#define PG_ORPHANS                                                                                       \
+    PG_OLDEST_OF("pg_prepared_xacts WHERE database = current_database() AND starts_with(gid, 'assent-')" \
+                 " AND NOT starts_with(gid, (SELECT name FROM given))")
+
 /* inspect_start() puts "WITH given(name) AS (…)," in front of this query. */
 static const char resource_query[] =
     " mine AS (SELECT * FROM pg_prepared_xacts JOIN given ON starts_with(gid, name)"
@@ -76,13 +86,7 @@ static const char resource_query[] =
     " current_setting('max_prepared_transactions'), (SELECT count(*) FROM pg_prepared_xacts),"
     " pg_has_role('pg_read_all_stats', 'USAGE'), " PG_MAY_END ","
     " " PG_FOREIGN_OWNERS ","
-    " (SELECT string_agg(gid || ' (' || date_trunc('second', clock_timestamp() - prepared) || ')', ', ')"
-    "   FROM (SELECT * FROM mine WHERE prepared < clock_timestamp() - interval '1 hour'"
-    "         ORDER BY prepared LIMIT 10) s),"
-    " (SELECT string_agg(gid || ' (' || date_trunc('second', clock_timestamp() - prepared) || ')', ', ')"
-    "   FROM (SELECT * FROM pg_prepared_xacts WHERE database = current_database()"
-    "         AND starts_with(gid, 'assent-') AND NOT starts_with(gid, (SELECT name FROM given)) ORDER BY "
-    "prepared LIMIT 10) s),"
+    " " PG_OLD_BRANCHES ", " PG_ORPHANS ","
     " current_database(),"
     " " PG_MAY_BECOME_SOME ", " PG_READS_HISTORY ", " PG_LOGS_FOR_POINTS ", " PG_MAY_CREATE_POINTS;
 

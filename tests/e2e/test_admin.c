@@ -161,6 +161,19 @@ static void test_a_backup_replaces_files_alone(void **state)
     assert_true(S_ISFIFO(st.st_mode));
 }
 
+/* An empty name, as from an unset shell variable, fails only when the finished file gets its name. */
+static void test_a_backup_names_why_it_failed(void **state)
+{
+    char *before = getcwd(NULL, 0);
+
+    (void)state;
+    assert_int_equal(chdir(world_dir(kit.world)), 0);
+    assert_admin(WORLD_ARGS("backup", ""), REFUSED, "cannot rename \".part\" to \"\": No such file");
+    assert_int_equal(access(".part", F_OK), -1);
+    assert_int_equal(chdir(before), 0);
+    free(before);
+}
+
 static void test_a_failure_is_json_too(void **state)
 {
     int code;
@@ -204,6 +217,24 @@ static void test_a_stuck_transaction_is_shown(void **state)
     PQfinish(blocked);
     kit_assert_sound(&kit);
     assert_int_equal(kit_receipts(&kit, id), 0);
+    forget(id);
+}
+
+static void test_show_says_that_it_omits_locks(void **state)
+{
+    PGconn *conn = kit_connect(&kit, 0);
+    char id[KIT_ID_SIZE], sql[256];
+
+    (void)state;
+    leave_in_doubt(id);
+    snprintf(sql, sizeof sql, "PREPARE TRANSACTION 'assent-%s-3'", id);
+    kit_exec(conn, "BEGIN; SELECT pg_advisory_xact_lock(n) FROM generate_series(1, 101) n");
+    kit_exec(conn, sql);
+    PQfinish(conn);
+    await_json(WORLD_ARGS("show", id), "advisory");
+    assert_admin(WORLD_ARGS("show", id), DONE, "(only the first 100 of branch 3 in bank_a are listed)");
+    assert_admin(WORLD_ARGS("resolve", id, "abort", "--yes"), DONE, "abort");
+    kit_assert_sound(&kit);
     forget(id);
 }
 
@@ -363,6 +394,17 @@ static void test_committed_by_hand_before_it_was_rolled_back(void **state)
 }
 
 /* Resources */
+
+static void test_doctor_counts_unnamed_orphans(void **state)
+{
+    (void)state;
+    for (int i = 1; i <= 12; i++)
+        world_sql(kit.bank[0], "BEGIN; PREPARE TRANSACTION 'assent-00000000000000aa-1-%d-00000000000000bb-1'",
+                  i);
+    assert_admin(WORLD_ARGS("doctor"), DONE, ") and 2 more");
+    for (int i = 1; i <= 12; i++)
+        world_sql(kit.bank[0], "ROLLBACK PREPARED 'assent-00000000000000aa-1-%d-00000000000000bb-1'", i);
+}
 
 static void test_doctor_finds_an_orphan(void **state)
 {
@@ -580,14 +622,17 @@ int main(int argc, char **argv)
         TEST(test_a_session_is_shown),
         TEST(test_usage),
         TEST(test_a_backup_replaces_files_alone),
+        TEST(test_a_backup_names_why_it_failed),
         TEST(test_a_failure_is_json_too),
         TEST(test_a_stuck_transaction_is_shown),
+        TEST(test_show_says_that_it_omits_locks),
         TEST(test_resolve_commit),
         TEST(test_resolve_without_yes),
         TEST(test_resolve_refuses_what_is_decided),
         TEST(test_nothing_known),
         TEST(test_a_heuristic_outcome_stays_until_it_is_forgotten),
         TEST(test_committed_by_hand_before_it_was_rolled_back),
+        TEST(test_doctor_counts_unnamed_orphans),
         TEST(test_doctor_finds_an_orphan),
         TEST(test_a_lost_data_directory_is_reported),
         TEST(test_doctor_finds_a_name_that_is_no_branch),

@@ -464,6 +464,26 @@ static void assert_finding(const char *check, const char *level)
     cJSON_Delete(answer);
 }
 
+#define ORPHAN_XID "X'00000000000000aa0000000000000001%016x00000000000000bb',X'0001',1095979860"
+
+static void test_doctor_counts_what_it_omits(void **state)
+{
+    enum { ORPHANS = 260 };
+
+    (void)state;
+    world_sql(kit.bank[1], "CREATE TABLE orphaned (id int)");
+    for (unsigned i = 1; i <= ORPHANS; i++)
+        world_sql(kit.bank[1],
+                  "XA START " ORPHAN_XID "; INSERT INTO orphaned VALUES (1); XA END " ORPHAN_XID
+                  "; XA PREPARE " ORPHAN_XID,
+                  i, i, i);
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, "only 256 of 260 prepared branches");
+    kit_assert_admin(&kit, WORLD_ARGS("doctor"), 0, ") and 246 more");
+    for (unsigned i = 1; i <= ORPHANS; i++)
+        world_sql(kit.bank[1], "XA ROLLBACK " ORPHAN_XID, i);
+    world_sql(kit.bank[1], "DROP TABLE orphaned");
+}
+
 static void test_doctor(void **state)
 {
     (void)state;
@@ -528,6 +548,7 @@ int main(int argc, char **argv)
         TEST(test_rollback_is_not_durable),
         TEST(test_prepared_branch_of_a_dead_agent),
         TEST(test_branch_of_a_session_that_lives),
+        TEST(test_doctor_counts_what_it_omits),
         TEST(test_doctor),
         TEST(test_resource_test),
     };

@@ -91,7 +91,7 @@ static const struct {
     {"add_resource", true}, {"alter_resource", true}, {"remove_resource", true}, {"test_resource", true},
     {"resolve", true},      {"forget", true},         {"backup", true},          {"node_init", true},
     {"node_add", true},     {"node_remove", true},    {"node_transfer", true},   {"key_add", true},
-    {"key_revoke", true},
+    {"key_revoke", true},   {"doctor_page", false},
 };
 
 enum { VERBS = sizeof verbs / sizeof *verbs };

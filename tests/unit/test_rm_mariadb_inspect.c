@@ -314,7 +314,7 @@ static void test_long_lists(void **state)
     ask(&k, &(struct situation){.asked = DIAGNOSE});
     kit_settle(&k);
     kit_assert_has(k.log, "3000-0000000000000004-1 (3600 s), assent-");
-    kit_assert_has(k.log, "3009-0000000000000004-1 (3600 s); they hold locks");
+    kit_assert_has(k.log, "3009-0000000000000004-1 (3600 s) and 1 more; they hold locks");
     kit_end(&k);
 }
 

@@ -19,7 +19,7 @@ static enum exit_status fetch_page(const struct arguments *a, const cJSON *quest
     return caller_ask(a, q, page);
 }
 
-static void move_items(cJSON *from, cJSON *to)
+void list_move_items(cJSON *from, cJSON *to)
 {
     cJSON *item;
 
@@ -48,7 +48,7 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
             return status;
         }
         n += (uint64_t)cJSON_GetArraySize(json_member(page, name));
-        move_items(json_member(page, name), items);
+        list_move_items(json_member(page, name), items);
         next = cJSON_DetachItemFromObjectCaseSensitive(page, "next");
         cJSON_Delete(page);
     }

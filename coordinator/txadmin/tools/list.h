@@ -19,4 +19,7 @@ enum exit_status list_fetch(const struct arguments *a, const cJSON *question, co
  */
 enum exit_status list_print(const struct arguments *a, cJSON *question, const struct list *l);
 
+/* Moves all items of the array `from` to the end of `to`. Frees them if `to` is NULL. */
+void list_move_items(cJSON *from, cJSON *to);
+
 #endif
