@@ -78,7 +78,7 @@ void admin_free(struct admin *a)
 static int run_unknown(struct admin_task *t, struct tx_error *e)
 {
     (void)t;
-    return err_set(e, TX_EINVAL, "the request has no verb that this coordinator knows");
+    return err_set(e, TX_EINVAL, "the request has no " TEXT_UNKNOWN_VERB);
 }
 
 /* Returns a verb that answers with an error if the name is unknown, never NULL. */

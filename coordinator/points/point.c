@@ -102,7 +102,7 @@ static void member_answered(void *arg, const char *json)
     error = json_text(m->answer, "error");
     if (json == NULL)
         member_late(m);
-    else if (strcmp(error, "the agent does not understand the question") == 0)
+    else if (strcmp(error, TEXT_UNKNOWN_QUESTION) == 0)
         member_fail(m, TX_EREFUSED, "its agent is too old; upgrade it");
     else if (*error != '\0')
         member_fail(m, TX_EREFUSED, error);

@@ -130,7 +130,7 @@ static bool has_tried_all(const cJSON *answer, const char *resources, unsigned w
     {
         if (untried > 0 && grant_has(resources, json_text(r, "resource")) && json_is_true(r, "alive") &&
             number_of(r, "heard_ms") < waited_ms && json_is_true(r, "listed") &&
-            strcmp(json_text(r, "error"), "not connected yet") != 0)
+            strcmp(json_text(r, "error"), TEXT_NOT_CONNECTED) != 0)
             untried--;
     }
     return untried == 0;

@@ -386,7 +386,7 @@ static void inquire_question(struct agent *a, const struct wire_work_item *item,
     struct resource *r = name == NULL ? NULL : agent_resource_named(a, name);
 
     if (q == NULL)
-        inquire_reply(a, &item->id, item->resource, NULL, "the agent does not understand the question");
+        inquire_reply(a, &item->id, item->resource, NULL, TEXT_UNKNOWN_QUESTION);
     else if (r == NULL || (!q->unopened && r->rm == NULL))
         inquire_reply(a, &item->id, item->resource, NULL, "the agent does not serve this resource");
     else

@@ -76,7 +76,7 @@ static int resource_begin(struct resource *r, const struct resource_config *from
     r->rm = rm;
     r->instance = o;
     r->up = false;
-    snprintf(r->error, sizeof r->error, "not connected yet");
+    snprintf(r->error, sizeof r->error, TEXT_NOT_CONNECTED);
     r->agent->n_open++;
     return TX_OK;
 }

@@ -140,7 +140,7 @@ static void complain_of_answer(const cJSON *answer)
     {
         complain("%s: %s", json_text(p, "resource"), json_text(p, "problem"));
     }
-    if (strstr(json_text(answer, "error"), "verb that this coordinator knows") != NULL)
+    if (strstr(json_text(answer, "error"), TEXT_UNKNOWN_VERB) != NULL)
         complain("the coordinator is too old for this command; upgrade it");
     else
         complain("%s", json_text(answer, "error"));

@@ -32,6 +32,12 @@ enum {
 /* The resource kind of a program that embeds libtx's participant. txagentd serves all other kinds. */
 #define KIND_SERVICE "service"
 
+/* Other programs recognize these errors by their text, because released programs send no code that sets them
+ * apart. So the texts must not change. */
+#define TEXT_NOT_CONNECTED "not connected yet"
+#define TEXT_UNKNOWN_QUESTION "the agent does not understand the question"
+#define TEXT_UNKNOWN_VERB "verb that this coordinator knows" /* the end of a longer text */
+
 /* VERDICT_STAGED is not a decision yet. It is used in parallel commit, where a transaction is committed as soon
  * as it is staged and all its branches are prepared (docs/architecture.md, "Parallel commit"). */
 enum verdict { VERDICT_NONE, VERDICT_COMMIT, VERDICT_ABORT, VERDICT_STAGED };
