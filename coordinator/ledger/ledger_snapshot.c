@@ -6,10 +6,9 @@
  * worst heuristic outcome, counts), so that a snapshot cannot contradict itself. Everything is checked when
  * it is read, because a snapshot comes from the disk or from another node.
  *
- * Versions 1 to 3 can still be read. Version 1 had only the name, kind and time of a resource. Version 2 had
- * no keys and no owners of sessions. Version 3 had no staged transactions. If a new version of the records
- * (record.h) needs a new version here, it must be written only if the ledger has something that the old one
- * cannot express, because nodes of the previous release must read all other snapshots.
+ * Version 4 is the first that was released. If a new version of the records (record.h) needs a new version
+ * here, it must be written only if the ledger has something that the old one cannot express, because nodes of
+ * the previous release must read all other snapshots.
  */
 #include "coordinator/ledger/ledger.h"
 
@@ -185,7 +184,7 @@ static void get_key_bytes(struct cur *c, uint8_t key[KEY_SIZE])
         memcpy(key, bytes, KEY_SIZE);
 }
 
-static int get_session(struct ledger *l, struct cur *c, uint32_t version)
+static int get_session(struct ledger *l, struct cur *c)
 {
     struct session_entry *e;
     struct session s = {.id = cur_u64(c)};
@@ -200,8 +199,7 @@ static int get_session(struct ledger *l, struct cur *c, uint32_t version)
     s.opened_ms = cur_u64(c);
     s.ended_ms = cur_u64(c);
     s.name = cur_str_required(c, NAME_LIMIT);
-    if (version >= 3)
-        get_key_bytes(c, s.owner);
+    get_key_bytes(c, s.owner);
     if (c->bad || !session_plausible(l, &s, gone))
         return TX_ECORRUPT;
     e = ledger_add_session(l, &s, gone);
@@ -252,14 +250,13 @@ static bool decision_plausible(const struct decision *d, bool presumed)
            (!presumed || (d->verdict == VERDICT_ABORT && d->ended));
 }
 
-static int get_decision(struct ledger *l, struct cur *c, uint32_t version)
+static int get_decision(struct ledger *l, struct cur *c)
 {
     struct decision_branch branches[BRANCH_LIMIT];
     struct session_entry *s = ledger_find_session(l, cur_u64(c));
     struct decision d = {.id = {.sequence = cur_u64(c)}};
     bool presumed;
 
-    (void)version;
     d.verdict = (enum verdict)cur_u8(c);
     d.origin = (enum origin)cur_u8(c);
     d.agents_finish = get_flag(c);
@@ -275,28 +272,25 @@ static int get_decision(struct ledger *l, struct cur *c, uint32_t version)
     return ledger_add_decision(l, s, &d, presumed) == NULL ? TX_ENOMEM : 0;
 }
 
-static int get_resource_entry(struct ledger *l, struct cur *c, uint32_t version)
+static int get_resource_entry(struct ledger *l, struct cur *c)
 {
-    struct ledger_resource r = {.settings = ""};
+    struct ledger_resource r = {0};
 
     r.name = cur_str_required(c, NAME_LIMIT);
     r.kind = cur_str_required(c, NAME_LIMIT);
     r.added_ms = cur_u64(c);
-    if (version >= 2) {
-        r.settings = cur_str_required(c, SETTINGS_LIMIT);
-        r.declared = get_flag(c);
-        r.altered_ms = cur_u64(c);
-    }
+    r.settings = cur_str_required(c, SETTINGS_LIMIT);
+    r.declared = get_flag(c);
+    r.altered_ms = cur_u64(c);
     if (c->bad || ledger_find_resource(l, r.name) != NULL)
         return TX_ECORRUPT;
     return ledger_put_resource(l, &r) == NULL ? TX_ENOMEM : 0;
 }
 
-static int get_node(struct ledger *l, struct cur *c, uint32_t version)
+static int get_node(struct ledger *l, struct cur *c)
 {
     struct ledger_node n = {.id = cur_u64(c)};
 
-    (void)version;
     n.address = cur_str_required(c, ADDRESS_LIMIT);
     if (c->bad || n.id == 0 || *n.address == '\0' || ledger_find_node(l, n.id) != NULL ||
         HASH_COUNT(l->nodes) >= NODE_LIMIT)
@@ -312,11 +306,10 @@ static bool key_plausible(const struct ledger *l, const struct ledger_key *k)
            k->roles <= ROLES_ALL && (k->roles != 0 || k->revoked) && HASH_COUNT(l->keys) < KEY_LIMIT;
 }
 
-static int get_known_key(struct ledger *l, struct cur *c, uint32_t version)
+static int get_known_key(struct ledger *l, struct cur *c)
 {
     struct ledger_key k = {0};
 
-    (void)version;
     get_key_bytes(c, k.key);
     k.name = cur_str_required(c, NAME_LIMIT);
     k.grant = cur_str_required(c, KEY_GRANT_LIMIT);
@@ -330,23 +323,22 @@ static int get_known_key(struct ledger *l, struct cur *c, uint32_t version)
 }
 
 /* The count may be wrong, so reading also stops where the input ends. */
-static int get_table(struct ledger *l, struct cur *c, uint32_t version,
-                     int (*get)(struct ledger *, struct cur *, uint32_t))
+static int get_table(struct ledger *l, struct cur *c, int (*get)(struct ledger *, struct cur *))
 {
     uint64_t n = cur_u64(c);
     int rc = c->bad ? TX_ECORRUPT : 0;
 
     for (uint64_t i = 0; i < n && rc == 0; i++)
-        rc = get(l, c, version);
+        rc = get(l, c);
     return rc;
 }
 
-static int get_known_keys(struct ledger *l, struct cur *c, uint32_t version)
+static int get_known_keys(struct ledger *l, struct cur *c)
 {
     l->keys_version = cur_u64(c);
     if (l->keys_version == 0 || l->keys_version >= LEDGER_NUMBER_LIMIT)
         return TX_ECORRUPT;
-    return get_table(l, c, version, get_known_key);
+    return get_table(l, c, get_known_key);
 }
 
 static bool owner_revoked(const struct ledger *l, const struct session *s)
@@ -379,17 +371,17 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
         (void)get_flag(c);
     if (c->bad || l->next_session == 0 || l->next_session >= LEDGER_NUMBER_LIMIT)
         return TX_ECORRUPT;
-    rc = get_table(l, c, version, get_session);
+    rc = get_table(l, c, get_session);
     if (rc == 0)
-        rc = get_table(l, c, version, get_decision);
+        rc = get_table(l, c, get_decision);
     if (rc == 0)
-        rc = get_table(l, c, version, get_resource_entry);
+        rc = get_table(l, c, get_resource_entry);
     if (rc == 0)
-        rc = get_table(l, c, version, get_node);
+        rc = get_table(l, c, get_node);
     if (rc == 0)
         rc = get_range_set(&l->lost, c);
-    if (rc == 0 && version >= 3)
-        rc = get_known_keys(l, c, version);
+    if (rc == 0)
+        rc = get_known_keys(l, c);
     if (rc == 0 && version >= LEDGER_SNAPSHOT_LOCKS)
         rc = lock_snapshot_get(&l->locks, c);
     return rc == 0 && (!cur_done(c) || !settled(l)) ? TX_ECORRUPT : rc;
@@ -401,7 +393,7 @@ static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, stru
     uint32_t magic = cur_u32(c), version = cur_u32(c);
     uint64_t group = cur_u64(c);
 
-    if (c->bad || magic != LEDGER_SNAPSHOT_MAGIC || version == 0)
+    if (c->bad || magic != LEDGER_SNAPSHOT_MAGIC || version < LEDGER_SNAPSHOT_VERSION)
         return err_set(e, TX_ECORRUPT, "not a snapshot of a ledger");
     if (version > LEDGER_SNAPSHOT_VERSION && version != LEDGER_SNAPSHOT_REWOUND &&
         version != LEDGER_SNAPSHOT_LOCKS)

@@ -289,9 +289,9 @@ int record_open(struct record_reader *reader, const void *data, size_t len, stru
     uint8_t version;
 
     cur_init(&reader->cur, data, len);
-    version = reader->version = cur_u8(&reader->cur);
-    if (reader->cur.bad || version == 0)
-        return err_set(e, TX_ECORRUPT, "log entry of %zu bytes has no version", len);
+    version = cur_u8(&reader->cur);
+    if (reader->cur.bad || version < RECORD_OLDEST)
+        return err_set(e, TX_ECORRUPT, "log entry of %zu bytes has no valid version", len);
     if (version > RECORD_VERSION)
         return err_set(e, TX_EPROTO,
                        "log entry has version %u and this program knows up to %d: upgrade this node", version,
@@ -365,8 +365,7 @@ static void record_get_body(struct record_reader *reader, struct record *r)
         r->open_session.session_timeout_ms = cur_u32(c);
         r->open_session.transaction_timeout_ms = cur_u32(c);
         r->open_session.name = cur_str_required(c, NAME_LIMIT);
-        if (reader->version >= 3)
-            record_get_key_bytes(c, r->open_session.owner);
+        record_get_key_bytes(c, r->open_session.owner);
         break;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:

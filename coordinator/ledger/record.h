@@ -15,15 +15,15 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/words.h"
 
-/* Version 2 added DECLARE_RESOURCE and ALTER_RESOURCE. Version 3 added ADD_KEY, REVOKE_KEY and a session's
- * owner. Version 4 added the verdict STAGED and the origin INSPECTION to DECIDE. Version 5 added GRANT_KEY.
- * Version 6 added RESTORE with a rewound snapshot. Version 7 added LOCK and BREAK_LOCK.
+/* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE with a rewound
+ * snapshot. Version 7 added LOCK and BREAK_LOCK.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If an
  * older node would read or apply something differently, make it a new type of record, never a new field of an
  * old one. */
 enum {
+    RECORD_OLDEST = 4,
     RECORD_COMMON = 4, /* the newest version that the previous release can read */
     RECORD_GRANTS = 5,
     RECORD_REWIND = 6,
@@ -132,7 +132,6 @@ void record_append(struct buf *entry, const struct record *r);
  * TX_EPROTO: the entry's version is newer than this program's. */
 struct record_reader {
     struct cur cur;
-    uint8_t version; /* format version of the entry that is being read */
     struct branch_ref branches[BRANCH_LIMIT];
     struct range ranges[RANGE_LIMIT];
 };

@@ -2,7 +2,7 @@
  * fuzz_record: fuzzes log entries and their effect on a ledger (record.h, ledger.h).
  *
  * Input: an entry. Its version is mapped to one that exists.
- * Checks: a decoded entry can be encoded again, to the same bytes if it has the current version. The ledger's
+ * Checks: a decoded entry can be encoded again, to the same bytes. The ledger's
  * snapshot survives a round trip. A decision never changes.
  */
 #include <stdlib.h>
@@ -80,9 +80,6 @@ static void apply(struct ledger *l, uint64_t index, const struct record *r, stru
     note_verdict(standings, r, &result, gone);
 }
 
-/*
- * Only the newest version encodes to the same bytes, because the encoder adds the fields that older ones lack.
- */
 static void read_entry(struct ledger *l, const uint8_t *data, size_t len)
 {
     static struct record_reader reader;
@@ -103,8 +100,7 @@ static void read_entry(struct ledger *l, const uint8_t *data, size_t len)
         buf_reset(&again);
         record_append(&again, &r);
         fuzz_check(!again.failed);
-        if (reader.version >= RECORD_GRANTS)
-            fuzz_check(again.len == (size_t)(reader.cur.p - from) && memcmp(again.data, from, again.len) == 0);
+        fuzz_check(again.len == (size_t)(reader.cur.p - from) && memcmp(again.data, from, again.len) == 0);
         apply(l, index, &r, standings);
     }
     fuzz_check(rc == 0 || (rc == TX_ECORRUPT && e.code == rc && *e.msg != '\0'));
@@ -150,6 +146,8 @@ void fuzz_record_run(const uint8_t *data, size_t len)
     exact = fuzz_bytes(&c, &len);
     if (len > 0) {
         exact[0] = (uint8_t)(1 + (exact[0] + RECORD_VERSION - 1) % RECORD_VERSION);
+        if (exact[0] < RECORD_OLDEST)
+            exact[0] = RECORD_OLDEST;
         read_entry(l, exact, len);
         if (ledger_uses_locks(l))
             check_restarts(l, exact, len);

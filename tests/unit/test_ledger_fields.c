@@ -1,4 +1,4 @@
-/* Tests of the ledger's snapshot format: invalid values for each field, and older versions. */
+/* Tests of the ledger's snapshot format: invalid values for each field. */
 #include "tests/unit/ledger_kit.h"
 
 /* These structs follow the format that ledger_snapshot.c describes. */
@@ -16,7 +16,7 @@ static void put_key_bytes(struct buf *b, uint8_t number)
     buf_put_bytes(b, key, KEY_SIZE);
 }
 
-static void put_session(struct buf *b, const struct session_bytes *s, uint8_t version)
+static void put_session(struct buf *b, const struct session_bytes *s)
 {
     buf_put_u64(b, s->id);
     buf_put_u64(b, s->nonce);
@@ -28,8 +28,7 @@ static void put_session(struct buf *b, const struct session_bytes *s, uint8_t ve
     buf_put_u64(b, 1);
     buf_put_u64(b, 1);
     buf_put_str(b, "a");
-    if (version >= 3)
-        put_key_bytes(b, s->owner);
+    put_key_bytes(b, s->owner);
     buf_put_u64(b, s->n);
     if (s->n > 0) {
         buf_put_u64(b, s->from1);
@@ -86,13 +85,11 @@ static void put_key(struct buf *b, const struct key_bytes *k)
     buf_put_u64(b, 1);
 }
 
-static void put_resource(struct buf *b, uint8_t version, uint8_t flag)
+static void put_resource(struct buf *b, uint8_t flag)
 {
     buf_put_str(b, "bank_a");
     buf_put_str(b, "postgresql");
     buf_put_u64(b, 1);
-    if (version == 1)
-        return;
     buf_put_str(b, "host=a");
     buf_put_u8(b, flag);
     buf_put_u64(b, 0);
@@ -139,7 +136,7 @@ static int restore_version(const struct made *m)
         sessions++;
     buf_put_u64(&b, sessions);
     for (uint64_t i = 0; i < sessions; i++)
-        put_session(&b, &m->sessions[i], m->version);
+        put_session(&b, &m->sessions[i]);
     while (m->decisions != NULL && decisions < 2 && m->decisions[decisions].session != 0)
         decisions++;
     buf_put_u64(&b, decisions);
@@ -147,11 +144,10 @@ static int restore_version(const struct made *m)
         put_decision(&b, &m->decisions[i]);
     buf_put_u64(&b, m->resources);
     for (uint64_t i = 0; i < m->resources; i++)
-        put_resource(&b, m->version, m->flag);
+        put_resource(&b, m->flag);
     buf_put_u64(&b, 0); /* nodes */
     buf_put_u64(&b, 0); /* lost */
-    if (m->version >= 3)
-        put_keys(&b, m);
+    put_keys(&b, m);
     rc = ledger_restore(k.l, b.data, b.len, NULL);
     buf_release(&b);
     kit_release(&k);
@@ -164,22 +160,21 @@ static int restore_made(const struct session_bytes *s, const struct decision_byt
         .sessions = s, .decisions = d, .resources = resources, .keys_version = 1, .version = 4, .flag = 1});
 }
 
-/* Snapshots from versions before the registry, before keys, and before staged transactions. */
-static void test_old_versions(void **state)
+static void test_resources_and_versions_refused(void **state)
 {
     static const struct session_bytes open[] = {{1, 7, SESSION_OPEN, 0, 0, 0, 0, 0, 0, 0, 0}, {0}};
-    struct made m = {.sessions = open, .version = 1, .resources = 1, .keys_version = 1};
+    struct made m = {.sessions = open, .version = 4, .resources = 1, .keys_version = 1};
 
     (void)state;
     assert_int_equal(restore_version(&m), 0);
     m.resources = 2; /* a duplicate resource */
     assert_int_equal(restore_version(&m), TX_ECORRUPT);
-    m = (struct made){.sessions = open, .version = 2, .resources = 1, .flag = 1, .keys_version = 1};
+    m = (struct made){.sessions = open, .version = 4, .resources = 1, .flag = 1, .keys_version = 1};
     assert_int_equal(restore_version(&m), 0);
     m.flag = 2; /* no such flag */
     assert_int_equal(restore_version(&m), TX_ECORRUPT);
     m = (struct made){.sessions = open, .version = 3, .resources = 1, .flag = 1, .keys_version = 1};
-    assert_int_equal(restore_version(&m), 0);
+    assert_int_equal(restore_version(&m), TX_ECORRUPT);
     m.version = 5;
     assert_int_equal(restore_version(&m), TX_EPROTO);
 }
@@ -198,7 +193,7 @@ static void test_keys_refused(void **state)
         {{9, ROLE_CLIENT, 1, "shop", ""}},                                  /* revoked, but session open */
     };
     static const struct session_bytes open[] = {{1, 7, SESSION_OPEN, 0, 0, 0, 0, 0, 0, 0, 9}, {0}};
-    struct made m = {.sessions = open, .keys = good, .version = 3, .keys_version = 1};
+    struct made m = {.sessions = open, .keys = good, .version = 4, .keys_version = 1};
 
     (void)state;
     assert_int_equal(restore_version(&m), 0);
@@ -292,7 +287,7 @@ static void test_decisions_refused(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_old_versions),
+        cmocka_unit_test(test_resources_and_versions_refused),
         cmocka_unit_test(test_keys_refused),
         cmocka_unit_test(test_sessions_refused),
         cmocka_unit_test(test_decisions_refused),

@@ -236,7 +236,7 @@ static void test_there_and_back(void **state)
 
 static void test_empty_and_version(void **state)
 {
-    const uint8_t empty[] = {RECORD_VERSION}, newer[] = {RECORD_VERSION + 1}, none[] = {0};
+    const uint8_t empty[] = {RECORD_VERSION}, newer[] = {RECORD_VERSION + 1}, none[] = {RECORD_OLDEST - 1};
     struct tx_error e;
     size_t n;
 
@@ -511,35 +511,6 @@ static void test_unknown_type(void **state)
     buf_release(&entry);
 }
 
-/*
- * Version 3 predates staged transactions. Versions 1 and 2 also predate keys, so their sessions have no owner.
- */
-static void test_old_versions(void **state)
-{
-    static const uint8_t nobody[KEY_SIZE];
-    const struct record open = {.type = RECORD_OPEN_SESSION, .open_session = {7, 1, 2, "shop", SOME_KEY}};
-    struct record_reader reader;
-    struct record read;
-    struct buf entry;
-
-    (void)state;
-    entry_of(&entry, &open, 1);
-    entry.data[0] = 3; /* the first version with keys */
-    assert_int_equal(record_open(&reader, entry.data, entry.len, NULL), 0);
-    assert_int_equal(record_next(&reader, &read, NULL), 1);
-    assert_memory_equal(read.open_session.owner, open.open_session.owner, KEY_SIZE);
-    for (uint8_t version = 1; version < 3; version++) {
-        entry.data[0] = version;
-        assert_int_equal(record_open(&reader, entry.data, entry.len - KEY_SIZE, NULL), 0);
-        assert_int_equal(record_next(&reader, &read, NULL), 1);
-        assert_int_equal(read.open_session.nonce, 7);
-        assert_string_equal(read.open_session.name, "shop");
-        assert_memory_equal(read.open_session.owner, nobody, KEY_SIZE);
-        assert_int_equal(record_next(&reader, &read, NULL), 0);
-    }
-    buf_release(&entry);
-}
-
 /* After damage nothing more is read: what follows could be anything. */
 static void test_damage_sticks(void **state)
 {
@@ -580,7 +551,6 @@ int main(void)
         cmocka_unit_test(test_unknown_type),
         cmocka_unit_test(test_damage_sticks),
         cmocka_unit_test(test_type_names),
-        cmocka_unit_test(test_old_versions),
     };
 
     return cmocka_run_group_tests(tests, set_up, NULL);

@@ -124,8 +124,8 @@ static void metadata_keep_their_format(void **state)
 {
     static const uint64_t words[] = {
         0x4154454d544e5341, 3 | 1ULL << 32, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 1, 14};
-    /* Wrong magic; versions 0 and 4; zero for group, term, first segment and log; wrong checksum. */
-    static const size_t damage[][2] = {{0, 1}, {1, 3}, {1, 7}, {2, 2}, {4, 4}, {6, 6}, {14, 14}, {15, 1}};
+    /* Wrong magic; versions 2 and 4; zero for group, term, first segment and log; wrong checksum. */
+    static const size_t damage[][2] = {{0, 1}, {1, 1}, {1, 7}, {2, 2}, {4, 4}, {6, 6}, {14, 14}, {15, 1}};
     struct wal_meta m;
 
     (void)state;
@@ -137,9 +137,6 @@ static void metadata_keep_their_format(void **state)
     assert_int_equal(wal_meta_read(&dir, &m, &error), 0);
     assert_int_equal(wal_meta_write(&dir, &m, &error), 0);
     assert_file("meta", words, 15);
-    write_words("meta", words, 14, 1, 3 ^ 2); /* version 2 */
-    assert_int_equal(wal_meta_read(&dir, &m, &error), 0);
-    assert_int_equal(m.identity.log, m.identity.group);
     for (size_t i = 0; i < sizeof damage / sizeof *damage; i++) {
         write_words("meta", words, 15, damage[i][0], damage[i][1]);
         assert_int_equal(wal_meta_read(&dir, &m, &error), TX_ECORRUPT);

@@ -6,9 +6,6 @@
 
 #include "libtx/shared/log/log.h"
 
-#define XXH_INLINE_ALL
-#include <xxhash.h>
-
 /* Writes n entries of a later term from `index` on, and waits for the disk. */
 static void replace(struct kit *k, uint64_t index, size_t n)
 {
@@ -295,40 +292,9 @@ static void empty_log_without_its_snapshot(void **state)
     kit_release(&k);
 }
 
-/* The metadata's first format */
-
-/* Version 1 of the metadata ended before base_index. Such a directory belongs to a member, not a guest. */
-static void first_format(void **state)
-{
-    enum { V1 = 96 };
-    struct kit_image image;
-    uint64_t sum;
-    uint8_t *meta;
-    struct kit k;
-
-    (void)state;
-    kit_init(&k);
-    kit_build(&k, 10, true, &image);
-    meta = image.files[kit_find(&image, "meta")].data;
-    meta[8] = 1;
-    sum = XXH3_64bits(meta, V1);
-    memcpy(meta + V1, &sum, sizeof sum);
-    kit_write_file(k.dir, "meta", meta, V1 + sizeof sum);
-    for (int i = 0; i < 2; i++) {
-        kit_must_open(&k);
-        assert_int_equal(k.last, 10);
-        assert_false(k.state.guest);
-        assert_int_equal(k.state.identity.log, k.state.identity.group);
-        kit_close(&k);
-    }
-    kit_release_image(&image);
-    kit_release(&k);
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(first_format),
         cmocka_unit_test(shorter_tail),
         cmocka_unit_test(many_tails),
         cmocka_unit_test(replaced_in_flight),

@@ -9,7 +9,6 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-/* Version 1 has no fields from base_index on, version 2 has no identity.log. */
 #define META_NAME "meta"
 #define META_TMP "meta.tmp"
 #define META_MAGIC 0x4154454d544e5341ULL /* "ASNTMETA" */
@@ -48,14 +47,11 @@ int wal_meta_write(const struct wal_dir *d, const struct wal_meta *m, struct tx_
 
 static bool parse_meta(const uint8_t *data, size_t len, struct wal_meta *m)
 {
-    uint32_t version;
     struct cur c;
     bool known;
 
     cur_init(&c, data, len);
-    known = cur_u64(&c) == META_MAGIC;
-    version = cur_u32(&c);
-    known = known && version >= 1 && version <= META_VERSION;
+    known = cur_u64(&c) == META_MAGIC && cur_u32(&c) == META_VERSION;
     m->sealed = cur_u32(&c) != 0;
     m->identity.group = cur_u64(&c);
     m->node_id = cur_u64(&c);
@@ -67,11 +63,9 @@ static bool parse_meta(const uint8_t *data, size_t len, struct wal_meta *m)
     m->sealed_segment = cur_u64(&c);
     m->sealed_offset = cur_u64(&c);
     m->sealed_index = cur_u64(&c);
-    if (version > 1) {
-        m->base_index = cur_u64(&c);
-        m->guest = cur_u64(&c) != 0;
-    }
-    m->identity.log = version > 2 ? cur_u64(&c) : m->identity.group;
+    m->base_index = cur_u64(&c);
+    m->guest = cur_u64(&c) != 0;
+    m->identity.log = cur_u64(&c);
     if (c.bad || !known)
         return false;
     known = cur_u64(&c) == XXH3_64bits(data, len - sizeof(uint64_t));
