@@ -180,7 +180,7 @@ $(B)/tests/demo/demo: $(call obj,$(wildcard tests/demo/*.c)) $(B)/tests/bench/be
 $(B)/tests/soak/soak: $(call obj,$(wildcard tests/soak/*.c))
 $(B)/tests/failover/failover: $(call obj,$(wildcard tests/failover/*.c))
 $(B)/tests/recovery/recovery: $(call obj,$(wildcard tests/recovery/*.c)) $(B)/tests/bench/bench_stats.o
-$(B)/tests/outage/outage: $(call obj,$(wildcard tests/outage/*.c))
+$(B)/tests/outage/outage: $(call obj,$(wildcard tests/outage/*.c) tests/bench/bench_cpu.c)
 $(HARNESSES): $(B)/tests/all.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) -o $@ $(filter %.o,$^) $(B)/tests/all.a $(AGENT_LIBS)

@@ -45,15 +45,15 @@ static bool is_below(pid_t pid, pid_t root)
 /* Returns BENCH_PROCESSES if the process does not count. */
 static enum bench_process classify(pid_t pid, const char *name, pid_t root)
 {
-    if (is_below(pid, getpid()))
-        return BENCH_APPLICATION;
-    if (!is_below(pid, root))
-        return BENCH_PROCESSES;
-    if (strcmp(name, "postgres") == 0)
+    bool is_ours = is_below(pid, root);
+
+    if (is_ours && strcmp(name, "postgres") == 0)
         return BENCH_SERVERS;
-    if (strcmp(name, "txcoordd") == 0)
+    if (is_ours && strcmp(name, "txcoordd") == 0)
         return BENCH_COORDINATORS;
-    return strcmp(name, "txagentd") == 0 ? BENCH_AGENTS : BENCH_PROCESSES;
+    if (is_ours && strcmp(name, "txagentd") == 0)
+        return BENCH_AGENTS;
+    return is_below(pid, getpid()) ? BENCH_APPLICATION : BENCH_PROCESSES;
 }
 
 static double clock_ms(clockid_t clock)

@@ -15,6 +15,7 @@
 
 #include "libtx/libtx_pg.h"
 #include "libtx/shared/conf/conf.h"
+#include "tests/bench/bench_cpu.h"
 #include "tests/lib/world.h"
 #include "tests/outage/floor.h"
 
@@ -249,39 +250,18 @@ struct result {
     long agent_kib, coordinator_kib; /* peak memory */
 };
 
-/* Returns a process's user and system time in seconds. With `ended`, it includes children that have exited. */
-static double cpu_of(int pid, bool ended)
+/* Returns the processor time that these processes have used so far, in seconds. */
+static double cpu_of(enum bench_process kind)
 {
-    unsigned long user = 0, system = 0, ended_user = 0, ended_system = 0;
-    char path[64], line[1024];
-    const char *behind_name;
-    FILE *f;
-
-    snprintf(path, sizeof path, "/proc/%d/stat", pid);
-    f = fopen(path, "r");
-    if (f == NULL || fgets(line, sizeof line, f) == NULL)
-        world_fail(world, "%s cannot be read", path);
-    fclose(f);
-    behind_name = strrchr(line, ')');
-    if (behind_name == NULL ||
-        sscanf(behind_name, ") %*c %*d %*d %*d %*d %*d %*u %*u %*u %*u %*u %lu %lu %lu %lu", &user, &system,
-               &ended_user, &ended_system) != 4)
-        world_fail(world, "%s has another form", path);
-    return (double)(user + system + (ended ? ended_user + ended_system : 0)) / (double)sysconf(_SC_CLK_TCK);
+    return bench_cpu_read(getpid()).ms[kind] / 1000;
 }
 
-/* Ends the database sessions so that their CPU time is counted, and returns the servers' total. */
+/* Ends the database sessions first, because one that exits during the reading could be missed. */
 static double cpu_of_servers(void)
 {
-    double sum = 0;
-
-    for (unsigned i = 0; i < set.servers; i++) {
+    for (unsigned i = 0; i < set.servers; i++)
         world_server_end_sessions(banks[i], "usename IN ('app', 'assent_agent')");
-        sum += cpu_of(
-            (int)world_sql_number(banks[i], "SELECT split_part(pg_read_file('postmaster.pid'), E'\\n', 1)"),
-            true);
-    }
-    return sum;
+    return cpu_of(BENCH_SERVERS);
 }
 
 /* Avoids the view pg_prepared_xacts, whose joins are slow with many prepared transactions. */
@@ -340,7 +320,7 @@ static void measure_floor(struct result *r)
 
 static void recover(struct result *r, struct prober *prober, tx_client *client)
 {
-    double cpu = cpu_of(world_process_pid(coordinator), false), servers_cpu = cpu_of_servers();
+    double cpu = cpu_of(BENCH_COORDINATORS), servers_cpu = cpu_of_servers();
     uint64_t start = world_now_ms();
 
     world_process_start(agent, NULL);
@@ -350,8 +330,8 @@ static void recover(struct result *r, struct prober *prober, tx_client *client)
     r->seconds = (double)(world_now_ms() - start) / 1000;
     if (set.remote)
         prober_stop(prober);
-    r->agent_cpu = cpu_of(world_process_pid(agent), false);
-    r->coordinator_cpu = cpu_of(world_process_pid(coordinator), false) - cpu;
+    r->agent_cpu = cpu_of(BENCH_AGENTS);
+    r->coordinator_cpu = cpu_of(BENCH_COORDINATORS) - cpu;
     r->agent_kib = world_process_peak_kib(agent);
     r->coordinator_kib = world_process_peak_kib(coordinator);
     world_process_stop(agent);
