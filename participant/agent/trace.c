@@ -83,11 +83,9 @@ static void trace_prepared(void *arg, const struct rm_list *list)
 
 void trace(struct resource *r, const struct txid *id, rm_json_cb done, void *arg)
 {
-    struct trace *t = calloc(1, sizeof *t);
+    struct trace *t = memory_require(1, sizeof *t, "an inquiry");
     char text[TXID_TEXT_SIZE], prefix[GID_SIZE], after[GID_SIZE];
 
-    if (t == NULL)
-        memory_exhausted("an inquiry");
     *t = (struct trace){.resource = r, .id = *id, .answer = cJSON_CreateObject(), .done = done, .arg = arg};
     txid_format(id, text);
     snprintf(prefix, sizeof prefix, GID_PREFIX "%016" PRIx64 "-", id->group);

@@ -69,10 +69,8 @@ static void committed_replied(struct maria_job *job, struct maria_conn *c, const
 
 void rm_mariadb_committed(struct rm *rm, const struct txid *id, rm_list_cb done, void *arg)
 {
-    struct maria_committed *q = calloc(1, sizeof *q);
+    struct maria_committed *q = memory_require(1, sizeof *q, "an inquiry");
 
-    if (q == NULL)
-        memory_exhausted("an inquiry");
     q->id = *id;
     q->done = done;
     q->arg = arg;

@@ -343,10 +343,8 @@ static void maria_finish_replied(struct maria_job *job, struct maria_conn *c, co
 static struct maria_finish *maria_finish_new(enum maria_finish_phase phase, const char *gid, rm_answer_cb done,
                                              void *arg)
 {
-    struct maria_finish *f = calloc(1, sizeof *f);
+    struct maria_finish *f = memory_require(1, sizeof *f, "an order");
 
-    if (f == NULL)
-        memory_exhausted("an order");
     f->phase = phase;
     f->done = done;
     f->arg = arg;

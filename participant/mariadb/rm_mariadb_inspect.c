@@ -43,10 +43,8 @@ static void inspect_end(struct maria_inspect *i, const char *error)
 
 static struct maria_inspect *inspect_new(struct rm *rm, const char *name, rm_json_cb done, void *arg)
 {
-    struct maria_inspect *i = calloc(1, sizeof *i);
+    struct maria_inspect *i = memory_require(1, sizeof *i, "an inquiry");
 
-    if (i == NULL)
-        memory_exhausted("an inquiry");
     i->rm = rm;
     i->done = done;
     i->arg = arg;

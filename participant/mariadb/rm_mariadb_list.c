@@ -217,10 +217,8 @@ static void maria_list_replied(struct maria_job *job, struct maria_conn *c, cons
 void rm_mariadb_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                      void *arg)
 {
-    struct maria_list *l = calloc(1, sizeof *l);
+    struct maria_list *l = memory_require(1, sizeof *l, "a list");
 
-    if (l == NULL)
-        memory_exhausted("a list");
     l->done = done;
     l->arg = arg;
     l->limit = limit;

@@ -110,10 +110,8 @@ static void maria_status_replied(struct maria_job *job, struct maria_conn *c, co
 
 void rm_mariadb_status(struct rm *rm, const char *proof, rm_answer_cb done, void *arg)
 {
-    struct maria_status *s = calloc(1, sizeof *s);
+    struct maria_status *s = memory_require(1, sizeof *s, "a question");
 
-    if (s == NULL)
-        memory_exhausted("a question");
     s->done = done;
     s->arg = arg;
     s->job.start = maria_status_start;

@@ -168,10 +168,8 @@ static void test_replied(struct maria_job *job, struct maria_conn *c, const stru
 
 void rm_mariadb_test(struct rm *rm, const char *gid, rm_json_cb done, void *arg)
 {
-    struct maria_test *t = calloc(1, sizeof *t);
+    struct maria_test *t = memory_require(1, sizeof *t, "a test");
 
-    if (t == NULL)
-        memory_exhausted("a test");
     t->done = done;
     t->arg = arg;
     t->answer = cJSON_CreateObject();

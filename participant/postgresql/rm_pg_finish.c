@@ -350,10 +350,8 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
 static struct pg_finish *finish_new(struct pg_rm *rm, enum pg_finish_phase phase, const char *gid,
                                     rm_answer_cb done, void *arg)
 {
-    struct pg_finish *f = calloc(1, sizeof *f);
+    struct pg_finish *f = memory_require(1, sizeof *f, "an order");
 
-    if (f == NULL)
-        memory_exhausted("an order");
     f->rm = rm;
     f->phase = phase;
     f->done = done;

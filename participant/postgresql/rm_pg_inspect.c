@@ -258,10 +258,8 @@ static void inspect_dropped(struct rm_job *job, int code, const char *text)
 static void inspect_submit(struct pg_rm *rm, enum inspect_what what, const char *name, rm_json_cb done,
                            void *arg)
 {
-    struct pg_inspect *i = calloc(1, sizeof *i);
+    struct pg_inspect *i = memory_require(1, sizeof *i, "an inquiry");
 
-    if (i == NULL)
-        memory_exhausted("an inquiry");
     i->what = what;
     i->done = done;
     i->arg = arg;

@@ -87,10 +87,8 @@ static void list_replied(struct pg_job *job, struct pg_conn *c, const struct pg_
 void rm_pg_list(struct rm *rm, const char *prefix, const char *after, unsigned limit, rm_list_cb done,
                 void *arg)
 {
-    struct pg_list *l = calloc(1, sizeof *l);
+    struct pg_list *l = memory_require(1, sizeof *l, "a list");
 
-    if (l == NULL)
-        memory_exhausted("a list");
     l->done = done;
     l->arg = arg;
     l->limit = limit;

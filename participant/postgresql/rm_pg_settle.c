@@ -350,10 +350,8 @@ static void settle_replied(struct pg_job *job, struct pg_conn *c, const struct p
  * again. */
 void rm_pg_settle(struct rm *rm, const struct rm_look *l, rm_answer_cb done, void *arg)
 {
-    struct pg_settle *s = calloc(1, sizeof *s);
+    struct pg_settle *s = memory_require(1, sizeof *s, "a question to PostgreSQL");
 
-    if (s == NULL)
-        memory_exhausted("a question to PostgreSQL");
     s->rm = pg_rm_of(rm);
     s->named = pg_backend_parse(l->backend, &s->backend);
     s->done = done;

@@ -33,11 +33,7 @@ struct lease *leader_find_lease(const struct leader *ld, uint64_t session)
 
 void *leader_alloc(size_t n, size_t size)
 {
-    void *p = calloc(n, size);
-
-    if (p == NULL)
-        memory_exhausted("the leader's state");
-    return p;
+    return memory_require(n, size, "the leader's state");
 }
 
 uint64_t leader_wall(const struct leader *ld)

@@ -6,6 +6,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 
 /* An agent's budget for result rows, both those being sent and those kept for duplicate requests. Any resource
  * may fill MEMORY_SHARED. The rest, up to MEMORY_MOST, is a reserve in which each resource has a share. */
@@ -26,5 +27,16 @@ void memory_trim_if_idle(uint64_t now_ms);
 /* Logs what needed the memory, and aborts. Only this function may end a program in this way; the tests treat
  * every other abort as a bug. */
 _Noreturn void memory_exhausted(const char *what);
+
+/* Like calloc(), but calls memory_exhausted() instead of returning NULL. It is inline so that the tests can
+ * replace that call at link time. */
+static inline void *memory_require(size_t n, size_t size, const char *what)
+{
+    void *p = calloc(n, size);
+
+    if (p == NULL)
+        memory_exhausted(what);
+    return p;
+}
 
 #endif

@@ -10,11 +10,7 @@ enum { BIND_ROOM = 128 };
 
 static void *bind_alloc(size_t n, size_t size)
 {
-    void *p = calloc(n + 1, size);
-
-    if (p == NULL)
-        memory_exhausted("a statement");
-    return p;
+    return memory_require(n + 1, size, "a statement");
 }
 
 void rm_mariadb_bind_release(struct maria_bind *b)

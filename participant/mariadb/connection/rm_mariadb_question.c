@@ -42,10 +42,8 @@ static void maria_question_dropped(struct rm_job *job, int code, const char *tex
 
 void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg)
 {
-    struct maria_question_job *q = malloc(sizeof *q);
+    struct maria_question_job *q = memory_require(1, sizeof *q, "an inquiry");
 
-    if (q == NULL)
-        memory_exhausted("an inquiry");
     *q = (struct maria_question_job){
         {.start = maria_question_start, .replied = maria_question_replied}, question, done, arg};
     q->job.base = (struct rm_job){.first = true, .dropped = maria_question_dropped};

@@ -42,10 +42,8 @@ static void pg_question_dropped(struct rm_job *job, int code, const char *text)
 
 void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg)
 {
-    struct pg_question_job *q = malloc(sizeof *q);
+    struct pg_question_job *q = memory_require(1, sizeof *q, "an inquiry");
 
-    if (q == NULL)
-        memory_exhausted("an inquiry");
     *q = (struct pg_question_job){
         {.start = pg_question_start, .replied = pg_question_replied}, question, done, arg};
     q->job.base = (struct rm_job){.first = true, .dropped = pg_question_dropped};

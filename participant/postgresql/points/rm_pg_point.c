@@ -133,10 +133,8 @@ static struct pg_conn *snapshot_find(struct pg_rm *rm, const char *target)
 
 static struct pg_point *pg_point_submit(struct pg_rm *rm, const char *target, bool holds)
 {
-    struct pg_point *p = calloc(1, sizeof *p);
+    struct pg_point *p = memory_require(1, sizeof *p, "an inquiry");
 
-    if (p == NULL)
-        memory_exhausted("an inquiry");
     p->job = (struct pg_job){.base = {.holds = holds, .first = !holds, .dropped = pg_point_dropped},
                              .start = pg_point_send,
                              .replied = pg_point_replied};
