@@ -245,9 +245,8 @@ static void run_signal(uv_signal_t *handle, int number)
     agent_stop(&run->agent, run_stopped, run);
 }
 
-static void run_ready(void *arg)
+static void run_ready(void)
 {
-    (void)arg;
     notify("READY=1\nSTATUS=Serves %zu resources", resources.n);
 }
 

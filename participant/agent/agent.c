@@ -122,7 +122,7 @@ static bool agent_check_group(struct agent *a, uint64_t group)
     log_line(LOG_INFO, "ready", "agent=%s group=%016" PRIx64 " listen=%s resources=%zu", a->options.name, group,
              a->options.listen == NULL ? "none" : a->options.listen, a->n_resources);
     if (a->options.ready != NULL)
-        a->options.ready(a->options.ready_arg);
+        a->options.ready();
     return true;
 }
 

@@ -50,8 +50,7 @@ struct agent_options {
     const struct rm_ops *(*find_kind)(const char *kind);
     const char *(*kinds)(void);
     /* Called when the agent has reached a coordinator for the first time. May be NULL. */
-    void (*ready)(void *arg);
-    void *ready_arg;
+    void (*ready)(void);
 };
 
 struct agent {

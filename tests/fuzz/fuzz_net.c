@@ -21,6 +21,7 @@ struct letter {
 
 struct line {
     struct channel *channel; /* NULL if the slot is free */
+    const struct channel_security *security;
     char address[128];
     bool listens, connected;
     unsigned lost;
@@ -101,8 +102,7 @@ static int line_open(struct channel *c, const char *address, const struct channe
     if (i == FUZZ_LINES || strlen(address) >= sizeof net.lines[i].address)
         return TX_EINVAL;
     c->socket = DESCRIPTORS + (int)i;
-    c->security = security;
-    net.lines[i] = (struct line){.channel = c, .listens = listens, .connected = true};
+    net.lines[i] = (struct line){.channel = c, .security = security, .listens = listens, .connected = true};
     strcpy(net.lines[i].address, address);
     return TX_OK;
 }
@@ -129,7 +129,7 @@ bool fuzz_net_deliver(unsigned line, uint32_t id, const uint8_t *key, const void
 
     if (line >= FUZZ_LINES || l->channel == NULL || !l->connected || l->n == FUZZ_LETTERS)
         return false;
-    s = l->channel->security;
+    s = l->security;
     if (l->listens && key != NULL && s != NULL && !s->accept(s->ctx, key))
         return false;
     letter = &l->letters[l->n++];

@@ -225,14 +225,6 @@ unsigned commit_step(struct commit *c, enum commit_event event)
     return t->actions;
 }
 
-bool commit_allowed(enum commit_state state, enum commit_event event)
-{
-    for (size_t i = 0; i < sizeof transitions / sizeof *transitions; i++)
-        if (transitions[i].state == state && transitions[i].event == event)
-            return true;
-    return false;
-}
-
 bool commit_get_row(size_t i, struct commit_row *out)
 {
     if (i >= sizeof transitions / sizeof *transitions)

@@ -99,8 +99,6 @@ void commit_branch_init(struct commit_branch *b, const struct branch_ref *ref, e
  * ends the program. Votes and reports from outside must go through the functions below, which ignore late and
  * duplicate ones. */
 unsigned commit_step(struct commit *c, enum commit_event event);
-/* Returns whether the state machine has a transition for `event` in `state`. */
-bool commit_allowed(enum commit_state state, enum commit_event event);
 /* Returns row `i` of the table, for tests, or false after the last one. After a step, struct commit's `why` is
  * the `reason` of the row that was taken. */
 struct commit_row {

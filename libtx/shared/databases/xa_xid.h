@@ -25,7 +25,6 @@ enum {
     XA_XID_SQL_SIZE = 2 * XA_KEY_SIZE + 24,      /* X'…',X'…',1095979860 and NUL */
     XA_KEY_SQL_SIZE = 2 * XA_KEY_SIZE + 4,       /* X'…' and NUL */
     XA_RECEIPT_SQL_SIZE = 2 * XA_KEY_SIZE + 160,
-    XA_ENDED = 30003, /* the error code in XA_WHILE_IN_BRANCH */
 };
 
 /* Writes "X'<gtrid>',X'<bqual>',1095979860", the format for XA START, PREPARE, COMMIT and ROLLBACK. */

@@ -33,7 +33,6 @@ struct channel_caller {
 
 static int channel_secure_caller(struct channel *c, const struct channel_security *security, struct tx_error *e)
 {
-    c->security = security;
     c->caller = calloc(1, sizeof *c->caller);
     if (c->caller == NULL)
         return err_set(e, TX_ENOMEM, "out of memory");
@@ -62,7 +61,6 @@ int channel_dial(struct channel *c, const char *address, size_t max_bytes,
 
 static int channel_secure_server(struct channel *c, const struct channel_security *security, struct tx_error *e)
 {
-    c->security = security;
     c->server = secure_server_new(security->self, &security->limits, security->accept, security->refused,
                                   security->ctx);
     if (c->server == NULL)

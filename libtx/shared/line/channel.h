@@ -38,13 +38,12 @@ struct channel_security {
 };
 
 struct channel {
-    int socket;                              /* the listener, or the stream's descriptor; -1: closed */
-    struct stream *stream;                   /* set only at the caller's end */
-    const struct channel_security *security; /* NULL: no encryption */
-    struct secure_server *server;            /* server's end; NULL: no encryption */
-    struct channel_caller *caller;           /* caller's end; NULL: no encryption */
-    bool mismatch;                           /* one end uses encryption, and the other does not */
-    int pid;                                 /* the process that opened the channel */
+    int socket;                    /* the listener, or the stream's descriptor; -1: closed */
+    struct stream *stream;         /* set only at the caller's end */
+    struct secure_server *server;  /* server's end; NULL: no encryption */
+    struct channel_caller *caller; /* caller's end; NULL: no encryption */
+    bool mismatch;                 /* one end uses encryption, and the other does not */
+    int pid;                       /* the process that opened the channel */
 };
 
 /* Identifies a request for its answer: nanomsg's header, unchanged. Plain data that may be copied and stored.

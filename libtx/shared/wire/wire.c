@@ -479,7 +479,7 @@ static void decode_exec(struct wire_reader *r, struct wire_message *m)
     x->resource = wire_get_name(r, "resource");
     x->statement = wire_get_str(r, "statement", ROWS_LIMIT);
     x->n_values = wire_get_u16(r, "values");
-    x->values = wire_get_block(r, "values", 0, x->n_values, &x->values_len);
+    x->values = wire_get_block(r, "values", x->n_values, &x->values_len);
     x->label = wire_get_label(r);
 }
 

@@ -368,10 +368,9 @@ static const uint8_t *get_block(struct wire_reader *r, const char *field, uint64
     return block;
 }
 
-const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t required, uint64_t optional,
-                              size_t *len)
+const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t n, size_t *len)
 {
-    return get_block(r, field, required, optional, skip_str, len);
+    return get_block(r, field, 0, n, skip_str, len);
 }
 
 const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,

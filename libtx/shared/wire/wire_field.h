@@ -69,10 +69,8 @@ const char *wire_get_early_vote(struct wire_reader *r);
 void wire_get_nodes(struct wire_reader *r, struct wire_nodes *nodes);
 const uint8_t *wire_get_key(struct wire_reader *r, const char *field);
 const struct wire_client_key *wire_get_clients(struct wire_reader *r, size_t *n);
-/* Reads what wire_put_block() wrote: exactly `required` strings that are not NULL, then `optional` strings that
- * may be NULL. */
-const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t required, uint64_t optional,
-                              size_t *len);
+/* Reads what wire_put_block() wrote: exactly `n` strings, which may be NULL. */
+const uint8_t *wire_get_block(struct wire_reader *r, const char *field, uint64_t n, size_t *len);
 /* Like wire_get_block(), for result rows: column names, then values that may contain zero bytes. */
 const uint8_t *wire_get_cells(struct wire_reader *r, const char *field, uint64_t names, uint64_t values,
                               size_t *len);
