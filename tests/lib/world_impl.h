@@ -120,6 +120,8 @@ void world_keys_enter(const struct world *w, const char *program);
 struct world_process *world_process_make(struct world *w, const char *name, const char *const *argv,
                                          const char *const *more);
 void world_process_release(struct world_process *p);
+/* Sets an environment variable between fork and exec, without allocating. */
+void world_child_setenv(const char *name, const char *value);
 /* Executes the program, under the checker in ASSENT_UNDER if that applies. Does not return. */
 void world_exec(const struct world *w, char *const *argv);
 /* Makes the database servers' user the owner of this file or directory. */

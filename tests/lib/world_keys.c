@@ -119,18 +119,23 @@ const char *world_public_key(struct world *w, const char *who, char *text)
     return text;
 }
 
+static void parent_setenv(const char *name, const char *value)
+{
+    setenv(name, value, 1);
+}
+
 /* Sets the identity `who` in this process's environment, which its children inherit. */
-static void be(const struct world *w, const char *who)
+static void be(const struct world *w, const char *who, void (*set)(const char *name, const char *value))
 {
     char path[WORLD_PATH_SIZE];
 
     if (w->options.insecure) {
-        setenv("ASSENT_INSECURE", "1", 1);
+        set("ASSENT_INSECURE", "1");
         return;
     }
     unsetenv("ASSENT_INSECURE");
-    setenv("ASSENT_IDENTITY", world_identity(w, who, path), 1);
-    setenv("ASSENT_KEYS", world_keys(w, path), 1);
+    set("ASSENT_IDENTITY", world_identity(w, who, path));
+    set("ASSENT_KEYS", world_keys(w, path));
 }
 
 void world_keys_open(struct world *w)
@@ -139,7 +144,7 @@ void world_keys_open(struct world *w)
         world_fail(w, "libsodium cannot be used on this machine");
     if (!w->options.insecure)
         make_everybody(w);
-    be(w, "client");
+    be(w, "client", parent_setenv);
 }
 
 void world_keys_close(struct world *w)
@@ -156,7 +161,11 @@ void world_keys_enter(const struct world *w, const char *program)
     const char *name = strrchr(program, '/');
 
     name = name != NULL ? name + 1 : program;
-    be(w, strcmp(name, "txadmin") == 0 ? "operator" : strcmp(name, "service") == 0 ? "service" : "client");
+    be(w,
+       strcmp(name, "txadmin") == 0   ? "operator"
+       : strcmp(name, "service") == 0 ? "service"
+                                      : "client",
+       world_child_setenv);
 }
 
 size_t world_keys_flags(const struct world *w, const char *who, const char **argv, size_t n)

@@ -16,7 +16,7 @@
 
 #include "tests/lib/world_impl.h"
 
-enum { READY_MS = 20000, STOP_MS = 20000, RUN_MS = 60000 };
+enum { READY_MS = 20000, STOP_MS = 20000, RUN_MS = 60000, ENVIRONMENT_LIMIT = 4096 };
 
 static size_t append_args(struct world *w, char **out, size_t n, const char *const *args)
 {
@@ -78,8 +78,37 @@ void world_process_release(struct world_process *p)
     free(p);
 }
 
-/* Runs between fork and exec. It sets the parent-death signal after the change of user, which would clear
- * it. */
+/* Does what putenv() does, without allocating. */
+static void child_putenv(const char *entry)
+{
+    static char *entries[ENVIRONMENT_LIMIT];
+    size_t n = 0, name_len = strcspn(entry, "=");
+
+    for (char **old = environ; *old != NULL; old++) {
+        assert(n + 2 < ENVIRONMENT_LIMIT);
+        if (strncmp(*old, entry, name_len) != 0 || (*old)[name_len] != '=')
+            entries[n++] = *old;
+    }
+    if (entry[name_len] == '=')
+        entries[n++] = (char *)entry;
+    entries[n] = NULL;
+    environ = entries;
+}
+
+void world_child_setenv(const char *name, const char *value)
+{
+    static char texts[16 * WORLD_PATH_SIZE];
+    static size_t used;
+    char *entry = texts + used;
+
+    used += (size_t)snprintf(entry, sizeof texts - used, "%s=%s", name, value) + 1;
+    assert(used < sizeof texts);
+    child_putenv(entry);
+}
+
+/* Runs between fork and exec. It must not allocate: if another thread held a lock of ASan's allocator at the
+ * fork, the child would wait for that lock forever. It sets the parent-death signal after the change of user,
+ * which would clear it. */
 static void become_child(const struct world_process *p, const char *env, int log, int out, pid_t parent)
 {
     const struct world *w = p->world;
@@ -95,10 +124,10 @@ static void become_child(const struct world_process *p, const char *env, int log
     dup2(out, 1);
     dup2(log, 2);
     if (w->coordinators[0] != 0)
-        setenv("ASSENT_COORDINATORS", w->coordinators, 1);
+        world_child_setenv("ASSENT_COORDINATORS", w->coordinators);
     world_keys_enter(w, p->argv[0]);
     if (env != NULL)
-        putenv((char *)env);
+        child_putenv(env);
     if (chdir(w->dir) != 0)
         _exit(126);
     if (p->host != NULL)

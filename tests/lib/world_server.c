@@ -95,6 +95,18 @@ struct world_server *world_server_new(struct world *w, const char *name,
     return s;
 }
 
+/* Shows the log of this start alone. The tail of the whole file can be that of an earlier run. */
+static void fail_start(struct world_server *s)
+{
+    char *log = world_process_output(s->process);
+
+    fprintf(stderr, "--- %s, since this start\n%s", s->process->log, *log != 0 ? log : "(empty)\n");
+    free(log);
+    if (world_process_running(s->process))
+        world_fail(s->world, "server %s accepts no connection after %d ms", s->name, START_MS);
+    world_fail(s->world, "server %s ended (status %d) while it started", s->name, s->process->status);
+}
+
 void world_server_start(struct world_server *s)
 {
     uint64_t end = world_now_ms() + START_MS;
@@ -102,7 +114,7 @@ void world_server_start(struct world_server *s)
     world_process_start(s->process, NULL);
     while (!s->engine->accepts(s)) {
         if (!world_process_running(s->process) || world_now_ms() > end)
-            world_fail(s->world, "server %s does not start, see %s", s->name, s->process->log);
+            fail_start(s);
         world_sleep_ms(10);
     }
 }

@@ -44,7 +44,7 @@ void world_exec(const struct world *w, char *const *argv)
     const char *under = getenv("ASSENT_UNDER");
 
     if (under != NULL && *under != 0 && is_checked(w, argv[0]))
-        exec_under(strdup(under), argv);
+        exec_under(strdupa(under), argv);
     else
         execv(argv[0], argv);
     fprintf(stderr, "%s: %s\n", argv[0], strerror(errno));
