@@ -29,7 +29,8 @@ enum {
     STOPPED = 77,           /* by memory_exhausted() */
     EXITED = 78,            /* the product called exit() */
     LEAST_TRIES = 1,
-    SECONDS_EACH = 60,
+    CPU_SECONDS = 60,      /* ends a run that spins, whatever the load on the machine */
+    BLOCKED_SECONDS = 900, /* ends a run that waits forever */
 };
 
 /* Counting */
@@ -176,7 +177,8 @@ _Noreturn static void run_child(const struct group *g, const struct CMUnitTest *
     int rc;
 
     setpgid(0, 0);
-    alarm(SECONDS_EACH);
+    setrlimit(RLIMIT_CPU, &(struct rlimit){CPU_SECONDS, CPU_SECONDS + 1});
+    alarm(BLOCKED_SECONDS);
     if (g->output >= 0) {
         dup2(g->output, STDOUT_FILENO);
         dup2(g->output, STDERR_FILENO);
