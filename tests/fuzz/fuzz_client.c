@@ -564,47 +564,48 @@ static void put_answer(struct buf *to, const struct wire_message *m)
     buf_release(&b);
 }
 
-void fuzz_client_seed(struct fuzz_sink *to)
+/*
+ * Each seed opens a session. The steps cover a transaction with two direct branches, a one-phase commit at
+ * an agent, a rollback with both kinds of branch, an outcome lookup and a heartbeat.
+ */
+static const char *const stories[] = {
+    "00"
+    "000100"
+    "0000"
+    "0404"
+    "0404"
+    "00"
+    "0404"
+    "03"
+    "00"
+    "04ff00",
+    "00"
+    "001000"
+    "0000"
+    "000000"
+    "0300"
+    "050104ff00",
+    "00"
+    "002100"
+    "0000"
+    "00"
+    "0404"
+    "00"
+    "04"
+    "0021030000000000"
+    "0000",
+    "00"
+    "000100"
+    "0000"
+    "0404"
+    "0404"
+    "01000406000000"
+    "0707"
+    "0300",
+};
+
+static void seed_answers(struct fuzz_sink *to)
 {
-    /*
-     * Each seed opens a session. The steps cover a transaction with two direct branches, a one-phase commit at
-     * an agent, a rollback with both kinds of branch, an outcome lookup and a heartbeat.
-     */
-    static const char *const stories[] = {
-        "00"
-        "000100"
-        "0000"
-        "0404"
-        "0404"
-        "00"
-        "0404"
-        "03"
-        "00"
-        "04ff00",
-        "00"
-        "001000"
-        "0000"
-        "000000"
-        "0300"
-        "050104ff00",
-        "00"
-        "002100"
-        "0000"
-        "00"
-        "0404"
-        "00"
-        "04"
-        "0021030000000000"
-        "0000",
-        "00"
-        "000100"
-        "0000"
-        "0404"
-        "0404"
-        "01000406000000"
-        "0707"
-        "0300",
-    };
     static const struct wire_nodes nodes = {2, (const char **)(uintptr_t)addresses, 0, NULL};
     const struct wire_message answers[] = {
         {WIRE_SESSION, .session = {7, 1, nodes, {1000, 200, {NULL, 0}}}},
@@ -617,11 +618,6 @@ void fuzz_client_seed(struct fuzz_sink *to)
     };
     struct buf b;
 
-    for (size_t i = 0; i < sizeof stories / sizeof *stories; i++) {
-        buf_init(&b);
-        put_steps(&b, stories[i]);
-        fuzz_put_buf(to, &b);
-    }
     for (size_t i = 0; i < sizeof answers / sizeof *answers; i++) {
         buf_init(&b);
         if (i == 0)
@@ -635,4 +631,16 @@ void fuzz_client_seed(struct fuzz_sink *to)
         put_steps(&b, "000100000404040400000300");
         fuzz_put_buf(to, &b);
     }
+}
+
+void fuzz_client_seed(struct fuzz_sink *to)
+{
+    struct buf b;
+
+    for (size_t i = 0; i < sizeof stories / sizeof *stories; i++) {
+        buf_init(&b);
+        put_steps(&b, stories[i]);
+        fuzz_put_buf(to, &b);
+    }
+    seed_answers(to);
 }

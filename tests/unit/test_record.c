@@ -318,79 +318,79 @@ static void test_every_byte_flipped(void **state)
     buf_release(&entry);
 }
 
+static const struct branch_ref bad_kind = {1, 2, "a", NULL, NULL, NULL},
+                               no_resource = {1, 0, NULL, NULL, NULL, NULL},
+                               long_resource = {1, 0, name64, NULL, NULL, NULL},
+                               long_proof = {1, 0, "a", proof128, NULL, NULL};
+static const struct range upside_down = {2, 1};
+static const struct record bad_records[] = {
+    {.type = (enum record_type)0},
+    {.type = (enum record_type)(RECORD_REVOKE_KEY + 1)},
+    {.type = RECORD_OPEN_SESSION},
+    {.type = RECORD_OPEN_SESSION, .open_session = {.name = name64}},
+    {.type = RECORD_DECIDE},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 4}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .origin = 5}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = VERDICT_STAGED}},
+    {.type = RECORD_DECIDE,
+     .decide = {VERDICT_STAGED, ORIGIN_INSPECTION, .n_branches = 1, .branches = branches}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = VERDICT_STAGED, .n_branches = 2, .branches = branches}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .agents_finish = 2}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .reason = text256}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 65, .branches = branches}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &bad_kind}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &no_resource}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &long_resource}},
+    {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &long_proof}},
+    {.type = RECORD_ACKNOWLEDGE, .acknowledge = {65, ranges}},
+    {.type = RECORD_ACKNOWLEDGE, .acknowledge = {1, &upside_down}},
+    {.type = RECORD_HEURISTIC, .heuristic = {1, HEURISTIC_NONE, "a", NULL}},
+    {.type = RECORD_HEURISTIC, .heuristic = {1, 4, "a", NULL}},
+    {.type = RECORD_HEURISTIC, .heuristic = {1, 1, NULL, NULL}},
+    {.type = RECORD_HEURISTIC, .heuristic = {1, 1, name64, NULL}},
+    {.type = RECORD_HEURISTIC, .heuristic = {1, 1, "a", text256}},
+    {.type = RECORD_ADD_RESOURCE, .resource = {.name = "a", .kind = NULL}},
+    {.type = RECORD_ADD_RESOURCE, .resource = {.name = NULL, .kind = "a"}},
+    {.type = RECORD_ADD_RESOURCE, .resource = {.name = "a", .kind = name64}},
+    {.type = RECORD_REMOVE_RESOURCE, .resource = {.name = NULL}},
+    {.type = RECORD_DECLARE_RESOURCE, .resource = {NULL, "a", "b"}},
+    {.type = RECORD_DECLARE_RESOURCE, .resource = {"a", NULL, "b"}},
+    {.type = RECORD_DECLARE_RESOURCE, .resource = {"a", "b", NULL}},
+    {.type = RECORD_DECLARE_RESOURCE, .resource = {"a", "b", settings1024}},
+    {.type = RECORD_ALTER_RESOURCE, .resource = {"a", NULL, NULL}},
+    {.type = RECORD_ALTER_RESOURCE, .resource = {"a", NULL, settings1024}},
+    {.type = RECORD_ALTER_RESOURCE, .resource = {NULL, NULL, "b"}},
+    {.type = RECORD_ADD_NODE, .node = {0, "a"}},
+    {.type = RECORD_ADD_NODE, .node = {1, NULL}},
+    {.type = RECORD_ADD_NODE, .node = {1, ""}},
+    {.type = RECORD_ADD_NODE, .node = {1, proof128}},
+    {.type = RECORD_REMOVE_NODE, .node = {0, NULL}},
+    {.type = RECORD_RESTORE, .restore = {0, 1, 0, NULL}},
+    {.type = RECORD_RESTORE, .restore = {0, 1, 1, NULL}},
+    {.type = RECORD_RESTORE, .restore = {1, 1, 1, (const uint8_t *)"a"}},
+    {.type = RECORD_RESTORE, .restore = {2, 1, 1, (const uint8_t *)"a"}},
+    {.type = RECORD_ADD_KEY, .key = {{0}, "a", ROLE_CLIENT, ""}},
+    {.type = RECORD_ADD_KEY, .key = {SOME_KEY, NULL, ROLE_CLIENT, ""}},
+    {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "", ROLE_CLIENT, ""}},
+    {.type = RECORD_ADD_KEY, .key = {SOME_KEY, name64, ROLE_CLIENT, ""}},
+    {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", 0, ""}},
+    {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLES_ALL + 1, ""}},
+    {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLE_CLIENT, NULL}},
+    {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLE_CLIENT, grant512}},
+    {.type = RECORD_REVOKE_KEY, .key = {.name = "a"}},
+    {.type = RECORD_REVOKE_KEY, .key = {.key = SOME_KEY, .name = ""}},
+};
+
 /* The writer refuses any record that the reader would reject. */
 static void test_append_refuses(void **state)
 {
-    static const struct branch_ref bad_kind = {1, 2, "a", NULL, NULL, NULL},
-                                   no_resource = {1, 0, NULL, NULL, NULL, NULL},
-                                   long_resource = {1, 0, name64, NULL, NULL, NULL},
-                                   long_proof = {1, 0, "a", proof128, NULL, NULL};
-    static const struct range upside_down = {2, 1};
-    const struct record bad[] = {
-        {.type = (enum record_type)0},
-        {.type = (enum record_type)(RECORD_REVOKE_KEY + 1)},
-        {.type = RECORD_OPEN_SESSION},
-        {.type = RECORD_OPEN_SESSION, .open_session = {.name = name64}},
-        {.type = RECORD_DECIDE},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 4}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .origin = 5}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = VERDICT_STAGED}},
-        {.type = RECORD_DECIDE,
-         .decide = {VERDICT_STAGED, ORIGIN_INSPECTION, .n_branches = 1, .branches = branches}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = VERDICT_STAGED, .n_branches = 2, .branches = branches}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .agents_finish = 2}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .reason = text256}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 65, .branches = branches}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &bad_kind}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &no_resource}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &long_resource}},
-        {.type = RECORD_DECIDE, .decide = {.verdict = 1, .n_branches = 1, .branches = &long_proof}},
-        {.type = RECORD_ACKNOWLEDGE, .acknowledge = {65, ranges}},
-        {.type = RECORD_ACKNOWLEDGE, .acknowledge = {1, &upside_down}},
-        {.type = RECORD_HEURISTIC, .heuristic = {1, HEURISTIC_NONE, "a", NULL}},
-        {.type = RECORD_HEURISTIC, .heuristic = {1, 4, "a", NULL}},
-        {.type = RECORD_HEURISTIC, .heuristic = {1, 1, NULL, NULL}},
-        {.type = RECORD_HEURISTIC, .heuristic = {1, 1, name64, NULL}},
-        {.type = RECORD_HEURISTIC, .heuristic = {1, 1, "a", text256}},
-        {.type = RECORD_ADD_RESOURCE, .resource = {.name = "a", .kind = NULL}},
-        {.type = RECORD_ADD_RESOURCE, .resource = {.name = NULL, .kind = "a"}},
-        {.type = RECORD_ADD_RESOURCE, .resource = {.name = "a", .kind = name64}},
-        {.type = RECORD_REMOVE_RESOURCE, .resource = {.name = NULL}},
-        {.type = RECORD_DECLARE_RESOURCE, .resource = {NULL, "a", "b"}},
-        {.type = RECORD_DECLARE_RESOURCE, .resource = {"a", NULL, "b"}},
-        {.type = RECORD_DECLARE_RESOURCE, .resource = {"a", "b", NULL}},
-        {.type = RECORD_DECLARE_RESOURCE, .resource = {"a", "b", settings1024}},
-        {.type = RECORD_ALTER_RESOURCE, .resource = {"a", NULL, NULL}},
-        {.type = RECORD_ALTER_RESOURCE, .resource = {"a", NULL, settings1024}},
-        {.type = RECORD_ALTER_RESOURCE, .resource = {NULL, NULL, "b"}},
-        {.type = RECORD_ADD_NODE, .node = {0, "a"}},
-        {.type = RECORD_ADD_NODE, .node = {1, NULL}},
-        {.type = RECORD_ADD_NODE, .node = {1, ""}},
-        {.type = RECORD_ADD_NODE, .node = {1, proof128}},
-        {.type = RECORD_REMOVE_NODE, .node = {0, NULL}},
-        {.type = RECORD_RESTORE, .restore = {0, 1, 0, NULL}},
-        {.type = RECORD_RESTORE, .restore = {0, 1, 1, NULL}},
-        {.type = RECORD_RESTORE, .restore = {1, 1, 1, (const uint8_t *)"a"}},
-        {.type = RECORD_RESTORE, .restore = {2, 1, 1, (const uint8_t *)"a"}},
-        {.type = RECORD_ADD_KEY, .key = {{0}, "a", ROLE_CLIENT, ""}},
-        {.type = RECORD_ADD_KEY, .key = {SOME_KEY, NULL, ROLE_CLIENT, ""}},
-        {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "", ROLE_CLIENT, ""}},
-        {.type = RECORD_ADD_KEY, .key = {SOME_KEY, name64, ROLE_CLIENT, ""}},
-        {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", 0, ""}},
-        {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLES_ALL + 1, ""}},
-        {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLE_CLIENT, NULL}},
-        {.type = RECORD_ADD_KEY, .key = {SOME_KEY, "a", ROLE_CLIENT, grant512}},
-        {.type = RECORD_REVOKE_KEY, .key = {.name = "a"}},
-        {.type = RECORD_REVOKE_KEY, .key = {.key = SOME_KEY, .name = ""}},
-    };
-
     (void)state;
-    for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
+    for (size_t i = 0; i < sizeof bad_records / sizeof bad_records[0]; i++) {
         struct buf entry;
 
         buf_init(&entry);
         record_begin(&entry);
-        record_append(&entry, &bad[i]);
+        record_append(&entry, &bad_records[i]);
         assert_true(entry.failed);
         assert_int_equal(entry.len, 1);
         buf_release(&entry);

@@ -290,50 +290,9 @@ static void same_rows(const struct wire_rows *a, const struct wire_rows *b)
         assert_memory_equal(a->cells, b->cells, a->cells_len);
 }
 
-/* Compares the operator's messages and the other simple ones. */
-static void same_small(const struct wire_message *a, const struct wire_message *b)
+static void same_lookup_or_admin(const struct wire_message *a, const struct wire_message *b)
 {
     switch (a->type) {
-    case WIRE_OPEN_SESSION:
-        assert_int_equal(a->open_session.nonce, b->open_session.nonce);
-        assert_int_equal(a->open_session.session_timeout_ms, b->open_session.session_timeout_ms);
-        assert_int_equal(a->open_session.transaction_timeout_ms, b->open_session.transaction_timeout_ms);
-        same_text(a->open_session.name, b->open_session.name);
-        break;
-    case WIRE_SESSION:
-        assert_int_equal(a->session.group, b->session.group);
-        assert_int_equal(a->session.session, b->session.session);
-        same_nodes(&a->session.nodes, &b->session.nodes);
-        break;
-    case WIRE_DECIDED:
-        assert_int_equal(a->decided.verdict, b->decided.verdict);
-        assert_int_equal(a->decided.completed, b->decided.completed);
-        assert_int_equal(a->decided.heuristic, b->decided.heuristic);
-        same_text(a->decided.reason, b->decided.reason);
-        assert_int_equal(a->decided.report_at_once, b->decided.report_at_once);
-        break;
-    case WIRE_HOLD:
-        assert_int_equal(a->hold.token, b->hold.token);
-        assert_int_equal(a->hold.index, b->hold.index);
-        assert_int_equal(a->hold.n_resources, b->hold.n_resources);
-        for (size_t i = 0; i < a->hold.n_resources; i++)
-            same_text(a->hold.resources[i], b->hold.resources[i]);
-        break;
-    case WIRE_LOCK:
-        assert_true(txid_equal(&a->lock.id, &b->lock.id));
-        assert_int_equal(a->lock.request.handle, b->lock.request.handle);
-        assert_string_equal(a->lock.request.name, b->lock.request.name);
-        break;
-    case WIRE_LOCKED:
-        assert_int_equal(a->locked.state, b->locked.state);
-        assert_int_equal(a->locked.token, b->locked.token);
-        assert_string_equal(a->locked.text, b->locked.text);
-        break;
-    case WIRE_HELD:
-        assert_int_equal(a->held.code, b->held.code);
-        same_text(a->held.text, b->held.text);
-        assert_int_equal(a->held.index, b->held.index);
-        break;
     case WIRE_RESOLVED:
     case WIRE_OUTCOME:
         assert_true(txid_equal(&a->outcome.id, &b->outcome.id));
@@ -360,6 +319,62 @@ static void same_small(const struct wire_message *a, const struct wire_message *
         break;
     default:
         fail_msg("no comparison for %s", wire_type_name(a->type));
+    }
+}
+
+static void same_hold_or_lock(const struct wire_message *a, const struct wire_message *b)
+{
+    switch (a->type) {
+    case WIRE_HOLD:
+        assert_int_equal(a->hold.token, b->hold.token);
+        assert_int_equal(a->hold.index, b->hold.index);
+        assert_int_equal(a->hold.n_resources, b->hold.n_resources);
+        for (size_t i = 0; i < a->hold.n_resources; i++)
+            same_text(a->hold.resources[i], b->hold.resources[i]);
+        break;
+    case WIRE_LOCK:
+        assert_true(txid_equal(&a->lock.id, &b->lock.id));
+        assert_int_equal(a->lock.request.handle, b->lock.request.handle);
+        assert_string_equal(a->lock.request.name, b->lock.request.name);
+        break;
+    case WIRE_LOCKED:
+        assert_int_equal(a->locked.state, b->locked.state);
+        assert_int_equal(a->locked.token, b->locked.token);
+        assert_string_equal(a->locked.text, b->locked.text);
+        break;
+    case WIRE_HELD:
+        assert_int_equal(a->held.code, b->held.code);
+        same_text(a->held.text, b->held.text);
+        assert_int_equal(a->held.index, b->held.index);
+        break;
+    default:
+        same_lookup_or_admin(a, b);
+    }
+}
+
+static void same_session_or_verdict(const struct wire_message *a, const struct wire_message *b)
+{
+    switch (a->type) {
+    case WIRE_OPEN_SESSION:
+        assert_int_equal(a->open_session.nonce, b->open_session.nonce);
+        assert_int_equal(a->open_session.session_timeout_ms, b->open_session.session_timeout_ms);
+        assert_int_equal(a->open_session.transaction_timeout_ms, b->open_session.transaction_timeout_ms);
+        same_text(a->open_session.name, b->open_session.name);
+        break;
+    case WIRE_SESSION:
+        assert_int_equal(a->session.group, b->session.group);
+        assert_int_equal(a->session.session, b->session.session);
+        same_nodes(&a->session.nodes, &b->session.nodes);
+        break;
+    case WIRE_DECIDED:
+        assert_int_equal(a->decided.verdict, b->decided.verdict);
+        assert_int_equal(a->decided.completed, b->decided.completed);
+        assert_int_equal(a->decided.heuristic, b->decided.heuristic);
+        same_text(a->decided.reason, b->decided.reason);
+        assert_int_equal(a->decided.report_at_once, b->decided.report_at_once);
+        break;
+    default:
+        same_hold_or_lock(a, b);
     }
 }
 
@@ -417,7 +432,7 @@ static void same_message(const struct wire_message *a, const struct wire_message
         same_text(a->error.leader, b->error.leader);
         break;
     default:
-        same_small(a, b);
+        same_session_or_verdict(a, b);
     }
 }
 
