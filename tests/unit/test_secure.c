@@ -274,6 +274,7 @@ static void test_nobody_gets_between(void **state)
     assert_int_equal(to_server(&middle, &m, &r), SECURE_ANSWER);
     take_out(&m, &r);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_REFUSED);
+    assert_non_null(strstr(b.caller.why, "keys file"));
     /* The attacker shows the server's public key, but cannot sign for it. */
     memcpy(middle.server_identity.public_key, b.server_identity.public_key, KEY_SIZE);
     hello.len = secure_caller_hello(&b.caller, hello.bytes);
@@ -382,12 +383,14 @@ static void test_what_the_caller_does_not_await(void **state)
 {
     struct secure_result r;
     struct handshake h;
-    struct message m;
+    struct message m, again;
     struct both b;
 
     (void)state;
     both_open(&b);
     shake(&b, &h);
+    copy_of(&m, &h.welcome);
+    assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
     copy_of(&m, &h.ready);
     m.len--;
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
@@ -400,6 +403,10 @@ static void test_what_the_caller_does_not_await(void **state)
     m.len = secure_server_seal(b.server, r.session, REQUEST, "", 0, m.bytes);
     m.len--; /* too short even for the authentication tag */
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
+    m.len++;
+    copy_of(&again, &m);
+    assert_int_equal(to_caller(&b, &m, &r), SECURE_DATA);
+    assert_int_equal(to_caller(&b, &again, &r), SECURE_NOTHING);
     both_close(&b);
 }
 

@@ -193,15 +193,15 @@ static void encoding_without_memory(void **state)
         rc = wire_encode(&m, &b);
         countdown_set(0);
         assert_int_equal(rc, b.failed ? TX_ENOMEM : TX_OK);
-        if (rc == TX_OK)
-            break;
-        buf_reset(&b);
-        assert_int_equal(wire_encode(&m, &b), TX_OK);
+        assert_true(n > 1 || rc == TX_ENOMEM);
+        if (rc != TX_OK) {
+            buf_reset(&b);
+            assert_int_equal(wire_encode(&m, &b), TX_OK);
+        }
         assert_int_equal(b.len, whole.len);
         assert_memory_equal(b.data, whole.data, b.len);
         buf_release(&b);
     }
-    buf_release(&b);
     buf_release(&whole);
     free(s);
 }
@@ -385,7 +385,7 @@ static void cells_are_counted(void **state)
         assert_refused(&b, "rows message: cells");
     }
     /* Rows without columns take no bytes, so any number of them is valid. */
-    m.rows = (struct wire_rows){TX_OK, NULL, 0, UINT32_MAX, 0, NULL, 0, 0};
+    m.rows = (struct wire_rows){TX_OK, NULL, 0, UINT32_MAX, 0, NULL, 0, 0, NULL};
     b = encoded(&m);
     assert_int_equal(decode_exact(b.data, b.len, NULL), 0);
     buf_release(&b);
