@@ -48,6 +48,8 @@ $(UNITS): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/unit/countdown.o $(B)/tests/un
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) $(COUNTDOWN_WRAP:%=-Wl$(comma)--wrap=%) -o $@ $^ -lcmocka -lraft $(AGENT_LIBS)
 
+$(UNITS) $(E2ES) $(UPGRADES) $(B)/tests/monitoring/test_prometheus: $(B)/tests/lib/filter.o
+
 build-tests: all $(UNITS) $(E2ES) $(B)/tests/soak/soak $(B)/tests/sim/sim
 
 # A recursive make selects the variant, builds on all cores and sees the libraries that were just installed.

@@ -412,8 +412,6 @@ int main(void)
     };
     int failed;
 
-    if (getenv("ASSENT_TEST") != NULL)
-        cmocka_set_test_filter(getenv("ASSENT_TEST"));
     failed = cmocka_run_group_tests(tests, open_world, NULL);
     return world_free(world, failed != 0) && failed == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
 }

@@ -579,6 +579,5 @@ int main(void)
         TEST(test_an_error_behind_rows_is_reported),
     };
 
-    cmocka_set_test_filter(getenv("ASSENT_TEST"));
     return close_group(cmocka_run_group_tests(tests, open_group, NULL));
 }

@@ -618,6 +618,5 @@ int main(void)
         TEST(test_settings),
     };
 
-    cmocka_set_test_filter(getenv("ASSENT_TEST"));
     return close_group(cmocka_run_group_tests(tests, open_group, NULL));
 }

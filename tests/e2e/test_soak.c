@@ -91,6 +91,5 @@ int main(void)
         cmocka_unit_test(test_falsified_bank_is_found),
     };
 
-    cmocka_set_test_filter(getenv("ASSENT_TEST"));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -77,8 +77,7 @@ struct kit_options {
     const char *host; /* see world.h */
 };
 
-/* Call this first in main(). In a client process it runs the client's job and exits. The environment variable
- * ASSENT_TEST selects tests by name; * and ? are wildcards. */
+/* Call this first in main(). In a client process it runs the client's job and exits. */
 void kit_main(int argc, char **argv);
 /* Fails the running test. Use it as world_options.fail. */
 void kit_fail(const char *message);

@@ -587,8 +587,6 @@ int main(void)
         cmocka_unit_test(disk_full_on_follower),
     };
 
-    if (getenv("ASSENT_TEST_ONLY") != NULL)
-        cmocka_set_test_filter(getenv("ASSENT_TEST_ONLY"));
     log_init("test_replog_group", getenv("ASSENT_TEST_LOG") != NULL ? LOG_INFO : LOG_ERROR);
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
