@@ -64,12 +64,8 @@ static void maria_work_rows_result(struct maria_work *w, const struct maria_resu
 
 static void maria_work_gone(struct maria_work *w, int code, const char *why)
 {
-    bool abandoned = w->caller.abandoned;
-
     rm_mariadb_work_over(w);
-    rm_caller_answer_error(&w->caller, code, why, !abandoned); /* frees `w`, unless it was abandoned */
-    if (abandoned)
-        rm_caller_answer(&w->caller, code == TX_EHEURISTIC ? RM_HEURISTIC_COMMIT : RM_DONE, why, NULL);
+    rm_caller_end_statement(&w->caller, code, why);
 }
 
 /* The server has refused XA START. Usually the name is taken, because the branch was prepared before a

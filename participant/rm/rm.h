@@ -162,7 +162,8 @@ struct rm_ops {
      *   prepared after all, the next scan sees it.
      *   RM_UNKNOWN: a branch of this name is prepared, and stays so. Either the work was a duplicate, or
      *   its last statement has prepared it.
-     *   RM_HEURISTIC_COMMIT: the work was a duplicate, and the branch itself is committed. */
+     *   RM_HEURISTIC_COMMIT: the work was a duplicate, and the branch itself is committed. Or the statement
+     *   under way has ended the transaction, so the work may be committed. */
     void (*abandon)(struct rm_work *work, rm_answer_cb done, void *arg);
     /* Frees a work that is prepared, committed, rolled back or lost. If its outcome is unknown, free it only
      * when look() no longer needs it. */

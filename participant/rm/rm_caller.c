@@ -107,11 +107,11 @@ void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, boo
  * transaction back. */
 void rm_caller_end_statement(struct rm_caller *c, int code, const char *text)
 {
-    bool abandoned = c->abandoned;
+    bool abandoned = c->abandoned, is_heuristic = code == TX_EHEURISTIC;
 
     rm_caller_answer_error(c, code == TX_EUNKNOWN ? TX_EROLLBACK : code, text, !abandoned);
     if (abandoned) /* if the work was not abandoned, the callback has freed `c` */
-        rm_caller_answer(c, RM_DONE, NULL, NULL);
+        rm_caller_answer(c, is_heuristic ? RM_HEURISTIC_COMMIT : RM_DONE, is_heuristic ? text : NULL, NULL);
 }
 
 const char *rm_caller_proof(const struct rm_caller *c)

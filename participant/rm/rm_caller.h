@@ -66,7 +66,7 @@ void rm_caller_refuse_rows(struct rm_caller *c, const char *why);
 void rm_caller_answer_rows(struct rm_caller *c, uint64_t affected, const char *early_vote, bool lost);
 void rm_caller_answer_error(struct rm_caller *c, int code, const char *text, bool lost);
 /* Completes exec() with an error when the work has ended during the statement. Also completes abandon(), if
- * that was called. */
+ * that was called: with RM_HEURISTIC_COMMIT for TX_EHEURISTIC, and otherwise with RM_DONE. */
 void rm_caller_end_statement(struct rm_caller *c, int code, const char *text);
 
 /* Helpers for rm_ops.prove() */

@@ -112,18 +112,22 @@ static void test_an_end_is_never_a_success(void **state)
     world_sql(bank, "ROLLBACK PREPARED 'foo'");
 }
 
-/* The answer comes while the branch is being abandoned. */
+/* The server has committed, but the driver reads the answer only after the branch was abandoned. */
 static void test_an_end_meets_a_rollback(void **state)
 {
+    const char *count = "SELECT count(*) FROM receipts";
+    int64_t before = world_sql_number(bank, count);
     struct rm_work *w = begin("COMMIT");
 
     (void)state;
+    for (uint64_t end = world_now_ms() + TURNS_MS; world_sql_number(bank, count) == before; world_sleep_ms(5))
+        assert_true(world_now_ms() < end);
     seen.came = false;
     rm_pg_work_abandon(w, answered, NULL);
     turn_until(&seen.came);
-    assert_int_equal(seen.outcome, RM_DONE);
+    assert_int_equal(seen.outcome, RM_HEURISTIC_COMMIT);
     assert_true(seen.rows_came);
-    assert_int_not_equal(seen.code, TX_OK);
+    assert_int_equal(seen.code, TX_EHEURISTIC);
     rm_pg_work_end(w);
 }
 
