@@ -124,16 +124,6 @@ bool rm_pg_command_reset_role(struct pg_finish *f, void (*resume)(struct pg_fini
     return true;
 }
 
-void rm_pg_command_take_reset(struct pg_finish *f, const PGresult *r)
-{
-    if (!rm_pg_is_tag(r, "RESET")) {
-        rm_conn_lost(&f->conn->base, "cannot return to the agent's role");
-        return;
-    }
-    f->conn->role[0] = '\0';
-    f->resume(f);
-}
-
 void rm_pg_command_ask_owner(struct pg_finish *f)
 {
     char sql[sizeof PG_PREPARED_ROW + GID_SIZE + 8];

@@ -323,7 +323,8 @@ static void finish_replied(struct pg_job *job, struct pg_conn *c, const struct p
         finish_take_results(f, reply);
         return;
     case PG_FINISH_RESET:
-        rm_pg_command_take_reset(f, first);
+        if (rm_pg_conn_take_reset(f->conn, reply))
+            f->resume(f);
         return;
     case PG_FINISH_HISTORY:
         finish_take_history(f, rm_pg_result(reply, reply->n - 1));

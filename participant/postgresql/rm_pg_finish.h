@@ -63,7 +63,6 @@ void rm_pg_command_send(struct pg_finish *f);
 /* Questions need the agent's own role, because an application's role may lack the rights. If the connection has
  * another role, this resets it, returns true, and calls `resume` later. */
 bool rm_pg_command_reset_role(struct pg_finish *f, void (*resume)(struct pg_finish *f));
-void rm_pg_command_take_reset(struct pg_finish *f, const PGresult *r);
 /* Asks who has prepared the branch. */
 void rm_pg_command_ask_owner(struct pg_finish *f);
 /* Takes the reply to rm_pg_command_ask_owner(), and sends the command as that owner. */

@@ -192,6 +192,9 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r);
 /* Returns the job's connection to the pool. Set `clean` if the job has changed nothing in the session, except
  * perhaps the role. */
 void rm_pg_conn_release(struct pg_conn *c, bool clean);
+/* Takes the reply to RESET ROLE or DISCARD ALL. Returns true if the connection has the agent's role again.
+ * Otherwise it closes the connection and drops its job. */
+bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
 /* Asks the server to stop the present statement. This is done in a thread, because libpq blocks there. */
 void rm_pg_conn_cancel(struct pg_conn *c);
 
@@ -319,8 +322,9 @@ const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, 
                           char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */
 void rm_pg_lineage_question(const struct pg_conn *c, char sql[96]);
-/* Evaluates the reply to rm_pg_lineage_question(), with the same result as rm_pg_lineage(). Sets *again if the
- * server could not answer now; `text` then says why. */
+/* Evaluates the reply to rm_pg_lineage_question(). Returns NULL if the vote's xid still means the same
+ * transaction on this server. Otherwise it returns `text`, which says why it does not or why that is unknown.
+ * Sets *again if the server could not answer now. */
 const char *rm_pg_lineage_answer(const struct pg_conn *c, const struct pg_proof *vote, const PGresult *r,
                                  bool *again, char text[TEXT_LIMIT + 1]);
 /* Finds the LSN at which a later timeline forked from `timeline`, given the later one's history (PostgreSQL 15

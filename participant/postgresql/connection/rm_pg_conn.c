@@ -254,16 +254,22 @@ void rm_pg_send_work(struct pg_conn *c, const struct pg_request *r)
 
 /* Releasing a connection, and cancelling its statement */
 
-static void clean_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply)
 {
-    (void)job;
     if (reply->n == 0 ||
         !(rm_pg_is_tag(reply->results[0], "DISCARD ALL") || rm_pg_is_tag(reply->results[0], "RESET"))) {
         rm_conn_lost(&c->base, "the session cannot be cleaned");
-        return;
+        return false;
     }
     c->role[0] = '\0';
-    rm_conn_enter(&c->base, RM_CONN_IDLE);
+    return true;
+}
+
+static void clean_replied(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply)
+{
+    (void)job;
+    if (rm_pg_conn_take_reset(c, reply))
+        rm_conn_enter(&c->base, RM_CONN_IDLE);
 }
 
 static void conn_clean(struct pg_conn *c, const char *sql)
