@@ -170,15 +170,52 @@ static void record_put_key(struct buf *b, const struct record *r)
     buf_put_str(b, r->key.grant);
 }
 
+static void record_put_open_session(struct buf *b, const struct record *r)
+{
+    buf_put_u64(b, r->open_session.nonce);
+    buf_put_u32(b, r->open_session.session_timeout_ms);
+    buf_put_u32(b, r->open_session.transaction_timeout_ms);
+    buf_put_str(b, r->open_session.name);
+    buf_put_bytes(b, r->open_session.owner, KEY_SIZE);
+}
+
+static void record_put_heuristic(struct buf *b, const struct record *r)
+{
+    buf_put_u16(b, r->heuristic.branch);
+    buf_put_u8(b, r->heuristic.kind);
+    buf_put_str(b, r->heuristic.resource);
+    buf_put_str(b, r->heuristic.text);
+}
+
+static void record_put_resource(struct buf *b, const struct record *r)
+{
+    buf_put_str(b, r->resource.name);
+    if (r->type == RECORD_ADD_RESOURCE || r->type == RECORD_DECLARE_RESOURCE)
+        buf_put_str(b, r->resource.kind);
+    if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
+        buf_put_str(b, r->resource.settings);
+}
+
+static void record_put_node(struct buf *b, const struct record *r)
+{
+    buf_put_u64(b, r->node.id);
+    if (r->type == RECORD_ADD_NODE)
+        buf_put_str(b, r->node.address);
+}
+
+static void record_put_restore(struct buf *b, const struct record *r)
+{
+    buf_put_u64(b, r->restore.at);
+    buf_put_u64(b, r->restore.total);
+    buf_put_u32(b, r->restore.len);
+    buf_put_bytes(b, r->restore.data, r->restore.len);
+}
+
 static void record_put_body(struct buf *b, const struct record *r)
 {
     switch (r->type) {
     case RECORD_OPEN_SESSION:
-        buf_put_u64(b, r->open_session.nonce);
-        buf_put_u32(b, r->open_session.session_timeout_ms);
-        buf_put_u32(b, r->open_session.transaction_timeout_ms);
-        buf_put_str(b, r->open_session.name);
-        buf_put_bytes(b, r->open_session.owner, KEY_SIZE);
+        record_put_open_session(b, r);
         break;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:
@@ -193,39 +230,20 @@ static void record_put_body(struct buf *b, const struct record *r)
         put_acknowledge(b, r);
         break;
     case RECORD_HEURISTIC:
-        buf_put_u16(b, r->heuristic.branch);
-        buf_put_u8(b, r->heuristic.kind);
-        buf_put_str(b, r->heuristic.resource);
-        buf_put_str(b, r->heuristic.text);
+        record_put_heuristic(b, r);
         break;
     case RECORD_ADD_RESOURCE:
-        buf_put_str(b, r->resource.name);
-        buf_put_str(b, r->resource.kind);
-        break;
     case RECORD_DECLARE_RESOURCE:
-        buf_put_str(b, r->resource.name);
-        buf_put_str(b, r->resource.kind);
-        buf_put_str(b, r->resource.settings);
-        break;
     case RECORD_ALTER_RESOURCE:
-        buf_put_str(b, r->resource.name);
-        buf_put_str(b, r->resource.settings);
-        break;
     case RECORD_REMOVE_RESOURCE:
-        buf_put_str(b, r->resource.name);
+        record_put_resource(b, r);
         break;
     case RECORD_ADD_NODE:
-        buf_put_u64(b, r->node.id);
-        buf_put_str(b, r->node.address);
-        break;
     case RECORD_REMOVE_NODE:
-        buf_put_u64(b, r->node.id);
+        record_put_node(b, r);
         break;
     case RECORD_RESTORE:
-        buf_put_u64(b, r->restore.at);
-        buf_put_u64(b, r->restore.total);
-        buf_put_u32(b, r->restore.len);
-        buf_put_bytes(b, r->restore.data, r->restore.len);
+        record_put_restore(b, r);
         break;
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
@@ -355,17 +373,54 @@ static void get_acknowledge(struct record_reader *reader, struct record *r)
     r->acknowledge.ranges = reader->ranges;
 }
 
+static void record_get_open_session(struct cur *c, struct record *r)
+{
+    r->open_session.nonce = cur_u64(c);
+    r->open_session.session_timeout_ms = cur_u32(c);
+    r->open_session.transaction_timeout_ms = cur_u32(c);
+    r->open_session.name = cur_str_required(c, NAME_LIMIT);
+    record_get_key_bytes(c, r->open_session.owner);
+}
+
+static void record_get_heuristic(struct cur *c, struct record *r)
+{
+    r->heuristic.branch = cur_u16(c);
+    r->heuristic.kind = cur_u8(c);
+    r->heuristic.resource = cur_str_required(c, NAME_LIMIT);
+    r->heuristic.text = cur_str(c, TEXT_LIMIT);
+}
+
+static void record_get_resource(struct cur *c, struct record *r)
+{
+    r->resource.name = cur_str_required(c, NAME_LIMIT);
+    if (r->type == RECORD_ADD_RESOURCE || r->type == RECORD_DECLARE_RESOURCE)
+        r->resource.kind = cur_str_required(c, NAME_LIMIT);
+    if (r->type == RECORD_DECLARE_RESOURCE || r->type == RECORD_ALTER_RESOURCE)
+        r->resource.settings = cur_str_required(c, SETTINGS_LIMIT);
+}
+
+static void record_get_node(struct cur *c, struct record *r)
+{
+    r->node.id = cur_u64(c);
+    if (r->type == RECORD_ADD_NODE)
+        r->node.address = cur_str_required(c, ADDRESS_LIMIT);
+}
+
+static void record_get_restore(struct cur *c, struct record *r)
+{
+    r->restore.at = cur_u64(c);
+    r->restore.total = cur_u64(c);
+    r->restore.len = cur_u32(c);
+    r->restore.data = cur_bytes(c, r->restore.len);
+}
+
 static void record_get_body(struct record_reader *reader, struct record *r)
 {
     struct cur *c = &reader->cur;
 
     switch (r->type) {
     case RECORD_OPEN_SESSION:
-        r->open_session.nonce = cur_u64(c);
-        r->open_session.session_timeout_ms = cur_u32(c);
-        r->open_session.transaction_timeout_ms = cur_u32(c);
-        r->open_session.name = cur_str_required(c, NAME_LIMIT);
-        record_get_key_bytes(c, r->open_session.owner);
+        record_get_open_session(c, r);
         break;
     case RECORD_CLOSE_SESSION:
     case RECORD_EXPIRE_SESSION:
@@ -380,39 +435,20 @@ static void record_get_body(struct record_reader *reader, struct record *r)
         get_acknowledge(reader, r);
         break;
     case RECORD_HEURISTIC:
-        r->heuristic.branch = cur_u16(c);
-        r->heuristic.kind = cur_u8(c);
-        r->heuristic.resource = cur_str_required(c, NAME_LIMIT);
-        r->heuristic.text = cur_str(c, TEXT_LIMIT);
+        record_get_heuristic(c, r);
         break;
     case RECORD_ADD_RESOURCE:
-        r->resource.name = cur_str_required(c, NAME_LIMIT);
-        r->resource.kind = cur_str_required(c, NAME_LIMIT);
-        break;
     case RECORD_DECLARE_RESOURCE:
-        r->resource.name = cur_str_required(c, NAME_LIMIT);
-        r->resource.kind = cur_str_required(c, NAME_LIMIT);
-        r->resource.settings = cur_str_required(c, SETTINGS_LIMIT);
-        break;
     case RECORD_ALTER_RESOURCE:
-        r->resource.name = cur_str_required(c, NAME_LIMIT);
-        r->resource.settings = cur_str_required(c, SETTINGS_LIMIT);
-        break;
     case RECORD_REMOVE_RESOURCE:
-        r->resource.name = cur_str_required(c, NAME_LIMIT);
+        record_get_resource(c, r);
         break;
     case RECORD_ADD_NODE:
-        r->node.id = cur_u64(c);
-        r->node.address = cur_str_required(c, ADDRESS_LIMIT);
-        break;
     case RECORD_REMOVE_NODE:
-        r->node.id = cur_u64(c);
+        record_get_node(c, r);
         break;
     case RECORD_RESTORE:
-        r->restore.at = cur_u64(c);
-        r->restore.total = cur_u64(c);
-        r->restore.len = cur_u32(c);
-        r->restore.data = cur_bytes(c, r->restore.len);
+        record_get_restore(c, r);
         break;
     case RECORD_ADD_KEY:
     case RECORD_REVOKE_KEY:
