@@ -23,6 +23,8 @@
 #include "coordinator/leader/sessions.h"
 
 enum {
+    /* How long end records and acknowledgements wait to share a log entry with other records. */
+    LAZY_MS = 100,
     /* A longer pause between two ticks means that the process was stopped, or its machine slept. */
     STANDSTILL_MS = 2000,
 };
@@ -65,8 +67,8 @@ int leader_new(struct leader **out, uint64_t group, const struct leader_options 
     ld->options = *options;
     set_defaults(&ld->options);
     ld->ops = *ops;
-    ld->ticket = 1;
-    buf_init(&ld->entry);
+    ld->batch.ticket = 1;
+    buf_init(&ld->batch.entry);
     *out = ld;
     return 0;
 }
@@ -86,9 +88,9 @@ static void leader_clear(struct leader *ld, bool notify)
     lookups_clear(ld, notify);
     agents_clear(ld, notify);
     trust_clear(ld);
-    buf_reset(&ld->entry);
-    ld->n_records = 0;
-    ld->lazy_since = 0;
+    buf_reset(&ld->batch.entry);
+    ld->batch.n_records = 0;
+    ld->batch.lazy_since = 0;
 }
 
 void leader_set_group(struct leader *ld, uint64_t group)
@@ -102,7 +104,7 @@ void leader_free(struct leader *ld)
     if (ld == NULL)
         return;
     leader_clear(ld, false);
-    buf_release(&ld->entry);
+    buf_release(&ld->batch.entry);
     ledger_free(ld->ledger);
     free(ld);
 }
@@ -212,11 +214,11 @@ void leader_tick(struct leader *ld, uint64_t now, uint64_t wall)
     set_time(ld, now, wall);
     if (!ld->leading)
         return;
-    if (now - ld->ticked > STANDSTILL_MS) {
+    if (now - ld->loop.ticked_ms > STANDSTILL_MS) {
         sessions_refresh(ld);
         agents_refresh(ld);
     }
-    ld->ticked = now;
+    ld->loop.ticked_ms = now;
     sessions_tick(ld);
     flights_tick(ld);
     recovery_tick(ld);
@@ -234,14 +236,14 @@ void leader_flush(struct leader *ld, uint64_t now)
         return;
     holds_flush(ld);
     lock_calls_flush(ld);
-    if (ld->lazy_since != 0 && (ld->n_records > 0 || now + 1 - ld->lazy_since >= LAZY_MS)) {
-        ld->lazy_since = 0;
+    if (ld->batch.lazy_since != 0 && (ld->batch.n_records > 0 || now + 1 - ld->batch.lazy_since >= LAZY_MS)) {
+        ld->batch.lazy_since = 0;
         sessions_flush(ld);
         flights_flush(ld);
     }
-    if (ld->n_records > 0)
+    if (ld->batch.n_records > 0)
         leader_propose(ld);
-    if (ld->nodes_changed)
+    if (ld->sessions.nodes_changed)
         sessions_list_nodes(ld);
     agents_flush(ld);
 }
@@ -358,17 +360,17 @@ static void follow_up(struct leader *ld, const struct record *r, const struct le
         break;
     case RECORD_ADD_NODE:
     case RECORD_REMOVE_NODE:
-        ld->nodes_changed = true;
+        ld->sessions.nodes_changed = true;
         break;
     case RECORD_ADD_KEY:
-        ld->nodes_changed = ld->nodes_changed || (r->key.roles & ROLE_COORDINATOR) != 0;
+        ld->sessions.nodes_changed = ld->sessions.nodes_changed || (r->key.roles & ROLE_COORDINATOR) != 0;
         agents_keys_changed(ld);
         break;
     case RECORD_GRANT_KEY:
         agents_granted(ld, r->key.name);
         break;
     case RECORD_REVOKE_KEY:
-        ld->nodes_changed = true;
+        ld->sessions.nodes_changed = true;
         sessions_revoked(ld);
         agents_revoked(ld, r->key.key);
         break;
@@ -392,10 +394,10 @@ int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *da
     ld->now = now;
     ld->counters.entries++;
     ld->holds.applied_index = index;
-    rc = record_open(&ld->reader, data, len, e);
+    rc = record_open(&ld->loop.reader, data, len, e);
     if (rc != 0)
         return rc;
-    while ((rc = record_next(&ld->reader, &r, e)) > 0) {
+    while ((rc = record_next(&ld->loop.reader, &r, e)) > 0) {
         if (ledger_apply(ld->ledger, index, &r, &result) != 0)
             return err_set(e, TX_ENOMEM, "apply entry %llu: out of memory", (unsigned long long)index);
         count_applied_record(ld, &r, &result);
@@ -447,7 +449,7 @@ void leader_set_role(struct leader *ld, uint64_t now, uint64_t wall, bool leadin
         leader_clear(ld, true);
         return;
     }
-    ld->leading_since = ld->ticked = now;
+    ld->leading_since = ld->loop.ticked_ms = now;
     sessions_begin(ld);
     ledger_each_decision(ld->ledger, adopt_one, ld);
     nodes_begin(ld);

@@ -139,7 +139,7 @@ static struct wire_message alive_message(struct leader *ld, const struct lease *
 /* Notes that this answer brings the client the list of coordinators. */
 static void note_listed(const struct leader *ld, struct lease *lease, const struct reply_to *to, bool opening)
 {
-    lease->node_keys_sent = ld->node_keys_version;
+    lease->node_keys_sent = ld->trust.node_keys_version;
     lease->listed = *to;
     lease->listed_at_opening = opening;
 }
@@ -169,7 +169,7 @@ void sessions_list_nodes(struct leader *ld)
 {
     struct lease *lease, *next;
 
-    ld->nodes_changed = false;
+    ld->sessions.nodes_changed = false;
     HASH_ITER(hh, ld->leases, lease, next)
     {
         struct wire_message m =

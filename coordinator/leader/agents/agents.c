@@ -127,7 +127,7 @@ static void answer_pull(struct leader *ld, struct known_agent *a, size_t n)
                                 .n_definitions = definitions_take(ld, a),
                                 .definitions = ld->out.definitions,
                                 .nodes = nodes_list(ld)};
-    a->node_keys_sent = ld->node_keys_version;
+    a->node_keys_sent = ld->trust.node_keys_version;
     add_clients(ld, a, &m.work);
     a->parked = ld->now - a->heard_ms < PULL_OPEN_MS;
     a->due_ms = ld->now + KEEPALIVE_MS;

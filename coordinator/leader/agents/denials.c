@@ -15,7 +15,7 @@ enum {
 
 static void denial_free(struct leader *ld, struct denied_resource *n)
 {
-    HASH_DEL(ld->denials, n);
+    HASH_DEL(ld->denials.by_resource, n);
     free(n);
 }
 
@@ -23,7 +23,7 @@ void denials_clear(struct leader *ld)
 {
     struct denied_resource *n, *next;
 
-    HASH_ITER(hh, ld->denials, n, next)
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
     {
         denial_free(ld, n);
     }
@@ -39,7 +39,7 @@ static struct denied_resource *denials_find(const struct leader *ld, const char 
 {
     struct denied_resource *n;
 
-    HASH_FIND_STR(ld->denials, resource, n);
+    HASH_FIND_STR(ld->denials.by_resource, resource, n);
     return n;
 }
 
@@ -54,14 +54,14 @@ static bool denials_make_room(struct leader *ld)
 {
     struct denied_resource *n, *next;
 
-    if (HASH_COUNT(ld->denials) < DENIAL_LIMIT)
+    if (HASH_COUNT(ld->denials.by_resource) < DENIAL_LIMIT)
         return true;
-    HASH_ITER(hh, ld->denials, n, next)
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
     {
         if (!is_current(ld, n))
             denial_free(ld, n);
     }
-    return HASH_COUNT(ld->denials) < DENIAL_LIMIT;
+    return HASH_COUNT(ld->denials.by_resource) < DENIAL_LIMIT;
 }
 
 static void denial_new(struct leader *ld, const struct caller *caller, const char *agent, const char *resource)
@@ -72,14 +72,14 @@ static void denial_new(struct leader *ld, const struct caller *caller, const cha
         return;
     n = leader_alloc(1, sizeof *n);
     n->heard_ms = ld->now;
-    n->is_unlogged = ld->has_unlogged_denial = true;
+    n->is_unlogged = ld->denials.has_unlogged = true;
     memcpy(n->key, caller->key, KEY_SIZE);
     snprintf(n->resource, sizeof n->resource, "%s", resource);
     snprintf(n->agent, sizeof n->agent, "%s", agent);
     snprintf(n->key_name, sizeof n->key_name, "%s", caller->name);
     snprintf(n->text, sizeof n->text, "agent %s may not serve it: its key \"%s\" does not name this resource",
              agent, caller->name);
-    HASH_ADD_STR(ld->denials, resource, n);
+    HASH_ADD_STR(ld->denials.by_resource, resource, n);
 }
 
 /* If several agents offer the resource, the first one is noted until it falls silent. */
@@ -129,7 +129,7 @@ static void denials_reply(struct leader *ld, const struct caller *caller, const 
     char list[DENIAL_LIST];
     size_t at = 0;
 
-    HASH_ITER(hh, ld->denials, n, next)
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
     {
         if (strcmp(n->agent, agent) == 0 && is_current(ld, n) && at < sizeof list)
             at += (size_t)snprintf(list + at, sizeof list - at, "%s%s", at > 0 ? ", " : "", n->resource);
@@ -162,9 +162,9 @@ bool leader_take_denial(struct leader *ld, struct leader_denial *out)
 {
     struct denied_resource *n, *next;
 
-    if (!ld->has_unlogged_denial)
+    if (!ld->denials.has_unlogged)
         return false;
-    HASH_ITER(hh, ld->denials, n, next)
+    HASH_ITER(hh, ld->denials.by_resource, n, next)
     {
         if (n->is_unlogged) {
             n->is_unlogged = false;
@@ -172,6 +172,6 @@ bool leader_take_denial(struct leader *ld, struct leader_denial *out)
             return true;
         }
     }
-    ld->has_unlogged_denial = false;
+    ld->denials.has_unlogged = false;
     return false;
 }

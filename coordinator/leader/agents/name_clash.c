@@ -33,7 +33,7 @@ static void name_clash_heard(struct leader *ld, struct known_agent *a)
         return;
     if (!name_clash_exists(ld, a)) {
         n->is_unlogged = true;
-        ld->has_unlogged_clash = true;
+        ld->name_clash.has_unlogged = true;
     }
     n->heard_ms = ld->now;
 }
@@ -66,7 +66,7 @@ bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out)
 {
     struct known_agent *a, *next;
 
-    if (!ld->has_unlogged_clash)
+    if (!ld->name_clash.has_unlogged)
         return false;
     HASH_ITER(hh, ld->agents, a, next)
     {
@@ -76,6 +76,6 @@ bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out)
             return true;
         }
     }
-    ld->has_unlogged_clash = false;
+    ld->name_clash.has_unlogged = false;
     return false;
 }

@@ -29,7 +29,7 @@ bool pending_is_full(const struct leader *ld)
     const struct pending_inquiry *i;
     size_t n_proposals, n_inquiries;
 
-    DL_COUNT(ld->proposals, a, n_proposals);
+    DL_COUNT(ld->pending.proposals, a, n_proposals);
     DL_COUNT(ld->pending.inquiries, i, n_inquiries);
     return n_proposals + n_inquiries >= PENDING_LIMIT;
 }
@@ -44,7 +44,7 @@ struct pending_proposal *pending_add_proposal(struct leader *ld, uint64_t ticket
     a->ticket = ticket;
     a->done = done;
     a->arg = arg;
-    DL_APPEND(ld->proposals, a);
+    DL_APPEND(ld->pending.proposals, a);
     return a;
 }
 
@@ -62,10 +62,10 @@ void pending_proposed(struct leader *ld, uint64_t ticket, bool committed)
 {
     struct pending_proposal *a, *next, *ended = NULL;
 
-    DL_FOREACH_SAFE(ld->proposals, a, next)
+    DL_FOREACH_SAFE(ld->pending.proposals, a, next)
     {
         if (a->ticket == ticket) {
-            DL_DELETE(ld->proposals, a);
+            DL_DELETE(ld->pending.proposals, a);
             DL_APPEND(ended, a);
         }
     }
@@ -167,9 +167,9 @@ void pending_tick(struct leader *ld)
 
 void pending_clear(struct leader *ld, bool notify)
 {
-    struct pending_proposal *proposals = ld->proposals, *a, *next;
+    struct pending_proposal *proposals = ld->pending.proposals, *a, *next;
 
-    ld->proposals = NULL;
+    ld->pending.proposals = NULL;
     DL_FOREACH_SAFE(proposals, a, next)
     {
         if (notify)

@@ -46,42 +46,42 @@ void leader_propose(struct leader *ld)
     size_t len;
     uint8_t *data;
 
-    if (ld->entry.failed)
+    if (ld->batch.entry.failed)
         memory_exhausted("an entry of the log");
-    data = buf_detach(&ld->entry, &len);
-    ld->n_records = 0;
-    ld->ops.propose(ld->ops.ctx, data, len, ld->ticket++);
+    data = buf_detach(&ld->batch.entry, &len);
+    ld->batch.n_records = 0;
+    ld->ops.propose(ld->ops.ctx, data, len, ld->batch.ticket++);
 }
 
 uint64_t leader_log(struct leader *ld, struct record *r)
 {
     assert(record_version(r) <= RECORD_COMMON || readers_check(ld, record_version(r), NULL) == TX_OK);
     r->at_ms = leader_wall(ld);
-    if (ld->n_records > 0 && ld->entry.len > ENTRY_LIMIT)
+    if (ld->batch.n_records > 0 && ld->batch.entry.len > ENTRY_LIMIT)
         leader_propose(ld);
-    if (ld->n_records++ == 0)
-        record_begin(&ld->entry);
-    record_append(&ld->entry, r);
-    return ld->ticket;
+    if (ld->batch.n_records++ == 0)
+        record_begin(&ld->batch.entry);
+    record_append(&ld->batch.entry, r);
+    return ld->batch.ticket;
 }
 
 void leader_keep_together(struct leader *ld)
 {
-    if (ld->entry.len > ENTRY_LIMIT / 2)
+    if (ld->batch.entry.len > ENTRY_LIMIT / 2)
         leader_propose(ld);
 }
 
 uint64_t leader_barrier(struct leader *ld)
 {
-    if (ld->n_records++ == 0)
-        record_begin(&ld->entry);
-    return ld->ticket;
+    if (ld->batch.n_records++ == 0)
+        record_begin(&ld->batch.entry);
+    return ld->batch.ticket;
 }
 
 void leader_propose_soon(struct leader *ld)
 {
-    if (ld->lazy_since == 0)
-        ld->lazy_since = ld->now + 1; /* + 1 avoids 0, which means that nothing waits */
+    if (ld->batch.lazy_since == 0)
+        ld->batch.lazy_since = ld->now + 1; /* + 1 avoids 0, which means that nothing waits */
 }
 
 const char *leader_address(const struct leader *ld)

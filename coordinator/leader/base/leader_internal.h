@@ -31,9 +31,7 @@
 enum {
     PENDING_LIMIT = 256,   /* operators' proposals and questions to agents, together */
     ENTRY_LIMIT = 1 << 17, /* bytes in the gathered entry after which it is proposed at once */
-    /* How long end records and acknowledgements wait to share a log entry with other records. */
-    LAZY_MS = 100,
-    RESEND_MS = 1000, /* work without a report is handed out again after this time */
+    RESEND_MS = 1000,      /* work without a report is handed out again after this time */
     /* An agent that has sent no PULL for this long gets no more work. A healthy one renews it every 2 s. */
     PULL_OPEN_MS = 2500,
     APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
@@ -278,50 +276,62 @@ struct leader {
     uint64_t leader_id;
     struct group_member members[NODE_LIMIT];
     size_t n_members;
-    /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
-    bool nodes_changed;
-    uint64_t node_keys_version; /* ledger_keys_version() when trust.node_keys was filled; 0: never */
-    uint64_t leading_since, ticked;
+    uint64_t leading_since;
     uint64_t now, wall, wall_seen; /* `wall` was read when `now` was wall_seen */
 
-    struct buf entry; /* the log entry that is being gathered */
-    size_t n_records;
-    uint64_t ticket; /* the ticket that `entry` will get */
-    /* When end records or acknowledgements began to wait for a log entry; 0 if none wait. */
-    uint64_t lazy_since;
+    struct {
+        struct buf entry; /* the log entry that is being gathered */
+        size_t n_records;
+        uint64_t ticket; /* the ticket that `entry` will get */
+        /* When end records or acknowledgements began to wait for a log entry; 0 if none wait. */
+        uint64_t lazy_since;
+    } batch;
 
     struct flight *flights, *due, *due_seldom, *ends;
     struct lease *leases;
-    struct owner *owners;
-    /* Stand-in owners: `recovery` for flights that recovery began, `nobody` for clients without a key. */
-    struct owner recovery, nobody;
     struct known_agent *agents;
     struct served_resource *served;
     bool work_dirty; /* there is new work, or a new PULL that waits for it */
-    struct denied_resource *denials;
-    /* The prepared branches that scans have discovered. discovered_by_age orders them by their latest
-     * report. */
-    struct discovered_branch *discovered, *discovered_by_age;
-    struct discovered_txn *discovered_txns;
-    struct pending_proposal *proposals;
-    struct open_txn *open;
-    struct leader_holds holds;
-    struct record_reader reader;
 
-    /* Each struct below is private to the file or folder that it is named after. */
+    /* Each struct below belongs to the file or folder that it is named after. */
+    struct {
+        uint64_t ticked_ms;
+        struct record_reader reader;
+    } loop; /* leader.c */
+    struct {
+        struct owner *by_name;
+        /* Stand-in owners: `recovery` for flights that recovery began, `nobody` for clients without a key. */
+        struct owner recovery, nobody;
+    } owners;
+    struct {
+        /* The prepared branches that scans have discovered. by_age orders them by their latest report. */
+        struct discovered_branch *branches, *by_age;
+        struct discovered_txn *txns;
+    } recovery;
+    struct {
+        struct denied_resource *by_resource;
+        bool has_unlogged; /* saves a search of the table if there is nothing new to log */
+    } denials;
+    struct {
+        bool has_unlogged; /* saves a search of the agents if there is nothing new to log */
+    } name_clash;
     struct {
         struct opening *openings;
         struct lease *with_acks;  /* sessions whose acknowledgements are not proposed yet */
         struct lease *heartbeats; /* sessions whose heartbeat waits for the log */
         uint64_t retention_checked_ms;
+        /* The coordinators or their keys have changed, and sessions have not been sent the new list yet. */
+        bool nodes_changed;
     } sessions;
     struct {
         uint8_t node_keys[NODE_KEY_LIMIT * KEY_SIZE];
         size_t n_node_keys;
+        uint64_t node_keys_version;         /* ledger_keys_version() when node_keys was filled; 0: never */
         bool is_due;                        /* the ledger may lack keys from this node's keys file */
         uint64_t first_ticket, last_ticket; /* the proposed entries that add the file's keys; 0: none */
     } trust;
     struct {
+        struct pending_proposal *proposals;
         struct pending_inquiry *inquiries;
         uint64_t last_number;
     } pending;
@@ -333,14 +343,13 @@ struct leader {
         struct later_txns *later; /* transactions aborted because they began after the restore; may be NULL */
     } horizons;
     struct {
+        struct open_txn *open;
         size_t n_open_branches;
         struct lock_round *current, *previous; /* `current` waits for answers; both may be NULL */
         struct deadlock *history;
     } deadlocks;
+    struct leader_holds holds;
     struct leader_locks locks;
-
-    /* These flags save a search of the tables if there is nothing new to log. */
-    bool has_unlogged_clash, has_unlogged_denial;
 
     /* Storage for the lists in the message that is being built. */
     struct {
@@ -371,7 +380,7 @@ void leader_keep_together(struct leader *ld);
 uint64_t leader_barrier(struct leader *ld);
 /* Proposes the gathered entry now. */
 void leader_propose(struct leader *ld);
-/* Makes sure that the queued end records and acknowledgements are proposed within LAZY_MS. */
+/* Makes sure that the queued end records and acknowledgements are proposed after a short wait. */
 void leader_propose_soon(struct leader *ld);
 /* The wall clock at ld->now. */
 uint64_t leader_wall(const struct leader *ld);

@@ -21,7 +21,7 @@ static struct owner *owners_find_by_name(const struct leader *ld, const char *na
 {
     struct owner *o;
 
-    HASH_FIND_STR(ld->owners, name, o);
+    HASH_FIND_STR(ld->owners.by_name, name, o);
     return o;
 }
 
@@ -44,14 +44,14 @@ struct owner *owners_get(struct leader *ld, const uint8_t key[KEY_SIZE])
         return o;
     o = leader_alloc(1, sizeof *o);
     strcpy(o->name, name);
-    HASH_ADD_STR(ld->owners, name, o);
+    HASH_ADD_STR(ld->owners.by_name, name, o);
     return o;
 }
 
 void owners_free_if_unused(struct leader *ld, struct owner *o)
 {
-    if (o->n > 0 || o->flights > 0 || o == &ld->recovery || o == &ld->nobody)
+    if (o->n > 0 || o->flights > 0 || o == &ld->owners.recovery || o == &ld->owners.nobody)
         return;
-    HASH_DEL(ld->owners, o);
+    HASH_DEL(ld->owners.by_name, o);
     free(o);
 }

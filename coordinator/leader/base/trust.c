@@ -74,7 +74,7 @@ static bool operator_changes_them(const struct leader *ld)
 {
     const struct pending_proposal *a;
 
-    DL_FOREACH(ld->proposals, a)
+    DL_FOREACH(ld->pending.proposals, a)
     {
         if (a->changes_keys)
             return true;
@@ -101,10 +101,10 @@ static bool take_node(void *arg, const struct ledger_key *k)
 
 void trust_nodes(struct leader *ld, struct wire_nodes *nodes)
 {
-    if (ld->node_keys_version != ledger_keys_version(ld->ledger)) {
+    if (ld->trust.node_keys_version != ledger_keys_version(ld->ledger)) {
         ld->trust.n_node_keys = 0;
         ledger_each_key(ld->ledger, take_node, ld);
-        ld->node_keys_version = ledger_keys_version(ld->ledger);
+        ld->trust.node_keys_version = ledger_keys_version(ld->ledger);
     }
     nodes->n_keys = ld->trust.n_node_keys;
     nodes->keys = ld->trust.node_keys;

@@ -70,7 +70,7 @@ static void detector_begin_round(struct leader *ld)
 {
     ld->deadlocks.current = leader_alloc(1, sizeof *ld->deadlocks.current);
     ld->deadlocks.current->begun_ms = ld->now;
-    for (const struct open_txn *t = ld->open; t != NULL; t = t->hh.next) {
+    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
         for (size_t i = 0; t->n_branches > 1 && i < t->n_branches; i++)
             detector_ask_resource(ld, t->branches[i].resource);
     }
@@ -92,7 +92,7 @@ void detector_tick(struct leader *ld)
     if (ld->deadlocks.current != NULL ||
         (ld->deadlocks.previous != NULL && detector_pauses(ld, ld->deadlocks.previous)))
         return;
-    if (ld->open != NULL) {
+    if (ld->deadlocks.open != NULL) {
         detector_begin_round(ld);
     } else {
         lock_round_free(ld->deadlocks.previous);

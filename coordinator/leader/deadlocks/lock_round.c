@@ -246,7 +246,7 @@ void lock_round_join(struct leader *ld, struct lock_round *round, const struct l
         read_waits_answer(ld, round, &round->questions[i]);
     if (before == NULL || round->waits == NULL)
         return;
-    for (struct open_txn *t = ld->open; t != NULL; t = t->hh.next) {
+    for (struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next) {
         t->waits = NULL;
         for (size_t i = 0; i < t->n_branches; i++)
             claim_direct(round, t, &t->branches[i]);

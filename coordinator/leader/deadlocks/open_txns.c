@@ -19,7 +19,7 @@ struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id)
 {
     struct open_txn *t;
 
-    HASH_FIND(hh, ld->open, id, sizeof *id, t);
+    HASH_FIND(hh, ld->deadlocks.open, id, sizeof *id, t);
     return t;
 }
 
@@ -29,7 +29,7 @@ static struct open_txn *open_txn_add(struct leader *ld, struct lease *lease, con
 
     t->id = *id;
     t->heard_ms = ld->now;
-    HASH_ADD(hh, ld->open, id, sizeof t->id, t);
+    HASH_ADD(hh, ld->deadlocks.open, id, sizeof t->id, t);
     DL_APPEND(lease->open, t);
     return t;
 }
@@ -38,7 +38,7 @@ static void open_txn_free(struct leader *ld, struct lease *lease, struct open_tx
 {
     ld->deadlocks.n_open_branches -= t->n_branches;
     DL_DELETE(lease->open, t);
-    HASH_DEL(ld->open, t);
+    HASH_DEL(ld->deadlocks.open, t);
     free(t->branches);
     free(t);
 }

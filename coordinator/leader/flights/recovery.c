@@ -33,7 +33,7 @@ struct discovered_branch *recovery_find_branch(const struct leader *ld, const st
     struct discovered_key key = key_of(id, branch, resource);
     struct discovered_branch *f;
 
-    HASH_FIND(hh, ld->discovered, &key, sizeof key, f);
+    HASH_FIND(hh, ld->recovery.branches, &key, sizeof key, f);
     return f;
 }
 
@@ -41,7 +41,7 @@ static struct discovered_txn *discovered_txn_find(const struct leader *ld, const
 {
     struct discovered_txn *t;
 
-    HASH_FIND(hh, ld->discovered_txns, id, sizeof *id, t);
+    HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, t);
     return t;
 }
 
@@ -60,7 +60,7 @@ static void discovered_txn_join(struct leader *ld, struct discovered_branch *f)
         t = leader_alloc(1, sizeof *t);
         t->id = f->key.id;
         t->since_ms = ld->now;
-        HASH_ADD(hh, ld->discovered_txns, id, sizeof t->id, t);
+        HASH_ADD(hh, ld->recovery.txns, id, sizeof t->id, t);
     }
     f->parent = t;
     DL_APPEND(t->branches, f);
@@ -71,7 +71,7 @@ static void discovered_txn_leave(struct leader *ld, struct discovered_branch *f)
     DL_DELETE(f->parent->branches, f);
     if (f->parent->branches != NULL)
         return;
-    HASH_DEL(ld->discovered_txns, f->parent);
+    HASH_DEL(ld->recovery.txns, f->parent);
     free(f->parent->label);
     free(f->parent);
 }
@@ -81,7 +81,7 @@ static void discovered_txn_leave(struct leader *ld, struct discovered_branch *f)
  * end cannot keep those of other agents from being finished. The next scan reports a skipped branch again. */
 static bool recovery_has_room(struct leader *ld, const char *resource)
 {
-    size_t n = HASH_COUNT(ld->discovered);
+    size_t n = HASH_COUNT(ld->recovery.branches);
 
     return n < ld->options.max_transactions &&
            bindings_get_resource(ld, resource)->n_discovered < ld->options.max_transactions - n;
@@ -97,12 +97,12 @@ static struct discovered_branch *recovery_note_branch(struct leader *ld, const s
         bindings_get_resource(ld, r->resource)->n_discovered++;
         f = leader_alloc(1, sizeof *f);
         f->key = key_of(&r->id, r->branch, r->resource);
-        HASH_ADD(hh, ld->discovered, key, sizeof f->key, f);
+        HASH_ADD(hh, ld->recovery.branches, key, sizeof f->key, f);
         discovered_txn_join(ld, f);
     } else {
-        DL_DELETE2(ld->discovered_by_age, f, heard_prev, heard_next);
+        DL_DELETE2(ld->recovery.by_age, f, heard_prev, heard_next);
     }
-    DL_APPEND2(ld->discovered_by_age, f, heard_prev, heard_next);
+    DL_APPEND2(ld->recovery.by_age, f, heard_prev, heard_next);
     naming_keep(ld, &r->id, &f->parent->label);
     f->age_ms = r->age_ms;
     f->heard_ms = ld->now;
@@ -114,8 +114,8 @@ static void discovered_free(struct leader *ld, struct discovered_branch *f)
     queues_cancel(&f->work);
     bindings_get_resource(ld, f->key.resource)->n_discovered--;
     discovered_txn_leave(ld, f);
-    DL_DELETE2(ld->discovered_by_age, f, heard_prev, heard_next);
-    HASH_DEL(ld->discovered, f);
+    DL_DELETE2(ld->recovery.by_age, f, heard_prev, heard_next);
+    HASH_DEL(ld->recovery.branches, f);
     free(f->problem);
     free(f);
 }
@@ -189,7 +189,7 @@ static void propose_abort(struct leader *ld, const struct txid *id, enum origin 
                                        .branches = branches};
     struct flight *flight;
 
-    if (shares_check(ld, &ld->recovery, start.branches, start.n, NULL) != TX_OK)
+    if (shares_check(ld, &ld->owners.recovery, start.branches, start.n, NULL) != TX_OK)
         return;
     flight = flights_add(ld, &start);
     flights_reason(flight, "%s", reason);
@@ -272,15 +272,15 @@ void recovery_take_report(struct leader *ld, const struct wire_report *r)
 
 void recovery_tick(struct leader *ld)
 {
-    while (ld->discovered_by_age != NULL && ld->now - ld->discovered_by_age->heard_ms > DISCOVERED_MS)
-        discovered_free(ld, ld->discovered_by_age);
+    while (ld->recovery.by_age != NULL && ld->now - ld->recovery.by_age->heard_ms > DISCOVERED_MS)
+        discovered_free(ld, ld->recovery.by_age);
 }
 
 void recovery_clear(struct leader *ld)
 {
     struct discovered_branch *f, *next;
 
-    HASH_ITER(hh, ld->discovered, f, next)
+    HASH_ITER(hh, ld->recovery.branches, f, next)
     {
         discovered_free(ld, f);
     }

@@ -66,7 +66,7 @@ static const char *label_in_memory(const struct leader *ld, const struct txid *i
     if (f != NULL && f->label != NULL)
         return f->label;
     label = label_in_lease(ld, id);
-    HASH_FIND(hh, ld->discovered_txns, id, sizeof *id, discovered);
+    HASH_FIND(hh, ld->recovery.txns, id, sizeof *id, discovered);
     return label == NULL && discovered != NULL ? discovered->label : label;
 }
 

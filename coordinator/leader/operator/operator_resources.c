@@ -70,7 +70,7 @@ static const struct discovered_branch *discovered_in(const struct leader *ld, co
 
     if (bindings_first(ld, resource) != NULL && blocking_binding(ld, resource, true) == NULL)
         return NULL;
-    for (const struct discovered_branch *f = ld->discovered; f != NULL; f = f->hh.next) {
+    for (const struct discovered_branch *f = ld->recovery.branches; f != NULL; f = f->hh.next) {
         if (strcmp(f->key.resource, resource) == 0 && (last == NULL || f->heard_ms > last->heard_ms))
             last = f;
     }

@@ -131,7 +131,7 @@ static void walk_denied(struct resource_walk *w)
     const struct denied_resource *n, *next;
     const struct served_resource *s;
 
-    HASH_ITER(hh, w->ld->denials, n, next)
+    HASH_ITER(hh, w->ld->denials.by_resource, n, next)
     {
         struct leader_resource r = {.name = n->resource};
 

@@ -306,13 +306,13 @@ static void list_all(struct leader *ld, struct txid_list *l)
         if (ledger_decision(ld->ledger, f->id.session, f->id.sequence) == NULL)
             list_add(l, &f->id);
     }
-    HASH_ITER(hh, ld->discovered_txns, discovered, next_txn)
+    HASH_ITER(hh, ld->recovery.txns, discovered, next_txn)
     {
         if (ledger_decision(ld->ledger, discovered->id.session, discovered->id.sequence) == NULL &&
             flights_find(ld, discovered->id.session, discovered->id.sequence) == NULL)
             list_add(l, &discovered->id);
     }
-    for (const struct open_txn *t = ld->open; t != NULL; t = t->hh.next)
+    for (const struct open_txn *t = ld->deadlocks.open; t != NULL; t = t->hh.next)
         list_add(l, &t->id);
     if (l->n > 0)
         qsort(l->items, l->n, sizeof *l->items, compare_txid);

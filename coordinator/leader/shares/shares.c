@@ -128,9 +128,9 @@ void shares_join(struct leader *ld, struct flight *f)
     const struct session *s = ledger_session(ld->ledger, f->id.session);
 
     if (f->origin == ORIGIN_RECOVERY)
-        f->owner = &ld->recovery;
+        f->owner = &ld->owners.recovery;
     else if (s == NULL || !ledger_session_owned(s))
-        f->owner = &ld->nobody;
+        f->owner = &ld->owners.nobody;
     else
         f->owner = f->lease != NULL ? f->lease->owner : owners_get(ld, s->owner);
     f->owner->flights++;
@@ -157,7 +157,7 @@ static size_t shares_free_slots(const struct leader *ld)
  * own. */
 static size_t share_size(const struct leader *ld, const struct owner *o, const char *resource)
 {
-    const struct share *s = o != &ld->nobody ? share_find(o, resource) : NULL;
+    const struct share *s = o != &ld->owners.nobody ? share_find(o, resource) : NULL;
 
     return s != NULL ? s->n : 0;
 }
@@ -194,8 +194,8 @@ int shares_check(struct leader *ld, const struct owner *o, const struct branch_r
     int rc = TX_OK;
 
     if (o == NULL)
-        o = &ld->nobody;
-    if (o != &ld->nobody && o->flights >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
+        o = &ld->owners.nobody;
+    if (o != &ld->owners.nobody && o->flights >= shares_free_slots(ld) && !fits_small_share(ld, o, branches, n))
         return err_set(
             e, TX_EBUSY,
             "%zu transactions of client %s are under way, and the rest is kept free for other clients",
