@@ -71,17 +71,21 @@ static void unchecked_tail(void **state)
 static void tail_replaced_in_flight(void **state)
 {
     struct raft_append_entries_result a;
+    uint64_t writes;
 
     (void)state;
     begin();
     append(2, 2, 1, 1, 1, 2, 10);
     append(3, 3, 4, 2, 1, 3, 5);
     append(2, 4, 3, 2, 1, 4, 2);
+    writes = status().forced_writes;
     do
         a = answer(2);
     while (a.last_log_index < 5);
     assert_int_equal(a.last_log_index, 5);
     assert_int_equal(status().last_index, 5);
+    /* The write that was under way has the first tail, so the answer must wait for another. */
+    assert_true(status().forced_writes >= writes + 2);
     restart_killed();
     assert_int_equal(status().last_index, 5);
     append(3, 5, 5, 4, 5, 0, 0);

@@ -1,6 +1,8 @@
 /* test_secure: runs both ends of secure.h in one process, with the test carrying the messages. */
 #include "tests/unit/secure_kit.h"
 
+#include "libtx/shared/secure/secure_inside.h"
+
 static void test_a_question_and_its_answer(void **state)
 {
     struct secure_result r;
@@ -397,6 +399,9 @@ static void test_what_the_caller_does_not_await(void **state)
     copy_of(&m, &h.ready);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_OPENED);
     copy_of(&m, &h.ready);
+    assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
+    /* Anybody can encrypt for the key of the finished handshake, which is wiped to zeros. */
+    secure_wrap(m.bytes, HEAD, (const uint8_t[READY_SECRET]){READY_OPEN}, READY_SECRET, b.caller.rx);
     assert_int_equal(to_caller(&b, &m, &r), SECURE_NOTHING);
     ask(&b, "x", &m);
     assert_int_equal(to_server(&b, &m, &r), SECURE_DATA);
