@@ -13,6 +13,7 @@ UPGRADES := $(patsubst %.c,$(B)/%,$(wildcard tests/upgrade/test_*.c))
 # A few tests compute so much that optimization pays.
 OPTIMIZED := %/test_record.o %/test_secure.o %/test_ledger_model.o %/test_fuzz_corpus.o
 $(filter-out $(OPTIMIZED),$(UNITS:=.o)) $(E2ES:=.o) $(UPGRADES:=.o): ALL_CFLAGS += -O0
+$(if $(filter asan tsan,$(V)),$(TLIB)): ALL_CFLAGS += -O0
 FAST_LINKER := $(if $(shell command -v ld.gold),-fuse-ld=gold)
 $(UNITS) $(E2ES) $(UPGRADES): ALL_LDFLAGS += $(FAST_LINKER)
 
@@ -50,7 +51,9 @@ $(UNITS): $(B)/tests/%: $(B)/tests/%.o $(B)/tests/unit/countdown.o $(B)/tests/un
 
 $(UNITS) $(E2ES) $(UPGRADES) $(B)/tests/monitoring/test_prometheus: $(B)/tests/lib/filter.o
 
-build-tests: all $(UNITS) $(E2ES) $(B)/tests/soak/soak $(B)/tests/sim/sim
+# PART=2/3 builds and runs the second third of the e2e programs.
+PARTED = $(if $(PART),$(shell echo $(E2ES) | tr ' ' '\n' | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(E2ES))
+build-tests: all $(UNITS) $(PARTED) $(B)/tests/soak/soak $(B)/tests/sim/sim
 
 # A recursive make selects the variant, builds on all cores and sees the libraries that were just installed.
 JOBS ?= $(shell nproc)
@@ -61,8 +64,6 @@ run-tests run-mallocs: export ASAN_OPTIONS := detect_leaks=1:detect_stack_use_af
 run-tests run-mallocs: export UBSAN_OPTIONS := print_stacktrace=1
 # These unit tests take as long as an e2e program, so they start early too.
 LONGEST := $(patsubst %,$(B)/tests/unit/test_%,sim finish_stage call)
-# PART=2/3 runs the second third of the e2e programs.
-PARTED = $(if $(PART),$(shell echo $(E2ES) | tr ' ' '\n' | awk -v part=$(PART) 'split(part, p, "/") && NR % p[2] == p[1] % p[2]'),$(E2ES))
 run-tests:
 	@tests/lib/run-tests $(B)/log $(LONGEST) $(filter-out $(LONGEST),$(PARTED) $(UNITS))
 # Runs the tests that depend on PostgreSQL's version against other versions. By default they cover direct
@@ -199,7 +200,7 @@ build-fuzz: ; @$(fuzzmake)
 fuzz: build-fuzz ; @FUZZ_JOBS=$(FUZZ_JOBS) FUZZ_SEED=$(SEED) tests/fuzz/run $(SECONDS) $(TARGET)
 # Adds the fuzzer's new useful inputs to the repository's corpus.
 fuzz-corpus: build-fuzz ; @tests/fuzz/run --keep $(TARGET)
-$(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(B)/tests/all.a
+$(B)/fuzz: $(B)/tests/fuzz/libfuzzer.o $(FUZZ) $(B)/tests/product.a
 	$(say) LINK $@
 	$(Q)$(CC) $(ALL_LDFLAGS) $(FUZZ_WRAP:%=-Wl$(comma)--wrap=%) -fsanitize=fuzzer -o $@ $^ -lraft $(AGENT_LIBS)
 
