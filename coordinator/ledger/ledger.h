@@ -137,6 +137,9 @@ enum ledger_status {
 /* Returns what must happen to a prepared branch that a scan has discovered (docs/architecture.md,
  * "Recovery"). */
 enum ledger_status ledger_branch_status(const struct ledger *l, const struct txid *id);
+/* Returns the proof of this branch in the transaction's record, or NULL. */
+const char *ledger_branch_proof(const struct ledger *l, const struct txid *id, uint16_t branch,
+                                const char *resource);
 /* Returns the outcome for a look-up. It never reports a forgotten outcome as an abort. */
 enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id);
 

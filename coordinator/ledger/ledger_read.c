@@ -2,6 +2,8 @@
  * missing record means. */
 #include "coordinator/ledger/ledger.h"
 
+#include <string.h>
+
 #include "coordinator/ledger/ledger_table.h"
 
 static enum ledger_status status_of_verdict(enum verdict v)
@@ -80,6 +82,17 @@ const struct decision *ledger_decision(const struct ledger *l, uint64_t session,
     const struct decision_entry *e = ledger_find_decision(l, session, sequence);
 
     return e == NULL ? NULL : &e->d;
+}
+
+const char *ledger_branch_proof(const struct ledger *l, const struct txid *id, uint16_t branch,
+                                const char *resource)
+{
+    const struct decision *decision = ledger_decision(l, id->session, id->sequence);
+
+    for (size_t i = 0; decision != NULL && i < decision->n_branches; i++)
+        if (decision->branches[i].number == branch && strcmp(decision->branches[i].resource, resource) == 0)
+            return decision->branches[i].proof;
+    return NULL;
 }
 
 const struct ledger_resource *ledger_get_resource(const struct ledger *l, const char *name)

@@ -57,16 +57,6 @@ static void agent_free(struct leader *ld, struct known_agent *a)
     free(a);
 }
 
-const char *agents_proof(const struct leader *ld, const struct txid *id, uint16_t branch, const char *resource)
-{
-    const struct decision *decision = ledger_decision(ld->ledger, id->session, id->sequence);
-
-    for (size_t i = 0; decision != NULL && i < decision->n_branches; i++)
-        if (decision->branches[i].number == branch && strcmp(decision->branches[i].resource, resource) == 0)
-            return decision->branches[i].proof;
-    return NULL;
-}
-
 /* Anybody who knows a transaction's id can send an agent statements under it. So the work names the
  * transaction's client, and the agent prepares only what that client has sent. */
 static void add_owners(const struct leader *ld, struct wire_work_item *items, size_t n)

@@ -18,9 +18,6 @@ void agents_wait(struct leader *ld, struct known_agent *a, const struct reply_to
                  const struct wire_pull *m);
 void agents_locate(struct leader *ld, const struct reply_to *from, const struct wire_locate *m);
 
-/* Returns the proof of this branch in the transaction's record, or NULL. */
-const char *agents_proof(const struct leader *ld, const struct txid *id, uint16_t branch, const char *resource);
-
 /* The clients' keys have changed: sends them to the agents. */
 void agents_keys_changed(struct leader *ld);
 /* Agents with keys of this name may now serve more resources. Asks them to list their resources again. */

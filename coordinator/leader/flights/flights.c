@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/agents.h"
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/flights/flight.h"
 #include "coordinator/leader/flights/horizons.h"
@@ -201,9 +200,10 @@ static struct wire_work_item branch_work_item(const struct leader *ld, const str
                                    .branch = b->number,
                                    .branch_kind = b->kind,
                                    .resource = b->resource,
-                                   .proof = branch_work->kind == WORK_PREPARE
-                                                ? b->proof
-                                                : agents_proof(ld, &f->id, b->number, b->resource)};
+                                   .proof =
+                                       branch_work->kind == WORK_PREPARE
+                                           ? b->proof
+                                           : ledger_branch_proof(ld->ledger, &f->id, b->number, b->resource)};
 }
 
 void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind)

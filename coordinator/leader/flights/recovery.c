@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "coordinator/leader/agents/agents.h"
 #include "coordinator/leader/agents/bindings.h"
 #include "coordinator/leader/agents/queues.h"
 #include "coordinator/leader/base/readers.h"
@@ -167,7 +166,7 @@ static struct wire_work_item discovered_item(const struct leader *ld, const stru
  * sent. From the proof the agent can then tell that the branch was finished. */
 static void recovery_hand_out(struct leader *ld, struct discovered_branch *f, enum work_kind kind)
 {
-    const char *proof = agents_proof(ld, &f->key.id, (uint16_t)f->key.branch, f->key.resource);
+    const char *proof = ledger_branch_proof(ld->ledger, &f->key.id, (uint16_t)f->key.branch, f->key.resource);
 
     if (!queues_due(ld, &f->work))
         return;
