@@ -131,7 +131,7 @@ static const struct kit_situation situations[] = {
     {{HOLD, EXEC("SELECT 1"), ABANDON, LET_GO}, {"!57014", "="}, "BEGIN\n" STOPPED "DONE\n"},
     {{HOLD, EXEC("CALL p()"), ABANDON, LET_GO},
      {"=BEGIN", "=COMMIT", "="},
-     "BEGIN\nCALL p()\nCANCEL -- 1\nerror -13, why\nDONE\n"},
+     "BEGIN\nCALL p()\nCANCEL -- 1\nerror -13, why\nHEURISTIC_COMMIT, why\n"},
     {{HOLD, LAST("UPDATE t"), ABANDON, LET_GO},
      {"=BEGIN", "=UPDATE 3", PREPARED, "=", "=ROLLBACK PREPARED"},
      "BEGIN\nUPDATE t\n" PREPARES STOPPED "ROLLBACK PREPARED 'g'\nDONE\n"},
