@@ -126,7 +126,15 @@ static void test_dead_addresses(void **state)
                      "leader");
 }
 
-/* Unused coordinator keys do not count when txadmin checks whether a node's key may be revoked. */
+static bool leads_without_node_2(void *world)
+{
+    unsigned leader = world_group_leader(world, NODES - 1);
+
+    return leader != 0 && leader != 2;
+}
+
+/* Unused coordinator keys do not count when txadmin checks whether a node's key may be revoked. A leader that
+ * revokes its own key is cut off, so the others elect a new one. */
 static void test_spare_keys(void **state)
 {
     static const char *const names[] = {"spare_1", "spare_2"};
@@ -137,9 +145,10 @@ static void test_spare_keys(void **state)
         world_identity_make(kit.world, names[i], text);
         kit_assert_admin(&kit, WORLD_ARGS("key", "add", names[i], "coordinator", text), 0, names[i]);
     }
-    kit_await_group(&kit);
+    kit_make_leader(&kit, 2);
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "node_2", "--yes"), 1, "node 2 uses this key");
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "node_2", "--yes", "--force"), 0, "Revoked");
+    assert_true(world_wait(KIT_SETTLE_MS, leads_without_node_2, kit.world));
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "node_3", "--yes", "--force"), 1, "no majority");
     kit_assert_admin(&kit, WORLD_ARGS("key", "revoke", "spare_2", "--yes", "--force"), 0, "Revoked");
 }
