@@ -64,7 +64,7 @@ static struct this_node {
 
 /* Callbacks of the replicated log */
 
-/* A node that waits to join a group learns the group's number from the first message of a leader, or when an
+/* A node that waits to join a group learns the group's id from the first message of a leader, or when an
  * operator bootstraps a group on it. */
 static void learn_group(void)
 {
@@ -80,8 +80,8 @@ static void drop_key(const uint8_t key[KEY_SIZE])
         group_drop(node.group, key);
 }
 
-/* Runs at the end of the loop turn that applied a revocation, before the next request is read. So an operator
- * who revokes their own key still gets the answer. */
+/* Disconnects nodes whose key was revoked. It runs between loop turns, before the next request is read, so an
+ * operator who revokes their own key still gets the answer. */
 static void on_check_keys(uv_prepare_t *prepare)
 {
     (void)prepare;
@@ -97,7 +97,7 @@ static int on_apply(void *ctx, uint64_t index, const void *data, size_t len, str
 }
 
 /* Restores the ledger from a snapshot. The first call comes from replog_open(), before the leader exists,
- * because the leader needs the group's number from the log. That snapshot is kept until leader_open(). */
+ * because the leader needs the group's id from the log. That snapshot is kept until leader_open(). */
 static int on_restore(void *ctx, const void *data, size_t len, struct tx_error *e)
 {
     (void)ctx;
@@ -185,7 +185,7 @@ static void on_role(void *ctx, enum replog_role role, uint64_t term, uint64_t le
         log_ready(leader_id);
 }
 
-/* What the leader calls */
+/* Callbacks of the leader */
 
 static void on_entry_proposed(void *arg, enum replog_result result, uint64_t index)
 {
@@ -587,8 +587,8 @@ int main(int argc, char **argv)
         goto out;
     buf_init(&node.snapshot);
     uv_loop_init(&node.loop);
-    /* A broken connection and a file beyond the size limit are reported as errors by send and write. Without
-     * this, their signals would end the process. */
+    /* Ignore these signals, so that a broken connection or a file beyond the size limit makes send() or write()
+     * fail instead of ending the process. */
     signal(SIGPIPE, SIG_IGN);
     signal(SIGXFSZ, SIG_IGN);
     rc = node_start(&e);

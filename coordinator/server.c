@@ -10,8 +10,8 @@
 #include "libtx/shared/wire/wire_many.h"
 
 enum {
-    /* The most requests to read in one loop turn, counting each part of a batch. The loop then wakes at once
-     * for the rest. */
+    /* The most requests to read in one loop turn, counting each request inside a combined message. The loop
+     * then wakes at once for the rest. */
     SERVER_BATCH = 512,
     SERVER_TICK_MS = 50,     /* time between two calls of leader_tick() */
     SERVER_REPORT_MS = 1000, /* minimum time between log lines about malformed or refused requests */
@@ -59,8 +59,8 @@ static void server_send_many(struct server *s)
     buf_reset(&s->many);
 }
 
-/* Collects the answers to the parts of one batch. They are sent together at the end of the loop turn, or when
- * an answer to another message comes. */
+/* Adds the answer in s->out to those for one batch, a message with several requests. They are sent together at
+ * the end of the loop turn, or before an answer for another batch. */
 static void server_add_part(struct server *s, const struct reply_to *to)
 {
     if (s->many.len > 0 && (!same_message(to, &s->many_to) || s->many.len + s->out.len > MANY_BYTES_LIMIT))
@@ -209,7 +209,7 @@ static void server_message(struct server *s, const struct channel_message *in, s
         server_malformed(s, from, e.msg);
 }
 
-/* Handles each part of a batch. Returns the number of parts. */
+/* Handles each request of a message that carries several. Returns their number. */
 static size_t server_parts(struct server *s, const struct channel_message *in)
 {
     struct reply_to from = in->origin;
@@ -245,8 +245,8 @@ static void on_server_readable(uv_poll_t *poll, int status, int events)
 
 /* Timers and the end of a loop turn */
 
-/* An agent that offers a resource which its key may not serve repeats the offer all the time. The leader
- * reports each such denial once. */
+/* Audits the resources that agents offer although their keys may not serve them. An agent repeats such an offer
+ * all the time, but the leader reports each denial only once. */
 static void server_audit_denials(struct server *s)
 {
     struct leader_denial n;

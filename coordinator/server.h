@@ -1,11 +1,10 @@
-/* server: the socket on which the coordinator serves clients, agents and operators, and the clock that drives
- * it.
+/* server: the socket on which the coordinator serves clients, agents and operators, and the timer that drives
+ * the leader.
  *
  * It reads requests in batches, determines whose key each came with and whether that key may send it
  * (access.h), and passes it on: WIRE_ADMIN to admin, everything else to leader. It sends their answers. It
  * calls leader_tick() at regular intervals, and leader_flush() in each loop turn, so that everything that
- * gathered in the turn becomes one log entry.
- */
+ * gathered in the turn becomes one log entry. */
 #ifndef ASSENT_SERVER_H
 #define ASSENT_SERVER_H
 
@@ -35,8 +34,8 @@ int server_new(struct server **out, uv_loop_t *loop, const struct server_options
 /* Starts to serve. Borrows `leader` and `admin` until server_stop(). */
 void server_start(struct server *s, struct leader *leader, struct admin *admin);
 
-/* Sends an answer without waiting; drops it if there is no room. `server` is a struct server, so that this fits
- * the `reply` callbacks of struct leader_ops and struct admin_options. */
+/* Sends an answer without waiting; drops it if there is no room. `server` is a struct server, passed as void *
+ * to match the `reply` callbacks of struct leader_ops and struct admin_options. */
 void server_reply(void *server, const struct reply_to *to, const struct wire_message *m);
 
 /* The wall clock, in milliseconds since 1970. */

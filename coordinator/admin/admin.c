@@ -81,7 +81,7 @@ static int run_unknown(struct admin_task *t, struct tx_error *e)
     return err_set(e, TX_EINVAL, "the request has no " TEXT_UNKNOWN_VERB);
 }
 
-/* Returns a verb that answers with an error if the name is unknown, never NULL. */
+/* Never returns NULL: for an unknown name it returns a verb that answers with an error. */
 static const struct admin_verb *admin_verb_find(const cJSON *question)
 {
     static const struct admin_verb unknown = {"unknown", run_unknown, false, READING, "ask anything", NULL};
@@ -94,7 +94,7 @@ static const struct admin_verb *admin_verb_find(const cJSON *question)
     return &unknown;
 }
 
-/* Names the leader, or explains why there is none. */
+/* Refuses a question that only the leader can answer. Names the leader, or explains why there is none. */
 static void reply_not_leader(struct admin *a, const struct reply_to *to)
 {
     const char *leader = leader_address(a->with.leader);

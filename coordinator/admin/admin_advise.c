@@ -88,7 +88,7 @@ static void conclude(struct admin_task *t)
     }
     read_branches(transaction, &c);
     advise(&c, &advice);
-    /* Only a staged transaction has a record to forget. Any other is listed because of an earlier scan. */
+    /* Only a staged transaction has a record to forget. Any other has ended, and only an old scan lists it. */
     if (advice.action == ADVICE_FORGET && c.staged == 0)
         cJSON_AddTrueToObject(add_advice(transaction, "none", "no branch of it is prepared any more", NULL),
                               "over");
@@ -98,8 +98,8 @@ static void conclude(struct admin_task *t)
 
 /* Asking the agents */
 
-/* Skips a resource that is not in the registry and whose only agent may not serve it: it can't have any
- * branches. */
+/* Adds a resource to the list of those to ask. Skips one that is unregistered and has no permitted agent,
+ * because it can't have any branches. */
 static bool add_witness(void *arg, const struct leader_resource *r)
 {
     cJSON *witnesses = arg, *item;
@@ -119,8 +119,7 @@ static bool add_witness(void *arg, const struct leader_resource *r)
     return false;
 }
 
-/* Asks an agent of every resource about the transaction `about`, or about the resource itself if that is
- * NULL. */
+/* Asks an agent of every resource about the transaction `about`, or about its resource if `about` is NULL. */
 static int ask_witnesses(struct admin_task *t, cJSON *witnesses, const char *question, const char *about,
                          struct tx_error *e)
 {

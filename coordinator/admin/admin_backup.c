@@ -145,8 +145,8 @@ static void on_point_done(void *arg, const struct tx_error *e, struct buf *backu
     admin_task_release(t);
 }
 
-/* ◆ Starts an attempt under a unique name, its target. A name must not be reused: a failed attempt leaves
- * restore points in some databases, and PostgreSQL's recovery stops at the first one with that name. */
+/* ◆ Starts an attempt at a restore point or snapshot under a unique name, its target. Targets are never reused:
+ * a failed attempt leaves restore points behind, and PostgreSQL's recovery stops at the first name match. */
 static int run_point(struct admin_task *t, enum point_step step, struct tx_error *e)
 {
     bool is_new = step == POINT_CHECK || step == POINT_RESERVE;

@@ -23,7 +23,7 @@ enum {
     DISK_FREE_PERCENT = 5, /* doctor warns if less than this share of the disk is free */
     DISK_FREE_LOGS = 2,    /* doctor warns if the free space is below this multiple of the log's size */
     DOCTOR_PAGE = 100,     /* resources in a page; the leader lets only 256 questions wait for agents */
-    DOCTOR_UNPAGED = 1000, /* resources for an older txadmin, which fetches no further pages */
+    DOCTOR_UNPAGED = 1000, /* most resources to examine for an old txadmin that fetches no pages */
     LIMIT_RECENT_MS = 600000,
 };
 
@@ -342,7 +342,7 @@ struct doctor_walk {
     struct tx_error *error;
     int rc;
     uint64_t from, limit; /* the walk skips `from` resources, and then examines up to `limit` */
-    uint64_t n;           /* counts all resources */
+    uint64_t n;           /* resources seen so far, including skipped ones */
 };
 
 static void check_agent(const struct leader_resource *r, cJSON *findings)
@@ -398,7 +398,7 @@ static void check_recovery(const struct leader_resource *r, cJSON *findings)
                     v.resolved, v.found, v.rate, v.left_ms / 1000 + 1);
 }
 
-/* If several agents serve the resource, only one of them is asked. */
+/* Adds the findings on one resource, and asks one of its agents to check it. */
 static bool examine_resource(void *arg, const struct leader_resource *r)
 {
     struct doctor_walk *w = arg;

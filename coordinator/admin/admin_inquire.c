@@ -19,8 +19,8 @@ static struct admin_awaited *awaited_new(struct admin_task *t, const struct admi
     return w;
 }
 
-/* Returns the agent's answer. Returns NULL, and the reason in `problem`, if there is none, if it is malformed
- * or an error, or if all agents' answers together exceed ADMIN_LIST_BYTES. */
+/* Parses the agent's answer. Returns NULL, with the reason in `problem`, if the answer is missing, malformed or
+ * an error, or if all agents' answers together exceed ADMIN_LIST_BYTES. */
 static cJSON *agent_answer(struct admin_task *t, const char *json, char *problem, size_t size)
 {
     cJSON *answer = NULL;

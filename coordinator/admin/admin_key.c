@@ -18,9 +18,8 @@ static uint64_t age(uint64_t wall, uint64_t then)
     return wall > then ? wall - then : 0;
 }
 
-/* Version 0.1.0 stored the time since the machine's start for a key from a keys file. The age of such a key is
- * unknown.
- */
+/* Timestamps below this are not wall-clock times: version 0.1.0 stored the machine's uptime for a key from a
+ * keys file. The age of such a key is unknown. */
 static const uint64_t first_wall_ms = 1000000000000; /* in the year 2001 */
 
 static cJSON *key_json(const struct ledger_key *k, const char *text, uint64_t wall)
@@ -102,7 +101,7 @@ static void describe_added_key(struct admin_task *t, const struct ledger_key *k)
         json_add_number(t->answer, "keys_version", ledger_keys_version(leader_ledger(t->with->leader)));
 }
 
-/* Checks in the ledger whether this operator's change took effect, or somebody else was faster. */
+/* Checks in the ledger that the key was added. A concurrent change of the keys may have prevented that. */
 static void on_key_added(void *arg, int rc, enum verdict decision)
 {
     struct admin_task *t = arg;

@@ -97,7 +97,7 @@ static void on_changed(void *arg, int rc, const char *why)
     admin_task_release(t);
 }
 
-/* Notes the change in the answer, and holds the task until on_changed(). */
+/* Notes the change in the answer, and delays the answer until on_changed() releases the task. */
 static void change_begin(struct admin_task *t, const char *verb, uint64_t id)
 {
     cJSON_AddStringToObject(t->answer, "verb", verb);
@@ -148,8 +148,8 @@ static bool is_node_added(const struct group *g, const struct replog_newcomer *n
            (new->replaces == 0 || group_find(g, new->replaces) == NULL);
 }
 
-/* The log reports only a timeout if the new node stays silent. If a handshake with that node has failed, this
- * reports the failure instead, since it shows the cause. */
+/* If the new node stays silent, replog_add() reports only a timeout. If a handshake with that node has failed,
+ * the operator gets that failure instead, since it shows the cause. */
 static void on_node_added(void *arg, int rc, const char *why)
 {
     struct admin_task *t = arg;
@@ -194,7 +194,7 @@ static int check_node_addition(const struct admin_task *t, const struct replog_n
         return rc;
     if (is_node_added(g, new))
         return TX_OK;
-    /* A member that has no vote may be added again, because its first addition was interrupted. */
+    /* A member that has no vote may be added again, to complete an addition that was interrupted. */
     if (n != NULL && n->voter)
         return err_set(e, TX_EREFUSED,
                        "node %" PRIu64 " is a member already, at %s; if it has lost its data, remove it first",

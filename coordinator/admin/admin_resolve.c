@@ -83,7 +83,7 @@ int admin_forget(struct admin_task *t, struct tx_error *e)
     return admin_act_begin(t, leader_forget(t->with->leader, t->now, t->wall, &id, admin_act_done, t, e));
 }
 
-/* locks: {name, limit, after} -> locks: owners and waiters, by lock. Pages continue by row number. */
+/* locks: {name, limit, after} -> locks: owners and waiters, by lock. `after` is a row number. */
 
 static void add_locker(cJSON *o, const struct ledger *l, const struct locker *k)
 {

@@ -125,7 +125,7 @@ static int check_settings(const char *settings, struct tx_error *e)
     return TX_OK;
 }
 
-/* Checks in the ledger whether this operator's change took effect, or another operator was faster. */
+/* Checks in the ledger that the change took effect. Another operator's change may have come first. */
 static void on_declared(void *arg, int rc, enum verdict decision)
 {
     struct admin_task *t = arg;
@@ -143,8 +143,8 @@ static void on_declared(void *arg, int rc, enum verdict decision)
     admin_act_end(t, rc);
 }
 
-/* An agent's own configuration takes precedence over the registry, so the operator must learn that the change
- * has no effect yet. */
+/* Warns that the change has no effect yet if an agent has the resource in its own configuration, which takes
+ * precedence over the registry. */
 static void warn_local(struct admin_task *t, const char *name)
 {
     const char *agent = leader_local_agent(t->with->leader, t->now, name);
@@ -206,8 +206,8 @@ static bool add_kind(void *arg, const struct leader_resource *r)
     return true;
 }
 
-/* The coordinator does not know which kinds exist; only agents do. A kind that no running resource has may be a
- * typing error. */
+/* Warns if no running resource has this kind, which may be a typing error. The coordinator cannot refuse it,
+ * because only agents know which kinds exist. */
 static void warn_kind(struct admin_task *t, const char *kind)
 {
     struct kind_list l = {.wanted = kind};

@@ -15,8 +15,8 @@ void admin_reply_error(struct admin *a, const struct reply_to *to, int code, con
     a->with.reply(a->with.ctx, to, &m);
 }
 
-/* A node outside of any group knows nothing about the group, so its answer says that it is outside. txadmin
- * then asks another node. */
+/* Adds "outside" to the answer if this node is not a member of a group. Such a node knows nothing useful, so
+ * txadmin then asks another one. */
 static void add_outside(struct admin_task *t)
 {
     const char *remedy, *outside = admin_outside(t->with->replog, &remedy);

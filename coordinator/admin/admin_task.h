@@ -20,7 +20,7 @@ enum { ADMIN_LIST_BYTES = MESSAGE_LIMIT / 2 - 32768 };
 
 struct admin_task;
 
-/* A question to an agent that is not answered yet. The task owns it. */
+/* A question to an agent, and the place for its answer. The task owns this struct. */
 struct admin_awaited {
     struct admin_awaited *next;
     struct admin_task *task;
@@ -54,7 +54,7 @@ struct admin_task {
     const struct admin_verb *verb;
     struct admin_asker asker;
     cJSON *audit_pairs; /* key=value pairs for this task's audit lines */
-    bool quiet;         /* audit only a failure, because the task continues a change that is already audited */
+    bool quiet;         /* audit only failures: the task continues an audited action, such as a backup */
     struct reply_to from;
     uint64_t now, wall;
     const cJSON *question; /* valid only while the verb runs, then NULL */
@@ -86,7 +86,7 @@ struct admin {
     size_t n_point_backups;
 };
 
-/* Creates a task with one hold on it. Returns NULL if memory runs out. */
+/* Creates a task with one hold (reference) on it. Returns NULL if memory runs out. */
 struct admin_task *admin_task_new(struct admin *a, const struct reply_to *from);
 /* Frees the task without an answer. */
 void admin_task_free(struct admin_task *t);
@@ -122,7 +122,7 @@ struct admin_list {
 };
 
 void admin_list_init(struct admin_list *list, const struct admin_task *t);
-/* Whether the list is full, so that admin_list_add() only counts. */
+/* Whether the page is full. admin_list_add() then only counts further items for the total. */
 bool admin_list_full(const struct admin_list *list);
 /* Adds an item with its key; the caller adds them in the order of their keys. Always frees `item`, which may be
  * NULL (out of memory, or the list is full). Returns false if the caller can stop: no further item is needed,
@@ -177,16 +177,16 @@ int admin_unlock(struct admin_task *t, struct tx_error *e);
 /* Starts the answer to a change with the verb and its subject, such as "id". May return TX_ENOMEM. */
 int admin_act_describe(struct admin_task *t, const char *verb, const char *name, const char *value,
                        struct tx_error *e);
-/* Takes the result of submitting a change to the leader. If it is TX_OK, holds the task until admin_act_end().
- * Returns `rc`. */
+/* Call this after submitting a change to the leader, with the result in `rc`. If that is TX_OK, holds the task
+ * until admin_act_end(). Returns `rc`. */
 int admin_act_begin(struct admin_task *t, int rc);
 /* Records how the change ended, and releases the task. */
 void admin_act_end(struct admin_task *t, int rc);
 /* Calls admin_act_end(). It is the leader's callback for a change whose result needs no further check. */
 void admin_act_done(void *task, int rc, enum verdict decision);
-/* Adds a pair to the audit lines of this change. Never pass a secret. */
+/* Adds name=value to the task's audit lines. Never pass a secret. */
 void admin_audit_add(struct admin_task *t, const char *name, const char *value);
-/* Writes an audit line about this change. */
+/* Writes an audit line with the task's caller, verb and outcome. */
 void admin_audit_write(const struct admin_task *t, enum audit_outcome outcome);
 
 int admin_resources(struct admin_task *t, struct tx_error *e);

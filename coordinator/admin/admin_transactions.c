@@ -124,7 +124,7 @@ static void add_unless_empty(cJSON *o, const char *name, const char *text)
     admin_add_text(o, name, *text != '\0' ? text : NULL);
 }
 
-/* Statements can contain business data, so observers get none. */
+/* Statements can contain business data, so only operators see them. */
 static cJSON *deadlock_wait_json(const struct admin_task *t, const struct deadlock_wait *w)
 {
     cJSON *o = cJSON_CreateObject();
@@ -178,7 +178,7 @@ static void take_transaction(void *arg, const struct leader_transaction *t)
     *out = transaction_json(t);
 }
 
-/* Explains what the ledger knows about a transaction that the leader does not have. */
+/* Sets an error that explains, from the ledger's status, why the leader cannot show the transaction. */
 static int nothing_known(enum ledger_status status, struct tx_error *e)
 {
     switch (status) {

@@ -19,7 +19,7 @@
 /* The most operators in one message. The rest are sent once the ledger has these. */
 enum { FILE_OPERATORS = 8 };
 
-/* Appends the list to `out` and returns its length. Writes nothing if there are none. */
+/* Appends the list to `out` and returns the number of operators in it. Writes nothing if that is 0. */
 size_t file_operators_write(const struct keyring *file, const struct ledger *l, struct buf *out);
 /* Calls f() with each operator of the list. Returns false if it is malformed; f() may have been called before
  * that. */

@@ -58,8 +58,8 @@ bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE])
     return find_node(g, key, &caller) && (caller.roles & ROLE_COORDINATOR) != 0;
 }
 
-/* Returns the key's name from another node's list. The list counts only as long as this node trusts its sender
- * without any list. */
+/* Returns the key's name from the list of keys that another node has sent, or NULL. The list counts only while
+ * this node trusts its sender without any list. */
 static const char *relayed_name(const struct gate *g, const uint8_t key[KEY_SIZE])
 {
     if (g->leader == NULL || ledger_get_key(keys_of_nodes(g, key), key) != NULL ||
@@ -90,9 +90,9 @@ bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_
     return name_a != NULL && name_b != NULL && strcmp(name_a, name_b) == 0;
 }
 
-/* Audits a refused handshake. Returns false to leave the refused program without an answer.
- * If the applied ledger has this key as a coordinator's, it was refused only because of a revocation in the log
- * that is not applied yet. That one may never be committed, so the key is treated as unknown here. */
+/* Audits a refused handshake. Returns false to leave the refused program without an answer. If the applied
+ * ledger has this key as a coordinator's, it was refused only because of a revocation in the log that is not
+ * applied yet. That revocation may never be committed, so the key is treated as unknown here. */
 static bool on_refused(void *ctx, const uint8_t key[KEY_SIZE])
 {
     struct gate *g = ctx;
@@ -198,8 +198,8 @@ void gate_look_ahead(struct gate *g, const struct replog *log)
     g->ahead_last = status.last_index;
 }
 
-/* A new leader may have replaced the end of the log by fewer entries. Then `ahead_last` is never reached, and
- * it is enough that the whole log is applied. */
+/* Also counts as caught up once the whole log is applied. A new leader may have shortened the log, so that it
+ * never reaches `ahead_last`. */
 void gate_caught_up(struct gate *g, const struct replog *log)
 {
     struct replog_status status;

@@ -25,7 +25,7 @@ struct gate {
     struct audit *audit;
     uv_loop_t *loop;
     struct relayed_keys relayed; /* the newest list of coordinators' keys that another node has sent */
-    /* The keys including unapplied log entries; if not NULL, it decides which nodes to trust. */
+    /* The keys as they will be once the whole log is applied. If set, they decide which nodes to trust. */
     struct ledger *ahead;
     uint64_t ahead_last; /* last log entry that `ahead` contains */
     uint64_t version;    /* version of the ledger's keys when gate_drop_revoked() last checked them */
@@ -55,12 +55,12 @@ const struct keyring *gate_file(const struct gate *g);
  * reporting a key as unknown. */
 void gate_settle(struct gate *g, bool leading, bool knows_leader);
 
-/* Whether this is a trusted coordinator's key by this node's own ledger and keys file. A list that another node
- * has sent does not count here. */
+/* Whether this node trusts the key as a coordinator's, judging by its own ledger, log and keys file. A list
+ * that another node has sent does not count here. */
 bool gate_is_coordinator(const struct gate *g, const uint8_t key[KEY_SIZE]);
 
-/* Stores the coordinators' keys that another node has sent. Ignores the list if this node trusts the sender
- * only because of such a list: otherwise a revoked key could leave another one behind. Returns false if the
+/* Stores the list of coordinators' keys that the node with key `by` has sent. Ignores it if this node trusts
+ * `by` only through such a list: otherwise a revoked key could leave other keys trusted. Returns false if the
  * list is malformed. */
 bool gate_take_keys(struct gate *g, const uint8_t by[KEY_SIZE], const void *list, size_t len);
 
@@ -72,7 +72,7 @@ bool gate_one_node(const struct gate *g, const uint8_t a[KEY_SIZE], const uint8_
  * that are not applied yet, so that a leader can be elected. */
 void gate_look_ahead(struct gate *g, const struct replog *log);
 /* Call this after log entries were applied. Once all entries that gate_look_ahead() has read are applied, the
- * leader's ledger alone decides again. */
+ * gate goes back to using the applied ledger. */
 void gate_caught_up(struct gate *g, const struct replog *log);
 
 /* If the ledger's keys have changed since the last call, calls `drop` for each revoked key. */

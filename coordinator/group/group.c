@@ -14,13 +14,13 @@
 enum {
     GROUP_GREET_MS = 250,
     GROUP_GREETINGS = 4,     /* the keys are sent with every fourth greeting */
-    GROUP_SILENCE_MS = 2000, /* after this silence a node is shown as down; nothing else depends on it */
+    GROUP_SILENCE_MS = 2000, /* a node counts as down after this silence; Raft does not use this value */
     GROUP_COMPLAIN_MS = 60000,
     /* A node with a new address warns after hearing no other node for this long. */
     GROUP_LOST_MS = 5000,
 };
 
-/* The type of a note between nodes. This byte follows the sender's group id and log id. */
+/* The type of a note (a non-Raft message between nodes). It follows the sender's group id and log id. */
 enum group_note {
     NOTE_LEDGER = 1, /* the coordinators' keys of the sender's ledger */
     NOTE_FILE = 2,   /* operators of the sender's keys file */
@@ -449,7 +449,7 @@ void group_start(struct group *g, struct replog *replog, struct leader *leader)
     g->replog = replog;
     g->leader = leader;
     if (g->n > 0)
-        group_publish_members(g); /* a restore begins the group before this node starts to serve it */
+        group_publish_members(g); /* the log may have reported the members before the leader was set */
     uv_timer_start(&g->timer, group_on_timer, GROUP_GREET_MS, GROUP_GREET_MS);
 }
 

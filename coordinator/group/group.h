@@ -1,8 +1,8 @@
 /* group: the other nodes of this node's group, and the connections to them.
  *
  * It carries replog's messages (group_send()) and learns from replog who is a member (group_members()). It
- * greets every member several times a second. Greetings show which nodes are up, how far their logs reach, and
- * where they listen for clients. */
+ * sends every member a greeting several times a second. Greetings show which nodes are up, how far their logs
+ * reach, and where they listen for clients. */
 #ifndef ASSENT_GROUP_H
 #define ASSENT_GROUP_H
 
@@ -32,7 +32,7 @@ struct group_node {
     uint64_t last_index; /* the node's last log index, from its latest greeting */
 };
 
-/* Opens the socket for other nodes. TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
+/* Opens the socket for other nodes. Errors: TX_EINVAL, TX_EIO (peer_listen cannot be used), TX_ENOMEM. */
 int group_open(struct group **out, uv_loop_t *loop, const struct group_options *options, struct tx_error *e);
 /* Starts to send and receive. Borrows `replog` and `leader` until group_stop(). */
 void group_start(struct group *g, struct replog *replog, struct leader *leader);
@@ -46,7 +46,7 @@ void group_close(struct group *g);
 void group_send(void *group, uint64_t to, const char *address, const void *data, size_t len);
 void group_members(void *group, const struct replog_member *members, size_t n);
 
-/* Returns false if no peer_listen is set, so that no node can join. */
+/* Whether peer_listen is set. Without it, no other node can join. */
 bool group_is_listening(const struct group *g);
 /* Returns why the node was recently unreachable, or ""; see peers_refusal(). */
 const char *group_refusal(const struct group *g, uint64_t id);

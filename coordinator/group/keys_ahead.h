@@ -4,9 +4,8 @@
  * as committed. But after a stop of the whole group, no leader can be elected before the nodes trust each
  * other. So without a leader, a node also uses the entries of its log that are not applied yet.
  *
- * Such an entry may never be committed. Then the node has for a while trusted, or not trusted, a key that an
- * operator was just adding or revoking.
- */
+ * Such an entry may never be committed. Then, for a while, the node trusts a key that an operator was adding,
+ * or refuses one that an operator was revoking. */
 #ifndef ASSENT_KEYS_AHEAD_H
 #define ASSENT_KEYS_AHEAD_H
 

@@ -78,8 +78,9 @@ static int mark_make(const struct restore *r, struct tx_error *e)
     return TX_OK;
 }
 
-/* ◆ Resources that were left out keep later transactions, whose decisions this ledger lacks. The new group
- * would roll back their prepared branches, even if other branches are committed. */
+/* ◆ Refuses a point that left resources out, unless `allows_partial`. Those resources keep later transactions,
+ * whose decisions this ledger lacks. The new group would roll back their prepared branches, even if other
+ * branches are committed. */
 static int restore_rewind(struct backup *b, const char *path, const char *point, bool allows_partial,
                           struct tx_error *e)
 {

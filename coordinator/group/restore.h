@@ -1,4 +1,4 @@
-/* restore: makes a backup the ledger of a new group with the old group's number.
+/* restore: makes a backup the ledger of a new group with the old group's id.
  *
  * This implements txcoordd --restore. It proposes the backup to the new group's log, piece by piece; the node
  * serves nobody before the last piece is applied. Until then a marker file in the data directory says that the
@@ -15,9 +15,9 @@ struct restore;
  * says what to do. */
 int restore_check(const char *data_dir, struct tx_error *e);
 
-/* Reads the backup from `path`, and puts the marker file into data_dir, which must be empty. TX_EREFUSED (not
- * empty), TX_EIO, TX_ECORRUPT, TX_EPROTO, TX_ENOMEM. `point`: see backup_rewind(); NULL: the databases were not
- * restored. A point that left a resource out is TX_EREFUSED without `allows_partial`. */
+/* Reads the backup from `path`, and puts the marker file into data_dir. `point` is the restore point to which
+ * the databases were restored, or NULL. TX_EREFUSED: data_dir is not empty, or the point left a resource out
+ * and `allows_partial` is false. Other errors: TX_EINVAL, TX_EIO, TX_ECORRUPT, TX_EPROTO, TX_ENOMEM. */
 int restore_open(struct restore **out, const char *path, const char *point, bool allows_partial,
                  const char *data_dir, struct tx_error *e);
 /* Returns the id that the new group must have. */

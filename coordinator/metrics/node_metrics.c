@@ -162,7 +162,7 @@ static void scrape_ledger(struct scrape *s, const struct ledger *l)
 struct resource_column {
     struct scrape *scrape;
     size_t index;
-    bool has_more; /* there is a metric after this one */
+    bool has_more; /* another metric follows the one at `index` */
 };
 
 /* Returns NAN for a resource that is down, because its last scan is out of date. */

@@ -8,7 +8,7 @@
 #include "libtx/shared/daemon/http/http.h"
 #include "libtx/shared/log/histogram.h"
 
-enum { METRICS_PROPOSAL_LIMIT = 4096 /* log entries that are timed at once */ };
+enum { METRICS_PROPOSAL_LIMIT = 4096 /* most proposals in flight whose latency is measured */ };
 
 /* All pointers are borrowed while the HTTP endpoint is open. */
 struct node_metrics_options {

@@ -14,8 +14,8 @@ enum { HISTORY_STEP_MS = 2000, HISTORY_LIMIT = 300 /* steps */ };
 struct history_reading {
     uint64_t at_ms, commits, aborts;
     struct histogram appends;
-    /* False while the node may lack entries of the log. Catching up would look like a burst of commits, so the
-     * following step is left out. */
+    /* False while the node may lag behind the log. Catching up would look like a burst of commits, so the
+     * history omits the step that starts at this reading. */
     bool is_current;
 };
 

@@ -22,7 +22,7 @@ struct observer_answer {
     char *json;        /* the cached answer, owned; NULL until it has arrived */
     uint64_t until_ms; /* when the cached answer expires */
     size_t n_waiting;
-    uint64_t waiting[HTTP_CONNECTION_LIMIT]; /* tickets of the HTTP requests that wait for this answer */
+    uint64_t waiting[HTTP_CONNECTION_LIMIT]; /* ids of the HTTP requests that wait for this answer */
 };
 
 /* The caller must zero this struct before observer_open(). */

@@ -33,7 +33,7 @@ struct page {
     struct observer observer;
     struct history history;
     uv_timer_t timer;
-    uint64_t leader_index; /* the end of the leader's log at the last reading; 0: not known */
+    uint64_t leader_index; /* the leader's last log index when the counters were last read; 0: unknown */
 };
 
 /* Serving the page */

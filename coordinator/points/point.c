@@ -15,7 +15,7 @@
 enum {
     POINT_RESOURCE_LIMIT = 128,
     POINT_ANSWER_LIMIT = 2048, /* longest answer of one agent, in bytes */
-    POINT_STEP_MS = 3000,      /* timeout of a step during which commits are not held */
+    POINT_STEP_MS = 3000,      /* timeout for an agent's answer while commits are not paused */
 };
 
 /* A resource that takes part in the attempt. */
@@ -210,8 +210,8 @@ static void point_give_up(struct point *p)
     }
 }
 
-/* ◆ Reads the next session number only now, after all databases are marked. A session that opened during the
- * hold may have prepared a branch before the marks. */
+/* ◆ Reads the next session number only now, after all databases have their restore point. A session that opened
+ * while commits were paused may have prepared a branch before that point. */
 static void point_make_backup(struct point *p, struct buf *file)
 {
     const struct ledger *l = leader_ledger(p->leader);

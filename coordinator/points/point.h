@@ -1,6 +1,6 @@
 /* point: leads all databases through one attempt at a restore point or a snapshot (docs/restore-points.md).
  *
- *   ask whether each can take part ─▶ hold ─▶ mark or export in each ─▶ release ─▶ confirmation
+ *   check each database ─▶ pause commits ─▶ mark each log, or export each snapshot ─▶ resume commits ─▶ answer
  *
  * The leader remembers nothing afterwards. txadmin stores a restore point, and the agents keep a snapshot open.
  */
@@ -20,7 +20,7 @@ struct point_request {
      * from an earlier answer. */
     enum point_step step;
     const char *target;    /* the attempt's unique name; borrowed during point_begin(), like `question` */
-    const cJSON *question; /* "max_pause_ms" limits the hold */
+    const cJSON *question; /* txadmin's JSON; its "max_pause_ms" limits the pause of commits */
     /* Receives "target", "pause_ms" and "resources". After a failure it receives "problems" instead, a list of
      * {resource, problem}. */
     cJSON *answer;

@@ -1,8 +1,8 @@
 /* replog: the replicated log, a Raft group of one, three or five nodes. Only the files of this
  * folder use libraft.
  *
- * leader proposes entries; wal writes them to disk; libraft's raft_step() decides what is committed. A group of
- * one node takes the same path as a group of five: every entry is proposed, written, committed and applied.
+ * The leader proposes entries, the wal (wal.h) writes them to disk, and libraft's raft_step() decides what is
+ * committed. A group of one node takes the same path as a group of five.
  *
  * Events come from the program (replog.c), from other nodes (replog_receive.c) and from the disk
  * (replog_disk.c). replog_core.c passes them to libraft, and carries out its updates with the parts in base/.
@@ -66,8 +66,8 @@ uint64_t replog_log_id(const struct replog *r);
 
 /* Proposes one entry. Always takes ownership of `data`, which must come from malloc(). The entry must fit into
  * a segment (len < segment_bytes - 8 KiB) and into a message (len <= REPLOG_ENTRY_BYTES). Proposals of one loop
- * turn share a write. Calls `cb` exactly once and never from inside this function, unless the log has already
- * failed or is closing. */
+ * turn share a write. Calls `cb` once, never from inside this function. It never calls `cb` if the log fails
+ * first, or is already closing. */
 void replog_propose(struct replog *r, uint8_t *data, size_t len, replog_propose_cb cb, void *arg);
 
 /* Processes a message from another node's `send` callback. Drops it and returns false if it is malformed, is

@@ -7,8 +7,8 @@
  * node has lost its data after joining, and it stops.
  *
  * A group that is restored from a backup has the old group id but a new log id. Surviving nodes of the old
- * group may still send it entries that it never decided. So nodes with different logs refuse each other's
- * messages, and both report it. */
+ * group may still send entries that the restored group never committed. So nodes with different logs refuse
+ * each other's messages, and both report it. */
 #ifndef ASSENT_REPLOG_ADMIT_H
 #define ASSENT_REPLOG_ADMIT_H
 

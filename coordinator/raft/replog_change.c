@@ -13,8 +13,8 @@
 enum {
     SILENCE_ELECTIONS = 20,  /* number of election timeouts that a node may stay silent while it catches up */
     ROUND_MS = 3600000,      /* longest round of catching up, while the node still answers */
-    MIN_SILENCE_MS = 2000,   /* shortest allowed silence: the node may be restoring a large snapshot */
-    CHANGE_ANSWER_MS = 2000, /* time for the remaining nodes to answer */
+    MIN_SILENCE_MS = 2000,   /* always allow this much silence: a node may be restoring a large snapshot */
+    CHANGE_ANSWER_MS = 2000, /* before a removal, time for the remaining nodes to answer */
     PROBE_BYTES = 8,
     NOT_A_MEMBER = -1, /* used in place of a role, it removes the node from the configuration */
     /* The minimum time between two changes of a node's address, so that two processes with the same id cannot
@@ -156,9 +156,9 @@ void replog_change_committed(struct replog *r, uint64_t index)
     }
 }
 
-/* Notes the address that a node gives in its messages. At first this may only be another spelling of the
- * address in the configuration, which an operator has written. So the configuration is changed only if the node
- * later gives a different one. */
+/* Notes the address that a node gives in its messages. The first one may be just another spelling of the
+ * address that an operator wrote into the configuration. So the configuration is updated only if the node later
+ * gives a different one. */
 static void note_advertised(struct replog *r, uint64_t id, const char *address)
 {
     struct replog_address *p = &r->addresses[id % REPLOG_MESSAGE_NODES];
@@ -192,8 +192,8 @@ void replog_change_foreign(struct replog *r, uint64_t from)
     stop_catching_up(r);
 }
 
-/* libraft cannot use anything that the emptied node sends. It forgets what the node had acknowledged only if
- * the node is removed, so the node is removed and added again. */
+/* libraft cannot use any message of a node that has lost its data. It forgets what the node had acknowledged
+ * only if the node is removed, so the node is removed and added again. */
 void replog_change_emptied(struct replog *r, uint64_t from)
 {
     if (r->change.stage != REPLOG_CHANGE_CATCHING_UP || from != r->change.id || r->change.emptied)
@@ -291,9 +291,8 @@ static void settle_catch_up(struct replog *r)
         stop_catching_up(r);
 }
 
-/* Waits until the other node has the whole log, then starts the transfer. libraft asks that node to take over
- * when it next acknowledges anything, and asks only once; but a node that lacks an entry ignores the request.
- */
+/* Starts the transfer only once the target node has the whole log. libraft asks the target to take over only
+ * once, at its next acknowledgement, and a node that lacks an entry ignores that request. */
 static void settle_syncing(struct replog *r)
 {
     struct raft_event event = {.type = RAFT_TRANSFER, .transfer = {.server_id = r->change.id}};

@@ -32,9 +32,9 @@
 void replog_change_settle(struct replog *r);
 /* Notes that a message from node `from` has arrived, with the address that it advertises. */
 void replog_change_heard(struct replog *r, uint64_t from, const char *address);
-/* Notes that node `from` has the data of another log. If it is being added, that fails. */
+/* Notes that node `from` has the data of another log. If that node is being added, the addition fails. */
 void replog_change_foreign(struct replog *r, uint64_t from);
-/* Notes that node `from` has lost acknowledged entries. If it is being added, it starts over. */
+/* Notes that node `from` has lost acknowledged entries. If it is being added, the addition starts over. */
 void replog_change_emptied(struct replog *r, uint64_t from);
 /* Continues the change that waited for the configuration at `index` to be committed. */
 void replog_change_committed(struct replog *r, uint64_t index);

@@ -136,8 +136,8 @@ static void apply_config(struct replog *r, uint64_t index, const struct replog_e
     }
     event.configuration.index = index;
     /* If this node leads and the new configuration does not contain it, it stops leading in this step.
-     * `settling` keeps that from ending the change as failed: replog_change_committed() must report it as done
-     * first. */
+     * `settling` keeps the lost leadership from failing the membership change, which replog_change_committed()
+     * must first report as done. */
     r->settling = true;
     replog_core_step(r, &event);
     r->settling = false;
@@ -170,11 +170,11 @@ static void apply_one(struct replog *r, uint64_t index)
         announce_role(r, REPLOG_LEADER);
 }
 
-/* Applying an entry may call libraft again, which may commit more entries. The loop below handles them, so an
- * inner call returns at once. */
+/* Applying an entry may call libraft, which may commit more entries and so re-enter this function. The inner
+ * call returns at once, and the outer loop applies those entries. */
 static void apply_committed(struct replog *r)
 {
-    /* The snapshot that is being installed contains everything that is committed meanwhile. */
+    /* A snapshot that is being installed already contains every entry that is committed meanwhile. */
     if (r->applying || r->installing)
         return;
     r->applying = true;
@@ -353,8 +353,8 @@ static bool leader_is_silent(const struct replog *r, uint64_t candidate)
  *
  * libraft refuses such a request if the node's own configuration gives it no vote, and such a node never
  * considers its leader gone. But the candidate's configuration says whose votes count, and a new member may not
- * have received the entry that gives it a vote. If the group had only one voter before, that one could never be
- * elected again after a restart. (Raft dissertation, 4.1: a server answers requests whatever its own
+ * have received the entry that gives it a vote. If the group had only one voter before, that voter could then
+ * never be elected again after a restart. (Raft dissertation, 4.1: a server answers requests whatever its own
  * configuration says.)
  *
  * This is safe even if this node has voted before and has lost that vote with its data. That vote was for a

@@ -21,7 +21,7 @@
  * other error is fatal. After a fatal error, this does nothing and returns 0. */
 int replog_core_step(struct replog *r, struct raft_event *event);
 
-/* Finishes a step: reports a new role or new members, sets the timer, and continues a change of members. */
+/* After an event, reports a new role or new members, sets the timer, and continues a membership change. */
 void replog_core_settle(struct replog *r);
 
 /* Appends one of replog's own entries: a barrier or a configuration. Takes ownership of `data`, which must come

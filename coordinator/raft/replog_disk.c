@@ -92,7 +92,7 @@ void replog_disk_snapshotted(void *ctx, struct snapshot *s)
         return;
     }
     replog_core_step(r, &event);
-    /* Clear the flag only now, or the step above could have started the next snapshot. */
+    /* Clear `snapshotting` only now. Otherwise replog_core_step() could have started the next snapshot. */
     r->snapshotting = false;
     r->snapshot_index = s->index;
     r->snapshots++;

@@ -11,7 +11,7 @@
 
 enum { UNKNOWN_SENDER = 0 /* stands for an unknown sender; node ids start at 1 */ };
 
-/* A term has only one leader. If this node leads the term, no other node can. */
+/* Returns false if this node itself leads in `term`: a term has only one leader. */
 static bool from_possible_leader(const struct replog *r, uint64_t term)
 {
     return r->leading_term == 0 || term != r->leading_term;
@@ -40,7 +40,7 @@ static bool is_possible_result(struct replog *r, const struct replog_message *m)
     if (raft_state(&r->raft) != RAFT_LEADER || a->term != raft_current_term(&r->raft) || a->rejected == 0 ||
         raft_match_index(&r->raft, m->from, &match) != 0)
         return true;
-    /* A rejection of acknowledged entries is late, or its sender has lost its data. */
+    /* A result that rejects acknowledged entries is either late, or from a follower that has lost its data. */
     return a->rejected > match && a->last_log_index >= match;
 }
 
@@ -85,8 +85,8 @@ static void step_entries(struct replog *r, const struct raft_message *whole, uns
         if (batch == NULL)
             return;
     }
-    /* libraft frees `batch` unless it takes entries; in that case replog_core frees it. The entries' data
-     * belongs to the message, and is copied when they are taken. */
+    /* `batch` is a dummy allocation. If libraft accepts the entries, replog_core frees it and copies their data
+     * out of the message. Otherwise libraft frees it. */
     for (unsigned i = 0; i < a->n_entries; i++)
         a->entries[i].batch = batch;
     r->receiving = true;
@@ -161,9 +161,9 @@ static void receive_removed(struct replog *r, const struct replog_message *m)
              "this node is not a member of its group any more: stop it");
 }
 
-/* Refuses entries from a leader of an older term. libraft (0.22.1) would leave the end of its log unset in the
- * answer. For a message with the log's first entries, that would acknowledge all of them, and their sender may
- * lead again by now. This answer acknowledges nothing, and never reports a log that ends before an acknowledged
+/* Refuses entries from a leader of an older term. libraft (0.22.1) would leave `last_log_index` unset in its
+ * own answer. For a message with the log's first entries, that would acknowledge them all to a sender that may
+ * lead again by now. Our answer acknowledges nothing, and never reports a log that ends before an acknowledged
  * entry. */
 static void refuse_older(struct replog *r, const struct replog_message *m)
 {

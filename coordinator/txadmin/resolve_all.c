@@ -204,8 +204,8 @@ static cJSON *fetch_unfinished(const struct arguments *a)
     return out;
 }
 
-/* Waits for agents to finish these transactions. Gives up if their number has not fallen for a->timeout_ms.
- * Returns those that are left. */
+/* Waits for agents to finish the transactions that an operator has decided. Gives up if their number has not
+ * fallen for a->timeout_ms. Returns those that are left. */
 static cJSON *await_finished(const struct arguments *a)
 {
     const struct timespec pause = {.tv_nsec = FINISH_POLL_MS * 1000000};

@@ -48,7 +48,7 @@ static cJSON *doctor_question(void)
 }
 
 /* Only the leader can examine resources. So if the operator named several nodes and a follower found no error,
- * the leader's answer replaces the follower's. The follower's stays if the leader doesn't answer. */
+ * the leader's answer replaces the follower's. If the leader is silent, nothing changes. */
 static void prefer_leader(const struct arguments *a, cJSON **answer)
 {
     struct arguments leader = *a;

@@ -80,8 +80,8 @@ static bool parse_id(const char *text, uint64_t *id)
     return false;
 }
 
-/* Sends a change of the group's nodes. `address` and `replaced` belong to a new node, and are NULL for other
- * changes. */
+/* Sends a change of the group's nodes. `address` is that of a new node, and `replaced` the node whose place it
+ * takes; either may be NULL. */
 static enum exit_status request_node_change(const struct arguments *a, const char *verb, const char *node,
                                             const char *address, const char *replaced)
 {
@@ -139,7 +139,7 @@ static enum exit_status run_node_transfer(const struct arguments *a)
     return status;
 }
 
-/* Checks that this coordinator runs and waits to join a group. Prints an error if not. */
+/* Checks that the coordinator at `address` runs and waits to join a group. Prints an error if not. */
 static enum exit_status check_has_no_group(const struct arguments *a, char *address)
 {
     struct arguments one = *a;
@@ -197,7 +197,7 @@ static enum exit_status run_node_init(const struct arguments *a)
 }
 
 /* Adds the new node and removes the old one in one change. The new node first catches up without a vote; then
- * the old one is removed, and the new one gets its vote. So the dead node and the new one never both count for
+ * the old one is removed, and the new one gets its vote. So the old node and the new one never both count for
  * the majority, and the old node stays a member if the new one fails to join. */
 static enum exit_status run_node_replace(const struct arguments *a)
 {

@@ -60,8 +60,8 @@ static void ready_done(uv_work_t *req, int status)
     wal_work_ended(w);
 }
 
-/* Starts to preallocate the next segment, but not while the previous one lacks its end frame. Recovery accepts
- * only one segment after the first that has no end frame. */
+/* Starts to preallocate the next segment, but not while the previous one lacks its end frame. Recovery refuses
+ * a log in which two segments follow one that has no end frame. */
 static void start_ready(struct wal *w)
 {
     if (w->ready.running || w->write.ended.fd >= 0 || w->log.next.fd >= 0 || w->failed || w->closing)
@@ -84,8 +84,8 @@ static int write_error(struct wal *w, const struct wal_segment *s, struct tx_err
     return wal_dir_error(&w->store.dir, name, e);
 }
 
-/* The end frame is synced before the next segment gets its first frame. So a frame there proves that this
- * segment had ended. */
+/* Ends the full segment. Its end frame is synced before the next segment gets its first frame. So a frame in
+ * the next segment proves that the full one was ended. */
 static int write_end_frame(struct wal *w, struct write_job *job)
 {
     uint8_t end[WAL_FORMAT_FRAME + WAL_FORMAT_BLANK];

@@ -44,7 +44,7 @@ struct wal_callbacks {
     /* Delivers the entries on disk, in order. Their data is borrowed. If an index repeats, that entry replaces
      * the earlier one and all after it. Returns 0 or TX_ENOMEM. */
     int (*recovered)(void *ctx, uint64_t index, const struct wal_entry *entry);
-    /* A write has ended, and all entries up to `index` are durable. If entries were replaced during the
+    /* A write has finished, and all entries up to `index` are durable. If entries were replaced during the
      * write, the index may be lower than in the last call. */
     void (*persisted)(void *ctx, uint64_t index);
     /* The snapshot that was given to wal_snapshot() is durable. It is borrowed. */
@@ -69,13 +69,13 @@ struct wal_state {
 };
 
 /* Opens the log. An empty directory stays empty until wal_create(). `callbacks` is copied. TX_EINVAL: the
- * directory belongs to another node. TX_ECORRUPT, TX_EIO, TX_EBUSY, TX_ENOMEM. */
+ * directory belongs to another node. Other errors: TX_ECORRUPT, TX_EIO, TX_EBUSY, TX_ENOMEM. */
 int wal_open(struct wal **out, uv_loop_t *loop, const struct wal_options *options,
              const struct wal_callbacks *callbacks, struct wal_state *state, struct tx_error *e);
 
 /* Creates a log of term 1 without entries in an empty directory, and waits for the disk. Fields of *identity
- * that are 0 get random values. TX_ECORRUPT: the directory has files of a log, but not its metadata. TX_EIO,
- * TX_ENOMEM. */
+ * that are 0 get random values. TX_ECORRUPT: the directory has files of a log, but not its metadata. Other
+ * errors: TX_EIO, TX_ENOMEM. */
 int wal_create(struct wal *w, struct wal_identity *identity, bool guest, struct tx_error *e);
 
 /* Writes entry 1 immediately and waits for the disk. */
@@ -97,8 +97,9 @@ int wal_set_vote(struct wal *w, uint64_t term, uint64_t vote, struct tx_error *e
  * the log has failed. */
 bool wal_snapshot(struct wal *w, struct snapshot *s, uint64_t keep);
 
-/* Replaces the log by the snapshot of this index as soon as nothing else is under way. Takes ownership of the
- * file's bytes. Until `installed` is called, nothing may be appended, and `persisted` reports nothing new. */
+/* Replaces the log by the snapshot of this index, once conflicting disk jobs have finished. Takes ownership of
+ * the file's bytes. Until `installed` is called, nothing may be appended, and `persisted` reports nothing
+ * new. */
 void wal_install(struct wal *w, uint64_t index, struct buf *file);
 /* Starts to read the newest snapshot's file. Returns false if one is being read already, or if there is
  * none. */

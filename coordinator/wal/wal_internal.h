@@ -18,8 +18,7 @@ struct write_job {
     uint64_t ended_offset;
     struct wal_segment segment;
     uint64_t offset, first_index;
-    /* The last index that is still valid: lower than the last one written if entries were replaced
-     * meanwhile. */
+    /* The last index of this write that is still valid. It goes down if entries are replaced meanwhile. */
     uint64_t valid_last;
     struct wal_entry *entries;
     size_t n, cap;

@@ -149,8 +149,8 @@ static int open_current(struct wal_recovery *r, enum wal_frame_kind kind)
     return wal_segment_clear(r->d, &log->current, log->offset, r->e);
 }
 
-/* At most one segment may follow the current one, and it must be blank. It is written to only when the end
- * frame before it is durable. */
+/* At most one segment may follow the current one, and it must have no frames: the log writes to it only once
+ * the current segment's end frame is durable. */
 static int open_next(struct wal_recovery *r, uint64_t sequence)
 {
     struct wal_image next = {0}, current = r->image;

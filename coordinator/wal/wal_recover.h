@@ -4,8 +4,8 @@
  * frame, the last one. It was never reported as durable, so it is cut off.
  *
  * Everything else is damage, and stops the node: a bad frame followed by a good one; a file that is missing,
- * too short, or has a bad header; a gap in the indexes; after a clean shutdown, any end but the recorded one. A
- * voter that forgets acknowledged entries could make the group lose committed ones.
+ * too short, or has a bad header; a gap in the indexes; a log that does not end where a clean shutdown
+ * recorded. A voter that forgets acknowledged entries could make the group lose committed ones.
  *
  * A frame may repeat an index of an earlier frame. That happens on a follower if the leader replaces entries
  * that were never committed. The new frame then replaces that entry and all later ones, in one write. */
@@ -45,8 +45,8 @@ int wal_recover(const struct wal_dir *d, const struct wal_meta *meta, wal_recove
 
 void wal_log_release(struct wal_log *log);
 
-/* Makes s the current segment and takes ownership of it. The caller must have closed the previous one.
- * TX_ENOMEM. */
+/* Makes s the current segment and takes ownership of it. Closing the previous one is the caller's job. May
+ * return TX_ENOMEM. */
 int wal_log_advance(struct wal_log *log, struct wal_segment *s, struct tx_error *e);
 
 #endif

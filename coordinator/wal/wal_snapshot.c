@@ -39,7 +39,7 @@ static void snapshot_done(uv_work_t *req, int status)
     struct snapshot stored = w->snap.snapshot;
 
     assert(status == 0);
-    /* Free the job first, because the callback may start the next snapshot. */
+    /* Reset the job first, because the callback may start the next snapshot. */
     snapshot_init(&w->snap.snapshot);
     w->snap.running = false;
     if (w->snap.rc != 0) {

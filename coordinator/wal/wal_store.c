@@ -17,7 +17,7 @@ static int store_meta(struct wal_store *s, const struct wal_meta *changed, struc
     return rc;
 }
 
-/* If the directory has files of a log but no metadata, the node has lost its vote. */
+/* Refuses a directory with log files but no metadata, because the node has then lost its Raft vote. */
 static int check_empty(const struct wal_store *s, struct tx_error *e)
 {
     static const char *const prefixes[] = {WAL_SEGMENT_PREFIX, SNAPSHOT_PREFIX};

@@ -27,7 +27,7 @@ struct wal_store {
 int wal_store_open(struct wal_store *s, const char *path, uint64_t node_id, uint64_t segment_bytes,
                    struct tx_error *e);
 /* Writes the first metadata of an empty directory, with term 1. Fields of the identity that are 0 get random
- * values. TX_ECORRUPT: the directory has files of a log. TX_EIO, TX_ENOMEM. */
+ * values. TX_ECORRUPT: the directory has files of a log. Other errors: TX_EIO, TX_ENOMEM. */
 int wal_store_create(struct wal_store *s, uint64_t node_id, struct wal_identity identity, bool guest,
                      struct tx_error *e);
 void wal_store_close(struct wal_store *s);
@@ -42,8 +42,8 @@ int wal_store_seal(struct wal_store *s, const struct wal_log *log, struct tx_err
 int wal_store_set_vote(struct wal_store *s, uint64_t term, uint64_t vote, struct tx_error *e);
 /* Creates segment `sequence` and adds it to the log. Any thread may call it. */
 int wal_store_make(struct wal_store *s, uint64_t sequence, struct wal_segment *out, struct tx_error *e);
-/* The snapshot of this index is durable, so the log now starts with segment `first`. Older segments become
- * spare files. Any thread may call it. */
+/* Makes the log start with segment `first`, and turns older segments into spare files. The snapshot of this
+ * index must be durable. Any thread may call it. */
 int wal_store_drop(struct wal_store *s, uint64_t snapshot_index, uint64_t first, struct tx_error *e);
 /* Replaces the whole log by the snapshot of this index, which is durable. A new segment becomes the only one,
  * and all others become spare files. Any thread may call it. */

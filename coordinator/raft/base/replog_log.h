@@ -1,5 +1,5 @@
-/* replog_log: the log's entries in memory. They start shortly before the last snapshot. While the wal writes
- * entries, it reads their bytes from here. */
+/* replog_log: the log's entries in memory. They start shortly before the last snapshot. The wal (the log on
+ * disk) borrows their bytes from here while it writes them. */
 #ifndef ASSENT_REPLOG_LOG_H
 #define ASSENT_REPLOG_LOG_H
 
@@ -33,10 +33,10 @@ void replog_log_release(struct replog_log *log);
 uint64_t replog_log_last(const struct replog_log *log);
 /* Returns the entry with this index, which must exist. Borrowed until the log changes. */
 struct replog_entry *replog_log_at(const struct replog_log *log, uint64_t index);
-/* Appends an entry. Always takes ownership of e->data. TX_ENOMEM. */
+/* Appends an entry. Always takes ownership of e->data. May return TX_ENOMEM. */
 int replog_log_add(struct replog_log *log, const struct replog_entry *e);
 /* Removes all entries from `index` on. The wal may still be writing them, so their data is kept until
- * replog_log_free_replaced(). TX_ENOMEM. */
+ * replog_log_free_replaced(). May return TX_ENOMEM. */
 int replog_log_truncate(struct replog_log *log, uint64_t index);
 void replog_log_free_replaced(struct replog_log *log);
 /* Removes all entries, keeping their data like replog_log_truncate(). The next entry gets the index `first`. */

@@ -52,9 +52,9 @@ static uint64_t *end_of_sent(struct replog *r, uint64_t id)
     return &s->end;
 }
 
-/* Sends entries, in several messages if they do not fit into one. If they do not continue the entries sent
- * before, libraft is still searching for the end of the follower's log. It would resend all later messages
- * after each answer, so only the first one is sent in that case. */
+/* Sends entries, in several messages if they do not fit into one. But it sends only the first message if the
+ * entries do not continue those sent before. libraft is then still searching for the end of the follower's log,
+ * and would resend all later messages after each answer. */
 void replog_send_entries(struct replog *r, struct replog_message *m, const char *address)
 {
     struct raft_append_entries *a = &m->raft.append_entries;

@@ -22,7 +22,7 @@ struct replog_proposals {
     size_t n, cap;
 };
 
-/* The last entry that was sent to a node. */
+/* `end` is the index of the last entry that was sent to node `id`. */
 struct replog_sent {
     uint64_t id, end;
 };
@@ -71,8 +71,8 @@ struct replog_change {
     uint64_t index;    /* the log entry that this stage waits for */
     uint64_t term;     /* the term in which the change takes place */
     uint64_t heard_ms; /* time of the joining node's last message, or of the start of the stage */
-    bool stranger;     /* the node has the data of another log */
-    bool emptied;      /* the node has lost data that it had acknowledged */
+    bool stranger;     /* the joining node has the data of another log */
+    bool emptied;      /* the joining node has lost data that it had acknowledged */
     int rc;            /* in the stage WITHDRAWING, the result to report once the node is removed */
     const char *why;
     replog_change_cb done;
@@ -121,16 +121,16 @@ struct replog {
     struct replog_change change;
     uint64_t warned_ms[REPLOG_MESSAGE_NODES]; /* when a refused message was last logged, per sender */
     uint64_t strangers;
-    struct replog_claim claim; /* another node counts this one, which has no data, as a member */
-    bool receiving;            /* the entries of the current step come from the leader's message */
+    struct replog_claim claim; /* set if another node counts this empty node as a voter */
+    bool receiving;            /* libraft is processing entries from the leader's message */
     bool removed;              /* the leader has reported that this node is no longer a member */
     bool started, applying, snapshotting, installing, settling, fatal, closing;
     void (*closed)(void *arg);
     void *closed_arg;
 };
 
-/* Stops the log after a fatal error. Only the first error is reported. After it, nothing is stepped, applied or
- * answered. */
+/* Stops the log after a fatal error. Only the first error is reported. After it, libraft gets no more events,
+ * and nothing is applied or answered. */
 void replog_die(struct replog *r, const struct tx_error *e);
 void replog_die_no_memory(struct replog *r);
 void replog_die_raft(struct replog *r, int rv, const char *what);
@@ -142,7 +142,7 @@ uint64_t replog_unapplied(const struct replog *r);
 /* Ends all proposals that are not applied yet as REPLOG_UNKNOWN: the next leader may or may not commit them. */
 void replog_give_up(struct replog *r);
 
-/* Makes room for n entries in `batch` and `wal_batch`. TX_ENOMEM. */
+/* Makes room for n entries in `batch` and `wal_batch`. May return TX_ENOMEM. */
 int replog_reserve(struct replog *r, size_t n);
 
 /* Decodes a snapshot's configuration. Returns a raft error code. */

@@ -29,7 +29,7 @@
 enum {
     PEER_OLDEST = 3, /* version of the previous release */
     PEER_NEWEST = 4,
-    PEER_READS_AT_3 = 4, /* record version that a program reads if it speaks only version 3 */
+    PEER_READS_AT_3 = 4, /* newest log record version that a node of protocol version 3 can read */
     PEER_KIND_RAFT = 1,
     PEER_KIND_GREETING = 2,
     PEER_KIND_NOTE = 3,
@@ -226,7 +226,7 @@ static void message_take(struct peers *p, const struct channel_message *m)
         taken = take_greeting(p, &c, &h);
     else if (h.kind == PEER_KIND_NOTE && p->options.noted != NULL)
         taken = p->options.noted(p->options.ctx, h.from, m->key, c.p, (size_t)(c.end - c.p));
-    /* Record the sender only now, so that a node of another group cannot replace a member's address. */
+    /* Record the sender only if its message was accepted, so that another group cannot replace an address. */
     if (taken)
         node_heard(p, &h, m->key);
 }

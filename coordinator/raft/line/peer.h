@@ -28,7 +28,7 @@ enum { PEER_NODES = 16 /* size of the table of other nodes */ };
 
 struct peers;
 
-/* Tells another node that this one is up. peer_greet() fills in the sender and its address. */
+/* A periodic message that shows other nodes that its sender is up. peer_greet() fills in `id` and `address`. */
 struct peer_greeting {
     uint64_t id, group, log;
     uint64_t last_index; /* last index of the sender's log */
@@ -56,8 +56,8 @@ struct peer_options {
     const struct channel_security *security; /* borrowed; NULL: clear text */
 };
 
-/* Opens the socket for other nodes. TX_EINVAL (not an address), TX_EIO (the address is in use, or not of this
- * machine), TX_ENOMEM. */
+/* Opens the socket for other nodes. Errors: TX_EINVAL (not an address), TX_EIO (the address is in use, or not
+ * of this machine), TX_ENOMEM. */
 int peers_open(struct peers **out, uv_loop_t *loop, const struct peer_options *options, struct tx_error *e);
 /* Stops receiving. */
 void peers_stop(struct peers *p);
@@ -76,7 +76,7 @@ void peers_keep(struct peers *p, const uint64_t *ids, size_t n);
 const char *peers_refusal(const struct peers *p, uint64_t id);
 /* Returns the key of the node's last message, or NULL if there was none or it was not encrypted. */
 const uint8_t *peers_key(const struct peers *p, uint64_t id);
-/* Ends all incoming sessions of this key. */
+/* Ends all incoming encrypted connections that use this key. */
 void peers_drop(struct peers *p, const uint8_t key[KEY_SIZE]);
 /* Totals since the start. `sent` and `received` are bytes, without the overhead of encryption. */
 struct peer_traffic {

@@ -107,8 +107,8 @@ static void on_handshake_reply(uv_poll_t *poll, int status, int events)
         channel_release(&m);
 }
 
-/* Opens a connection. Without encryption it refuses addresses on other machines. These can still come from a
- * greeting, or from a log that was written while the group used keys. */
+/* Opens a connection. Without encryption it refuses addresses on other machines. Such an address can come from
+ * another node's greeting, or from a log that was written while the group used keys. */
 static void node_dial(struct peers *p, struct peer_node *n, uint64_t now)
 {
     n->dialled_ms = now;

@@ -63,7 +63,7 @@ void peer_node_close(struct peer_node *n);
 void peer_node_deaf(struct peers *p, uint64_t id);
 /* Remembers the reason for peers_refusal(), unless it is "". */
 void peer_node_refused(struct peers *p, uint64_t id, const char *why);
-/* Sends the message in `out`. Prefers the address from which the node was last heard: `address` comes from the
+/* Sends the message in p->out. Prefers the address from which the node was last heard: `address` comes from the
  * configuration, which may be older. */
 void peer_node_send(struct peers *p, uint64_t to, const char *address);
 

@@ -52,7 +52,7 @@ static void list_descendants(pid_t root, struct buf *pids)
 }
 
 /* Lists all descendants before it signals any, because a parent that dies cuts its children off from the root.
- * The target gets the signal before them: a shell must not start its next command when it sees the last one
+ * The target gets the signal before them: a shell must not start its next command when it sees the current one
  * die. */
 size_t descendants_signal(pid_t root, pid_t target, int number)
 {

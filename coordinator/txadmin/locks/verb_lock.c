@@ -28,7 +28,7 @@ struct locked_run {
     pthread_t thread;
     sigset_t awaited, inherited;
     pid_t child, target; /* kill() gets `target`: the child, its negated process group, or 0 if gone */
-    pid_t root;          /* every descendant of this process belongs to the command */
+    pid_t root;          /* all descendants of `root` count as part of the command */
 };
 
 static int fail_run(const struct arguments *a, const struct tx_error *e)
@@ -172,7 +172,7 @@ static int await_command(struct locked_run *r)
     return -1;
 }
 
-/* Repeats the signal for a quarter of the lease, or until no process is left. */
+/* Repeats the signal for a quarter of the session timeout, or until no process is left. Signal 0 only waits. */
 static void signal_until_gone(struct locked_run *r, int number)
 {
     uint64_t until_ms = call_now_ms() + r->client->session.session_timeout_ms / 4;
@@ -183,8 +183,8 @@ static void signal_until_gone(struct locked_run *r, int number)
     }
 }
 
-/* Sends SIGTERM, and SIGKILL a quarter of the lease later. tx_lock_watch() reports silence after half of the
- * lease, so the command is dead before the lease expires. */
+/* Sends SIGTERM, and SIGKILL a quarter of the session timeout later. tx_lock_watch() reports silent
+ * coordinators after half of that timeout, so the command is dead before the lock expires. */
 static void stop_command(struct locked_run *r)
 {
     (void)descendants_signal(r->root, r->target, SIGTERM);
@@ -222,7 +222,7 @@ static int run_under_lock(struct locked_run *r)
 }
 
 /* Waits for the lock. If a signal interrupts the wait, ends the session to leave the lock's queue. Otherwise
- * the lock would go to a dead process for a whole lease. */
+ * the lock would go to a dead process until its session expires. */
 static int await_lock(struct locked_run *r)
 {
     int number;

@@ -47,7 +47,7 @@ enum exit_status verb_locks(const struct arguments *a)
     return lock_operand_valid(a) ? list_print(a, named_lock_question(a, "locks"), &claims) : EXIT_USAGE;
 }
 
-/* Returns the newest token among the owners. Also prints the owners if `shows` is set. */
+/* Returns the newest fencing token among the lock's owners. Also prints the owners if `shows` is set. */
 static uint64_t review_owners(const cJSON *answer, bool shows)
 {
     const cJSON *claim;

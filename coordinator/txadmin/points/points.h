@@ -8,7 +8,7 @@
 /* Like caller_ask(), but adds --without and --max-pause to the question. Copies the list "without" into the
  * answer. */
 enum exit_status points_ask(const struct arguments *a, const char *verb, const char *name, cJSON **answer);
-/* With --json, prints the last error of complain() as JSON. Returns `status`. */
+/* With --json, prints the last message of complain() as JSON. Returns `status`. */
 enum exit_status points_fail(const struct arguments *a, enum exit_status status);
 
 #endif

@@ -1,5 +1,5 @@
-/* verb_snapshot: makes the agents export snapshots as of one moment, and renews their leases until txadmin
- * exits. See txadmin.h. */
+/* verb_snapshot: makes the agents export snapshots as of one moment, and keeps them open by regular renewals
+ * until txadmin exits. See txadmin.h. */
 #include <signal.h>
 #include <stdio.h>
 #include <sys/wait.h>
@@ -32,7 +32,7 @@ static bool snapshot_send(const struct open_snapshot *s, const char *verb)
     return status == EXIT_DONE;
 }
 
-/* Waits for the next event. Returns the signal that asks this program to end, or 0. */
+/* Waits for a signal, and renews the snapshots on SIGALRM. Returns a signal that ends txadmin, or else 0. */
 static int snapshot_wait(struct open_snapshot *s)
 {
     int number = sigwaitinfo(&s->signals, NULL);
@@ -44,8 +44,8 @@ static int snapshot_wait(struct open_snapshot *s)
     return number < 0 || number == SIGALRM || number == SIGCHLD ? 0 : number;
 }
 
-/* A failed renewal does not stop the command: a snapshot that it has imported stays valid, and an import fails
- * if the snapshot is gone. */
+/* Runs the command for one database. A failed renewal does not stop it: a snapshot that it has imported stays
+ * valid, and an import fails if the snapshot is gone. */
 static bool snapshot_run(struct open_snapshot *s, const cJSON *resource)
 {
     pid_t pid = command_start(s->arguments.command, resource);

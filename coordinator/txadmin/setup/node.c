@@ -91,7 +91,7 @@ static int refuse_foreign_node(const struct setup *s, struct tx_error *e)
     return TX_OK;
 }
 
-/* Purging one daemon's package deletes its key and settings, but the keys file still names that key. */
+/* Fails if a daemon's key is gone but the keys file remains, as after purging that daemon's Debian package. */
 static int refuse_lost_key(const struct setup *s, const char *settings, const char *key, struct tx_error *e)
 {
     char identity[SETUP_TEXT_SIZE] = "";

@@ -28,7 +28,7 @@ static bool is_on_this_machine(const struct setup_database *d)
            strcmp(host, POSTGRESQL_SOCKETS) == 0;
 }
 
-/* In a default installation the superuser has no password, and logs in only through the socket. */
+/* Whether to log in through the Unix socket. In a default installation the superuser has no other way in. */
 static bool uses_socket_login(const struct setup *s, const struct setup_database *d, const char *socket_path)
 {
     return s->is_system && s->options->admin == NULL && is_on_this_machine(d) && access(socket_path, F_OK) == 0;
@@ -69,7 +69,7 @@ static void salt_password(const char *password, const uint8_t salt[SCRAM_SALT_SI
 }
 
 /* Writes the password as the server stores it, which keeps it out of the server's log and of printed SQL. libpq
- * does this only for a connection, and --print-sql has none. */
+ * can compute this form only with a connection, and --print-sql has none. */
 static void put_scram_secret(FILE *f, const char *password)
 {
     uint8_t salt[SCRAM_SALT_SIZE], salted[SCRAM_KEY_SIZE], client[SCRAM_KEY_SIZE], stored[SCRAM_KEY_SIZE],
@@ -149,7 +149,7 @@ static void put_mariadb_preamble(FILE *f, const struct setup *s, const struct se
     char value[SETUP_TEXT_SIZE];
     const char *host = setup_database_value(d, "host", NULL, value);
 
-    /* This mode makes backslashes escape, and makes a GRANT to an unknown user fail. */
+    /* With this sql_mode, backslashes are escape characters, and a GRANT to an unknown user fails. */
     fputs("SET NAMES utf8mb4, sql_mode = 'NO_AUTO_CREATE_USER';\n", f);
     if (host != NULL && is_on_this_machine(d))
         put_quoted(f, "SET @host = IF(@@skip_name_resolve, ", strcmp(host, "::1") == 0 ? host : "127.0.0.1",
@@ -225,7 +225,7 @@ static int run_mariadb(const struct setup *s, const struct setup_database *d, FI
         c.argv[c.n++] = "--protocol=socket";
     else
         pass_network_settings(&c, d);
-    /* Unlike psql, this client asks for a password only on request. */
+    /* Unlike psql, the mariadb client prompts for a password only with --password. */
     if ((!by_socket || !s->is_system || s->options->admin != NULL) && isatty(STDIN_FILENO) &&
         getenv("MYSQL_PWD") == NULL)
         c.argv[c.n++] = "--password";

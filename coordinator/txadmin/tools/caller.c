@@ -28,7 +28,7 @@ static bool may_take_long(const cJSON *question)
            cJSON_HasObjectItem(question, "max_pause_ms");
 }
 
-/* Sets the answer or the error. Returns false if the node belongs to no group, and another one may. */
+/* Sets q->answer or q->error. Returns false to ask again: the node was in no group, but another may be. */
 static bool ask_once(struct asking *q, struct call *call)
 {
     const struct wire_message *reply;

@@ -15,7 +15,7 @@ bool save_sync_directory(const char *path);
 struct ledger_fetch {
     const struct arguments *arguments;
     const char *verb; /* the request that fetches one piece */
-    cJSON *answer;    /* the latest piece, which the caller frees; starts as NULL or the first piece */
+    cJSON *answer;    /* the latest piece; the caller frees it, and may preset it to the first piece */
 };
 
 /* Fetches a backup piece by piece and writes it to `f`. This is a callback for save_file(); `arg` is a struct

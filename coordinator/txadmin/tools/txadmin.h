@@ -17,7 +17,7 @@ enum exit_status {
     EXIT_DONE = 0,
     EXIT_REFUSED = 1,   /* the coordinator refused, or the operation failed */
     EXIT_USAGE = 2,     /* wrong arguments; nothing was sent */
-    EXIT_FINDINGS = 3,  /* doctor has found errors, or resolve --all could not resolve everything */
+    EXIT_FINDINGS = 3,  /* doctor or resource test found errors, or resolve --all left something open */
     EXIT_SILENCE = 4,   /* no coordinator answered in time */
     EXIT_DENIED = 5,    /* the operator's key is unknown or lacks the role, or the keys file lists none of the
                            coordinators */
@@ -26,7 +26,7 @@ enum exit_status {
 
 enum { OPERAND_LIMIT = 6 /* one more than any verb takes, to detect too many */ };
 
-/* The most databases in one run of setup. This many names always fit into the grant of an agent's key. */
+/* The most databases in one run of setup. This many names always fit into an agent key's list of resources. */
 enum { SETUP_DATABASE_LIMIT = 8 };
 
 struct setup_options {
@@ -129,14 +129,14 @@ enum exit_status caller_ask(const struct arguments *a, cJSON *question, cJSON **
 enum exit_status caller_print(const struct arguments *a, cJSON *question);
 /* Prints an answer as JSON and frees it. Returns the exit status that follows from the answer. */
 enum exit_status caller_print_answer(cJSON *answer);
-/* For --json: prints the last complaint as an answer with "ok": false. */
+/* For --json: prints the last message of complain() as an answer with "ok": false. */
 void caller_print_failure(int code);
-/* Makes a question for this verb. */
+/* Returns a new JSON question, {"verb": verb}. */
 cJSON *caller_question(const char *verb);
 /* For a verb that changes something: sends the question, then prints `done` and the coordinator's note. With
  * --json it prints the answer instead. */
 enum exit_status caller_act(const struct arguments *a, cJSON *question, const char *done);
-/* The second half of caller_act(), for a verb that must read the answer first. Frees the answer. */
+/* Prints an answer as caller_act() does, for a verb that must read it first. Frees the answer. */
 enum exit_status caller_print_act(const struct arguments *a, cJSON *answer, const char *done);
 
 /* text.c */

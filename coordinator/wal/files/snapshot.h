@@ -1,9 +1,8 @@
 /* snapshot: snapshot files. Each has the whole state at one log index, and a checksum.
  *
  * A file "snapshot-<index>" is complete and durable, because it is written under another name first. If a
- * follower is too far behind, the leader sends it the bytes of the file. There they are stored as
- * "incoming-<index>" until they replace the follower's log.
- */
+ * follower is too far behind, the leader sends it the bytes of the file. The follower stores them as
+ * "incoming-<index>" until they replace the follower's log. */
 #ifndef ASSENT_SNAPSHOT_H
 #define ASSENT_SNAPSHOT_H
 
@@ -26,18 +25,18 @@ struct snapshot {
 void snapshot_init(struct snapshot *s);
 void snapshot_release(struct snapshot *s);
 
-/* Writes the file and syncs it. Crash points: COORD_SNAPSHOT_WRITTEN, COORD_SNAPSHOT_RENAMED. TX_EIO,
+/* Writes the file and syncs it. Crash points: COORD_SNAPSHOT_WRITTEN, COORD_SNAPSHOT_RENAMED. Errors: TX_EIO,
  * TX_ENOMEM. */
 int snapshot_write(const struct wal_dir *d, uint64_t group, const struct snapshot *s, struct tx_error *e);
 
 /* Reads a file's bytes. The caller must free *data. It is NULL if there is no such file. TX_EIO, TX_ENOMEM. */
 int snapshot_read(const struct wal_dir *d, uint64_t index, uint8_t **data, size_t *len, struct tx_error *e);
 /* Decodes a file's bytes into *s, which it initialises. TX_ECORRUPT: the bytes are damaged, or belong to
- * another group. TX_ENOMEM. */
+ * another group. Other errors: TX_ENOMEM. */
 int snapshot_decode(const uint8_t *data, size_t len, uint64_t group, struct snapshot *s);
 
-/* Writes the bytes of a snapshot from the leader and syncs them. Crash point: COORD_SNAPSHOT_WRITTEN.
- * TX_EIO. */
+/* Writes the bytes of a snapshot from the leader and syncs them. Crash point: COORD_SNAPSHOT_WRITTEN. May
+ * return TX_EIO. */
 int snapshot_write_incoming(const struct wal_dir *d, uint64_t index, const struct buf *file,
                             struct tx_error *e);
 /* Gives an incoming snapshot its final name. The log's metadata must name it already. */

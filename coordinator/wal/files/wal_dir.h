@@ -31,7 +31,7 @@ int wal_dir_damaged(const struct wal_dir *d, const char *name, const char *what,
 
 /* Makes a file's name from its prefix, which ends with "-", and its number: "log-00000007". */
 void wal_dir_name(char out[WAL_DIR_NAME_SIZE], const char *prefix, uint64_t number);
-/* Lists the numbers of all files with this prefix, ascending. The caller must free *numbers. TX_EIO,
+/* Lists the numbers of all files with this prefix, ascending. The caller must free *numbers. Errors: TX_EIO,
  * TX_ENOMEM. */
 int wal_dir_list(const struct wal_dir *d, const char *prefix, uint64_t **numbers, size_t *n,
                  struct tx_error *e);

@@ -80,7 +80,7 @@ uint64_t wal_format_entry_size(uint32_t len)
 
 uint64_t wal_format_room(uint64_t size, uint64_t offset)
 {
-    /* Leave room for this frame's header, the end frame and the final blank. */
+    /* Leave room for this frame's header, the end frame, and the zeros after the last frame. */
     const uint64_t taken = 2 * WAL_FORMAT_FRAME + WAL_FORMAT_BLANK;
 
     return offset + taken >= size ? 0 : (size - offset - taken) & ~(uint64_t)7;

@@ -43,7 +43,7 @@ struct wal_segment_header {
     uint64_t size;     /* the file's size */
 };
 
-/* A new segment starts with its header and a blank. */
+/* The size of a new segment's content: its header block, and the zeros that mark the end of the frames. */
 enum { WAL_FORMAT_START = WAL_FORMAT_FIRST + WAL_FORMAT_BLANK };
 void wal_format_put_header(uint8_t out[WAL_FORMAT_START], const struct wal_segment_header *h);
 /* Returns false if this is not a header, or if it is damaged. */
@@ -55,8 +55,8 @@ uint64_t wal_format_entry_size(uint32_t len);
  * for the end frame. */
 uint64_t wal_format_room(uint64_t size, uint64_t offset);
 
-/* Writes a frame with these entries and a blank to `out`, which must have room for both. Returns the frame's
- * size without the blank. Without entries it is the end frame: the log continues in the next segment. */
+/* Writes a frame with these entries to `out`, and WAL_FORMAT_BLANK zeros after it. Returns the frame's size
+ * without the zeros. Without entries it is the end frame: the log continues in the next segment. */
 size_t wal_format_put_frame(uint8_t *out, const struct wal_entry *entries, uint32_t n, uint64_t first_index,
                             uint64_t salt, uint64_t offset);
 
@@ -74,7 +74,7 @@ struct wal_frame {
     const uint8_t *next; /* the next entry; wal_format_next() moves it */
 };
 
-/* Checks and reads the frame at `offset` of a segment that is `size` bytes long in memory. Every length is
+/* Checks and reads the frame at `offset`. The segment is in memory and has `size` bytes. Every length is
  * checked before it is used. */
 enum wal_frame_kind wal_format_get_frame(const uint8_t *segment, uint64_t size, uint64_t offset, uint64_t salt,
                                          struct wal_frame *f);

@@ -17,12 +17,12 @@ struct wal_image {
     struct wal_segment_header header; /* the caller parses it after wal_image_open() */
 };
 
-/* Opens the file and reads its first WAL_FORMAT_START bytes, or fewer if it is shorter. *i must be zero
- * before the first use; a file that is still open is closed. TX_EIO, TX_ENOMEM. */
+/* Opens the file and reads its first WAL_FORMAT_START bytes, or fewer if it is shorter. *i must be zero before
+ * the first use; a file that is still open is closed. Errors: TX_EIO, TX_ENOMEM. */
 int wal_image_open(struct wal_image *i, const struct wal_dir *d, uint64_t sequence, struct tx_error *e);
 void wal_image_close(struct wal_image *i);
 
-/* Reads a frame like wal_format_get_frame(). TX_EIO. */
+/* Reads a frame like wal_format_get_frame(). May return TX_EIO. */
 int wal_image_frame(struct wal_image *i, uint64_t offset, enum wal_frame_kind *kind, struct wal_frame *f,
                     struct tx_error *e);
 

@@ -25,7 +25,7 @@ struct wal_meta {
     /* Raft's current term and vote. They must be durable before any message of that term is sent. */
     uint64_t term, vote;
     uint64_t first_segment; /* segments with lower numbers are not part of the log */
-    /* The newest preallocated segment; no later one was ever written to. 0: none yet. */
+    /* The newest preallocated segment; no later one contains frames. 0: none yet. */
     uint64_t last_segment;
     /* There must be a snapshot of this index or a newer one; 0: none is needed. */
     uint64_t snapshot_index;
@@ -38,7 +38,7 @@ struct wal_meta {
     uint64_t sealed_segment, sealed_offset, sealed_index;
 };
 
-/* Reads the metadata file. If there is no file, *m is all zero. TX_ECORRUPT, TX_EIO, TX_ENOMEM. */
+/* Reads the metadata file. If there is no file, *m is all zero. Errors: TX_ECORRUPT, TX_EIO, TX_ENOMEM. */
 int wal_meta_read(const struct wal_dir *d, struct wal_meta *m, struct tx_error *e);
 int wal_meta_write(const struct wal_dir *d, const struct wal_meta *m, struct tx_error *e);
 

@@ -32,12 +32,12 @@ struct wal_spares {
  * Chooses the salt itself. The file and its name are durable when the function returns. TX_EIO, TX_ENOMEM. */
 int wal_segment_create(const struct wal_dir *d, uint64_t spare, struct wal_segment_header h,
                        struct wal_segment *out, struct tx_error *e);
-/* Opens an existing segment for writing; h is its header. TX_EIO. */
+/* Opens an existing segment for writing; h is its header. May return TX_EIO. */
 int wal_segment_open(const struct wal_dir *d, const struct wal_segment_header *h, struct wal_segment *out,
                      struct tx_error *e);
 void wal_segment_close(struct wal_segment *s);
 
-/* Fills the segment with zeros from `offset` on, and syncs it. TX_EIO. */
+/* Fills the segment with zeros from `offset` on, and syncs it. May return TX_EIO. */
 int wal_segment_clear(const struct wal_dir *d, const struct wal_segment *s, uint64_t offset,
                       struct tx_error *e);
 
