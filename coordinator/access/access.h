@@ -31,8 +31,8 @@ bool access_caller(const struct ledger *l, const struct keyring *file, const uin
 const char *access_name(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 
 /* Checks whether the caller may send this request. If not, returns TX_EDENIED with a message that names the
- * role that is needed. Two requests need a second check: each verb of a WIRE_ADMIN with access_check_verb(),
- * and each resource of a WIRE_PULL with access_serves(). */
+ * role that is needed. Afterwards, check the verb of a WIRE_ADMIN with access_check_verb(), and each resource
+ * of a WIRE_PULL with access_serves(). */
 int access_check(const struct ledger *l, const struct caller *c, const struct wire_message *m,
                  struct tx_error *e);
 /* Returns TX_EDENIED unless the caller has one of `roles`. `act` describes the request in the error message, as

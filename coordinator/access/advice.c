@@ -12,7 +12,7 @@ enum sign {
     RECEIVED_ABORT = 1 << 3,
     YOUNG = 1 << 4,
     UNSEEN = 1 << 5,  /* a resource cannot be asked */
-    MISSING = 1 << 6, /* there may be a branch of which nothing is known */
+    MISSING = 1 << 6, /* there may be a branch that no resource reports */
 };
 
 static const char undoes_reported[] = "abort may undo what its application was told is committed";
@@ -69,8 +69,8 @@ static unsigned signs_of_witness(const struct advice_witness *w)
  * Without a staged record nobody knows how many branches there were. Branches are numbered from 1. If two or
  * more are known and their numbers have no gap, they count as all of them, unless an agent remembers starting
  * another one: a remote branch is prepared only when the application asks for the commit. A single known branch
- * does not count as all: a transaction with one branch needs no decision, unless its application has asked for
- * its id. */
+ * suggests a missing one, because a transaction with one branch needs no decision unless its application has
+ * asked for its id. */
 static bool is_missing(uint64_t staged, uint64_t begun, uint64_t known)
 {
     if ((begun & ~known) != 0)

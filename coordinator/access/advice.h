@@ -5,7 +5,7 @@
  * COMMIT. So what the databases and their agents still know often proves the decision. Otherwise it shows which
  * mistake would do harm.
  *
- * The function is pure. Its rules are a table in advice.c; the first rule that applies counts.
+ * advise() is pure. Its rules are a table in advice.c; the first rule that applies counts.
  */
 #ifndef ASSENT_ADVICE_H
 #define ASSENT_ADVICE_H
@@ -35,8 +35,8 @@ struct advice_witness {
     const char *resource;
     const char *unanswered; /* why the resource cannot be asked now; NULL if it has answered */
     uint64_t prepared, committed;
-    uint64_t begun;        /* branches that its agent remembers starting */
-    enum verdict received; /* the decision that its agent got from the lost group; NONE: it remembers none */
+    uint64_t begun;        /* branches that the agent remembers starting */
+    enum verdict received; /* the decision that the agent got from the lost group; NONE: it remembers none */
 };
 
 struct advice_case {

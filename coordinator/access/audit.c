@@ -258,7 +258,7 @@ static struct repeat *repeat_free_slot(struct repeat *repeats, size_t n)
     return NULL;
 }
 
-/* Returns a free place in `firsts` if the key is known and has none there yet. */
+/* Returns a free counter in `firsts`; NULL if the key is unknown or has one already, or if all are taken. */
 static struct repeat *repeat_reserved_slot(struct audit *a, const struct audit_entry *entry)
 {
     if (entry->name == NULL || entry->key == NULL)

@@ -4,9 +4,9 @@
  *
  * 2026-11-27T19:39:24.123Z name=ops key=pJ0vXXa1 act=resolve what=… verdict=commit outcome=ok
  *
- * No value can forge a line or a pair: every value with special characters is quoted and escaped. The line is
- * written before the answer is sent. Repeated denials are counted and reported once a second, so that hostile
- * traffic cannot fill the disk. */
+ * No value can forge a line or a key=value pair: every value with special characters is quoted and escaped. The
+ * line is written before the answer is sent. Repeated denials are counted and reported once a second, so that
+ * hostile traffic cannot fill the disk. */
 #ifndef ASSENT_AUDIT_H
 #define ASSENT_AUDIT_H
 
@@ -47,7 +47,7 @@ struct audit_entry {
     uint64_t count;    /* how many repeated denials this line sums up; 0 for a single action */
 };
 
-/* Writes the pairs of a line, without time and newline. */
+/* Formats the key=value pairs of an audit line, without time and newline. */
 void audit_format(const struct audit_entry *entry, char out[AUDIT_LINE]);
 
 struct audit;

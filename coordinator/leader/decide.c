@@ -14,9 +14,9 @@
 #include "libtx/shared/databases/pg_backend.h"
 #include "libtx/shared/log/crash.h"
 
-/* ◆ If the session is from before a restore, this group has not accepted the request. The lost group may have
- * accepted it, and only the client knows whether it had sent it there. So the client is told that its session
- * is over, and not an outcome. */
+/* ◆ Answers a request whose outcome the ledger does not know. If the session is from before a restore, the lost
+ * group may have accepted the request, and only the client knows whether it sent it there. This group has not
+ * accepted it. So the answer says that the session is over, and names no outcome. */
 static void no_longer_known(struct leader *ld, const struct reply_to *to, const struct txid *id)
 {
     if (ledger_session_lost(ld->ledger, id->session))
@@ -134,20 +134,20 @@ static const char *why_malformed(const struct wire_decide *m)
     return m->verdict == VERDICT_STAGED ? why_not_stageable(m) : NULL;
 }
 
-/* Right after a change of leaders, live agents may not have connected to the new one yet. They get as long as
- * an agent may be silent. */
+/* Right after a change of leaders, live agents may not have connected to the new one yet. Returns whether they
+ * have had agent_timeout_ms to do so. */
 static bool agents_known(const struct leader *ld)
 {
     return ld->now - ld->leading_since >= ld->options.agent_timeout_ms;
 }
 
-/* Agents of these kinds never end an application's session, so they cannot settle a staged branch. */
+/* Agents of these kinds never end an application's database session, so they cannot settle a staged branch. */
 static bool never_settles(const char *kind)
 {
     return strcmp(kind, "mariadb") == 0 || strcmp(kind, KIND_SERVICE) == 0;
 }
 
-/* Sets a reason if the commit cannot be granted. */
+/* Sets f->reason if a branch's resource is unknown, lacks a needed agent, or cannot be staged. */
 static void decide_check_resources(struct leader *ld, struct flight *f, const struct wire_decide *m)
 {
     for (size_t i = 0; i < m->n_branches && f->reason == NULL; i++) {

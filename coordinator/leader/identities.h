@@ -1,5 +1,5 @@
-/* identities: which database the agent of a resource serves. Clients that commit on their own connections ask
- * for it, so that they do not take one resource for another.
+/* identities: which database the agent of a resource serves. Clients that commit on their own connections ask,
+ * to detect a connection that is enlisted under the wrong resource name.
  *
  * The leader asks the resource's first agent, once for all clients that want to know at the same time. The
  * answer is valid for a few seconds, or until the resource's agents change.

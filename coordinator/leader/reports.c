@@ -44,9 +44,9 @@ static bool was_forgotten(const struct leader *ld, const struct wire_report *r, 
     return kind == HEURISTIC_COMMIT && ledger_outcome(ld->ledger, &r->id) == STATUS_FORGOTTEN;
 }
 
-/* Logs the heuristic outcome of a branch that no flight handles. A transaction without a decision has no
- * heuristic outcome yet. The number of these records is limited, because an agent could name transactions of
- * ended sessions without end. */
+/* Logs the heuristic outcome of a branch that no flight handles. Skips a transaction that is still undecided,
+ * since its branch cannot contradict a decision. The number of these records is limited, because an agent could
+ * name transactions of ended sessions without end. */
 static void log_heuristic(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {
     enum ledger_status status = ledger_branch_status(ld->ledger, &r->id);
@@ -105,8 +105,8 @@ static bool is_hazard(const struct leader *ld, const struct wire_report *r)
     return false;
 }
 
-/* Handles the end of a hazard. Another server had answered in place of the branch's own, so the branch was
- * reported as a hazard. Now the right server is back and has finished it. The operator still gets a record,
+/* Logs the real outcome of a branch that was reported as a hazard. That happens if the agent first reached the
+ * wrong database server, and finished the branch when the right one was back. The operator still gets a record,
  * because the application was told of a hazard. */
 static void end_hazard(struct leader *ld, const struct wire_report *r, enum heuristic kind)
 {

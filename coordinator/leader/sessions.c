@@ -136,7 +136,7 @@ static struct wire_message alive_message(struct leader *ld, const struct lease *
                                  .heartbeat_ok = {nodes_list(ld), open_txns_answer(ld, lease)}};
 }
 
-/* Notes that this answer brings the client the list of coordinators. */
+/* Records that the answer to the request `to` carries the list of coordinators. */
 static void note_listed(const struct leader *ld, struct lease *lease, const struct reply_to *to, bool opening)
 {
     lease->node_keys_sent = ld->trust.node_keys_version;
@@ -162,8 +162,8 @@ static void reply_heartbeat(struct leader *ld, const struct reply_to *to, struct
     leader_reply(ld, to, &ok);
 }
 
-/* Answers the last request of each client once more. A client that does not expect this takes it for a
- * duplicate. Nobody knows whether the answer arrives, so the client counts as informed only after its next
+/* Sends the list as a second answer to each client's last opening or heartbeat. A client that does not expect
+ * it treats it as a duplicate. The answer may be lost, so the client counts as informed only after its next
  * request. */
 void sessions_list_nodes(struct leader *ld)
 {
@@ -221,7 +221,7 @@ static void opening_free(struct leader *ld, struct opening *o)
     free(o);
 }
 
-/* Returns whether a limit forbids another session, and then answers so. */
+/* If a limit forbids another session, answers TX_EBUSY and returns true. */
 static bool refuse_at_limit(struct leader *ld, const struct caller *caller, const struct reply_to *from)
 {
     const struct owner *o = caller->key != NULL ? owners_find(ld, caller->key) : NULL;
@@ -500,8 +500,7 @@ static void drop_ended_sessions(struct leader *ld)
     ledger_each_session(ld->ledger, drop_one, &sweep);
 }
 
-/* This process was stopped for a while. So it has heard from no client, which does not mean that they are
- * gone. */
+/* The leader's process was suspended for a while, so the clients' silence does not mean that they are gone. */
 void sessions_refresh(struct leader *ld)
 {
     struct lease *lease, *next;

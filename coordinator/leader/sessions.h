@@ -27,7 +27,7 @@ void sessions_begin(struct leader *ld);
 /* Answers the client after its RECORD_OPEN_SESSION was applied. `session` is 0 if the ledger refused it. */
 void sessions_opened(struct leader *ld, const struct record *r, uint64_t session);
 void sessions_ended(struct leader *ld, uint64_t session);
-/* A key was revoked, and the ledger has expired its sessions. This ends their leases. */
+/* Ends the leases of the sessions that the ledger has expired because their key was revoked. */
 void sessions_revoked(struct leader *ld);
 /* Returns whether the session's end is proposed. Whatever is proposed from now on comes after it in the log. */
 bool sessions_ending(const struct leader *ld, uint64_t session);

@@ -31,7 +31,7 @@ void backup_write(const struct backup *b, struct buf *out);
 /* Reads and checks the whole file, including whether its snapshot can be restored. TX_EIO, TX_ECORRUPT,
  * TX_EPROTO, TX_ENOMEM. Call backup_release() in any case. */
 int backup_load(struct backup *b, const char *path, struct tx_error *e);
-/* The operator says that all databases were restored to `point`, so the loaded ledger lacks no decision.
+/* Marks the loaded ledger as lacking no decision, because the operator has restored all databases to `point`.
  * TX_EINVAL: the backup does not belong to that point. TX_ECORRUPT, TX_ENOMEM. */
 int backup_rewind(struct backup *b, const char *point, const char *path, struct tx_error *e);
 void backup_release(struct backup *b);

@@ -17,7 +17,7 @@
  *   acknowledged       abort          forgotten      (in every state above)
  *   never opened       foreign        foreign
  *
- * A staged record is no decision. It stays through all of this until a decision replaces it.
+ * A staged record is no decision. It stays in all these states until a decision replaces it.
  *
  * For a branch, a missing record can mean ABORT, because the record of a COMMIT stays until every branch is
  * finished. For a question about the outcome it means ABORT only as long as no record of a COMMIT in that
@@ -205,8 +205,8 @@ static struct decision_branch heuristic_branch(const struct record *r)
                                     .heuristic_text = r->heuristic.text};
 }
 
-/* Makes a record for a transaction that has none. A missing record means ABORT for its branches, so this
- * branch ended against an ABORT. In an open session, this decides the transaction. If the outcome is no
+/* Makes a record for a transaction that has none. A missing record means ABORT for its branches, so this branch
+ * ended against an ABORT. In an open session, the new record decides the transaction. If the outcome is no
  * longer known, the record must not claim to know it. */
 static int heuristic_make(struct ledger *l, uint64_t index, const struct record *r)
 {
@@ -289,8 +289,8 @@ static bool all_heuristic(const struct decision *d)
  * A branch with a heuristic outcome is finished. So if all branches have one, the transaction has ended. If
  * not, another branch may still be prepared and needs the record, which then stays until END.
  *
- * If the session is over, no client will acknowledge the transaction, so the operator does. The number must
- * be added to the acknowledged ones. Otherwise a missing record would now turn a COMMIT into an ABORT.
+ * If the session is over, no client will acknowledge the transaction, so FORGET marks its number as
+ * acknowledged. Otherwise a look-up would read the missing record as ABORT, even after a COMMIT.
  */
 static int apply_forget(struct ledger *l, const struct record *r)
 {
@@ -385,7 +385,7 @@ static int apply_remove_node(struct ledger *l, const struct record *r)
     return 0;
 }
 
-/* The fence: after this record, sessions that were opened with the key commit nothing more. */
+/* Acts as a fence: after RECORD_REVOKE_KEY, sessions that were opened with the key commit nothing more. */
 static int apply_revoke_key(struct ledger *l, uint64_t index, const struct record *r,
                             struct ledger_result *result)
 {
@@ -402,7 +402,7 @@ static int apply_revoke_key(struct ledger *l, uint64_t index, const struct recor
     return ledger_revoke_key(l, index, r);
 }
 
-/* Ignores a piece that is out of order or a duplicate. */
+/* Collects the pieces of a backup, and restores it after the last. Ignores duplicate or out-of-order pieces. */
 static int apply_restore(struct ledger *l, const struct record *r)
 {
     int rc;

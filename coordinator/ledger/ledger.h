@@ -40,7 +40,7 @@ struct session {
     uint64_t opened_ms, ended_ms;
     bool retention_over;
     const char *name;
-    uint8_t owner[KEY_SIZE]; /* its client's key; zeros: opened without a key */
+    uint8_t owner[KEY_SIZE]; /* the client's key; zeros: opened without a key */
     size_t n_decisions;      /* how many decisions of this session the ledger holds */
     const struct ranges *acknowledged;
 };
@@ -97,11 +97,11 @@ void ledger_set_group(struct ledger *l, uint64_t group);
 
 /* The result of applying a record. */
 struct ledger_result {
-    /* OPEN_SESSION: the session's number. If an open session has the same nonce, it is that one's. 0: the key
-     * of its owner is revoked, or the nonce belongs to another client's session. */
+    /* OPEN_SESSION: the number of the new session, or of the open one with the same nonce. 0: the client's key
+     * is revoked, or the nonce belongs to another client's session. */
     uint64_t session;
-    /* DECIDE: what the ledger now says; may be STAGED. NONE: the transaction was acknowledged before, so this
-     * is a late duplicate, or the retention time is over. */
+    /* DECIDE: the ledger's verdict now; may be STAGED. NONE: the ledger no longer knows it, because the client
+     * has acknowledged the transaction, the retention time is over, or a restore lost the log. */
     enum verdict verdict;
     bool first; /* DECIDE: this record has set the verdict */
     /* DECIDE: the record asked for COMMIT or STAGED, but the session is over, so the result is ABORT. No record
@@ -145,8 +145,7 @@ enum ledger_status ledger_outcome(const struct ledger *l, const struct txid *id)
 
 /* Returns whether this ledger was ever restored from a backup. */
 bool ledger_was_restored(const struct ledger *l);
-/* Returns whether the session is from before the restore of this ledger. Then the lost log may have decisions
- * of it. */
+/* Returns whether a restore from a backup may have lost decisions of this session. */
 bool ledger_session_lost(const struct ledger *l, uint64_t session);
 
 uint64_t ledger_group(const struct ledger *l);
@@ -161,7 +160,7 @@ const struct ledger_resource *ledger_get_resource(const struct ledger *l, const 
 const struct ledger_key *ledger_get_key(const struct ledger *l, const uint8_t key[KEY_SIZE]);
 /* Returns a number that changes whenever the keys do. It is the same on all nodes, and never 0. */
 uint64_t ledger_keys_version(const struct ledger *l);
-/* Returns whether all active keys of this name have these roles and this grant. */
+/* Returns whether all unrevoked keys of this name have exactly these roles and resources (`grant`). */
 bool ledger_key_fits(const struct ledger *l, const char *name, unsigned roles, const char *grant);
 bool ledger_session_owned(const struct session *s);
 
@@ -190,11 +189,11 @@ size_t ledger_heuristic_in(const struct ledger *l, const char *resource);
 /* Writes the whole state as bytes, with a version, and reads it back. ledger_restore() replaces the state.
  * After TX_ECORRUPT, TX_EPROTO or TX_ENOMEM it is unchanged. */
 void ledger_snapshot(const struct ledger *l, struct buf *out);
-/* Changes a valid snapshot in place, for a restore in which the databases went back to its moment too. That
- * restore treats sessions below `next_session` as expired instead of lost. */
+/* Marks a valid snapshot, in place, as "rewound": the databases were restored to the same moment. A restore
+ * from it treats sessions below `next_session` as expired instead of lost. */
 void ledger_snapshot_rewind(uint8_t *snapshot, uint64_t next_session);
-/* Returns whether a new group can begin with this ledger, which comes from a backup: its numbers must leave
- * enough room for all that the group will ever use. */
+/* Returns whether a new group can start from this backup's ledger: the counters of sessions, key changes and
+ * fencing tokens must be far from overflowing. */
 bool ledger_may_begin(const struct ledger *l);
 int ledger_restore(struct ledger *l, const void *data, size_t len, struct tx_error *e);
 

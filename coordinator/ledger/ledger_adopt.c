@@ -9,8 +9,8 @@
 #define RESTORE_GAP (1ULL << 32)
 /* A backup's counters must be below this. No group reaches it, however often it is restored. */
 #define RESTORE_LIMIT (1ULL << 62)
-/* Far more sessions than can be opened in a millisecond. (So until 2039 a session's number fits into a
- * double, as in JSON.) */
+/* A restore skips 2^12 session numbers for each millisecond since 1970, far more than can be used. Until 2039
+ * the result still fits into a double, as JSON needs. */
 enum { RESTORE_PER_MS_BITS = 12 };
 
 bool ledger_may_begin(const struct ledger *l)
@@ -49,8 +49,8 @@ static bool has_staged(const struct session_entry *s)
  * backup was made, sessions with staged transactions, and sessions that were opened later, whose numbers are
  * in the gap. Any of their transactions may have been committed.
  *
- * ◆ If the databases were rewound, none of them has such a commit, so the sessions only expire. Those in the
- * gap stay lost: their branches can only be in a database that was not rewound. */
+ * ◆ If the databases were restored to the same point (`rewound`), none has such a commit, so the sessions only
+ * expire. Those in the gap stay lost: their branches can only be in a database that was not rewound. */
 static int lose_later_sessions(struct ledger *l, uint64_t at_ms, bool rewound)
 {
     uint64_t first = first_after_restore(l->next_session, at_ms);

@@ -43,9 +43,9 @@ static int decision_make(struct ledger *l, uint64_t index, const struct record *
 /* ◆ Returns whether the record may decide a staged transaction.
  *
  * All its branches may be prepared, and its application may have been told that it is committed. So an ABORT
- * that ignores the state of the branches must fail: one that a leader proposed before it knew of the stage, or
- * because of the branches' age. The client requests an abort only if it has told nobody of a commit. An
- * inspection does so if it has seen a branch that never can be prepared. */
+ * that ignores the state of the branches must fail: one that a leader proposed before it knew of the staged
+ * record, or because of the branches' age. The client requests an abort only if it has not reported a commit.
+ * An inspection requests one only if a branch can never be prepared. */
 static bool decides_staged(const struct record *r)
 {
     switch ((enum origin)r->decide.origin) {
@@ -76,9 +76,9 @@ static int decide_staged(struct ledger *l, uint64_t index, const struct record *
 
 /* Returns whether the proposal makes a record.
  *
- * This is the fence: if a transaction has no record when its session ends, it cannot become committed any
- * more, not even by an operator. Every node may call it aborted from then on, and may have done so already.
- * An ABORT is recorded only if agents must roll back branches.
+ * The fence: if a transaction has no record when its session ends, it cannot become committed any more, not
+ * even by an operator. Every node may call it aborted from then on, and may have done so already. An ABORT is
+ * recorded only if agents must roll back branches.
  */
 static bool decide_makes_record(const struct ledger *l, const struct record *r)
 {
@@ -89,8 +89,8 @@ static bool decide_makes_record(const struct ledger *l, const struct record *r)
     return s != NULL && r->decide.verdict == VERDICT_ABORT && r->decide.n_branches > 0;
 }
 
-/* ◆ A transaction that has lost a lock is aborted instead of committed or staged, whoever asks. The text of the
- * proposal stays in front of the reason. Proofs of a stage prove no outcome, so they are left out. */
+/* ◆ A transaction that has lost a lock is aborted instead of committed or staged, whoever asks. The reason
+ * follows the proposal's own text. A staged record's proofs prove no outcome, so they are dropped. */
 static int decide_without_lock(struct ledger *l, uint64_t index, const struct record *r, const char *lock)
 {
     struct decision_branch branches[BRANCH_LIMIT];
@@ -124,7 +124,7 @@ static bool decides_lost(const struct record *r)
            (r->decide.origin == ORIGIN_INSPECTION && r->decide.verdict == VERDICT_ABORT);
 }
 
-/* Returns NONE if the transaction was acknowledged or its session's retention time is over. A record of
+/* The verdict is NONE if the transaction was acknowledged or its session's retention time is over. A record of
  * COMMIT may have existed and been removed, so ABORT could be wrong. */
 int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result)
 {

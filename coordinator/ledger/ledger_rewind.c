@@ -9,7 +9,7 @@
 
 #include "libtx/shared/databases/pg_proof.h"
 
-/* Returns whether the branch has a new proof, which is then in `text`. */
+/* If the branch's proof lacks an LSN, builds one with the lowest LSN in `text`, and returns true. */
 static bool complete_proof(struct decision_branch *b, char text[PROOF_LIMIT + 1])
 {
     struct pg_proof proof;

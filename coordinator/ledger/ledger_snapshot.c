@@ -21,8 +21,8 @@
 #define LEDGER_NUMBER_LIMIT (1ULL << 63)
 
 enum { LEDGER_SNAPSHOT_MAGIC = 0x4c415841 /* "AXAL" */, LEDGER_SNAPSHOT_VERSION = 4 };
-/* A rewound snapshot has the layout of version 4. Its own version stops older nodes, which would restore it
- * differently. */
+/* A rewound snapshot (ledger_snapshot_rewind()) has the layout of version 4. Its higher version number stops
+ * older nodes, which would restore it differently. */
 enum { LEDGER_SNAPSHOT_REWOUND = 6, SNAPSHOT_VERSION_AT = 4, SNAPSHOT_NEXT_SESSION_AT = 16 };
 /* Version 7 is written once the group has used a lock. A flag after the next session says whether the snapshot
  * is rewound, and the locks follow the keys. There is no version 5. */
@@ -387,7 +387,7 @@ static int get_ledger(struct ledger *l, struct cur *c, uint32_t version)
     return rc == 0 && (!cur_done(c) || !settled(l)) ? TX_ECORRUPT : rc;
 }
 
-/* Checks whose snapshot this is, and whether this program can read it. */
+/* Checks that the snapshot belongs to this group, and that this program can read it. */
 static int get_header(const struct ledger *l, struct cur *c, uint32_t *out, struct tx_error *e)
 {
     uint32_t magic = cur_u32(c), version = cur_u32(c);

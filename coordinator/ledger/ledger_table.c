@@ -144,7 +144,7 @@ static size_t text_size(const char *s)
     return s == NULL ? 0 : strlen(s) + 1;
 }
 
-/* Copies a string to *at and moves *at behind it. */
+/* Copies a string to *at and advances *at past it. */
 static const char *text_put(char **at, const char *s)
 {
     size_t n = text_size(s);

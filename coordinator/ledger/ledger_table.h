@@ -1,6 +1,5 @@
 /* ledger_table: stores the ledger's sessions, decisions, resources, nodes and keys. Internal to the ledger's
- * own files. The tables find, add and remove; of the protocol's rules they know only the two that say what
- * may be removed.
+ * own files. The only protocol rules here are those that say when a decision or a session may be removed.
  *
  * Every table is walked in the order in which its items were added. That order depends only on the records,
  * not on hashes or addresses, and a snapshot keeps it, so it is the same on every node.
@@ -21,9 +20,9 @@ struct decision_entry;
 struct session_entry {
     struct session s; /* s.name and s.acknowledged point into this entry */
     struct ranges acknowledged;
-    /* The session itself is gone, and this is a placeholder for it: an operator or an agent made a record
-     * afterwards, which needs a session. It is CLOSED with its retention over, and is removed with its last
-     * record. The nonce is not known any more (s.nonce is 0), so every nonce is accepted. */
+    /* The entry is a placeholder: an operator or an agent made a record after the session was removed, and
+     * every record needs a session. It is CLOSED with its retention over, and is removed with its last record.
+     * The nonce is not known any more (s.nonce is 0), so every nonce is accepted. */
     bool gone;
     struct decision_entry *decisions; /* the session's records, in the order in which they were added */
     UT_hash_handle hh, hh_nonce;      /* keyed by s.id, and by s.nonce while the session is open */
@@ -138,8 +137,8 @@ bool ledger_never_opened(const struct ledger *l, uint64_t session);
 /* Returns the session; NULL if its outcomes are no longer known because it is gone or its retention time is
  * over. */
 struct session_entry *ledger_known_session(const struct ledger *l, uint64_t id);
-/* Returns whether the transaction may have a decision in the log that was lost after the backup. If it was
- * acknowledged before the backup, it has none there. */
+/* Returns whether a restore from a backup may have lost the transaction's decision. That cannot be the case if
+ * its client had acknowledged it before the backup. */
 bool ledger_is_lost(const struct ledger *l, uint64_t session, uint64_t sequence);
 /* Returns whether the transaction was staged when the backup was made. Then its decision, if there was one,
  * is in the lost log. */
@@ -150,16 +149,15 @@ int ledger_apply_lock(struct ledger *l, uint64_t index, const struct record *r, 
 int ledger_apply_break(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 /* Returns the name of a lock that an operator took from the transaction; NULL: there is none. */
 const char *ledger_lost_lock(const struct ledger *l, uint64_t session, uint64_t sequence);
-/* Releases the lockers that the record has ended. Call it after every record. */
+/* Releases the locks of transactions and handles that the record has ended. Call it after every record. */
 void ledger_settle_locks(struct ledger *l, const struct record *r);
-/* Returns whether no locker is left that should have ended. */
+/* Returns false if a transaction or handle has ended and is still in the lock table. */
 bool ledger_locks_settled(const struct ledger *l);
 
 /* Applies RECORD_DECIDE. */
 int ledger_decide(struct ledger *l, uint64_t index, const struct record *r, struct ledger_result *result);
 
-/* Replaces this ledger by a snapshot from a backup, as the ledger of a group that has lost everything after
- * it. */
+/* Replaces the ledger by a backup's snapshot, and accounts for the loss of the log after that backup. */
 int ledger_adopt(struct ledger *l, const void *data, size_t len, uint64_t at_ms);
 /* Returns whether ledger_snapshot_rewind() has marked this valid snapshot. */
 bool ledger_snapshot_is_rewound(const uint8_t *snapshot);
@@ -172,7 +170,7 @@ bool ledger_session_may_go(const struct session_entry *s);
  * after a change of the session's state. */
 void ledger_settle_session(struct ledger *l, struct session_entry *s);
 
-/* ledger_rewind.c: for a restore to a restore point. After TX_ENOMEM, the ledger can only be freed. */
+/* Lets agents use the proofs after a restore to a restore point. After TX_ENOMEM, only free the ledger. */
 int ledger_complete_proofs(struct ledger *l);
 
 #endif

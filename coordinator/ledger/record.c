@@ -262,9 +262,9 @@ static void record_put_body(struct buf *b, const struct record *r)
 
 enum { SNAPSHOT_HEAD = 8 /* bytes: magic, version */ };
 
-/* The version of a record with a backup follows from the version of the snapshot in it, which is that of the
- * records it was made from (ledger_snapshot.c). An older node would skip a backup that it cannot read, and
- * its ledger would then differ from the others'. */
+/* Returns the version of a RECORD_RESTORE, which follows from the version of the snapshot in it. Snapshots and
+ * records use the same version numbers. An older node would skip a backup that it cannot read, and its ledger
+ * would then differ from the others'. */
 static unsigned restore_version(const struct record *r)
 {
     uint64_t version =

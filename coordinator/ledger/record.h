@@ -1,8 +1,8 @@
 /* record: encodes and decodes log entries. The format has versions. Pure.
  *
- * One log entry carries many records, so that everything that gathered in one turn of the event loop needs
- * one write. Each record has the wall-clock time of the leader that proposed it, in milliseconds since 1970.
- * No decision depends on it; only a restore derives the next session number from it.
+ * One log entry carries many records, so that all records from one turn of the event loop need only one write.
+ * Each record has the wall-clock time of the leader that proposed it, in milliseconds since 1970. No decision
+ * depends on that time, but a restore derives its new counters from it.
  */
 #ifndef ASSENT_RECORD_H
 #define ASSENT_RECORD_H
@@ -15,8 +15,8 @@
 #include "libtx/shared/util/err.h"
 #include "libtx/shared/util/words.h"
 
-/* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE with a rewound
- * snapshot. Version 7 added LOCK and BREAK_LOCK.
+/* Version 4 is the first that was released. Version 5 added GRANT_KEY. Version 6 added RESTORE to a restore
+ * point. Version 7 added LOCK and BREAK_LOCK.
  *
  * A node stops at an entry that is too new for it. So an entry has the lowest version that knows all its
  * records, and the leader proposes a record that is newer than RECORD_COMMON only after readers_check(). If an
@@ -47,14 +47,14 @@ enum record_type {
     RECORD_ADD_NODE,    /* where a coordinator of the group listens for clients */
     RECORD_REMOVE_NODE, /* a node has left the group */
     RECORD_RESTORE,     /* a piece of a backup, for a group that has just begun */
-    /* An operator defines a resource, for agents that take their settings from the registry. */
+    /* An operator defines a resource, for agents that take its settings from the ledger. */
     RECORD_DECLARE_RESOURCE,
     /* An operator changes a resource's settings. A resource that an agent registered counts as declared from
      * then on. */
     RECORD_ALTER_RESOURCE,
     RECORD_ADD_KEY,
     RECORD_REVOKE_KEY, /* revokes a key for good, and expires the sessions opened with it */
-    RECORD_GRANT_KEY,  /* lets all keys of an agent's name serve more resources */
+    RECORD_GRANT_KEY,  /* adds resources to all agent keys with the same name */
     RECORD_LOCK,       /* a client's request for a named lock */
     RECORD_BREAK_LOCK, /* an operator takes a lock from its owners */
 };
@@ -69,7 +69,7 @@ struct record {
             uint64_t nonce;
             uint32_t session_timeout_ms, transaction_timeout_ms;
             const char *name;
-            uint8_t owner[KEY_SIZE]; /* its client's key; zeros: opened without a key */
+            uint8_t owner[KEY_SIZE]; /* the client's key; zeros: opened without a key */
         } open_session;
         struct {
             /* enum verdict: COMMIT, ABORT or STAGED. Only a client can stage, and only direct branches. Their

@@ -57,7 +57,7 @@ static void agent_free(struct leader *ld, struct known_agent *a)
     free(a);
 }
 
-/* Anybody who knows a transaction's id can send an agent statements under it. So the work names the
+/* Anybody who knows a transaction's id can send an agent statements under it. So each WORK_PREPARE names the
  * transaction's client, and the agent prepares only what that client has sent. */
 static void add_owners(const struct leader *ld, struct wire_work_item *items, size_t n)
 {
@@ -157,8 +157,7 @@ void agents_keys_changed(struct leader *ld)
     ld->work_dirty = true;
 }
 
-/* The leader has ignored resources that these agents were not permitted to serve, so it asks for all of them
- * again. */
+/* The leader has ignored the resources that the agents' keys did not permit, so it needs the lists again. */
 void agents_granted(struct leader *ld, const char *key_name)
 {
     struct known_agent *a, *next;
@@ -241,9 +240,9 @@ static struct known_agent *agent_new(struct leader *ld, const struct wire_pull *
     return a;
 }
 
-/* Returns false if a live agent with a key of another name uses this name. If that agent is gone, the name is
- * free. Its bindings are not, because they were granted to its key, so the agent is removed. Sets *a to the
- * agent that continues under this name, or to NULL. */
+/* Returns false if a live agent has this name and its key has another name than the caller's. If such an agent
+ * is dead, removes it, because its bindings were granted to its key. Sets *a to the known agent of this name,
+ * or to NULL. */
 static bool name_is_free(struct leader *ld, const struct caller *caller, const char *name,
                          struct known_agent **a)
 {
@@ -266,8 +265,8 @@ static void take_key(struct known_agent *a, const struct caller *caller)
     snprintf(a->key_name, sizeof a->key_name, "%s", caller->name);
 }
 
-/* Returns the agent that sent the PULL. Returns NULL if there is no room, if another agent uses the name, or
- * if a newer PULL came before. An agent that was restarted keeps its bindings, and so its place among the
+/* Returns the agent that sent the PULL. Returns NULL if there is no room, if another agent uses the name, or if
+ * a newer PULL has arrived already. An agent that was restarted keeps its bindings, and so its place among the
  * agents of a resource, until it sends its resources. */
 static struct known_agent *agent_get(struct leader *ld, const struct caller *caller,
                                      const struct reply_to *from, const struct wire_pull *m)

@@ -2,15 +2,15 @@
  *
  * A PULL is the request that an agent keeps open to get work. The leader answers it every time there is work,
  * until the agent's next PULL replaces it, so work never waits for a PULL. Work for a resource goes to its
- * first live agent, which is also the one that clients send statements to. If that failed, any agent of the
- * resource may take it. */
+ * first live agent, which is also the one that clients send statements to. After a failed attempt, any agent of
+ * the resource may take the work. */
 #ifndef ASSENT_AGENTS_H
 #define ASSENT_AGENTS_H
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Notes who sent this PULL and which resources it serves. Returns NULL if the PULL is an old one, or if it
- * was refused; the refusal is sent. */
+/* Records who sent this PULL and which resources it serves. Returns NULL if the PULL is outdated, or after
+ * answering it with an error. */
 struct known_agent *agents_heard(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                                  const struct wire_pull *m);
 /* Keeps the PULL open for work. Call it after its reports were handled. */

@@ -9,8 +9,8 @@
 struct served_resource *bindings_find_resource(const struct leader *ld, const char *name);
 /* Returns the leader's state for the resource, and creates it if necessary. */
 struct served_resource *bindings_get_resource(struct leader *ld, const char *resource);
-/* Returns the binding of the agent that gets the resource's work first; NULL if none of its agents is alive. An
- * agent that listens for statements comes before one that does not, because only that one can prepare a
+/* Returns the binding of the resource's "first agent", which gets its work first; NULL if no live agent has
+ * opened it as the right kind. Agents that listen for statements come first, because only they can prepare a
  * branch. */
 const struct binding *bindings_first(const struct leader *ld, const char *resource);
 struct binding *bindings_first_of(const struct leader *ld, const struct served_resource *s);
@@ -25,13 +25,13 @@ bool bindings_check_kinds(struct leader *ld, const struct caller *caller, const 
  * list changes nothing. */
 void bindings_take(struct leader *ld, struct known_agent *a, const struct caller *caller,
                    const struct wire_pull *m);
-/* Moves the agent behind the others at all its resources. Call it when the agent was silent: clients now send
+/* Makes the agent the last choice for all its resources. Call it when the agent was silent: clients now send
  * statements to the agent that took its place, and their branches must be prepared there. */
 void bindings_move_last(struct known_agent *a);
 void bindings_leave(struct known_agent *a);
 
 void bindings_resource_added(struct leader *ld, const char *name);
-/* The resource was declared, or has new settings: agents that serve it by the registry are sent them. */
+/* An operator has declared or altered the resource. Sends the settings to the agents that need them. */
 void bindings_resource_changed(struct leader *ld, const char *name);
 /* Asks the resource's agents to send their lists of resources again. */
 void bindings_resource_removed(struct leader *ld, const char *name);

@@ -1,5 +1,5 @@
-/* definitions: sends agents the kind and settings that the registry has for their resources, and checks that
- * they have opened each resource as that kind. */
+/* definitions: sends agents the definition (kind and settings) of their resources from the registry, the
+ * ledger's table of resources. It also checks that they have opened each resource as that kind. */
 #ifndef ASSENT_DEFINITIONS_H
 #define ASSENT_DEFINITIONS_H
 

@@ -82,7 +82,7 @@ static void denial_new(struct leader *ld, const struct caller *caller, const cha
     HASH_ADD_STR(ld->denials.by_resource, resource, n);
 }
 
-/* If several agents offer the resource, the first one is noted until it falls silent. */
+/* If several agents offer the resource, only the first is recorded until it stops offering it. */
 static void denials_note(struct leader *ld, const struct caller *caller, const char *agent,
                          const char *resource)
 {
@@ -99,7 +99,7 @@ static void denials_note(struct leader *ld, const struct caller *caller, const c
     denial_new(ld, caller, agent, resource);
 }
 
-/* Removes the denial, because the agent may serve the resource by now. */
+/* Removes the denial, because the agent now has permission to serve the resource. */
 static void denials_lift(struct leader *ld, const char *agent, const char *resource)
 {
     struct denied_resource *n = denials_find(ld, resource);
@@ -108,7 +108,7 @@ static void denials_lift(struct leader *ld, const char *agent, const char *resou
         denial_free(ld, n);
 }
 
-/* Returns whether the agent may not serve the resource, and notes that. */
+/* Returns true, and records a denial, if the agent's key does not permit the resource. */
 static bool denials_check(struct leader *ld, const struct caller *caller, const char *agent,
                           const char *resource)
 {
@@ -120,8 +120,8 @@ static bool denials_check(struct leader *ld, const struct caller *caller, const 
     return true;
 }
 
-/* Names every resource that the agent may not serve, not only the one that it has just offered, because the
- * agent logs each different text once. */
+/* Names every resource that the agent may not serve, not only the one that it has just offered, so that the
+ * text stays the same: the agent logs each distinct text once. */
 static void denials_reply(struct leader *ld, const struct caller *caller, const struct reply_to *from,
                           const char *agent, const char *resource)
 {

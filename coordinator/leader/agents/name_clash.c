@@ -1,9 +1,9 @@
 /* name_clash: see name_clash.h.
  *
- * An agent that was restarted must have its name back at once, so an instance that was never heard before
- * takes the name. If an earlier instance is heard again after that, there was no restart: both are running.
- * They would take the name from each other forever, and each would get half of the other's work. So the older
- * one is refused as long as the newer one is alive.
+ * A restarted agent must get its name back at once, so a new process (instance) takes over the name. If an
+ * earlier instance sends a PULL after that, there was no restart: both are running. They would take the name
+ * from each other forever, and each would get half of the other's work. So the leader refuses the older one as
+ * long as the newer one is alive.
  */
 #include "coordinator/leader/agents/name_clash.h"
 

@@ -6,8 +6,8 @@
 #include "coordinator/leader/agents/bindings.h"
 
 enum {
-    /* How much work of one resource is under way at a time. An agent finishes a few thousand branches a
-     * second, so this is a fraction of a second's work. Work that was tried before gets at most half of it. */
+    /* The most work items that one resource may have under way. An agent finishes a few thousand branches a
+     * second, so this is a fraction of a second's work. Retries get at most half of the limit. */
     UNDER_WAY_LIMIT = 512,
     /* Sent work stops counting as under way after this time, unless its owner has queued it again. */
     UNWANTED_MS = 3 * RESEND_MS,
@@ -96,9 +96,9 @@ static bool holder_lives(const struct leader *ld, const struct served_resource *
     return false;
 }
 
-/* Returns whether this agent is the right one for the work. The agent whose connection has a branch prepares
- * it. If that agent is gone for good, the first agent is asked, because it can still find out whether the
- * branch was prepared. A new leader first gives the agent time to appear. */
+/* Returns whether this agent is the right one for the work. A branch is prepared by the agent that holds its
+ * connection. If that agent is gone for good, the first agent is asked, because it can still find out whether
+ * the branch was prepared. A new leader first gives the agent time to appear. */
 static bool is_for(const struct leader *ld, const struct work *w, const struct binding *binding)
 {
     if (w->for_whom == FOR_NAMED)
@@ -157,8 +157,8 @@ static size_t queues_take_from(struct leader *ld, const struct binding *binding,
 /* Removes work that its owner has not queued again, so that it no longer counts as under way.
  *
  * If an agent does not report on work, it may not have received it, so the owner queues it again after
- * RESEND_MS. But the agent may also be slow, and must not get more and more. That is why the work keeps its
- * place until UNWANTED_MS.
+ * RESEND_MS. But the agent may also be slow, and must not get more and more. So the work counts as under way
+ * until UNWANTED_MS.
  */
 static void forget_unwanted(const struct leader *ld, struct served_resource *s)
 {

@@ -13,14 +13,14 @@
 
 #include "coordinator/leader/base/leader_internal.h"
 
-/* Queues w, or does nothing if it is queued. The owner has filled it in, and keeps it until queues_cancel(). */
+/* Queues w unless it is queued already. The caller fills it in, and must keep it until queues_cancel(). */
 void queues_add(struct leader *ld, struct work *w);
 /* Takes the work out of the queue, or stops counting it as under way. */
 void queues_cancel(struct work *w);
 /* Returns whether the work can be queued: it is not queued, and it was never sent or its report is overdue. */
 bool queues_due(const struct leader *ld, const struct work *w);
-/* The agent has reported that it cannot finish the work now, and keeps trying by itself. The work makes room
- * for other work. It is handed out again after a while, or as soon as another agent is the resource's first. */
+/* The agent has reported that it cannot finish the work now, and keeps trying by itself. The work stops
+ * counting as under way. It is resent after a while, or once the resource has a different first agent. */
 void queues_stuck(struct work *w);
 
 /* Takes the agent's next work out of the queues, at most REPORT_LIMIT items, and returns how many there are. */

@@ -14,8 +14,8 @@
  *                                            └──────────────▶ ENDING ───────────────────────────────┘
  *                                                                     ENDED
  *
- * Parallel commit: the branches are prepared while the log takes this path. HELD means that the ledger has the
- * transaction as staged, and no verdict yet.
+ * In a parallel commit, the leader takes the path below while the branches prepare. HELD means that the ledger
+ * has the transaction as staged, and no verdict yet.
  *
  *      NEW ──STAGE──▶ STAGING ──HELD──▶ STAGED ──DOUBTED──▶ INSPECTING
  *       │               │              ▲ │  ▲                │
@@ -23,9 +23,9 @@
  *                       │ ASKED, CHOSEN  ▼  │                │ REFUSED, all VOTED
  *                       └─────────────▶ DECIDING ◀───────────┘
  *
- * In NEW and PREPARING the verdict is open, and any doubt makes it ABORT. In STAGED and INSPECTING it is open
- * too, but the client may already know that it is COMMIT. So ABORT needs the client, an operator, or proof that
- * a branch is not prepared. From DECIDING on, the log says what the verdict is. */
+ * In NEW and PREPARING there is no verdict yet, and any failure leads to ABORT. STAGED and INSPECTING have no
+ * verdict either, but the client may already know that it is COMMIT. So ABORT needs the client, an operator, or
+ * proof that a branch is not prepared. From DECIDING on, the log determines the verdict. */
 #include "coordinator/leader/base/commit.h"
 
 #include <assert.h>
@@ -216,8 +216,8 @@ unsigned commit_step(struct commit *c, enum commit_event event)
     const struct transition *t = find_transition(c, event);
 
     assert(t != NULL);
-    /* When the last branch votes yes, or the client says that all branches are prepared, the verdict is
-     * COMMIT. Every other way out of the vote is an abort. */
+    /* When the last branch votes yes, or the client says that all branches are prepared, the verdict is COMMIT.
+     * Any other event that ends the voting means ABORT. */
     if (c->state != COMMIT_NEW && c->state != COMMIT_DECIDING && t->next == COMMIT_DECIDING)
         c->verdict = event == COMMIT_VOTED || event == COMMIT_ASKED ? VERDICT_COMMIT : VERDICT_ABORT;
     c->state = t->next;

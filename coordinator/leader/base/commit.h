@@ -1,8 +1,8 @@
 /* commit: the state machine of one transaction at the leader: prepare, decide, finish. Pure.
  *
  * The caller feeds it events (a vote, a logged decision, a report) and carries out the actions that it returns,
- * a set of enum commit_action. It lives only as long as this node leads. All durable state is in the ledger; a
- * new leader starts from there, with COMMIT_STANDS or COMMIT_HELD. */
+ * a set of enum commit_action. The state lasts only while this node leads. All durable state is in the ledger;
+ * a new leader starts from there, with COMMIT_STANDS or COMMIT_HELD. */
 #ifndef ASSENT_COMMIT_H
 #define ASSENT_COMMIT_H
 
@@ -85,7 +85,7 @@ struct commit {
     enum verdict verdict;
     bool agents_finish; /* agents finish direct branches too */
     size_t n;
-    /* Borrowed from the caller, who may exchange them before COMMIT_STANDS and COMMIT_HELD. */
+    /* Borrowed from the caller, who may replace the array before COMMIT_STANDS and COMMIT_HELD. */
     struct commit_branch *branches;
     const char *why; /* the reason for the last step, a string constant */
 };
@@ -123,12 +123,12 @@ unsigned commit_report(struct commit *c, struct commit_branch *b);
 /* The client has finished all direct branches. Returns the actions. */
 unsigned commit_report_direct(struct commit *c);
 
-/* Returns whether a WAIT_COMPLETED can be answered: the decision is logged, and agents have finished all
- * branches that they must finish. */
+/* Returns whether a request with WAIT_COMPLETED can be answered: the decision is logged, and agents have
+ * finished all branches that they must finish. */
 bool commit_completed(const struct commit *c);
 
-/* Writes the branches that the proposed verdict concerns to `out`, which has room for c->n, and returns how
- * many there are. Branches that voted read-only or no have ended, and are left out. */
+/* Writes the branches for the decision's record to `out`, which has room for c->n, and returns how many there
+ * are. Branches that voted read-only or no have ended, and are left out. */
 size_t commit_decided_branches(const struct commit *c, struct branch_ref *out);
 
 const char *commit_state_name(enum commit_state s);

@@ -7,8 +7,8 @@
  * with committed entries.
  *
  * Every node has a struct leader, but on a follower it only applies entries and answers look-ups. Apart from
- * the ledger, everything here is lost when this node stops leading. Clients and agents send it again to the
- * next leader.
+ * the ledger, everything here is lost when this node stops leading. Clients and agents resend their requests to
+ * the next leader.
  *
  * The leader does no I/O, reads no clock and writes no log lines, so the daemon and the simulator run the
  * same code. Time is an argument, in milliseconds: `now` is monotonic, `wall` counts since 1970.
@@ -52,7 +52,7 @@ struct leader_options {
     const char *address;
     /* This node's keys file, for keys that the ledger does not know; NULL: none. Borrowed. */
     const struct keyring *bootstrap;
-    /* Names of the clients that may have commits held, for grant_has(); NULL: none. Borrowed. */
+    /* Names of the clients that may open snapshots, as a list for grant_has(); NULL: none. Borrowed. */
     const char *snapshot_clients;
 };
 
@@ -91,8 +91,8 @@ void leader_flush(struct leader *ld, uint64_t now);
  * stop. */
 int leader_apply(struct leader *ld, uint64_t now, uint64_t index, const void *data, size_t len,
                  struct tx_error *e);
-/* The proposal `ticket` has ended. committed: its entry was applied just before. Otherwise it was refused, or
- * its outcome is unknown. */
+/* Reports the result of the proposal `ticket`. If `committed`, its entry was applied just before. Otherwise the
+ * log refused it, or its outcome is unknown. */
 void leader_proposed(struct leader *ld, uint64_t now, uint64_t ticket, bool committed);
 void leader_snapshot(const struct leader *ld, struct buf *out);
 int leader_restore(struct leader *ld, const void *data, size_t len, struct tx_error *e);
@@ -122,8 +122,8 @@ struct leader_branch {
     uint8_t kind;      /* enum branch_kind */
     uint8_t heuristic; /* enum heuristic */
     const char *resource;
-    /* "preparing", "voted yes", "read-only", "prepared" (an agent has seen it so), "committing", "committed",
-     * "rolling back", "rolled back", "heuristic …" */
+    /* "preparing", "voted yes", "read-only", "prepared" (by its client, or seen by a scan), "committing",
+     * "committed", "rolling back", "rolled back", "heuristic …" */
     const char *state;
     /* The last error that an agent reported for the branch; may be NULL. */
     const char *problem;
@@ -131,8 +131,8 @@ struct leader_branch {
     uint64_t prepared_ms;
 };
 
-/* A transaction. It is in flight or has a record in the ledger. If only agents' scans know of it, it is in
- * doubt and waits for its client. Borrowed during the callback. */
+/* A transaction as operators see it. It is in flight, has a record in the ledger, or is known only from agents'
+ * scans or its client's reports. Borrowed during the callback. */
 struct leader_transaction {
     struct txid id;
     /* "open" (its client reports it as old), "preparing", "staging", "staged", "inspecting" (staged, and agents
@@ -144,7 +144,7 @@ struct leader_transaction {
     enum heuristic heuristic;
     uint64_t age_ms;
     const char *reason;      /* why the transaction was aborted; may be NULL */
-    const char *application; /* the name that its client gave; may be NULL */
+    const char *application; /* the name of the client's session; may be NULL */
     const char *label;       /* from txn_set_name(); NULL: none, or not known */
     enum session_state session_state;
     bool session_known;
@@ -170,7 +170,7 @@ struct leader_resource {
     const char *name, *kind, *settings, *agent, *address, *error;
     /* `listed` is true if the resource is in the ledger, `declared` if an operator added or altered it. */
     bool listed, declared;
-    /* The agent opened the resource with the settings from the registry, not with its own. */
+    /* The agent took the settings from the registry (the ledger's resources) instead of using its own. */
     bool by_registry;
     /* When the resource was added and last altered, by the wall clock; altered_ms is 0 if it never was. */
     uint64_t added_ms, altered_ms;
@@ -178,7 +178,7 @@ struct leader_resource {
     /* How many live agents serve the resource; `agent` is the first of them. */
     uint32_t agents;
     uint32_t in_doubt;
-    /* heard_ms: time since the agent's last message. */
+    /* The age of the oldest branch in doubt, and the time since the agent's last message. */
     uint64_t oldest_ms, heard_ms;
     /* Progress of the running recovery, see struct wire_resource. */
     uint32_t found, resolved, rate;
@@ -196,8 +196,8 @@ struct leader_name_clash {
     /* The name and address of the agent that started later. Valid until the next call into the leader. */
     const char *name, *address;
 };
-/* Returns the next duplicate name to log, or false. Each name is returned once, and again only if a single
- * agent had used it for a while in between. */
+/* Returns the next agent name that two agents use, for logging; false if there is none. A name is returned
+ * again only if a single agent has used it for a while in between. */
 bool leader_take_name_clash(struct leader *ld, struct leader_name_clash *out);
 /* A resource that an agent offers although its key does not permit it. */
 struct leader_denial {
@@ -220,8 +220,8 @@ void leader_each_listed_resource(struct leader *ld, uint64_t now,
  * other rights, if another change of the keys is under way, or if this node does not lead. */
 bool leader_add_operator(struct leader *ld, uint64_t now, const struct key_entry *entry);
 
-/* A live session or agent that has not been sent the coordinators' keys since the ledger's keys reached a given
- * version. It does not trust a node that uses a newer key. */
+/* A live session or agent whose list of the coordinators' keys is older than a given ledger_keys_version(). It
+ * does not trust a node that uses a newer key. */
 struct leader_stale_peer {
     uint64_t session; /* 0 for an agent */
     const char *name; /* the application's or the agent's name */
@@ -320,7 +320,7 @@ const char *leader_local_agent(struct leader *ld, uint64_t now, const char *reso
 void leader_each_agent(struct leader *ld, uint64_t now, const char *resource,
                        void (*f)(void *arg, const char *agent), void *arg);
 
-/* Why a transaction was decided. From CAUSE_REFUSED on, these are the leader's own reasons to abort. */
+/* Why a transaction was decided. CAUSE_REFUSED and the later values are the leader's own reasons to abort. */
 enum decision_cause {
     CAUSE_APPLICATION,
     CAUSE_RECOVERY,

@@ -9,8 +9,8 @@
  *   _lost       likewise, but the entry may not have reached the log
  *   _clear      frees the part's state; with `notify`, waiting callers get an error
  *
- * All of this is lost when the node stops leading (leader_set_role()). The next leader gets it from clients and
- * agents again, or rebuilds it from the ledger. Tables are walked in the order in which their items were
+ * All this state is lost when the node stops leading (leader_set_role()). The next leader gets it from clients
+ * and agents again, or rebuilds it from the ledger. Tables are walked in the order in which their items were
  * added, so the same input always gives the same output. When memory runs out the program ends: another node
  * then leads, and loses nothing by that.
  */
@@ -30,14 +30,14 @@
 /* Limits, and times in milliseconds that no option sets. */
 enum {
     PENDING_LIMIT = 256,   /* operators' proposals and questions to agents, together */
-    ENTRY_LIMIT = 1 << 17, /* bytes in the gathered entry after which it is proposed at once */
+    ENTRY_LIMIT = 1 << 17, /* the next log entry is proposed at once when it exceeds this many bytes */
     RESEND_MS = 1000,      /* work without a report is handed out again after this time */
-    /* An agent that has sent no PULL for this long gets no more work. A healthy one renews it every 2 s. */
+    /* An agent that has sent no PULL for this long gets no more work. A healthy one sends a PULL every 2 s. */
     PULL_OPEN_MS = 2500,
     APPEAR_MS = 3000, /* time for all running agents to connect to a new leader */
 };
 
-/* Which agents of the resource may take the work. */
+/* Which agents may take the work. For a resource's "first agent", see bindings_first(). */
 enum work_for {
     FOR_ANY,   /* the resource's first agent; after a failed attempt, any of its agents */
     FOR_FIRST, /* only the resource's first agent */
@@ -50,7 +50,7 @@ enum work_for {
 enum work_place { WORK_URGENT, WORK_FIRST, WORK_AGAIN, WORK_UNDER_WAY, WORK_PLACES };
 
 /* One piece of work for an agent. It waits in its resource's queue and is sent; if no report comes, its owner
- * queues it again. The owner also owns the strings. */
+ * (a flight, a discovered branch or an inquiry) queues it again. The owner also owns the strings. */
 struct work {
     struct work *prev, *next; /* links in the list served->work[place] */
     /* The resource whose list contains this work; NULL if it is neither queued nor under way. */
@@ -60,7 +60,7 @@ struct work {
     /* Makes the message item when the work is sent. The item borrows from the work's owner and from the
      * ledger. */
     struct wire_work_item (*item)(const struct leader *ld, const struct work *w);
-    uint64_t sent_ms, sent_to; /* when the work was last sent, and to which agent's instance */
+    uint64_t sent_ms, sent_to; /* when the work was last sent, and to which known_agent.instance */
     uint32_t sent_for;         /* low bits of the number of the PULL whose answer carried the work */
     unsigned tries;            /* how often the work was sent */
     uint8_t for_whom;          /* enum work_for */
@@ -127,7 +127,7 @@ struct lease {
     /* Identifies the log entry with the heartbeat's acknowledgements. Valid only if heartbeat_sent is set. */
     uint64_t heartbeat_ticket;
     struct reply_to closer, heartbeat;
-    /* The last request that was answered with a list of the coordinators; len 0: none. */
+    /* The last request whose answer listed the coordinators; listed.len is 0 if there was none. */
     struct reply_to listed;
     bool listed_at_opening; /* the request in `listed` opened the session */
     struct lease *ack_prev, *ack_next;
@@ -149,9 +149,9 @@ struct binding {
     struct known_agent *agent;
     struct served_resource *served;
     bool up, is_listed;        /* is_listed: the agent's newest list of resources contains this one */
-    bool by_registry;          /* the agent opened the resource with the settings from the registry */
-    bool fit;                  /* the agent opened the resource as the kind that the registry names */
-    bool define;               /* the agent must be sent the registry's definition */
+    bool by_registry;          /* the agent opened the resource with the settings from the ledger */
+    bool fit;                  /* the agent opened the resource as the kind that the ledger names */
+    bool define;               /* the agent must be sent the ledger's kind and settings */
     char kind[NAME_LIMIT + 1]; /* the resource's kind at the agent; "" if it is not open */
     uint64_t definition;       /* the hash of the definition that the agent has */
     uint32_t in_doubt;
@@ -167,7 +167,7 @@ enum { NAME_CLASH_LIMIT = 4 };
 
 /* The processes that have used one agent name; see name_clash.h. */
 struct name_clash {
-    /* Instances that used the name before, the newest first; 0: none. */
+    /* Processes (known_agent.instance) that used the name before, the newest first; 0: none. */
     uint64_t earlier[NAME_CLASH_LIMIT];
     uint64_t since_ms; /* when the present instance took the name */
     uint64_t heard_ms; /* when an earlier instance was last heard; 0: never */
@@ -222,11 +222,11 @@ struct discovered_txn {
     UT_hash_handle hh;
 };
 
-/* An operator's proposal under way. */
+/* An operator's change that waits for the log. */
 struct pending_proposal {
     uint64_t ticket;
     bool changes_keys;
-    bool resolve; /* the verdict is looked up when the entry is applied */
+    bool resolve; /* `done` gets the ledger's verdict for `key` instead of `stands` */
     struct flight_key key;
     enum verdict stands;
     leader_done_cb done;
@@ -252,12 +252,12 @@ struct leader_holds {
     uint64_t paused_ms;      /* when the present pauses began */
     bool has_delayed;        /* the present pauses have delayed a commit */
     uint64_t rest_until_ms;  /* no pause begins before this */
-    uint64_t hurry_until_ms; /* until then, clients must report finished branches at once */
+    uint64_t hurry_until_ms; /* before this time, clients must report finished branches at once */
 };
 
 /* Unanswered requests about named locks; see lock_calls.h. */
 struct leader_locks {
-    /* Requests that wait for the log, and for a lock to change; oldest first. */
+    /* `logged` requests wait for the log, `watches` wait for a lock to change. Both are oldest first. */
     struct lock_call *logged, *watches;
     size_t n_calls;
     uint64_t wakeups; /* lock_table.wakeups when the watches were last checked */
@@ -363,7 +363,7 @@ struct leader {
 
 /* leader_base.c: for all parts of the leader */
 
-/* Returns whether the transaction belongs to this group. If not, counts the mistake for the operator. */
+/* Returns whether the transaction belongs to this group. If not, counts it in `foreign_messages`. */
 bool leader_check_group(struct leader *ld, const struct txid *id);
 
 /* Returns whether the agent was heard from recently, and so counts as alive. */
@@ -376,7 +376,7 @@ void *leader_alloc(size_t n, size_t size);
 uint64_t leader_log(struct leader *ld, struct record *r);
 /* Ensures that the next records, up to ENTRY_LIMIT / 2 bytes, go into one entry and so are applied together. */
 void leader_keep_together(struct leader *ld);
-/* Proposes the gathered entry at the end of this turn even if it has no records. Returns its ticket. */
+/* Has the next log entry proposed in this turn of the event loop, even without records. Returns its ticket. */
 uint64_t leader_barrier(struct leader *ld);
 /* Proposes the gathered entry now. */
 void leader_propose(struct leader *ld);

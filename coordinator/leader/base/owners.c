@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* Gives the key's name, or the key itself as text if this node does not know it. */
+/* Writes the key's name to `name`, or the key itself as text if this node does not know it. */
 static void name_key(const struct leader *ld, const uint8_t key[KEY_SIZE], char name[NAME_LIMIT + 1])
 {
     const struct ledger_key *known = ledger_get_key(ld->ledger, key);

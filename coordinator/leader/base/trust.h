@@ -10,10 +10,10 @@ void trust_begin(struct leader *ld);
 void trust_tick(struct leader *ld);
 void trust_proposed(struct leader *ld, uint64_t ticket, bool committed);
 void trust_clear(struct leader *ld);
-/* A backup has replaced all keys at once (RECORD_RESTORE). */
+/* Call it after RECORD_RESTORE has replaced all keys. The leader then adds those of its keys file again. */
 void trust_restored(struct leader *ld);
-/* Returns whether a change of the keys is under way, by an operator or by this node. Another change must
- * wait: each of the two could revoke an operator's key because the other one is still there. */
+/* Returns whether a change of the keys is under way, by an operator or by this node. Another change must wait.
+ * Otherwise two changes could revoke the last two operator keys, each relying on the other key. */
 bool trust_busy(const struct leader *ld);
 
 /* Adds the coordinators' keys to the message. They are borrowed until the ledger's keys change. */

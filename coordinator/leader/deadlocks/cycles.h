@@ -20,7 +20,7 @@ struct cycle_graph {
  * through it into `path`, which has room for n_nodes: the victim comes first, and each waits for the next.
  * Returns their number; 0: no edge with a rank lies on a cycle. Takes linear time. */
 size_t cycles_find(const struct cycle_graph *g, size_t *path);
-/* The node no longer waits: removes the edges that start at it. */
+/* Removes the edges that start at `node`, so that it no longer waits. */
 void cycles_remove(struct cycle_graph *g, size_t node);
 
 #endif

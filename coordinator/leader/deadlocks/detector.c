@@ -79,7 +79,7 @@ static void detector_begin_round(struct leader *ld)
 }
 
 /* Returns whether the next round must wait. Listing long lock queues is slow, so the pause keeps a database
- * from spending more than a third of its time on it. */
+ * from spending more than a third of its time on such lists. */
 static bool detector_pauses(const struct leader *ld, const struct lock_round *last)
 {
     uint64_t paused_ms = ld->now - last->ended_ms;

@@ -1,14 +1,14 @@
 /* lock_round: one round of deadlock detection, with the lock waits of all databases. It joins the agents'
  * answers (rm_waits.h) and the clients' reports into a graph.
  *
- * The nodes are the database sessions that wait. An edge leads to a holder that waits itself. If the holder is
- * a branch of a transaction, edges also lead to that transaction's other waiting sessions. No database sees
- * this second kind, and only it has a rank. So a cycle within one database is left to that database, and a
- * transaction that merely stands in a queue is no victim: the next one would take its place.
+ * The nodes are the database sessions that wait. An edge leads to a lock's holder if that one waits too. If the
+ * holder is a branch, edges also lead to its transaction's other waiting sessions. No database sees these
+ * edges, and only they can yield a victim. So a cycle within one database is left to that database. And a
+ * transaction that merely waits in a lock's queue is never the victim: the next one would take its place.
  *
- * The answers come from different moments, so their waits may never have existed together. An edge therefore
- * counts only if the previous round had it too, for the same statement. All such waits existed between the
- * two. */
+ * The answers come from different moments, so their waits may never have existed together. So an edge counts
+ * only if the previous round had it too, for the same statement. All such waits coexisted between the
+ * rounds. */
 #ifndef ASSENT_LOCK_ROUND_H
 #define ASSENT_LOCK_ROUND_H
 

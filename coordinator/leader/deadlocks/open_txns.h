@@ -30,7 +30,7 @@ struct open_txn {
 
 /* Replaces the session's transactions by those in the list. */
 void open_txns_report(struct leader *ld, struct lease *lease, const struct wire_list *list);
-/* Returns NULL if there is none. */
+/* Returns NULL if no client has reported the transaction. */
 struct open_txn *open_txns_find(const struct leader *ld, const struct txid *id);
 /* The time between two reports of a client, and between two rounds of detection. */
 uint32_t open_txns_pace_ms(const struct leader *ld);

@@ -13,7 +13,7 @@ struct flight_waiter {
 
 /* What the leader keeps for a branch of a flight, beside struct commit_branch. */
 struct branch_work {
-    /* Here `work.who` is owned: the address of the agent whose connection has the branch. */
+    /* `work.who` (owned here) is the address of the agent that holds the branch's connection. */
     struct work work;
     struct flight *flight;
     char *problem; /* the last error that an agent reported; may be NULL */
@@ -23,12 +23,12 @@ struct branch_work {
     bool noted;
 };
 
-/* Replaces the flight's branches by copies of these. Direct branches start as BRANCH_VOTED_YES, remote ones as
- * BRANCH_VOTING. */
+/* Replaces the flight's branches by copies of `branches`. Direct branches and those with an early vote start as
+ * BRANCH_VOTED_YES, the others as BRANCH_VOTING. */
 void flight_set_branches(struct flight *f, const struct branch_ref *branches, size_t n);
 
-/* These return the agents' work on the branch. The first function creates it if necessary, the second returns
- * NULL then. Valid until the branches are replaced. */
+/* Return the agents' work on the branch. If there is none, flight_get_work() creates it and flight_find_work()
+ * returns NULL. Valid until the branches are replaced. */
 struct branch_work *flight_get_work(struct flight *f, const struct commit_branch *b);
 const struct branch_work *flight_find_work(const struct flight *f, const struct commit_branch *b);
 /* Cancels the work on the branch. An agent that has received it may still do it. */

@@ -33,7 +33,7 @@ bool flights_full(const struct leader *ld)
     return HASH_COUNT(ld->flights) >= ld->options.max_transactions;
 }
 
-/* Returns the shortest time after which anything can be due. */
+/* Returns the shortest of a flight's timeouts. */
 static uint64_t shortest_timer_ms(const struct leader *ld)
 {
     uint64_t ms = RESEND_MS;
@@ -45,9 +45,9 @@ static uint64_t shortest_timer_ms(const struct leader *ld)
     return ms;
 }
 
-/* Returns whether agents have all branches, and nobody waits for the transaction. Then only one thing can
- * become due: handing out the work again. After a long outage nearly all flights are in this state, and there
- * may be a hundred thousand, so they are looked at less often. */
+/* Returns whether all branches are left to agents, and no caller waits for the transaction. Then its only timer
+ * is the one for resending work. After a long outage nearly all flights are in this state, and there may be a
+ * hundred thousand, so the leader checks them less often. */
 static bool is_left_to_agents(const struct leader *ld, const struct flight *f)
 {
     return f->commit.state == COMMIT_RESOLVING && f->n_waiters == 0 &&
@@ -59,7 +59,7 @@ static struct flight **schedule_of(struct leader *ld, const struct flight *f)
     return f->seldom ? &ld->due_seldom : &ld->due;
 }
 
-/* All flights in a list are due after the same time, so appending keeps the list sorted. */
+/* All flights in a list get the same delay, so appending keeps the list sorted. */
 static void schedule(struct leader *ld, struct flight *f)
 {
     f->seldom = is_left_to_agents(ld, f);
@@ -139,7 +139,7 @@ static const char *over_reason(const struct leader *ld, uint64_t session)
     return s != NULL && s->state == SESSION_EXPIRED ? "session expired" : "session closed";
 }
 
-/* Returns the final verdict. f may be NULL. Without a record and a flight, it is the presumed abort. */
+/* Returns the verdict of the record or the flight; if neither has one, the presumed ABORT. f may be NULL. */
 static enum verdict flights_final_verdict(const struct decision *decision, const struct flight *f)
 {
     if (decision != NULL)
@@ -184,9 +184,9 @@ static void answer_waiters(struct leader *ld, struct flight *f)
 
 /* Work */
 
-/* A remote branch is prepared with the proof that its client sent. All other work gets the proof from the
- * transaction's record. That record stays until every branch is finished. An operator's FORGET can end it
- * earlier only if all branches are heuristic, and flights_heuristic() has finished those. */
+/* WORK_PREPARE carries the proof that the client sent. All other work gets the proof from the transaction's
+ * record. That record stays until every branch is finished. An operator's FORGET can end it earlier only if all
+ * branches are heuristic, and flights_heuristic() has finished those. */
 static struct wire_work_item branch_work_item(const struct leader *ld, const struct work *w)
 {
     const struct branch_work *branch_work =
@@ -383,8 +383,8 @@ void flights_step(struct leader *ld, struct flight *f, enum commit_event event)
     flights_do(ld, f, commit_step(&f->commit, event));
 }
 
-/* Replaces the requested verdict by the logged one. Even the branches may be those of another proposal. Proofs
- * stay in the record. */
+/* Replaces the flight's verdict and branches by the logged ones, because another proposal may have won. The
+ * proofs are not copied; they stay in the record. */
 static void flights_load_decision(struct leader *ld, struct flight *f, const struct decision *decision)
 {
     struct branch_ref branches[BRANCH_LIMIT];
@@ -467,8 +467,8 @@ void flights_ended(struct leader *ld, const struct record *r)
         flights_step(ld, f, COMMIT_ENDED);
 }
 
-/* The branch is finished once its heuristic outcome is in the log. This is also true for the next leader, and
- * if the entry came so late that the work was handed out again. */
+/* The branch is finished once its heuristic outcome is in the log. That holds even if another leader proposed
+ * the record, or if the work was resent meanwhile. */
 void flights_heuristic(struct leader *ld, const struct record *r)
 {
     const struct decision *decision = ledger_decision(ld->ledger, r->session, r->sequence);
@@ -490,8 +490,8 @@ void flights_heuristic(struct leader *ld, const struct record *r)
 /* Sessions */
 
 /* The client is gone, so agents must finish its branches. A transaction without a decision will never be
- * committed: the end of the session is in the log (the fence). A staged transaction is not affected by that.
- * Its client can no longer report whether the branches are prepared, so agents must find out. */
+ * committed: the end of the session is in the log (the fence). The fence does not abort a staged transaction,
+ * but its client can no longer report whether the branches are prepared, so agents must find out. */
 void flights_session_over(struct leader *ld, struct lease *lease)
 {
     struct flight *f, *next;

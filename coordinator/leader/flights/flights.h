@@ -17,13 +17,12 @@ struct flight_start {
     const struct branch_ref *branches;
 };
 
-/* Returns NULL if there is none. */
 struct flight *flights_find(const struct leader *ld, uint64_t session, uint64_t sequence);
 bool flights_full(const struct leader *ld);
 /* Adds a flight in state COMMIT_NEW. No flight with this number may exist. The caller must follow up with
  * flights_do(). */
 struct flight *flights_add(struct leader *ld, const struct flight_start *start);
-/* Sets the reason for an abort that will be proposed, unless it has one already. */
+/* Sets the reason for the abort that will be proposed, unless the flight has a reason already. */
 void flights_reason(struct flight *f, const char *format, ...) __attribute__((format(printf, 2, 3)));
 /* Carries out the actions that a commit_step() returned. */
 void flights_do(struct leader *ld, struct flight *f, unsigned actions);
@@ -40,7 +39,7 @@ void flights_answer(struct leader *ld, const struct txid *id, const struct fligh
 
 /* Queues this work on the branch for an agent, unless that happened recently. Frees nothing. */
 void flights_queue(struct leader *ld, struct flight *f, struct commit_branch *b, enum work_kind kind);
-/* A scan has seen the branch prepared: queues what the decision says, unless that happened recently. */
+/* A scan has seen the branch prepared: queues its commit or rollback, unless that happened recently. */
 void flights_seen(struct leader *ld, struct flight *f, struct commit_branch *b);
 /* Logs a heuristic outcome. The branch counts as finished once that is in the log. Frees nothing. */
 void flights_note_heuristic(struct leader *ld, struct flight *f, struct commit_branch *b, enum heuristic kind,
@@ -53,8 +52,8 @@ void flights_decided(struct leader *ld, const struct record *r, const struct led
 struct flight *flights_ending(const struct leader *ld, const struct record *r);
 void flights_ended(struct leader *ld, const struct record *r);
 void flights_heuristic(struct leader *ld, const struct record *r);
-/* Creates a flight for a decision that has none and is not ended, and resumes it. Does nothing if only an
- * operator may continue it. */
+/* Creates a flight for a decision that has none and is not ended, and resumes it. Does nothing if a restore has
+ * left the transaction to an operator. */
 void flights_adopt(struct leader *ld, const struct decision *decision);
 /* Hands the flights of an ended session to the agents, and aborts those that still wait for votes. */
 void flights_session_over(struct leader *ld, struct lease *lease);

@@ -90,8 +90,7 @@ bool horizons_has_aborted(const struct leader *ld, const struct txid *id)
     return false;
 }
 
-/* After a failover of the database its numbers continue on another timeline, so the leader asks for the horizon
- * again. */
+/* After a database failover the xids continue on another timeline, so the leader asks for a new horizon. */
 enum began horizons_compare(struct leader *ld, const struct wire_report *r)
 {
     struct xid_horizon *m = bindings_get_resource(ld, r->resource)->horizon;

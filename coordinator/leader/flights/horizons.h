@@ -1,12 +1,12 @@
 /* horizons: finds out which branches began after this group was restored from a backup, although their
  * sessions are from before that.
  *
- * The group that was lost may have decided every transaction whose commit was requested by then. An application
- * requests that only when all branches have done their work. So nobody has decided a transaction that had
- * written nothing when the present leader began to serve. Clocks cannot show this, because they may be set anew
- * after a disaster. But PostgreSQL numbers transactions in the order in which they begin to write. So the
- * leader asks the agent of each resource for the current xid, its horizon, and compares it with the branches
- * that scans discover later.
+ * The lost group may have decided any transaction whose commit was requested before the restore. An application
+ * requests it only when all branches have done their work. So nobody has decided a transaction that had written
+ * nothing when the present leader began to serve. Clocks cannot show this, because they may be wrong after a
+ * disaster. But PostgreSQL numbers transactions in the order in which they begin to write. So the leader asks
+ * the agent of each resource for the current xid, its horizon, and compares it with the branches that scans
+ * discover later.
  *
  * Only the leader of a restored group does this.
  */
@@ -22,10 +22,10 @@ enum began {
 };
 
 void horizons_tick(struct leader *ld);
-/* Returns when the branch of this report began to write. */
+/* Returns whether the reported branch began to write before or after its resource's horizon. */
 enum began horizons_compare(struct leader *ld, const struct wire_report *r);
 /* Call it for each logged decision. It remembers transactions that were aborted because they began after the
- * restore: a scan may still discover another branch, which cannot prove that by itself. */
+ * restore: a scan may still discover another branch of theirs, whose own start is unknown. */
 void horizons_decided(struct leader *ld, const struct txid *id, const struct decision *decision);
 /* Returns whether the transaction was recently aborted because it began after the restore. */
 bool horizons_has_aborted(const struct leader *ld, const struct txid *id);

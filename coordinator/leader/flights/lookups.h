@@ -9,8 +9,8 @@
 typedef void (*lookups_answer_cb)(struct leader *ld, const struct reply_to *to, const struct txid *id);
 
 void lookups_add(struct leader *ld, const struct reply_to *from, const struct txid *id);
-/* The proposal `ticket` has ended. Calls `answer` for each question that waited for it. If the end is
- * unknown, tells the callers to ask again. */
+/* Calls `answer` for each look-up that waited for the entry `ticket`. If the entry is not known to be
+ * committed, asks the callers to retry instead. */
 void lookups_proposed(struct leader *ld, uint64_t ticket, bool committed, lookups_answer_cb answer);
 void lookups_clear(struct leader *ld, bool notify);
 

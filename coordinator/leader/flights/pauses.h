@@ -1,5 +1,5 @@
-/* pauses: keeps flights from proposing COMMIT or a staged record while a hold lasts. A kept flight stays in its
- * state, as if the log were slow.
+/* pauses: keeps flights from proposing COMMIT or a staged record during a hold (hold.h). A delayed flight stays
+ * in its state, as if the log were slow.
  */
 #ifndef ASSENT_PAUSES_H
 #define ASSENT_PAUSES_H
@@ -22,7 +22,7 @@ void pauses_end(struct leader *ld, struct commit_pause *p);
 /* Proposes the verdicts of the delayed flights that no pause covers any more. */
 void pauses_review(struct leader *ld);
 
-/* The flight is about to propose its verdict. Returns true if it must wait. */
+/* Call it before proposing the flight's verdict. Returns true if a pause delays it until pauses_review(). */
 bool pauses_keep(struct leader *ld, struct flight *f);
 /* Removes the flight from those that a pause delays. Call it before freeing the flight. */
 void pauses_forget(struct leader *ld, struct flight *f);

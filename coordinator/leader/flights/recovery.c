@@ -163,7 +163,7 @@ static struct wire_work_item discovered_item(const struct leader *ld, const stru
 }
 
 /* Copies the proof, because somebody else may finish the branch, and the record may be gone when the work is
- * sent. From the proof the agent can then tell that the branch was finished. */
+ * sent. The proof then shows the agent that the branch was finished. */
 static void recovery_hand_out(struct leader *ld, struct discovered_branch *f, enum work_kind kind)
 {
     const char *proof = ledger_branch_proof(ld->ledger, &f->key.id, (uint16_t)f->key.branch, f->key.resource);
@@ -211,10 +211,10 @@ static void abort_old(struct leader *ld, const struct discovered_branch *f)
 
 /* ◆ Returns whether the transaction began after the restore.
  *
- * Normally one branch that began later proves it for all, because an application requests the commit only
- * when every branch has done its work. But in a parallel commit it requests it while the branches prepare,
- * and a branch that wrote nothing to its own server's tables gets its transaction number only then. So no
- * branch may have begun earlier, and agents get time to report all of them.
+ * Normally one branch that began later is enough, because an application requests the commit only when every
+ * branch has done its work. But a parallel commit is requested while the branches prepare, and a branch that
+ * wrote nothing to its own server's tables gets its xid only then. So no branch may have begun earlier, and
+ * agents get time to report all of them.
  */
 static bool began_later(const struct leader *ld, const struct discovered_branch *f)
 {
@@ -230,10 +230,10 @@ static bool began_later(const struct leader *ld, const struct discovered_branch 
     return later && ld->now - f->parent->since_ms >= ld->options.agent_timeout_ms;
 }
 
-/* Handles a branch whose session is from before a restore. An operator must decide about it, and may be doing
- * so right now. But if the transaction began after the restore, nobody can have decided it, and its client is
- * refused, so the leader aborts it. Nodes of an older version would not take this decision from the log, so
- * all nodes must be new enough. */
+/* Handles a branch whose session is from before a restore. An operator must decide it, and may be doing so
+ * right now. But if the transaction began after the restore, nobody can have decided it, and its client is
+ * refused, so the leader aborts it. Nodes of an older version would ignore that ABORT in the log, so all nodes
+ * must be new enough. */
 static void abort_later(struct leader *ld, struct discovered_branch *f, const struct wire_report *r)
 {
     f->began = (uint8_t)horizons_compare(ld, r);

@@ -35,8 +35,8 @@ void staged_resume(struct leader *ld, struct flight *f)
         flights_step(ld, f, COMMIT_DOUBTED);
 }
 
-/* If a verdict is proposed, the flight waits for that one. But an abort may have been refused, because it was
- * proposed before this leader knew of the stage. Then the transaction is staged again. */
+/* A flight that has proposed a verdict keeps waiting for it. But the ledger refuses an abort that this leader
+ * proposed before it knew of the staged record. Then the flight returns to the staged state. */
 void staged_applied(struct leader *ld, struct flight *f, const struct record *r)
 {
     bool refused = r->decide.verdict == VERDICT_ABORT && f->commit.verdict == VERDICT_ABORT;
@@ -108,7 +108,7 @@ void staged_vote(struct leader *ld, struct flight *f, struct commit_branch *b, c
 
 /* Inspection */
 
-/* If an agent does not answer, that is no vote. It is asked again until it does. */
+/* An agent's silence does not count as a vote. The leader asks again until it gets an answer. */
 void staged_settle(struct leader *ld, struct flight *f)
 {
     for (size_t i = 0; i < f->commit.n; i++) {

@@ -12,7 +12,7 @@ struct backlog {
     char resource[NAME_LIMIT + 1]; /* the resource that the transaction holds up; "" if none */
 };
 
-/* Returns such a transaction that was decided or staged at `until_ms` or earlier; NULL if there is none. */
+/* Returns a flight that was decided or staged by `until_ms` and holds up the snapshot of `p`, or NULL. */
 struct flight *backlog_find(const struct leader *ld, const struct commit_pause *p, uint64_t until_ms,
                             struct backlog *last);
 

@@ -16,7 +16,7 @@ struct client_hold {
     struct leader *leader;
     uint64_t id; /* from hold_begin(); 0 once the hold has ended with `result` */
     /* ◆ The last log index when the hold became ready; 0: not yet. A duplicate request can begin a second hold
-     * under the same token at another leader. That one has another index, so it cannot confirm the first. */
+     * under the same token at another leader. The second has another index, so it cannot confirm the first. */
     uint64_t index;
     bool is_released;
     struct tx_error result;
@@ -69,7 +69,7 @@ static void forget_oldest_ended(struct leader *ld)
         client_hold_free(ld, c);
 }
 
-/* A misspelled name must fail: the hold would not cover that database. */
+/* A misspelled resource name must fail: the hold would not cover that database. */
 static int check_hold(const struct leader *ld, const struct wire_hold *m, struct tx_error *e)
 {
     for (size_t i = 0; i < m->n_resources; i++)

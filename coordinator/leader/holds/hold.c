@@ -147,7 +147,7 @@ static struct commit_holder *holder_find(const struct leader *ld, uint64_t id)
 }
 
 /* ◆ This node may have been deposed without knowing it. If an entry that it proposes now is committed while it
- * still leads, no other leader has committed anything before. */
+ * still leads, no other leader has committed anything during the hold. */
 void hold_release(struct leader *ld, uint64_t id)
 {
     struct commit_holder *h = holder_find(ld, id);

@@ -1,14 +1,14 @@
-/* hold: the leader holds back COMMIT decisions and staged records for a moment, so that the holder can mark one
- * moment in several databases. Votes, aborts and the finishing of decided branches go on. docs/consistency.md
- * has the argument.
+/* hold: the leader briefly holds back COMMIT decisions and staged records, so that the caller (the holder) can
+ * mark the same moment in several databases, with snapshots or restore points. Votes, aborts and the finishing
+ * of decided branches go on. docs/consistency.md explains why that is correct.
  *
  *   hold_begin() ─▶ HOLD_READY ─▶ the holder marks every database ─▶ hold_release() ─▶ HOLD_CONFIRMED
  *
- * HOLD_FAILED can come in place of either event, or between them. The marks fit together only after
- * HOLD_CONFIRMED.
+ * HOLD_FAILED can come in place of either event, or between them. The marks are known to be consistent only
+ * after HOLD_CONFIRMED.
  *
  * Holds that can begin at the same time share one pause. Others wait for the next. After a pause that has
- * delayed a commit, commits run for at least as long as it took.
+ * delayed a commit, the next one waits for at least as long as that pause lasted.
  */
 #ifndef ASSENT_HOLD_H
 #define ASSENT_HOLD_H

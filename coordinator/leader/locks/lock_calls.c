@@ -35,8 +35,8 @@ static struct wire_locked state_of_call(const struct leader *ld, const struct lo
     return (struct wire_locked){.state = (uint8_t)k->state, .token = k->claims != NULL ? k->claims->token : 0};
 }
 
-/* A client takes an answer as proof that its request has renewed the session. So it gets none while the
- * session's expiry is on its way into the log. */
+/* A client takes an answer as proof that its request has renewed the session. So it gets TX_EUNKNOWN while the
+ * session's expiry is proposed and not yet logged. */
 static void answer_lock_call(struct leader *ld, const struct lock_call *c)
 {
     const struct wire_message m = {.type = WIRE_LOCKED, .locked = state_of_call(ld, c)};
@@ -161,8 +161,8 @@ static bool adds_nothing(const struct leader *ld, const struct lock_call *c)
     return k != NULL && (c->number <= k->request || c->op == LOCK_WITHDRAW);
 }
 
-/* Checks a request against the limits on locks. Transactions of the handle that owns the lock pass even if its
- * queue is full. */
+/* Checks a request against the limits on locks. LOCK_REQUIRE passes even if the lock's queue is full, because
+ * it only joins a handle that owns the lock. */
 static int admit_lock_call(const struct leader *ld, struct lock_call *c, const char *name, struct tx_error *e)
 {
     const struct lock_usage used = count_lock_usage(ld, c->session, name);

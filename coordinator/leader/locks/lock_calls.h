@@ -9,7 +9,7 @@
 void lock_calls_request(struct leader *ld, struct lease *lease, const struct reply_to *from,
                         const struct wire_lock *m);
 void lock_calls_proposed(struct leader *ld, uint64_t ticket, bool committed);
-/* Answers the watches whose lock has changed or whose time is over. */
+/* Answers the LOCK_AWAIT_* requests whose state has changed or whose time is over. */
 void lock_calls_flush(struct leader *ld);
 void lock_calls_clear(struct leader *ld, bool notify);
 /* Checks whether an operator can break the lock; see leader_break_lock(). */

@@ -1,5 +1,5 @@
 /* key_guard: decides whether a key may be revoked. The nodes must keep the keys that they need to connect to
- * each other, and an operator must be left. A key that nobody uses does not make up for one that is in use.
+ * each other, and an operator must keep access. A key that nobody uses does not make up for one that is in use.
  * Pure: it looks only at the ledger and at the request. */
 #ifndef ASSENT_KEY_GUARD_H
 #define ASSENT_KEY_GUARD_H

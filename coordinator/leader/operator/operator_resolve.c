@@ -93,8 +93,8 @@ static bool is_leftover(const struct leader *ld, const struct txid *id, const st
 }
 
 /* Removes the record by logging an abort and its end: in an ended session, the record of an abort is dropped as
- * soon as it has ended. Both records must be in one log entry, so that nobody can be told that the transaction
- * was aborted. */
+ * soon as it has ended. Both records must be in one log entry, so that no look-up reports the transaction as
+ * aborted. */
 static uint64_t drop_leftover(struct leader *ld, const struct txid *id)
 {
     struct record decide = {.type = RECORD_DECIDE, .session = id->session, .sequence = id->sequence};

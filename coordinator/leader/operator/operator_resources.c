@@ -1,4 +1,4 @@
-/* operator_resources: adds, alters and removes resources in the registry. See leader.h. */
+/* operator_resources: adds, alters and removes resources in the ledger. See leader.h. */
 #include <string.h>
 
 #include "coordinator/leader/agents/bindings.h"
@@ -43,8 +43,8 @@ static const struct flight *undecided_flight_in(const struct leader *ld, const c
     return NULL;
 }
 
-/* Finds a live agent that prevents removing the resource: it serves it by its own configuration or, if
- * `prepared`, has seen prepared branches in it. */
+/* Finds a live agent that prevents removing the resource. With `prepared`, that is one that has seen prepared
+ * branches in it; otherwise one that serves it from its own configuration. */
 static const struct binding *blocking_binding(const struct leader *ld, const char *resource, bool prepared)
 {
     const struct served_resource *s;
@@ -62,8 +62,8 @@ static const struct binding *blocking_binding(const struct leader *ld, const cha
     return NULL;
 }
 
-/* Returns the branch that a scan has seen last, because finished branches are forgotten only after a while.
- * If an agent serves the resource and sees no prepared branches, there are none. */
+/* Returns the resource's most recently discovered branch, since older ones may be finished and not yet
+ * forgotten. Returns NULL if a live agent serves the resource and no agent sees a prepared branch. */
 static const struct discovered_branch *discovered_in(const struct leader *ld, const char *resource)
 {
     const struct discovered_branch *last = NULL;
@@ -140,7 +140,6 @@ int leader_alter_resource(struct leader *ld, uint64_t now, uint64_t wall,
     return 0;
 }
 
-/* Returns 0 if the resource can be removed. */
 static int may_remove_resource(const struct leader *ld, const char *name, struct tx_error *e)
 {
     const struct binding *binding = blocking_binding(ld, name, false);

@@ -110,8 +110,8 @@ static void next_in_doubt(struct view *v)
             (unsigned long long)(v->session != NULL ? v->session->session_timeout_ms / 1000 : 0));
 }
 
-/* The client got its answer when the transaction was staged, and reports to the coordinator what became of
- * it. If that report is lost, agents find out. */
+/* The client got its answer when the transaction was staged, and now reports whether all branches are prepared.
+ * If that report is lost, agents inspect the branches. */
 static void next_staged(struct view *v)
 {
     uint64_t timeout = v->session != NULL ? v->session->transaction_timeout_ms : 0;

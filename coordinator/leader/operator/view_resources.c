@@ -108,7 +108,7 @@ static bool walk_resource(void *arg, const struct ledger_resource *resource)
     return view_emit_resource(arg, &r);
 }
 
-/* Lists names that agents want to serve by the registry, and that nobody has declared. */
+/* Lists resources whose agents expect settings from the ledger, but that no operator has declared. */
 static void walk_undeclared(struct resource_walk *w)
 {
     const struct served_resource *s, *next;
@@ -125,7 +125,7 @@ static void walk_undeclared(struct resource_walk *w)
     }
 }
 
-/* Lists names that agents offer and may not serve, if no other list has them. */
+/* Lists resources that agents offer without permission, unless they were listed already. */
 static void walk_denied(struct resource_walk *w)
 {
     const struct denied_resource *n, *next;

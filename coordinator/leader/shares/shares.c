@@ -64,8 +64,8 @@ static bool shares_is_unfinished(const struct commit_branch *b)
     return b->state != BRANCH_DONE && b->state != BRANCH_VOTED_READ_ONLY && b->state != BRANCH_VOTED_NO;
 }
 
-/* Returns whether a branch of the flight counts in this resource. Only one does, so that shares count
- * flights. */
+/* Returns whether the flight is counted in this resource. It counts once, however many branches it has
+ * there. */
 static bool is_counted(const struct flight *f, const char *resource)
 {
     for (size_t i = 0; i < f->commit.n; i++)
@@ -145,7 +145,6 @@ void shares_leave(struct leader *ld, struct flight *f)
 
 /* Admission */
 
-/* Returns how many slots are free. */
 static size_t shares_free_slots(const struct leader *ld)
 {
     size_t all = HASH_COUNT(ld->flights);

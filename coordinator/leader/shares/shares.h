@@ -1,12 +1,11 @@
 /* shares: divides the max_transactions slots for flights among clients and resources.
  *
- * A client may have as many flights as it leaves free for all others, so half of them at most. If it reaches
- * that because one resource does not finish its branches, it still gets a small share in every other resource.
- * In one resource, all clients together leave a quarter of the slots to transactions that have no unfinished
- * branch there.
+ * A client may use as many slots as remain free for the others, so half of them at most. If it reaches that
+ * limit because one resource does not finish its branches, it still gets a small share in every other resource.
+ * The flights with an unfinished branch in any one resource must leave a quarter of the slots to other flights.
  *
- * Recovery rolls back what clients left behind. It counts as a client, because agents name those
- * transactions, not clients.
+ * The aborts that recovery proposes count as one extra client. They start from agents' reports, so they must
+ * not use up the share of the transaction's own client.
  */
 #ifndef ASSENT_SHARES_H
 #define ASSENT_SHARES_H
@@ -20,8 +19,8 @@ void shares_update(struct leader *ld, struct flight *f);
 /* Removes all branches of the flight from the counts. Call it before they are replaced. */
 void shares_forget(struct flight *f);
 
-/* Returns whether this client may begin another flight with these branches. `o` is NULL for a client without
- * a key, which has no share of its own. TX_EBUSY: the message names the limit. */
+/* Checks whether this client may begin another flight with these branches. `o` is NULL for a client without a
+ * key, which has no share of its own. TX_EBUSY: the message names the limit. */
 int shares_check(struct leader *ld, const struct owner *o, const struct branch_ref *branches, size_t n,
                  struct tx_error *e);
 /* Returns whether another heuristic outcome in this resource can be kept for an operator. */

@@ -74,15 +74,14 @@ void lock_rules_release(struct lock_table *t, struct locker *k)
 /* Deadlocks. A waiter depends on every owner of its lock, directly or through the waiters before it. Only a new
  * waiter can close a cycle, so the search starts there. */
 
-/* Returns whether an owner cannot go on while a locker of the same session waits. A handle counts for the
- * thread that acquired it. Two transactions are independent, because they may move between the threads of a
- * pool. */
+/* Returns whether `owner` is blocked while `waiter`, of the same session, waits. A handle belongs to the thread
+ * that acquired it. Two transactions are independent, because they may move between the threads of a pool. */
 static bool is_stalled_by(const struct locker *owner, const struct locker *waiter)
 {
     return owner == waiter || (owner->thread == waiter->thread && (owner->is_handle || waiter->is_handle));
 }
 
-/* Adds the locks that stall the owner to *todo. Returns true if `start` stalls it. */
+/* Adds the locks that `owner` is blocked on to *todo. Returns true if the wait of `start` blocks it. */
 static bool follow_owner(const struct lock_table *t, const struct locker *owner, const struct locker *start,
                          struct named_lock **todo)
 {
@@ -121,7 +120,7 @@ static bool closes_cycle(struct lock_table *t, const struct lock_claim *c)
 
 /* Requests */
 
-/* Returns the locker's granted claim that is at least as strong; NULL: it has none. */
+/* Returns the locker's granted claim on `name`, or NULL. A shared claim counts only if `is_shared` is set. */
 static const struct lock_claim *owned_claim(const struct locker *k, const char *name, bool is_shared)
 {
     for (const struct lock_claim *c = k->claims; c != NULL; c = c->mate_next)

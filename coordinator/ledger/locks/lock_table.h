@@ -15,7 +15,7 @@
 #include "libtx/shared/locks/lock_request.h"
 #include "libtx/shared/util/buf.h"
 
-/* One locker's place among the owners or the waiters of one lock. After an upgrade a locker has two. */
+/* A locker's entry as owner or waiter of one lock. An upgrade from shared to exclusive adds a second entry. */
 struct lock_claim {
     struct named_lock *lock;
     struct locker *locker;
@@ -39,8 +39,8 @@ struct named_lock {
 
 struct locker {
     uint64_t session, sequence; /* the table's key */
-    /* The number and thread of the locker's last request. `thread` is 0 once the transaction is decided, since
-     * it then ends without its thread. */
+    /* The number of the locker's last request, and the client's thread that sent it. `thread` is 0 once the
+     * transaction is decided, because it then finishes even if that thread is blocked. */
     uint64_t request, thread;
     enum lock_state state; /* the result of the locker's last request; LOCK_BROKEN is final */
     bool is_handle;
@@ -82,7 +82,7 @@ void locker_set_state(struct locker *k, enum lock_state state);
 struct lock_claim *locker_last_claim(const struct locker *k);
 /* Frees the locker, which must have no claims. */
 void locker_remove(struct lock_table *t, struct locker *k);
-/* Adds a copy of *from as the last owner, or without a token as the last waiter. */
+/* Appends a copy of *from to the lock's owners, or to its waiters if from->token is 0. */
 struct lock_claim *lock_claim_add(struct lock_table *t, const char *name, const struct lock_claim *from);
 /* Removes the claim. Returns its lock, or NULL if the lock had no other claim and is gone. */
 struct named_lock *lock_claim_remove(struct lock_table *t, struct lock_claim *c);
@@ -92,9 +92,9 @@ void lock_table_clear(struct lock_table *t);
 
 /* Applies a LOCK_ACQUIRE, LOCK_TRY, LOCK_REQUIRE or LOCK_WITHDRAW request. Returns 0 or TX_ENOMEM. */
 int lock_rules_request(struct lock_table *t, uint64_t session, uint64_t sequence, const struct lock_request *r);
-/* Takes the lock away from this owner, and passes it on. */
+/* Takes the lock away from this owner, and grants it to the next waiters. */
 void lock_rules_break(struct lock_table *t, struct lock_claim *c);
-/* Removes the locker, and passes its locks on. */
+/* Removes the locker, and grants its locks to the next waiters. */
 void lock_rules_release(struct lock_table *t, struct locker *k);
 
 /* lock_snapshot.c */
