@@ -57,8 +57,8 @@ static int resource_parse(struct resource_config *r, const char *name, const cha
     return r->name != NULL && r->settings != NULL ? TX_OK : err_set(e, TX_ENOMEM, "no memory for settings");
 }
 
-/* Returns the entry of this name, or a new one. Returns NULL and sets `e` if the name is invalid or the list is
- * full. */
+/* Returns the entry in `resources` with this name, or a new one. Returns NULL and sets `e` if the name is
+ * invalid or the list is full. */
 static struct resource_config *resource_place(const char *name, struct tx_error *e)
 {
     size_t i = 0;

@@ -1,8 +1,7 @@
 /* clients: the keys of the clients that may execute statements here. They come from the coordinator that leads.
  *
  * A WORK message has either all keys or none. Until the first keys have come the agent trusts no client,
- * because it can't tell clients from strangers.
- */
+ * because it cannot distinguish clients from strangers. */
 #ifndef ASSENT_CLIENTS_H
 #define ASSENT_CLIENTS_H
 

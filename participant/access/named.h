@@ -30,12 +30,12 @@ struct named {
     struct named_statement *list; /* owned */
 };
 
-/* Takes the setting: "any", "none", or the name of a file. TX_EIO; TX_EINVAL: the message names file and line,
- * and says what to write; TX_EBUSY: too many statements; TX_ENOMEM. After an error there is nothing to
- * release. */
+/* Loads the allowed statements. `setting` is "any", "none", or a file name. TX_EIO; TX_EINVAL: the message
+ * names file and line, and says what to write; TX_EBUSY: too many statements; TX_ENOMEM. After an error there
+ * is nothing to release. */
 int named_load(struct named *t, const char *setting, struct tx_error *e);
 /* Returns the SQL that must be executed for `statement`, borrowed from `t` or from `statement`. `t` NULL: any
- * statement is allowed. Returns NULL, with TX_EDENIED and what to do, if the statement isn't allowed. */
+ * statement is allowed. If the statement is not allowed, returns NULL and sets `e` to TX_EDENIED. */
 const char *named_resolve(const struct named *t, const char *statement, struct tx_error *e);
 void named_release(struct named *t);
 

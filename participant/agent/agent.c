@@ -155,9 +155,8 @@ static void agent_take_clients(struct agent *a, const struct wire_work *work)
         statements_begin(&a->statements);
 }
 
-/* Whether the agent must send another PULL soon. A PULL stays open after its answer, so the next one can
- * usually wait. It cannot if the coordinator waits for the agent's new state, or if some reports did not fit.
- */
+/* Whether the agent must send another PULL soon. Usually not, because a PULL stays open after an answer. It
+ * must if the coordinator waits for the agent's new state, or if some reports did not fit. */
 static bool agent_has_more(const struct agent *a, const struct wire_work *work)
 {
     return work->introduce || work->keys_version != 0 || work->n_definitions > 0 ||
@@ -353,7 +352,7 @@ void agent_stop(struct agent *a, void (*stopped)(void *arg), void *arg)
     uv_timer_stop(&a->tick);
     pull_close(&a->pull);
     statements_close(&a->statements);
-    a->n_open++; /* keeps the agent alive until all resources have begun to close */
+    a->n_open++; /* delays `stopped` until all resources have begun to close */
     for (size_t i = 0; i < a->n_resources; i++)
         resource_close(&a->resources[i]);
     agent_closed(a);

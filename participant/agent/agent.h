@@ -45,8 +45,8 @@ struct agent_options {
     unsigned connections, scan_interval_ms;
     size_t n_resources;
     const struct resource_config *resources;
-    /* Finds the kind of a resource that the registry defines (rm.h). NULL if the agent's own settings define
-     * all resources. */
+    /* rm_find() and rm_kinds(), for resources from the coordinators' registry (txadmin resource add). NULL if
+     * the agent's own settings define all resources. */
     const struct rm_ops *(*find_kind)(const char *kind);
     const char *(*kinds)(void);
     /* Called when the agent has reached a coordinator for the first time. May be NULL. */
@@ -56,7 +56,7 @@ struct agent_options {
 struct agent {
     uv_loop_t *loop;
     struct agent_options options;
-    uint64_t group; /* 0: no coordinator has named it yet, so the agent must not touch any branch */
+    uint64_t group; /* the group's id; 0: not known yet, so the agent must not touch any branch */
     uint64_t instance;
     struct resource resources[RESOURCE_LIMIT];
     size_t n_resources;
@@ -116,7 +116,7 @@ bool agent_is_busy(const struct resource *r);
 /* Call this when a resource manager has finished closing. After the last one, a stopping agent calls `stopped`.
  */
 void agent_closed(struct agent *a);
-/* Reports the state of all resources with the next PULL, and sends that soon. */
+/* Sends a PULL soon, with the state of all resources. */
 void agent_report_resources(struct agent *a);
 /* Writes a log line about a branch. Apart from LOG_DEBUG, only a few lines a second are written. */
 void agent_log(const struct agent_branch *branch, enum log_level level, const char *event, const char *text);

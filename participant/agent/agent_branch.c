@@ -1,5 +1,5 @@
-/* agent_branch: applies events to one branch, asks its resource for what the rules say, and handles the
- * answers. See agent.h. */
+/* agent_branch: applies events to one branch, calls its resource as the state machine's rules require, and
+ * handles the answers. See agent.h. */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -77,7 +77,7 @@ static void agent_retry_later(struct agent_branch *branch)
     branches_pause(branch);
 }
 
-/* Carries out the actions that name the branch by its gid. */
+/* Carries out the actions that need the branch's gid: prepare, look, settle, commit and rollback. */
 static void agent_do_by_gid(struct agent_branch *branch, unsigned actions)
 {
     const struct rm_ops *ops = branch->resource->ops;

@@ -16,7 +16,7 @@
 enum {
     INQUIRIES_LIMIT = 64,
     WAITS_TRIES = 3,       /* the agent warns after this many failures in a row to read lock waits */
-    WAITS_PAUSE_MS = 1000, /* each further failure delays the next reading of lock waits by this much more */
+    WAITS_PAUSE_MS = 1000, /* each failure beyond WAITS_TRIES adds this to the pause between readings */
     WAITS_PAUSES_MOST = 60,
 };
 
@@ -111,8 +111,8 @@ static bool inquiry_known(const struct agent *a, const struct txid *id)
     return false;
 }
 
-/* Returns whether the resource may get another question. It may use only as many slots as remain free, so one
- * that does not answer cannot block questions to the others. */
+/* Whether the resource may get another question. It may have only as many as remain free of INQUIRIES_LIMIT, so
+ * a resource that does not answer cannot block questions to the others. */
 static bool inquiry_has_room(const struct agent *a, const struct resource *r)
 {
     const struct agent_inquiry *q;
@@ -172,7 +172,7 @@ static void inquire_trace(struct agent *a, const struct txid *id, struct resourc
         trace(r, &transaction, inquire_done, q);
 }
 
-/* The scan's results are reported before the answer, so the coordinator has them when the answer comes. */
+/* Requests a scan and answers when it ends. The scan's reports reach the coordinator before the answer. */
 static void inquire_scan(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct agent_inquiry *q;
@@ -213,7 +213,7 @@ static void inquire_resource(struct agent *a, const struct txid *id, struct reso
     r->ops->diagnose(r->rm, prefix, inquire_done, q);
 }
 
-/* Answers a test of a resource that is not open. The only check is its definition, which has failed. */
+/* Answers the operator's test of a resource that is not open, with one failed check: its definition. */
 static void inquire_unopened(struct agent *a, const struct txid *id, const struct resource *r)
 {
     cJSON *o = cJSON_CreateObject(), *check = cJSON_CreateObject();
@@ -258,7 +258,7 @@ static void text_done(void *arg, const char *text, const char *error)
     free(q);
 }
 
-/* Asks the resource for a text. `ask` is the operation; NULL: this kind has none. */
+/* Calls the operation `ask` and reports its text as the JSON `member`. `ask` is NULL if the driver lacks it. */
 static void inquire_text(struct agent *a, const struct txid *id, struct resource *r, const char *member,
                          void (*ask)(struct rm *rm, rm_text_cb done, void *arg))
 {
@@ -312,8 +312,8 @@ static bool inquiry_reads_waits(const struct agent *a, const struct resource *r)
     return false;
 }
 
-/* Pauses after repeated failures. The leader asks several times a second, and each failure adds a line to the
- * database's log. */
+/* Stops reading lock waits for a while after repeated failures. The leader asks several times a second, and
+ * each failure adds a line to the database's log. */
 static void waits_note_failure(struct resource *r, const char *error)
 {
     r->waits_failures += r->waits_failures < WAITS_TRIES + WAITS_PAUSES_MOST;
@@ -335,8 +335,8 @@ static void waits_done(void *arg, const char *json, const char *error)
     inquire_done(q, json, error);
 }
 
-/* Reads the lock waits, one request at a time. Otherwise a slow database would lose all its connections to
- * them. */
+/* Reads the lock waits, one request at a time. Otherwise these requests would occupy all connections to a slow
+ * database. */
 static void inquire_waits(struct agent *a, const struct txid *id, struct resource *r, const cJSON *question)
 {
     struct agent_inquiry *q;

@@ -27,8 +27,8 @@ void inquire_scanned(struct resource *r, bool complete);
  * has lost the decision:
  *   {"prepared": [numbers], "committed": [numbers], "begun": [numbers], "told": "commit" | "abort"}
  * `committed` are the branches that the resource can prove to be committed, `begun` those that applications
- * began at this agent. `told` is the decision that a coordinator sent to this agent, for any branch of the
- * transaction; it is missing if none came, or too long ago. The resource must be open. */
+ * began at this agent. `told` is the decision that a coordinator sent to this agent for any branch of the
+ * transaction; it is missing if none came, or if the agent has forgotten it. The resource must be open. */
 void trace(struct resource *r, const struct txid *id, rm_json_cb done, void *arg);
 
 #endif

@@ -151,8 +151,8 @@ static void resource_undefine(struct resource *r)
     resource_problem(r, text);
 }
 
-/* The agent's own configuration takes precedence. But if the registry has the resource as another kind, the
- * agent gets no work for it. */
+/* Notes that the registry has the resource as another kind than the agent's own settings do. The settings take
+ * precedence, but the agent gets no work for the resource. */
 static void resource_disagree(struct resource *r, const struct wire_definition *d)
 {
     char text[TEXT_LIMIT + 1];

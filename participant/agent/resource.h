@@ -1,12 +1,11 @@
-/* resource: one resource that the agent serves. It is defined either in the agent's own configuration or in the
- * registry. If the registry's definition changes, the agent opens the resource anew; if the definition is
- * removed, the agent closes it.
+/* resource: one resource that the agent serves. It is defined in the agent's own settings, or in the registry,
+ * which is the coordinators' list of resources. If the registry's definition changes, the agent reopens the
+ * resource; if the definition is removed, the agent closes it.
  *
- * Definitions come with WORK. If a new one can't be used, the resource stays open as it was. Otherwise the
- * agent opens the new one before it closes the old one, so that prepared branches can always be finished. Work
- * in the old one is rolled back, as if the connection had broken. A resource that was removed from the registry
- * stays open until no branch of this group is prepared in it, because nobody else would finish those branches.
- */
+ * Definitions arrive in WORK messages. If a new one is unusable, the resource stays open as it was. Otherwise
+ * the agent opens the new one before it closes the old one, so that prepared branches can always be finished.
+ * Unprepared work is rolled back, as if its connection had broken. A resource removed from the registry stays
+ * open until no branch of this group is prepared in it, because nobody else would finish those branches. */
 #ifndef ASSENT_RESOURCE_H
 #define ASSENT_RESOURCE_H
 
@@ -48,7 +47,7 @@ struct resource {
     char problem[TEXT_LIMIT + 1]; /* what is wrong with the resource's definition; "" if nothing */
     uint64_t definition;          /* identifies the registry's newest definition; 0: none yet */
     struct branch_share share;    /* the resource's part of the table of branches */
-    unsigned asked;               /* FINISH_STATUS requests under way */
+    unsigned asked;               /* applications' FINISH_STATUS requests under way */
     unsigned waits_failures;      /* consecutive failures to read the resource's lock waits */
     uint64_t waits_retry_ms;      /* after failures, the earliest time to read the lock waits again */
     struct resource_scan scan;

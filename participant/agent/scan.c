@@ -94,8 +94,8 @@ static void scan_see_strange(struct scan_strange *s, const struct rm_found *f)
                  f->age_ms / 1000);
 }
 
-/* Handles one branch on the page. If the branch ended after the agent asked for the page, it is listed only
- * because the page is old. */
+/* Handles one branch on the page. A branch that ended after the agent requested the page is ignored, because
+ * the page is out of date. */
 static void scan_see(struct resource *r, const struct rm_found *f)
 {
     struct txid id;

@@ -25,7 +25,7 @@ struct scan_strange {
 };
 
 struct resource_scan {
-    bool due, running, waiting; /* waiting: the coordinator has not received the reports about this page yet */
+    bool due, running, waiting; /* waiting: a page is done, and the next one is not requested yet */
     bool all;                   /* the scan also reports branches that were prepared only a moment ago */
     uint64_t next_ms, asked_ms, mark;
     uint64_t began_ms; /* when the first page was requested */
@@ -44,7 +44,7 @@ struct resource_scan {
 void scan_request(struct resource *r, bool all);
 /* Lists the prepared branches of this group whose gids come after `after`. */
 void scan_list(struct resource *r, const char *after, unsigned limit, rm_list_cb done);
-/* Whether enough time has passed since `last_ms` to list the branches again without loading the server. */
+/* Whether enough time has passed since `last_ms` to list the branches again without overloading the server. */
 bool scan_may_look(const struct resource *r, uint64_t last_ms);
 /* Updates the resource's totals from a list that starts at the first branch. */
 void scan_seen(struct resource *r, const struct rm_list *list);

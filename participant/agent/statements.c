@@ -15,7 +15,7 @@ enum {
     REPLY_MEDIUM = 64 << 10,
     REPLY_LARGE = 1 << 20,
     STATEMENT_SMALL = 4 << 10, /* a statement up to this size is never refused for lack of memory */
-    /* A resource with fewer bytes of statements under way is never refused one for lack of memory. */
+    /* No statement is refused for lack of memory while its resource has fewer bytes than this under way. */
     STATEMENTS_RESERVE = 1 << 20,
     EXPIRY_MS = 1000,
     TIMEOUT_MIN_MS = 1000,
@@ -110,8 +110,8 @@ void statements_denied(struct statements *s, const char *act, const char *resour
 
 /* EXEC */
 
-/* Keeps the reply that was just sent, in case the statement comes again. Two kinds of replies are always kept:
- * small ones, which the table of branches limits, and medium ones of branches that still hold a connection. */
+/* Keeps the reply that was just sent, in case the statement comes again. Small replies are never evicted, nor
+ * are medium ones of branches that still hold a connection. The table and the pool limit their number. */
 static void statements_keep(struct statements *s, struct agent_branch *branch)
 {
     struct branch_statements *b = branch->statements;
@@ -125,7 +125,7 @@ static void statements_keep(struct statements *s, struct agent_branch *branch)
     }
 }
 
-/* For a client that doesn't accept zero bytes in values: cuts each value off at the first one. */
+/* Sends rows with each value cut at its first zero byte, for a client that does not accept such bytes. */
 static void statements_send_cut(struct statements *s, const struct reply_to *to, struct wire_message *m)
 {
     struct wire_rows *rows = &m->rows;
@@ -146,8 +146,7 @@ static void statements_send_cut(struct statements *s, const struct reply_to *to,
     buf_release(&cells);
 }
 
-/* Sends the rows. Large ones go into the depot instead, and the reply offers the client to fetch them in parts.
- */
+/* Sends the rows. A large reply goes into the depot (depot.h), and the client is asked to fetch it in parts. */
 static void statements_send_rows(struct statements *s, const struct agent_branch *branch,
                                  const struct wire_message *m)
 {
@@ -271,7 +270,7 @@ static bool statements_is_last(const struct agent_branch *branch, const struct w
                           : branches_knew(&branch->agent->branches, branch, x->mark);
 }
 
-/* The resource copies each statement, so a stuck database could otherwise fill the agent's memory with them. */
+/* Refuses a large statement if memory is short. Drivers copy statements, and a stuck database piles them up. */
 static int statements_check_memory(const struct resource *r, size_t size_bytes, struct tx_error *e)
 {
     if (size_bytes <= STATEMENT_SMALL || r->share.statement_bytes < STATEMENTS_RESERVE ||

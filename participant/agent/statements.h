@@ -43,7 +43,7 @@ struct statements {
     unsigned asking;     /* number of FINISH_STATUS requests under way */
 };
 
-/* Listens on `address`, unless that is NULL. TX_EINVAL, TX_EIO, TX_ENOMEM. */
+/* Listens on `address`, unless that is NULL. Errors: TX_EINVAL, TX_EIO, TX_ENOMEM. */
 int statements_open(struct statements *s, struct agent *a, const char *address, struct tx_error *e);
 /* Starts to read requests. Call it when the clients' keys are known; further calls do no harm. */
 void statements_begin(struct statements *s);
@@ -51,15 +51,15 @@ void statements_begin(struct statements *s);
 void statements_drop(struct statements *s, const uint8_t key[KEY_SIZE]);
 void statements_close(struct statements *s);
 void statements_release(struct statements *s);
-/* Takes the next statement of a branch, which the caller will execute itself. The first one begins the branch.
+/* Registers a branch's next statement, which the caller executes itself. The first one begins the branch.
  * TX_EUNREACHABLE: the agent doesn't know its group yet; TX_EREFUSED: the transaction is of another group, or
  * the statement is a duplicate; TX_EROLLBACK: the branch is over, or statements before this one never came;
  * TX_EBUSY, TX_ENOTFOUND, TX_EINVAL, TX_ENOMEM. */
 int statements_join(struct statements *s, const struct wire_exec *x, struct tx_error *e);
 /* Whether the application has been silent for too long in this branch. */
 bool statements_overdue(const struct agent_branch *branch, uint64_t now);
-/* Whether the client `owner` may have the branch prepared. It may not if another client works in the branch, or
- * has prepared it with its last statement. A NULL owner always may. */
+/* Whether the agent may prepare the branch for the client `owner`. False if another client works in the branch,
+ * or has prepared it with its last statement. Always true if `owner` is NULL. */
 bool statements_may_prepare(const struct agent_branch *branch, const char *owner);
 /* Whether an active branch has had all its statements, so that it can end. False: a statement is missing or
  * under way, the last one has failed, or `proof` belongs to another branch of the same name: after a restart of
@@ -73,13 +73,13 @@ void statements_answer(struct agent_branch *branch);
 
 void statements_send(struct statements *s, const struct reply_to *to, const struct wire_message *m);
 void statements_error(struct statements *s, const struct reply_to *to, int code, const char *text);
-/* Whether this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
+/* Checks that this agent works for the transaction's group. TX_EUNREACHABLE: it doesn't know its group yet;
  * TX_EREFUSED: it works for another one. */
 int statements_admit(const struct statements *s, const struct txid *id, struct tx_error *e);
-/* Whether the branch (may be NULL) belongs to the client that sent the message. TX_EDENIED: another client
+/* Checks that the branch (may be NULL) belongs to the sender of the current message. TX_EDENIED: another client
  * began it. */
 int statements_check_owner(const struct statements *s, const struct agent_branch *branch, struct tx_error *e);
-/* Makes the client that sent the message the owner of the branch, unless it has one. A branch that no
+/* Makes the sender of the current message the branch's owner, unless the branch has one. A branch that no
  * application has used gets no owner. */
 void statements_own(const struct statements *s, struct agent_branch *branch);
 /* Writes an audit line about a refusal. */
@@ -89,9 +89,9 @@ void statements_send_part(struct statements *s, const struct reply_to *to, const
 void statements_rows_error(struct statements *s, const struct reply_to *to, int code, const char *text);
 /* Answers a duplicate of the newest statement, without executing it again. */
 void statements_repeat(struct statements *s, struct agent_branch *branch, const struct reply_to *from);
-/* Whether this is a duplicate of the newest statement, sent again because its reply was lost. This can also
- * happen after the branch has left ACTIVE: the last statement prepared it, or the statement itself ended it,
- * and the reply says why. */
+/* Whether statement `number` duplicates the branch's newest one, resent because its reply was lost. A duplicate
+ * can also come after the branch has left ACTIVE: the last statement prepared it, or the statement itself ended
+ * it, and the reply says why. */
 bool statements_is_repeated(const struct agent_branch *branch, uint32_t number);
 
 void statements_exec(struct statements *s, const struct wire_exec *x, const struct reply_to *from);

@@ -5,8 +5,8 @@
 
 #include "participant/agent/agent.h"
 
-/* Only clients may connect. When a client is removed, its connections are closed, too. So each message comes
- * from a client in the table. */
+/* Accepts a connection only from a known client's key. Removing a client closes its connections too, so every
+ * message comes from a known client. */
 static bool statements_accept(void *ctx, const uint8_t key[KEY_SIZE])
 {
     const struct statements *s = ctx;

@@ -7,7 +7,7 @@
 #include "participant/agent/agent.h"
 #include "participant/agent/statements.h"
 
-/* The limit on FINISH_STATUS requests under way. A resource may use only as many slots as remain free. */
+/* The limit on FINISH_STATUS requests under way. One resource may have only as many as remain free. */
 enum { ASKING_LIMIT = 1024 };
 
 static void statements_finished(struct statements *s, const struct reply_to *to, int code, const char *text,
@@ -43,7 +43,7 @@ struct status_asked {
     char proof[PROOF_LIMIT + 1];
 };
 
-/* An answer without a proof tells the application to stop asking, since nothing will ever show the outcome. */
+/* Sends the outcome to the application. After RM_HAZARD it omits the proof, so the application stops asking. */
 static void statements_status_known(void *arg, const struct rm_answer *a)
 {
     static const int codes[] = {[RM_DONE] = TX_OK, [RM_REFUSED] = TX_EROLLBACK};
@@ -135,9 +135,8 @@ static void statements_prove(struct statements *s, const struct wire_finish *f, 
     }
 }
 
-/* Whether this is the very branch that gave the proof. After a restart of the agent, late duplicates can begin
- * another branch of the same name. A request for the first one must neither commit the second one nor be
- * answered with its outcome. */
+/* Whether `proof` came from this branch. After a restart of the agent, late duplicates can begin another branch
+ * of the same name. A request for the original must neither commit that branch nor get its outcome. */
 static bool statements_gave_proof(const struct agent_branch *branch, const char *proof)
 {
     if (branch == NULL || branch->statements == NULL || !branch->statements->proved)
@@ -147,8 +146,8 @@ static bool statements_gave_proof(const struct agent_branch *branch, const char 
     return strcmp(proof, branch->proof) == 0;
 }
 
-/* The application wants a commit in one phase, but its branch is no longer here. Only the proof can show
- * whether it was committed before. */
+/* Answers a request for a one-phase commit of a branch that the agent no longer has. Only the proof can show
+ * whether the branch was committed earlier. */
 static void statements_gone(struct statements *s, const struct wire_finish *f, const struct reply_to *from)
 {
     struct agent_branch *branch = branches_find(&s->agent->branches, &f->id, f->branch);

@@ -90,6 +90,6 @@ void trace(struct resource *r, const struct txid *id, rm_json_cb done, void *arg
     txid_format(id, text);
     snprintf(prefix, sizeof prefix, GID_PREFIX "%016" PRIx64 "-", id->group);
     snprintf(after, sizeof after, GID_PREFIX "%s", text);
-    /* In the order of gids, the transaction's branches come right after `after`. */
+    /* The transaction's gids all begin with `after`, so they come first in the list. */
     r->ops->list(r->rm, prefix, after, BRANCH_LIMIT, trace_prepared, t);
 }

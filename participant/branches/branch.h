@@ -12,20 +12,19 @@
  *
  * A statement can arrive twice, with a restart of the agent in between. The duplicate then begins an ACTIVE
  * branch with the name of one that is already prepared or committed. The agent must never report the
- * duplicate's outcome as that of the original: see the rows of DOUBLE, and the answers to DO_ABANDON in other
- * states.
+ * duplicate's outcome as that of the original: in branch.c, see the rows of DOUBLE, and those for the answers
+ * to DO_ABANDON.
  *
- * If a transaction is staged, the coordinator may ask the agent to settle a branch (SETTLING). The resource
- * then also ends the session that may still prepare the branch, so that "not found" is final. Such a branch is
+ * If a transaction is staged, the coordinator may ask the agent to settle a branch (SETTLING). The agent then
+ * also ends the database session that may still prepare it, so that "not found" is final. Such a branch is
  * always a direct one: no statement for it came to this agent. The agent settles a branch only right after the
- * coordinator has asked, and never retries on its own, because meanwhile the transaction may be decided and
- * the session may work on another one. So if settling fails, the branch stays UNSETTLED until the coordinator
- * asks again.
+ * coordinator has asked, and never retries on its own, because meanwhile the transaction may be decided and the
+ * session may work on another one. So if settling fails, the branch stays UNSETTLED until the coordinator asks
+ * again.
  *
  * The coordinator's requests may come twice, late, or after a restart that made the agent forget everything.
- * Each such case is a row of the table. After any other unknown result the branch stays in its state, and the
- * agent retries.
- */
+ * The table in branch.c has a row for each such case. If a look, commit or rollback has an unknown result, the
+ * branch stays in its state, and the agent retries. */
 #ifndef ASSENT_BRANCH_H
 #define ASSENT_BRANCH_H
 
@@ -94,8 +93,8 @@ enum branch_event {
         ON_COUNT
 };
 
-/* The actions of a rule, combined with `|`. A rule has at most one of the first group, which call the resource.
- */
+/* The actions of a rule, combined with `|`. A rule has at most one of the first eight, which call the
+ * resource. */
 enum branch_action {
     DO_EXEC = 1 << 0,      /* execute the statement */
     DO_PREPARE = 1 << 1,   /* prepare, on the branch's own connection */

@@ -74,7 +74,7 @@ static void branches_unlink(struct branches *t, struct agent_branch *branch)
     branch->share->n--;
 }
 
-/* Once a branch has left ACTIVE, the agent repeats only the replies that statements_is_repeated() accepts. */
+/* Frees the kept reply of a branch that has left ACTIVE, unless statements_is_repeated() may still need it. */
 static void branches_drop_reply(struct branches *t, struct branch_statements *b)
 {
     if (b != NULL && !b->last && !b->ended)

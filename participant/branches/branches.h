@@ -2,11 +2,10 @@
  * state of a branch must call branches_moved().
  *
  * The table is bounded. It remembers branches that have ended, to recognise duplicate requests, and removes
- * them first when it is full. Of the branches that have not ended, each resource may have as many as it leaves
- * free for all other resources. When a resource has reached that limit, the table forgets one of its branches
- * that only waits for a retry, since the coordinator will ask for it again. If there is no such branch,
- * nothing new gets in, and the caller must ask again later.
- */
+ * them first when it is full. A resource may have only as many open (not ended) branches as remain free for
+ * others, so it cannot fill the table alone. At that limit, the table forgets one of the resource's branches
+ * that only waits for a retry, since the coordinator will ask for it again. If there is no such branch, the new
+ * one is refused, and the caller must ask again later. */
 #ifndef ASSENT_BRANCHES_H
 #define ASSENT_BRANCHES_H
 
@@ -30,11 +29,11 @@ struct resource;
 
 /* The state of a branch in which an application executes statements. */
 struct branch_statements {
-    /* The client that began the branch. "": no client has yet, or clients need no keys. */
+    /* The name of the client that began the branch. "": none yet, or the agent runs without keys. */
     char owner[NAME_LIMIT + 1];
     uint32_t number;     /* the number of the newest statement */
     uint32_t timeout_ms; /* the branch is rolled back after so long without a statement */
-    bool last;           /* no statement follows; if this one succeeds, the branch is prepared */
+    bool last;           /* the newest statement is the last; if it succeeds, the branch is prepared */
     bool executing;
     bool binary;             /* the client accepts values that contain zero bytes */
     bool ended;              /* the newest statement ended the branch; `reply` says why */
@@ -45,13 +44,13 @@ struct branch_statements {
     bool finish_asked;       /* a client waits for the branch to end; `finish` and `finish_origin` are valid */
     uint8_t finish;          /* enum wire_finish_op */
     struct reply_to finish_origin;
-    /* `proving`: the resource is answering FINISH_PROOF. `proved`: that has succeeded, and agent_branch.proof
-     * holds the result. */
+    /* `proving`: a FINISH_PROOF request waits for the resource. `proved`: the request has succeeded, and
+     * agent_branch.proof holds the result. */
     bool proving, proved;
     struct reply_to proof_origin;
 };
 
-/* The part of the table that one resource uses. */
+/* One resource's share of the table of branches, and of the agent's retries and memory. */
 struct branch_share {
     size_t n, n_paused;          /* branches that have not ended, and how many of those are in `paused` */
     struct agent_branch *paused; /* the branches that may be forgotten: see branches_pause() */
@@ -77,7 +76,7 @@ struct branch_key {
 struct agent_branch {
     UT_hash_handle hh;
     struct branch_key key;
-    uint64_t entry;   /* number of this entry in the table */
+    uint64_t entry;   /* serial number of the entry; see branches_mark() */
     uint64_t age_ms;  /* how long the branch had been prepared when the newest scan saw it */
     uint64_t seen_ms; /* when the branch's state last changed, or a scan last saw it prepared */
     struct agent *agent;
@@ -88,7 +87,7 @@ struct agent_branch {
     struct agent_branch *pause_prev, *pause_next; /* neighbours in share->paused */
     bool paused;
     enum agent_branch_state state;
-    enum verdict verdict; /* the newest decision that a coordinator sent */
+    enum verdict verdict; /* the last decision that a coordinator sent for the branch */
     bool asked;           /* the coordinator knows of the branch, so the agent reports how it ends */
     bool by_application;  /* a direct branch, prepared on the application's own connection */
     struct rm_work *work;
@@ -114,12 +113,12 @@ struct branches {
     uint64_t entered, forgotten; /* numbers of the newest entry, and of the newest one that was removed */
 };
 
-/* `mark` must be random. Entries are numbered from it, so the table can recognise marks from before a restart.
- */
+/* Entries are numbered from `mark`, which must be random, so that marks from before a restart are out of
+ * range. */
 void branches_init(struct branches *t, uint64_t mark);
 /* The number of the newest entry, never 0. The agent sends it to applications as its mark. */
 uint64_t branches_mark(const struct branches *t);
-/* Whether this process gave out the mark, and not an earlier one. */
+/* Whether the mark comes from this process, and not from before a restart of the agent. */
 bool branches_gave(const struct branches *t, uint64_t mark);
 /* Whether this process gave out the mark while `branch` was in the table. If not, the mark may belong to an
  * earlier branch of the same name. */
@@ -133,8 +132,8 @@ struct agent_branch *branches_find(const struct branches *t, const struct txid *
 /* Adds a branch in state NONE. `share` is its resource's. NULL: the table is full, or out of memory. */
 struct agent_branch *branches_add(struct branches *t, struct branch_share *share, const struct txid *id,
                                   uint16_t number);
-/* Whether the resource has room for one more branch that only the coordinator asks about. Recovery may use half
- * of the resource's share, so that applications can still begin branches. */
+/* Whether the resource has room for a branch that the coordinator names and the table lacks. Recovery may use
+ * half of the resource's share, so that applications can still begin branches. */
 bool branches_may_take_work(const struct branches *t, const struct branch_share *share);
 /* Puts a branch into the list for its new state. Must be called before the next branch is added. */
 void branches_moved(struct branches *t, struct agent_branch *branch);
@@ -146,7 +145,7 @@ void branches_resume(struct agent_branch *branch);
 /* Forgets the branches that ended before this time. */
 void branches_expire(struct branches *t, uint64_t before_ms);
 void branches_remove(struct branches *t, struct agent_branch *branch);
-/* Replaces an owned text by a copy of `text`. Both may be NULL; out of memory leaves NULL. */
+/* Frees *to and sets it to a copy of `text`. Either string may be NULL. Sets NULL if memory runs out. */
 void branches_set_text(char **to, const char *text);
 
 #endif

@@ -32,8 +32,8 @@ struct replies {
     size_t bytes;
 };
 
-/* Replaces the reply by a copy of these bytes, and may drop others to make room. If `share` is NULL, the reply
- * is neither counted nor dropped for others. Keeps nothing if memory runs out. */
+/* Stores a copy of `data` in `reply`, and may drop other replies to make room. If `share` is NULL, the reply
+ * does not count toward the limit and is never evicted. Keeps nothing if memory runs out. */
 void replies_keep(struct replies *all, struct reply_share *share, struct kept_reply *reply, const void *data,
                   size_t len);
 void replies_drop(struct replies *all, struct kept_reply *reply);

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
-/* The nonce is left out, because a group never uses the number of a session twice. */
+/* One decision or begun branch. It omits the txid's nonce, because a group never reuses a session number. */
 struct verdict_entry {
     uint64_t session, sequence;
     enum verdict verdict; /* VERDICT_NONE: the entry says that `branch` was begun */

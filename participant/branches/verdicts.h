@@ -1,6 +1,6 @@
 /* verdicts: remembers the decisions that coordinators have sent to this agent, and the branches that
- * applications have begun here. After a restore from a backup, the group's own record may be incomplete, and
- * txadmin asks the agents for theirs. New entries replace the oldest ones. */
+ * applications have begun here. After a restore from a backup, the group's own record may be incomplete, so
+ * txadmin asks the agents what they remember. New entries replace the oldest ones. */
 #ifndef ASSENT_VERDICTS_H
 #define ASSENT_VERDICTS_H
 
@@ -9,7 +9,7 @@
 #include "libtx/shared/util/txid.h"
 #include "libtx/shared/wire/wire.h"
 
-enum { VERDICTS_LIMIT = 1 << 17 /* entries of 24 bytes each; a new one replaces the oldest */ };
+enum { VERDICTS_LIMIT = 1 << 17 /* entries of 24 bytes each */ };
 
 struct verdict_entry;
 
@@ -25,7 +25,7 @@ void verdicts_note(struct verdicts *v, const struct txid *id, enum verdict verdi
 enum verdict verdicts_find(const struct verdicts *v, const struct txid *id);
 /* Notes that an application has begun this branch here. */
 void verdicts_note_begun(struct verdicts *v, const struct txid *id, uint16_t branch);
-/* The branches of this transaction that were begun here, as a set of bits: 1 << (number - 1). */
+/* Returns a bit mask of the transaction's branches that began here. Branch n is bit n - 1. */
 uint64_t verdicts_begun(const struct verdicts *v, const struct txid *id);
 void verdicts_release(struct verdicts *v);
 

@@ -29,7 +29,7 @@ struct tx_participant {
     pid_t process;         /* the process that opened the participant */
     pthread_mutex_t mutex; /* recursive, because options.log may be called while it is held */
     uv_loop_t loop;
-    uv_async_t wake; /* ends a wait after another thread has changed something */
+    uv_async_t wake; /* wakes the thread that polls the loop, when another thread has work for it */
     struct agent agent;
     struct security security;
     struct resource_config resource;
@@ -176,8 +176,8 @@ static tx_participant *participant_new(void)
     return p;
 }
 
-/* Whether there are three free descriptors. After its epoll descriptor, the first loop of a process opens a
- * pipe for signals, and libuv aborts if it can't. */
+/* Whether three file descriptors are free. A process's first libuv loop needs one for epoll and two for a
+ * signal pipe, and libuv aborts if it cannot open the pipe. */
 static bool participant_may_open_loop(void)
 {
     int epoll = epoll_create1(EPOLL_CLOEXEC), fds[2];

@@ -16,7 +16,7 @@
 #include "libtx/shared/util/words.h"
 #include "participant/rm/rm.h"
 
-enum { SERVICE_TEXT = 1024 /* bytes of a statement's result */ };
+enum { SERVICE_TEXT = 1024 /* size in bytes of a callback's result or error text */ };
 
 enum service_op {
     SERVICE_NOTHING, /* calls nothing; delays an answer that must not come from inside the call */
@@ -32,11 +32,11 @@ struct service_job {
     enum service_op op;
     char branch[GID_SIZE]; /* the branch's gid; for SERVICE_LIST, the prefix of the gids to list */
     bool answered;
-    bool later;             /* answered by tx_participant_answer() */
+    bool later;             /* the answer came from tx_participant_answer() */
     uint64_t not_before_ms; /* the earliest loop time at which the job may run */
     int answer;
     char text[SERVICE_TEXT];
-    /* The text from tx_participant_answer(); a callback may still be writing to `text`. */
+    /* The text from tx_participant_answer(). It is kept apart because a callback may still write to `text`. */
     char later_text[SERVICE_TEXT];
     char *statement; /* the statement of a SERVICE_EXEC job; the job owns it and `values` */
     char **values;
@@ -64,7 +64,7 @@ struct service {
     struct tx_participant_callbacks callbacks;
     struct service_rm *rm;       /* NULL while the resource is not open */
     struct service_jobs waiting; /* jobs that have not run yet, oldest first */
-    struct service_jobs running; /* handed to the program, which may have answered already */
+    struct service_jobs running; /* jobs handed to the program; some may be answered already */
     void (*wake)(void *arg);     /* called when a new job waits */
     void *wake_arg;
 };
@@ -81,7 +81,7 @@ int service_call(struct service *s, struct service_job *job);
 void service_done(struct service *s, struct service_job *job);
 /* The running job of this branch. NULL: none. */
 struct service_job *service_find(const struct service *s, const char *branch);
-/* Takes the answer that tx_participant_answer() brings. If no job waits for it, it is dropped. */
+/* Stores an answer from tx_participant_answer() in the branch's running job. Ignores it if no job waits. */
 void service_answer(struct service *s, const char *branch, int answer, const char *text);
 /* The loop time at which the next waiting job may run. UINT64_MAX: no job waits, or all wait for another job of
  * the same branch. */

@@ -29,8 +29,8 @@ struct service_rm {
 struct service_job *service_job_new(struct service_rm *rm, enum service_op op, const char *branch, void *arg);
 /* Queues the job, and wakes the program's thread. */
 void service_job_put(struct service_job *job);
-/* Queues a job for an operation that can't return an error. If memory runs out the process must end, and
- * recovers after its restart. */
+/* Queues a job for an operation that can't return an error. If memory runs out, the process ends; it recovers
+ * its branches after a restart. */
 struct service_job *service_queue(struct service_rm *rm, enum service_op op, const char *branch, void *arg,
                                   void (*done)(struct service_job *job));
 /* Returns the program's text for its answer, or else the text of the answer's code. */

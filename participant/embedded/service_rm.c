@@ -38,7 +38,7 @@ static void job_retry(const struct service_job *job)
 
 /* opening and closing */
 
-/* The program has listed its prepared branches. From now on the agent can recognise duplicate requests. */
+/* Handles the program's first list of prepared branches, which the agent needs to recognise duplicates. */
 static void first_listed(struct service_job *job)
 {
     struct service_rm *rm = job->rm;
@@ -93,9 +93,8 @@ static bool work_is_ending(const struct service_work *w)
                                            job->op == SERVICE_ROLLBACK));
 }
 
-/* Unfinished work is lost with this process, so the program must roll it back while it can still be called. But
- * it keeps the branches that it lists as prepared, since the coordinators' log may say that they are
- * committed. */
+/* Has the program roll back its unfinished work on closing, because nobody can ask for that later. Branches
+ * that it lists as prepared stay, since the coordinators' log may say that they are committed. */
 static void works_roll_back(struct service_rm *rm)
 {
     const struct tx_participant_callbacks *cb = &rm->service->callbacks;
@@ -113,7 +112,7 @@ static void works_roll_back(struct service_rm *rm)
         service_job_free(list);
 }
 
-/* Answers an operation that the agent still waits for. Its result is unknown. */
+/* Answers an unfinished job with an unknown result, because the participant is closing. */
 static void job_end(const struct service_job *job)
 {
     static const char text[] = "the participant is being closed";
@@ -422,8 +421,8 @@ static void rm_rollback(struct rm *rm, const struct rm_finish *f, rm_answer_cb d
     job_ask((struct service_rm *)rm, SERVICE_ROLLBACK, f->gid, done, arg, rolled_back);
 }
 
-/* Programs remember the branches that they have committed (libtx_participant.h). So if the program doesn't know
- * a branch, and nobody works in it, it was rolled back. */
+/* Derives a one-phase outcome from the commit callback's answer. Programs remember the branches that they have
+ * committed (libtx_participant.h), so an unknown branch in which nobody works was rolled back. */
 static void service_status_done(struct service_job *job)
 {
     if (job->answer == TX_OK)

@@ -21,8 +21,8 @@ struct service_seen {
     bool complete; /* the program has delivered at least one complete list */
 };
 
-/* Takes the complete list of prepared branches whose names begin with `prefix`, and forgets all others with
- * this prefix. Raises ages that are too low. False: out of memory; some branches may be missing. */
+/* Takes the complete list of prepared branches with this `prefix`, and forgets those that have left it. Raises
+ * each age to the time since its first listing. False: out of memory; some branches may be missing. */
 bool service_seen_take(struct service_seen *s, const char *prefix, struct rm_found *found, size_t n,
                        uint64_t now_ms);
 bool service_seen_has(const struct service_seen *s, const char *gid);

@@ -14,7 +14,7 @@
 #include "libtx/shared/wire/wire_part.h"
 
 enum {
-    /* The total size of all messages. Each exceeds PART_BYTES, so this also limits their number. */
+    /* Limits the total size of all messages. Each exceeds PART_BYTES, so this also limits their number. */
     DEPOT_BYTES = MEMORY_SHARED / 2,
     DEPOT_IDLE_MS = 60000, /* a message is dropped if its client has not asked about it for so long */
 };
@@ -25,8 +25,8 @@ struct depot {
     size_t bytes;
 };
 
-/* Takes a PART_PUT, or a PART_RUN of a statement that is not complete. Returns the answer: PART_HAVE or
- * PART_FULL. */
+/* Stores a part of a statement (PART_PUT), or handles a PART_RUN that came before all parts. Returns the answer
+ * for the client: PART_HAVE with the number of bytes stored so far, or PART_FULL if there is no room. */
 struct wire_part depot_put(struct depot *d, const char *owner, const struct wire_part *p, uint64_t now_ms);
 /* Removes a complete statement and returns its key->total bytes, which the caller must free(). NULL: it is not
  * complete. */
@@ -36,8 +36,8 @@ uint8_t *depot_take(struct depot *d, const char *owner, const struct part_key *k
  * unchanged. */
 bool depot_offer(struct depot *d, const char *owner, const struct part_key *key, struct buf *reply,
                  uint64_t now_ms);
-/* Turns a PART_GET into its PART_DATA, which is valid until the depot changes. False: there is no such reply.
- */
+/* Turns the PART_GET request in `p` into its PART_DATA answer, whose bytes are valid until the depot changes.
+ * False: there is no such reply. */
 bool depot_get(struct depot *d, const char *owner, struct wire_part *p, uint64_t now_ms);
 
 void depot_drop(struct depot *d, const char *owner, const struct part_key *key);

@@ -103,7 +103,7 @@ size_t outbox_fill(struct outbox *r, uint64_t number, struct wire_report out[REP
     return n;
 }
 
-/* Logs a malformed report only once, though the coordinator may ask for it again and again. */
+/* Drops a malformed report. Logs it only once, although the coordinator may keep asking for it. */
 static void outbox_drop_refused(struct outbox *r, struct queued_report *h)
 {
     const struct wire_report *report = &h->report;

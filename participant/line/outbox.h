@@ -25,7 +25,7 @@ struct outbox {
     size_t n, bytes;
     uint64_t last;  /* serial number of the newest report */
     size_t most;    /* how many reports a PULL may carry; fewer while the outbox searches for a malformed one */
-    uint64_t trial; /* the first PULL that carried no reports because `most` was 0 */
+    uint64_t trial; /* number of the first PULL sent empty because `most` was 0; 0: none */
     struct wire_report refused; /* the malformed report that was dropped last, without its strings */
     uint64_t received;          /* all reports up to this serial number were received or dropped */
 };
@@ -38,10 +38,10 @@ bool outbox_put(struct outbox *r, const struct wire_report *report);
 /* Fills in the oldest reports, as many as a message may carry, and marks them as carried by the PULL `number`.
  * Returns how many there are. Their strings are borrowed until the next call. */
 size_t outbox_fill(struct outbox *r, uint64_t number, struct wire_report out[REPORT_LIMIT]);
-/* The leader has received the PULL `number` and all before it. */
+/* Drops the reports that the leader has acknowledged: those in PULL `number` and in earlier ones. */
 void outbox_received(struct outbox *r, uint64_t number);
-/* The leader has refused a PULL with `n` reports, for the reason `why`. True: the next PULL will be
- * different. */
+/* Call this when the leader has refused a PULL with `n` reports. Returns true if the next PULL will carry
+ * fewer, so that a retry is useful. */
 bool outbox_refused(struct outbox *r, size_t n, const char *why);
 
 #endif

@@ -19,7 +19,7 @@ enum {
     PULL_ALONE_MS = 8000,    /* replaces PULL_SILENCE_MS if there is no other coordinator */
     PULL_FIRST_PAUSE_MS = 5, /* first pause in the search for a leader; doubles up to PULL_PAUSE_MS */
     PULL_PAUSE_MS = 40,
-    PULL_LONG_PAUSE_MS = 500, /* the pause after nobody has led for PULL_LONG_MS */
+    PULL_LONG_PAUSE_MS = 500, /* the search's pause after PULL_LONG_MS without a leader */
     PULL_LONG_MS = 3000,
     PULL_WHY = 192,      /* limit of the text that says why one coordinator does not lead */
     PULL_NONE_MS = 2000, /* time without a leader before the agent logs it; longer than an election */
@@ -27,8 +27,8 @@ enum {
 
 /* sending */
 
-/* The leader has refused the newest PULL as malformed. It would refuse the same one again, so the next one is
- * sent only if it will be different. */
+/* Handles a PULL that the leader refused as malformed. The leader would refuse the same one again, so the agent
+ * retries at once only if the next one will differ. */
 static void pull_refused(struct pull *p, const char *why)
 {
     if (p->options.refused(p->options.arg, p->n_reports, why))
@@ -107,7 +107,7 @@ bool pull_connected(const struct pull *p)
     return p->leader != NULL;
 }
 
-/* This does not require a recent WORK message, because every PULL postpones the empty WORK that an idle leader
+/* A recent WORK message is not required, because every PULL postpones the empty WORK that an idle leader
  * sends. */
 bool pull_is_served(const struct pull *p)
 {
@@ -116,8 +116,8 @@ bool pull_is_served(const struct pull *p)
 
 /* looking for the leader */
 
-/* Logs once that nobody leads, after more time than an election takes. The line says for each coordinator why
- * not. So the operator can tell an agent that is cut off from a group without a majority. */
+/* Logs once that there is no leader, after more time than an election takes. The line gives each coordinator's
+ * state, so the operator can distinguish an agent that is cut off from a group without a majority. */
 static void pull_log_none(struct pull *p)
 {
     char list[COORDINATOR_LIMIT * (ADDRESS_LIMIT + PULL_WHY + 8)] = "";
@@ -162,7 +162,7 @@ static void pull_begin_search(struct pull *p)
     uv_timer_start(&p->search, pull_search, 0, 0);
 }
 
-/* Stops treating this coordinator as the leader, and reconnects to it. */
+/* Stops following the current leader, and reconnects to that coordinator. */
 static void pull_give_up(struct pull *p, const char *why)
 {
     struct pull_line *l = p->leader;
@@ -191,8 +191,8 @@ static bool pull_doubted(const struct pull *p)
     return p->asked_ms > p->heard_ms && pull_now(p) - p->asked_ms >= PULL_DOUBT_MS;
 }
 
-/* This coordinator claims to lead. The agent ignores that while its present leader still answers, because a
- * deposed leader may not have noticed the election yet. */
+/* Handles coordinator `l`'s claim to lead. The agent ignores the claim while its present leader still answers,
+ * because a deposed leader may not have noticed the election yet. */
 static void pull_leads(struct pull *p, struct pull_line *l)
 {
     if (l == p->leader || (p->leader != NULL && !pull_doubted(p)))
@@ -232,8 +232,8 @@ static void pull_error(struct pull *p, struct pull_line *l, const struct wire_er
     }
 }
 
-/* Whether the coordinator is older than the request that it got. If so, the agent asks again soon, in a version
- * that the coordinator speaks. */
+/* Whether the message says that the request's protocol version is too new for the coordinator. If so, the agent
+ * asks again soon, in a version that the coordinator speaks. */
 static bool line_is_older(struct pull_line *l, const struct channel_message *in)
 {
     uint8_t version = wire_wants_older(l->contact.version, in->data, in->len);
@@ -288,8 +288,8 @@ static void line_log_refusal(struct pull_line *l, bool refused)
     l->refusal_logged = refused;
 }
 
-/* Uses a new connection at once. The leader gets a PULL, since it may have forgotten the last one; if there is
- * no leader, the agent asks this coordinator. */
+/* Checks whether the connection has just opened, and if so uses it at once. The leader gets a PULL, since it
+ * may have forgotten the last one. If there is no leader, the agent asks this coordinator whether it leads. */
 static void line_look(struct pull_line *l)
 {
     struct channel_state state = channel_get_state(&l->channel);

@@ -26,16 +26,16 @@ struct pull_options {
     uv_loop_t *loop;
     const char *coordinators;        /* "tcp://host:port[,…]" */
     const struct security *security; /* NULL: clear text */
-    const char *probe;               /* name of a resource, for WIRE_LOCATE */
+    const char *probe;               /* any resource's name, to ask about in WIRE_LOCATE */
     /* Fills in the next PULL, except for its `number`. */
     void (*fill)(void *arg, struct wire_pull *pull);
-    /* The PULL that was just filled in has been handed over for sending. */
+    /* Called after the PULL from fill() has been handed to the connection. */
     void (*sent)(void *arg, const struct wire_pull *pull);
     void (*work)(void *arg, const struct wire_work *work);
-    /* The leader has refused the newest PULL as malformed; it carried `n_reports` reports. True: the next PULL
-     * will be different. */
+    /* Called if the leader refuses the newest PULL, which carried `n_reports` reports, as malformed. Returns
+     * true if the next PULL will differ, so that a retry is useful. */
     bool (*refused)(void *arg, size_t n_reports, const char *why);
-    /* The agent has found a leader: another one, or the same one after a break. */
+    /* Called when the agent has found a new leader, or has reconnected to the same one. */
     void (*met)(void *arg);
     void *arg;
 };
@@ -59,7 +59,7 @@ struct pull {
     struct pull_line *lines[COORDINATOR_LIMIT]; /* owned */
     size_t n_lines;
     struct pull_line *leader; /* NULL while the agent searches for the leader */
-    uv_poll_cb on_readable;   /* for every connection; the handle's data is its struct pull_line */
+    uv_poll_cb on_readable;   /* poll callback of all connections; handle->data is the pull_line */
     uv_timer_t tick, search;
     uv_prepare_t turn;
     bool due;                      /* a PULL must be sent as soon as possible */

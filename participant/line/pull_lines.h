@@ -8,8 +8,8 @@ uint64_t pull_now(const struct pull *p);
 
 /* Connects to the configured coordinators. Errors are those of pull_open(). */
 int pull_dial(struct pull *p, struct tx_error *e);
-/* Connects to a coordinator that another one has named, unless it is known, there is no room, or contact_init()
- * refuses the address. */
+/* Connects to an address learned from a coordinator, unless it is known already, the list is full, or
+ * contact_init() refuses the address. */
 void pull_learn_address(struct pull *p, const char *address);
 /* Adopts the leader's list of coordinators and their keys. */
 void pull_learn(struct pull *p, const struct wire_nodes *nodes);

@@ -2,8 +2,7 @@
  *
  * XA RECOVER comes first: if the branch is committed or rolled back meanwhile, it leaves that list before its
  * receipt becomes visible or disappears. READ UNCOMMITTED comes before READ COMMITTED: if neither shows the
- * receipt, it was already gone at the first of them.
- */
+ * receipt, it was already gone at the first read. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

@@ -19,8 +19,8 @@
 #include "libtx/shared/util/memory.h"
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* Without a receipt the agent does not know which session prepared a branch. So it can only wait long enough
- * for that session to end. */
+/* The pause before finishing a branch without a receipt. The agent does not know which session prepared it, so
+ * it can only allow that session time to end. */
 #define LONG_PAUSE_SQL "DO SLEEP(1)"
 
 /* The server's start time is computed from its uptime, and can be off by this many seconds. */

@@ -2,9 +2,9 @@
  * the sessions that wait for them, and what is right and wrong with the resource; see rm_mariadb_impl.h.
  *
  * The server doesn't show which InnoDB transaction belongs to which xid. It only shows to which session a
- * transaction is attached, or 0 if that session is gone. So for a detached branch, the answer lists the
- * sessions that wait for any detached branch. INNODB_LOCKS has locks only while somebody waits for them.
- */
+ * transaction is attached, or 0 if that session is gone (the branch is detached). So for such a branch, the
+ * answer lists the sessions that wait for any detached branch. INNODB_LOCKS has locks only while somebody waits
+ * for them. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

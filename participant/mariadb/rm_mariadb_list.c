@@ -4,9 +4,8 @@
  * a branch is prepared and by which session. If a branch has no receipt and is still listed afterwards, Assent
  * did not prepare it, and it counts as old.
  *
- * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. Many more
- * may follow, and the totals simply count them as in doubt.
- */
+ * The agent looks up the receipts for one page plus LIST_SPARE, in case branches finish meanwhile. The totals
+ * count all further branches as in doubt, without reading their age. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

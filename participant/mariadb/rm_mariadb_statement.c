@@ -1,17 +1,16 @@
-/* rm_mariadb_statement: what the agent learns from a statement's text; see rm_mariadb_impl.h. Pure.
+/* rm_mariadb_statement: what the agent learns from a statement's text; see rm_mariadb_impl.h. No I/O.
  *
  * Inside a branch the server itself refuses COMMIT, and every statement that implies it (XAER_RMFAIL). The
  * agent still reads the text: to give a message that helps, and to refuse XA, which the server allows. It can't
  * see here what a procedure or dynamic SQL executes. So rm_mariadb_work.c asks the server
- * about that afterwards.
- */
+ * about that afterwards. */
 #include <ctype.h>
 #include <string.h>
 
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 
-/* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. A comment that the
- * server may execute can contain others (`nests`). */
+/* Returns the end of the comment whose text begins at `s`. NULL: the comment has no end. Set `nests` for an
+ * executable comment, which can contain other comments. */
 static const char *maria_statement_comment_end(const char *s, bool nests)
 {
     for (; *s != '\0'; s++) {
@@ -114,8 +113,8 @@ bool rm_mariadb_executes_others(const char *sql)
     return true;
 }
 
-/* The server's version decides which comments are executed. So this looks at the statement with each comment
- * executed, and without it. */
+/* The server's version decides which comments are executed. So the statement is checked both with and without
+ * each leading executable comment. */
 bool rm_mariadb_ends_transaction(const char *sql)
 {
     const char *inside;

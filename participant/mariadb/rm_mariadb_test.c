@@ -2,9 +2,8 @@
  *
  * It goes through everything that a branch needs, on one of the pool's connections, whose session the pool has
  * already checked: whether the server forces its log to the disk, whether a receipt can be written, and whether
- * a branch with nothing but its receipt can be prepared and rolled back. If the pool has no connection, its
- * reason is the result.
- */
+ * a branch with nothing but its receipt can be prepared and rolled back. If the pool cannot connect, the test
+ * reports the pool's error. */
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -111,7 +110,7 @@ static void check_server(struct maria_test *t, const struct maria_reply *reply)
                         "configuration");
 }
 
-/* Finds the first of these statements that failed, and writes why to `text`. False: none has failed. */
+/* Finds the first statement in `of` that failed, and writes why to `text`. False: none has failed. */
 static bool find_failure(const struct maria_reply *reply, const enum test_statement *of, size_t n,
                          char text[TEXT_LIMIT + 1])
 {

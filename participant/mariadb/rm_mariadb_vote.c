@@ -46,7 +46,7 @@ static void maria_work_commit(struct maria_work *w, enum rm_work_phase phase)
     maria_work_send_end(w, phase, true);
 }
 
-/* Writes the statement for the receipt of a branch that will be prepared. */
+/* Builds the SQL that inserts the receipt of a branch that will be prepared. */
 static void maria_work_receipt(const struct maria_work *w, char sql[XA_RECEIPT_SQL_SIZE])
 {
     struct txid id;
@@ -90,7 +90,7 @@ static void maria_work_refuse(struct maria_work *w, const struct maria_result *r
     rm_mariadb_work_rollback(w, RM_WORK_REFUSING);
 }
 
-/* Whether the branch is rolled back, now or by the server before. */
+/* Whether the reply to XA ROLLBACK shows that the branch is rolled back, by this command or earlier. */
 static bool maria_work_is_rolled_back(const struct maria_reply *reply)
 {
     unsigned error = reply->n == 2 ? reply->results[1].error : 1;
@@ -208,7 +208,7 @@ static void maria_work_send_receipt(struct maria_work *w)
     rm_mariadb_send(w->conn, batch, 1, false);
 }
 
-/* prove() has failed, so the application can only abandon the work. */
+/* Reports that prove() has failed. After that the work can only be abandoned. */
 static void maria_work_not_proved(struct maria_work *w, const struct maria_result *r)
 {
     if (w->failed)

@@ -68,8 +68,7 @@ static void maria_work_gone(struct maria_work *w, int code, const char *why)
     rm_caller_end_statement(&w->caller, code, why);
 }
 
-/* The server has refused XA START. Usually the name is taken, because the branch was prepared before a
- * restart. */
+/* Handles a failed XA START. Usually the xid is taken, because the branch was prepared before a restart. */
 static void maria_work_not_begun(struct maria_work *w, const struct maria_result *r)
 {
     rm_mariadb_error_text(r, w->text, sizeof w->text);

@@ -57,7 +57,7 @@ static void ask_for_slots(uv_timer_t *timer)
     }
 }
 
-/* Writes one metric of one resource. Returns whether there is a metric after this one. */
+/* Writes the resource's metric with the index `column`. Returns whether more metrics follow. */
 static bool scrape_served_resource(struct scrape *s, const struct resource *r,
                                    const struct prepared_slots *slots, size_t column)
 {

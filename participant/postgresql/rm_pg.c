@@ -49,8 +49,8 @@ static const struct rm_pool_ops rm_pg_pool_ops = {
 
 /* opening and closing */
 
-/* libpq reads the password file. If the file is in UTF-16 or begins with a byte-order mark, libpq misreads it,
- * and doesn't say so. */
+/* Refuses a password file that is in UTF-16 or begins with a byte-order mark, because libpq would misread it
+ * without an error. */
 static int rm_pg_check_passfile(const PQconninfoOption *options, struct tx_error *e)
 {
     const char *path = getenv("PGPASSFILE"), *home = getenv("HOME");
@@ -64,7 +64,7 @@ static int rm_pg_check_passfile(const PQconninfoOption *options, struct tx_error
     return textfile_check_plain(path != NULL ? path : usual, e);
 }
 
-/* libpq's own message could contain a part of a password that was not in quotes. So it is not passed on. */
+/* Checks the connection string. Omits libpq's error text, which could show part of an unquoted password. */
 static int rm_pg_check_settings(const char *settings, struct tx_error *e)
 {
     PQconninfoOption *parsed = PQconninfoParse(settings, NULL);

@@ -12,7 +12,7 @@ enum {
     SOLE_OWNER_MS = 5000, /* how long the agent trusts the cached `sole_owner` */
 };
 
-/* SQL: how many other roles have prepared transactions in this database. */
+/* SQL: how many roles besides the agent's have prepared transactions in this database. */
 #define PG_OTHER_OWNERS                                                         \
     "SELECT pg_catalog.count(DISTINCT owner) FROM pg_catalog.pg_prepared_xacts" \
     " WHERE database OPERATOR(pg_catalog.=) pg_catalog.current_database()"      \

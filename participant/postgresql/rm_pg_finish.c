@@ -107,7 +107,7 @@ static void finish_send_first(struct pg_job *job, struct pg_conn *c)
 
 /* Handling replies */
 
-/* The branch is not prepared, and nothing proves what became of it. */
+/* Ends the job for a branch that is not prepared, when nothing proves what became of it. */
 static void finish_without_proof(struct pg_finish *f, const char *why)
 {
     if (f->commit)
@@ -207,7 +207,7 @@ static enum pg_xact finish_read_status(const PGresult *r)
                         PQresultStatus(r) == PGRES_TUPLES_OK ? rm_pg_text(r, 0) : NULL);
 }
 
-/* Whether the log is shorter than it was at the vote. That happens only if the server was restored to an older
+/* Whether the WAL is shorter than it was at the vote. That happens only if the server was restored to an older
  * state. */
 static bool finish_log_was_cut(const struct pg_finish *f, const PGresult *r)
 {

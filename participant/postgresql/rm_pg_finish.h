@@ -6,14 +6,13 @@
  * pg_prepared_xacts shows who the owner is.
  *
  * If the server doesn't find the branch (42704), it may have been committed, rolled back, never prepared, or
- * not be prepared yet. Then pg_xact_status() shows what became of its xid, if that is still the branch's own
- * (rm_pg_lineage.c); otherwise nothing does. Such a result counts only when the standby has it, too, and so
- * does a commit if the server stopped waiting for the standby (rm_pg_standby.c). If a failover undoes a
- * rollback, the rollback is repeated.
+ * not be prepared yet. Then pg_xact_status() shows what became of its xid, provided that the xid still means
+ * the same transaction (rm_pg_lineage.c). A commit found that way counts only once the standby has it too. The
+ * same holds if the server stopped waiting for the standby (rm_pg_standby.c). If a failover undoes a rollback,
+ * the rollback is repeated.
  *
  * If a right is missing or the server refuses for another reason, the answer is RM_FAILED, with what to do. If
- * the branch is busy (55000) or the connection breaks, it is RM_UNKNOWN.
- */
+ * the branch is busy (55000) or the connection breaks, it is RM_UNKNOWN. */
 #ifndef ASSENT_RM_PG_FINISH_H
 #define ASSENT_RM_PG_FINISH_H
 
@@ -39,9 +38,9 @@ struct pg_finish {
     bool commit, looked_up, by_application;
     bool sets;          /* SET ROLE or RESET ROLE was sent before the command */
     bool alone;         /* the branch failed in a batch, so it is retried alone */
-    unsigned n_batched; /* number of branches that are sent together with this one, which owns them */
+    unsigned n_batched; /* number of jobs in `batched`, which this job owns and sends with its own command */
     struct pg_finish *batched[PG_BATCH - 1];
-    void (*resume)(struct pg_finish *f); /* PG_FINISH_RESET: the next step */
+    void (*resume)(struct pg_finish *f); /* the step to run after PG_FINISH_RESET */
     rm_answer_cb done;
     void *arg;
     char gid[GID_SIZE], proof[PROOF_LIMIT + 1], text[TEXT_LIMIT + 1];
@@ -60,10 +59,10 @@ void rm_pg_finish_end(struct pg_finish *f, enum rm_outcome outcome, const char *
 void rm_pg_finish_take_proof(struct pg_finish *f, const PGresult *r);
 /* Sends COMMIT PREPARED or ROLLBACK PREPARED for this branch, in one batch with other queued branches. */
 void rm_pg_command_send(struct pg_finish *f);
-/* Questions need the agent's own role, because an application's role may lack the rights. If the connection has
- * another role, this resets it, returns true, and calls `resume` later. */
+/* If the connection has an application's role, sends RESET ROLE, returns true, and calls `resume` later. Call
+ * it before a query, because an application's role may lack the rights. */
 bool rm_pg_command_reset_role(struct pg_finish *f, void (*resume)(struct pg_finish *f));
-/* Asks who has prepared the branch. */
+/* Asks the server which role has prepared the branch. */
 void rm_pg_command_ask_owner(struct pg_finish *f);
 /* Takes the reply to rm_pg_command_ask_owner(), and sends the command as that owner. */
 void rm_pg_command_take_owner(struct pg_finish *f, const struct pg_reply *reply);

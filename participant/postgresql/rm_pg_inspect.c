@@ -58,7 +58,7 @@ enum resource_fact {
     FACT_READ_STATS,
     FACT_MAY_END,
     FACT_FOREIGN_OWNERS,
-    FACT_SUPERUSERS, /* owners of branches that the agent cannot finish, who may be superusers */
+    FACT_SUPERUSERS, /* possible superusers whose prepared branches the agent cannot finish */
     FACT_OLD,
     FACT_ORPHANS,
     FACT_DATABASE,
@@ -68,7 +68,7 @@ enum resource_fact {
     FACT_MAY_CREATE_POINTS,
 };
 
-/* Names the ten oldest of these prepared transactions, and counts the others. */
+/* SQL that names the ten oldest prepared transactions in `rows`, and counts the others. */
 #define PG_OLDEST_OF(rows)                                                                               \
     "(SELECT string_agg(gid || ' (' || date_trunc('second', clock_timestamp() - prepared) || ')', ', ')" \
     "   || coalesce(' and ' || nullif(max(total) - count(*), 0) || ' more', '')"                         \

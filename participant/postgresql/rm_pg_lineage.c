@@ -1,15 +1,13 @@
 /* rm_pg_lineage: whether the xid of a vote still means the same transaction on the PostgreSQL server that
- * answers now; see rm_pg.h. The agent asks this when a branch that it must commit is not there.
+ * answers now; see rm_pg.h. The agent asks this when a branch that it must finish is missing.
  *
  *   same system identifier, same timeline   yes
  *   other system identifier                 no: it is another database
- *   other timeline                          The history of the present timeline shows where it left that of
- *                                           the vote (the fork). If the vote's LSN is before the
- *                                           fork: yes, see pg_proof.h. If it is after it, or there is no fork:
- * no
+ *   other timeline                          The present timeline's history shows where it forked from the
+ *                                           vote's. Yes if the vote's LSN is not after the fork (pg_proof.h).
+ *                                           No if it is after the fork or unknown, or if there is no fork.
  *
- * Votes from old versions name no server. The agent assumes that they come from this one.
- */
+ * Votes from old versions name no server. The agent assumes that they come from this one. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

@@ -13,16 +13,15 @@
  *      │ └──▶ end the session ──▶ pause ─┐     a few rounds, then RM_UNKNOWN: the coordinator asks again
  *      └─────────────────────────────────┘
  *
- * The session's name comes from a client, and may be false. So the agent ends only sessions of clients in this
- * database, and none of its own role, which includes its own connections. A client might also guess at the
- * start of somebody else's session, since everybody can see the pids. So if many sessions turn out not to be
- * those that were named, the agent settles nothing for a while.
+ * A client identifies the session by its pid and start time, and may lie. So the agent ends only client
+ * sessions in this database, and none of its own role, which includes its own connections. Everybody can see
+ * the pids, so a client might also guess the start time of another's session. If many start times turn out
+ * wrong, the agent therefore settles nothing for a while.
  *
  * To see and end another role's session, the agent needs the rights of pg_read_all_stats and pg_signal_backend,
  * or those of that role. If its own role lacks them, it takes on the other role, if it may (PostgreSQL 15
  * manual, "Server Signaling Functions", "Viewing Statistics"). Otherwise the answer is RM_FAILED, with what to
- * do.
- */
+ * do. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -171,8 +170,8 @@ static void settle_format_end(const struct pg_settle *s, char *out, size_t size)
              s->backend.pid, s->backend.start, s->gid);
 }
 
-/* First asks for the session's state, and then whether the branch is prepared. Each statement is a transaction
- * of its own, and so sees the newest state. The session is ended only after the agent has seen it at work. */
+/* Asks for the session's state, and then whether the branch is prepared. Each statement is its own transaction,
+ * and sees the newest state. Only later rounds end the session, after round 0 saw it in a transaction. */
 static void settle_send(struct pg_settle *s)
 {
     char set[2 * PG_USER_SIZE + 16], facts[1536], end[1536], prepared[sizeof PG_PREPARED_ROW + GID_SIZE + 8];
@@ -239,7 +238,7 @@ static void settle_denied(struct pg_settle *s, const PGresult *facts)
     }
 }
 
-/* The session is still in a transaction. Signals it to end, or gives up after the last round. */
+/* Handles a session that is still in a transaction: signals it to end, or gives up after the last round. */
 static void settle_again(struct pg_settle *s)
 {
     if (++s->round < SETTLE_ROUNDS) {
@@ -276,7 +275,7 @@ static bool settle_is(const PGresult *facts, enum settle_column column, const ch
     return value != NULL && strcmp(value, what) == 0;
 }
 
-/* The named session has ended: its pid is unused, or belongs to another session. */
+/* Reports that the application's session has ended: its pid is unused, or belongs to another session. */
 static void settle_gone(struct pg_settle *s, const PGresult *facts)
 {
     if (PQntuples(facts) > 0)
@@ -304,7 +303,7 @@ static void settle_not_prepared(struct pg_settle *s, const PGresult *facts, cons
         settle_again(s);
 }
 
-/* Whether the roles were set and reset as intended. If not, the connection is not used again. */
+/* Whether SET ROLE and RESET ROLE succeeded, or were not needed. If not, the connection is not used again. */
 static bool settle_roles_were_set(const struct pg_settle *s, const struct pg_reply *reply)
 {
     return s->role[0] == '\0' ||

@@ -1,12 +1,11 @@
-/* rm_pg_statement: what the agent learns from a statement's text; see rm_pg.h. Pure.
+/* rm_pg_statement: what the agent learns from a statement's text; see rm_pg.h. No I/O.
  *
  * It reads blanks and comments as the server does (PostgreSQL 15 manual, "Lexical Structure"; scan.l): comments
  * can be nested, and both CR and LF end a line. If a statement still gets past this check and ends the
  * transaction, the tag of its answer shows it.
  *
  * Whether a statement writes is only a guess, which saves a question to the server: a function can write, and
- * an UPDATE can find no row.
- */
+ * an UPDATE can find no row. */
 #include <ctype.h>
 #include <string.h>
 

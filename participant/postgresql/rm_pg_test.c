@@ -220,7 +220,7 @@ static void check_history(struct pg_test *t, const PGresult *r)
                         rm_pg_is_true(r, TEST_NO_HISTORY) ? NULL : remedy);
 }
 
-/* Whether the agent's connections can work in spite of a pooler. */
+/* Probes the pooler, if there is one. Returns false if it shares sessions, so that the agent cannot work. */
 static bool check_pooler(struct pg_test *t, const PGresult *r)
 {
     char text[TEST_TEXT];

@@ -136,7 +136,7 @@ static void work_executed(struct pg_work *w, const struct pg_reply *reply)
         rm_pg_vote_replied(w, reply);
 }
 
-/* If the branch must be prepared, PREPARE TRANSACTION is sent together with its last statement. */
+/* Sends a statement. If it is the last one of a branch that writes, PREPARE TRANSACTION goes with it. */
 static void work_send(struct pg_work *w, const struct rm_statement *s, bool begin)
 {
     w->phase = RM_WORK_EXECUTING;

@@ -1,21 +1,20 @@
 /* rm_pg_work: a branch's work on its PostgreSQL connection, from the first statement to the vote; see rm_pg.h.
  *
- *   exec … exec ─┬─▶ prepare:   ask what it holds ─▶ nothing: COMMIT (read-only)
+ *   exec … exec ─┬─▶ prepare:   writes or locks?  ─▶ neither: COMMIT (read-only)
  *                │                               └─▶ ask for the proof, and PREPARE TRANSACTION
  *                ├─▶ prove:     ask for xid and epoch ─▶ one phase: COMMIT
  *                └─▶ abandon:   ROLLBACK
  *
- * If the statements and their tags show that the branch has written, prepare doesn't ask what it holds. If the
+ * If the statements and their tags show that the branch has written, prepare skips the first question. If the
  * last statement writes, it is sent together with PREPARE TRANSACTION.
  *
- * A branch that only reads is not prepared, because PREPARE TRANSACTION refuses some of what a branch may well
- * read, such as a foreign table.
+ * A branch that only reads is not prepared, because PREPARE TRANSACTION refuses transactions that have read
+ * certain objects, such as a foreign table.
  *
  * The agent gets the proof before it sends COMMIT, or in one round trip with PREPARE TRANSACTION. So it can
  * establish the outcome even if the answer is lost. If the connection breaks before PREPARE or COMMIT was sent,
  * the work is certainly rolled back; later the outcome is unknown (PostgreSQL 15 manual, "PREPARE
- * TRANSACTION").
- */
+ * TRANSACTION"). */
 #ifndef ASSENT_RM_PG_WORK_H
 #define ASSENT_RM_PG_WORK_H
 
@@ -30,7 +29,7 @@ struct pg_work {
     bool votes;    /* the present statement is the last, and PREPARE TRANSACTION was sent with it */
     bool prepared; /* the last statement has prepared the branch, and prepare() has not been called yet */
     bool undoes;   /* RM_WORK_ABANDONING: ROLLBACK PREPARED is sent */
-    bool clean;    /* the session was cleaned */
+    bool clean;    /* DISCARD ALL has already reset the session */
     bool writes;   /* the present statement writes, judging by its text */
     bool wrote;    /* an earlier statement has written */
     enum pg_statement statement; /* the kind of the present statement */

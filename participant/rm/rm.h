@@ -51,19 +51,19 @@ struct rm_statement {
     const char *text;
     int n_values;
     const char *const *values; /* a NULL entry is the SQL value NULL */
-    /* The branch's last statement. If it succeeds, prepare() is called from within its `done` callback. So a
-     * resource manager can do both in one round trip. It may set `early_vote` in the rows only if that
-     * prepare() is going to answer RM_DONE, before any other event. */
+    /* True for the branch's last statement. If it succeeds, the agent calls prepare() from its `done` callback,
+     * so the driver can do both in one round trip. The driver may set `early_vote` in the rows only if that
+     * prepare() will answer RM_DONE before any other event. */
     bool last;
 };
 /* The reason that comes with TX_EHEURISTIC. */
 #define RM_ENDED_TEXT                                                                                 \
     "the statement ended the transaction by itself, so this branch's work up to it is no longer the " \
     "coordinator's to commit or roll back"
-/* The result of a statement: its rows, or an error in their `code` and `text`. TX_ESTATEMENT, TX_EBUSY (no
- * connection is free), TX_EUNREACHABLE, TX_ETOOBIG, TX_EREFUSED, TX_EROLLBACK, TX_EHEURISTIC (the statement
- * itself ended the transaction). If `lost` is true, the work is over and the branch is rolled back; only after
- * TX_EHEURISTIC can it be committed. */
+/* Receives a statement's rows, or an error in rows->code and rows->text: TX_ESTATEMENT, TX_EBUSY (no connection
+ * is free), TX_EUNREACHABLE, TX_ETOOBIG, TX_EREFUSED, TX_EROLLBACK, TX_EHEURISTIC (the statement itself ended
+ * the transaction). If `lost` is true, the work is over and the branch is rolled back; after TX_EHEURISTIC it
+ * may be committed instead. */
 typedef void (*rm_rows_cb)(void *arg, const struct wire_rows *rows, bool lost);
 
 /* One branch that the resource lists as prepared. */
@@ -72,10 +72,10 @@ struct rm_found {
     uint64_t age_ms;
     const char *proof; /* evidence from which the branch's outcome can be established later; may be NULL */
 };
-/* A part of the list of prepared branches. The totals cover the list from the beginning of this part. */
+/* One page of the list of prepared branches. The last three fields cover this page and all later ones. */
 struct rm_list {
     const struct rm_found *found;
-    int n;              /* number of branches in this part; negative if the list could not be read */
+    int n;              /* number of branches on this page; negative if the list could not be read */
     uint32_t total;     /* number of branches */
     uint32_t in_doubt;  /* branches that have been prepared for RM_YOUNG_MS or longer */
     uint64_t oldest_ms; /* age of the oldest branch */
@@ -100,9 +100,9 @@ struct rm_finish {
 struct rm_look {
     const char *gid;
     struct rm_work *work; /* the work whose prepare() ended with RM_UNKNOWN, or NULL */
-    /* Set if look() must also settle the branch, which belongs to a staged transaction. An application works
-     * in it on its own connection, and `backend` names the session of that connection, as the application
-     * reported it. "": nothing names the session. NULL: look only. */
+    /* Not NULL if look() must also settle the branch, which is a direct branch of a staged transaction. It
+     * identifies the database session in which the application runs the branch, as the application reported it;
+     * "" if the session is unknown. */
     const char *backend;
 };
 
@@ -121,7 +121,7 @@ struct rm_options {
 
 struct rm_ops {
     const char *kind;
-    /* The page that explains how to look at prepared branches, and finish them, without an agent. */
+    /* Names the document that explains how to list and finish prepared branches without an agent. */
     const char *by_hand;
 
     /* Begins to connect, and keeps trying until closed. TX_EINVAL: wrong settings, the message says what to
@@ -150,15 +150,15 @@ struct rm_ops {
     /* Prepares the work. `gid` is the one given to begin(), borrowed for the call. RM_DONE with proof,
      * RM_READ_ONLY, RM_REFUSED, or RM_UNKNOWN: then look() with this work finds out. */
     void (*prepare)(struct rm_work *work, const char *gid, rm_answer_cb done, void *arg);
-    /* Must be called before one_phase(). RM_DONE: comes with the proof from which status() can establish the
-     * outcome (NULL: the work wrote nothing). RM_REFUSED: the work can only be abandoned; if the connection
-     * broke, `lost` is called next. */
+    /* Gets the proof from which status() can establish the outcome of one_phase(), and must be called before
+     * one_phase(). RM_DONE: comes with the proof (NULL: the work wrote nothing). RM_REFUSED: the work can only
+     * be abandoned; if the connection broke, `lost` is called next. */
     void (*prove)(struct rm_work *work, rm_answer_cb done, void *arg);
     /* Commits the work in one phase. prove() must have answered RM_DONE, with no statement since. RM_DONE,
      * RM_REFUSED, or RM_UNKNOWN: then status() finds out. */
     void (*one_phase)(struct rm_work *work, rm_answer_cb done, void *arg);
     /* Rolls the work back, whatever it is doing. An exec() or prove() under way is answered first.
-     *   RM_DONE: rolled back. This is also the answer if the resource can't find out: if a branch is
+     *   RM_DONE: rolled back. Also the answer if the driver cannot find out, because if the branch is
      *   prepared after all, the next scan sees it.
      *   RM_UNKNOWN: a branch of this name is prepared, and stays so. Either the work was a duplicate, or
      *   its last statement has prepared it.
@@ -205,9 +205,9 @@ struct rm_ops {
     /* Says which database this is, in the form that libtx uses for a connection to the same database
      * (libtx/shared/databases/identity.h). NULL: applications have no connections to this kind. */
     void (*identify)(struct rm *rm, rm_text_cb done, void *arg);
-    /* Gives a proof like those of list(), but for the present moment instead of a branch. Every branch that
-     * has written something before this call has an earlier proof, and every branch that begins after the
-     * answer has a later one (pg_proof_is_later()). NULL: the proofs of this kind have no order. */
+    /* Returns a proof that marks the present moment, comparable with the branches' proofs from list(). Every
+     * branch that has written something before this call has an earlier proof, and every branch that begins
+     * after the answer has a later one (pg_proof_is_later()). NULL: the proofs of this kind have no order. */
     void (*moment)(struct rm *rm, rm_text_cb done, void *arg);
     /* Says which sessions wait for whose locks; see rm_waits.h. NULL: this kind cannot find out. */
     void (*waits)(struct rm *rm, rm_json_cb done, void *arg);

@@ -1,9 +1,8 @@
-/* rm_caller: stores the agent's callbacks while a branch's work runs, and collects the rows and the proof for
- * them. It is the same for every database.
+/* rm_caller: the part of a struct rm_work that all database drivers share. It stores the agent's callbacks, and
+ * collects the rows and the proof to pass to them.
  *
  * Each call is answered once. An answer that says that the work is over may free the work, and this struct with
- * it.
- */
+ * it. */
 #ifndef ASSENT_RM_CALLER_H
 #define ASSENT_RM_CALLER_H
 

@@ -58,7 +58,7 @@ static bool conn_is_held(const struct rm_conn *c)
     return c->state == RM_CONN_PARKED || (c->job != NULL && c->job->holds);
 }
 
-/* Every change of state goes through here, which keeps the pool's counts right. */
+/* Sets the connection's state and job, and updates the pool's counts. Nothing else may change the state. */
 static void conn_set_state(struct rm_conn *c, enum rm_conn_state state, struct rm_job *job)
 {
     c->pool->n_opening -= c->state == RM_CONN_OPENING;
@@ -177,7 +177,7 @@ static void pool_drop_rejected(struct rm_pool *p)
         job->dropped(job, job->code, pool_rejection(p, job->code));
 }
 
-/* Whether the connection is idle and suits the job. If it is idle and doesn't, its driver cleans it. */
+/* Whether the job can use the connection now. The driver starts cleaning an idle one that does not suit. */
 static bool conn_offer(struct rm_conn *c, const struct rm_job *job)
 {
     return c->state == RM_CONN_IDLE && !c->broken &&
@@ -217,8 +217,8 @@ static void pool_start_jobs(struct rm_pool *p)
 
 /* Growing and shrinking the pool */
 
-/* Returns how many connections to open. An empty pool wants at least one, and an unreachable server gets one
- * attempt at a time. */
+/* Returns how many connections to open. An empty pool opens at least one. While the server is unreachable, the
+ * pool makes one attempt at a time. */
 static unsigned pool_wanted(struct rm_pool *p)
 {
     unsigned most = pool_holdable(p);

@@ -21,11 +21,11 @@ enum {
     RM_BACKOFF_MS = 250,
     RM_BACKOFF_MAX_MS = 5000,
     RM_TICK_MS = 250,
-    /* The pool closes a connection after these timeouts. */
+    /* The pool closes a connection that exceeds one of the next three timeouts. */
     RM_CONNECT_TIMEOUT_MS = 10000, /* for opening or cleaning a connection */
     RM_FINISH_TIMEOUT_MS = 60000,  /* for any job except a branch's work */
     RM_ABANDON_TIMEOUT_MS = 5000,  /* for rolling back a branch's work */
-    RM_ADDRESS_LIMIT = 64,         /* addresses of one host name */
+    RM_ADDRESS_LIMIT = 64,         /* most addresses that are kept for one host name */
 };
 
 enum rm_conn_state {
@@ -58,13 +58,13 @@ struct rm_pool_ops {
     void (*connect)(struct rm_conn *c);
     /* Releases what the driver holds for the connection. If it knows a better reason, it overwrites `why`. */
     void (*disconnect)(struct rm_conn *c, char why[TEXT_LIMIT + 1]);
-    /* Returns whether the job can use this idle connection as it is; with `job` NULL, whether it can stay idle
-     * as it is. If not, the driver has begun to clean it. If this pointer is NULL, every connection suits. */
+    /* Whether `job` can use this idle connection without cleaning; if `job` is NULL, whether it can stay idle
+     * uncleaned. On false, the driver has begun to clean it. If the pointer is NULL, every connection suits. */
     bool (*suits)(struct rm_conn *c, const struct rm_job *job);
     /* Starts c->job, which has just been given this connection. */
     void (*start)(struct rm_conn *c);
-    /* Returns how many more connections to open. `works` counts the waiting branches that the pool's limit
-     * allows to get one. */
+    /* Returns how many more connections to open. `works` is the number of branches that wait for a connection,
+     * capped at the number that the pool may still give them. */
     unsigned (*wanted)(struct rm_pool *p, unsigned works);
     /* Called every RM_TICK_MS. */
     void (*tick)(struct rm_pool *p);
@@ -80,11 +80,11 @@ struct rm_pool {
     struct rm_queue queue;
     struct rm_conn *conns;
     struct rm_conn *in_reserve;  /* the connection that may read large rows while memory is short, or NULL */
-    struct rm_name_query *query; /* NULL: no look-up is under way */
+    struct rm_name_query *query; /* the DNS look-up that is under way, or NULL */
     unsigned n_conns, n_opening;
     unsigned n_held; /* connections that have a branch's work, or are parked */
     bool up, reported, closing;
-    char error[TEXT_LIMIT + 1]; /* why no connection could be opened */
+    char error[TEXT_LIMIT + 1]; /* why the last attempt to connect failed */
     unsigned failures;          /* attempts to connect that have failed so far */
     uint64_t retry_at_ms;       /* no new connection before this time */
     unsigned backoff_ms;
@@ -105,7 +105,7 @@ void rm_pool_close(struct rm_pool *p, void (*closed)(void *arg), void *arg);
 uint64_t rm_pool_now(const struct rm_pool *p);
 /* Queues the job. It starts, or is dropped, at a later turn of the loop. */
 void rm_pool_submit(struct rm_pool *p, struct rm_job *job);
-/* Takes a waiting work out of the queue. Its dropped() is called in the next loop iteration. */
+/* Takes a branch's job out of the queue while it waits. Its dropped() is called in the next loop iteration. */
 void rm_pool_withdraw(struct rm_pool *p, struct rm_job *job);
 
 /* Reports that a new connection is open, so that jobs may use it. */
@@ -122,8 +122,8 @@ void rm_conn_lost(struct rm_conn *c, const char *why);
 void rm_conn_break(struct rm_conn *c);
 
 /* Whether the connection may go on reading rows while the agent uses `used_bytes`. Beyond MEMORY_SHARED, only
- * one branch of each resource may read large ones. So a resource that is stuck with all shared memory does not
- * stop the others. */
+ * one branch of each resource may read large rows. So a stuck resource that holds all the shared memory does
+ * not stop the others. */
 bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 /* The reasons that come with TX_ETOOBIG. */
 #define RM_MEMORY_TEXT "the agent has too little memory for these rows; ask for fewer at a time"
@@ -131,8 +131,8 @@ bool rm_conn_claim_memory(struct rm_conn *c, size_t used_bytes, bool is_large);
 
 /* a connection's socket: rm_socket.c */
 
-/* Watches the socket that the client library uses now; after each step of connecting it can be another one. The
- * handle's `data` is the connection. Returns false on failure. */
+/* Watches the client library's current socket, which can change after each step of connecting. The handle's
+ * `data` is the connection. Returns false on failure. */
 bool rm_socket_watch(struct rm_conn *c, int fd, int events, uv_poll_cb ready);
 /* Must be called before each step of connecting. The library may close the socket and open another one with the
  * same number, and the loop would not notice that. */

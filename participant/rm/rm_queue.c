@@ -12,7 +12,7 @@ static void queue_add_rejected(struct rm_queue *q, struct rm_job *job, int code)
     DL_APPEND(q->rejected, job);
 }
 
-/* Jobs with `first` go before all others, in the order in which they came. */
+/* Queues a short job. Jobs with `first` set go ahead of the others, in the order of their arrival. */
 static void queue_add_finishing(struct rm_queue *q, struct rm_job *job)
 {
     q->n_finishing++;
@@ -39,7 +39,7 @@ void rm_queue_add(struct rm_queue *q, struct rm_job *job)
     }
 }
 
-/* The two queues take turns, so that neither a recovery nor many applications can keep the other waiting. */
+/* `waiting` and `finishing` take turns, so that recovery and applications cannot starve each other. */
 struct rm_job *rm_queue_next(const struct rm_queue *q, bool may_hold)
 {
     struct rm_job *work = may_hold ? q->waiting : NULL;

@@ -1,4 +1,4 @@
-/* rm_queue: the jobs that wait for a connection to a database, and which of them is next. Pure. */
+/* rm_queue: the jobs that wait for a connection to a database, and which is next. No I/O or clock. */
 #ifndef ASSENT_RM_QUEUE_H
 #define ASSENT_RM_QUEUE_H
 
@@ -16,9 +16,9 @@ struct rm_job {
     int code;             /* the error with which the job was rejected; 0: not rejected */
     uint64_t queued_ms;   /* the loop time at which the job was queued */
     uint64_t deadline_ms; /* the loop time at which the pool closes the job's connection; 0: never */
-    /* The job has lost its connection, or gets none.
+    /* Called if the job loses its connection or cannot get one. `code` is one of:
      *   TX_EUNKNOWN: the connection broke. Whatever was under way may or may not have happened.
-     *   TX_ETOOBIG: the same, because the agent closed the connection: it has no room for the rows.
+     *   TX_ETOOBIG: like TX_EUNKNOWN, but the agent closed the connection because it has no room for the rows.
      *   TX_EUNREACHABLE, TX_EBUSY, TX_EROLLBACK (taken out of the queue): nothing had begun. */
     void (*dropped)(struct rm_job *job, int code, const char *text);
 };

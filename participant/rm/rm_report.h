@@ -28,7 +28,7 @@ void rm_report_orphans(cJSON *answer, const char *gids, const char *by_hand);
 /* Adds a check. It has passed if `remedy` is NULL. */
 void rm_report_check(cJSON *answer, const char *check, const char *text, const char *remedy);
 
-/* The remedy for every error message that contains `part`. */
+/* Advice for the operator: `remedy` applies to any error message that contains `part`. */
 struct rm_remedy {
     const char *part, *remedy;
 };

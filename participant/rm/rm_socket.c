@@ -30,8 +30,8 @@ static bool socket_adopt(struct rm_conn *c, int fd)
         free(poll);
         return false;
     }
-    /* If a child process inherited the socket, it would stay open after the library has closed it. Then the
-     * loop would get its events for ever. */
+    /* A child process must not inherit the socket. It would stay open after the library has closed it, and the
+     * loop would get its events forever. */
     fcntl(fd, F_SETFD, FD_CLOEXEC);
     c->pool->open_handles++;
     poll->data = c;

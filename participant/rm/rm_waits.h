@@ -4,8 +4,8 @@
  *    "branches": [{"backend": n, "gid": "…"}, …],   the agent's own sessions that have a branch
  *    "waits": [{"backend": n, "statement": n, "query": "…", "holders": "…"}, …]}
  *
- * `backend` is the server's number for a session. `statement` stays the same while that session waits.
- * `holders` are separated by blanks: backends, and gids of prepared branches that have no session. */
+ * `backend` is the server's number for a session. `statement` stays the same during one wait. `holders` lists
+ * the lock holders, separated by spaces: backends, and gids of prepared branches that have no session. */
 #ifndef ASSENT_RM_WAITS_H
 #define ASSENT_RM_WAITS_H
 

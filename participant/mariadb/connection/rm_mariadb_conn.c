@@ -1,10 +1,9 @@
 /* rm_mariadb_conn: one MariaDB connection on the loop: connecting, giving back, parking, closing; see
  * rm_mariadb_impl.h.
  *
- * A prepared branch keeps its connection, which is parked. If that breaks, the branch stays prepared. A new
- * work waits while all unreserved connections are parked. Finishing a branch never waits for a work: a parked
- * branch is finished on its own connection, and others on the reserved ones.
- */
+ * A prepared branch keeps its connection, which is parked. If the connection breaks, the branch stays prepared.
+ * A new work waits while all unreserved connections are parked. Finishing a branch never waits for a work: a
+ * parked branch is finished on its own connection, and others on the reserved ones. */
 #include <assert.h>
 #include <inttypes.h>
 #include <netinet/in.h>

@@ -26,17 +26,16 @@
  *
  *   - The session that prepared a branch finishes it, so its connection is parked under the branch's gid. While
  *     that session is connected, no other one can finish the branch. If another session's XA COMMIT races with
- *     its end, the server can answer OK and commit nothing. So another session waits until the thread is gone,
- *     pauses, and then trusts only the receipt.
+ *     the disconnect, the server can answer OK and commit nothing. So the agent waits until the first session
+ *     is gone, pauses, and then trusts only the receipt.
  *   - A branch writes its receipt (xa_xid.h) last of all. Everybody sees the receipt if and only if the
- *     branch is committed. At READ UNCOMMITTED it is visible earlier, and names the thread.
+ *     branch is committed. At READ UNCOMMITTED it is visible earlier, and names the session that wrote it.
  *   - XAER_NOTA never means success.
- *   - After a failed statement the server would still accept XA PREPARE, so the work itself refuses.
+ *   - After a failed statement the server would still accept XA PREPARE, so the driver itself votes no.
  *
- * A job waits in the pool (rm_pool.h) until start() gives it a connection, on which it sends something.
- * replied() gets the results, and either sends again or gives the connection back. dropped() is called if the
- * connection breaks, or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library".
- */
+ * A job waits in the pool (rm_pool.h) for a connection. Then its start() sends a request. replied() gets the
+ * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
+ * or if there is none. MariaDB manual: "XA Transactions", "Using the Non-blocking Library". */
 #ifndef ASSENT_RM_MARIADB_IMPL_H
 #define ASSENT_RM_MARIADB_IMPL_H
 
@@ -49,7 +48,7 @@
 #include "participant/rm/rm_pool.h"
 
 enum {
-    MARIA_RESULTS = 10,            /* statements in one request */
+    MARIA_RESULTS = 10,            /* most statements in one request */
     MARIA_WAIT_TIMEOUT_MS = 10000, /* how long a branch waits for a connection */
     MARIA_PRUNE_MS = 60000,        /* time between two searches for old receipts */
     MARIA_PRUNE_BATCH = 500,
@@ -158,7 +157,7 @@ struct maria_bind {
     unsigned n;
 };
 
-/* What a session has done since it began. */
+/* A session's status counters since its start or last reset. */
 struct maria_counters {
     uint64_t writes;  /* rows inserted, updated or deleted */
     uint64_t xa_ends; /* XA END statements; a branch cannot end without one */
@@ -187,7 +186,7 @@ struct maria_conn {
     struct maria_reply reply;
     uint64_t thread;              /* the server's number for this session */
     uint64_t server_since;        /* when the server started, in its own unix time */
-    struct maria_counters before; /* the session's counters before the present work */
+    struct maria_counters before; /* the session's counters before the current branch began */
     char gid[GID_SIZE];           /* the prepared branch that a parked connection holds */
 };
 
@@ -254,7 +253,7 @@ struct maria_question {
     bool (*answer)(const struct maria_conn *c, const struct maria_reply *reply, rm_text_cb done, void *arg);
 };
 
-/* Sends the question ahead of waiting jobs. It must be a constant, and must not change the session. */
+/* Sends the question ahead of waiting jobs. `question` must be static, and must not change the session. */
 void rm_mariadb_ask(struct rm *rm, const struct maria_question *question, rm_text_cb done, void *arg);
 
 /* small helpers: rm_mariadb_result.c */
@@ -301,9 +300,9 @@ struct maria_evidence_sql {
     const char *sql[MARIA_EVIDENCE];
 };
 
-/* Makes the statements that gather the evidence. Their order makes it conclusive: a branch that is neither
- * listed nor has a receipt is not there. The caller may leave out the first statement, XA RECOVER, which is
- * slow if many branches are prepared; then `listed` is not known. `key`: as xa_xid_key() writes it. */
+/* Builds the statements that fill a struct maria_evidence. Their order guarantees that a branch that is not
+ * listed and has no receipt does not exist. The caller may skip the first one, XA RECOVER, which is slow if
+ * many branches are prepared; then `listed` is unknown. `key` is the receipt's key from xa_xid_key(). */
 void rm_mariadb_evidence_sql(struct maria_evidence_sql *q, const char *key);
 /* Reads the results of the statements from rm_mariadb_evidence_sql(); `last` is the index of the final one.
  * Pass NULL as `gid` if XA RECOVER was left out. Returns false if a statement has failed. */
@@ -323,8 +322,7 @@ bool rm_mariadb_executes_others(const char *sql);
 void rm_mariadb_flood_limit(MYSQL *my);
 /* Whether the connection broke because a row exceeded the size set by rm_mariadb_flood_limit(). */
 bool rm_mariadb_flood_row_too_large(const struct maria_conn *c);
-/* Whether the library has allocated much memory for the connection. It keeps that until the connection is
- * closed. */
+/* Whether the client library's buffer has grown for a large row. Only closing the connection frees it. */
 bool rm_mariadb_flood_is_bulky(const struct maria_conn *c);
 /* Whether the agent is too short of memory to go on reading a result of this size. */
 bool rm_mariadb_flood_fills_memory(struct maria_conn *c, size_t bytes);
@@ -356,8 +354,8 @@ enum {
     MARIA_RECEIPT_SIZE = 2 * MARIA_TOKEN_SIZE + XA_KEY_SQL_SIZE,
     MARIA_RECEIPT_SQL_SIZE = 256, /* size of the SQL that inserts a receipt, without the key */
 };
-/* Adds a random suffix to the branch's key, and makes the statement that writes the receipt. After a restart of
- * the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
+/* For a one-phase commit, adds a random suffix to `key` and builds the SQL that writes the receipt. After a
+ * restart of the agent, a duplicate request can begin another branch of the same name. The suffix keeps their
  * receipts apart. */
 void rm_mariadb_receipt_one_phase(char key[MARIA_RECEIPT_SIZE], char *sql, size_t size);
 /* Reads the key (as SQL) and the time of the receipt that this proof names. If it names none, the key is NULL,

@@ -1,14 +1,13 @@
 /* rm_mariadb_io: sends requests on a MariaDB connection, and reads the answers; see rm_mariadb_impl.h. Only
  * this file calls those functions of the client library that wait.
  *
- * Each of them is a pair, _start and _cont, which return what they wait for. A request is a chain of them:
+ * Each has a _start and a _cont form, which return the events to wait for. A request is a chain of such calls:
  *
  *   RESET ─▶ QUERY ─▶ STORE ─▶ QUERY … one for each of the agent's own statements, whose rows are kept
  *   QUERY ─▶ FETCH … ─▶ NEXT …        the application's statement without values: the job gets row by row
  *   STMT_PREPARE ─▶ STMT_EXECUTE ─▶ STMT_FETCH … ─▶ STMT_CLOSE     the same with values
  *
- * A request begins when the socket can be written, and so never from inside the call that sends it.
- */
+ * A request begins when the socket can be written, and so never from inside the call that sends it. */
 #include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -112,7 +111,7 @@ static void io_query_error(struct maria_conn *c)
     io_error(c, mysql_errno(c->my), mysql_error(c->my));
 }
 
-/* If an error comes while rows are fetched, the library notes it only for the connection. */
+/* Notes a prepared statement's error. During a fetch, the library records errors only on the connection. */
 static void io_stmt_error(struct maria_conn *c)
 {
     if (mysql_stmt_errno(c->stmt) != 0)
@@ -503,8 +502,8 @@ void rm_mariadb_io_connect(struct maria_conn *c, const char *host)
     rm_conn_break(&c->base);
 }
 
-/* The library would first read everything that the server still sends. So this shuts the socket down, and takes
- * the rows away from the library. A prepared branch stays prepared; the server rolls back any other. */
+/* Shuts the socket down and detaches unread rows before closing, or the library would first read all that the
+ * server still sends. A prepared branch stays prepared; the server rolls back any other. */
 void rm_mariadb_io_release(struct maria_conn *c)
 {
     int fd;

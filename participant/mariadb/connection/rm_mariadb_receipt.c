@@ -1,13 +1,12 @@
 /* rm_mariadb_receipt: writes the receipt of a commit in one phase, and deletes old receipts in small batches;
  * see rm_mariadb_impl.h.
  *
- * The row with the empty key is the mark: all receipts that are newer than it still exist. The mark is moved
- * before a batch is deleted. So if a receipt is missing, the agent knows whether it may have been deleted or
- * was never committed. A deleted receipt leads to a hazard, never to a wrong answer.
+ * The row with the empty key holds a cutoff time: all newer receipts still exist. The cutoff advances before a
+ * batch is deleted. So if a receipt is missing, the agent knows whether it may have been deleted or was never
+ * committed. A deleted receipt leads to a hazard, never to a wrong answer.
  *
  * Only committed receipts are deleted, each by its key. So the locks of branches in doubt hold
- * nothing up.
- */
+ * nothing up. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>

@@ -5,18 +5,18 @@
 #include "participant/mariadb/connection/rm_mariadb_impl.h"
 #include "participant/rm/rm_waits.h"
 
-/* Identifies the server. Servers in containers can share names and paths, so this adds the end of a UUID: a
- * random number from the server's start, and its hardware address. */
+/* Identifies the server. Servers in containers can share names and paths, so the query adds the end of a UUID:
+ * a random number chosen at the server's start, and its hardware address. */
 static const char maria_server_sql[] = "SELECT CONCAT_WS(' ', " MARIADB_LOCATION ", RIGHT(UUID(), 17))";
 
 /* Three conditions keep false waits out:
  * - InnoDB refreshes these tables only if nobody has read them for 100 ms. So a wait counts only if it began
- *   during the session's present statement. Its start is rounded down to a second.
+ *   during the session's present statement. The server rounds the wait's start down to a second.
  * - All transactions that have not written have the id 0. Such a holder counts only if it is the only one with
  *   locks.
  * - An AUTO-INC lock ends with its statement. So a holder counts only if it is idle or waits itself.
- * A queue of n sessions has n * n / 2 rows in INNODB_LOCK_WAITS. The server indexes only grouped tables, so
- * without the groups this would take seconds. Holders that don't wait themselves come first. */
+ * A queue of n sessions has n * n / 2 rows in INNODB_LOCK_WAITS. The server indexes only grouped subqueries, so
+ * without GROUP BY the query would take seconds. Holders that don't wait themselves come first. */
 static const char maria_waits_sql[] =
     "SET STATEMENT time_zone = 'SYSTEM' FOR"
     " WITH h AS (SELECT trx_id, MIN(trx_mysql_thread_id) AS thread, MIN(trx_wait_started) AS since"

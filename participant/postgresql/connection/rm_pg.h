@@ -1,4 +1,4 @@
-/* rm_pg: PostgreSQL (13 or later) as a resource manager. This header has what its files share:
+/* rm_pg: PostgreSQL (13 or later) as a resource manager. This header declares what these files share:
  *
  *   rm_pg.c            the table of operations, opening and closing
  *   rm_pg_session.c    a new connection: where to connect, and what to ask the server first
@@ -22,11 +22,9 @@
  *   rm_pg_identity.c   which database it is
  *   rm_pg_blocking.c   a connection for a thread that waits for its answers
  *
- * A job waits in the pool (rm_pool.h) until start() gives it a connection, on which it sends something.
- * replied() gets the results, and either sends again or gives the connection back. dropped() is called if the
- * connection breaks, or if there is none. PostgreSQL 15 manual: libpq, "Asynchronous Command Processing",
- * "Pipeline Mode".
- */
+ * A job waits in the pool (rm_pool.h) for a connection. Then its start() sends a request. replied() gets the
+ * results, and either sends again or gives the connection back. dropped() is called if the connection breaks,
+ * or if there is none. PostgreSQL 15 manual: libpq, "Asynchronous Command Processing", "Pipeline Mode". */
 #ifndef ASSENT_RM_PG_H
 #define ASSENT_RM_PG_H
 
@@ -74,22 +72,22 @@ struct pg_wrong_names {
     "name the primary in the resource's settings, or all servers and target_session_attrs=read-write; " \
     "read from a standby on a connection that is not enlisted"
 
-/* SQL, after PG_OWN_NAMES: whether the settings of the agent's role keep this session from waiting for a
+/* SQL that needs PG_OWN_NAMES: whether the settings of the agent's role keep this session from waiting for a
  * synchronous standby, or from getting a warning when the server stops waiting. */
 #define PG_SKIPS_STANDBY                                                   \
     "(current_setting('synchronous_commit') NOT IN ('on', 'remote_apply')" \
     " OR current_setting('client_min_messages') IN ('error', 'fatal', 'panic'))"
 
-/* SQL that must be followed by a gid: the row of a prepared transaction. Its columns are the owner, the 32-bit
- * xid, the end of the snapshot, which completes the xid, whether it is in this database, and whether the owner
- * may be a superuser. */
+/* SQL that selects a prepared transaction; append the quoted gid. The columns are: its owner, its 32-bit xid,
+ * the snapshot's xmax (to widen the xid to 64 bits), whether it is in this database, and whether the owner may
+ * be a superuser. */
 #define PG_PREPARED_ROW                                                                         \
     "SELECT owner, transaction, pg_catalog.pg_snapshot_xmax(pg_catalog.pg_current_snapshot())," \
     " database OPERATOR(pg_catalog.=) pg_catalog.current_database(), " PG_MAY_BE_SUPERUSER(     \
         "owner") " FROM pg_catalog.pg_prepared_xacts WHERE gid OPERATOR(pg_catalog.=) "
 
-/* A printf format, to be used with TXID_TRIAL. It follows the group's prefix in the gid of the empty branch
- * that the agent prepares in order to wait for the standby (rm_pg_standby.c). */
+/* A part of the gid of the empty branch that the agent prepares to wait for the standby (rm_pg_standby.c). It
+ * follows the group's prefix, and is a printf format that takes TXID_TRIAL. */
 #define PG_WAIT_NAME "2-%" PRIu64 "-"
 
 /* The results of the last request, one for each statement, in order. They are cleared after replied(). */
@@ -101,8 +99,8 @@ struct pg_reply {
 struct pg_request {
     bool begin;
     const struct rm_statement *statement; /* the application's statement; may be NULL */
-    /* The gid, if the branch must be prepared. The request then also asks for PG_PROOF_COLUMNS, sends PREPARE
-     * TRANSACTION, and after it DISCARD ALL. NULL: the branch is not prepared. */
+    /* The gid under which to prepare the branch, or NULL. If it is set, the request also selects
+     * PG_PROOF_COLUMNS, and then sends PREPARE TRANSACTION and DISCARD ALL. */
     const char *prepare;
 };
 
@@ -112,7 +110,7 @@ struct pg_job {
     bool sets_role;
     void (*start)(struct pg_job *job, struct pg_conn *c);
     void (*replied)(struct pg_job *job, struct pg_conn *c, const struct pg_reply *reply);
-    /* Gets one row at a time, if the request asks for that. */
+    /* Receives each row of an application's statement. NULL in jobs that run none. */
     void (*row)(struct pg_job *job, const PGresult *row);
 };
 
@@ -122,8 +120,8 @@ struct pg_rm {
     struct pg_growth growth;
     struct pg_wrong_names wrong_names;
     char prefix[GID_SIZE]; /* the prefix of this group's gids, from the last list(); "": not known yet */
-    /* `user`: the agent's role, according to the newest connection. `owner`: the role that prepared the
-     * application's branch that was finished last. */
+    /* `user`: the agent's role, according to the newest connection. `owner`: the role that the agent last took
+     * on to finish a direct branch. */
     char user[PG_USER_SIZE], owner[PG_USER_SIZE];
     /* The only role besides the agent's that has prepared transactions in this database; "": not known. */
     char sole_owner[PG_USER_SIZE];
@@ -151,13 +149,13 @@ struct pg_conn {
     struct pg_job *job; /* gets the results of the request in flight: the pool's job, or `own` */
     struct pg_job own;  /* the job that opens or cleans the connection */
     bool in_flight, one_row;
-    char role[PG_USER_SIZE];    /* the role that is set; "": the agent's own */
+    char role[PG_USER_SIZE];    /* the role from SET ROLE; "": the agent's own */
     bool cancelled;             /* a cancel request may still be on its way, and must not hit another job */
     bool gave_up;               /* the server stopped waiting for its standby too early */
     unsigned syncs, statements; /* sync points and statements that the server has not answered yet */
     struct pg_reply reply;
-    /* Counts of received bytes, from which rm_pg_flood.c measures a row: at the statement's start, at its last
-     * result, and up to now (`waited`, only for a Unix socket). */
+    /* Bytes received on the connection, from which rm_pg_flood.c measures rows: the total when the statement
+     * began, at its last result, and now (`waited`, kept only for a Unix socket). */
     uint64_t statement_at, result_at, waited;
     size_t blocks;                   /* memory_large_blocks() before input was read, plus 1; 0: not measured */
     bool bulky;                      /* libpq's input buffer has grown for a large row */
@@ -195,7 +193,7 @@ void rm_pg_conn_release(struct pg_conn *c, bool clean);
 /* Takes the reply to RESET ROLE or DISCARD ALL. Returns true if the connection has the agent's role again.
  * Otherwise it closes the connection and drops its job. */
 bool rm_pg_conn_take_reset(struct pg_conn *c, const struct pg_reply *reply);
-/* Asks the server to stop the present statement. This is done in a thread, because libpq blocks there. */
+/* Asks the server to cancel the running statement. A thread sends the request, because PQcancel() blocks. */
 void rm_pg_conn_cancel(struct pg_conn *c);
 
 /* large rows: rm_pg_flood.c */
@@ -228,13 +226,13 @@ void rm_pg_session_connect(struct rm_conn *conn);
  * pid that libpq got when it connected. */
 bool rm_pg_pooler_is_between(const PGconn *pg, const char *pid);
 /* Finds out whether the pooler shares sessions, and describes the result in `text`. It blocks for a few seconds
- * at most. Unless `again` is set, it ends one of its own sessions. */
+ * at most. The full probe ends one of its own sessions; `again` skips that step. */
 enum pg_pooler rm_pg_pooler_probe(const char *settings, bool again, char *text, size_t size);
 /* Returns true if the connection may be used now. Returns false while the agent probes the pooler's mode;
  * rm_pg_conn_ready() or rm_conn_lost() follows later. */
 bool rm_pg_pooler_allows(struct pg_conn *c, const char *pid);
-/* Must be called several times a second. From time to time it examines the pooler again. If the pooler shares
- * sessions by now, all connections are closed. */
+/* Must be called several times a second. Probes the pooler again from time to time, and closes all connections
+ * if it has begun to share sessions. */
 void rm_pg_pooler_tick(struct rm_pool *pool);
 
 /* a thread's own connection: rm_pg_blocking.c */
@@ -264,7 +262,7 @@ struct pg_question {
     bool (*answer)(const struct pg_conn *c, const struct pg_reply *reply, rm_text_cb done, void *arg);
 };
 
-/* Sends the question ahead of waiting jobs. It must be a constant, and must not change the session. */
+/* Sends the question ahead of waiting jobs. `question` must be static, and must not change the session. */
 void rm_pg_ask(struct rm *rm, const struct pg_question *question, rm_text_cb done, void *arg);
 
 /* small helpers: rm_pg_result.c */
@@ -284,14 +282,14 @@ const char *rm_pg_text(const PGresult *r, int column);
 bool rm_pg_is_true(const PGresult *r, int column);
 /* Makes the proof for a vote from a row of PG_PROOF_COLUMNS. */
 void rm_pg_proof_of_vote(const struct pg_conn *c, const PGresult *r, char out[PROOF_LIMIT + 1]);
-/* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". If `epoch` is NULL that part is missing;
- * if `xid` is NULL the proof is empty. Prepared branches have other proofs: their xid is on the disk, and needs
- * no epoch. */
+/* Makes the proof for a commit in one phase, "xid=<n> epoch=<when>". The epoch (pg_incarnation()) reveals a
+ * crash, after which the xid may be reused; a prepared branch's xid is on disk and needs none. A NULL `epoch`
+ * is left out. If `xid` is NULL, the proof is empty. */
 void rm_pg_proof_format_one_phase(const char *xid, const char *epoch, char out[PROOF_LIMIT + 1]);
 /* Parses a proof from rm_pg_proof_format_one_phase(). `epoch` is empty if the proof has none. Returns false for
  * any other text. */
 bool rm_pg_proof_parse_one_phase(const char *proof, char xid[PG_XID_SIZE], char epoch[PG_EPOCH_SIZE]);
-/* Makes the proof for a row like PG_PREPARED_ROW. `snapshot_end` completes the 32-bit xid. The proof has no
+/* Makes the proof for a row like PG_PREPARED_ROW. `snapshot_end` widens the xid to 64 bits. The proof has no
  * LSN, because pg_prepared_xacts does not show one. */
 void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const char *snapshot_end,
                              char out[PROOF_LIMIT + 1]);
@@ -316,8 +314,8 @@ enum pg_standby rm_pg_standby_replied(struct pg_conn *c, const struct pg_reply *
 
 /* failover: rm_pg_lineage.c */
 
-/* Checks that the vote's xid still means the same transaction on this server. Returns the reason if it does
- * not, and otherwise NULL. Sets *ask if the timeline has changed; then rm_pg_lineage_question() must decide. */
+/* Returns why the vote's xid does not mean the same transaction on this server, or NULL if nothing says so.
+ * Sets *ask if the timeline has changed; then rm_pg_lineage_question() must decide. */
 const char *rm_pg_lineage(const struct pg_conn *c, const struct pg_proof *vote, bool *ask,
                           char text[TEXT_LIMIT + 1]);
 /* The SQL that asks for the history of the timeline that the server is on. */

@@ -62,7 +62,7 @@ static void conn_keep(struct pg_conn *c, PGresult *r)
     c->reply.results[c->reply.n++] = r;
 }
 
-/* Takes one result. False: none is available now, or the connection is gone. */
+/* Takes one result. Returns false if the reply is complete or the connection is gone. */
 static bool conn_take(struct pg_conn *c)
 {
     PGresult *r = PQgetResult(c->pg);
@@ -222,8 +222,8 @@ static int conn_put_statement(struct pg_conn *c, const struct rm_statement *s, b
     return ok == 1 && first ? PQsetSingleRowMode(c->pg) : ok;
 }
 
-/* DISCARD ALL must be alone in its transaction. PREPARE TRANSACTION ends the previous one, so it needs no sync,
- * which would cost another packet in each direction. */
+/* Adds the proof query, PREPARE TRANSACTION and DISCARD ALL to a pipeline. DISCARD ALL must be alone in its
+ * transaction, but PREPARE ends the previous one. That saves a sync, which costs a packet each way. */
 static int conn_put_prepare(struct pg_conn *c, const char *gid)
 {
     char sql[GID_SIZE + 32];

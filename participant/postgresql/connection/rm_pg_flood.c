@@ -2,8 +2,7 @@
  *
  * libpq reads a whole row into memory before it hands it out, and keeps that memory until the connection is
  * closed. As soon as it knows the size of a row, it allocates memory for all of it. The functions here notice
- * that before the memory is filled. If a row was merely large, its connection is not used for another branch.
- */
+ * that before the memory is filled. After a large row within the limit, the connection is not reused. */
 #include <string.h>
 #include <sys/ioctl.h>
 
@@ -15,12 +14,12 @@ enum {
     PG_ROW_MAX_BYTES = ROWS_LIMIT + (1 << 20), /* bytes that may arrive without a complete result */
     ROW_LARGE = 1 << 20,
     PG_STATEMENT_LARGE_BYTES = 1 << 20,
-    ROW_BEGUN = 4096, /* below this many bytes, memory use is not measured */
+    ROW_BEGUN = 4096, /* memory use is measured only after this many bytes of a row */
     PG_GROWTH_MAX_BYTES =
         24 << 20, /* libpq's buffer takes 16 MiB for the largest valid row, and then doubles */
 };
 
-/* How many bytes have arrived on the connection. On a local socket, adds up what was waiting at each call. */
+/* Returns the bytes received so far. On a Unix socket, it adds up the bytes that were unread at each call. */
 static uint64_t received(struct pg_conn *c)
 {
     struct silence s;

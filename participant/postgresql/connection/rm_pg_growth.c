@@ -19,7 +19,7 @@ void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms)
     g->finished = 0;
 }
 
-/* Ideally the newest connection raised the rate by 1/have. It was worth opening if it achieved half of that. */
+/* Whether the newest connection raised the rate by at least half of the ideal gain, which is 1/have. */
 static bool was_worth_it(const struct pg_growth *g, unsigned rate, unsigned have)
 {
     return g->rate == 0 || rate >= g->rate + g->rate / (2 * have);

@@ -1,13 +1,12 @@
 /* rm_pg_growth: decides how many connections to open, so that a PostgreSQL server finishes prepared branches as
- * fast as possible. Pure.
+ * fast as possible. No I/O or clock.
  *
  * Several commits share a forced write. So on a slow disk each additional connection makes recovery faster, up
  * to dozens. But if the server is short of processors, the connections only wait for each other's locks: with
- * 20,000 prepared transactions, 16 connections take twice the processor time of 4. And the more is prepared,
- * the longer it takes to start a session: up to a second with a hundred thousand, in which the server finishes
- * no branch either. So after the first few, connections are opened one at a time, and the next one only if the
- * last one was worth it.
- */
+ * 20,000 prepared transactions, 16 connections take twice the processor time of 4. Starting a session also gets
+ * slower: with 100,000 prepared transactions it takes up to a second, during which the server finishes no
+ * branch. So after the first few, connections are opened one at a time, and only if the previous one raised the
+ * rate enough. */
 #ifndef ASSENT_RM_PG_GROWTH_H
 #define ASSENT_RM_PG_GROWTH_H
 
@@ -24,8 +23,8 @@ struct pg_growth {
 
 /* Records that a new connection is usable, and took connect_ms to open. */
 void pg_growth_connected(struct pg_growth *g, uint64_t now, uint64_t connect_ms);
-/* Returns how many connections to open now. `have` are usable already. `waiting` branches need one, and the
- * oldest of them has waited for `wait_ms`. */
+/* Returns how many connections to open now. `have` is the number of usable ones. `waiting` is the number of
+ * branches that need one, and `wait_ms` the longest wait among them. */
 unsigned pg_growth_wanted(struct pg_growth *g, uint64_t now, unsigned have, unsigned waiting, uint64_t wait_ms);
 
 /* Like pg_growth_wanted(), but for branches that execute statements and so keep their connections longer. */

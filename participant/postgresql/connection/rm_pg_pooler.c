@@ -6,14 +6,13 @@
  * the agent refuses it. No pooler says in which mode it works. So the agent opens two connections and watches
  * what happens:
  *
- *     both have the same session, or one has another than before  shared
+ *     both have the same session, or one's session changes        shared
  *     otherwise the agent ends the first one's session while it is idle, and
- *       - the connection breaks, or its next statement fails      its own: no other takes its place
+ *       - the connection breaks, or its next statement fails      not shared
  *       - the next statement works, in another session            shared
  *
  * The second step catches poolers that the first one misses: those with several processes that have one idle
- * session each, and those that prefer to give a client the session that it had before.
- */
+ * session each, and those that prefer to give a client the session that it had before. */
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -150,9 +149,8 @@ static enum pg_pooler probe_once(struct pooler_probe *l)
     return verdict == PG_POOLER_KEEPS && !l->again ? probe_after_end(l) : verdict;
 }
 
-/* If sessions are shared, another agent's probe may end the session that this one is using, so a failed probe
- * is repeated. If every try fails after ending its session, the pooler keeps sessions and is only slow to
- * notice their end. */
+/* Repeats a failed probe, because with shared sessions another agent's probe may end the session in use. If
+ * every try fails after ending its session, the pooler keeps sessions and is only slow to notice their end. */
 static enum pg_pooler probe_with_retries(struct pooler_probe *l)
 {
     const struct pg_blocking new = rm_pg_blocking_new(POOLER_MS);

@@ -103,8 +103,8 @@ void rm_pg_proof_of_prepared(const struct pg_conn *c, const char *xid32, const c
     if (xid32 == NULL || snapshot_end == NULL)
         return;
     end = strtoull(snapshot_end, NULL, 10);
-    /* Every xid that is still running is less than 2^31 away from the snapshot's end. It may be greater than
-     * the end, which only says how far the finished transactions go. */
+    /* Widens the xid to 64 bits. A running xid is less than 2^31 away from the snapshot's xmax. It may be
+     * greater, because xmax only follows the newest finished transaction. */
     xid = end + (uint64_t)(int64_t)(int32_t)((uint32_t)strtoul(xid32, NULL, 10) - (uint32_t)end);
     snprintf(p.xid, sizeof p.xid, "%" PRIu64, xid);
     pg_proof_format(&p, out);

@@ -3,10 +3,10 @@
 #ifndef ASSENT_RM_PG_RIGHTS_H
 #define ASSENT_RM_PG_RIGHTS_H
 
-/* SQL that can precede the agent's own statements. Other roles may create functions and operators, for example
+/* SQL that makes the agent's own statements safe. Other roles may create functions and operators, for example
  * in the schema public. If one of them fits the arguments better than PostgreSQL's own, it would run with the
  * agent's rights. So in each statement of its own the agent either qualifies all names, those of operators too,
- * or puts this before it, in the same string for rm_pg_send(). The setting lasts for that string, and adds a
+ * or starts with this macro, in the same string for rm_pg_send(). The setting lasts for that string, and adds a
  * first result to the reply. Applications' statements run without it, as they would without an agent. */
 #define PG_OWN_NAMES "SET LOCAL search_path = pg_catalog, pg_temp; "
 
@@ -16,13 +16,13 @@
     "CASE WHEN pg_catalog.current_setting('server_version_num')::int OPERATOR(pg_catalog.>=) 160000 THEN " \
     "'SET' ELSE 'MEMBER' END"
 
-/* SQL, after PG_OWN_NAMES: whether the agent may take on at least one role that can be an application's. */
+/* SQL that needs PG_OWN_NAMES: whether the agent may SET ROLE to any role other than its own and pg_*. */
 #define PG_MAY_BECOME_SOME                                                                                \
     "EXISTS (SELECT FROM pg_roles WHERE NOT starts_with(rolname, 'pg_') AND rolname <> current_user AND " \
     "pg_has_role(oid, " PG_MAY_BECOME "))"
 
-/* SQL, after PG_OWN_NAMES: whether the agent may see and end the sessions of all roles except superusers. If
- * not, it can end only sessions of the roles that it may take on. */
+/* SQL that needs PG_OWN_NAMES: whether the agent may see and end the sessions of all roles except superusers.
+ * If not, it can end only sessions of the roles that it may take on. */
 #define PG_MAY_END                                                                      \
     "(SELECT bool_and(pg_has_role(r, 'USAGE')) FROM unnest(ARRAY['pg_signal_backend', " \
     "'pg_read_all_stats']::name[]) r)"
@@ -34,9 +34,9 @@
     "make %.100s a member of the applications' roles; or GRANT pg_signal_backend, pg_read_all_stats TO it, " \
     "as sql/setup-postgresql.sql does"
 
-/* SQL, after PG_OWN_NAMES: whether the agent may read the history of timelines, with the function that
- * sql/setup-postgresql.sql creates. The owners of the function and of its schema must be allowed to read that
- * file themselves. Otherwise somebody else may have made the function, and the agent never calls it, because it
+/* SQL that needs PG_OWN_NAMES: whether the agent may read the history of timelines, with the function that
+ * sql/setup-postgresql.sql creates. The owners of the function and of its schema must themselves be allowed to
+ * read files. Otherwise somebody else may have made the function, and the agent never calls it, because it
  * would run with the agent's rights. */
 #define PG_READS_HISTORY                                                                \
     "EXISTS (SELECT FROM pg_proc p JOIN pg_namespace n ON n.oid = p.pronamespace"       \
@@ -44,8 +44,8 @@
     " AND has_function_privilege(n.nspowner, 'pg_read_file(text)', 'EXECUTE')"          \
     " AND has_function_privilege(p.proowner, 'pg_read_file(text)', 'EXECUTE')"          \
     " AND has_schema_privilege(n.oid, 'USAGE') AND has_function_privilege(p.oid, 'EXECUTE'))"
-/* SQL, after PG_OWN_NAMES: whether the setup script ran but could not create assent.timeline_history(), as on a
- * managed server. */
+/* SQL that needs PG_OWN_NAMES: whether the setup script ran but could not create assent.timeline_history(), as
+ * on a managed server. */
 #define PG_HAS_NO_HISTORY                                                          \
     "EXISTS (SELECT FROM pg_namespace n WHERE n.nspname = 'assent' AND NOT EXISTS" \
     " (SELECT FROM pg_proc p WHERE p.pronamespace = n.oid AND p.proname = 'timeline_history'))"
@@ -68,9 +68,9 @@
     "finish them as a superuser: txadmin show has the statement for each. Let applications work as roles " \
     "that are not superusers"
 
-/* SQL, after PG_OWN_NAMES and "WITH mine", which has the group's rows of pg_prepared_xacts. It gives two
- * columns with the owners whose branches the agent can't finish: roles that can be granted to it, and
- * superusers. */
+/* PG_FOREIGN_OWNERS is SQL for two columns with the owners whose branches the agent cannot finish: roles that
+ * can be granted to it, and superusers. It needs PG_OWN_NAMES, and a WITH query `mine` with the group's rows of
+ * pg_prepared_xacts. */
 #define PG_FOREIGN_OWNER "NOT pg_has_role(owner, " PG_MAY_BECOME ") AND "
 #define PG_FOREIGN_OWNERS                                                                                  \
     "(SELECT string_agg(DISTINCT quote_ident(owner), ', ') FROM mine"                                      \

@@ -85,8 +85,8 @@ static void session_step(uv_poll_t *handle, int status, int events)
         rm_conn_lost(&c->base, "cannot watch its socket");
 }
 
-/* The operator's settings can override the keys before "dbname", but not those after it. `hosts` and
- * `addresses` come from a look-up; NULL: the settings say where to connect. */
+/* Starts to connect. The operator's settings override the keys before "dbname", but not those after it. `hosts`
+ * and `addresses` come from a DNS look-up; if they are NULL, the settings say where to connect. */
 static PGconn *session_dial(const char *settings, const char *hosts, const char *addresses)
 {
     const char *keys[] = {"fallback_application_name",

@@ -2,20 +2,19 @@
  *
  * Normally PREPARE and COMMIT PREPARED answer only when the standby has them, too. But on a cancel, on a
  * timeout or at a restart the server stops waiting early. Then it answers with success and a warning, or not at
- * all, and has done its own part. pg_prepared_xacts and pg_xact_status() show that part as well, even while the
- * server still waits. A failover would undo it. So if the agent has learned a result in any other way than from
- * an answer without this warning, the result counts only when the standby has all that the server has written
- * up to now:
+ * all, although the change is done locally. pg_prepared_xacts and pg_xact_status() also show the local state,
+ * even while the server still waits. A failover would undo the change. So the agent trusts only an answer
+ * without that warning. Any other result counts only once the standby has all that the server has written so
+ * far:
  *
  *     is there a standby? ─▶ no: nothing more to do
  *      └─▶ prepare an empty branch, and roll it back; the rollback waits for the standby
  *           └─▶ no room for a prepared transaction: create and remove a large object instead
  *
  * Consumers of logical decoding see nothing of the empty branch, and an empty transaction for the large object.
- * If the server dies between the two steps, recovery rolls the branch back, because it has the name of a trial
+ * If the server dies between the two steps, recovery rolls the branch back, because its name has TXID_TRIAL
  * (txid.h). statement_timeout limits the wait, because it interrupts ROLLBACK PREPARED. It does not interrupt
- * PREPARE or COMMIT; their sessions would go on waiting after the agent has given up.
- */
+ * PREPARE or COMMIT; their sessions would go on waiting after the agent has given up. */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>

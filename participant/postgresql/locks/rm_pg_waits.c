@@ -1,5 +1,5 @@
-/* rm_pg_waits: says which sessions of a PostgreSQL database wait for which; see rm_waits.h. Every role may read
- * this. Only the statements' texts need pg_read_all_stats. */
+/* rm_pg_waits: says which sessions of a PostgreSQL database wait for which; see rm_waits.h. Any role may run
+ * the query. Only the statements' texts need pg_read_all_stats. */
 #include <stdio.h>
 
 #include "participant/postgresql/connection/rm_pg.h"
@@ -11,8 +11,8 @@ enum { RESULT_SERVER = 2, RESULT_WAITS };
  * same lock in a conflicting mode (PostgreSQL 15 manual, "Conflicting Lock Modes").
  *
  * Reading pg_locks stops the lock manager and copies every lock, so the query does it only if a session waits.
- * Without pg_read_all_stats it cannot know that, and backend_type is null. It omits the types of locks that are
- * held only for a moment: two samples can both show such a wait although the statement makes progress. */
+ * Without pg_read_all_stats it cannot see that (backend_type is null), and reads anyway. It omits lock types
+ * that are held only briefly: two samples can show such a wait although the statement makes progress. */
 static const char pg_waits_sql[] = PG_OWN_NAMES
     "SET LOCAL jit = off;"
     " SELECT extract(epoch FROM pg_postmaster_start_time());"

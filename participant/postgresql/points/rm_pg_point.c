@@ -26,16 +26,16 @@ static const char check_sql[] = PG_OWN_NAMES
     " WHEN NOT " PG_LOGS_FOR_POINTS " THEN 'wal_level is minimal; set it to replica and restart the server'"
     " WHEN NOT " PG_MAY_CREATE_POINTS " THEN $$" PG_POINTS_TEXT "; " PG_POINTS_REMEDY "$$ END))";
 
-/* pg_create_restore_point() does not flush its record. With an xid the transaction's commit does, and also
- * waits for a synchronous standby. */
+/* pg_create_restore_point() does not flush its record. So the query takes an xid, which makes its commit flush
+ * the WAL and wait for a synchronous standby. */
 #define MARK_SQL                                                                                         \
     PG_OWN_NAMES "SET LOCAL synchronous_commit = on;"                                                    \
                  " SELECT json_build_object('lsn', lsn, 'wal_file', pg_walfile_name(lsn), 'timeline',"   \
                  " ('x' || left(pg_walfile_name(lsn), 8))::bit(32)::bigint::text), pg_current_xact_id()" \
                  " FROM pg_create_restore_point('%s') lsn"
 
-/* ◆ No query may follow BEGIN here: the transaction's first query takes its snapshot. The timeouts are looked
- * up because not every version has both. */
+/* ◆ No query may follow BEGIN here: the transaction's first query takes its snapshot. The two timeouts are
+ * switched off through pg_settings, because not every version has both. */
 static const char reserve_sql[] =
     "BEGIN; " PG_OWN_NAMES "SELECT set_config(name, '0', false) FROM pg_settings"
     " WHERE name IN ('idle_in_transaction_session_timeout', 'transaction_timeout');"

@@ -4,7 +4,7 @@
 
 #include "participant/postgresql/connection/rm_pg.h"
 
-/* SQL, after PG_OWN_NAMES: the two conditions for a restore point on a primary. */
+/* SQL that needs PG_OWN_NAMES: the two conditions for a restore point on a primary. */
 #define PG_LOGS_FOR_POINTS "current_setting('wal_level') <> 'minimal'"
 #define PG_MAY_CREATE_POINTS "has_function_privilege('pg_create_restore_point(text)', 'EXECUTE')"
 #define PG_POINTS_TEXT "the agent's role may not call pg_create_restore_point()"
