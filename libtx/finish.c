@@ -11,8 +11,8 @@ enum {
 
 /* Running operations on branches */
 
-/* The prepared branch is busy: another session, usually an agent's, works on it at this moment. Tries again
- * soon, and leaves the branch to the agents after BUSY_MS. */
+/* Another database session, usually an agent's, is working on the prepared branch. Tries again soon, and leaves
+ * the branch to the agents after BUSY_MS. */
 static void finish_busy(struct txn_branch *b, enum branch_op op)
 {
     uint64_t now = call_now_ms();
@@ -145,9 +145,8 @@ static bool finish_step_rollback(struct finish *f)
     return true;
 }
 
-/* Asks the coordinator to abort, so that agents finish the remaining branches. If a server has refused a
- * rollback, it is up and its agent can soon report the branch's outcome, so the client waits for that
- * report. */
+/* Asks the coordinator to abort, so that agents finish the remaining branches. A server that has refused a
+ * rollback is up, so its agent can soon report the outcome, and the client waits for that. */
 static void finish_enter_hand_over(struct finish *f)
 {
     enum wire_wait wait = finish_refused(f) ? WAIT_COMPLETED : WAIT_DECIDED;
@@ -168,9 +167,9 @@ static bool finish_rolled_back(const struct finish *f)
     return false;
 }
 
-/* ◆ A restored group does not presume ABORT for a session from before the restore; an operator decides. If one
- * branch is rolled back, nobody commits the others. But if all may still be prepared, the operator may commit
- * them. */
+/* ◆ A restored group does not presume ABORT for a session from before the restore; an operator decides. The
+ * operator may commit if all branches are still prepared. So the outcome is in doubt unless one is rolled
+ * back. */
 static void finish_not_handed_over(struct finish *f, const struct tx_error *e)
 {
     if (f->code == TX_EROLLBACK && !finish_rolled_back(f))
@@ -223,8 +222,8 @@ static void finish_enter_over(struct finish *f)
         f->code = err_set(&f->error, f->ended.code, "rolled back, but not all of it: %s", f->ended.msg);
 }
 
-/* `enter` begins a phase. `step` runs when no branch is busy; it returns false if the phase waits for an
- * answer. */
+/* `enter` begins a phase. `step` runs when no branch has an operation in progress; it returns false if the
+ * phase still waits for an answer. */
 static const struct {
     void (*enter)(struct finish *f);
     bool (*step)(struct finish *f);
@@ -311,7 +310,7 @@ size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bo
     return n;
 }
 
-/* Ends the sessions of prepared branches that only their own session can finish, so that agents can take over.
+/* Disconnects prepared branches that only their own database session can finish, so agents can take over.
  */
 static void finish_leave(struct finish *f)
 {
@@ -331,8 +330,8 @@ static void finish_let_go(struct finish *f)
     }
 }
 
-/* Reports at once that the direct branches are finished, because a snapshot may hold up all commits until the
- * leader knows this. */
+/* Reports to the leader at once that the direct branches are finished, because a snapshot may hold up all
+ * commits until then. */
 static void finish_report_resolved(struct finish *f)
 {
     const struct wire_message m = {.type = WIRE_RESOLVED, .outcome = {f->txn->id}};
@@ -341,8 +340,8 @@ static void finish_report_resolved(struct finish *f)
         call_end(&f->call);
 }
 
-/* Releases the transaction's named locks. Its acknowledgement would do that too, but later, and a change of
- * leaders can lose it. */
+/* Releases the transaction's named locks. Acknowledging the transaction would release them too, but later, and
+ * a change of leaders can lose an acknowledgement. */
 static void finish_unlock(struct finish *f, bool resolved)
 {
     const struct wire_message m = {.type = WIRE_LOCK,
@@ -352,9 +351,9 @@ static void finish_unlock(struct finish *f, bool resolved)
         resends_add(&f->txn->client->session.resends, &m);
 }
 
-/* Acknowledges every transaction whose outcome the caller knows. A commit in one phase is acknowledged even if
- * its outcome is unknown: the ledger has no record of it, and must not presume an abort. Reports a transaction
- * as resolved if the coordinator knows it and this client has finished all its direct branches. */
+/* Acknowledges the transaction if the caller knows its outcome. A one-phase commit is acknowledged even if its
+ * outcome is unknown: the ledger has no record of it, and must not presume an abort. Also reports the
+ * transaction as resolved if the coordinator knows it and this client has finished all its direct branches. */
 void finish_release(struct finish *f)
 {
     bool prepared = f->asked && f->n_prepared > 0;

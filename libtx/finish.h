@@ -48,8 +48,8 @@ struct finish {
     bool asked;               /* a coordinator may have taken a request to decide or to stage */
     bool completed;           /* the coordinator has reported that all branches are finished */
     bool report_at_once;      /* the leader wants WIRE_RESOLVED as soon as the direct branches are finished */
-    bool calling;             /* `call` is open */
-    enum wire_wait wait;      /* what the open call waits for */
+    bool calling;             /* `call` has started, and needs call_end() */
+    enum wire_wait wait;      /* when the coordinator must answer the request in `call` */
     uint64_t again_ms;        /* PHASE_AWAIT: when to ask again; 0: never */
     size_t n_prepared, n_committed;
     struct call call;
@@ -64,11 +64,11 @@ void finish_rollback(struct finish *f, struct txn *t);
  * are set, the connections are free, and the caller must call finish_release(). */
 bool finish_step(struct finish *f);
 
-/* Says what finish_step() waits for besides its waiter: fills in descriptors (at most BRANCH_LIMIT, returns
- * their number) and a time. Sets *calling if it also waits for a coordinator or an agent. */
+/* Says what to poll for before the next finish_step(): fills in `fds` (at most BRANCH_LIMIT, returns their
+ * number) and *until_ms. Sets *calling if the transaction also waits for a coordinator or an agent. */
 size_t finish_wants(struct finish *f, struct pollfd *fds, uint64_t *until_ms, bool *calling);
 
-/* Passes the acknowledgements for this transaction to the session, and ends the open call. */
+/* Lets go of the connections, ends any open call, and acknowledges the transaction unless it is in doubt. */
 void finish_release(struct finish *f);
 
 #endif

@@ -5,8 +5,8 @@
 #include "libtx/shared/log/crash.h"
 
 enum {
-    /* The last part of the commit timeout, reserved to ask only for the decision if the branches are slow to
-     * finish. */
+    /* If remote branches are slow to finish, the client uses this last part of the commit timeout to ask for
+     * the decision alone. */
     DECIDED_MS = 1000,
     AWAIT_PAUSE_MS = 100,
 };
@@ -20,8 +20,8 @@ static bool finish_was_prepared(const struct txn_branch *b)
                                         b->state == BRANCH_COMMITTED || b->state == BRANCH_LEFT);
 }
 
-/* Returns the branch's proof, or NULL if it has none or its vote was lost. Such a branch may never have been
- * prepared, so after a crash its xid may belong to another transaction. */
+/* Returns the branch's proof, or NULL if it has none or its vote was lost. A branch whose vote was lost may
+ * never have been prepared, so after a crash its xid may belong to another transaction. */
 static const char *finish_proof(const struct txn_branch *b)
 {
     return b->state == BRANCH_UNKNOWN || *b->proof == '\0' ? NULL : b->proof;
@@ -171,9 +171,9 @@ static void finish_session_gone(struct finish *f, const struct tx_error *e)
 }
 
 /* No decision arrived. If no coordinator can have taken the request, nobody can have decided to commit, so the
- * transaction is rolled back. If only completion took too long, asks for the decision alone. Otherwise the
- * outcome is in doubt, and the client keeps asking in the background: perhaps no coordinator has heard of this
- * transaction, and then nobody else would ever decide it. */
+ * transaction is rolled back. If a request that also waited for the branches timed out, asks for the decision
+ * alone. Otherwise the outcome is in doubt, and the client keeps asking in the background: perhaps no
+ * coordinator has heard of this transaction, and then nobody else would ever decide it. */
 static void finish_undecided(struct finish *f, int rc, const struct tx_error *e)
 {
     if (!f->asked) {
@@ -280,8 +280,8 @@ bool finish_step_decide(struct finish *f)
 
 /* PHASE_CARRY_OUT and PHASE_AWAIT */
 
-/* Commits a prepared branch, or leaves it to the agents if the caller does not wait for it. A session that must
- * finish its branch itself does so in any case. */
+/* Commits a prepared branch, or leaves it to the agents if the caller does not wait for it. But it always
+ * commits a branch that only its own database session can finish (MariaDB). */
 static void finish_carry_out(struct finish *f, struct txn_branch *b)
 {
     if (f->when == TXN_DECISION_LOGGED && b->driver->leave == NULL)

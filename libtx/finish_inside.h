@@ -23,13 +23,13 @@ size_t finish_count(const struct finish *f, enum branch_kind kind, enum branch_s
 /* Counts the remote branches that take part. They stay ACTIVE in this process: the coordinator asks their
  * agents to prepare and finish them. */
 size_t finish_remote(const struct finish *f);
-/* Returns whether a direct branch can be prepared without asking first whether it wrote. */
+/* Returns whether `b` is a direct branch that is known or expected to have written, so OP_ASK is needless. */
 bool finish_writes(const struct finish *f, struct txn_branch *b);
 void finish_start(struct finish *f, struct txn_branch *b, enum branch_op op);
-/* Sets the result. If it is called several times, the first reason stays. */
+/* Sets f->code and f->error, unless an earlier failure has set them. */
 void finish_fail(struct finish *f, int code, const char *why);
 void finish_fail_branch(struct finish *f, const struct txn_branch *b);
-/* Keeps the first certain heuristic outcome, or else the first possible one. */
+/* Copies the branch's cause to f->ended if it is the first TX_EHEURISTIC, or else the first TX_EHAZARD. */
 void finish_note_ended(struct finish *f, const struct txn_branch *b);
 
 /* Defined in finish_look.c */
@@ -66,7 +66,7 @@ void finish_request(struct finish *f, enum verdict verdict, enum wire_wait wait,
 /* Sends WIRE_DECIDE with this verdict to the coordinator. After an error nothing was sent. */
 int finish_ask(struct finish *f, enum verdict verdict, enum wire_wait wait, bool agents_finish,
                uint64_t deadline_ms, struct tx_error *e);
-/* Takes the answer: sets verdict, completed, heuristic and `reason` (TEXT_LIMIT + 1 bytes), and ends the call.
+/* Stores the answer to finish_ask() in `f`, and its text in `reason` (TEXT_LIMIT + 1 bytes). Ends the call.
  */
 int finish_answer(struct finish *f, char *reason, struct tx_error *e);
 /* Ends the call that finish_ask() began. `rc` is the call's result. */

@@ -92,7 +92,7 @@ void finish_enter_confirm(struct finish *f)
         finish_enter(f, PHASE_DECIDE);
 }
 
-/* The transaction is committed. Reports this to the coordinators in the background, so that agents commit the
+/* The transaction is committed. Sends COMMIT to the coordinators in the background, so that agents commit the
  * branches. If this client dies first, recovery finds the outcome by itself. */
 static void finish_report_commit(struct finish *f)
 {

@@ -158,7 +158,7 @@ struct tx_stats {
     /* Calls of txn_commit() that ended a transaction, by their result: */
     uint64_t committed;  /* txn_commit() returned TX_OK */
     uint64_t unfinished; /* txn_commit() returned TX_ETIMEOUT: committed, and agents finish the branches */
-    uint64_t aborted;    /* txn_commit() returned TX_EROLLBACK */
+    uint64_t aborted;    /* txn_commit() returned TX_EROLLBACK or TX_EDEADLOCK */
     uint64_t in_doubt;   /* txn_commit() returned TX_EINDOUBT */
     uint64_t heuristic;  /* txn_commit() returned TX_EHEURISTIC */
     uint64_t hazard;     /* txn_commit() returned TX_EHAZARD */
@@ -347,9 +347,9 @@ enum tx_outcome {
     TX_OUTCOME_FORGOTTEN,
 };
 
-/* Looks up the outcome of a transaction by its id, even if another process began it. TX_EDENIED: it was
- * begun with a key of another name. TX_EINVAL: not an id. TX_ENOTFOUND: the id belongs to another group, or was
- * never issued. TX_EUNREACHABLE, TX_ETIMEOUT. */
+/* Looks up the outcome of a transaction by its id, even if another process began it. TX_EDENIED: the key that
+ * began it has another name than this client's key. TX_EINVAL: not an id. TX_ENOTFOUND: the id belongs to
+ * another group, or was never issued. TX_EUNREACHABLE, TX_ETIMEOUT. */
 TX_API TX_MUST_USE int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcome,
                                          struct tx_error *error);
 

@@ -46,7 +46,7 @@ typedef struct tx_lock tx_lock;
 TX_API TX_MUST_USE int tx_lock_acquire(tx_client *client, const char *name, enum tx_lock_mode mode, int wait_ms,
                                        tx_lock **out, struct tx_error *error);
 
-/* Returns the fencing token. It is greater than that of every earlier owner, and below 2^63. */
+/* Returns the fencing token. It is greater than the token of every earlier owner, and below 2^63. */
 TX_API uint64_t tx_lock_token(const tx_lock *lock);
 
 /* Waits up to wait_ms for the loss of the lock; 0 only checks. Returns 0 if it is still held, and TX_ELOCKLOST

@@ -10,8 +10,8 @@
  *      join ──▶ work ──▶ prepare ──▶ commit          rollback may come instead of prepare, or after it
  * A branch is "active" from its first join until it is prepared or rolled back.
  *
- * What must be durable when (X/Open CAE Specification C193, chapter 2; Gray & Reuter, "Transaction Processing",
- * chapter 10; more in docs/participant.md):
+ * What must be durable at each step (X/Open CAE Specification C193, chapter 2; Gray & Reuter, "Transaction
+ * Processing", chapter 10; more in docs/participant.md):
  *   before prepare returns TX_OK     all that commit and rollback need, under the branch's name
  *   before commit returns TX_OK      the effect, and the fact that this branch is committed
  *   before rollback returns TX_OK    the removal of everything that the branch did
@@ -112,10 +112,11 @@ struct tx_participant_options {
     int insecure;
 };
 
-/* Opens a participant. It connects to the coordinators once it is dispatched, and keeps trying forever. Options
- * are copied. On success the caller owns *out and frees it with tx_participant_close(). Errors: TX_EINVAL
- * (wrong options, no identity, or a missing callback), TX_EREFUSED (other users may read the key file; or
- * `insecure` with an address on another machine), TX_EIO (cannot listen, or cannot read a file), TX_ENOMEM. */
+/* Opens a participant. It connects to the coordinators once it is started or dispatched, and keeps trying.
+ * Options are copied. On success the caller owns *out and frees it with tx_participant_close(). Errors:
+ * TX_EINVAL (wrong options, no identity, or a missing callback), TX_EREFUSED (other users may read the key
+ * file; or `insecure` with an address on another machine), TX_EIO (cannot listen, or cannot read a file),
+ * TX_ENOMEM. */
 TX_API TX_MUST_USE int tx_participant_open(tx_participant **out, const struct tx_participant_options *options,
                                            const struct tx_participant_callbacks *callbacks,
                                            struct tx_error *error);

@@ -77,8 +77,8 @@ int txn_set_name(txn *t, const char *name)
 
 /* Ending a transaction */
 
-/* Sleeps until finish_step() has something to do. Polls the channels only while the transaction waits for an
- * answer from a coordinator or an agent. */
+/* Sleeps until finish_step() has something to do. Polls the connections to coordinators and agents only while
+ * the transaction waits for an answer from them. */
 static void txn_wait(struct txn *t, struct finish *f)
 {
     struct pollfd fds[BRANCH_LIMIT];
@@ -107,7 +107,7 @@ static int txn_run(struct txn *t, struct finish *f, struct tx_error *error)
     return f->code;
 }
 
-/* Prepares everything that the end of a transaction needs, before anything irrevocable happens. */
+/* Allocates everything that a commit or rollback needs, before anything irrevocable happens. */
 static int txn_arm(struct txn *t, struct finish **f, struct tx_error *error)
 {
     if (client_check_process(t->client, error) != TX_OK)

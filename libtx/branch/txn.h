@@ -16,7 +16,7 @@ struct txn {
     bool unlogged; /* the transaction ended without a record in the ledger, so there is no outcome to look up */
     bool over;
     uint64_t begun_ms;
-    struct waiter *waiter; /* set while the transaction ends */
+    struct waiter *waiter; /* lets the thread sleep; set only during commit or rollback */
     struct roster_entry listed;
     uint64_t lock_requests;       /* number of lock requests that the transaction has sent */
     struct tx_error lock_failure; /* a lock error that forbids the commit; code 0: none */
@@ -31,8 +31,8 @@ int txn_add_branch(struct txn *t, enum branch_kind kind, const char *resource,
                    const struct branch_driver *driver, void *link, struct txn_branch **out, struct tx_error *e);
 /* Removes the branch that was added last. The caller owns its link again. */
 void txn_drop_branch(struct txn *t, struct txn_branch *b);
-/* Makes the branch known to deadlock detection (roster.h); a second call does nothing. It must not be dropped
- * afterwards. `backend`: see struct wire_open_branch. */
+/* Makes the branch known to deadlock detection (roster.h); a second call does nothing. Do not call
+ * txn_drop_branch() afterwards. `backend`: see struct wire_open_branch. */
 void txn_list_branch(struct txn_branch *b, uint64_t backend);
 /* Returns NULL if the resource has no branch. */
 struct txn_branch *txn_find_branch(const struct txn *t, const char *resource);

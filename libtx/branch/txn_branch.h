@@ -47,11 +47,11 @@ enum branch_op {
 
 enum branch_answer {
     ANSWER_YES,       /* success; for OP_ASK the branch has written, for OP_STATUS it is committed */
-    ANSWER_READ_ONLY, /* ASK: the branch has written nothing */
+    ANSWER_READ_ONLY, /* for OP_ASK: the branch has written nothing */
     /* The server refused, and `cause` says why; for OP_STATUS and OP_COMMIT, the branch is rolled back. */
     ANSWER_NO,
     ANSWER_BUSY, /* another session is working on the prepared branch; try again soon */
-    ANSWER_LOST, /* the operation may or may not have happened. STATUS: the outcome is unknown */
+    ANSWER_LOST, /* the operation may or may not have happened. OP_STATUS: the outcome is unknown */
 };
 
 struct branch_driver {
@@ -69,13 +69,13 @@ struct branch_driver {
     /* Ends the operation at once because its deadline has passed, and sets an answer (usually ANSWER_LOST). */
     void (*abandon)(struct txn_branch *b);
     void (*release)(struct txn_branch *b);
-    /* Only for databases in which the session that prepared a branch must finish it or end. Called when the
-     * transaction is over and the prepared branch is left to its agents: ends that session. NULL: any session
-     * can finish the branch. */
+    /* Ends the database session of a prepared branch, so that agents can finish the branch. Called when the
+     * transaction is over. Only for databases in which no other session can finish it while that one lives;
+     * otherwise NULL. */
     void (*leave)(struct txn_branch *b);
     /* Returns the database session that works in the branch, in the form that the resource's agent understands.
      * The agent may have to end it: otherwise nobody could distinguish a branch that will never be prepared
-     * from one that is not prepared yet. "": unknown. Valid until the next call. NULL: agents cannot do this.
+     * from one that is not prepared yet. "": unknown. Valid until the next call. NULL: no parallel commit.
      */
     const char *(*session)(struct txn_branch *b);
     /* Returns the identity of the database that the connection leads to (libtx/shared/databases/identity.h).
@@ -83,7 +83,7 @@ struct branch_driver {
      * has no connection. */
     const char *(*identity)(struct txn_branch *b);
     /* Returns true if the connection certainly still holds the branch. Does not ask the server. If false,
-     * OP_LOOK must come first. NULL: ready() checks this. */
+     * OP_LOOK must come first. NULL: ready() does this check instead. */
     bool (*holds)(struct txn_branch *b);
     /* Returns true if the branch has certainly written, according to the answers on its connection. If false,
      * OP_ASK finds out. NULL: libtx assumes that the branch did the same as the last one on this resource; the
@@ -103,9 +103,9 @@ struct txn_branch {
     enum branch_state state;
     enum branch_op op; /* the operation in progress, or OP_NONE */
     enum branch_answer answer;
-    bool wrote;            /* after ASK and PREPARE: the branch has written */
+    bool wrote;            /* after OP_ASK or OP_PREPARE: the branch has written */
     bool poisoned;         /* can only be rolled back; `cause` says why */
-    bool rollback_pending; /* the agent of this remote branch has not heard of the rollback */
+    bool rollback_pending; /* remote: the rollback is unconfirmed, so the coordinator must order it */
     /* Why the branch failed; code 0: it has not. TX_EHEURISTIC: somebody else ended the branch before
      * txn_commit() or txn_rollback() did, and some of its work is committed. TX_EHAZARD: the same may have
      * happened. txn_commit() and txn_rollback() return these codes whenever a driver reports them. */

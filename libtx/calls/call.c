@@ -50,7 +50,7 @@ void calls_set_commit_delay(struct calls *cs, enum commit_delay delay)
     cs->siblings.delay = delay;
 }
 
-/* The file is read without the mutex, because that takes long on a machine with many processors. */
+/* Reads /proc/stat without the mutex, because reading it takes long on a machine with many processors. */
 static void calls_sample_load(struct calls *cs)
 {
     struct processor_ticks ticks = siblings_read_ticks();
@@ -202,7 +202,7 @@ static size_t calls_answering(const struct calls *cs)
     return n;
 }
 
-/* Lists why the call failed at each peer. Those without any answer come first, because the text may be cut off.
+/* Lists why the call failed at each peer. Silent peers come first, because the text may be cut off.
  */
 static void call_list(const struct call *c, char *list, size_t size)
 {

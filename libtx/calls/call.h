@@ -44,7 +44,7 @@
 enum call_state {
     CALL_PAUSED,      /* has no peer, and is sent at `again_ms` */
     CALL_UNREACHABLE, /* found no reachable peer; is sent at `again_ms`, or when a connection opens */
-    CALL_QUEUED,      /* waits for one of its peer's slots */
+    CALL_QUEUED,      /* waits, because its peer has too many unanswered calls */
     CALL_GATHERED,    /* waits in its peer's next batch */
     CALL_UNDER_WAY,   /* was sent to its peer */
     CALL_DONE,        /* has its reply or an error */
@@ -56,10 +56,10 @@ enum call_route {
     ROUTE_ANY,   /* goes to any coordinator; one that lacks the answer redirects it to the leader */
 };
 
-/* A connection has OUTSTANDING_LIMIT slots for calls that are under way. */
+/* Whether a call counts against its connection's OUTSTANDING_LIMIT unanswered calls (the "slots"). */
 enum slot_need {
     SLOT_NEEDED,
-    SLOT_ON_RESEND, /* needs a slot only when it is resent */
+    SLOT_ON_RESEND, /* the first attempt needs no slot, but a resend does */
     SLOT_NONE,      /* never needs a slot, because the calls in the slots may be waiting for this one */
 };
 
@@ -86,7 +86,7 @@ struct call {
     unsigned held_ms;     /* extra time for the answer, if the leader delays it on purpose */
     uint64_t started_ms, deadline_ms, again_ms;
     uint64_t look_ms;        /* when to check next whether the connection still exists */
-    uint64_t delay_until_ms; /* the end of its wait for siblings; 0: it does not wait for them */
+    uint64_t delay_until_ms; /* until when it may wait for other threads' requests (siblings.h); or 0 */
     struct buf request;
     /* The next step of a large transfer (PART_RUN, PART_PUT or PART_GET); PART_NONE: the request is sent
      * whole. */
@@ -106,12 +106,12 @@ int calls_new(struct calls **out, const char *coordinators, const struct securit
 /* No call may be open. `cs` may be NULL. */
 void calls_free(struct calls *cs);
 
-/* Sets when requests wait for siblings; at first they never do. Call it before the first commit. */
+/* Sets when decisions wait to share a message (siblings.h); default: never. Call it before the first commit. */
 void calls_set_commit_delay(struct calls *cs, enum commit_delay delay);
-/* Announces that this waiter's next call will probably ask for a decision, and may wait for siblings. `w` may
- * be NULL. */
+/* Announces that the thread of `w` will probably ask for a decision soon, so that it and other threads may wait
+ * for each other and share a message (siblings.h). `w` may be NULL. */
 void calls_expect_decision(struct calls *cs, struct waiter *w);
-/* Withdraws that announcement, if there is one, and sends the requests that waited only for this sibling. */
+/* Undoes calls_expect_decision(), if it was called, and sends the requests that waited only for `w`. */
 void calls_expect_no_decision(struct calls *cs, struct waiter *w);
 
 /* Returns the generation of the peer's connection. It changes with every new connection: another process may
@@ -124,8 +124,8 @@ unsigned calls_generation(struct calls *cs, struct peer *p);
  *
  * If `w` is NULL, no thread waits for the answer, and any thread that polls takes it. The call is sent at once,
  * because it needs no slot and joins no batch. The caller must send at most one such call for each answer that
- * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. When it is resent, it is treated
- * like any other call. */
+ * it gets, so that a connection carries at most twice OUTSTANDING_LIMIT calls. A resend needs a slot as
+ * usual. */
 int call_start(struct call *c, struct calls *cs, struct waiter *w, const struct wire_message *m,
                struct peer *agent, enum wire_type want, uint64_t deadline_ms, struct tx_error *e);
 

@@ -94,8 +94,8 @@ static void call_redirect(struct call *c, struct peer *from, const struct wire_e
     waiter_wake(c->waiter);
 }
 
-/* Returns whether an error only means "not now", so that the same request may succeed later. A limit of
- * sessions does not count: it stays reached as long as other programs run. */
+/* Returns whether an error only means "not now", so that the same request may succeed later. TX_EBUSY for a new
+ * session is not temporary: the limit of sessions stays reached as long as the other programs run. */
 static bool error_is_temporary(const struct call *c, int code)
 {
     return (code == TX_EBUSY && c->want != WIRE_SESSION) || code == TX_ETIMEOUT || code == TX_EUNREACHABLE ||

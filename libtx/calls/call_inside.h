@@ -1,4 +1,4 @@
-/* call_inside: what the files of `call` share. Each calls only those below it, and peers/:
+/* call_inside: what the files of `call` share. Each file uses only those listed after it, and peers/:
  *
  *     call.c          starts, steps and ends one call
  *     call_wait.c     sleeps, and polls for all threads
@@ -19,16 +19,16 @@ enum {
     CALL_LAST_PAUSE_MS = 1000,
     CALL_LARGE = 1 << 18,       /* a request of this many bytes counts as large */
     CALL_LARGE_PAUSE_MS = 4000, /* the wait before resending a large request, which is rarely lost */
-    CALL_ADMIN_MS = 5000,       /* the same for an operator's question; the leader may wait 3 s for agents */
+    CALL_ADMIN_MS = 5000,       /* resend time of txadmin's questions; the leader may wait 3 s for agents */
     CALL_LOOK_MS = 50,          /* how often a waiting call checks its connection */
     CALL_SHORT_MS = 5,          /* the first pause after "no leader" or "busy" */
     CALL_ELECTION_MS = 40,      /* the longest pause after "no leader" or "busy" */
     CALL_UNREACHABLE_MS = 25,   /* no peer is connected: try again after this time */
-    CALL_DENIED_MS = 1200, /* how long a call keeps retrying after refusals, if the key was accepted before */
-    CALL_DENIED_AGENT_MS = 50, /* a call to an agent fails with TX_EDENIED no sooner than this */
-    CALL_GATHER_MS = 20,       /* the longest wait for the answer to the previous batch */
-    REDIRECT_LIMIT = 4,        /* redirects followed at once; after more, the call waits for the election */
-    RECEIVE_LIMIT = 256,       /* messages taken from one socket before the others get their turn */
+    CALL_DENIED_MS = 1200,      /* how long a call retries refused handshakes, if the key was accepted before */
+    CALL_DENIED_AGENT_MS = 50,  /* a call to an agent fails with TX_EDENIED no sooner than this */
+    CALL_GATHER_MS = 20,        /* the longest wait for the answer to the previous batch */
+    REDIRECT_LIMIT = 4,         /* redirects followed at once; after more, the call waits for the election */
+    RECEIVE_LIMIT = 256,        /* messages taken from one socket before the others get their turn */
 };
 
 /* Defined in call_answer.c */
@@ -46,7 +46,7 @@ void call_finish(struct call *c, uint64_t now);
 uint32_t calls_number(struct calls *cs);
 /* Returns how long to wait for an answer before the first resend. */
 unsigned call_first_pause_ms(const struct call *c);
-/* Sends a call that has no peer to p. If p is not connected, sends it to the first coordinator that is. */
+/* Sends an unassigned call to `p`. If `p` is a coordinator and not connected, tries the others in turn. */
 void call_place(struct call *c, struct peer *p, uint64_t now);
 /* Takes the call from its peer, if it has one, and sends the calls that waited for its slot. */
 void call_leave(struct call *c, uint64_t now);
@@ -55,7 +55,7 @@ void call_again(struct call *c, uint64_t now);
 /* A connection to this peer has opened. Sends the call if it waited for a connection. If the call was sent on
  * the previous connection, and will get no answer there, resends it. */
 void call_opened(struct call *c, struct peer *p, uint64_t now);
-/* Sends the peer's next batch, unless that waits for the previous one or for siblings. */
+/* Sends the peer's next batch, unless it must wait for the previous one or for other threads (siblings.h). */
 void peer_offer_batch(struct calls *cs, struct peer *p, uint64_t now);
 
 /* Defined in call_parts.c */
@@ -70,7 +70,7 @@ int call_transmit(const struct call *c, struct peer *p);
 bool call_awaits_part(const struct call *c, const struct wire_part *answer);
 /* Advances the transfer by an answer that call_awaits_part() has accepted. False: out of memory. */
 bool call_apply_part(struct call *c, const struct wire_part *answer);
-/* Lets the agent free what it holds for this call. If this message is lost, the agent does so after a while. */
+/* Asks the agent to free this call's parts. If the message is lost, the agent frees them after a while. */
 void call_drop_parts(const struct call *c);
 
 #endif

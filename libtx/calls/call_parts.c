@@ -1,5 +1,5 @@
 /* call_parts: the client's side of wire_part.h: which message a call sends next, and what an answer changes.
- * All parts of a call have its number, so an answer is recognized by its key and offset. */
+ * All parts of a call carry the same request number, so only key and offset identify an answer. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -60,7 +60,7 @@ static struct wire_part part_after(const struct wire_part *have)
         .kind = have->offset < have->key.total ? PART_PUT : PART_RUN, .key = have->key, .offset = have->offset};
 }
 
-/* A duplicate must not cause another request. Otherwise every later part would be sent twice. */
+/* A duplicate answer must not cause another request. Otherwise every later part would be sent twice. */
 bool call_awaits_part(const struct call *c, const struct wire_part *answer)
 {
     bool same = part_key_equal(&c->part.key, &answer->key);

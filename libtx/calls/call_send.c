@@ -102,8 +102,8 @@ static bool batch_is_in_flight(const struct peer *p, uint64_t now)
     return p->batch != 0 && now < p->batch_ms + CALL_GATHER_MS;
 }
 
-/* Adds the call to the next batch if one is in flight, or if the call has siblings to travel with. Returns
- * false if it can be sent now. Each call watches its own time limit, because the others may end early. */
+/* Adds the call to the next batch if one is in flight, or if other threads are about to ask. Returns false if
+ * it can be sent now. Each call watches its own time limit, because the others may end early. */
 static bool call_gather(struct call *c, struct peer *p, uint64_t now)
 {
     bool may_wait = now < c->delay_until_ms;
@@ -217,7 +217,7 @@ static void peer_send_gathered(struct calls *cs, struct peer *p, uint64_t now)
         call_sent(take_gathered(p), p, id, now);
 }
 
-/* A batch waits only if each of its calls may. */
+/* Returns whether the batch should wait for other threads' requests. Each of its calls must allow the delay. */
 static bool batch_awaits_siblings(struct calls *cs, const struct peer *p, uint64_t now)
 {
     const struct call *c;
@@ -269,8 +269,8 @@ unsigned call_first_pause_ms(const struct call *c)
     return c->part.kind == PART_GET ? CALL_LAST_PAUSE_MS : CALL_FIRST_PAUSE_MS;
 }
 
-/* Returns true while the agent still receives the request, or sends the answer, or transfers something before
- * them on the same connection. */
+/* Returns true while a large message is still crossing the connection to the call's agent. It may be the
+ * request, its answer, or a message ahead of them. */
 static bool call_moves(const struct call *c)
 {
     return c->agent != NULL && c->state == CALL_UNDER_WAY && c->generation == c->at->contact.generation &&
@@ -298,7 +298,7 @@ void call_again(struct call *c, uint64_t now)
     struct peer *last = c->at;
 
     if (c->state == CALL_GATHERED) {
-        peer_send_gathered(c->calls, last, now); /* the previous batch or a sibling is late */
+        peer_send_gathered(c->calls, last, now); /* the call has waited long enough for its batch */
         return;
     }
     if (call_moves(c)) {

@@ -6,7 +6,7 @@
 
 #include "libtx/calls/call_inside.h"
 
-/* The descriptors of one sleep: the waiter's own, the caller's, and all channels if this thread polls for all.
+/* The descriptors of one poll(): the waiter's own, the caller's, and all channels if this thread polls for all.
  */
 struct poll_set {
     struct pollfd fds[1 + BRANCH_LIMIT + PEER_LIMIT];

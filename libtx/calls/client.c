@@ -169,9 +169,9 @@ void *client_memory(struct tx_client *client, const void *driver, size_t size)
 
 /* outcomes */
 
-/* Refines the coordinators' answer "pending" if the transaction is over in this client, which then knows the
- * outcome before they do, or knows that none will be logged. Otherwise "pending" stands: the client may still
- * ask for an abort, but others can decide differently. */
+/* Replaces the coordinators' answer "pending" if the transaction is `over` in this client. The client then
+ * knows the outcome before they do (`kept`, from resends.h), or knows that none will be logged. If it is not
+ * over, "pending" stands: the client may be asking for an abort, but others can decide differently. */
 static enum tx_outcome client_outcome(bool over, enum verdict kept, uint8_t reported)
 {
     if (!over || reported != TX_OUTCOME_PENDING)
@@ -210,7 +210,7 @@ int tx_client_outcome(tx_client *client, const char *id, enum tx_outcome *outcom
 
 /* notes about resources */
 
-/* Returns the resource's note. With `add` it creates a missing one, if there is room. Otherwise it returns
+/* Returns the resource's note. If there is none, creates it if `add` is set and there is room, or else returns
  * NULL. The caller must hold the mutex. */
 static struct resource_note *client_note(struct tx_client *c, const char *resource, bool add)
 {

@@ -21,10 +21,10 @@ struct resource_note {
     struct peer *agent;      /* the resource's agent; NULL: ask the coordinator */
     uint64_t mark;           /* the last wire_rows.mark from the resource's agent; 0: none */
     struct peer *marked;     /* the connection over which the agent sent `mark` */
-    unsigned generation;     /* the generation of `marked` when the mark arrived */
+    unsigned generation;     /* calls_generation() of `marked` when the mark arrived */
     uint64_t marked_ms;      /* when the mark came */
     struct peer *old_agent;  /* a connection to an agent that does not know WIRE_EXEC_BINARY; NULL: none */
-    unsigned old_generation; /* the generation of `old_agent` when it refused WIRE_EXEC_BINARY */
+    unsigned old_generation; /* calls_generation() of `old_agent` when it refused WIRE_EXEC_BINARY */
 };
 
 struct client_memory;
@@ -35,7 +35,7 @@ struct tx_client {
     struct calls *calls;
     struct app_session session;
     uint32_t transaction_timeout_ms, commit_timeout_ms;
-    bool knows_deadlock;   /* the program was compiled with TX_EDEADLOCK */
+    bool knows_deadlock;   /* the program was built for TX_INTERFACE 2, so it knows TX_EDEADLOCK */
     bool parallel;         /* parallel commit is allowed */
     pthread_mutex_t mutex; /* guards `stats`, `notes` and `memories` */
     struct tx_stats stats;

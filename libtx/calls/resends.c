@@ -135,7 +135,7 @@ static bool resends_step(struct resends *all)
     return none;
 }
 
-/* Reads first, because an unread answer may already be there. Only then resends. */
+/* Polls before it resends, because an answer may have arrived that no thread has read yet. */
 void resends_ask(struct resends *all)
 {
     resends_listen(all);

@@ -4,11 +4,11 @@
  * - the ABORT of a staged transaction that was rolled back,
  * - the COMMIT of a transaction in doubt, because perhaps no coordinator has heard of it.
  *
- * The application already has its result, and keeps using the same connections. If a staged record stays in
- * the ledger too long, the group inspects it, and agents end the database sessions that it lists, whatever
- * those do by then. So the client keeps each request until a coordinator has answered it. Usually the answer
- * comes at once, and any thread that polls takes it: no thread waits or wakes up for it. The session's keeper
- * resends requests without an answer.
+ * The application already has its result, and keeps using the same connections. If a staged record stays in the
+ * ledger too long, the group inspects it, and agents end the database sessions that it lists, whatever those do
+ * by then. So the client keeps each request until a coordinator has answered it. Usually the answer comes at
+ * once, and any thread that polls takes it: no thread waits or wakes up for it. The session's background thread
+ * resends unanswered requests.
  */
 #ifndef LIBTX_RESENDS_H
 #define LIBTX_RESENDS_H
@@ -39,8 +39,8 @@ void resends_open(struct resends *all, struct calls *calls);
 /* Drops the remaining requests. */
 void resends_close(struct resends *all);
 
-/* Sends a WIRE_DECIDE without acknowledgements, and keeps it. If this fails, agents find the outcome without
- * it. Also takes a WIRE_LOCK that gives up a lock; if that fails, the next acknowledgements release the lock.
+/* Sends and keeps a WIRE_DECIDE without acknowledgements, or a WIRE_LOCK that gives up a lock. If that fails,
+ * agents find the outcome by themselves, and the next acknowledgements release the lock.
  */
 void resends_add(struct resends *all, const struct wire_message *m);
 

@@ -114,7 +114,7 @@ int session_begin(struct app_session *s, struct txid *id, struct tx_error *e)
     return rc;
 }
 
-/* Ends a long sleep of the keeper. The caller must hold the mutex. */
+/* Ends a long sleep of the background thread. The caller must hold the mutex. */
 static void session_wake(struct app_session *s)
 {
     if (s->sleeps_long)
@@ -141,8 +141,8 @@ void session_lost(struct app_session *s, uint64_t session)
 
 /* acknowledgements */
 
-/* There is an acknowledgement to send. Wakes the keeper only from a long sleep: while transactions come and go,
- * it wakes up by itself every ACK_DELAY_MS. */
+/* Notes that there is an acknowledgement to send. Wakes the background thread only from a long sleep: while
+ * transactions come and go, that thread wakes up by itself every ACK_DELAY_MS. */
 static void session_has_acks(struct app_session *s)
 {
     if (s->acks_ms == 0)
@@ -150,8 +150,7 @@ static void session_has_acks(struct app_session *s)
     session_wake(s);
 }
 
-/* If memory runs out, the number is not acknowledged, and its record stays in the ledger until the session
- * ends. */
+/* If memory runs out, the transaction stays unacknowledged, and in the ledger, until the session ends. */
 void session_over(struct app_session *s, const struct txid *id, bool resolved)
 {
     pthread_mutex_lock(&s->mutex);
@@ -280,7 +279,7 @@ static uint64_t session_beat_due(struct app_session *s, uint64_t now)
     return due > s->retry_ms ? due : s->retry_ms;
 }
 
-/* Returns when the keeper must do something next. */
+/* Returns when the background thread must do something next. */
 static uint64_t session_due(struct app_session *s, uint64_t now)
 {
     uint64_t beat = session_beat_due(s, now), ask = resends_due_ms(&s->resends);
@@ -293,7 +292,7 @@ static void session_sleep(struct app_session *s, uint64_t now, uint64_t due)
     struct timespec until = {(time_t)(due / 1000), (long)(due % 1000) * 1000000};
 
     /* A short sleep ends in time for any new acknowledgement, so nobody needs to interrupt it. A busy client
-     * therefore wakes the keeper at most once in ACK_DELAY_MS. */
+     * therefore wakes the background thread at most once in ACK_DELAY_MS. */
     s->sleeps_long = due - now > ACK_DELAY_MS;
     if (due == UINT64_MAX)
         pthread_cond_wait(&s->changed, &s->mutex);

@@ -54,8 +54,8 @@ struct app_session {
     struct ranges over; /* the sequence numbers of ended transactions; each open one leaves a gap */
 };
 
-/* Opens the first session and starts the keeper. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY, TX_ENOMEM;
- * then there is nothing to close. */
+/* Opens the first session and starts the background thread. Errors: TX_EUNREACHABLE, TX_ETIMEOUT, TX_EBUSY,
+ * TX_ENOMEM; then there is nothing to close. */
 int session_open(struct app_session *s, struct tx_error *e);
 /* Sends the remaining acknowledgements, closes the session, and resends unanswered verdicts once more. Takes at
  * most two seconds. */
@@ -75,8 +75,8 @@ void session_over(struct app_session *s, const struct txid *id, bool resolved);
 bool session_is_over(struct app_session *s, const struct txid *id);
 
 /* Fills in the acknowledgements for a request of this session, and lets `wire` borrow them. There are none if
- * `session` is not the present one. When the request is over, the caller must call exactly one of the next two
- * functions: */
+ * `session` is not the present one. When the request is over, call either session_acks_delivered() or
+ * session_acks_missed(). */
 void session_acks_take(struct app_session *s, uint64_t session, struct session_acks *out,
                        struct wire_acks *wire);
 void session_acks_delivered(struct app_session *s, const struct session_acks *n);

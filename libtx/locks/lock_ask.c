@@ -4,7 +4,7 @@
 #include <stdatomic.h>
 #include <sys/param.h>
 
-/* Unlike a pthread_t, this number is never reused. */
+/* Returns a number for the calling thread. Unlike a pthread_t, it is never reused. */
 static uint64_t thread_number(void)
 {
     static atomic_uint_fast64_t last;
@@ -60,7 +60,7 @@ static int judge_lock_state(const struct wire_locked *answer, struct tx_error *e
     return err_set(e, TX_ELOCKLOST, "the transaction or handle that asked for it has already ended");
 }
 
-/* Sends the request with this op. `token` may be NULL. */
+/* Sends the request `lock` with the operation `op`, and waits for the answer. `token` may be NULL. */
 static int lock_exchange(struct tx_client *client, const struct wire_lock *lock, enum lock_op op,
                          uint64_t deadline_ms, uint64_t *token, struct tx_error *e)
 {

@@ -114,8 +114,8 @@ static void mariadb_voted(struct txn_branch *b, bool wrote)
     snprintf(b->proof, sizeof b->proof, "thread=%lu", l->origin.thread);
 }
 
-/* Evaluates the counters. Turns the reply into an error if a statement had failed, or if the session is a new
- * one. */
+/* Handles the reply to OP_ASK, which has the session's counters. Turns it into an error if a statement had
+ * failed, or if the session was reset or reconnected. */
 static void mariadb_take_ask(struct txn_branch *b, struct mariadb_reply *r)
 {
     struct mariadb_link *l = b->link;
@@ -146,9 +146,9 @@ static void mariadb_gone_sql(struct mariadb_link *l, char sql[MARIADB_SQL_SIZE])
         strcpy(sql, "ROLLBACK");
 }
 
-/* Writes the next statement to try after an error; returns false if there is none. A branch that wrote nothing
- * is prepared like others. XA END fails if it was sent before, or if the server has rolled the branch back; XA
- * ROLLBACK then shows which. */
+/* Writes the next statement to try after an error; returns false if there is none. If OP_PREPARE finds that the
+ * branch wrote nothing, it prepares it anyway. In a rollback, XA END fails if it was sent before, or if the
+ * server has rolled the branch back; a plain XA ROLLBACK then shows which. */
 static bool mariadb_next_sql(const struct txn_branch *b, unsigned error, char sql[MARIADB_SQL_SIZE])
 {
     struct mariadb_link *l = b->link;

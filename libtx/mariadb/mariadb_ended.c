@@ -7,8 +7,8 @@
  * and usually commits by itself. So libtx must not report it as rolled back. It does not touch that work
  * either, because it may belong to somebody else by now.
  *
- * The session's counters show what happened: they start again with a new session, and the marker is then
- * missing.
+ * The session's counters show what happened. In a new session they start at zero, and the user variable that
+ * libtx set at the branch's start is missing.
  */
 #include <string.h>
 

@@ -18,7 +18,7 @@ static int mariadb_check_server(MYSQL *conn, struct tx_error *e)
     return TX_OK;
 }
 
-/* A library that reconnects by itself would continue outside of the branch, so that option is refused. */
+/* Refuses MYSQL_OPT_RECONNECT, because after a reconnect the application would continue outside the branch. */
 int mariadb_check_free(MYSQL *conn, struct tx_error *e)
 {
     my_bool reconnects = 0;
@@ -98,8 +98,8 @@ static int mariadb_begin(struct mariadb_link *l, struct tx_error *e)
     return mariadb_check_durable(r, e);
 }
 
-/* Adds the branch to the transaction first, because its name contains its number, and then begins it on the
- * server. If that fails, removes the branch again. */
+/* Adds the branch to the transaction, which assigns the number for its xid, and then begins it on the server.
+ * If that fails, removes the branch again. */
 static int mariadb_join(struct txn *t, const char *resource, struct mariadb_link *l, struct tx_error *e)
 {
     char sql[MARIADB_SQL_SIZE];

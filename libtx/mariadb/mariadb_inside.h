@@ -67,9 +67,9 @@ struct mariadb_counts mariadb_read_counts(const struct mariadb_reply *r);
 /* Defined in mariadb_cancel.c */
 
 /* Returns an unconnected handle with the address, account and options of `from`, or NULL if memory runs out.
- * Another thread cannot read them from `from` itself: mysql_change_user() and a reconnect free them. */
+ * The cancelling thread cannot read `from` itself: mysql_change_user() and a reconnect free them. */
 MYSQL *mariadb_copy_login(MYSQL *from, bool has_tls);
-/* Kills the statement with this query id, from a second connection. Another thread calls this. */
+/* Kills the statement with this query id, from a second connection. Runs in its own thread. */
 void mariadb_cancel_statement(void *link, uint64_t statement);
 
 /* Defined in mariadb_ended.c */

@@ -35,7 +35,7 @@ bool mariadb_is_lost(unsigned error);
 enum branch_answer mariadb_judge(enum branch_op op, const struct mariadb_reply *r);
 
 /* Writes an error text like "bank_b: prepare: 1142 INSERT command denied …; run sql/setup-mariadb.sql …", with
- * code TX_EROLLBACK. For FAILED and UNDONE, r->text is the error that caused it, or "". */
+ * code TX_EROLLBACK. For MARIADB_FAILED and MARIADB_UNDONE, r->text must be the application's error, or "". */
 void mariadb_explain(struct tx_error *e, const char *resource, enum branch_op op,
                      const struct mariadb_reply *r);
 

@@ -14,7 +14,7 @@
 #include "libtx/mariadb/mariadb_query.h"
 
 enum {
-    MARIADB_CONNECT_MS = 3000, /* time limit for one attempt to connect */
+    MARIADB_CONNECT_MS = 3000, /* time limit for connecting, and again for the queries */
     MARIADB_PAUSE_MS = 100,    /* pause before reconnecting, or before checking again for the old session */
     STATUS_UPTIME_SLACK = 2,   /* tolerance for the server's uptime, in seconds */
     /* Tolerance for a receipt's age, in seconds, because the two machines' clocks may differ. */
@@ -168,8 +168,8 @@ static void mariadb_status_continue_connect(struct mariadb_status *s, uint64_t n
 
 /* Handling replies */
 
-/* Returns whether the session that sent the commit is gone. After a server restart it is, even if another
- * session has the same id. */
+/* Returns whether the session that sent the commit is gone. A server restart ends it too, even if a new session
+ * has the same id. */
 static bool mariadb_status_is_gone(const struct mariadb_status *s, uint64_t now)
 {
     const struct mariadb_reply *r = &s->query.reply;

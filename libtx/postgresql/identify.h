@@ -9,8 +9,8 @@
 
 #include "libtx/branch/txn.h"
 
-/* Asks for the identities of the resources that the client does not know. Call it before the end of the
- * transaction. Waits for a coordinator for at most a second. */
+/* Asks which database each resource's agent serves, unless the client knows that already. Call it before the
+ * commit. Waits up to a second for each answer. */
 void identify_resources(struct txn *t);
 /* Returns true if the branch's connection leads to another database than the one that the resource's agent
  * serves; then b->cause says so. It confirms a mismatch with the coordinator first. */

@@ -32,8 +32,8 @@ static const char *pg_advice(const char *sqlstate)
     return remedy != NULL ? remedy : "";
 }
 
-/* Checks that the connection is alive and that no statement has failed. An earlier step has made sure that it
- * still holds the branch (pg_holds()). */
+/* Checks that the connection is alive and that no statement has failed. PHASE_LOOK has already made sure that
+ * it still holds the branch. */
 static bool pg_ready(struct txn_branch *b)
 {
     const struct pg_track *t = &((struct pg_link *)b->link)->watch->track;

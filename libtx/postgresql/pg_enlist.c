@@ -28,8 +28,8 @@ int pg_check_free(const PGconn *conn, struct tx_error *e)
     }
 }
 
-/* Refuses a connection that is already enlisted, in this transaction or another: the end of one would end the
- * work of both. */
+/* Refuses a connection that is already enlisted, in this transaction or another: the two branches would share
+ * one database transaction, and ending one would end both. */
 static int pg_check_enlisted(const struct txn *t, PGconn *conn, struct pg_watch **w, struct tx_error *e)
 {
     *w = pg_watch_of(conn);
@@ -68,8 +68,8 @@ static int pg_begin(const struct txn_branch *b, struct tx_error *e)
     return rc;
 }
 
-/* The marker contains the branch's number, so the branch joins the transaction before its block begins. If that
- * fails, the branch is removed again. */
+/* Adds the branch to the transaction, which assigns the number that PG_MARKER needs, and then begins it on the
+ * server. If that fails, removes the branch again. */
 static int pg_join(struct txn *t, const char *resource, struct pg_link *l, struct tx_error *e)
 {
     struct txn_branch *b;

@@ -41,7 +41,7 @@ static void pg_quiesce(PGconn *conn)
         (void)PQcancel(cancel, why, sizeof why);
     PQfreeCancel(cancel);
     if (!pipeline) {
-        PQclear(PQexec(conn, "")); /* first ends a COPY and reads all results */
+        PQclear(PQexec(conn, "")); /* PQexec() first ends a COPY and reads all results */
         return;
     }
     (void)PQpipelineSync(conn);
@@ -103,8 +103,8 @@ bool pg_look(struct txn_branch *b)
     return false;
 }
 
-/* If nobody can find out whether the transaction is the branch or somebody else's, closes the connection. Then
- * at least neither is committed by mistake. */
+/* Closes the connection if libtx cannot establish whether its open transaction is the branch or somebody
+ * else's. Then at least nobody commits that transaction by mistake. */
 void pg_take_marker(struct txn_branch *b, const struct pg_response *r)
 {
     const struct pg_watch *w = ((const struct pg_link *)b->link)->watch;

@@ -47,13 +47,13 @@ bool pg_refuse(struct txn_branch *b, const char *why);
 struct pg_system *pg_branch_system(const struct txn_branch *b);
 /* Writes the SQL of an operation. Not for OP_LOOK and OP_STATUS. */
 void pg_sql(const struct txn_branch *b, enum branch_op op, char out[PG_SQL_SIZE]);
-/* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and the
- * server. */
+/* Stores what the reply to OP_ASK or OP_PREPARE contains: the proof, whether the branch has written, and facts
+ * about the server (pg_system.h). */
 void pg_learn(struct txn_branch *b, const struct pg_response *r);
 
 /* Defined in pg_hold.c */
 
-/* Returns true if the connection is certainly in the branch's transaction, or was when it was lost. */
+/* Returns true if the connection is certainly in the branch's transaction, or was until it broke. */
 bool pg_holds(struct txn_branch *b);
 /* Begins OP_LOOK. Returns true if the answer is known already, so that nothing was sent. */
 bool pg_look(struct txn_branch *b);

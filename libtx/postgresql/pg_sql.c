@@ -12,7 +12,7 @@
 
 #include "libtx/postgresql/pg_inside.h"
 
-/* True if the session does not wait for a synchronous standby, or would not get the warning. */
+/* True if the session does not wait for a synchronous standby, or would not hear that the wait stopped. */
 #define PG_CARELESS                                                                                            \
     "pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) ANY ('{off,local,remote_write}')" \
     " OR pg_catalog.current_setting('client_min_messages') OPERATOR(pg_catalog.=) 'error'"
@@ -22,8 +22,8 @@
 #define PG_WAIT "pg_catalog.set_config('synchronous_commit', 'on', true)"
 #define PG_STANDBY "pg_catalog.current_setting('synchronous_standby_names') OPERATOR(pg_catalog.<>) ''"
 
-/* The SELECT before PREPARE returns this many columns for the proof, and this many more if the server may have
- * a synchronous standby. */
+/* The number of columns in the SELECT before PREPARE: those of the proof, and those that are added if the
+ * server may have a synchronous standby. */
 enum { PROOF_COLUMNS = 3, CAREFUL_COLUMNS = 3 };
 
 struct pg_system *pg_branch_system(const struct txn_branch *b)
@@ -39,7 +39,7 @@ static bool pg_may_have_standby(const struct pg_system *system)
     return *system->system == '\0' || system->standby;
 }
 
-/* Returns the further columns that a PREPARE must ask for, if they are not known for this connection. */
+/* Returns SQL columns for the facts about the server that libtx does not know yet; "" if it knows all. */
 static const char *pg_unknown(const struct pg_system *system)
 {
     if (*system->system == '\0')

@@ -10,9 +10,9 @@
 #include "libtx/shared/databases/pg_xact.h"
 
 enum {
-    STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect */
+    STATUS_CONNECT_MS = 3000, /* time limit for one attempt to connect and get an answer */
     STATUS_PAUSE_MS = 100, /* pause before reconnecting, or before asking again about a running transaction */
-    STATUS_OPTIONS = 64,   /* connection parameters that libpq can have */
+    STATUS_OPTIONS = 64,   /* the most connection parameters that are copied from libpq */
 };
 
 struct pg_status {
@@ -87,7 +87,7 @@ static void pg_status_continue_connect(struct pg_status *s, uint64_t now)
     }
 }
 
-/* Returns true if the answer settles the question. */
+/* Returns true, and sets *answer, if asking again would not change the server's reply. */
 static bool pg_status_judge(const struct pg_status *s, enum branch_answer *answer)
 {
     const struct pg_response *r = &s->query.reply;
@@ -105,7 +105,7 @@ static bool pg_status_judge(const struct pg_status *s, enum branch_answer *answe
     return true;
 }
 
-/* Whether the socket is ready for PQconnectPoll(). The caller may step before it is. */
+/* Returns whether the socket is ready for PQconnectPoll(), because pg_status_step() may be called earlier. */
 static bool pg_status_ready(const struct pg_status *s)
 {
     short events = s->polling == PGRES_POLLING_READING ? POLLIN : POLLOUT;

@@ -68,10 +68,9 @@ int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, 
     return rc;
 }
 
-/* The proof of a branch. Before the agent has given one, it consists of the number of statements and the
- * agent's mark. An agent may have restarted in between, and a late duplicate of a statement may have begun the
- * branch again. From this proof the agent sees that statements are missing, or that this is not the branch that
- * answered. */
+/* Writes the branch's provisional proof: the number of its statements, and the agent's mark. The agent may have
+ * restarted since, and a late duplicate of a statement may have begun the branch again. From this proof the
+ * agent sees that statements are missing, or that it holds another branch than the one that answered. */
 static void remote_put_proof(struct txn_branch *b)
 {
     const struct remote_link *l = b->link;
@@ -142,7 +141,7 @@ static bool remote_ready(struct txn_branch *b)
     return true; /* the agent reports to the coordinator whether it can prepare */
 }
 
-/* Sends WIRE_FINISH. If that is impossible, nothing has happened. */
+/* Sends WIRE_FINISH to the branch's agent. If it cannot, `calling` is false and nothing was sent. */
 static void remote_send(struct txn_branch *b, enum wire_finish_op op)
 {
     struct remote_link *l = b->link;
@@ -182,7 +181,7 @@ static enum branch_answer remote_lost(const struct txn_branch *b)
     return b->op == OP_COMMIT && (l->proving || *b->proof == '\0') ? ANSWER_NO : ANSWER_LOST;
 }
 
-/* If a statement has ended the branch by itself, that remains the cause, because a rollback cannot undo it. */
+/* Sets b->cause, but keeps TX_EHEURISTIC (a statement ended the branch), because no rollback undoes that. */
 static void remote_explain(struct txn_branch *b, int code, const char *text)
 {
     if (b->cause.code != TX_EHEURISTIC)

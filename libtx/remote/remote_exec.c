@@ -26,7 +26,7 @@ enum {
 struct execution {
     const struct txn_statement *statement;
     struct txn_branch *branch;
-    bool begun; /* this call has begun the branch */
+    bool begun; /* this txn_exec_all() has added the branch to the transaction */
     bool first; /* no agent has heard of the branch yet */
     bool last, denied;
     bool old; /* the agent is too old for WIRE_EXEC_BINARY */
@@ -106,8 +106,8 @@ static void exec_encode(struct execution *x)
 
 /* sending and waiting */
 
-/* Sets the request's mark, which lets the agent prepare the branch together with its last statement. It does so
- * only if the transaction needs two phases anyway. */
+/* Sets the request's mark, which lets the agent prepare the branch together with its last statement. The mark
+ * stays 0 unless the transaction needs two phases anyway. */
 static void exec_mark(struct execution *x)
 {
     struct txn_branch *b = x->branch;
@@ -150,8 +150,8 @@ static void exec_place(struct execution *x)
     exec_send(x);
 }
 
-/* The request has reached no agent, so it may go to another one. After a denial this is tried only once: a
- * restarted agent may have another key. */
+/* Looks up the agent again and sends it the request, which no agent has received so far. After TX_EDENIED it
+ * retries only once, in case the agent was restarted with another key. */
 static void exec_place_elsewhere(struct execution *x)
 {
     struct txn_branch *b = x->branch;

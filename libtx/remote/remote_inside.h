@@ -7,7 +7,7 @@
 
 struct remote_link {
     struct peer *agent;  /* the branch's connection to its agent; NULL: no statement sent yet */
-    uint32_t statements; /* number of statements and contexts */
+    uint32_t statements; /* counts the branch's statements and txn_export() calls */
     uint64_t mark;       /* the agent's mark from its first answer (struct wire_rows); 0: none yet */
     bool last;           /* the branch has had its last statement */
     bool prepares; /* the agent may prepare the branch with its last statement, before the coordinator asks */
@@ -25,14 +25,14 @@ struct remote_link {
  * no further request is allowed. If the transaction can only be rolled back, returns the error that caused
  * this. */
 int remote_branch(struct txn *t, const char *resource, struct txn_branch **out, struct tx_error *e);
-/* Returns the number of the branch's next request. */
+/* Counts one more request in the branch, and returns its number. */
 uint32_t remote_count(struct txn_branch *b);
 /* Records the agent's mark (struct wire_rows) from an answer. Only the first mark is kept: after the agent
  * restarts, later answers may come from a new branch that a duplicate request has begun. */
 void remote_marked(struct txn_branch *b, uint64_t mark);
-/* For a deadlock's victim: has the agent roll the branch back now, which releases its locks. The transaction's
- * end repeats the request, and handles its errors. Does nothing for a direct branch, on which the application's
- * next statement would commit by itself. */
+/* Asks the agent to roll back this branch of a deadlock's victim now, which releases its locks. txn_commit() or
+ * txn_rollback() repeats the request, and handles its errors. Does nothing for a direct branch, because the
+ * application's next statement there would commit by itself. */
 void remote_abort_victim(struct txn_branch *b);
 /* Frees the driver's data. The caller frees the branch itself. */
 void remote_release(struct txn_branch *b);

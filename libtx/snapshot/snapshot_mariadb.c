@@ -1,5 +1,5 @@
 /* snapshot_mariadb: a libmariadb connection in a tx_snapshot. WITH CONSISTENT SNAPSHOT works only in REPEATABLE
- * READ; SET TRANSACTION chooses that for the next transaction alone. */
+ * READ; SET TRANSACTION chooses that level for the next transaction alone. */
 #include "libtx/mariadb/mariadb_inside.h"
 #include "libtx/snapshot/snapshot_part.h"
 

@@ -36,8 +36,8 @@ struct snapshot_driver {
     void (*abandon)(struct snapshot_part *p);
 };
 
-/* Runs the operation on all parts at once, and returns the first error with its resource's name. A connection
- * that takes longer than `timeout_ms` is broken. */
+/* Runs the operation on all parts at once, and returns the first error with its resource's name. Breaks any
+ * connection that takes longer than `timeout_ms`. */
 int snapshot_parts_run(struct snapshot_part *parts, size_t n, enum snapshot_op op, unsigned timeout_ms,
                        struct tx_error *e);
 

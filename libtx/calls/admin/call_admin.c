@@ -21,7 +21,7 @@ static void await_first_choice(struct calls *cs, struct waiter *w, uint64_t dead
         calls_wait(cs, w, NULL, 0, now + 1);
 }
 
-/* Postpones the resend if the coordinator is alive, and probes it again. The answer only updates `heard_ms`. */
+/* Postpones the resend if the coordinator is alive, and sends a probe, whose answer only updates `heard_ms`. */
 static void call_probe(struct call *c, const char *probe)
 {
     const struct wire_message m = {.type = WIRE_ADMIN, .admin = {.json = probe}};
@@ -36,7 +36,7 @@ static void call_probe(struct call *c, const char *probe)
     buf_release(&request);
 }
 
-/* A call that is under way is due every CALL_LOOK_MS, so the probes need no timer. */
+/* The probes need no timer, because a call that is under way wakes this loop every CALL_LOOK_MS. */
 static void call_await_answer(struct call *c, const char *probe)
 {
     uint64_t probed_ms = call_now_ms();

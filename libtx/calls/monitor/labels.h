@@ -25,7 +25,7 @@ struct labels {
 
 void labels_init(struct labels *all);
 void labels_release(struct labels *all);
-/* Sets or replaces a name, as one line of valid UTF-8. "" removes it, and must come before `l` is freed. */
+/* Sets or replaces a name, as one line of valid UTF-8. "" removes it; do that before freeing `l`. */
 void labels_set(struct labels *all, struct label *l, const struct txid *id, const char *text);
 /* Copies the oldest names of this session, and returns their number. */
 size_t labels_copy(struct labels *all, uint64_t session, struct wire_label out[LABEL_LIMIT]);

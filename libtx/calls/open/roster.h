@@ -1,12 +1,12 @@
-/* roster: a client's open transactions, for deadlock detection (docs/deadlocks.md). The session's keeper
- * reports the old ones in heartbeats, and marks those that the leader names as victims.
+/* roster: a client's open transactions, for deadlock detection (docs/deadlocks.md). The session's background
+ * thread reports the old ones in heartbeats, and marks those that the leader names as victims.
  *
- * ◆ The leader only nominates a victim. A transaction becomes a victim here, under the same mutex under which
- * its end begins. So either txn_commit() sees the mark and rolls back, or the request is ignored. This also
+ * ◆ The leader only nominates a victim. The client marks it here, under the mutex that commit and rollback take
+ * when they begin. So either txn_commit() sees the mark and rolls back, or the request is ignored. This also
  * holds for staged and one-phase commits, which an ABORT in the log would not stop.
  *
- * The client cancels the waiting statement itself, with the rights of its own connection. The transaction's end
- * waits for the cancel request, which therefore cannot hit a later transaction.
+ * The client cancels the waiting statement itself, with the rights of its own connection. Commit and rollback
+ * wait for the cancel request, which therefore cannot hit a later transaction.
  */
 #ifndef LIBTX_ROSTER_H
 #define LIBTX_ROSTER_H
@@ -55,7 +55,7 @@ struct roster {
 void roster_init(struct roster *r);
 void roster_release(struct roster *r);
 
-/* The transaction's thread calls these. The roster borrows entry and branches until roster_remove(). */
+/* For the transaction's own thread. The roster borrows entry and branches until roster_remove(). */
 
 void roster_add(struct roster *r, struct roster_entry *t, const struct txid *id, uint64_t now);
 void roster_add_branch(struct roster_entry *t, struct roster_branch *b);
@@ -73,7 +73,7 @@ void roster_remove(struct roster_entry *t);
 /* The session's background thread calls the following functions. */
 
 /* Returns when the next report is due, or when to call again; UINT64_MAX: never. A transaction that begins
- * later is never due earlier, so txn_begin() need not wake the keeper. */
+ * later is never due earlier, so txn_begin() need not wake the background thread. */
 uint64_t roster_due_ms(struct roster *r, uint64_t session, uint64_t now);
 /* Writes the report into `memory`, which the result borrows. It is empty if memory runs out. */
 struct wire_list roster_report(struct roster *r, uint64_t session, uint64_t now, struct buf *memory);

@@ -19,8 +19,8 @@ enum {
     PEER_KEEP_MS = 100,     /* how often the client checks a connection that is not ready */
     PEER_KEEP_FRESH_MS = 2, /* the shorter interval for checking a connection during its first PEER_FRESH_MS */
     PEER_FRESH_MS = 100,
-    /* How long a rejection must last before it counts. A coordinator that has just started may not yet know a
-     * key that the group knows, and an agent may be about to learn the client's key. */
+    /* How long handshakes must be refused before calls fail. A coordinator that has just started may not yet
+     * know a key that the group knows, and an agent may be about to learn the client's key. */
     PEER_REFUSED_MS = 2500,
     PEER_REFUSED_AGENT_MS = 1200, /* long enough for a second handshake */
     PEER_KEEP_NEVER_MS = 3600000,

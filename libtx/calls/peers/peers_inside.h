@@ -35,7 +35,7 @@ struct peer {
     unsigned n_calls;          /* calls that are queued, gathered or under way here */
     const char *why;           /* why the last call to this peer failed; a string literal */
     bool answers;              /* `why` describes an answer from the peer, not its silence */
-    char said[TEXT_LIMIT + 1]; /* the full text of that answer */
+    char said[TEXT_LIMIT + 1]; /* the full text of the answer that `why` describes */
     bool was_asked;            /* a call has been sent to the peer */
     bool is_outside;           /* the coordinator has answered that it belongs to no group */
     bool garbled;              /* has sent an answer that cannot be decoded */
@@ -52,7 +52,7 @@ struct peer {
     const struct peer *agent; /* the agent's first connection; NULL: this is the first one */
     unsigned branches;        /* number of branches that use this connection */
     struct call_slots requests, parts;
-    struct call_list gathered; /* the next batch; it waits for an answer to `batch`, or for siblings */
+    struct call_list gathered; /* the next batch; it waits for an answer to `batch`, or for more calls */
     uint32_t batch;            /* the number of the batch in flight; 0: none */
     uint64_t batch_ms;         /* when `batch` was sent; it may be lost, so the wait for it is limited */
 };
@@ -63,7 +63,7 @@ struct waiter {
     bool woken; /* one of this waiter's calls has changed */
     bool asleep;
     bool roused;              /* the thread has been notified since it went to sleep */
-    struct sibling sibling;   /* the transaction that this thread commits */
+    struct sibling sibling;   /* lets other threads wait for this one's decision request (siblings.h) */
     TAILQ_ENTRY(waiter) link; /* in `idle`, or in `asleep` unless it is the poller */
 };
 
@@ -81,7 +81,7 @@ struct calls {
     struct waiter *poller;
     struct waiters asleep, idle;
     struct siblings siblings;
-    int roused[ROUSED_MOST]; /* descriptors to notify as soon as the mutex is free */
+    int roused[ROUSED_MOST]; /* eventfds of sleeping threads; calls_unlock() writes to them */
     size_t n_roused;
     uint32_t last_id;
     LIST_HEAD(, call) pending[CALL_BUCKETS];
@@ -136,10 +136,10 @@ struct peer *peer_next(struct calls *cs, const struct peer *p, uint64_t now);
 struct peer *calls_turn(struct calls *cs, uint64_t now);
 /* Call this if the peer is unreachable or gave no answer in time. If that lasts, the client reconnects. */
 void peer_unheard(struct calls *cs, struct peer *p, uint64_t now);
-/* Replaces the connections that are marked for it. No thread may be polling. */
+/* Reconnects to the peers whose `redial` is set. No thread may be polling. */
 void calls_redial(struct calls *cs);
-/* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured
- * is forgotten. Empties the list, because its content is only valid until the next message. */
+/* Adopts the leader's list of the group's coordinators. A coordinator that is neither listed nor configured is
+ * forgotten. Empties `nodes`, because its content is only valid until the next message. */
 void calls_learn(struct calls *cs, struct wire_nodes *nodes);
 /* Frees the forgotten coordinators. No thread may be polling. */
 void calls_sweep(struct calls *cs);

@@ -2,7 +2,7 @@
  *
  * A sibling is a transaction of the same client whose branches are preparing, so it will ask for its decision
  * soon. Requests that travel together share one message, one forced write and the context switches for both.
- * That pays when processors are short. With an idle processor the wait would only add latency.
+ * That pays when all processors are busy. With an idle processor the wait would only add latency.
  *
  * The caller provides the locking.
  */
@@ -27,7 +27,7 @@ enum commit_delay {
     COMMIT_DELAY_ON,
 };
 
-/* All zero is a transaction that is not preparing. */
+/* A transaction's entry in struct siblings. All zero means that it is not preparing. */
 struct sibling {
     bool is_preparing;
     uint64_t since_ms;
@@ -39,7 +39,7 @@ struct processor_ticks {
     int64_t busy, idle;
 };
 
-/* All zero is an empty set with COMMIT_DELAY_OFF. */
+/* A client's transactions that are preparing. All zero is an empty set with COMMIT_DELAY_OFF. */
 struct siblings {
     enum commit_delay delay;
     LIST_HEAD(, sibling) preparing; /* the newest comes first */
@@ -48,8 +48,8 @@ struct siblings {
     bool is_busy;        /* the processors were busy between the last two samples */
 };
 
-/* Returns true if the caller must now pass a new sample of the load to siblings_take_sample(). A transaction
- * without siblings needs none. */
+/* Adds a transaction that begins to prepare. Returns true if the caller must now pass a new sample of the
+ * machine's load to siblings_take_sample(); that is never needed while the transaction is alone. */
 bool siblings_add(struct siblings *s, struct sibling *one, uint64_t now_ms);
 void siblings_take_sample(struct siblings *s, struct processor_ticks ticks);
 /* Returns false if the transaction was not in the set. */

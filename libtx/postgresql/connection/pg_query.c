@@ -115,7 +115,7 @@ void pg_query_start(struct pg_query *q, PGconn *conn, const char *sql)
     q->just_sent = left >= 0;
 }
 
-/* A transaction waits for the standby only if it has written to the log. This one writes only to catalogs,
+/* A transaction waits for the standby only if it has written to the log. This query writes only to catalogs,
  * which consumers of logical decoding do not receive. */
 void pg_query_start_confirming(struct pg_query *q, PGconn *conn)
 {

@@ -13,8 +13,8 @@
 struct pg_query {
     PGconn *conn; /* borrowed; NULL: idle */
     bool was_nonblocking, unsent;
-    bool just_sent;            /* just sent, so there cannot be an answer yet */
-    PQnoticeReceiver receiver; /* the connection's own receiver; NULL: it was not replaced */
+    bool just_sent;            /* the first step skips reading, because there cannot be an answer yet */
+    PQnoticeReceiver receiver; /* the notice receiver to restore; NULL: it was not replaced */
     struct pg_response reply;
 };
 

@@ -1,11 +1,11 @@
 /* pg_system: which server a connection leads to, and which backend serves it there.
  *
- * The server reads its control file to answer this, which costs a few per cent of a transaction. A connection
- * normally leads to the same server all the time, but a pooler in between may silently switch to another one.
- * So libtx asks again every minute. An identifier that is too old can make a branch look as if it were on
- * another server. That is reported as a hazard, never as success.
+ * The server reads its control file to identify itself, which costs a few per cent of a transaction. A
+ * connection normally leads to the same server all the time, but a pooler in between may silently switch to
+ * another one. So libtx asks again every minute. An identifier that is too old can make a branch look as if it
+ * were on another server. That is reported as a hazard, never as success.
  *
- * The backend counts only if its pid is the one that the connection got when it began. A pooler reports a pid
+ * libtx trusts the backend only if its pid is the one that libpq got when it connected. A pooler reports a pid
  * of its own, and may use another backend for the next transaction.
  */
 #ifndef LIBTX_PG_SYSTEM_H
@@ -30,7 +30,7 @@ struct pg_system {
 
 /* Drops the data if it is too old. */
 void pg_system_age(struct pg_system *s, uint64_t now_ms);
-/* What the server reports about itself. pg_system_learn() compares `backend` with libpq's `pid`. */
+/* What the server reports about itself. pg_system_learn() ignores `backend` unless it has libpq's `pid`. */
 struct pg_system_answer {
     const char *system, *backend, *database_number, *database_name;
     uint32_t timeline;

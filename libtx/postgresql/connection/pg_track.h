@@ -24,7 +24,7 @@ enum pg_fate {
 
 struct pg_track {
     enum pg_fate fate;
-    /* These describe the connection's present transaction, enlisted or not. */
+    /* The next four fields describe the connection's present transaction, enlisted or not. */
     bool in_block;  /* BEGIN was seen */
     bool savepoint; /* there may be a savepoint */
     bool wrote;     /* INSERT, UPDATE, DELETE or MERGE has changed rows, and nothing was undone since */
@@ -32,14 +32,14 @@ struct pg_track {
 
     bool uses_savepoints; /* the connection has set a savepoint at any time */
     bool begun_again;     /* a BEGIN followed the ROLLBACK that led to PG_DOUBTFUL */
-    bool unmarked; /* the transaction may lack a marker: it got none, or lost it by RESET ALL, or by ROLLBACK to
-                      a savepoint from before it was enlisted */
+    bool unmarked; /* the transaction may lack PG_MARKER: it got none, or lost it by RESET ALL, or by ROLLBACK
+                      to a savepoint from before it was enlisted */
     bool failed;   /* a statement failed; `sqlstate` and `text` have its error */
     char sqlstate[6], text[160];
 };
 
-/* Returns whether a transaction that the application itself has begun needs a marker, which costs a round trip.
- * It does so only if the connection uses savepoints. */
+/* Returns whether libtx must set PG_MARKER in a transaction that the application has begun. That costs a round
+ * trip, and is needed only if the connection may use savepoints. */
 bool pg_track_needs_marker(const struct pg_track *t);
 /* Starts tracking a transaction that was just enlisted. Set `in_block` if the application had sent BEGIN
  * itself. */
@@ -52,10 +52,10 @@ void pg_track_error(struct pg_track *t, const char *sqlstate, const char *text);
 void pg_track_lost(struct pg_track *t);
 
 /* Returns the transaction's fate, given the connection's present status (idle, in a transaction, or in a failed
- * one). DOUBTFUL: ask the server for the marker. */
+ * one). PG_DOUBTFUL: ask the server for PG_MARKER. */
 enum pg_fate pg_track_fate(const struct pg_track *t, PGTransactionStatusType status);
-/* Returns the fate after the server's answer about the marker. DOUBTFUL: nobody can find out whose transaction
- * it is. */
+/* Returns the transaction's fate once the server has said whether PG_MARKER names the branch. PG_DOUBTFUL:
+ * nobody can find out whose transaction is open. */
 enum pg_fate pg_track_marked(const struct pg_track *t, bool marked);
 
 #endif

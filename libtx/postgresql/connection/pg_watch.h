@@ -20,7 +20,7 @@ struct pg_watch {
     PGconn *conn;                    /* NULL after the application has closed the connection */
     const struct txn_branch *branch; /* the branch that is enlisted on this connection, or NULL */
     bool in_snapshot;                /* an open tx_snapshot uses the connection */
-    /* The application has forwarded the server's warning that it stopped waiting for its standby. */
+    /* The server has stopped waiting for its standby; the application's notice receiver passed that on. */
     bool wait_has_ended;
     struct pg_track track;
     struct pg_system system;

@@ -8,7 +8,7 @@
 
 #include "libtx/shared/conf/textfile.h"
 
-/* Text that was copied from a web page often has no-break spaces. */
+/* Detects U+00A0, which is common in text that was copied from a web page. */
 static bool is_no_break_space(const char *p)
 {
     return p[0] == '\xC2' && p[1] == '\xA0';

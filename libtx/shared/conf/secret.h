@@ -1,5 +1,5 @@
-/* secret: keeps passwords out of places where others can see them: flags, the registry, and files that other
- * users may read.
+/* secret: keeps passwords out of places where others can see them: flags, the group's registry of resources,
+ * and files that other users may read.
  */
 #ifndef ASSENT_SECRET_H
 #define ASSENT_SECRET_H

@@ -12,7 +12,7 @@
 #include "libtx/shared/wire/wire.h"
 
 enum {
-    COORDINATOR_LIMIT = 16, /* counts configured addresses and those that coordinators report */
+    COORDINATOR_LIMIT = 16, /* the most coordinators that a program knows, configured or learned */
     /* After a network outage, TCP may wait up to two minutes before it retransmits. So a program reconnects to
      * a coordinator that has been silent for this long. */
     COORDINATOR_REDIAL_MS = 2000,

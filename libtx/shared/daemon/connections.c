@@ -5,8 +5,8 @@
  * every program) that the connection was already gone, and that it can accept the next one.
  *
  * A refused caller reconnects by itself. To have room by then, this file ends connections that are silent. It
- * uses shutdown(), which nanomsg handles like any other disconnect. If that hits a legitimate caller, it
- * reconnects too. */
+ * uses shutdown(), which nanomsg handles like any other disconnect. A legitimate caller that loses its
+ * connection in this way reconnects too. */
 #include "libtx/shared/daemon/connections.h"
 
 #include <errno.h>
@@ -41,7 +41,7 @@ enum {
     SILENT_MS = 60000,
 };
 
-static unsigned connection_limit; /* the connection limit; 0: not set yet */
+static unsigned connection_limit; /* 0: not set yet */
 static int descriptor_limit;      /* connections must have lower descriptors, so that some remain for files */
 static _Atomic ino_t *taken;      /* for each descriptor, the inode of its last accepted connection; 0: none */
 static atomic_uint n_taken;       /* entries in `taken`; some may have been closed since */
@@ -178,9 +178,9 @@ static void close_silent_connections(void)
     }
 }
 
-/* Sets TCP_NODELAY. nanomsg does this for connections that it makes, but not for those that it accepts. Without
- * it, the second of two answers on a connection waits until the caller has acknowledged the first, which takes
- * up to 40 ms. */
+/* Sets TCP_NODELAY. nanomsg sets it on connections that it makes, but not on those that it accepts. Otherwise
+ * the second of two answers on a connection waits until the caller has acknowledged the first, which takes up
+ * to 40 ms. */
 static void send_at_once(int fd)
 {
     const int on = 1;

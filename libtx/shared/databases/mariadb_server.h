@@ -9,11 +9,11 @@
  * answers. */
 #define MARIADB_FORCES_LOG "@@innodb_flush_log_at_trx_commit IN (1, 3)"
 #define MARIADB_FORCES_BINLOG "(NOT @@log_bin OR @@sync_binlog = 1)"
-/* When the server answers, a commit in one phase is on the disk too. With the binary log on, InnoDB skips this
- * flush, because the recovery of the binary log would commit the transaction. But that recovery ignores XA, so
- * after a crash the branch is prepared instead of committed. On such a server, prepare a branch first and then
- * commit it. (With the value 3 InnoDB always flushes. The setting can change at any time, so check it for each
- * commit.) */
+/* SQL: whether the server also flushes a one-phase commit before it answers. With the binary log on, InnoDB
+ * skips this flush, because the recovery of the binary log would commit the transaction. But that recovery
+ * ignores XA, so after a crash the branch is prepared instead of committed. On such a server, prepare a branch
+ * first and then commit it. (With the value 3 InnoDB always flushes. The setting can change at any time, so
+ * check it for each commit.) */
 #define MARIADB_FORCES_ONE_PHASE "(NOT @@log_bin OR @@innodb_flush_log_at_trx_commit = 3)"
 
 #endif

@@ -15,9 +15,9 @@
 /* SQL: start time of the backend in this row of pg_stat_get_activity(), in microseconds since 1970. */
 #define PG_BACKEND_START "(extract(epoch FROM backend_start) OPERATOR(pg_catalog.*) 1000000)::bigint"
 /* SQL, one column: the text for the present session. It is NULL if the role may not see its own start time, for
- * example after SET ROLE; then the transaction cannot be staged. Numbers are converted to text first. Up to
- * PostgreSQL 13, the operator that joins a number and a text is written in SQL, and finds other operators by
- * the search path. */
+ * example after SET ROLE; then the transaction cannot be staged. Numbers are cast to text first, because up to
+ * PostgreSQL 13 the operator that joins a number and a text is written in SQL, and finds other operators by the
+ * search path. */
 #define PG_BACKEND_COLUMN                                                                            \
     "(SELECT 'pid=' OPERATOR(pg_catalog.||) pid::pg_catalog.text OPERATOR(pg_catalog.||) ' start=' " \
     "OPERATOR(pg_catalog.||) " PG_BACKEND_START "::pg_catalog.text"                                  \

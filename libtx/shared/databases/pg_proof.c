@@ -6,18 +6,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The start of the server's statistics, and its timeline. Every crash resets the statistics, and every failover
- * changes the timeline. The timeline is necessary because a copy of a data directory inherits the statistics.
+/* The incarnation is the time of the statistics' last reset, and the timeline. Every crash resets the
+ * statistics, and every failover changes the timeline. The timeline is necessary because a copy of a data
+ * directory inherits the statistics.
  */
 #define SINCE_CRASH                                                         \
     "extract(epoch FROM pg_catalog.pg_stat_get_bgwriter_stat_reset_time())" \
     " OPERATOR(pg_catalog.||) '/' OPERATOR(pg_catalog.||)"                  \
     " pg_catalog.substr(" PG_PROOF_TIMELINE ", 1, 8)"
 /* Up to PostgreSQL 14, a separate process keeps the statistics, and a query must wait until this process has
- * written them to a file. So this uses the postmaster's start time, and the position up to which the last
- * recovery has replayed the log. That position is higher after each recovery. (As a numeric, a float keeps 15
- * digits whatever the session's settings are.) With this expression, an orderly restart also changes the
- * incarnation. */
+ * written them to a file. So there the incarnation is the postmaster's start time, and the position up to which
+ * the last recovery has replayed the log. That position is higher after each recovery. (As a numeric, a float
+ * keeps 15 digits whatever the session's settings are.) With this expression, an orderly restart also changes
+ * the incarnation. */
 #define SINCE_START                                                                                  \
     "extract(epoch FROM pg_catalog.pg_postmaster_start_time())::pg_catalog.numeric::pg_catalog.text" \
     " OPERATOR(pg_catalog.||) '/' OPERATOR(pg_catalog.||)"                                           \

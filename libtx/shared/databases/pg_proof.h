@@ -49,9 +49,9 @@ enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
  * Without an xid it has written nothing here. But it may hold an advisory lock, or a table lock that no query
  * takes, or it may have written to a foreign table or locked rows there. COMMIT would release all that.
  *
- * The list of locks also contains what a serializable transaction has read (SIReadLock), which holds nothing.
- * The server reads the locks only if there is no xid. That takes 60 µs with max_connections = 100, and 150 µs
- * with 600. 1259 is pg_class. Every role may run this, on a standby too. */
+ * The query ignores SIReadLock, which only records what a serializable transaction has read. The server reads
+ * the locks only if there is no xid. That takes 60 µs with max_connections = 100, and 150 µs with 600. 1259 is
+ * pg_class. Every role may run this, on a standby too. */
 #define PG_HOLDS                                                                                     \
     "(pg_catalog.pg_current_xact_id_if_assigned() IS NOT NULL OR EXISTS (SELECT"                     \
     " FROM pg_catalog.pg_lock_status() l WHERE CASE"                                                 \
@@ -66,11 +66,10 @@ enum { PG_XID_SIZE = 24, PG_SYSTEM_SIZE = 24 };
 #define PG_PROOF_TIMELINE "pg_catalog.pg_walfile_name(pg_catalog.pg_current_wal_insert_lsn())"
 #define PG_PROOF_SYSTEM "(pg_catalog.pg_control_system()).system_identifier"
 
-/* Returns an SQL expression for the server's incarnation as text, for a server of this version
- * (PQserverVersion()). It is needed for a COMMIT in one phase, whose xid may not have reached the disk. The
- * incarnation changes with every failover and every crash, even if the postmaster restarts everything by
- * itself. "committed" is only reliable in the incarnation that issued the xid. "aborted" is always reliable.
- * The expression fails during recovery. */
+/* Returns an SQL expression, for this PQserverVersion(), that yields the server's incarnation: a text that
+ * changes with every failover and every crash, even if the postmaster restarts everything by itself. A
+ * one-phase COMMIT needs it, because its xid may not have reached the disk. "committed" is only reliable in the
+ * incarnation that issued the xid. "aborted" is always reliable. The expression fails during recovery. */
 const char *pg_incarnation(int version);
 enum { PG_INCARNATION_SIZE = 40 };
 

@@ -9,13 +9,13 @@ enum point_step {
     POINT_MARK,    /* marks the database's log, and returns the position */
     POINT_RESERVE, /* takes a connection for POINT_EXPORT, which must not wait for one while commits are held */
     POINT_EXPORT,  /* exports a snapshot, and returns its name and the database's address */
-    POINT_KEEP,    /* renews the connection's lease; fails if the snapshot is gone */
+    POINT_KEEP,    /* keeps the snapshot open for another POINT_LEASE_MS; fails if it is gone */
     POINT_CLOSE,
     POINT_STEP_COUNT,
 };
 
 enum {
-    POINT_NAME_LIMIT = 50,  /* bytes of the operator's name; PostgreSQL allows 63 for the whole target */
+    POINT_NAME_LIMIT = 50,  /* bytes of a restore point's name; PostgreSQL allows 63 for the whole target */
     POINT_LEASE_MS = 60000, /* an agent closes a snapshot this long after the last step */
 };
 

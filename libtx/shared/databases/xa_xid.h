@@ -40,8 +40,8 @@ void xa_xid_key(const struct txid *id, unsigned branch, char out[XA_KEY_SQL_SIZE
 bool xa_xid_parse_key(const void *key, size_t len, struct txid *id, unsigned *branch);
 /* A receipt contains the server's real time. CURRENT_TIMESTAMP would return whatever the application has set
  * with SET timestamp, and a receipt that seems old is deleted early. (With the option sysdate-is-now the server
- * has no other time; the agent's test detects this.) The time zone keeps the time exact when clocks are put
- * back. */
+ * has no other time; the agent's test detects this.) UTC keeps the time unambiguous when daylight saving time
+ * ends. */
 #define XA_RECEIPT_INSERT                    \
     "SET STATEMENT time_zone = '+00:00' FOR" \
     " INSERT INTO assent.receipt (gid, thread, at) VALUES (%s, CONNECTION_ID(), SYSDATE(3))"

@@ -5,7 +5,7 @@
 
 #include "libtx/shared/util/err.h"
 
-/* A listen setting and its advertise setting. The keys are their names, for error messages. */
+/* A listen setting and its advertise setting. The `_key` fields are the settings' names, for errors. */
 struct address {
     const char *listen_key, *listen;       /* `listen` is NULL if the process does not listen */
     const char *advertise_key, *advertise; /* NULL: the same as `listen` */

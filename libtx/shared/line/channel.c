@@ -14,7 +14,7 @@ enum {
     CHANNEL_HANDSHAKE_MS = 250,             /* first timeout of a handshake; doubles after each failure */
     CHANNEL_HANDSHAKE_MAX_MS = 4000,        /* longest timeout of a handshake, for slow connections */
     CHANNEL_REFUSED_MS = 1000,              /* pause after a refused handshake */
-    CHANNEL_REKEY_MS = 3600000,             /* age at which a session is renewed; no message is lost */
+    CHANNEL_REKEY_MS = 3600000,             /* age at which the keys are renewed; no message is lost */
     CHANNEL_HEADERS = 64 + SECURE_OVERHEAD, /* bytes of a message besides its content */
     CHANNEL_LARGE = 4096,                   /* encrypt larger messages only if there is room to send them */
     CHANNEL_BATCH = 64,                     /* handshake messages that one channel_receive() handles */
@@ -192,7 +192,7 @@ int channel_send(struct channel *c, uint32_t id, const void *data, size_t len)
     return rc;
 }
 
-/* If the caller's session has ended, sends nothing: the caller repeats its request in a new session. */
+/* If the caller's encrypted session has ended, sends nothing: the caller repeats its request in a new one. */
 int channel_reply(struct channel *c, const struct reply_to *to, const void *data, size_t len)
 {
     void *chunk;

@@ -101,12 +101,12 @@ const char *channel_why(const struct channel *c);
 struct channel_state {
     bool open;       /* both ends trust each other; without encryption: nothing indicates a problem */
     bool refused;    /* one end rejects the other, and no new handshake has begun; see channel_why() */
-    unsigned lost;   /* number of sessions that the server has forgotten; requests sent in them get no answer */
+    unsigned lost;   /* counts the encrypted sessions that were lost; requests sent in them get no answer */
     bool looking_up; /* still looking up the host's name; a new channel would have to start this again */
     bool moving;     /* a message is partly transferred and making progress; reconnecting would restart it */
 };
 struct channel_state channel_get_state(const struct channel *c);
-/* Server's end: ends all sessions of this key. */
+/* Server's end: ends all encrypted sessions of this key. */
 void channel_drop(struct channel *c, const uint8_t key[KEY_SIZE]);
 
 /* Sends one request. Success does not mean that it arrives. Returns TX_EBUSY if the channel is not connected

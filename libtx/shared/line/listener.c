@@ -73,7 +73,7 @@ static int listener_refuse(const char *address, int code, struct tx_error *e)
     return err_set(e, TX_EIO, "cannot listen on %s: %s", address, what);
 }
 
-/* Returns 0 or nanomsg's error code. Without IPv6, nanomsg accepts IPv4 addresses and *. */
+/* Returns 0 or nanomsg's error code. If `ipv6` is false, nanomsg accepts IPv4 addresses and *. */
 static int bind_to(int socket, const char *address, bool ipv6)
 {
     if (set_option(socket, NN_SOL_SOCKET, NN_IPV4ONLY, !ipv6) < 0 || nn_bind(socket, address) < 0)

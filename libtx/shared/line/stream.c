@@ -33,7 +33,7 @@ enum {
     FRAME_MAX = 1 + SIZE_BYTES + STREAM_HEADER,
 };
 
-/* The protocol's number is its family times 16, plus the role: 3 * 16 + 0 for REQ, 3 * 16 + 1 for REP. */
+/* nanomsg's greetings. The number names the protocol: 3 * 16 + 0 for REQ, 3 * 16 + 1 for REP. */
 static const uint8_t request_greeting[GREETING_SIZE] = {0, 'S', 'P', 0, 0, 48, 0, 0};
 static const uint8_t reply_greeting[GREETING_SIZE] = {0, 'S', 'P', 0, 0, 49, 0, 0};
 
@@ -184,9 +184,9 @@ static void stream_try_next(struct stream *s)
     stream_dial(s);
 }
 
-/* Reconnects. It does so at once if the connection was good, because it may have broken long ago without being
- * noticed. If the connection ended right after the greeting, it counts as a failed attempt, so that the pauses
- * keep growing. */
+/* Reconnects. If the connection had lasted, there is no pause, because it may have broken long ago unnoticed.
+ * If the connection ended right after the greeting, it counts as a failed attempt, so that the pauses keep
+ * growing. */
 static void stream_lost(struct stream *s)
 {
     if (stream_now_ms() - s->connected_ms < STREAM_PAUSE_MAX_MS) {

@@ -13,7 +13,7 @@ int thread_start(pthread_t *thread, void *(*run)(void *arg), void *arg)
     sigfillset(&blocked);
     for (size_t i = 0; i < sizeof faults / sizeof *faults; i++)
         sigdelset(&blocked, faults[i]);
-    /* The new thread inherits the mask, so it can never receive a signal. */
+    /* The new thread inherits the mask, so these signals are blocked from its very start. */
     pthread_sigmask(SIG_SETMASK, &blocked, &before);
     rc = pthread_create(thread, NULL, run, arg);
     pthread_sigmask(SIG_SETMASK, &before, NULL);

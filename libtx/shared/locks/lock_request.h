@@ -30,7 +30,7 @@ enum lock_state {
     LOCK_GRANTED,
     LOCK_TAKEN, /* others hold the lock, so LOCK_TRY failed */
     LOCK_DEADLOCK,
-    LOCK_BROKEN, /* an operator has broken one of the locker's locks */
+    LOCK_BROKEN, /* an operator has broken a lock of this transaction or handle */
     LOCK_FULL,   /* only in messages: a limit is reached */
 };
 

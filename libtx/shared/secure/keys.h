@@ -61,8 +61,8 @@ void roles_format(unsigned roles, char out[ROLES_TEXT_SIZE]);
 unsigned roles_parse(const char *text);
 /* Returns whether `grant` contains `name`. `grant` is "*" (all), or names separated by commas; NULL: none. */
 bool grant_has(const char *grant, const char *name);
-/* Writes the union of two grants, with the names of `a` first. Returns TX_EINVAL if it exceeds
- * KEY_GRANT_LIMIT. */
+/* Writes the union of two lists in the format of grant_has(), with the names of `a` first. Returns TX_EINVAL if
+ * it exceeds KEY_GRANT_LIMIT. */
 int grant_join(const char *a, const char *b, char out[KEY_GRANT_LIMIT + 1], struct tx_error *e);
 /* Returns TX_EINVAL if the grant is too long, or is neither "*" nor names separated by commas. */
 int grant_check(const char *grant, struct tx_error *e);

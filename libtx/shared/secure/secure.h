@@ -83,7 +83,7 @@ struct secure_caller {
     const uint64_t *group;  /* points to the id of this program's group, which is 0 until known; may be NULL */
 };
 
-/* accept() returns whether to trust the key at the other end. */
+/* The callback `accept` returns whether to trust the key at the other end. */
 void secure_caller_init(struct secure_caller *c, const struct identity *self,
                         bool (*accept)(void *ctx, const uint8_t key[KEY_SIZE]), void *ctx);
 void secure_caller_wipe(struct secure_caller *c);

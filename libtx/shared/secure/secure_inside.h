@@ -19,11 +19,11 @@ enum secure_kind {
     /* Contains, encrypted, an enum secure_ready and the id of the session or of the refusing group. */
     SECURE_KIND_READY,
     SECURE_KIND_DATA,     /* contains the session's id, the message's number and the encrypted content */
-    SECURE_KIND_RESET,    /* contains the session's number */
+    SECURE_KIND_RESET,    /* contains the id of the session that the server does not know */
     SECURE_KIND_MISMATCH, /* one end uses encryption and the other does not; only channel.c sends this */
 };
 
-/* Older callers treat everything except READY_OPEN as a refusal, and ignore the group. */
+/* Callers of older releases treat everything except READY_OPEN as a refusal, and ignore the group. */
 enum secure_ready { READY_REFUSED = 0, READY_OPEN = 1, READY_REFUSED_YOUNG = 2 };
 
 /* Sizes in bytes. */

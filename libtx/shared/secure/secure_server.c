@@ -325,7 +325,7 @@ static enum secure_event take_hello(struct secure_server *s, const uint8_t *mess
     return SECURE_ANSWER;
 }
 
-/* Ends the session that the caller names, but only if it has the same key. */
+/* Ends the old session that the caller's AUTH names, but only if it belongs to the caller's key. */
 static void session_replace(struct secure_server *s, const uint8_t key[KEY_SIZE], uint64_t id)
 {
     struct secure_session *n = session_find(s, id);

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 enum {
-    BLOCK_REUSED = 32 << 20, /* smaller blocks come from the heap; the most that glibc accepts */
+    BLOCK_REUSED = 32 << 20, /* malloc() uses mmap() only from this size on; glibc's maximum */
     FREE_MOST = 128 << 20,   /* malloc() returns the free end of the heap at once above this size */
     TRIM_MS = 1000,          /* time from the last large row to the first malloc_trim() */
     /* The longest interval between two calls of malloc_trim(). Trimming repeats at doubling intervals, because

@@ -21,7 +21,7 @@ size_t memory_large_blocks(void);
 void memory_reuse(void);
 /* Notes that large rows are being handled, which delays returning memory to the system. */
 void memory_note_large(void);
-/* Call this from time to time. It returns memory to the system if there were no large rows for some seconds. */
+/* Returns free memory to the system if there were no large rows for a while. Call it periodically. */
 void memory_trim_if_idle(uint64_t now_ms);
 
 /* Logs what needed the memory, and aborts. Only this function may end a program in this way; the tests treat

@@ -32,8 +32,8 @@ enum {
 /* The resource kind of a program that embeds libtx's participant. txagentd serves all other kinds. */
 #define KIND_SERVICE "service"
 
-/* Other programs recognize these errors by their text, because released programs send no code that sets them
- * apart. So the texts must not change. */
+/* Other programs recognize these errors by their text, because earlier releases have no distinct codes for
+ * them. So the texts must not change. */
 #define TEXT_NOT_CONNECTED "not connected yet"
 #define TEXT_UNKNOWN_QUESTION "the agent does not understand the question"
 #define TEXT_UNKNOWN_VERB "verb that this coordinator knows" /* the end of a longer text */

@@ -60,8 +60,8 @@ enum wire_type {
     /* application -> coordinator, and the answer; since version 8 */
     WIRE_HOLD,
     WIRE_HELD,
-    /* application -> coordinator: it has finished the transaction's direct branches. The leader does not
-     * answer, because the client's next acknowledgements repeat this. */
+    /* application -> coordinator: the client has finished the transaction's direct branches. The leader does
+     * not answer, because the client's next acknowledgements repeat this. */
     WIRE_RESOLVED,
     /* application -> coordinator, and the answer; since version 8 */
     WIRE_LOCK,
@@ -102,7 +102,7 @@ struct wire_nodes {
     const uint8_t *keys; /* n_keys times KEY_SIZE bytes */
 };
 
-/* Encoded entries; see wire_open.h. */
+/* An encoded list of open transactions or of deadlock victims; see wire_open.h. */
 struct wire_list {
     const uint8_t *data;
     size_t len;
@@ -138,7 +138,7 @@ struct wire_decide {
      * that all branches are direct and are being prepared now. */
     uint8_t verdict;
     uint8_t wait;          /* enum wire_wait */
-    uint8_t agents_finish; /* 1: agents also finish the direct branches, at once (DECISION_LOGGED, hand-over) */
+    uint8_t agents_finish; /* 1: the client leaves the direct branches to the agents, who start at once */
     size_t n_branches;
     /* Direct branches are prepared already. A remote branch still has to vote, unless it has an `early_vote`.
      * Its `proof` has the format of a FINISH_PROOF request. */
@@ -163,7 +163,7 @@ struct wire_heartbeat {
     struct wire_acks acks;
     size_t n_labels; /* number of labels of open transactions; at most LABEL_LIMIT */
     const struct wire_label *labels;
-    /* The client's long-running transactions. It replaces the previous list, and is empty before version 8. */
+    /* The client's long-running transactions. Each list replaces the previous one; empty before version 8. */
     struct wire_list open;
 };
 
@@ -222,7 +222,7 @@ struct wire_locked {
 enum report_kind {
     REPORT_PREPARED = 1, /* votes yes; the report carries the branch's proof */
     REPORT_READ_ONLY,    /* votes read-only: the agent has committed and forgotten the branch */
-    REPORT_REFUSED,      /* vote no: rolled back; text says why */
+    REPORT_REFUSED,      /* votes no: the branch is rolled back; text says why */
     REPORT_COMMITTED,    /* answers a request to commit: the branch is certainly committed */
     REPORT_ROLLED_BACK,  /* answers a request to roll back: the branch is rolled back, or was never prepared */
     REPORT_FOUND,        /* a scan discovered the branch, prepared age_ms ago; the agent asks what to do */
@@ -292,12 +292,12 @@ struct wire_work_item {
     const char *resource;
     const char *proof; /* from the vote; may be NULL */
     const char *text;  /* WORK_INQUIRE: the question as JSON; else NULL */
-    const char *owner; /* WORK_PREPARE: the client that owns the session; NULL: insecure, any client */
+    const char *owner; /* WORK_PREPARE: name of the client's key; NULL: insecure, any client */
     const char *label; /* the name from txn_set_name(); may be NULL */
 };
 
-/* The registry's entry for a resource that the agent serves. The agent may serve it as the registry defines it,
- * or by its own configuration as another kind. */
+/* The registry's entry for a resource that the agent serves. The agent either uses this definition, or has one
+ * of its own, possibly of another kind, in its configuration. */
 struct wire_definition {
     const char *name;
     uint64_t mark;    /* identifies this version of the definition; never 0 */
@@ -342,9 +342,9 @@ struct wire_exec {
     /* The transaction's timeout. The agent rolls the branch back if it gets no request for this long. */
     uint32_t timeout_ms;
     /* If `mark` is not 0, this is the branch's last statement, and the agent prepares the branch together with
-     * it, unless the statement may be a late duplicate. For number 1 this is the agent's newest mark (struct
+     * it, unless the statement may be a late duplicate. Statement 1 carries the agent's newest mark (struct
      * wire_rows). The agent checks that it has forgotten no branch since it gave out this mark, and refuses the
-     * mark of an earlier process. For other numbers it is the mark that came with the branch's first answer. */
+     * mark of an earlier process. Later statements carry the mark from the branch's first answer. */
     uint64_t mark;
     const char *resource, *statement;
     uint16_t n_values;

@@ -36,8 +36,8 @@ int wire_check_version(uint8_t version, struct tx_error *e);
 
 /* Server's end: returns the version in which to answer the request. */
 uint8_t wire_answer_version(const void *request, size_t len);
-/* Returns whether the request is too new for this program. That is no reason to log an error, because the
- * caller will ask again. */
+/* Returns whether the request is too new for this program. Such a request is not worth an error in the log,
+ * because the caller will resend it in an older version. */
 bool wire_is_newer(const void *request, size_t len);
 
 /* Caller's end: `asked` is the version of the request (0: the newest). If the answer says that the request was
@@ -46,7 +46,7 @@ uint8_t wire_wants_older(uint8_t asked, const void *answer, size_t len);
 /* Returns the protocol version of a message, or 0 if it has no valid header. */
 uint8_t wire_version_of(const void *message, size_t len);
 /* Re-encodes a newer request in `version`. Does nothing if `version` is 0. TX_EPROTO: the program at `address`
- * is too old for this one; TX_ENOMEM. After an error the request is unchanged. */
+ * is too old for this program; TX_ENOMEM. After an error the request is unchanged. */
 int wire_rewrite(struct buf *request, uint8_t version, const char *address, struct wire_scratch *scratch,
                  struct tx_error *e);
 

@@ -191,8 +191,8 @@ static enum MHD_Result visit_advance(struct http *h, struct http_visit *v, const
     return waits ? MHD_YES : response_send(v->connection, v->status, response);
 }
 
-/* Called after the headers, at the end of the request, and after the loop has answered. An answer in the first
- * call also closes the connection. */
+/* Called after the headers, at the end of the request, and after the loop has answered. If the first call
+ * answers, libmicrohttpd also closes the connection. */
 static enum MHD_Result on_http_request(void *arg, struct MHD_Connection *c, const char *path,
                                        const char *method, const char *version, const char *body,
                                        size_t *body_len, void **visit)
@@ -288,7 +288,7 @@ static void http_dispatch(const struct http *h, struct http_request request)
     http_answer_text(&request, MHD_HTTP_NOT_FOUND, "No such page. Try /metrics, /healthz or /readyz.\n");
 }
 
-/* Copies the oldest queued request, because its visit may be reused as soon as it is answered. */
+/* Takes the oldest queued request, as a copy, because its entry may be reused as soon as it is answered. */
 static bool visit_take_oldest(struct http *h, struct http_visit *copy)
 {
     struct http_visit *oldest = NULL;
@@ -427,7 +427,7 @@ static void on_http_closed(uv_handle_t *handle)
     free(h);
 }
 
-/* MHD_stop_daemon() aborts the process if a connection is still suspended. */
+/* Answers waiting requests first, because MHD_stop_daemon() aborts if a connection is still suspended. */
 void http_close(struct http *h)
 {
     if (h == NULL)

@@ -19,7 +19,7 @@ enum open_state {
 
 struct wire_open_branch {
     const char *resource;
-    uint64_t backend; /* the server's number for the session of a direct branch; 0: the branch is remote */
+    uint64_t backend; /* PostgreSQL's backend pid or MariaDB's thread id; 0: the branch is remote */
     uint16_t number;
 };
 
